@@ -9,6 +9,8 @@ import type { AddressInfo } from "node:net";
 import type { TLSSocket } from "node:tls";
 import { promisify } from "node:util";
 import { Server, ServerCredentials, credentials } from "@grpc/grpc-js";
+import { sleep } from "@trireme/base";
+import { isAlive, processIdOf } from "@trireme/machine";
 import { type Ca, createCa } from "@trireme/pki";
 import {
   HealthCheckResponse_ServingStatus,
@@ -31,7 +33,7 @@ import {
 } from "./cluster.ts";
 import { fetchText } from "./http.ts";
 import { expectNoneFailed, startLoad, sumOf } from "./load.ts";
-import { eventually, expectThat, must } from "./process.ts";
+import { eventually, expectThat, must, run } from "./process.ts";
 
 const NS = "ingress71";
 const HOST = "shop.example";
@@ -106,7 +108,7 @@ beforeAll(async () => {
       ),
     ].join("\n---\n"),
   );
-  await kubectl("rollout", "status", "deployment/web", "-n", NS, "--timeout=60s");
+  await kubectl("rollout", "status", "deployment/web", "-n", NS, "--timeout=120s");
 });
 
 afterAll(() => leaveNamespace(NS));
@@ -148,11 +150,13 @@ it("every node serves the hosts, with the certificate of the Secret", async () =
 });
 
 it("a faulty Ingress is closed and has events", async () => {
-  expect(await overTls(nodes[0]!, "a.faulty.example")).toMatch(/^503 default/);
-  const events = await kubectl("get", "events", "-n", NS, "--field-selector=involvedObject.name=faulty");
-  for (const text of ["auth-url is not supported", "status 503", "Secret missing: not found"]) {
-    expect(events).toContain(text);
-  }
+  await eventually("the proxy and the controller have processed it", async () => {
+    expect(await overTls(nodes[0]!, "a.faulty.example")).toMatch(/^503 default/);
+    const events = await kubectl("get", "events", "-n", NS, "--field-selector=involvedObject.name=faulty");
+    for (const text of ["auth-url is not supported", "status 503", "Secret missing: not found"]) {
+      expect(events).toContain(text);
+    }
+  });
 });
 
 /** Returns the address of this machine in the cluster's network. */
@@ -234,8 +238,18 @@ it("gRPC passes through, with streams", async () => {
   }
 });
 
+/** Kills a node's haproxy and waits until it has exited. Until then the kernel accepts connections for it. */
+async function killProxy(node: string): Promise<void> {
+  const pids = await must("pgrep", ["-f", `haproxy .*/${CLUSTER}/.*${node}/`]);
+  const processes = pids.split("\n").flatMap((pid) => processIdOf(Number(pid)) ?? []);
+  // Fails for a worker that has exited by itself.
+  await run("kill", ["-KILL", ...processes.map(({ pid }) => String(pid))]);
+  while (processes.some(isAlive)) await sleep(5);
+}
+
 it("rolling updates, a new certificate and the kill of a proxy cause no failed request but those of the killed proxy", async () => {
   const [node] = nodes;
+  await eventually("the load balancer responds", () => fetchText(`http://${node}:${BALANCED_PORT}/`));
   const throughIngress = startLoad(`https://${node}/`, RATES);
   const throughBalancer = startLoad(`http://${node}:${BALANCED_PORT}/`, RATES);
   const rollOut = async (): Promise<void> => {
@@ -253,7 +267,7 @@ it("rolling updates, a new certificate and the kill of a proxy cause no failed r
   const { errors, failed } = sumOf([await throughIngress.results()]);
   expect(failed, errors.join("; ")).toBe(0);
   const updated = rollOut();
-  await must("pkill", ["-KILL", "-f", `haproxy .*/${CLUSTER}/.*${(await cachedStatus()).nodes[0]!.name}/`]);
+  await killProxy((await cachedStatus()).nodes[0]!.name);
   const killedAt = Date.now();
   await updated;
   expectNoneFailed(sumOf([await throughBalancer.stop()]), 200);

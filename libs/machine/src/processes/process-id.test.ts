@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, describe, expect, it } from "vitest";
-import { isAlive, processIdOf, readPidFile, writePidFile } from "./process-id.ts";
+import { isAlive, parseStat, processIdOf, readPidFile, writePidFile } from "./process-id.ts";
 
 const dir = mkdtempSync(join(tmpdir(), "trireme-process-id-"));
 afterAll(() => rmSync(dir, { recursive: true }));
@@ -22,4 +22,12 @@ describe("process ids", () => {
     writeFileSync(path, "123\n");
     expect(readPidFile(path)).toBeUndefined();
   });
+});
+
+it("a process has exited only when its last thread has", () => {
+  const stat = (state: string, threads: number): string =>
+    `71 (a) b) ${state} 1 71 71 0 -1 4194304 80 0 0 0 0 0 0 0 20 0 ${threads} 0 5521 0 0\n`;
+  expect(parseStat(stat("S", 1))).toEqual({ pid: 71, startTime: "5521" });
+  expect(parseStat(stat("Z", 2))).toEqual({ pid: 71, startTime: "5521" });
+  expect(parseStat(stat("Z", 1))).toBeUndefined();
 });

@@ -1,22 +1,23 @@
 import { readFileSync, renameSync, writeFileSync } from "node:fs";
 import type { ProcessId } from "./supervisor-spec.ts";
 
-/** Fields of /proc/PID/stat after the command name, which may contain spaces and parentheses. */
-function statFields(pid: number): string[] | undefined {
+/** Returns the identity of a process; undefined once all of its threads have exited. */
+export function processIdOf(pid: number): ProcessId | undefined {
   try {
-    const stat = readFileSync(`/proc/${pid}/stat`, "latin1");
-    return stat.slice(stat.lastIndexOf(")") + 2).split(" ");
+    return parseStat(readFileSync(`/proc/${pid}/stat`, "latin1"));
   } catch {
     return undefined; // No such process.
   }
 }
 
-/** Returns the identity of a running process; undefined if it has exited or is a zombie. */
-export function processIdOf(pid: number): ProcessId | undefined {
-  const fields = statFields(pid);
-  const [state, startTime] = [fields?.[0], fields?.[19]];
-  if (state === undefined || startTime === undefined || state === "Z" || state === "X") return undefined;
-  return { pid, startTime };
+/** Like {@link processIdOf}, for the content of /proc/PID/stat (proc_pid_stat(5)). */
+export function parseStat(stat: string): ProcessId | undefined {
+  // The command name may contain spaces and parentheses.
+  const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
+  const [state, threads, startTime] = [fields[0], Number(fields[17]), fields[19]];
+  // The state is that of the main thread. Ports and locks are released only when the last thread exits.
+  const hasExited = (state === "Z" || state === "X") && threads <= 1;
+  return startTime === undefined || hasExited ? undefined : { pid: Number.parseInt(stat, 10), startTime };
 }
 
 /** Whether the process runs, as opposed to a later one with the same pid. */
