@@ -326,11 +326,14 @@ function validity(days: number): { notBefore: Date; notAfter: Date } {
   return { notBefore: new Date(now - BACKDATE_MS), notAfter: new Date(now + days * DAY_MS) };
 }
 
-function distinguishedName(library: typeof x509, cn: string, organisations: readonly string[], ou?: string): string {
-  const json: x509.JsonName = [
-    ...organisations.map((o) => ({ O: [o] })),
-    ...(ou === undefined ? [] : [{ OU: [ou] }]),
-    { CN: [cn] },
+function distinguishedName(library: typeof x509, cn: string, organisations: readonly string[], ou?: string): x509.Name {
+  // The library decodes quotes, backslashes and `#` in plain strings, so that a checked name would become another one.
+  const literal = (text: string) => [
+    library.Name.isPrintableString(text) ? { printableString: text } : { utf8String: text },
   ];
-  return new library.Name(json).toString();
+  return new library.Name([
+    ...organisations.map((o) => ({ O: literal(o) })),
+    ...(ou === undefined ? [] : [{ OU: literal(ou) }]),
+    { CN: literal(cn) },
+  ]);
 }

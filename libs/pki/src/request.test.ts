@@ -123,3 +123,13 @@ describe("a certificate request", () => {
     expect(fingerprintOf(cert)).toBe(new X509Certificate(cert).fingerprint256.replaceAll(":", "").toLowerCase());
   });
 });
+
+it.each([
+  'x"system:masters"',
+  "\\system:masters",
+  `#0c0e${Buffer.from("system:masters").toString("hex")}`,
+  "a, O=b+CN=c",
+])("a certificate has the name %s without decoding", async (name) => {
+  const { cert } = await issue({ ca: await createCa("ca"), cn: name, o: name, client: true });
+  expect(new X509Certificate(cert).toLegacyObject().subject).toEqual({ O: name, CN: name });
+});
