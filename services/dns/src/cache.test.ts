@@ -53,6 +53,19 @@ describe("ResponseCache", () => {
     expect(get(cache, seconds * 1000)).toBeUndefined();
   });
 
+  it.each([
+    ["a dot in a label", "\x05k.org"],
+    ["a character whose lower case is ASCII", "\x03\u212a\x03org"],
+  ])("does not use the response for a name with %s for another name", (_, labels) => {
+    const renamed = (message: Buffer): Buffer =>
+      Buffer.concat([message.subarray(0, 12), Buffer.from(labels), message.subarray(18)]);
+    const query = renamed(queryFor("k.org"));
+    const response = queryFor("k.org", 1, { type: "response", flags: RCODE.NXDOMAIN, authorities: [soa(60, 60)] });
+    const cache = new ResponseCache();
+    cache.set(parseQuery(query)!, query, renamed(response), 0);
+    expect(get(cache, 0, queryFor("k.org"))).toBeUndefined();
+  });
+
   it("returns the id and spelling of the query, and the remaining lifetime", () => {
     const bytes = get(cacheWith({ answers: [address(60)] }), 20_000, queryFor("EXAMPLE.org", 77))!;
     const { id, questions, answers } = decode(bytes);

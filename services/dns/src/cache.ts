@@ -8,6 +8,7 @@ const MAX_BYTES = 4 * 1024 * 1024;
 const MAX_TTL_SECONDS = 3600;
 
 const HEADER_BYTES = 12;
+const OPCODE = 0x7800;
 const TRUNCATED = 0x0200;
 const RECURSION_DESIRED = 0x0100;
 const CHECKING_DISABLED = 0x0010;
@@ -32,7 +33,7 @@ export class ResponseCache {
 
   /** Returns the response with the id and the spelling of the query, and with the remaining lifetimes. */
   get(query: Query, bytes: Buffer, nowMs: number): Buffer | undefined {
-    const key = keyOf(query);
+    const key = keyOf(query, bytes);
     const entry = this.entries.get(key);
     if (entry === undefined) return undefined;
     this.delete(key, entry);
@@ -50,7 +51,7 @@ export class ResponseCache {
   set(query: Query, bytes: Buffer, response: Buffer, nowMs: number): void {
     const lifetime = lifetimeOf(bytes, response);
     if (lifetime === undefined || lifetime.seconds === 0) return;
-    const key = keyOf(query);
+    const key = keyOf(query, bytes);
     const old = this.entries.get(key);
     if (old !== undefined) this.delete(key, old);
     const expiresAtMs = nowMs + lifetime.seconds * 1000;
@@ -73,11 +74,15 @@ export class ResponseCache {
 }
 
 /** Returns everything in a query that changes its response. */
-function keyOf({ packet, question }: Query): string {
-  const flags = (packet.flags ?? 0) & (RECURSION_DESIRED | CHECKING_DISABLED);
+function keyOf({ packet, question }: Query, bytes: Buffer): string {
+  // The decoded name is ambiguous: a label may contain dots. Only ASCII letters have a case (RFC 4343).
+  const name = bytes
+    .toString("latin1", HEADER_BYTES, endOfName(bytes, HEADER_BYTES))
+    .replaceAll(/[A-Z]/g, (letter) => letter.toLowerCase());
+  const flags = (packet.flags ?? 0) & (OPCODE | RECURSION_DESIRED | CHECKING_DISABLED);
   const opt = packet.additionals?.find((record) => record.type === "OPT");
   const edns = opt === undefined ? "" : "flag_do" in opt && opt.flag_do ? "do" : "edns";
-  return [question.name.toLowerCase(), question.type, question.class, flags, edns].join(" ");
+  return [name, question.type, question.class, flags, edns].join(" ");
 }
 
 /** Returns the shortest lifetime in a response and the positions of all. Returns undefined if it must not be cached. */
