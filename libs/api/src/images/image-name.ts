@@ -10,7 +10,7 @@ export function isImageName(image: string): boolean {
 
 /** Returns the full name without tag and digest: `docker.io/library/nginx` for `nginx:1`. */
 export function repositoryOf(image: string): string {
-  const name = image.replace(/@.*$/, "").replace(/:[^:/]*$/, "");
+  const name = image.replace(/@.*/s, "").replace(/:[^:/]*$/, "");
   const slash = name.indexOf("/");
   const first = name.slice(0, Math.max(0, slash));
   const hasHost = /[.:A-Z]/.test(first) || first === "localhost";
@@ -21,7 +21,7 @@ export function repositoryOf(image: string): string {
 
 /** Returns the name under which the runtime lists the image: with digest if it has one, else with tag. */
 export function referenceOf(image: string): string {
-  const digest = /@.*$/.exec(image)?.[0];
+  const digest = /@.*/s.exec(image)?.[0];
   return repositoryOf(image) + (digest ?? /:[^:/]*$/.exec(image)?.[0] ?? ":latest");
 }
 

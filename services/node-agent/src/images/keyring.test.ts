@@ -1,4 +1,5 @@
-import { type Secret, isImageName, repositoryOf } from "@trireme/api";
+import { type Secret, isImageName, referenceOf, repositoryOf } from "@trireme/api";
+import { inLinearTime } from "@trireme/testkit";
 import { describe, expect, it } from "vitest";
 import { findCredentials, keyringEntries } from "./keyring.ts";
 
@@ -82,4 +83,21 @@ describe("the keyring", () => {
     expect(keyringEntries({ ...secretOf({}), data: {} })).toBeUndefined();
     expect(keyringEntries({ ...secretOf({}), data: { ".dockerconfigjson": base64("{") } })).toBeUndefined();
   });
+});
+
+it("passwords and names of images are parsed in linear time", () => {
+  const password = `${"\0".repeat(700_000)}x`;
+  const entries = inLinearTime(() => keyringEntries(secretOf({ r: { auth: base64(`u:${password}\0\0`) } })));
+  expect(entries?.[0]?.credentials.password).toHaveLength(password.length);
+  inLinearTime(() => referenceOf(`${"@".repeat(700_000)}\nx`));
+});
+
+it("at most 256 credentials are tried", () => {
+  const [entry] = keyringEntries(secretOf({ "r.example": {} }))!;
+  expect(
+    findCredentials(
+      Array.from({ length: 1000 }, () => entry!),
+      "r.example/app",
+    ),
+  ).toHaveLength(256);
 });

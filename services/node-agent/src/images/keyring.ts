@@ -32,6 +32,8 @@ export interface KeyringEntry extends PullCredential {
 
 /** Longest host name in DNS, with a port. Longer patterns match no registry. */
 const MAX_HOST = 260;
+/** Limit for the entries of a pod's Secrets: each costs a match of globs, and possibly a pull. */
+const MAX_ENTRIES = 256;
 
 /** Returns the credentials of a Secret; undefined if it has none or they are malformed. */
 export function keyringEntries(secret: Secret): readonly KeyringEntry[] | undefined {
@@ -52,7 +54,7 @@ export function keyringEntries(secret: Secret): readonly KeyringEntry[] | undefi
 /** Returns the credentials for an image in the order in which to try them: longest path of a host first. */
 export function findCredentials(entries: readonly KeyringEntry[], image: string): readonly PullCredential[] {
   const repository = repositoryOf(image);
-  const matching = entries.filter(({ location }) => matchesLocation(location, repository));
+  const matching = entries.slice(0, MAX_ENTRIES).filter(({ location }) => matchesLocation(location, repository));
   // Kubelet's order. It compares whole locations, so that globs come last.
   return matching.toSorted((a, b) => (a.location === b.location ? 0 : a.location < b.location ? 1 : -1));
 }
@@ -76,7 +78,8 @@ function credentialsOf(entry: Record<string, unknown>): Credentials {
   const auth = Buffer.from(text("auth"), "base64").toString();
   const colon = auth.indexOf(":");
   if (colon === -1) return { username: text("username"), password: text("password") };
-  return { username: auth.slice(0, colon), password: auth.slice(colon + 1).replace(/\0+$/, "") };
+  // Without the lookbehind, the match takes quadratic time.
+  return { username: auth.slice(0, colon), password: auth.slice(colon + 1).replace(/(?<!\0)\0+$/, "") };
 }
 
 /** Removes the scheme and the version of the registry API. */
