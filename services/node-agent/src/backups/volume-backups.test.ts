@@ -1,8 +1,9 @@
-import { mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type PersistentVolume, clusterSettings } from "@trireme/api";
 import { systemClock } from "@trireme/base";
+import { Repository } from "@trireme/machine";
 import { afterEach, beforeEach, expect, it, vi } from "vitest";
 import { VolumeBackups, type VolumeBackupsOptions } from "./volume-backups.ts";
 
@@ -19,6 +20,7 @@ beforeEach(() => {
   events = [];
 });
 afterEach(() => {
+  vi.restoreAllMocks();
   for (const agent of agents.splice(0)) agent.stop();
   rmSync(work, { recursive: true });
 });
@@ -95,4 +97,15 @@ it(
 it("a failure is an event of the claim", async () => {
   start("n1", "restore ../../other");
   await vi.waitFor(() => expect(events[0]).toMatch(/^VolumeRestoreFailed: .*must be "latest" or the id/), TIMEOUT_MS);
+});
+
+it("a snapshot cannot replace a volume by a link to a directory of the node", async () => {
+  vi.spyOn(Repository.prototype, "restore").mockImplementation(async (_, target) => {
+    mkdirSync(target);
+    symlinkSync(work, join(target, NAME));
+  });
+  const { path } = start("n1", "restore latest");
+  await vi.waitFor(() => expect(events).not.toEqual([]), TIMEOUT_MS);
+  expect(events[0]).toContain("is not the backup of a volume");
+  expect(readdirSync(path)).toEqual([]);
 });

@@ -1,4 +1,4 @@
-import { readdir, rename } from "node:fs/promises";
+import { lstat, readdir, rename } from "node:fs/promises";
 import { join } from "node:path";
 import {
   BACKUP_SECRET,
@@ -230,7 +230,8 @@ export class VolumeBackups {
     await removeTree(fresh);
     await repository.restore(snapshot, fresh);
     const [content, ...others] = await readdir(fresh);
-    if (content === undefined || others.length > 0) {
+    // Other nodes can write snapshots. A link would give the volume's pods any directory of this node.
+    if (content === undefined || others.length > 0 || !(await lstat(join(fresh, content))).isDirectory()) {
       throw new TriremeError("Invalid", `snapshot "${snapshot}" is not the backup of a volume`);
     }
     await this.checkUnused(path);
