@@ -98,6 +98,13 @@ it("forwards authorized requests with the user's name, and without its credentia
   expect(received).toHaveLength(1);
 });
 
+it("frames a body whose length is named in Connection, so that it is not read as another request", async () => {
+  received = [];
+  const body = Buffer.from(`GET ${METRIC} HTTP/1.1\r\nhost: a\r\nx-remote-user: someone\r\n\r\n`);
+  await send(METRIC, { body, headers: { connection: "content-length", "content-length": String(body.length) } });
+  expect(received.map(({ headers }) => headers["content-length"])).toEqual([String(body.length)]);
+});
+
 it("publishes its resources while the server responds", async () => {
   const accept = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList";
   const versionOf = async (): Promise<unknown> => {

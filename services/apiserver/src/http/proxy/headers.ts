@@ -73,5 +73,7 @@ function proxiedLocation(location: string, prefix: string, hosts: readonly strin
 function endToEnd(headers: IncomingHttpHeaders, isAllowed: (name: string) => boolean): OutgoingHttpHeaders {
   const named = (headers.connection ?? "").split(",").map((name) => name.trim().toLowerCase());
   const dropped = new Set([...HOP_BY_HOP, ...named]);
+  // The receiver would read a body without its length as the next request.
+  dropped.delete("content-length");
   return Object.fromEntries(Object.entries(headers).filter(([name]) => !dropped.has(name) && isAllowed(name)));
 }
