@@ -150,7 +150,7 @@ export class ResourceHandler {
       return;
     }
     const of = readTarget(target, format);
-    sendStored(exchange, of, await this.operations.get(of, version), format, this.now());
+    sendStored(exchange, of, await this.operations.read(exchange.caller, of, version), format, this.now());
   }
 
   private async watch(exchange: Exchange, target: Target, format: Format): Promise<void> {

@@ -8,7 +8,7 @@ import { isDecidedElsewhere } from "../registry/external-calls.ts";
 import type { Lists } from "../registry/lists.ts";
 import { adoptPath } from "../registry/metadata.ts";
 import { type ObjectStore, parseRevision } from "../registry/object-store.ts";
-import { viewFor } from "../registry/pod-addresses.ts";
+import { viewFor, visibleTo } from "../registry/pod-addresses.ts";
 import type { Registry } from "../registry/registry.ts";
 import { patchScale, replaceScale, scaleOf } from "../registry/scaling.ts";
 import { selectionOf } from "../registry/selection.ts";
@@ -85,6 +85,11 @@ export class ResourceOperations {
     if (found === undefined) throw api.notFound(target.resource, target.name);
     await this.prepare(target, [found]);
     return found;
+  }
+
+  /** Like {@link get}, for the response to a caller. */
+  async read(caller: Caller, target: NamedTarget, resourceVersion?: string): Promise<StoredObject> {
+    return visibleTo(caller.user, target.resource, await this.get(target, resourceVersion));
   }
 
   /** Converts objects to the served version, if that needs a webhook. Responses are rendered synchronously. */

@@ -38,7 +38,7 @@ export class RequestPipeline {
 
   async get(caller: Caller, target: NamedTarget, resourceVersion?: string): Promise<StoredObject> {
     await this.access.authorize(caller, "get", target);
-    return this.operations.get(target, resourceVersion);
+    return this.operations.read(caller, target, resourceVersion);
   }
 
   async getScale(caller: Caller, target: NamedTarget, resourceVersion?: string): Promise<KubeObject> {

@@ -64,3 +64,13 @@ it("nodes cannot list whole pods of others, and other users receive whole pods",
   const { items } = await fixture.pipeline.list(ADMIN, target, { fieldSelector });
   expect(items.map(({ json }) => json.toString())).toEqual([expect.stringContaining("hush")]);
 });
+
+it("a get returns the whole pod only to its own node", async () => {
+  const at = { ...target, namespace: "default", name: "other" };
+  const { json, object } = await fixture.pipeline.get(node, at);
+  expect(json.toString()).not.toContain("hush");
+  // Agents compare it to detect a replaced pod.
+  expect(object.metadata.uid).toBeDefined();
+  const own = await fixture.pipeline.get(callerNamed("system:node:n2", "system:nodes"), at);
+  expect(own.json.toString()).toContain("hush");
+});

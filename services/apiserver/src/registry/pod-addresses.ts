@@ -26,3 +26,9 @@ export function viewFor(
   const isPods = group === "" && resource === "pods";
   return isPods && fieldSelector === PODS_WITH_ADDRESS && nodeOf(user) !== undefined ? addressesOnly : undefined;
 }
+
+/** Returns the part of a single object that the caller may read. */
+export function visibleTo(user: User, { group, resource }: Resource, state: StoredObject): StoredObject {
+  const node = group === "" && resource === "pods" ? nodeOf(user) : undefined;
+  return node === undefined || (state.object as Pod).spec.nodeName === node ? state : addressesOnly(state);
+}
