@@ -35,6 +35,8 @@ type Parser = (text: string) => IngressOptions | undefined;
 
 const UNITS: Readonly<Record<string, number>> = { "": 1, k: 1024, m: 1024 ** 2, g: 1024 ** 3 };
 const MAX_SECONDS = 86_400;
+/** The configuration repeats the source ranges for each backend. */
+const MAX_SOURCES = 250;
 const BACKEND_PROTOCOLS = ["HTTP", "HTTPS", "GRPC", "GRPCS"] as const;
 
 const flag =
@@ -112,6 +114,7 @@ export function parseIngressOptions(annotations: Readonly<Record<string, string>
 /** Ranges of IPv6 are valid, but contain no client. */
 function parseSources(text: string): IngressOptions | undefined {
   const parts = text.split(",").map((part) => part.trim());
+  if (parts.length > MAX_SOURCES) return undefined;
   const sources = parts.flatMap((part) => ipv4RangeOf(part.includes("/") ? part : `${part}/32`) ?? []);
   const others = parts.filter((part) => /^[\da-f:]+(?:\/\d{1,3})?$/i.test(part) && part.includes(":"));
   return sources.length + others.length === parts.length ? { sources } : undefined;

@@ -1,3 +1,4 @@
+import { inLinearTime } from "@trireme/testkit";
 import { describe, expect, it } from "vitest";
 import type { Ingress, IngressClass, Service } from "../kinds.ts";
 import { managedIngresses } from "./class.ts";
@@ -153,4 +154,30 @@ it("manages the Ingresses of its classes, and those without a class", () => {
     annotated as Ingress,
   ];
   expect(managedIngresses(all, classes).map((one) => one.metadata.name)).toEqual(["a", "c", "old"]);
+});
+
+describe("limits", () => {
+  it("50,000 hosts with TLS are planned in linear time", () => {
+    const rules = Array.from({ length: 50_000 }, (_, i) => ({ host: `h${i}.example` }));
+    const spec = { rules, tls: [{}], defaultBackend: { service: { name: "web", port: { number: 80 } } } };
+    expect(inLinearTime(() => planOf({ ...ingress("x"), spec })).hosts.size).toBe(rules.length);
+  });
+
+  it("a namespace has 250 Secrets with certificates", () => {
+    const tls = Array.from({ length: 251 }, (_, i) => ({ hosts: [`h${i}.example`], secretName: `s${i}` }));
+    const other = ingress("y", { host: "b.example", tls: [{ secretName: "s" }] });
+    other.metadata.namespace = "other";
+    const { certificates, problems } = planOf(ingress("x", { tls }), other);
+    expect(certificates.slice(-2).map(({ secret }) => secret)).toEqual(["s249", "s"]);
+    expect(problems[0]?.message).toContain("Secret s250 is ignored");
+  });
+
+  it("an Ingress with more than 250 source ranges is not served", () => {
+    const backendWith = (count: number): unknown => {
+      const annotations = { "allowlist-source-range": Array(count).fill("192.0.2.1").join() };
+      return planOf(ingress("x", { annotations })).targets[0]?.backend;
+    };
+    expect(backendWith(250)).toBeDefined();
+    expect(backendWith(251)).toBeUndefined();
+  });
 });

@@ -7,8 +7,8 @@ import {
   type PlainPath,
   ROOT,
   type UrlPath,
-  coversHost,
   parseHostPattern,
+  wildcardOf,
 } from "./text.ts";
 
 /** Leads requests to a backend. */
@@ -50,6 +50,9 @@ export interface IngressProblem {
 /** Annotations of Ingresses whose certificates are ordered automatically. */
 const TLS_ACME = ["kubernetes.io/tls-acme", "trireme.dev/tls-acme"];
 
+/** Limit for the Secrets of one namespace. Every node watches each, and the watches of a node are limited. */
+const MAX_SECRETS = 250;
+
 /** What the proxies serve. */
 export interface IngressPlan {
   /** All hosts with routes, and whether each has TLS. */
@@ -83,7 +86,9 @@ class Planner {
   /** The same targets by their content. */
   private readonly shared = new Map<string, IngressTarget>();
   private readonly certificates = new Map<HostPattern, IngressCertificate>();
-  private readonly tlsHosts = new Set<HostPattern>();
+  private readonly tlsHosts = new Set<string>();
+  /** Names of the Secrets in use, by namespace. */
+  private readonly secrets = new Map<string, Set<string>>();
   private readonly problems: IngressProblem[] = [];
 
   constructor(serviceOf: (namespace: string, name: string) => Service | undefined) {
@@ -93,7 +98,7 @@ class Planner {
   plan(): IngressPlan {
     const routes = [...this.routes.values()];
     const hosts = new Map(
-      routes.map(({ host }) => [host, [...this.tlsHosts].some((pattern) => coversHost(pattern, host))] as const),
+      routes.map(({ host }) => [host, this.tlsHosts.has(host) || this.tlsHosts.has(wildcardOf(host))] as const),
     );
     const [targets, certificates] = [[...this.shared.values()], [...this.certificates.values()]];
     return { hosts, routes, targets, certificates, problems: this.problems };
@@ -211,11 +216,22 @@ class Planner {
     for (const { hosts = [], secretName: secret } of ingress.spec?.tls ?? []) {
       for (const host of hosts.length === 0 ? all : hosts.flatMap((text) => parseHostPattern(text) ?? [])) {
         this.tlsHosts.add(host);
-        if (secret && !this.certificates.has(host)) {
+        if (secret && !this.certificates.has(host) && this.addSecret(ingress, secret)) {
           this.certificates.set(host, { host, namespace, secret, isAutomatic });
         }
       }
     }
+  }
+
+  /** Returns false if the namespace has too many other Secrets. */
+  private addSecret(ingress: Ingress, secret: string): boolean {
+    const { namespace = "" } = ingress.metadata;
+    const names = this.secrets.get(namespace) ?? new Set();
+    if (names.size < MAX_SECRETS) this.secrets.set(namespace, names.add(secret));
+    if (names.has(secret)) return true;
+    const message = `Secret ${secret} is ignored: the Ingresses of a namespace may use at most ${MAX_SECRETS} Secrets`;
+    this.report(ingress, "CertificateUnavailable", message);
+    return false;
   }
 
   private report(ingress: Ingress, reason: string, message: string): void {

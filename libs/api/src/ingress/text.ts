@@ -40,7 +40,7 @@ export function parseCookieName(text: string): CookieName | undefined {
   return COOKIE.test(text) ? (text as CookieName) : undefined;
 }
 
-/** Returns whether a pattern includes a host or a narrower pattern. A wildcard stands for one label. */
-export function coversHost(pattern: HostPattern, host: HostPattern): boolean {
-  return pattern === host || pattern === `*${host.slice(Math.max(0, host.indexOf(".")))}`;
+/** Returns the wildcard that includes a host. It stands for one label. */
+export function wildcardOf(host: string): string {
+  return `*${host.slice(Math.max(0, host.indexOf(".")))}`;
 }

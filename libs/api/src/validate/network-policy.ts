@@ -6,11 +6,20 @@ import { validateSelector } from "./metadata.ts";
 import { portNameProblems, portNumberProblems } from "./names.ts";
 
 const TYPES = ["Egress", "Ingress"];
+/** Limit for the rules, peers and ports of one direction. A node applies all policies in one run of nft. */
+const ITEMS_MAX = 2000;
 
 export function validateNetworkPolicy({ spec }: NetworkPolicy, problems: Problems): void {
   if (spec === undefined) return;
   const { podSelector, ingress = [], egress = [], policyTypes = [] } = spec;
   if (podSelector !== undefined) validateSelector(podSelector, "spec.podSelector", problems);
+  for (const [path, items] of [
+    ["spec.ingress", ingress.reduce((sum, { ports = [], from = [] }) => sum + 1 + ports.length + from.length, 0)],
+    ["spec.egress", egress.reduce((sum, { ports = [], to = [] }) => sum + 1 + ports.length + to.length, 0)],
+  ] as const) {
+    if (items > ITEMS_MAX)
+      problems.forbidden(path, `may not have more than ${ITEMS_MAX} rules, peers and ports in total`);
+  }
   for (const [index, { ports, from }] of ingress.entries()) {
     const at = `spec.ingress[${index}]`;
     validatePorts(ports, `${at}.ports`, problems);

@@ -6,6 +6,7 @@ import {
   type KubeObject,
   NETWORKPOLICIES,
   type Resource,
+  SERVICES,
   applyDefaults,
   tableFor,
   validateCreate,
@@ -143,4 +144,28 @@ describe("a NetworkPolicy", () => {
   ])("%j: %j", (spec, expected) => {
     expect(problems(NETWORKPOLICIES, spec)).toEqual(expected);
   });
+});
+
+const times = (count: number, item: unknown): unknown[] => Array.from({ length: count }, () => item);
+
+it.each<[field: string, limit: number, resource: unknown, spec: (count: number) => object]>([
+  ["spec.rules", 1000, INGRESSES, (count) => ({ rules: times(count, {}) })],
+  ["spec.rules", 1000, INGRESSES, (count) => ({ rules: [{ http: { paths: times(count, path({})) } }] })],
+  ["spec.tls", 1000, INGRESSES, (count) => ({ ...rule({}), tls: [{ hosts: times(count, "a.example") }] })],
+  ["spec.tls", 100, INGRESSES, (count) => ({ rules: times(10, {}), tls: times(count, {}) })],
+  ["spec.ingress", 2000, NETWORKPOLICIES, (count) => ({ ingress: times(count, {}) })],
+  ["spec.egress", 1999, NETWORKPOLICIES, (count) => ({ egress: [{ ports: times(count, { port: 80 }) }] })],
+  [
+    "spec.loadBalancerSourceRanges",
+    2500,
+    SERVICES,
+    (count) => ({
+      type: "LoadBalancer",
+      ports: [80, 81].map((port) => ({ name: `p${port}`, port })),
+      loadBalancerSourceRanges: times(count, "192.0.2.0/24"),
+    }),
+  ],
+])("%s is limited to %i items, since nodes have rules for each", (field, limit, resource, spec) => {
+  expect(problems(resource, spec(limit))).toEqual([]);
+  expect(problems(resource, spec(limit + 1))).toEqual([expect.stringContaining(`${field}: `)]);
 });

@@ -31,10 +31,18 @@ const CONTROLLER_LENGTH = 250;
 const CONTROLLER_PATH = "[A-Za-z0-9/\\-._~%!$&'()*+,;=:]+";
 const IS_CONTROLLER_PATH = new RegExp(`^${CONTROLLER_PATH}$`);
 
+/** Limit for the paths of an Ingress, and for its hosts with TLS: the proxy of every node loads each. */
+const ENTRIES_MAX = 1000;
+
 export function validateIngress({ spec, status }: Ingress, problems: Problems): void {
   validateLoadBalancer(status, problems);
   if (spec === undefined) return;
   const { defaultBackend, rules = [], tls = [], ingressClassName } = spec;
+  const paths = rules.reduce((sum, { http }) => sum + (http?.paths?.length || 1), 0);
+  if (paths > ENTRIES_MAX) problems.forbidden("spec.rules", `may not have more than ${ENTRIES_MAX} paths in total`);
+  // An entry without hosts applies to those of all rules.
+  const secured = tls.reduce((sum, { hosts = [] }) => sum + (hosts.length || rules.length), 0);
+  if (secured > ENTRIES_MAX) problems.forbidden("spec.tls", `may not have more than ${ENTRIES_MAX} hosts in total`);
   if (rules.length === 0 && defaultBackend === undefined) {
     problems.invalid("spec", rules, "either `defaultBackend` or `rules` must be specified");
   }

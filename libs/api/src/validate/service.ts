@@ -13,6 +13,8 @@ const ADDRESSES_MAX = 100;
 const PORTS_MAX = 20_000;
 /** Limit for the ports of a Service, since each node has rules for each port and endpoint. */
 const SERVICE_PORTS_MAX = 500;
+/** Limit for source ranges times ports, since each node has a rule for each pair. */
+const SOURCE_RULES_MAX = 5000;
 
 /** Validates a Service. The allocator checks whether addresses and ports are free. */
 export function validateService({ spec, status }: Service, problems: Problems): void {
@@ -39,7 +41,10 @@ export function validateService({ spec, status }: Service, problems: Problems): 
     validateEndpointIp(ip, `spec.externalIPs[${index}]`, problems);
   }
   if (spec.loadBalancerIP) validateIp(spec.loadBalancerIP, "spec.loadBalancerIP", problems);
-  for (const [index, range] of (spec.loadBalancerSourceRanges ?? []).entries()) {
+  const ranges = spec.loadBalancerSourceRanges ?? [];
+  const maxRanges = Math.floor(SOURCE_RULES_MAX / Math.max(1, ports.length));
+  if (ranges.length > maxRanges) problems.tooMany("spec.loadBalancerSourceRanges", ranges.length, maxRanges);
+  for (const [index, range] of ranges.entries()) {
     if (!isCidr(range.trim())) {
       problems.invalid(`spec.loadBalancerSourceRanges[${index}]`, range, NOT_A_CIDR);
     }

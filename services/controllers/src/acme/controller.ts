@@ -136,8 +136,12 @@ export class AcmeController implements ReconcilerSpec {
       .list()
       .flatMap((node) => (isNodeReady(node) ? (internalIpv4(node) ?? []) : []));
     const expected = `probe.${thumbprintOf(account)}`;
-    const checks = addresses.flatMap((address) => hosts.map((host) => probe(address, host)));
-    return addresses.length > 0 && (await Promise.all(checks)).every((answer) => answer === expected);
+    // One host at a time bounds the open connections.
+    for (const host of hosts) {
+      const answers = await Promise.all(addresses.map((address) => probe(address, host)));
+      if (answers.some((answer) => answer !== expected)) return false;
+    }
+    return addresses.length > 0;
   }
 
   private async store(

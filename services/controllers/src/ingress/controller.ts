@@ -111,7 +111,8 @@ export class IngressController implements ReconcilerSpec {
   }
 
   private unusableSecrets(ingresses: readonly Ingress[], { certificates }: IngressPlan): IngressProblem[] {
-    return certificates.flatMap(({ namespace, secret }) => {
+    const bySecret = new Map(certificates.map((one) => [`${one.namespace}/${one.secret}`, one]));
+    return [...bySecret.values()].flatMap(({ namespace, secret }) => {
       const data = this.informers.secrets.get(namespace, secret)?.data;
       const text = (key: string): string => Buffer.from(data?.[key] ?? "", "base64").toString();
       if (data !== undefined && servingPair(text("tls.crt"), text("tls.key")) !== undefined) return [];

@@ -1,4 +1,4 @@
-import type { HostPattern, IngressCertificate } from "@trireme/api";
+import type { IngressCertificate } from "@trireme/api";
 import { servingPair } from "@trireme/pki";
 import type { KeyValues } from "../pods/environment.ts";
 import type { ConfigWatcher, WatchedConfig } from "../volumes/config-watch.ts";
@@ -31,17 +31,11 @@ export class Certificates {
 
   /** Returns the usable certificates, each once with all its hosts. */
   files(wanted: readonly IngressCertificate[]): CertificateFile[] {
-    const files = new Map<string, { readonly pem: string; readonly hosts: HostPattern[] }>();
-    for (const { host, namespace, secret } of wanted) {
-      const key = keyOf(namespace, secret);
+    return [...Map.groupBy(wanted, ({ namespace, secret }) => keyOf(namespace, secret))].flatMap(([key, group]) => {
       const data = this.watches.get(key)?.data;
-      const pem = files.get(key)?.pem ?? (data && certificateOf(data));
-      if (pem === undefined) continue;
-      const known = files.get(key) ?? { pem, hosts: [] };
-      files.set(key, known);
-      known.hosts.push(host);
-    }
-    return [...files.values()];
+      const pem = data && certificateOf(data);
+      return pem === undefined ? [] : [{ pem, hosts: group.map(({ host }) => host) }];
+    });
   }
 
   stop(): void {
