@@ -5,6 +5,7 @@ import { certificateApproval, certificateSigning } from "./certificates.ts";
 import { defaultTolerationSeconds } from "./default-tolerations.ts";
 import { limitRanger } from "./limit-ranger.ts";
 import { defaultIngressClass } from "./ingress-class.ts";
+import { ingressHosts } from "./ingress-hosts.ts";
 import { namespaceLifecycle } from "./namespace-lifecycle.ts";
 import { nodeRestriction } from "./node-restriction.ts";
 import { admissionChain } from "./plugin.ts";
@@ -44,6 +45,7 @@ export function createAdmission(parts: AdmissionParts): Admission {
     storageObjectInUseProtection,
     defaultStorageClass,
     defaultIngressClass,
+    ingressHosts(authorizer),
     priority,
     appArmorAnnotations,
     settings,

@@ -1,0 +1,65 @@
+import {
+  ANY_HOST,
+  INGRESSCLASSES,
+  INGRESSES,
+  type Ingress,
+  type IngressClass,
+  type Resource,
+  groupResource,
+  managedIngresses,
+  wildcardOf,
+} from "@trireme/api";
+import type { Authorizer } from "../auth/authorizer.ts";
+import { forbidden } from "../registry/errors.ts";
+import type { AdmissionPlugin } from "./plugin.ts";
+
+/**
+ * Rejects a host that is new to a namespace and in use by another one, unless the user may create Ingresses there as well. The
+ * proxies merge all Ingresses of a host, so the user would receive its requests, and its certificate from the ACME issuer.
+ */
+export function ingressHosts(authorizer: Authorizer): AdmissionPlugin {
+  return {
+    name: "IngressHosts",
+    appliesTo: ({ resource, subresource }) =>
+      groupResource(resource) === "ingresses.networking.k8s.io" && subresource === undefined,
+    validate({ cluster, object, resource, user }) {
+      const classes = [...cluster.list(INGRESSCLASSES as Resource)] as IngressClass[];
+      const stored = managedIngresses([...cluster.list(INGRESSES as Resource)] as Ingress[], classes);
+      const byNamespace = Map.groupBy(stored, ({ metadata }) => metadata.namespace);
+      const own = new Set(byNamespace.get(object.metadata.namespace)?.flatMap(hostsOf));
+      byNamespace.delete(object.metadata.namespace);
+      const added = new Set(
+        managedIngresses([object as Ingress], classes)
+          .flatMap(hostsOf)
+          .filter((host) => !own.has(host)),
+      );
+      if (added.size === 0) return [];
+      const byWildcard = new Map([...added].map((host) => [wildcardOf(host), host]));
+      const overlapping = (used: string): string | undefined =>
+        [used, wildcardOf(used), ANY_HOST].find((host) => added.has(host)) ?? byWildcard.get(used);
+      for (const [namespace, ingresses] of byNamespace) {
+        const host = ingresses.flatMap(hostsOf).map(overlapping).find(Boolean);
+        if (host === undefined) continue;
+        if (
+          authorizer.authorize(user, { verb: "create", group: resource.group, resource: resource.resource, namespace })
+            .allowed
+        )
+          continue;
+        const reason = `a host that matches "${host}" is in use by an Ingress of another namespace`;
+        throw forbidden(
+          resource,
+          object.metadata.name,
+          `${reason}; sharing it requires the permission to create Ingresses there`,
+        );
+      }
+      return [];
+    },
+  };
+}
+
+/** Returns the hosts of rules and certificates. A default backend without rules has all hosts. */
+function hostsOf({ spec }: Ingress): string[] {
+  const { rules = [], tls = [] } = spec ?? {};
+  const routed = rules.length === 0 ? [ANY_HOST] : rules.map(({ host }) => host || ANY_HOST);
+  return [...routed, ...tls.flatMap(({ hosts = [] }) => hosts)];
+}
