@@ -9,7 +9,7 @@ const MAX_LENGTH = 64 * 1024;
 
 /**
  * The start of supported keys, DER in hex. Others must not reach OpenSSL: while it parses a DSA or DH key it computes the
- * public key, which takes minutes for parameters of some kilobytes.
+ * public key, which takes seconds for a key of 5 KB, and grows with the cube of its size.
  */
 const KEY_FORMATS = [
   "02010002", // PKCS #1
