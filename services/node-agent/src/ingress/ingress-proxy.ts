@@ -32,8 +32,6 @@ import { type ServerState, assignSlots, serverCommands } from "./slots.ts";
 
 /** Minimum interval between updates. */
 const GAP_MS = 500;
-/** Longest time for which further changes postpone an update. */
-const MAX_POSTPONE_MS = 5000;
 /** Minimum interval between reloads: each starts a worker, and old workers keep their connections. */
 const RELOAD_GAP_MS = 3000;
 /** Delay after a failure, doubling up to the interval of refreshes. */
@@ -81,7 +79,6 @@ export class IngressProxy {
   private failures = 0;
   private isSyncing = false;
   private isStale = false;
-  private staleSince = 0;
   private stopped = false;
   private cancel: (() => void) | undefined;
 
@@ -136,10 +133,8 @@ export class IngressProxy {
   }
 
   private requestUpdate(): void {
-    const now = this.options.clock.monotonic();
-    if (!this.isStale) this.staleSince = now;
     this.isStale = true;
-    if (!this.isSyncing && now - this.staleSince < MAX_POSTPONE_MS) this.schedule(GAP_MS);
+    if (!this.isSyncing) this.schedule(GAP_MS);
   }
 
   private schedule(delay: number): void {
