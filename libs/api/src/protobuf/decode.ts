@@ -73,8 +73,7 @@ function decodeMessage(message: Message, bytes: Uint8Array, above: Nesting): Rec
       Object.defineProperty(map, key, { value, enumerable: true, configurable: true, writable: true });
     } else {
       const value = decodeValue(of, wire.value, within);
-      const isZero = value === "" || value === 0 || value === false;
-      if (value === undefined || (isZero && field.presence !== "required" && !field.definition.explicit)) {
+      if (value === undefined || field.omits(value)) {
         delete result[name];
       } else {
         result[name] = value;

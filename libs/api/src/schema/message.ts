@@ -148,6 +148,13 @@ export class Field<T, N extends Presence = "optional"> {
     return this.with({ embedded: { number, message } });
   }
 
+  /** Whether a scalar is the same as an absent field, so that Go's JSON encoding omits it. */
+  omits(value: unknown): boolean {
+    const { explicit, of } = this.definition;
+    if (explicit || of === "intOrString" || this.presence === "required") return false;
+    return value === "" || value === 0 || value === false;
+  }
+
   private with(change: Partial<FieldDefinition>): Field<T, N> {
     return new Field<T, N>({ ...this.definition, ...change }, this.presence);
   }
