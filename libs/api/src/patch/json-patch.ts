@@ -45,14 +45,14 @@ export function jsonPatch(document: unknown, operations: unknown): unknown {
         at.add(structuredClone(operation.value));
         break;
       case "replace":
-        at.get();
+        at.getOrNull();
         at.replace(structuredClone(operation.value));
         break;
       case "remove":
         at.remove();
         break;
       case "test":
-        if (!jsonEqual(at.get(), operation.value ?? null))
+        if (!jsonEqual(at.getOrNull(), operation.value ?? null))
           fail(index, `test failed: the value at "${operation.path}" differs`);
         break;
       case "move": {
@@ -124,6 +124,11 @@ class Pointer {
 
   get(): unknown {
     return this.child(this.container, this.key);
+  }
+
+  /** Returns null for a missing field of an object. Kubernetes deviates from the RFC in this way, and clients rely on it. */
+  getOrNull(): unknown {
+    return isObject(this.container) && !Object.hasOwn(this.container, this.key) ? null : this.get();
   }
 
   add(value: unknown): void {

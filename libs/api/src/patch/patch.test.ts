@@ -158,6 +158,15 @@ describe("jsonPatch", () => {
     expect(jsonPatch({ a: 1 }, [{ op: "replace", path: "", value: 2 }])).toBe(2);
   });
 
+  it("tests and replaces a missing field like a null one", () => {
+    const operations = [
+      { op: "test", path: "/a", value: null },
+      { op: "replace", path: "/a", value: 1 },
+    ];
+    expect(jsonPatch({}, operations)).toEqual({ a: 1 });
+    expect(() => jsonPatch({ a: 1 }, operations)).toThrow("differs");
+  });
+
   it("reports which operation failed and why", () => {
     const run =
       (...operations: object[]) =>
