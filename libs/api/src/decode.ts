@@ -97,6 +97,9 @@ function checkKind(schema: Message, value: Record<string, unknown>): void {
   }
 }
 
+/** As in Go, null in a list or map is the zero value of its type. Templates of charts produce it for unset values. */
+const ZERO_VALUES: Readonly<Record<string, string>> = { string: "", bytes: "", quantity: "0" };
+
 class Decoder {
   readonly wrong: { field: string; message: string }[] = [];
   /** Unknown and repeated fields in the order of the document, in Kubernetes' wording. */
@@ -186,14 +189,13 @@ class Decoder {
       const itemPath = `${path}.${key}`;
       this.checkRepeated(itemPath);
       if (FORBIDDEN_KEYS.has(key)) this.report(itemPath, "the key is not allowed");
-      // As in Go, null in a map of strings is an empty string.
-      else if (item === null && of === "string") result[key] = "";
       else result[key] = this.value(of, item, itemPath, depth + 1);
     }
     return result;
   }
 
-  private value(of: Field<unknown>["definition"]["of"], value: unknown, path: string, depth: number): unknown {
+  private value(of: Field<unknown>["definition"]["of"], given: unknown, path: string, depth: number): unknown {
+    const value = given ?? (typeof of === "string" ? (ZERO_VALUES[of] ?? null) : {});
     if (depth > MAX_DEPTH) return this.report(path, `nested deeper than ${MAX_DEPTH} levels`);
     if (of === "any") {
       if (!isObject(value)) return this.report(path, `expected an object, got ${describeValue(value)}`);

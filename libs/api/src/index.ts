@@ -48,7 +48,7 @@ export { strategicMergePatch } from "./patch/strategic.ts";
 export { type ApplyRequest, serverSideApply, trackUpdate } from "./apply/apply.ts";
 export { customResourcesOf } from "./custom-resources/resources.ts";
 export { CLEANUP_FINALIZER, conditionOf, withDefinitionStatus, withTerminating } from "./custom-resources/status.ts";
-export { valueAt } from "./custom-resources/json-path.ts";
+export { parseJsonPath, valueAt } from "./custom-resources/json-path.ts";
 export { aggregatedDiscovery, apiGroup, apiGroupList, apiResourceList, apiVersions } from "./discovery.ts";
 export { openApiV2, openApiV3, openApiV3Index } from "./openapi/openapi.ts";
 export { humanDuration } from "./table/age.ts";

@@ -47,6 +47,7 @@ export interface Resource<T extends KubeObject = KubeObject> {
 export interface CustomKind {
   /** Name of the CustomResourceDefinition. */
   readonly definition: string;
+  readonly listKind: string | undefined;
   /** The resource in all served versions. */
   readonly versions: readonly Resource[];
   /** Whether the definition is being deleted, and no objects can be created. */

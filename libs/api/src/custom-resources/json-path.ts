@@ -10,6 +10,7 @@ export type JsonPath = readonly Step[];
 type Step =
   | { readonly type: "field"; readonly name: string }
   | { readonly type: "index"; readonly index: number }
+  | { readonly type: "slice"; readonly start: number; readonly end: number }
   | { readonly type: "all" }
   | { readonly type: "filter"; readonly path: readonly string[]; readonly equal: boolean; readonly value: string };
 
@@ -20,6 +21,7 @@ const FIELD = /\.((?:[^.[\]\\{}\s]|\\.)+)/y;
 const QUOTED_FIELD = /\[(?:'([^']+)'|"([^"]+)")\]/y;
 /** As in Kubernetes, `[]` is the first item. */
 const INDEX = /\[((?:-?\d{1,9})?)\]/y;
+const SLICE = /\[(-?\d{1,9})?:(-?\d{1,9})?\]/y;
 const ALL = /\[\*\]|\.\*/y;
 const FILTER = /\[\?\(\s*@((?:\.[\w-]+)*)\s*(==|!=)\s*(?:'([^']*)'|"([^"]*)"|(true|false|-?\d+))\s*\)\]/y;
 
@@ -36,11 +38,15 @@ export function parseJsonPath(text: string): JsonPath | undefined {
   };
   while (at < text.length && steps.length < MAX_STEPS) {
     let found: RegExpExecArray | undefined;
+    if (text.startsWith(".[", at)) at++;
     if (match(ALL) !== undefined) steps.push({ type: "all" });
     else if ((found = match(FIELD)) !== undefined) steps.push({ type: "field", name: unescaped(found[1]!) });
-    else if ((found = match(QUOTED_FIELD)) !== undefined) steps.push({ type: "field", name: (found[1] ?? found[2])! });
+    else if ((found = match(QUOTED_FIELD)) !== undefined)
+      steps.push({ type: "field", name: unescaped((found[1] ?? found[2])!) });
     else if ((found = match(INDEX)) !== undefined) steps.push({ type: "index", index: Number(found[1]) });
-    else if ((found = match(FILTER)) !== undefined) {
+    else if ((found = match(SLICE)) !== undefined) {
+      steps.push({ type: "slice", start: Number(found[1] ?? 0), end: Number(found[2] ?? Infinity) });
+    } else if ((found = match(FILTER)) !== undefined) {
       const value = (found[3] ?? found[4] ?? found[5])!;
       steps.push({ type: "filter", path: found[1]!.split(".").slice(1), equal: found[2] === "==", value });
     } else return undefined;
@@ -74,6 +80,8 @@ function follow(step: Step, value: unknown): unknown[] {
       return isObject(value) ? [ownValue(value, step.name)] : [];
     case "index":
       return Array.isArray(value) ? [value.at(step.index)] : [];
+    case "slice":
+      return Array.isArray(value) ? value.slice(step.start, step.end) : [];
     case "all":
       return Array.isArray(value) ? value : isObject(value) ? Object.values(value) : [];
     case "filter":

@@ -16,7 +16,7 @@ const AGE: CustomResourceColumnDefinition = {
 
 /** Returns the printer for the columns of a CustomResourceDefinition. */
 export function printerOf(definitions: readonly CustomResourceColumnDefinition[] = [AGE]): PrinterOf<KubeObject> {
-  const columns = definitions.map(({ jsonPath, type }) => ({ path: parseJsonPath(jsonPath) ?? [], type }));
+  const columns = definitions.map(({ jsonPath, type }) => ({ path: parseJsonPath(jsonPath), type }));
   return {
     columns: [
       NAME,
@@ -30,7 +30,7 @@ export function printerOf(definitions: readonly CustomResourceColumnDefinition[]
     ],
     cells: (object, now) => [
       object.metadata.name,
-      ...columns.map(({ path, type }) => cellOf(type, firstAt(path, object), now)),
+      ...columns.map(({ path, type }) => cellOf(type, path && firstAt(path, object), now)),
     ],
   };
 }

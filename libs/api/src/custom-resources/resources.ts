@@ -157,6 +157,7 @@ function customKindOf(definition: Definition, version: Version, schemaOf: () => 
   const pathOf = (path: string): readonly string[] => fieldsOfPath(parseJsonPath(path)) ?? [];
   return {
     definition: name,
+    listKind: definition.status?.acceptedNames?.listKind,
     isTerminating: deletionTimestamp !== undefined,
     warning: version.deprecated === true ? deprecationOf(definition, version) : undefined,
     prune(object) {

@@ -30,7 +30,8 @@ function checkNode(schema: JsonSchema, path: string, position: Position, problem
   checkResourceFields(schema, path, position, problems);
   checkMapType(schema, path, problems);
   checkListType(schema, path, problems);
-  checkJunctors(schema, schema, path, path, problems);
+  // Kubernetes requires a declaration only for the fields that the root restricts.
+  checkJunctors(schema, position.level === "root" ? schema : "any", path, path, problems);
   const { items, properties, additionalProperties } = schema;
   const next: Position = { ...position, level: "field" };
   if (items) checkNode(items, `${path}.items`, { ...next, level: "item" }, problems);
@@ -133,7 +134,7 @@ function checkResourceFields(schema: JsonSchema, path: string, position: Positio
 /** Checks the schemas in allOf, anyOf, oneOf and not. `spine` declares the fields that they restrict. */
 function checkJunctors(
   schema: JsonSchema,
-  spine: JsonSchema,
+  spine: JsonSchema | "any",
   path: string,
   spinePath: string,
   problems: Problems,
@@ -167,7 +168,7 @@ const FORBIDDEN = new Map<keyof JsonSchema, string>([
 /** Checks a schema that restricts values whose structure is declared elsewhere, in `spine`. */
 function checkRestriction(
   schema: JsonSchema,
-  spine: JsonSchema | undefined,
+  spine: JsonSchema | "any" | undefined,
   path: string,
   spinePath: string,
   problems: Problems,
@@ -180,11 +181,12 @@ function checkRestriction(
     if (isNonZero(schema[name])) problems.forbidden(`${path}.${name}`, `must be ${expected} to be structural`);
   }
   checkJunctors(schema, spine, path, spinePath, problems);
-  if (schema.items) checkRestriction(schema.items, spine.items, `${path}.items`, `${spinePath}.items`, problems);
+  const items = spine === "any" ? spine : spine.items;
+  if (schema.items) checkRestriction(schema.items, items, `${path}.items`, `${spinePath}.items`, problems);
   for (const [name, property] of Object.entries(schema.properties ?? {})) {
     const at = `properties[${name}]`;
     if (name === "metadata") problems.forbidden(`${path}.${at}`, "must not be specified in a nested context");
-    const declared = ownValue(spine.properties, name);
+    const declared = spine === "any" ? spine : ownValue(spine.properties, name);
     checkRestriction(property, declared, `${path}.${at}`, `${spinePath}.${at}`, problems);
   }
 }

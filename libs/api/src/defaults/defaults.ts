@@ -41,9 +41,20 @@ import { defaultPersistentVolume, defaultPersistentVolumeClaim, defaultStorageCl
 export function applyDefaults<T extends KubeObject>(resource: Resource<T>, object: T): T {
   object.metadata ??= { name: "" };
   if (resource.custom !== undefined) return resource.custom.withDefaults(object) as T;
+  if (OPTIONAL_SPEC.has(resource.kind)) (object as { spec?: object }).spec ??= {};
   SETTERS.get(`${resource.group}/${resource.kind}`)?.(object);
   return object;
 }
+
+/** Kinds that are valid with an empty spec, which manifests may omit. */
+const OPTIONAL_SPEC: ReadonlySet<string> = new Set([
+  "CSIDriver",
+  "Lease",
+  "LimitRange",
+  "NetworkPolicy",
+  "PodDisruptionBudget",
+  "ResourceQuota",
+]);
 
 type Setter = (object: KubeObject) => void;
 const setter = <T extends KubeObject>(set: (object: T) => void): Setter => set as unknown as Setter;

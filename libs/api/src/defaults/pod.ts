@@ -69,6 +69,7 @@ function defaultHttpGet(handler: LifecycleHandler | Probe): void {
   if (!handler.httpGet) return;
   handler.httpGet.path ||= "/";
   handler.httpGet.scheme ||= "HTTP";
+  for (const header of handler.httpGet.httpHeaders ?? []) header.value ??= "";
 }
 
 function requestsFromLimits(container: Container): void {

@@ -1,7 +1,13 @@
-import type { Pod, PodAffinityTerm, ResourceQuotaSpec, ScopedResourceSelectorRequirement } from "../kinds.ts";
+import type {
+  PersistentVolumeClaim,
+  Pod,
+  PodAffinityTerm,
+  ResourceQuotaSpec,
+  ScopedResourceSelectorRequirement,
+} from "../kinds.ts";
 import type { KubeObject, Resource } from "../resource.ts";
 
-/** Scopes of quotas. All select pods. */
+/** Scopes of quotas. The last one selects claims, the others pods. */
 export const QUOTA_SCOPES = [
   "BestEffort",
   "CrossNamespacePodAffinity",
@@ -9,6 +15,7 @@ export const QUOTA_SCOPES = [
   "NotTerminating",
   "PriorityClass",
   "Terminating",
+  "VolumeAttributesClass",
 ] as const;
 
 /** Whether a quota with these scopes counts the object. */
@@ -22,11 +29,22 @@ export function quotaSelects(
     ...(spec.scopeSelector?.matchExpressions ?? []),
   ];
   if (scopes.length === 0) return true;
-  return resource.group === "" && resource.resource === "pods" && scopes.every((one) => matches(one, object as Pod));
+  if (resource.group !== "") return false;
+  if (resource.resource === "persistentvolumeclaims") {
+    const name = (object as PersistentVolumeClaim).spec?.volumeAttributesClassName;
+    return scopes.every((one) => one.scopeName === "VolumeAttributesClass" && matchesClass(one, name));
+  }
+  return resource.resource === "pods" && scopes.every((one) => matches(one, object as Pod));
 }
 
-function matches({ scopeName, operator, values = [] }: ScopedResourceSelectorRequirement, pod: Pod): boolean {
-  switch (scopeName) {
+function matchesClass({ operator, values = [] }: ScopedResourceSelectorRequirement, name = ""): boolean {
+  if (operator === "In") return values.includes(name);
+  if (operator === "NotIn") return !values.includes(name);
+  return (name !== "") === (operator === "Exists");
+}
+
+function matches(scope: ScopedResourceSelectorRequirement, pod: Pod): boolean {
+  switch (scope.scopeName) {
     case "BestEffort":
       return isBestEffort(pod);
     case "NotBestEffort":
@@ -39,12 +57,8 @@ function matches({ scopeName, operator, values = [] }: ScopedResourceSelectorReq
       return affinityTerms(pod).some(
         ({ namespaces = [], namespaceSelector }) => namespaces.length > 0 || namespaceSelector !== undefined,
       );
-    case "PriorityClass": {
-      const name = pod.spec.priorityClassName ?? "";
-      if (operator === "In") return values.includes(name);
-      if (operator === "NotIn") return !values.includes(name);
-      return (name !== "") === (operator === "Exists");
-    }
+    case "PriorityClass":
+      return matchesClass(scope, pod.spec.priorityClassName);
     default:
       return false;
   }

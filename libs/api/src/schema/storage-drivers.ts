@@ -6,7 +6,7 @@ import { LabelSelector, ObjectMeta } from "./meta.ts";
 const storage = packageOf("io.k8s.api.storage.v1", "storage.k8s.io", "v1");
 
 export const StorageTokenRequest = storage("TokenRequest", {
-  audience: str(1).required(),
+  audience: str(1).required().explicit(),
   expirationSeconds: int64(2).explicit(),
 });
 

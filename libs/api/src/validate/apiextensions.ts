@@ -112,7 +112,7 @@ function validateVersion(version: Version, path: string, problems: Problems): vo
   for (const [index, { type, jsonPath }] of additionalPrinterColumns.entries()) {
     const at = `${path}.additionalPrinterColumns[${index}]`;
     if (type && !COLUMN_TYPES.includes(type)) problems.notSupported(`${at}.type`, type, COLUMN_TYPES);
-    if (jsonPath && parseJsonPath(jsonPath) === undefined) {
+    if (jsonPath && !jsonPath.startsWith(".") && parseJsonPath(jsonPath) === undefined) {
       problems.invalid(`${at}.jsonPath`, jsonPath, "must be a simple json path, such as .spec.replicas");
     }
   }

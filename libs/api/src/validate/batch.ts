@@ -1,4 +1,4 @@
-import type { CronJob, Job, JobSpec } from "../kinds.ts";
+import type { CronJob, Job, JobSpec, PodTemplateSpec } from "../kinds.ts";
 import { parseCronSchedule } from "../schedule/cron.ts";
 import { timeZoneOffsets } from "../schedule/time-zone.ts";
 import type { Problems } from "./field-error.ts";
@@ -85,12 +85,24 @@ function validateCounts(spec: JobSpec, path: string, problems: Problems): void {
 }
 
 const IMMUTABLE = [
-  ...(["selector", "completions", "completionMode", "template", "managedBy"] as const),
+  ...(["selector", "completions", "completionMode", "managedBy"] as const),
   ...(["podFailurePolicy", "backoffLimitPerIndex", "successPolicy"] as const),
 ];
 
-export function validateJobUpdate({ spec }: Job, { spec: old }: Job, problems: Problems): void {
+export function validateJobUpdate({ spec }: Job, { spec: old, status }: Job, problems: Problems): void {
   for (const key of IMMUTABLE) {
     immutable(`spec.${key}`, spec?.[key], old?.[key], problems);
   }
+  const isQueued = old?.suspend === true && status?.startTime === undefined;
+  const [template, before] = [spec, old].map((one) => (isQueued ? withoutScheduling(one?.template) : one?.template));
+  immutable("spec.template", template, before, problems);
+}
+
+/** Returns a template without the fields that a queue controller may set before it starts the Job. */
+function withoutScheduling({ metadata, spec }: Partial<PodTemplateSpec> = {}): object {
+  const affinity = { ...spec?.affinity, nodeAffinity: {} };
+  return {
+    metadata: { ...metadata, labels: {}, annotations: {} },
+    spec: { ...spec, affinity, nodeSelector: {}, tolerations: [], schedulingGates: [] },
+  };
 }

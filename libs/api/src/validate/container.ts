@@ -19,6 +19,8 @@ export interface ContainerContext {
   readonly init: boolean;
 }
 
+const RESTART_POLICIES = ["Always", "Never", "OnFailure"];
+
 export function validateContainer(c: Container, path: string, context: ContainerContext, problems: Problems): void {
   if (c.name) problems.each(`${path}.name`, c.name, dnsLabelProblems(c.name));
   if (!c.image) problems.required(`${path}.image`);
@@ -30,8 +32,8 @@ export function validateContainer(c: Container, path: string, context: Container
   validateMounts(c, path, context, problems);
   validateResources(c.resources, `${path}.resources`, problems);
   validateProbes(c, path, context, problems);
-  if (context.init && c.restartPolicy && c.restartPolicy !== "Always" && !c.restartPolicyRules?.length) {
-    problems.notSupported(`${path}.restartPolicy`, c.restartPolicy, ["Always"]);
+  if (c.restartPolicy && !RESTART_POLICIES.includes(c.restartPolicy)) {
+    problems.notSupported(`${path}.restartPolicy`, c.restartPolicy, RESTART_POLICIES);
   }
   const security = c.securityContext;
   for (const key of ["runAsUser", "runAsGroup"] as const) {

@@ -9,7 +9,7 @@ import { configKeyProblems, dnsSubdomainProblems, qualifiedNameProblems } from "
 
 /** Limit for the values of a ConfigMap or Secret: 1 MiB, as in Kubernetes. */
 const CONFIG_BYTES = 1024 * 1024;
-/** Limit for the message of an Event, as in Kubernetes. */
+/** Limit for the message of an Event with `eventTime`, as in Kubernetes. */
 const EVENT_MESSAGE_BYTES = 1024;
 
 export function validateConfigMap({ data = {}, binaryData = {} }: ConfigMap, problems: Problems): void {
@@ -49,7 +49,7 @@ export function validateSecret({ data = {}, type = "Opaque", metadata }: Secret,
   if (type === "kubernetes.io/dockerconfigjson" && dockerConfig !== undefined && !isJson(dockerConfig)) {
     problems.invalid("data[.dockerconfigjson]", "<secret contents redacted>", "must hold JSON");
   }
-  if (type === "kubernetes.io/basic-auth" && !data["username"] && !data["password"]) {
+  if (type === "kubernetes.io/basic-auth" && data["username"] === undefined && data["password"] === undefined) {
     problems.required("data[username]");
     problems.required("data[password]");
   }
@@ -144,7 +144,7 @@ export function validateLease({ spec }: Lease, problems: Problems): void {
 }
 
 /** Validates an Event, which must be in the namespace of its object. */
-export function validateEvent({ metadata, involvedObject, message = "" }: Event, problems: Problems): void {
+export function validateEvent({ metadata, involvedObject, eventTime, message = "" }: Event, problems: Problems): void {
   const about = involvedObject?.namespace;
   if (about && about !== metadata.namespace) {
     problems.invalid("involvedObject.namespace", about, "does not match event.namespace");
@@ -153,5 +153,5 @@ export function validateEvent({ metadata, involvedObject, message = "" }: Event,
   if (!about && metadata.namespace !== "default" && metadata.namespace !== "kube-system") {
     problems.invalid("involvedObject.namespace", "", "does not match event.namespace");
   }
-  if (message.length > EVENT_MESSAGE_BYTES) problems.tooLong("message", EVENT_MESSAGE_BYTES);
+  if (eventTime !== undefined && message.length > EVENT_MESSAGE_BYTES) problems.tooLong("message", EVENT_MESSAGE_BYTES);
 }

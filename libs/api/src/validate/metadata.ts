@@ -40,6 +40,8 @@ function nameCheckOf({ group, kind }: Resource): (name: string) => string[] {
   // Their rules require an address, or `<version>.<group>`.
   if (kind === "IPAddress" || kind === "APIService") return pathSegmentProblems;
   if (group !== "") return dnsSubdomainProblems;
+  // Events are named after their object, which may be a role.
+  if (kind === "Event") return pathSegmentProblems;
   if (kind === "Namespace") return dnsLabelProblems;
   return kind === "Service" ? dns1035LabelProblems : dnsSubdomainProblems;
 }

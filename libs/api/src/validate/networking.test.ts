@@ -68,7 +68,7 @@ describe("an Ingress", () => {
   it("has one class", () => {
     const spec = { defaultBackend: service, ingressClassName: "a" };
     expect(problems(INGRESSES, spec, { "kubernetes.io/ingress.class": "b" })).toEqual([
-      'metadata.annotations.kubernetes.io/ingress.class: Invalid value: "b": can not be set when the class field is also set',
+      'metadata.annotations.kubernetes.io/ingress.class: Invalid value: "b": must match `ingressClassName` when both are specified',
     ]);
   });
 

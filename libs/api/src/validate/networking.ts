@@ -60,8 +60,8 @@ export function validateIngress({ spec, status }: Ingress, problems: Problems): 
 /** Rejects a new Ingress with two classes. */
 export function validateIngressCreate({ metadata, spec }: Ingress, problems: Problems): void {
   const annotation = metadata.annotations?.[INGRESS_CLASS_ANNOTATION];
-  if (annotation === undefined || spec?.ingressClassName === undefined) return;
-  const message = "can not be set when the class field is also set";
+  if (annotation === undefined || (spec?.ingressClassName ?? annotation) === annotation) return;
+  const message = "must match `ingressClassName` when both are specified";
   problems.invalid(`metadata.annotations.${INGRESS_CLASS_ANNOTATION}`, annotation, message);
 }
 

@@ -165,9 +165,9 @@ function validateDns({ dnsConfig, dnsPolicy }: PodSpec, path: string, problems: 
   }
 }
 
-/** Search domains may contain labels that start with an underscore, like SRV names. */
+/** Search domains may contain underscores, like SRV names. */
 function searchProblems(search: string): string[] {
-  return dnsSubdomainProblems(search.replaceAll(/(^|\.)_/g, "$1"));
+  return dnsSubdomainProblems(search.replaceAll(/(^|\.)_/g, "$1").replaceAll("_", "-"));
 }
 
 function validateAffinity({ affinity }: PodSpec, path: string, problems: Problems): void {
@@ -227,7 +227,18 @@ export function validatePodUpdate(pod: Pod, old: Pod, problems: Problems): void 
   if (oldDeadline !== undefined && (deadline === undefined || deadline > oldDeadline)) {
     problems.invalid("spec.activeDeadlineSeconds", deadline ?? null, "must be less than or equal to previous value");
   }
-  const changed = firstDifference(comparable(pod.spec), comparable(old.spec), "spec");
+  const gates = new Set(old.spec.schedulingGates?.map(({ name }) => name));
+  for (const [index, { name }] of (pod.spec.schedulingGates ?? []).entries()) {
+    if (gates.has(name)) continue;
+    problems.forbidden(
+      `spec.schedulingGates[${index}].name`,
+      `only deletion is allowed, but found new scheduling gate '${name}'`,
+    );
+  }
+  // The node selector of a gated pod may get more labels.
+  const { nodeSelector } = pod.spec;
+  const added = gates.size > 0 && nodeSelector && { nodeSelector: { ...nodeSelector, ...old.spec.nodeSelector } };
+  const changed = firstDifference(comparable(pod.spec), comparable({ ...old.spec, ...added }), "spec");
   if (changed !== undefined) {
     problems.forbidden(
       "spec",
@@ -289,7 +300,8 @@ function comparable(spec: PodSpec): unknown {
   const copy: PodSpec = { ...spec, containers: withoutImage(spec.containers)! };
   const init = withoutImage(spec.initContainers);
   if (init !== undefined) copy.initContainers = init;
-  for (const key of ["activeDeadlineSeconds", "tolerations", "ephemeralContainers"] as const) delete copy[key];
+  for (const key of ["activeDeadlineSeconds", "tolerations", "ephemeralContainers", "schedulingGates"] as const)
+    delete copy[key];
   return copy;
 }
 

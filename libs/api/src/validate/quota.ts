@@ -43,8 +43,12 @@ export function validateResourceQuota({ spec }: ResourceQuota, problems: Problem
   validateScopes(names, path, spec, problems);
   for (const [index, { scopeName, operator, values = [] }] of selected.entries()) {
     const at = `${path}[${index}]`;
-    if (scopeName !== "PriorityClass" && operator !== "Exists") {
-      problems.invalid(`${at}.operator`, operator, "must be 'Exists' unless the scope is PriorityClass");
+    if (scopeName !== "PriorityClass" && scopeName !== "VolumeAttributesClass" && operator !== "Exists") {
+      problems.invalid(
+        `${at}.operator`,
+        operator,
+        "must be 'Exists' unless the scope is PriorityClass or VolumeAttributesClass",
+      );
     } else if (operator === "In" || operator === "NotIn") {
       const detail = "must be at least one value when `operator` is 'In' or 'NotIn' for scope selector";
       if (values.length === 0) problems.required(`${at}.values`, detail);
@@ -68,6 +72,13 @@ function isQuotaResource(name: string): boolean {
   return COMPUTE.has(name) || COUNTS.has(name) || STORAGE.has(name) || /^(requests\.)?hugepages-/.test(name);
 }
 
+/** Only standard names are restricted, as in Kubernetes. */
+function isInScope(name: string, scope: string): boolean {
+  if (name.includes("/")) return true;
+  if (scope === "VolumeAttributesClass") return name === "persistentvolumeclaims" || name === "requests.storage";
+  return name === "pods" || (scope !== "BestEffort" && COMPUTE.has(name));
+}
+
 function validateScopes(
   scopes: readonly string[],
   at: string,
@@ -78,7 +89,7 @@ function validateScopes(
   for (const scope of new Set(scopes)) {
     const isSupported = (QUOTA_SCOPES as readonly string[]).includes(scope);
     if (!isSupported) problems.invalid(at, scopes, "unsupported scope");
-    else if (resources.some((name) => name !== "pods" && (scope === "BestEffort" || !COMPUTE.has(name)))) {
+    else if (resources.some((name) => !isInScope(name, scope))) {
       problems.invalid(at, scopes, "unsupported scope applied to resource");
     }
   }

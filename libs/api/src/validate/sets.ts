@@ -15,7 +15,8 @@ export function validateDaemonSet({ spec }: DaemonSet, problems: Problems): void
   validateSteps(rolling, at, problems);
   if (rolling === undefined) return;
   if (rolling.maxSurge !== undefined && !isZero(rolling.maxSurge)) {
-    problems.forbidden(`${at}.maxSurge`, "is not supported by this cluster yet");
+    if (isZero(rolling.maxUnavailable)) return;
+    problems.invalid(`${at}.maxSurge`, rolling.maxSurge, "may not be set when maxUnavailable is non-zero");
   } else if (isZero(rolling.maxUnavailable)) {
     problems.invalid(`${at}.maxUnavailable`, rolling.maxUnavailable, "cannot be 0 when maxSurge is 0");
   }
@@ -30,9 +31,7 @@ export function validateStatefulSet({ spec }: StatefulSet, problems: Problems): 
   notNegative(spec.ordinals?.start, "spec.ordinals.start", problems);
   const rolling = spec.updateStrategy?.rollingUpdate;
   notNegative(rolling?.partition, "spec.updateStrategy.rollingUpdate.partition", problems);
-  if (rolling?.maxUnavailable !== undefined && rolling.maxUnavailable !== 1) {
-    problems.forbidden("spec.updateStrategy.rollingUpdate.maxUnavailable", "only 1 is supported by this cluster yet");
-  }
+  validateSteps(rolling, "spec.updateStrategy.rollingUpdate", problems);
   for (const [index, template] of (spec.volumeClaimTemplates ?? []).entries()) {
     const at = `spec.volumeClaimTemplates[${index}]`;
     if (!template.metadata?.name) problems.required(`${at}.metadata.name`);

@@ -1,3 +1,4 @@
+import { withEmptyFields } from "../defaults/empty-fields.ts";
 import type { KubeObject, Resource } from "../resource.ts";
 import type { CustomResourceDefinition } from "../schema/apiextensions.ts";
 import type { Message } from "../schema/message.ts";
@@ -83,6 +84,7 @@ import {
   validatePodTemplate,
   validateWorkloadUpdate,
 } from "./workloads.ts";
+import { withoutZeroValues } from "./zero-values.ts";
 
 interface Rules {
   /** Rules for creates and updates. */
@@ -199,11 +201,24 @@ export function validateUpdate<T extends KubeObject>(resource: Resource<T>, obje
   validateState(resource, object, state);
   const problems = new Problems();
   validateMetadataUpdate(object, old, problems);
-  rulesOf(resource)?.update?.(object, old, problems);
+  validateChanges(resource, object, old, problems);
   if (state.list.length === 0) return problems.list;
   const before = new Problems();
   validateState(resource, old, before);
   return [...newErrors(object, state.list, old, before.list), ...problems.list];
+}
+
+/** Checks immutable fields. Go clients add and omit zero values in the objects that they update, which is no change. */
+function validateChanges(resource: Resource, object: KubeObject, old: KubeObject, problems: Problems): void {
+  const update = rulesOf(resource)?.update;
+  if (update === undefined) return;
+  // Most updates pass without the copies below.
+  const literal = new Problems();
+  update(object, old, literal);
+  if (literal.list.length === 0) return;
+  const normalized = (one: KubeObject): KubeObject =>
+    withoutZeroValues(resource.schema, withEmptyFields(resource, one));
+  update(normalized(object), normalized(old), problems);
 }
 
 function rulesOf({ group, kind }: Resource): Rules | undefined {

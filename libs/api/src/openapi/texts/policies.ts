@@ -72,11 +72,11 @@ export const REQUEST_POLICY_TEXTS: readonly Text[] = [
     nominalConcurrencyShares: "Share of the server's capacity. Default: 30.",
   }),
   text(PriorityLevelConfigurationStatus, "State of a priority level.", CONDITIONS),
-  text(ValidatingWebhookConfiguration, `Webhooks that accept or reject requests. ${UNENFORCED}`, {
+  text(ValidatingWebhookConfiguration, "Webhooks that accept or reject requests.", {
     webhooks: "Webhooks by name.",
   }),
   text(ValidatingWebhook, "Webhook that accepts or rejects requests.", WEBHOOK),
-  text(MutatingWebhookConfiguration, `Webhooks that change objects. ${UNENFORCED}`, { webhooks: "Webhooks by name." }),
+  text(MutatingWebhookConfiguration, "Webhooks that change objects.", { webhooks: "Webhooks by name." }),
   text(MutatingWebhook, "Webhook that changes objects.", {
     ...WEBHOOK,
     reinvocationPolicy: "Whether the webhook is called again after other changes: Never or IfNeeded. Default: Never.",
@@ -100,7 +100,7 @@ export const REQUEST_POLICY_TEXTS: readonly Text[] = [
     scope: "Cluster, Namespaced or `*`. Default: `*`.",
   }),
   text(MatchCondition, "Condition for requests.", { expression: "CEL expression.", name: "Name of the condition." }),
-  text(ValidatingAdmissionPolicy, `Validates objects with CEL expressions. ${UNENFORCED}`),
+  text(ValidatingAdmissionPolicy, "Validates objects with CEL expressions."),
   text(ValidatingAdmissionPolicySpec, "Requests and validations.", {
     auditAnnotations: "Annotations of audit events.",
     failurePolicy: "Handling of requests if an expression fails: Fail or Ignore. Default: Fail.",
@@ -120,7 +120,7 @@ export const REQUEST_POLICY_TEXTS: readonly Text[] = [
     ...CONDITIONS,
     typeChecking: "Type errors in the expressions.",
   }),
-  text(ValidatingAdmissionPolicyBinding, `Activates a ValidatingAdmissionPolicy. ${UNENFORCED}`),
+  text(ValidatingAdmissionPolicyBinding, "Activates a ValidatingAdmissionPolicy."),
   text(ValidatingAdmissionPolicyBindingSpec, "Policy and its parameters.", {
     matchResources: "Restricts the requests of the policy.",
     paramRef: "Objects with parameters.",
@@ -133,7 +133,7 @@ export const REQUEST_POLICY_TEXTS: readonly Text[] = [
     group: "API group.",
     groupPriorityMinimum: "Order of the groups in discovery. Higher ones are first.",
     insecureSkipTLSVerify: "Whether the server's certificate is not verified.",
-    service: "Service that serves the group. Default: the apiserver itself. Not enforced by this release.",
+    service: "Service that serves the group. Default: the apiserver itself.",
     version: "Version.",
     versionPriority: "Order of the versions in the group. Higher ones are first.",
   }),

@@ -1,0 +1,131 @@
+/** Goal: objects and updates that Kubernetes accepts are accepted, and similar invalid ones are not. */
+import { describe, expect, it } from "vitest";
+import { RESOURCES, applyDefaults, decodeStrict, validateCreate, validateUpdate, withEmptyFields } from "../index.ts";
+
+/** Returns the fields with errors of a create, or of an update if there is an old object. */
+function rejected(kind: string, body: object, old?: object): string[] {
+  const resource = RESOURCES.find((one) => one.kind === kind)!;
+  const metadata = { name: "a", ...(resource.namespaced && { namespace: "default" }) };
+  const read = (one: object) => applyDefaults(resource, decodeStrict(resource, { metadata, ...one }).object);
+  const errors =
+    old === undefined
+      ? validateCreate(resource, read(body))
+      : validateUpdate(resource, read(body), withEmptyFields(resource, read(old)));
+  return errors.map(({ field }) => field);
+}
+
+const pod = (spec: object = {}, container: object = {}) => ({
+  spec: { containers: [{ name: "c", image: "x:1", ...container }], ...spec },
+});
+const workload = (spec: object, podSpec: object = {}) => ({
+  spec: {
+    selector: { matchLabels: { a: "b" } },
+    template: { metadata: { labels: { a: "b" } }, ...pod(podSpec) },
+    ...spec,
+  },
+});
+const definition = (version: object) => ({
+  metadata: { name: "as.example.com" },
+  spec: {
+    group: "example.com",
+    scope: "Cluster",
+    names: { plural: "as", kind: "A" },
+    versions: [{ name: "v1", storage: true, schema: { openAPIV3Schema: { type: "object" } }, ...version }],
+  },
+});
+
+describe("a create", () => {
+  const defaultBackend = { service: { name: "s", port: { number: 80 } } };
+  const annotations = { "kubernetes.io/ingress.class": "a" };
+  const undeclared = { type: "object", anyOf: [{ properties: { b: { minLength: 1 } } }] };
+  it.each([
+    ["Lease", "without spec", {}],
+    ["ResourceQuota", "without spec", {}],
+    ["LimitRange", "without spec", {}],
+    ["NetworkPolicy", "without spec", {}],
+    ["PodDisruptionBudget", "without spec", {}],
+    ["CSIDriver", "without spec", {}],
+    ["CSIDriver", "with the default audience", { spec: { tokenRequests: [{ audience: "" }] } }],
+    ["Secret", "with a null value", { data: { a: null } }],
+    ["Secret", "with an empty password", { type: "kubernetes.io/basic-auth", data: { password: "" } }],
+    ["Pod", "with nulls in lists", pod({ imagePullSecrets: [null] }, { args: [null] })],
+    ["Pod", "with a null quantity", pod({}, { resources: { requests: { cpu: null } } })],
+    ["Pod", "with an empty header", pod({}, { livenessProbe: { httpGet: { port: 1, httpHeaders: [{ name: "a" }] } } })],
+    ["Pod", "with an underscore in a search domain", pod({ dnsConfig: { searches: ["a_b.example"] } })],
+    [
+      "Pod",
+      "with a restart policy of an init container",
+      pod({ initContainers: [{ name: "i", image: "x:1", restartPolicy: "Never" }] }),
+    ],
+    ["Event", "of a role", { metadata: { name: "system:a.1", namespace: "default" }, involvedObject: {} }],
+    ["Event", "with a long message", { involvedObject: {}, message: "x".repeat(2000) }],
+    [
+      "Ingress",
+      "with the same class twice",
+      { metadata: { name: "a", namespace: "default", annotations }, spec: { defaultBackend, ingressClassName: "a" } },
+    ],
+    ["DaemonSet", "with maxSurge", workload({ updateStrategy: { rollingUpdate: { maxSurge: 1, maxUnavailable: 0 } } })],
+    ["StatefulSet", "with maxUnavailable", workload({ updateStrategy: { rollingUpdate: { maxUnavailable: "50%" } } })],
+    [
+      "ResourceQuota",
+      "with a scope for devices",
+      { spec: { scopes: ["Terminating"], hard: { "requests.example.com/gpu": 1, "count/pods": 1 } } },
+    ],
+    [
+      "ResourceQuota",
+      "with a scope for claims",
+      { spec: { scopes: ["VolumeAttributesClass"], hard: { "requests.storage": 1 } } },
+    ],
+    [
+      "CustomResourceDefinition",
+      "with any JSONPath",
+      definition({ additionalPrinterColumns: [{ name: "a", type: "string", jsonPath: "..a" }] }),
+    ],
+    [
+      "CustomResourceDefinition",
+      "that restricts an undeclared field",
+      definition({ schema: { openAPIV3Schema: { type: "object", properties: { spec: undeclared } } } }),
+    ],
+  ])("of a %s %s is accepted", (kind, _, body) => {
+    expect(rejected(kind, body)).toEqual([]);
+  });
+});
+
+describe("an update", () => {
+  it("may omit or add zero values in immutable fields, as Go clients do", () => {
+    const env = (more: object) => [{ name: "A", valueFrom: { resourceFieldRef: { resource: "limits.cpu", ...more } } }];
+    const manifest = pod(
+      { hostNetwork: false, nodeSelector: {}, initContainers: [] },
+      { workingDir: "", env: env({}) },
+    );
+    expect(rejected("Pod", pod({}, { env: env({ divisor: "0" }) }), manifest)).toEqual([]);
+    const spec = { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1Gi" } } };
+    const set = (more: object) => workload({ volumeClaimTemplates: [{ metadata: { name: "v", ...more }, spec }] });
+    expect(rejected("StatefulSet", set({}), set({ annotations: {} }))).toEqual([]);
+  });
+
+  it("may not omit zero values that have a meaning", () => {
+    expect(rejected("Pod", pod(), pod({ automountServiceAccountToken: false }))).toEqual(["spec"]);
+    expect(rejected("Pod", pod({ securityContext: { runAsUser: 0 } }), pod())).toEqual(["spec"]);
+  });
+
+  it("may remove scheduling gates, and restrict the nodes of a gated pod", () => {
+    const gated = pod({ schedulingGates: [{ name: "a" }], nodeSelector: { a: "1" } });
+    const open = pod({ nodeSelector: { a: "1" } });
+    const restricted = pod({ nodeSelector: { a: "1", b: "2" } });
+    expect(rejected("Pod", restricted, gated)).toEqual([]);
+    expect(rejected("Pod", restricted, open)).toEqual(["spec"]);
+    expect(rejected("Pod", pod(), gated)).toEqual(["spec"]);
+    expect(rejected("Pod", gated, open)).toEqual(["spec.schedulingGates[0].name"]);
+  });
+
+  it("may change the scheduling of a Job that has never started", () => {
+    const job = (suspend: boolean, more: object = {}) => workload({ suspend }, { restartPolicy: "Never", ...more });
+    const placed = job(false, { nodeSelector: { a: "1" } });
+    const status = { startTime: "2026-01-01T00:00:00Z" };
+    expect(rejected("Job", placed, job(true))).toEqual([]);
+    expect(rejected("Job", placed, job(false))).toEqual(["spec.template"]);
+    expect(rejected("Job", placed, { ...job(true), status })).toEqual(["spec.template"]);
+    expect(rejected("Job", job(true, { hostPID: true }), job(true))).toEqual(["spec.template"]);
+  });
+});
