@@ -276,6 +276,8 @@ describe("other fields that clients cannot set", () => {
 
   it("warn of unsupported fields", async () => {
     const { warnings } = await create(pod("p", {}, { hostUsers: false }), "default");
-    expect(warnings).toEqual(["spec.hostUsers: nodes have no user namespaces yet, and the pod will not start"]);
+    expect(warnings).toEqual([
+      "spec.hostUsers: stored, not enforced by this release (nodes have no user namespaces yet, and the pod will not start)",
+    ]);
   });
 });

@@ -30,14 +30,14 @@ describe("writes", () => {
     expect(await write(driver({ a: "b" }))).toEqual([warning]);
   });
 
-  it("of an unenforced field return a warning if they change it", async () => {
+  it("of an unenforced field return a warning each time", async () => {
     const service = (address: string, port: number): object => {
       const spec = { type: "LoadBalancer", loadBalancerIP: address, ports: [{ port }] };
       return { apiVersion: "v1", kind: "Service", metadata: { name: "s" }, spec };
     };
-    const warning = "spec.loadBalancerIP: has no effect without a load balancer controller that supports it";
+    const warning = `spec.loadBalancerIP: ${STORED} (except for addresses in the setting services.load-balancer)`;
     expect(await write(service("192.0.2.1", 80))).toEqual([warning]);
-    expect(await write(service("192.0.2.1", 81))).toEqual([]);
+    expect(await write(service("192.0.2.1", 81))).toEqual([warning]);
     expect(await write(service("192.0.2.2", 81))).toEqual([warning]);
   });
 
@@ -56,7 +56,26 @@ describe("writes", () => {
     const selector = { matchLabels: { a: "b" } };
     expect(await write({ apiVersion: "apps/v1", kind: "Deployment", metadata, spec: { selector, template } })).toEqual([
       `spec.template.spec.containers.volumeMounts.recursiveReadOnly: ${STORED}`,
-      "spec.template.spec.volumes.nfs: nodes do not support it, and the pod will not start",
+      `spec.template.spec.volumes.nfs: ${STORED} (nodes do not support it, and the pod will not start)`,
+    ]);
+  });
+
+  it("return warnings only for the values of a field that have no effect", async () => {
+    const fields = async (restartPolicy: string, rollingUpdate: object, resources: object): Promise<string[]> => {
+      const initContainers = [{ name: "i", image: "x:1", restartPolicy }];
+      const template = {
+        metadata: { labels: { a: "b" } },
+        spec: { containers: [{ name: "c", image: "x:1" }], initContainers, resources },
+      };
+      const spec = { selector: { matchLabels: { a: "b" } }, template, updateStrategy: { rollingUpdate } };
+      const warnings = await write({ apiVersion: "apps/v1", kind: "DaemonSet", metadata: { name: "d" }, spec });
+      return warnings.map((warning) => warning.split(":")[0]!).toSorted();
+    };
+    expect(await fields("Always", {}, {})).toEqual([]);
+    expect(await fields("Never", { maxSurge: 1, maxUnavailable: 0 }, { limits: { cpu: "1" } })).toEqual([
+      "spec.template.spec.initContainers.restartPolicy",
+      "spec.template.spec.resources",
+      "spec.updateStrategy.rollingUpdate.maxSurge",
     ]);
   });
 

@@ -1,5 +1,12 @@
-import { type KubeObject, PersistentVolumeSource, type Resource, VolumeSource, groupResource } from "@trireme/api";
-import { deepEqual } from "../registry/equality.ts";
+import {
+  type KubeObject,
+  PersistentVolumeSource,
+  type Resource,
+  VolumeSource,
+  groupResource,
+  parseJsonPath,
+  valueAt,
+} from "@trireme/api";
 import { type AdmissionPlugin, isCore } from "./plugin.ts";
 import { templatePath } from "./pod-templates.ts";
 
@@ -9,12 +16,13 @@ const NO_START = "nodes do not support it, and the pod will not start";
 /** An accepted field without its effect in Kubernetes. Paths include all elements of lists. */
 interface UnenforcedField {
   readonly path: string;
-  readonly effect: string;
+  /** The consequence, if it is more than that the field is ignored. */
+  readonly effect: string | undefined;
   /** By default each value except an empty one. */
   readonly applies: (value: unknown) => boolean;
 }
 
-function field(path: string, effect = STORED, applies = isSet): UnenforcedField {
+function field(path: string, effect?: string, applies = isSet): UnenforcedField {
   return { path, effect, applies };
 }
 
@@ -28,8 +36,13 @@ const is =
   (value: unknown): boolean =>
     value === expected;
 
-const ofContainers = (path: string, effect?: string): UnenforcedField[] =>
-  ["containers", "initContainers"].map((list) => field(`${list}.${path}`, effect));
+const isNot =
+  (...enforced: unknown[]) =>
+  (value: unknown): boolean =>
+    isSet(value) && !enforced.includes(value);
+
+const ofContainers = (path: string, applies = isSet): UnenforcedField[] =>
+  ["containers", "initContainers"].map((list) => field(`${list}.${path}`, undefined, applies));
 
 /** Volumes that nodes can mount. */
 const POD_VOLUMES = new Set([
@@ -60,13 +73,17 @@ const POD_FIELDS: readonly UnenforcedField[] = [
     "nodes cannot ignore the groups of the image, and the pod will not start",
     is("Strict"),
   ),
-  field("securityContext.windowsOptions", "has no effect on Linux"),
-  ...ofContainers("securityContext.windowsOptions", "has no effect on Linux"),
+  field("securityContext.windowsOptions"),
+  ...ofContainers("securityContext.windowsOptions"),
   field("securityContext.seLinuxChangePolicy"),
-  field("resourceClaims", "has no effect: no devices are allocated"),
+  field("resourceClaims", "no devices are allocated"),
   field("affinity.podAffinity"),
   field("affinity.podAntiAffinity"),
   field("topologySpreadConstraints"),
+  field("resources", "only the requests and limits of containers apply"),
+  field("containers.restartPolicy"),
+  field("initContainers.restartPolicy", undefined, isNot("Always")),
+  field("volumes.emptyDir.medium", undefined, isNot("Memory")),
   field("hostnameOverride"),
   field("schedulingGroup"),
   ...ofContainers("env.valueFrom.fileKeyRef"),
@@ -74,7 +91,7 @@ const POD_FIELDS: readonly UnenforcedField[] = [
   ...ofContainers("resizePolicy"),
   ...ofContainers("restartPolicyRules"),
   ...ofContainers("volumeDevices"),
-  ...ofContainers("volumeMounts.recursiveReadOnly"),
+  ...ofContainers("volumeMounts.recursiveReadOnly", isNot("Disabled")),
   ...Object.keys(VolumeSource.fields)
     .filter((source) => !POD_VOLUMES.has(source))
     .map((source) => field(`volumes.${source}`, NO_START, (value) => value !== undefined)),
@@ -82,22 +99,52 @@ const POD_FIELDS: readonly UnenforcedField[] = [
   field("volumes.projected.sources.podCertificate", NO_START),
 ];
 
+const claimFields = (spec: string): UnenforcedField[] => [
+  field(`${spec}.volumeAttributesClassName`),
+  field(`${spec}.volumeMode`, undefined, is("Block")),
+  // Defaults to `dataSource`.
+  field(`${spec}.dataSourceRef`, "the built-in provisioner creates no volume"),
+];
+
 const FIELDS: Readonly<Record<string, readonly UnenforcedField[]>> = {
   services: [
-    field("spec.loadBalancerIP", "has no effect without a load balancer controller that supports it"),
+    field("spec.loadBalancerIP", "except for addresses in the setting services.load-balancer"),
     field("spec.ipFamilyPolicy", "the cluster has only IPv4 addresses", is("RequireDualStack")),
   ],
   persistentvolumes: [
     field("spec.mountOptions"),
     field("spec.volumeAttributesClassName"),
     field("spec.local.fsType"),
+    field("spec.volumeMode", undefined, is("Block")),
+    field("spec.persistentVolumeReclaimPolicy", undefined, is("Recycle")),
     ...Object.keys(PersistentVolumeSource.fields)
       .filter((source) => !PERSISTENT_VOLUMES.has(source))
       .map((source) => field(`spec.${source}`, "nodes cannot mount it, and pods that use it will not start")),
   ],
-  persistentvolumeclaims: [field("spec.volumeAttributesClassName")],
-  "statefulsets.apps": [field("spec.volumeClaimTemplates.spec.volumeAttributesClassName")],
-  "storageclasses.storage.k8s.io": [field("mountOptions"), field("allowVolumeExpansion")],
+  persistentvolumeclaims: claimFields("spec"),
+  "statefulsets.apps": [
+    ...claimFields("spec.volumeClaimTemplates.spec"),
+    field("spec.updateStrategy.rollingUpdate.maxUnavailable", "pods are replaced one at a time", isNot(1)),
+  ],
+  "daemonsets.apps": [
+    field("spec.updateStrategy.rollingUpdate.maxSurge", "a pod stops before its replacement starts", isNot("0%")),
+  ],
+  "horizontalpodautoscalers.autoscaling": ["pods", "object", "external"].map((source) =>
+    field(`spec.metrics.${source}`),
+  ),
+  "endpointslices.discovery.k8s.io": [field("addressType", "only IPv4 endpoints receive traffic", isNot("IPv4"))],
+  "ingresses.networking.k8s.io": [
+    field("spec.defaultBackend.resource"),
+    field("spec.rules.http.paths.backend.resource"),
+  ],
+  "customresourcedefinitions.apiextensions.k8s.io": [
+    field(
+      "spec.versions.additionalPrinterColumns.jsonPath",
+      "a column with unsupported syntax is empty",
+      (path) => parseJsonPath(path as string) === undefined,
+    ),
+  ],
+  "storageclasses.storage.k8s.io": [field("mountOptions"), field("allowVolumeExpansion"), field("parameters")],
   "leases.coordination.k8s.io": [field("spec.preferredHolder"), field("spec.strategy")],
 };
 
@@ -133,13 +180,13 @@ const TREES: ReadonlyMap<string, FieldTree> = new Map(
 export const unenforced: AdmissionPlugin = {
   name: "Unenforced",
   appliesTo: ({ resource, subresource }) => subresource === undefined && isKnown(resource),
-  validate({ resource, object, old }) {
+  validate({ resource, object }) {
     const name = groupResource(resource);
     const warnings = KINDS.has(name) ? [`${name}: ${STORED}`] : [];
     const prefix = podSpecPath(resource);
-    if (prefix !== undefined) warnings.push(...warningsOf(POD_TREE, prefix, object, old));
+    if (prefix !== undefined) warnings.push(...warningsOf(POD_TREE, prefix, object));
     const tree = TREES.get(name);
-    return tree === undefined ? warnings : [...warnings, ...warningsOf(tree, [], object, old)];
+    return tree === undefined ? warnings : [...warnings, ...warningsOf(tree, [], object)];
   },
 };
 
@@ -154,25 +201,10 @@ function podSpecPath(resource: Resource): readonly string[] | undefined {
   return template === undefined ? undefined : [...template, "spec"];
 }
 
-/** Returns the warnings for fields that the write sets or changes. */
-function warningsOf(
-  tree: FieldTree,
-  prefix: readonly string[],
-  object: KubeObject,
-  old: KubeObject | undefined,
-): string[] {
-  const found = [...valuesIn(tree, valueAt(object, prefix))].filter(([{ applies }, values]) => values.some(applies));
-  if (found.length === 0) return [];
-  const before = valuesIn(tree, valueAt(old, prefix));
-  return found
-    .filter(([one, values]) => !deepEqual(values, before.get(one) ?? []))
-    .map(([{ path, effect }]) => `${[...prefix, path].join(".")}: ${effect}`);
-}
-
-function valueAt(root: unknown, path: readonly string[]): unknown {
-  let value = root;
-  for (const key of path) value = (value as Record<string, unknown> | undefined)?.[key];
-  return value;
+function warningsOf(tree: FieldTree, prefix: readonly string[], object: KubeObject): string[] {
+  return [...valuesIn(tree, valueAt(object, prefix))]
+    .filter(([{ applies }, values]) => values.some(applies))
+    .map(([{ path, effect }]) => `${[...prefix, path].join(".")}: ${STORED}${effect ? ` (${effect})` : ""}`);
 }
 
 /** Returns the values of all fields that the object has. */
