@@ -249,6 +249,7 @@ it("converts stored objects to every served version and to the newest schema", a
   expect(updated.body.status.storedVersions).toEqual(["v1beta1", "v1"]);
   expect(await read("v1")).toMatchObject({ apiVersion: "c.example.com/v1", spec: { size: 3 } });
   expect((await send("GET", `${at("v1beta1")}/one`)).warning).toContain("c.example.com/v1beta1 Backup is deprecated");
+  expect((await send("GET", at("v1beta1"))).warning).toContain("c.example.com/v1beta1 Backup is deprecated");
   const without = await send("PATCH", `${CRDS}/backups.c.example.com`, { spec: { versions: [versions[1]] } }, MERGE);
   expect(without).toMatchObject({
     code: 422,

@@ -2,7 +2,7 @@ import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { gunzipSync } from "node:zlib";
-import { decodeProtobuf } from "@trireme/api";
+import { decodeProtobuf, encodeProtobuf } from "@trireme/api";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { WebSocket } from "ws";
 import { type Answer, type SendOptions, type ServerFixture, sendTo, startServer } from "../server-fixture.ts";
@@ -138,4 +138,45 @@ it("sends watches over a WebSocket, whose protocols may contain a bearer token",
   expect([socket.protocol, isBinary, (await closed)[0]]).toEqual(["base64.binary.k8s.io", false, 1000]);
   const event = JSON.parse(data.toString()) as object;
   expect(event).toMatchObject({ type: "ADDED", object: { metadata: { name: "a" } } });
+});
+
+describe("typed clients", () => {
+  it("can send a limit of zero in protobuf", async () => {
+    const spec = { maxUnavailable: 0 };
+    const budget = { apiVersion: "policy/v1", kind: "PodDisruptionBudget", metadata: { name: "a" }, spec };
+    const options = {
+      method: "POST",
+      body: Buffer.from(encodeProtobuf(budget)),
+      headers: { "content-type": PROTOBUF },
+    };
+    expect((await send("/apis/policy/v1/namespaces/default/poddisruptionbudgets", options)).json).toMatchObject({
+      spec,
+    });
+  });
+
+  it("receive a deleted object where Kubernetes returns it", async () => {
+    const path = "/apis/storage.k8s.io/v1/storageclasses";
+    const body = { metadata: { name: "a" }, provisioner: "example.com/a" };
+    await send(path, { method: "POST", body });
+    expect((await send(`${path}/a`, { method: "DELETE" })).json).toMatchObject(body);
+  });
+
+  it("receive the list kind of a definition", async () => {
+    const versions = [{ name: "v1", served: true, storage: true, schema: { openAPIV3Schema: { type: "object" } } }];
+    const spec = {
+      group: "example.com",
+      scope: "Cluster",
+      names: { plural: "as", kind: "A", listKind: "As" },
+      versions,
+    };
+    const body = { metadata: { name: "as.example.com" }, spec };
+    await send("/apis/apiextensions.k8s.io/v1/customresourcedefinitions", { method: "POST", body });
+    expect((await send("/apis/example.com/v1/as")).json["kind"]).toBe("As");
+  });
+
+  it("can create a namespace with their finalizer", async () => {
+    const body = { metadata: { name: "a" }, spec: { finalizers: ["example.com/a"] } };
+    const { json } = await send("/api/v1/namespaces", { method: "POST", body });
+    expect(json["spec"]).toEqual({ finalizers: ["example.com/a", "kubernetes"] });
+  });
 });

@@ -43,8 +43,8 @@ export function sendStored(
   nowMs: number,
 ): void {
   const { resource, served = resource } = of;
-  const isShared = isPlain(format) && served.custom?.warning === undefined;
-  if (isShared && servedForm(served, stored.object) === stored.object) sendBytes(exchange.response, 200, stored.json);
+  if (isPlain(format) && servedForm(served, stored.object) === stored.object)
+    sendBytes(exchange.response, 200, stored.json);
   else sendObject(exchange, 200, of, stored.object, format, nowMs);
 }
 
@@ -140,7 +140,11 @@ function listParts(
         const shown = servedForm(served, item.object);
         return shown === item.object && isPlain(format) ? item.json : shown;
       };
-      const head = { kind: `${served.kind}List`, apiVersion: apiVersionOf(served), metadata };
+      const head = {
+        kind: served.custom?.listKind ?? `${served.kind}List`,
+        apiVersion: apiVersionOf(served),
+        metadata,
+      };
       return { head, field: "items", items, render };
     }
   }

@@ -9,7 +9,7 @@ import { type NamedTarget, type PatchOptions, type Target, type Written, version
 import { isLongRunningSubresource, isStreamKind } from "../pipeline/pod-streams.ts";
 import { PATCH_MEDIA_TYPES } from "../registry/patching.ts";
 import { parseAnyBody, type ParsedBody } from "./body.ts";
-import { STREAM_STALL_TIMEOUT_MS, flushHead, headerOf, type Exchange, write } from "./exchange.ts";
+import { STREAM_STALL_TIMEOUT_MS, flushHead, headerOf, type Exchange, warningHeaders, write } from "./exchange.ts";
 import type { ResourceProxy } from "./proxy/resource-proxy.ts";
 import { isTrue } from "../request/query.ts";
 import type { ResourceMetrics } from "./resource-metrics.ts";
@@ -56,6 +56,22 @@ export function hasBody(verb: string, info: RequestInfo): boolean {
   return BODY_VERBS.has(verb) && !isLongRunning(verb, info);
 }
 
+/** Resources whose deletion returns the object instead of a Status. Generated clients decode the response as that kind. */
+const RETURNED_ON_DELETE: ReadonlySet<string> = new Set([
+  ...[
+    "persistentvolumeclaims",
+    "persistentvolumes",
+    "pods",
+    "podtemplates",
+    "resourcequotas",
+    "serviceaccounts",
+    "services",
+  ],
+  ...["csidrivers", "csinodes", "storageclasses", "volumeattachments", "volumeattributesclasses"].map(
+    (name) => `${name}.storage.k8s.io`,
+  ),
+]);
+
 /** Serves requests for resources. */
 export class ResourceHandler {
   private readonly access: AccessControl;
@@ -100,6 +116,8 @@ export class ResourceHandler {
         this.operations.stream(caller, withName(target), subresource, query, protocols, signal),
       );
     }
+    const deprecation = info.resource.custom?.warning;
+    if (deprecation !== undefined) exchange.response.setHeader("warning", warningHeaders([deprecation])["warning"]!);
     // Before any write, since a client that accepts no supported format would take it for failed.
     const accept = headerOf(exchange.request, "accept");
     const format = verb === "watch" ? watchFormatOf(accept) : formatOf(accept, hasTable(target));
@@ -166,7 +184,7 @@ export class ResourceHandler {
   private async delete(exchange: Exchange, target: NamedTarget, format: Format): Promise<void> {
     const options = deletionOptions((await bodyOf(exchange)).value, exchange.query);
     const { object, gone, warnings } = await this.operations.delete(exchange.caller, target, options);
-    const returnsObject = !gone || groupResource(target.resource) === "pods";
+    const returnsObject = !gone || RETURNED_ON_DELETE.has(groupResource(target.resource));
     if (returnsObject) {
       sendObject(exchange, 200, target, object, format, this.now(), warnings);
       return;

@@ -38,6 +38,7 @@ export function nameSuffix(random: Uint8Array = randomBytes(SUFFIX_LENGTH)): str
 
 const RESOURCES_WITH_GENERATION: ReadonlySet<string> = new Set([
   "pods",
+  "podtemplates",
   "deployments.apps",
   "replicasets.apps",
   "daemonsets.apps",

@@ -27,7 +27,8 @@ function withStatus(object: KubeObject, status: object | undefined): KubeObject 
 function prepareNamespace(namespace: Namespace): KubeObject {
   const { metadata, spec } = namespace;
   const labels = { ...metadata.labels, "kubernetes.io/metadata.name": metadata.name };
-  const prepared = { ...namespace, metadata: { ...metadata, labels }, spec: { ...spec, finalizers: ["kubernetes"] } };
+  const finalizers = [...new Set([...(spec?.finalizers ?? []), "kubernetes"])];
+  const prepared = { ...namespace, metadata: { ...metadata, labels }, spec: { ...spec, finalizers } };
   return withStatus(prepared, { phase: "Active" });
 }
 
