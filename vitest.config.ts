@@ -11,7 +11,7 @@ class ByName extends BaseSequencer {
 /** Packages without sockets, processes or module state: all their test files in a worker share the loaded modules. */
 const PURE = "libs/{api,base,cel,mvcc,raft,scheduling}/{src,testing}/**/*.test.ts";
 
-/** Length to which messages shorten values. The summary of CI shows messages, but no differences. */
+/** Length at which assertion messages truncate values. The CI summary shows messages but no diffs. */
 const chaiConfig = { truncateThreshold: 400 };
 
 const unit = {

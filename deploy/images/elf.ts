@@ -51,7 +51,7 @@ export function needsOf(files: readonly TarEntry[]): Need[] {
   );
 }
 
-/** Returns the needs that no layer satisfies, by the library's file name. The loader finds it in any directory. */
+/** Returns the required libraries that no layer provides, by the library's file name. The loader finds it in any directory. */
 export function unmetNeeds(layers: readonly { readonly paths: readonly string[]; readonly needs: readonly Need[] }[]) {
   const there = new Set(layers.flatMap(({ paths }) => paths.map((path) => path.slice(path.lastIndexOf("/") + 1))));
   return layers.flatMap(({ needs }) => needs.filter(({ library }) => !there.has(library)));

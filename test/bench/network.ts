@@ -36,7 +36,7 @@ const SERVER_PORT = 9000;
  */
 const DIRECT_PORT = 9001;
 /**
- * Addresses of the client. For the policies, each is a pod in a namespace of its own: without policies, with one of many,
+ * Addresses of the client. For the policies, each is a pod in a separate namespace: without policies, with one of many,
  * and with all of them.
  */
 const CLIENTS = { open: "10.244.1.3", isolated: "10.244.1.4", crowded: "10.244.1.5" } as const;
@@ -170,7 +170,7 @@ try {
   await createNetwork();
   await lineOf(start("server", PEER, "serve", String(SERVER_PORT), String(DIRECT_PORT)));
   await createRules();
-  // Shows the error of the measurement.
+  // Control run, which shows the measurement error.
   await compare("direct", CLIENTS.open, SERVER, SERVER_PORT);
   await compare("cluster IP", CLIENTS.open, "10.96.1.7", 87);
   await compare("node port", CLIENTS.open, NODE, 30_007);

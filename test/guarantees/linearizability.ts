@@ -17,7 +17,7 @@ export interface RegisterOp {
 /** `undecided`: the search reached its limit. */
 export type Verdict = "linearizable" | "not linearizable" | "undecided";
 
-/** Limit of visited states. */
+/** Maximum number of visited states. */
 const MAX_STATES = 30_000;
 
 type State = string | undefined;

@@ -189,7 +189,7 @@ export class Faults {
     }
   }
 
-  /** Ends all faults. With `losesMinority`, half of the seeds lose a minority for good. */
+  /** Ends all faults. With `losesMinority`, half of the seeds lose a minority permanently. */
   heal(losesMinority: boolean): void {
     this.healed = true;
     const { network } = this.world;

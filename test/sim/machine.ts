@@ -225,7 +225,7 @@ export class Machine {
     this.crash(false);
   }
 
-  /** Stops the machine for good. */
+  /** Stops the machine permanently. */
   destroy(): void {
     this.isDestroyed = true;
     this.crash(true);

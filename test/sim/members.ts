@@ -18,7 +18,7 @@ export class Members {
   private readonly machines: () => readonly Machine[];
   /** Creates a machine that joins the cluster. */
   private readonly join: (number: number) => Machine;
-  /** Probability with which a promotionRate is requested. */
+  /** Probability that a promotion is requested. */
   private readonly promotionRate: number;
   private next: number;
   stopped = false;

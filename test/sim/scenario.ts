@@ -70,7 +70,7 @@ type Bias = Partial<Omit<Scenario, "profile" | "initialSize">>;
  * is written for a single bug.
  */
 const PROFILES = {
-  /** A little of everything. The seed selects the enabled faults. */
+  /** A mixed profile. The seed selects the enabled faults. */
   mixed: () => ({}),
   /** Members join, stay learners for a long time, and leave, while leaders change. */
   members: () => ({

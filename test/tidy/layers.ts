@@ -1,6 +1,6 @@
 import type { RepoFile, Violation } from "./repo.ts";
 
-/** The layers of design section 3, lowest first. A package may import its own layer's and lower packages. */
+/** The package layers, lowest first. A package may import its own layer's and lower packages. */
 const PURE = new Set(["api", "cel", "raft", "mvcc", "scheduling"]);
 const RUNTIMES = new Set([
   "actor",
@@ -31,7 +31,7 @@ const ISOLATED: Readonly<Record<string, string>> = {
 /** External packages without side effects, which pure packages may import. */
 const PURE_PACKAGES = new Set(["ipaddr.js", "re2js"]);
 
-/** The one service that composes others (design section 4, processes). */
+/** The only service that composes others. */
 const COMPOSITION: Readonly<Record<string, readonly string[]>> = { control: ["apiserver"] };
 
 /** Functions that pure packages must not call: I/O, clocks and randomness. */

@@ -9,12 +9,13 @@ interface Slot<M> {
 }
 
 /**
- * Limit of replies from the actor's own effects. They are accepted beyond the capacity: their number is limited by the
- * effects in flight, and the actor would wait forever for a dropped one. Only an effect that sends without end reaches it.
+ * Maximum number of replies from the actor's own effects. They are accepted beyond the capacity: their number is
+ * limited by the effects in flight, and the actor would wait forever for a dropped one. Only an effect that sends
+ * without end reaches it.
  */
 const MAX_OWN_REPLIES = 100_000;
 
-/** Number of consumed slots from which on the array is compacted. */
+/** Number of consumed slots that triggers compaction of the array. */
 const COMPACT_AT = 64;
 
 /** Bounded queue of an actor's messages that can coalesce messages with the same key. */

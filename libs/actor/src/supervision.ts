@@ -8,7 +8,7 @@ export interface Supervision {
   readonly backoffMs: number;
 }
 
-/** Longest delay before a restart. */
+/** Maximum delay before a restart. */
 const MAX_BACKOFF_MS = 30_000;
 
 /** Sets the defaults of {@link SupervisionPolicy}. */

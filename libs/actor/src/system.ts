@@ -27,7 +27,7 @@ const MESSAGES_PER_TURN = 64;
 /** Messages that all actors handle before the event loop runs: at most a few milliseconds of pure code. */
 const MESSAGES_PER_TICK = 512;
 
-/** Limit of actors per system. An agent needs one per pod and a few more. */
+/** Maximum number of actors per system. An agent needs one per pod and a few more. */
 const MAX_ACTORS = 100_000;
 
 /** Runs actors that share a clock, a log and a run queue. */

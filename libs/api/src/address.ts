@@ -12,7 +12,7 @@ export type Ipv4 = Parsed<string, "Ipv4">;
 export type Ipv4Cidr = Parsed<string, "Ipv4Cidr">;
 /** A port number from 1 to 65535. */
 export type Port = Parsed<number, "Port">;
-/** A public key of WireGuard: 32 bytes in base64. */
+/** A WireGuard public key: 32 bytes in base64. */
 export type WireguardKey = Parsed<string, "WireguardKey">;
 
 const OCTET = "(?:25[0-5]|2[0-4]\\d|1\\d\\d|[1-9]?\\d)";
@@ -33,7 +33,7 @@ export function parseIpv4Cidr(value: unknown): Ipv4Cidr | undefined {
   return ipv4Number(address) % 2 ** (32 - Number(length)) === 0 ? (value as Ipv4Cidr) : undefined;
 }
 
-/** Returns the IPv4 range of a text that may have host bits, which are ignored, as Kubernetes does. */
+/** Parses an IPv4 CIDR. Host bits are ignored, as in Kubernetes. */
 export function ipv4RangeOf(text: string): Ipv4Cidr | undefined {
   const [address, length = "", ...rest] = text.trim().split("/");
   const ip = parseIpv4(address);
@@ -53,7 +53,7 @@ export function parsePort(value: unknown): Port | undefined {
   return Number.isInteger(value) && Number(value) >= 1 && Number(value) <= 65_535 ? (value as Port) : undefined;
 }
 
-/** Returns the value if it is a public key of WireGuard, otherwise undefined. */
+/** Returns the value if it is a WireGuard public key, otherwise undefined. */
 export function parseWireguardKey(value: unknown): WireguardKey | undefined {
   return typeof value === "string" && /^[A-Za-z0-9+/]{42}[AEIMQUYcgkosw048]=$/.test(value)
     ? (value as WireguardKey)

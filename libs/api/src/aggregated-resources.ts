@@ -1,7 +1,7 @@
 import type { DiscoveredResource, DiscoveredVersion, ServedGroups } from "./catalog.ts";
 import { isObject } from "./patch/value.ts";
 
-/** Limit for the resources in the list of another server. Metrics adapters have one for each metric. */
+/** Maximum number of resources of an aggregated API. Metrics adapters have one for each metric. */
 const MAX_RESOURCES = 10_000;
 
 const text = (value: unknown): string => (typeof value === "string" ? value : "");

@@ -1,7 +1,7 @@
 import { compareVersions } from "./custom-resources/version-order.ts";
 import { type Resource, SERVED_RESOURCES, apiVersionOf, resourceFor, resourceForKind } from "./resources.ts";
 
-/** What clients discover of a resource. */
+/** Discovery information of a resource. */
 export type DiscoveredResource = Omit<Resource, "schema" | "conversion" | "custom" | "phantom">;
 
 /** One version of a group in discovery. It may belong to another server. */

@@ -4,9 +4,9 @@
  */
 import { type Ipv4, type Port, isUnicastIpv4 } from "./address.ts";
 
-/** UDP port of nodes for VXLAN packets of other nodes. */
+/** UDP port for VXLAN traffic between nodes. */
 export const VXLAN_PORT = 4789;
-/** UDP port of nodes for WireGuard packets of other nodes. It is not WireGuard's usual one, which users' VPNs have. */
+/** UDP port for WireGuard traffic between nodes. Not WireGuard's default, which a user's VPN may occupy. */
 export const WIREGUARD_PORT = 51_871;
 
 export interface ProtocolPort {
@@ -17,9 +17,9 @@ export interface ProtocolPort {
 const tcp = (port: number): ProtocolPort => ({ protocol: "tcp", port });
 const udp = (port: number): ProtocolPort => ({ protocol: "udp", port });
 
-/** Ports of servers for other servers and agents: store, its peers, NATS and its routes. Closed to pods. */
+/** Internal ports on servers: store clients and peers, NATS clients and routes. Closed to pods. */
 export const PRIVATE_SERVER_PORTS = [2379, 2380, 4222, 6222].map(tcp);
-/** Ports of nodes for apiservers (the agent's gRPC) and other nodes (tunnels). Closed to pods. */
+/** Internal ports on nodes: the agent's gRPC API and the tunnels. Closed to pods. */
 export const PRIVATE_NODE_PORTS = [tcp(10_251), udp(VXLAN_PORT), udp(WIREGUARD_PORT)];
 
 /** TCP ports of nodes on which the proxy for Ingresses listens. Clients use the ports of its Service, 80 and 443. */

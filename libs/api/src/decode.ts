@@ -22,16 +22,16 @@ export interface Decoded<T> {
   readonly warnings: readonly string[];
 }
 
-/** Limit for nesting, which bounds recursion. No kind comes near it. */
+/** Maximum nesting depth, which bounds recursion. No kind comes near it. */
 const MAX_DEPTH = 100;
 /**
- * Limit for messages, list items and map entries in one object. Each is defaulted, validated and compared. An object
- * with more exceeds the store's 1.4 MB, unless they are nearly empty.
+ * Maximum number of messages, list items and map entries in one object. Each is defaulted, validated and compared. An
+ * object with more exceeds the store's 1.4 MB, unless they are nearly empty.
  */
 export const MAX_ELEMENTS = 100_000;
 /** A map entry counts as this many elements, since it is also a field in `managedFields`. */
 const ELEMENTS_PER_ENTRY = 4;
-/** Limit for errors in one response. */
+/** Maximum number of errors in one response. */
 const MAX_PROBLEMS = 20;
 /**
  * Names that reach an object's prototype. Kubernetes has no such fields; map keys with these names are rejected too.

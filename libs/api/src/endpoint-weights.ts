@@ -5,7 +5,7 @@ export const LOAD_BALANCING = "trireme.dev/load-balancing";
 /** Annotation of an EndpointSlice with the weights of its endpoints, such as `10.244.1.2=100,10.244.2.2=40`. */
 export const ENDPOINT_WEIGHTS = "trireme.dev/endpoint-weights";
 
-/** The weight of endpoints without one, and the highest. */
+/** Default and maximum weight of an endpoint. */
 export const MAX_WEIGHT = 100;
 
 export function prefersLeastBusy({ metadata }: Pick<Service, "metadata">): boolean {

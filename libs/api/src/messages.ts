@@ -2,7 +2,7 @@ import { Binding, DeleteOptions, Eviction, Scale, Status, TokenRequest } from ".
 import { REVIEW_RESOURCES, apiVersionOf, resourceForKind } from "./resources.ts";
 import type { Message } from "./schema/message.ts";
 
-/** Kinds of requests that no resource stores. */
+/** Request kinds that are never stored. */
 const OTHERS: readonly Message[] = [
   Binding,
   Eviction,

@@ -29,7 +29,7 @@ export const HTTP_STATUS: Readonly<Record<ErrorCode, number>> = {
   Timeout: 504,
 };
 
-/** Limits for errors, so that a response is not larger than its request. */
+/** Size limits for errors, so that a response is not larger than its request. */
 const MAX_MESSAGE_LENGTH = 32 * 1024;
 const MAX_CAUSES = 100;
 

@@ -4,12 +4,12 @@ import type { KubeObject } from "./resource.ts";
 /** Annotations that mark the default class. The second one dates from before v1. */
 const IS_DEFAULT = ["storageclass.kubernetes.io/is-default-class", "storageclass.beta.kubernetes.io/is-default-class"];
 
-/** Returns whether this is the class of claims without a class. */
+/** Returns whether this is the default StorageClass. */
 export function isDefaultClass({ metadata }: StorageClass): boolean {
   return IS_DEFAULT.some((key) => metadata.annotations?.[key] === "true");
 }
 
-/** Returns the class of claims without a class. */
+/** Returns the default StorageClass. */
 export function defaultClassOf(classes: readonly StorageClass[]): StorageClass | undefined {
   return newestOf(classes.filter(isDefaultClass));
 }

@@ -7,14 +7,14 @@ import { fromBase64 } from "./base64.ts";
 const NUMBER = /^[-+]?(?:\.[0-9]+|[0-9]+(?:\.[0-9]*)?)(?:[eE][-+]?[0-9]+)?$/;
 const RADIX_INTEGER = /^([-+]?)0(?:([xX][0-9a-fA-F]+|[bB][01]+)|[oO]?([0-7]+))$/;
 
-/** Returns the number of a plain scalar, or the text itself if it is none. Underscores separate digits. */
+/** Parses a plain scalar as a number, or returns it unchanged if it is not numeric. Underscores separate digits. */
 function numberIn(text: string): number | string {
   const plain = text.replaceAll("_", "");
   const [, sign, prefixed, octal] = RADIX_INTEGER.exec(plain) ?? [];
   if (sign !== undefined)
     return Number(prefixed === undefined ? `0o${octal}` : `0${prefixed}`) * (sign === "-" ? -1 : 1);
   const value = NUMBER.test(plain) ? Number(plain) : Number.NaN;
-  // JSON has no negative zero for integers, and larger numbers than a double are strings.
+  // JSON has no negative zero for integers, and numbers that overflow a double stay strings.
   return Number.isFinite(value) ? value || 0 : text;
 }
 
@@ -64,10 +64,10 @@ interface YamlNode {
   readonly items?: readonly (YamlNode | { readonly key: YamlNode; readonly value: YamlNode | null })[];
 }
 
-/** Limit for reported keys. */
+/** Maximum number of reported keys. */
 const MAX_REPEATED = 100;
 
-/** A key that its map already has. */
+/** A duplicate key in a map. */
 export interface RepeatedYamlKey {
   readonly name: string;
   readonly offset: number;

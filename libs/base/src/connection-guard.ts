@@ -27,7 +27,7 @@ export interface TlsServer {
   on(event: "secureConnection", listener: (socket: SecuredSocket) => void): unknown;
 }
 
-/** Limits for the open connections of a process. */
+/** Limits on the open connections of a process. */
 export interface ConnectionBounds {
   /** Unauthenticated connections, including those in their TLS handshake. */
   readonly unauthenticated: number;

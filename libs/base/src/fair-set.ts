@@ -1,6 +1,6 @@
 import { assert } from "./assert.ts";
 
-/** Limits of a {@link FairSet}. */
+/** Size limits for a {@link FairSet}. */
 export interface FairSetBounds {
   readonly members: number;
   /** Limit per group. Default: {@link FairSetBounds.members}. */

@@ -31,7 +31,7 @@ export function collectWhenIdle(clock: Clock): () => void {
     // it would make collections more frequent. All threads share it, so a thread resets only what it has set.
     if (collected) setFlagsFromString("--optimize-for-size");
     else if (wasCollected) setFlagsFromString("--no-optimize-for-size");
-    // The measurement is made by a collection, and is the only way to request an incremental one.
+    // Measuring memory triggers a garbage collection; it is the only way to request an incremental one.
     if (collected) void measureMemory({ mode: "summary", execution: "eager" });
     cancel = clock.after(CHECK_MS, check);
   };

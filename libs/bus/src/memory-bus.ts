@@ -38,7 +38,7 @@ export interface MemoryHub {
   deliver(): void;
 }
 
-/** Limit of messages in flight; only a test that publishes in an endless loop reaches it. */
+/** Maximum number of messages in flight; only a test that publishes in an endless loop reaches it. */
 const MAX_IN_FLIGHT = 1_000_000;
 
 /** Creates an in-memory bus. Delivery is never re-entrant and keeps the order of publication. */

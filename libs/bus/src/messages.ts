@@ -122,7 +122,7 @@ export interface Ack {
   readonly applied: Readonly<Record<string, number>>;
 }
 
-/** Bounds of {@link Ack.applied}: agents name 400 objects at most, and a key has two names of Kubernetes' greatest length. */
+/** Limits on {@link Ack.applied}: agents report at most 400 objects, and a key holds two names of maximum length. */
 const MAX_APPLIED = 1000;
 const MAX_KEY_LENGTH = 2 * 253 + 1;
 

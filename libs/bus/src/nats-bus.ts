@@ -43,9 +43,7 @@ const MAX_RETRY_MS = 2000;
 /** Random addition to the delay, so that a hundred nodes do not reconnect at once. */
 const RETRY_JITTER_MS = 100;
 
-/**
- * Limit for TCP, TLS and CONNECT together; they take milliseconds on a LAN, and hundreds of them on a loaded machine.
- */
+/** Timeout for TCP, TLS and CONNECT together; they take milliseconds on a LAN, and hundreds of them on a loaded machine. */
 const CONNECT_TIMEOUT_MS = 2000;
 
 /** An unresponsive server is detected within PING_MS * (MAX_PINGS_OUT + 1). */

@@ -39,7 +39,7 @@ const WRITE_DEADLINE = "2s";
 /** Detects peers that vanished. Two missed pings disconnect a client after about six seconds. */
 const PING_INTERVAL = "2s";
 
-/** Limit of buffered bytes per slow consumer, after which it is disconnected. */
+/** Maximum number of buffered bytes per slow consumer, after which it is disconnected. */
 const MAX_PENDING_BYTES = 16 * 1024 * 1024;
 
 /** Enough for clusters of several hundred nodes, with room for reconnects. */

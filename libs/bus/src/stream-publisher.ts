@@ -29,7 +29,7 @@ interface Stream {
 /** Size of an event without its object. */
 const ENVELOPE_BYTES = 2048;
 
-/** Limit of streams. A cluster has one per resource (dozens) and one per node (hundreds). */
+/** Maximum number of streams. A cluster has one per resource (dozens) and one per node (hundreds). */
 const MAX_STREAMS = 10_000;
 
 /**

@@ -8,7 +8,7 @@ import { ALL, nodeOfSubject } from "./subjects.ts";
 /** Samples expire after this time, which is seven missed samples. */
 export const SAMPLE_TTL_MS = 15_000;
 
-/** Limit of cached nodes, above the size of any supported cluster. */
+/** Maximum number of cached nodes, above the size of any supported cluster. */
 const MAX_NODES = 5_000;
 
 interface Entry {

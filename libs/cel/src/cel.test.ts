@@ -189,7 +189,7 @@ describe("the estimated cost", () => {
   };
 
   it.each([
-    // The figures of cel-go: 1 for variables and fields, 0.1 per character, and the steps of loops.
+    // cel-go's costs: 1 for variables and fields, 0.1 per character, and the steps of loops.
     ["self.short == 'abcde'", 3],
     ["self.short.size() > 0", 4],
     ["self.texts.all(x, x.startsWith('a'))", 2 + 100 * (3 + 2) + 1],

@@ -1,6 +1,6 @@
 import { RE2JS, RE2JSException } from "re2js";
 
-/** Limits for the length of a pattern, and for its length with all repetitions written out. Compiling takes 2 µs for each. */
+/** Limits on the length of a pattern, and on its length with all repetitions written out. Compiling takes 2 µs for each. */
 const MAX_PATTERN_LENGTH = 5000;
 const MAX_EXPANDED_LENGTH = 20_000;
 /** Size of a compiled pattern up to which its states are cached. */

@@ -16,7 +16,7 @@ import { parse } from "./syntax/parser.ts";
 
 const FUNCTIONS = new FunctionTable([...OPERATORS, ...STANDARD, ...STRINGS, ...LISTS, ...NETWORK, ...SEMVERS]);
 
-/** What expressions can refer to. */
+/** Variables and functions available to expressions. */
 export interface Environment {
   readonly variables: ReadonlyMap<string, Type>;
   readonly functions: FunctionTable;
@@ -33,7 +33,7 @@ export interface Program {
   readonly type: Type;
   /** The variables of the environment that the expression uses. */
   readonly variables: ReadonlySet<string>;
-  /** The largest cost of an evaluation, in the units of cel-go. Infinite if inputs have no limit. */
+  /** The maximum cost of an evaluation, in the units of cel-go. Infinite if inputs have no limit. */
   readonly maxCost: number;
 }
 
@@ -55,7 +55,7 @@ export type Evaluation = { readonly cost: number } & (
   | { readonly error: string; readonly isExhausted: boolean }
 );
 
-/** Evaluates a program with the values of its variables. `budget` is its largest cost, in the units of cel-go. */
+/** Evaluates a program with the values of its variables. `budget` is its maximum cost, in the units of cel-go. */
 export function evaluate(program: Program, variables: ReadonlyMap<string, unknown>, budget: number): Evaluation {
   const evaluator = new Evaluator(variables, budget);
   try {

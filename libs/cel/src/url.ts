@@ -14,7 +14,7 @@ export interface Url {
 const HOST = /^(?:[\w!$&'()*+,;=:[\]<>".~\u0080-\uffff-]|%[\da-fA-F]{2})*$/;
 const USER = /^[\w.:~!$&'()*+,;=%@-]*$/;
 const INVALID_ESCAPE = /%(?![\da-fA-F]{2})/;
-/** Characters of a path that Go's `EscapedPath` leaves as they are. */
+/** Characters of a path that Go's `EscapedPath` does not escape. */
 const UNSAFE_IN_PATH = /[^\w.~$&+,/:;=@!'()*[\]%-]/gu;
 
 /** Parses an absolute URI or an absolute path. Returns undefined if the text is neither. */

@@ -50,13 +50,13 @@ export class ExchangeError extends Error {
   }
 }
 
-/** Limit for connections to a server. Further requests wait. */
+/** Maximum number of connections to a server. Further requests wait. */
 const MAX_CONNECTIONS = 64;
 
 /** Consecutive failed probes after which a server is considered dead. */
 const MAX_FAILED_PROBES = 2;
 
-/** Interval of TCP keepalive probes, which detect dead peers of idle connections. */
+/** Interval between TCP keepalive probes, which detect dead peers of idle connections. */
 const TCP_KEEPALIVE_MS = 5000;
 
 /**
@@ -194,7 +194,7 @@ export class ApiServer {
   /** Returns whether `/livez` or `/readyz` returns 200 in time. */
   async probe(path: "/livez" | "/readyz"): Promise<boolean> {
     const result = await this.probeOnce(path);
-    // A closed kept-alive connection is no sign of an unhealthy server: probe again on a new one.
+    // A closed keep-alive connection does not mean that the server is unhealthy: probe again on a new one.
     return (result === "stale" ? await this.probeOnce(path) : result) === "ok";
   }
 
@@ -329,7 +329,7 @@ function secureContextOf({ ca, cert, key }: ClientTls): SecureContext {
 }
 
 /**
- * Node's check, and that the certificate is not a user's. In older releases the API's CA signed serving certificates
+ * Runs Node's identity check and rejects user certificates. In older releases the API's CA signed serving certificates
  * for nodes, which must not be accepted for an apiserver.
  */
 function checkServer(host: string, certificate: PeerCertificate): Error | undefined {

@@ -13,13 +13,13 @@ const REFUSED_MS = 5_000;
  */
 const STALE_MS = 600_000;
 
-/** Limit for cached permissions, and for cached rejections. The oldest ones are evicted. */
+/** Maximum number of cached permissions, and of cached rejections. The oldest ones are evicted. */
 const MAX_CACHED = 256;
 
 /**
- * Limit for reviews per second and source of callers that are not cached as allowed. Each review costs two requests,
- * and a client can send a new token each time. A source is the user of a valid certificate, or the address of a client
- * with a token.
+ * Maximum reviews per second and source, for callers without a cached permission. Each review costs two requests, and a
+ * client can send a new token each time. A source is the user of a valid certificate, or the address of a client with a
+ * token.
  */
 const MAX_UNKNOWN_PER_SECOND = 10;
 

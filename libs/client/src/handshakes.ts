@@ -1,12 +1,12 @@
 import { Agent, type AgentOptions, type RequestOptions } from "node:https";
 import type { Duplex } from "node:stream";
 
-/** Limit for the TLS handshakes in progress with one server. */
+/** Limit on the TLS handshakes in progress with one server. */
 const MAX_HANDSHAKES = 8;
 
 /** Fields of a request's options that {@link LimitedAgent} reads. */
 export interface ConnectionRequest {
-  /** Whether the request still needs a connection when its turn comes. */
+  /** Whether the request still needs a connection when it leaves the queue. */
   readonly isWaiting?: () => boolean;
 }
 
@@ -62,7 +62,7 @@ export class Handshakes {
   }
 }
 
-/** An agent whose new connections wait for their turn in `handshakes`. */
+/** An agent whose new connections are queued in `handshakes`. */
 export class LimitedAgent extends Agent {
   private readonly handshakes: Handshakes;
 

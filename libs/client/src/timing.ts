@@ -10,7 +10,7 @@ export interface ClientTiming {
   readonly silenceMs: number;
   /** Timeout of a probe. After two failed ones a server is considered dead, which takes about 3 s. */
   readonly probeMs: number;
-  /** Interval of readiness probes to servers marked as down. */
+  /** Interval between readiness probes to servers marked as down. */
   readonly recheckMs: number;
   /**
    * Time without data after which a watch is closed even if its server is alive. Bookmarks arrive at least once a

@@ -19,7 +19,7 @@ export type TransportOptions = ClientIdentity & {
   readonly timing?: Partial<ClientTiming>;
 };
 
-/** Limit for responses. A list of ten thousand pods has about 50 MB. */
+/** Maximum response size. A list of ten thousand pods has about 50 MB. */
 const MAX_RESPONSE_BYTES = 256 * 1024 * 1024;
 
 /** Time for which requests to a removed server may complete. */

@@ -4,10 +4,10 @@ import { errorFromResponse, errorFromStatus } from "./status-error.ts";
 import type { OpenResponse, Transport } from "./transport.ts";
 import type { WatchEvent } from "./types.ts";
 
-/** Limit for one event. The store accepts values up to 1.5 MiB, which JSON encodes in a few times that size. */
+/** Maximum size of one event. The store accepts values up to 1.5 MiB, which JSON encodes in a few times that size. */
 const MAX_EVENT_BYTES = 8 * 1024 * 1024;
 
-/** Limit for the body of a rejected watch, which is a Status. */
+/** Maximum body size of a rejected watch, which is a Status. */
 const MAX_STATUS_BYTES = 1024 * 1024;
 
 const TYPES: ReadonlySet<string> = new Set(["ADDED", "MODIFIED", "DELETED", "BOOKMARK"]);

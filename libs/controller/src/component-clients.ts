@@ -42,7 +42,7 @@ export interface ComponentClients {
   readonly identity: string;
   /** Creates an API client whose writes carry the fencing token. The caller closes it. */
   readonly connect: (fence: () => string | undefined) => ApiClient;
-  /** Leases of the election. They use a client of their own, without token, so that renewals do not queue behind other requests. */
+  /** Leases of the election. They use a separate client, without token, so that renewals do not queue behind other requests. */
   readonly leases: LeasePort;
   readonly bus: Bus | undefined;
   readonly clock: Clock;

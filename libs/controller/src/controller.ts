@@ -57,7 +57,7 @@ export class TerminalError extends Error {
 /** Interval at which all keys are reconciled, to repair missed events. */
 const RESYNC_MS = 600_000;
 
-/** Limit of queued keys, ten times the objects of a large cluster. Keys dropped beyond it are found by the next resync. */
+/** Maximum number of queued keys, ten times the objects of a large cluster. Keys dropped beyond it are found by the next resync. */
 const MAX_KEYS = 200_000;
 
 /** Returns the keys affected by an informer's changes, by default those of the changed objects. */

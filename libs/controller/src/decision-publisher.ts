@@ -2,7 +2,7 @@ import type { SupervisionDecision } from "@trireme/actor";
 import { errorFrom } from "@trireme/base";
 import { type Bus, actorDecisionCodec, actorSubject } from "@trireme/bus";
 
-/** Limit of the published reason; the log has the full error. */
+/** Maximum length of the published reason; the log has the full error. */
 const MAX_REASON = 1024;
 
 /** Returns an `onDecision` callback for an actor system that publishes on `tri.v1.actor.<component>`. */

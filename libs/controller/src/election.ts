@@ -40,10 +40,10 @@ export interface Election {
 /** Interval between logged errors while calls keep failing. */
 const LOG_EVERY_MS = 10_000;
 
-/** Limit of renewals without a response that may have taken effect: more than fit into one renew deadline. */
+/** Maximum number of renewals without a response that may have taken effect: more than fit into one renew deadline. */
 const MAX_UNCONFIRMED = 64;
 
-/** Shortest delay between reads of the Lease. */
+/** Minimum delay between reads of the Lease. */
 const MIN_DELAY_MS = 50;
 
 /** Creates a candidate for leader election, which runs after `start`. */
@@ -51,7 +51,7 @@ export function createElection(options: ElectionOptions): Election {
   return new LeaseElection(options);
 }
 
-/** A period as leader. */
+/** A leadership term. */
 interface Term {
   lease: LeaseObject;
   readonly fence: string;

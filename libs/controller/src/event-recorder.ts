@@ -27,13 +27,13 @@ export interface EventRecorderOptions {
   readonly log: Logger;
 }
 
-// Limit of queued events: enough for a burst of a few hundred pods.
+// Maximum number of queued events: enough for a burst of a few hundred pods.
 const MAX_QUEUED = 1024;
 // Concurrent writes. Few, so that events do not delay other writes.
 const MAX_WRITERS = 2;
 // Delay before writing, so that events do not delay the writes that they report.
 const WRITE_AFTER_MS = 100;
-// Limit of cached events and of rate limits.
+// Maximum number of cached events and of rate limits.
 const MAX_CACHED = 2048;
 // A repetition within this time increments the count of the first event, as in Kubernetes.
 const REPEAT_WINDOW_MS = 10 * 60_000;

@@ -110,7 +110,7 @@ class Model {
     else this.reported.set(change.key, change.object);
   }
 
-  /** The cache holds everything up to `complete`, in that version or a later one. */
+  /** The cache holds all changes up to `complete`, in that version or a later one. */
   checkSafety(): void {
     const { complete, store } = this.core;
     if (!this.core.hasSynced) return;

@@ -25,10 +25,10 @@ export type LeaveReason = "gap" | "epoch" | "silence" | "disconnected" | "fetch"
 export const STREAM_SILENCE_MS = 3000;
 
 const MIN_DELAY_MS = 50;
-/** Longest delay between attempts to list or watch. */
+/** Maximum delay between attempts to list or watch. */
 const MAX_DELAY_MS = 5000;
 
-/** Limit of concurrent GETs. Beyond it one watch is cheaper. */
+/** Maximum number of concurrent GETs. Beyond it one watch is cheaper. */
 const MAX_FETCHES = 32;
 
 const NO_OUTPUT = { changes: [], commands: [] } as const;

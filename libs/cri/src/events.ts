@@ -70,7 +70,7 @@ export function watchRuntimeEvents(options: {
       const event = decodeEvent(envelope);
       if (event !== undefined) options.onEvent(event);
     });
-    // Whatever the reason, resubscribe and relist.
+    // Resubscribe and relist after any error.
     stream.on("error", reconnect);
     stream.on("end", reconnect);
     options.onGap();

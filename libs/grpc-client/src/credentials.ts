@@ -14,7 +14,7 @@ export interface Channel {
   readonly options: ChannelOptions;
 }
 
-/** Limit of a response, the same as the server's. Larger lists must be paginated. */
+/** Maximum response size, the same as the server's. Larger lists must be paginated. */
 const MAX_RESPONSE_BYTES = 64 * 1024 * 1024;
 
 /**
@@ -61,7 +61,7 @@ export function channelTo(address: string, ca: string | Buffer, identity: Identi
 }
 
 /**
- * Node's check, and that the certificate is not a user's. In older releases the API's CA signed serving certificates
+ * Runs Node's identity check and rejects user certificates. In older releases the API's CA signed serving certificates
  * for nodes, which must not be accepted for an apiserver.
  */
 function checkServer(host: string, certificate: PeerCertificate): Error | undefined {

@@ -234,7 +234,7 @@ export class Transport {
 
 const SERVING = 1;
 
-/** Waits for a channel to connect. Returns false when it fails or the time is up. */
+/** Waits for a channel to connect. Returns false when it fails or times out. */
 async function isConnected(client: Client, until: number): Promise<boolean> {
   const channel = client.getChannel();
   for (;;) {

@@ -21,7 +21,7 @@ export function cgroupRoots(mounts = readFileSync("/proc/self/mounts", "utf8")):
  * make the machine unusable.
  */
 const WEIGHT_IN_PROCESSES = 8;
-/** The file of a group's weight in version 1 and version 2, and the default weight of a process. */
+/** CPU weight file and default weight, for cgroup v1 and v2. */
 const WEIGHT_FILES: readonly (readonly [file: string, ofOne: number])[] = [
   ["cpu.shares", 1024],
   ["cpu.weight", 100],

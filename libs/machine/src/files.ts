@@ -25,7 +25,7 @@ export function knownServers(dir: string, file: HostFile): readonly ServerAddres
   return JSON.parse(readFileSync(path, "utf8")) as ServerAddress[];
 }
 
-/** Writes `host.json`. Invariant: the machine's keys and certificates are written before. */
+/** Writes `host.json`. Invariant: the machine's keys and certificates are written first. */
 export function writeHostFile(dir: string, file: HostFile): void {
   writePrivateFile(`${dir}/host.json`, `${JSON.stringify(file, null, 2)}\n`);
 }

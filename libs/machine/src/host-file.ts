@@ -1,7 +1,7 @@
 import type { ClusterFacts, HostRole } from "@trireme/pki";
 import { DEFAULT_RANGES, type Machine, PORTS } from "./machine.ts";
 
-/** How a server's store is initialized at its first start, as in etcd's flags. */
+/** How a server's store is initialized at its first start, as with etcd's flags. */
 export interface StoreBootstrap {
   /** `NAME=HOST:PORT,...` of the members. */
   readonly initialCluster: string;
@@ -56,7 +56,7 @@ export function admittedFile(host: Machine, facts: ClusterFacts, replace?: strin
   return { ...shared, servers, phase: "admitted", store, ...(replace === undefined ? {} : { replace }) };
 }
 
-/** Returns the host file of a server whose store votes. */
+/** Returns the host file of a server whose store is a voting member. */
 export function joinedFile(file: HostFile): HostFile {
   const { replace: _, ...rest } = file;
   return { ...rest, phase: "joined" };

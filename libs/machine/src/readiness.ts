@@ -3,7 +3,7 @@ import { type RequestOptions, request } from "node:https";
 import { TriremeError, sleep } from "@trireme/base";
 import { type Machine, PORTS } from "./machine.ts";
 
-/** Seconds usually, minutes on an overloaded machine. */
+/** Startup usually takes seconds, but minutes on an overloaded machine. */
 const READY_TIMEOUT_MS = 180_000;
 const POLL_MS = 200;
 /** A TLS handshake alone can take seconds on an overloaded machine. */

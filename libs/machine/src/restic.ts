@@ -2,7 +2,7 @@ import { spawn } from "node:child_process";
 import { existsSync } from "node:fs";
 import { TriremeError } from "@trireme/base";
 
-/** Limit of one run of restic. A larger first backup continues with the next one: uploaded data is not sent again. */
+/** Timeout of one restic run. An unfinished first backup resumes in the next run without uploading data again. */
 const TIMEOUT_MS = 12 * 3600_000;
 const MAX_OUTPUT_BYTES = 16 * 1024 * 1024;
 const MAX_ERROR_BYTES = 4096;

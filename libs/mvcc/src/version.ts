@@ -22,7 +22,7 @@ export function versionAt(head: Version | undefined, revision: number): Version 
 
 /**
  * Moves the value out of the memory that it shares with other values of the history. Called for versions that survive a
- * compaction, so that the memory of the history can be freed.
+ * compaction, so that the history's memory can be freed.
  */
 export function keepLongTerm(version: Version): void {
   if (version.value.byteLength < version.value.buffer.byteLength) version.value = new Uint8Array(version.value);

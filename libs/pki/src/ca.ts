@@ -182,7 +182,7 @@ export async function createRequest(subject: RequestSubject, key: string): Promi
 }
 
 /**
- * Limit for the length of a certificate request (PEM), which bounds the time to parse it. One for an EC P-256 key with
+ * Maximum length of a certificate request (PEM), which bounds the time to parse it. A request for an EC P-256 key with
  * a few names has about 600 characters.
  */
 const MAX_REQUEST_LENGTH = 8 * 1024;

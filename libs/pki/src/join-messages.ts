@@ -101,7 +101,7 @@ export interface TokenData {
 export interface HostData {
   readonly role: HostRole;
   readonly address: string;
-  /** {@link hostIdOf} the host key. */
+  /** Host id; see {@link hostIdOf}. */
   readonly hostId: string;
   readonly joined: string;
   /**

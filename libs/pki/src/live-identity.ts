@@ -3,7 +3,7 @@ import { readFileSync, unwatchFile, watchFile } from "node:fs";
 import { join } from "node:path";
 import { TriremeError, errorFrom } from "@trireme/base";
 
-/** Interval of `stat` calls per file. */
+/** Interval between `stat` calls per file. */
 const CHECK_EVERY_MS = 1_000;
 
 /** A certificate, its key, and the CA that signs the peers' certificates; PEM. */

@@ -24,7 +24,7 @@ export class PortListener {
 
   /** Starts listening. Returns the port, which the kernel chooses for 0. Rejects with EADDRINUSE if another process uses the port. */
   async listen(port: number, host: string): Promise<number> {
-    // Several processes of a user could share the port, so a socket that cannot share it goes first.
+    // With SO_REUSEPORT another process could share the port unnoticed, so bind it exclusively first.
     const probe = new Server();
     const free = await start(probe, { port, host });
     probe.close();

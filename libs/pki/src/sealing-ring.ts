@@ -7,7 +7,7 @@ export const SEALING_FILE = "sealing.json";
 /** AES-256. */
 const KEY_BYTES = 32;
 
-/** Limit for keys in a ring. A rotation needs two; interrupted rotations leave a few more. */
+/** Maximum number of keys in a ring. A rotation needs two; interrupted rotations leave a few more. */
 const MAX_KEYS = 16;
 
 /** A key-encryption key, which encrypts data keys. */

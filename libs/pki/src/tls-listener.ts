@@ -3,7 +3,7 @@ import { ConnectionGuard } from "@trireme/base";
 import type { TlsFiles } from "./live-identity.ts";
 import { PortListener } from "./port-listener.ts";
 
-/** Limit for a TLS handshake. */
+/** TLS handshake timeout. */
 const HANDSHAKE_TIMEOUT_MS = 10_000;
 
 /**

@@ -32,7 +32,7 @@ export interface RaftConfig {
   /** Reads are rejected above this number of reads that wait for a quorum. */
   readonly maxPendingReads?: number;
   /**
-   * Send a new commit index with the next entries, heartbeat or `broadcastCommit` instead of in a message of its own.
+   * Send a new commit index with the next entries, heartbeat or `broadcastCommit` instead of in a separate message.
    * Entries that another member waits for are excepted.
    */
   readonly piggybackCommit?: boolean;

@@ -228,7 +228,7 @@ export class Core {
     for (const id of this.progress.keys()) if (id !== this.id) this.scheduleAppend(id, sendIfEmpty);
   }
 
-  /** Schedules sending the commit index to `to`, in a message of its own or with the next one. */
+  /** Schedules sending the commit index to `to`, in a separate message or with the next one. */
   scheduleCommit(to: NodeId, progress: Progress): void {
     const piggyback = this.config.piggybackCommit && this.eagerCommitIndex <= progress.sentCommit;
     this.commitUnsent ||= piggyback;

@@ -138,7 +138,7 @@ export interface TimeoutNowMessage extends Envelope {
 export interface PropMessage extends Envelope {
   readonly type: "prop";
   readonly entries: readonly { readonly type: EntryType; readonly data: Uint8Array }[];
-  /** Returned in a refusal. 0 if the sender does not support these. */
+  /** Echoed in `propRefused`. 0 if the sender does not support that message. */
   readonly proposalId: bigint;
 }
 

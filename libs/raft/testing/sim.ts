@@ -162,7 +162,7 @@ export class Sim {
       else if (dice < 96 && this.options.reconfigure) this.reconfigure(node);
       if (this.chance(this.options.crash)) this.crash(node);
       if (this.chance(this.options.partition)) this.repartition();
-      // Pauses are shorter than the time between two of them.
+      // A pause is shorter than the interval between pauses.
       if (this.chance(this.options.pause * (this.paused === 0n ? 1 : 3))) this.pauseOrResume(all);
       // The caller may be slow to process a Ready.
       if (dice >= 5) this.drain(node);
@@ -388,7 +388,7 @@ export class Sim {
     if (result.kind === "proposed") this.coverage.changes += 1;
   }
 
-  /** Pauses leaders preferably: one that resumes after another was elected could serve stale reads. */
+  /** Prefers to pause leaders: one that resumes after another was elected could serve stale reads. */
   private pauseOrResume(all: readonly Node[]): void {
     const pausedNode = this.nodes.get(this.paused);
     this.paused = 0n;

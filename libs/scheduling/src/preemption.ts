@@ -15,12 +15,12 @@ export interface Preemption {
 /** Filters that may accept a node after some of its pods are gone. */
 const RESOLVABLE: ReadonlySet<string> = new Set(["NodePorts", "NodeResourcesFit"]);
 
-/** Limit of nodes that one decision examines, as in Kubernetes. */
+/** Maximum number of nodes that one decision examines, as in Kubernetes. */
 const MAX_NODES = 100;
 
 /**
- * Chooses a node on which pods of lower priority can be evicted for a pod that `schedule` could not place, and these pods. Like Kubernetes
- * it prefers nodes with fewer violated disruption budgets, then with victims of lower priority, then with fewer victims.
+ * Chooses a node and lower-priority victims for an unschedulable pod. Like Kubernetes it prefers nodes with fewer
+ * violated disruption budgets, then with victims of lower priority, then with fewer victims.
  */
 export function preempt(
   snapshot: Snapshot,
@@ -58,14 +58,14 @@ function hasLowerPriority(node: NodeState, priority: number): boolean {
   return false;
 }
 
-/** Pods without a node are only assumed to be there, so that an eviction would not make room. */
+/** Skip assumed pods: they are not bound yet, so evicting them would not make room. */
 function isEvictable(pod: Pod, priority: number): boolean {
   return priorityOf(pod) < priority && (pod.spec.nodeName ?? "") !== "";
 }
 
 type Budgets = ReadonlyMap<string | undefined, readonly PodDisruptionBudget[]>;
 
-/** Returns the least important pods whose absence makes room, or undefined if there is no room even without all of them. */
+/** Returns the least important victims that make room for the pod, or undefined if evicting all candidates is not enough. */
 function victimsOn(
   node: NodeState,
   context: PodContext,

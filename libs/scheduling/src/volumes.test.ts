@@ -52,7 +52,7 @@ const user: Pod = {
   },
 };
 
-/** Returns the pod's node and the claims to bind, or the message why it is unschedulable. */
+/** Returns the pod's node and the claims to bind, or the reason why it is unschedulable. */
 function place(
   of: PersistentVolumeClaim | undefined,
   volumes: PersistentVolume[] = [],

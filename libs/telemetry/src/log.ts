@@ -28,7 +28,7 @@ export interface LoggerOptions {
 
 const LEVELS: ReadonlySet<string> = new Set<LogLevel>(["debug", "info", "warn", "error", "silent"]);
 
-/** Limit of logged causes of an error. Causes may form a cycle. */
+/** Maximum number of logged causes of an error. Causes may form a cycle. */
 const MAX_CAUSES = 4;
 
 interface LoggedError {

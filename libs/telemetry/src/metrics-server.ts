@@ -7,16 +7,16 @@ import { ConnectionGuard, hasCode } from "@trireme/base";
 import type { Logger } from "./log.ts";
 import type { Page } from "./pages.ts";
 
-/** Limit for one request. A scrape takes milliseconds. */
+/** Request timeout. A scrape takes milliseconds. */
 const REQUEST_TIMEOUT_MS = 15_000;
 
 /** Connection limits: enough for several Prometheus servers, the balancer and a few clients. */
 const CONNECTION_BOUNDS = { unauthenticated: 64, authenticated: 192, perUser: 64 };
 
-/** Limit for a TLS handshake. */
+/** TLS handshake timeout. */
 const HANDSHAKE_TIMEOUT_MS = 10_000;
 
-/** The format of Prometheus. A page in it never starts with a brace, as JSON does. */
+/** Content type of the Prometheus text format. Unlike JSON, such a page never starts with a brace. */
 const METRICS_TYPE = "text/plain; version=0.0.4; charset=utf-8";
 
 /** The parts of a request that an authorizer reads. */

@@ -1,7 +1,7 @@
 import { assert } from "@trireme/base";
 
 /**
- * Limit for the processor time of one request. Linear work on the largest inputs takes less than a second, quadratic
+ * Limit on the processor time of one request. Linear work on the largest inputs takes less than a second, quadratic
  * work minutes.
  */
 const LIMIT_MS = 10_000;

@@ -54,7 +54,7 @@ import { tokenKeyPeers, tokenKeyRoutes } from "./trust/token-keys/token-key-hand
 /** Delay between failing `/readyz` and closing connections. The balancer checks every 250 ms. */
 const DRAIN_NOTICE_MS = 600;
 
-/** Longest time for requests in flight at shutdown. */
+/** Maximum time for requests in flight at shutdown. */
 const DRAIN_MS = 5000;
 
 export interface ApiserverDeps {
@@ -66,7 +66,7 @@ export interface ApiserverDeps {
   readonly log: Logger;
   readonly clock?: Clock;
   readonly metrics?: MetricsRegistry;
-  /** Components of this server whose metrics the apiserver serves, each on a port of its own. */
+  /** Components of this server whose metrics the apiserver serves, each on a separate port. */
   readonly metricsEndpoints?: readonly MetricsEndpoint[];
 }
 

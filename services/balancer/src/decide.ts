@@ -13,7 +13,7 @@ export interface ServerHealth {
 /** A server before its first health check. */
 export const UNKNOWN_HEALTH: ServerHealth = { inRotation: false, timeouts: 0 };
 
-/** Timeouts in a row, each of 500 ms, after which a server hangs. A server that is only slow responds in these 10 s. */
+/** Consecutive 500 ms timeouts after which a server is considered hung. A merely slow server responds within these 10 s. */
 const MAX_TIMEOUTS = 20;
 
 /**

@@ -2,13 +2,13 @@ import { readFileSync } from "node:fs";
 import { Agent, get } from "node:https";
 import { type CheckResult, type ServerHealth, UNKNOWN_HEALTH, decideHealth } from "./decide.ts";
 
-/** Interval of health checks. A frozen server still accepts connections, so a connect is not enough. */
+/** Interval between health checks. A frozen server still accepts connections, so a connect is not enough. */
 const CHECK_INTERVAL_MS = 250;
-/** A check without a response counts as timed out after this, and again after each further interval of this length. */
+/** A check without a response counts as timed out after this time, and again after each further interval of this length. */
 const CHECK_TIMEOUT_MS = 500;
 /**
- * A request is aborted after this. Much longer than the timeout, because a TLS handshake on a busy machine takes that
- * long, and restarting it at each timeout would never complete one.
+ * Deadline of a request. Much longer than the timeout, because a TLS handshake on a busy machine takes that long, and
+ * restarting it at each timeout would never complete one.
  */
 const ABORT_AFTER_MS = 3_000;
 

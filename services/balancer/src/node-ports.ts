@@ -7,7 +7,7 @@ import { Forwarder, type Target } from "./forwarder.ts";
 const LOCALHOST = "127.0.0.1";
 /** Nodes are one hop away. Short enough for a client's request to succeed on another node. */
 const CONNECT_TIMEOUT_MS = 300;
-/** Interval of retries while another program holds the port. */
+/** Interval between retries while another program holds the port. */
 const RETRY_LISTEN_MS = 1_000;
 
 interface Listener {

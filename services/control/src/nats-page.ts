@@ -4,7 +4,7 @@ import { Exposition, type Page } from "@trireme/telemetry";
 /** The endpoint is local and serves from memory, so a slower server is considered hung. */
 const TIMEOUT_MS = 1000;
 
-/** Limit of the response, which has about 2 KB. */
+/** Maximum response size. A typical response is about 2 KB. */
 const MAX_BYTES = 256 * 1024;
 
 /** Exported fields of nats-server's `/varz`, with the names of prometheus-nats-exporter. */

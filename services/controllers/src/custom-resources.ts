@@ -18,8 +18,8 @@ const DISCOVER_AFTER_MS = 100;
 const RETRY_MS = 1000;
 
 /**
- * A watch has a connection of its own. Clusters with more custom resources watch only those that have objects or are owners. The
- * others are checked at this interval.
+ * A watch has a separate connection. Clusters with more custom resources watch only those that have objects or are
+ * owners. The others are checked at this interval.
  */
 const MAX_EMPTY_WATCHED = 50;
 const CHECK_EMPTY_MS = 30_000;
@@ -126,7 +126,7 @@ export class CustomResources {
     });
   }
 
-  /** Watches the resources that have objects by now. */
+  /** Starts watching resources that now have objects. */
   private async checkUnwatched(): Promise<void> {
     const client = this.options.client.metadataOnly();
     const queue = [...this.unwatched];

@@ -1,6 +1,6 @@
 import { type ErrorCode, type TriremeError, errorFrom, hasCode } from "@trireme/base";
 
-/** Limit of concurrent writes per object: hides the latency of commits without delaying other objects. */
+/** Maximum number of concurrent writes per object: hides the latency of commits without delaying other objects. */
 export const MAX_PARALLEL_WRITES = 16;
 
 // Size of the first batch. If all writes are rejected (quota, invalid template), few requests are wasted.

@@ -1,6 +1,6 @@
 import { type Resolution, type Zone, type ZoneRecord, resolve } from "./zone.ts";
 
-/** Longest chain of ExternalName Services that refer to each other. Ends loops. */
+/** Longest chain of ExternalName Services that refer to each other. Breaks cycles. */
 const MAX_ALIASES = 8;
 
 export interface Followed {

@@ -1,10 +1,10 @@
 import type { Query } from "./message.ts";
 
-/** Limits of the cache. Beyond them the least recently used responses are removed. */
+/** Cache size limits. Beyond them the least recently used responses are removed. */
 const MAX_ENTRIES = 10_000;
 const MAX_BYTES = 4 * 1024 * 1024;
 
-/** Upper limit of lifetimes. RFC 2308, section 5, recommends a few hours at most for negative responses. */
+/** Maximum TTL. RFC 2308, section 5, recommends a few hours at most for negative responses. */
 const MAX_TTL_SECONDS = 3600;
 
 const HEADER_BYTES = 12;
@@ -18,19 +18,19 @@ const OPT = 41;
 
 interface Entry {
   readonly response: Buffer;
-  /** Positions of the lifetimes in the response. */
+  /** Offsets of the TTL fields in the response. */
   readonly ttlOffsets: readonly number[];
   readonly storedAtMs: number;
   readonly expiresAtMs: number;
 }
 
-/** Caches responses of upstream servers, negative ones included (RFC 2308), for the lifetime of their records. */
+/** Caches responses of upstream servers, negative ones included (RFC 2308), for the TTL of their records. */
 export class ResponseCache {
   /** In the order of their last use. */
   private readonly entries = new Map<string, Entry>();
   private bytes = 0;
 
-  /** Returns the response with the id and the spelling of the query, and with the remaining lifetimes. */
+  /** Returns the response with the query's id and letter case, and with the remaining TTLs. */
   get(query: Query, bytes: Buffer, nowMs: number): Buffer | undefined {
     const key = keyOf(query);
     const entry = this.entries.get(key);
@@ -72,7 +72,7 @@ export class ResponseCache {
   }
 }
 
-/** Returns everything in a query that changes its response. */
+/** Returns the cache key: all parts of a query that affect its response. */
 function keyOf({ packet, question }: Query): string {
   const flags = (packet.flags ?? 0) & (RECURSION_DESIRED | CHECKING_DISABLED);
   const opt = packet.additionals?.find((record) => record.type === "OPT");
@@ -80,7 +80,7 @@ function keyOf({ packet, question }: Query): string {
   return [question.name.toLowerCase(), question.type, question.class, flags, edns].join(" ");
 }
 
-/** Returns the shortest lifetime in a response and the positions of all. Returns undefined if it must not be cached. */
+/** Returns the minimum TTL of a response and the offsets of all TTL fields. Returns undefined if it must not be cached. */
 function lifetimeOf(query: Buffer, response: Buffer): { seconds: number; offsets: number[] } | undefined {
   try {
     const flags = response.readUInt16BE(2);
@@ -102,7 +102,7 @@ function lifetimeOf(query: Buffer, response: Buffer): { seconds: number; offsets
         offsets.push(at + 4);
         seconds = Math.min(seconds, response.readUInt32BE(at + 4));
       }
-      // The last field of the SOA record limits the lifetime of negative responses.
+      // The last field of the SOA record limits the TTL of negative responses.
       if (type === SOA) seconds = Math.min(seconds, response.readUInt32BE(end - 4));
       hasSoa ||= type === SOA;
       at = end;

@@ -6,7 +6,7 @@ import { FairSet, TriremeError } from "@trireme/base";
 import { ResponseCache } from "./cache.ts";
 import type { Query } from "./message.ts";
 
-/** Limit of concurrent forwarded queries. Beyond it the oldest query of the client with the most fails with SERVFAIL. */
+/** Maximum number of concurrent forwarded queries. Beyond it the oldest query of the client with the most fails with SERVFAIL. */
 const MAX_IN_FLIGHT = 512;
 /** Timeout per server and number of attempts. Together less than the usual timeout of resolvers, 5 s. */
 const TIMEOUT_MS = 1500;
@@ -25,7 +25,7 @@ export function nameserversOf(resolvConf: string, own: readonly string[]): Upstr
 
 export type Upstream = StubDomain["servers"][number];
 
-/** Returns the servers of the smallest stub domain that contains a name, or undefined. Pure. */
+/** Returns the servers of the most specific stub domain that contains a name, or undefined. Pure. */
 export function stubServersOf(stubDomains: readonly StubDomain[], name: string): readonly Upstream[] | undefined {
   const wanted = `.${name.toLowerCase().replace(/\.$/, "")}`;
   const found = stubDomains.filter(({ domain }) => wanted.endsWith(`.${domain}`));
@@ -50,7 +50,7 @@ export class Forwarder {
 
   setStubDomains(stubDomains: readonly StubDomain[]): void {
     this.stubDomains = stubDomains;
-    // Responses of previous servers.
+    // Drop responses cached from the previous servers.
     this.cache = new ResponseCache();
   }
 

@@ -2,7 +2,7 @@ import type { Registry } from "@trireme/telemetry";
 import type { Query } from "./message.ts";
 
 const RCODES = ["NOERROR", "FORMERR", "SERVFAIL", "NXDOMAIN", "NOTIMP", "REFUSED"];
-/** Query types with a label of their own. Others share one, so that clients cannot create any number of series. */
+/** Query types with a separate label. Others share one, so that clients cannot create any number of series. */
 const TYPES = new Set(["A", "AAAA", "SRV", "PTR", "SOA", "NS", "TXT", "CNAME", "MX", "HTTPS"]);
 const SIZES = [64, 128, 256, 512, 1024, 2048, 4096, 16_384, 65_536];
 

@@ -20,7 +20,7 @@ import {
 import type { DnsMetrics } from "./metrics.ts";
 import type { Zone } from "./zone.ts";
 
-/** Limit of TCP clients. The set evicts connections of the client with the most. */
+/** Maximum number of TCP clients. The set evicts connections of the client with the most. */
 const MAX_TCP_CLIENTS = 256;
 const TCP_IDLE_MS = 10_000;
 /** The length prefix of a message over TCP has two bytes. */

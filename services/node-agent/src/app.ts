@@ -44,7 +44,7 @@ interface Component<T = unknown> {
   stop(): void | Promise<void>;
 }
 
-/** Limit of a failure's message on the bus. */
+/** Maximum length of a failure message on the bus. */
 const MAX_REASON = 1024;
 
 /** The agent of one node: kubelet, Service proxy and node registration. */

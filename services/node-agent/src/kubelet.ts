@@ -224,7 +224,7 @@ export class Kubelet {
       onGap: () => this.pods.relist(),
     });
     await this.pods.start();
-    // Only now all pods of the node are known.
+    // The node's pod list is complete only at this point.
     this.collector.start();
     this.evictions.start();
     this.shutdown.start();

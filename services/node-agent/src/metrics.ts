@@ -19,7 +19,7 @@ export class AgentMetrics {
   private readonly evictions;
   private lastRelist: number | undefined;
 
-  /** `proxy`: registry of the Service proxy's metrics, which have an endpoint of their own. */
+  /** `proxy`: registry of the Service proxy's metrics, which have a separate endpoint. */
   constructor(registry: Registry, proxy: Registry, clock: Clock) {
     this.clock = clock;
     const type = ["operation_type"] as const;

@@ -3,7 +3,7 @@ import type { Counter, Histogram, Registry } from "@trireme/telemetry";
 /** The only scheduling profile. */
 const PROFILE = "default-scheduler";
 
-/** Greater numbers of attempts share one series. */
+/** Higher attempt counts share one series. */
 const MAX_ATTEMPTS_LABEL = 16;
 
 /** Number of pending pods per queue. */

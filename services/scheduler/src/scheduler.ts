@@ -31,7 +31,7 @@ import { SchedulingQueue } from "./queue.ts";
 /** `spec.schedulerName` of the pods that this scheduler handles. */
 export const SCHEDULER_NAME = "default-scheduler";
 
-// Limit of concurrent bindings: enough to hide the latency of a commit without overloading the API.
+// Maximum number of concurrent bindings: enough to hide the latency of a commit without overloading the API.
 const MAX_BINDINGS = 16;
 // Pods scheduled in a row before the event loop runs.
 const MAX_PODS_PER_TURN = 64;

@@ -14,7 +14,7 @@ import { type LogContents, readIdentity } from "./wal/read.ts";
 import type { LogIdentity } from "./wal/records.ts";
 import { Wal } from "./wal/wal.ts";
 
-/** How long a joining member searches the cluster before it exits with an error. The supervisor restarts it. */
+/** How long a joining member tries to reach the cluster before it exits with an error. The supervisor restarts it. */
 const FIND_CLUSTER_MS = 30_000;
 const FIND_RETRY_MS = 200;
 

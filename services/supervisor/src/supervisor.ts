@@ -23,7 +23,7 @@ import { INITIAL_RESTART_STATE, type RestartState, decideRestart, isFinal } from
 
 /** Adopted children are not children of this process, so their exit has to be polled. */
 const ADOPTED_POLL_MS = 100;
-/** Interval of checks of held children, reloads and log sizes. */
+/** Interval between checks of held children, reloads and log sizes. */
 const HOUSEKEEPING_MS = 1_000;
 /** A log is copied to `.1` and truncated at this size: a few days of a busy process. */
 const MAX_LOG_BYTES = 32 * 1024 * 1024;

@@ -27,7 +27,7 @@ export class World {
   current: Host | undefined;
   currentIncarnation = 0;
   violation: Error | undefined;
-  /** Hash of all events. Two runs of a seed must have the same. */
+  /** Hash of all events. Two runs of a seed must produce the same hash. */
   traceHash = 0;
   steps = 0;
   /** Called after each step of a machine. */

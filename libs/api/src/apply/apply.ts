@@ -140,7 +140,7 @@ function ownable(object: KubeObject): object {
 /** Metadata is never pruned, since it contains the object's name. */
 const NEVER_PRUNED: FieldTree = { [fieldElement("metadata")]: LEAF };
 
-/** Limit for fields listed in a conflict. */
+/** Maximum number of fields listed in a conflict. */
 const MAX_LISTED_FIELDS = 100;
 
 function conflictError(conflicts: readonly { other: Manager; fields: FieldTree }[]): TriremeError {

@@ -5,7 +5,7 @@ import { type FieldTree, LEAF, nodeDifference, nodeOf } from "./field-tree.ts";
 
 /** Fields that differ between two objects. */
 export interface Difference {
-  /** Added fields and fields with another value. */
+  /** Added and modified fields. */
   readonly changed: FieldTree;
   readonly removed: FieldTree;
 }

@@ -60,7 +60,7 @@ export function fieldsOf(shape: Shape, value: unknown): FieldTree {
   return nodeOf(true, fieldsBelow(shape, value)) ?? LEAF;
 }
 
-/** Like {@link fieldsOf}, for a root object or a message, which are no members themselves. */
+/** Like {@link fieldsOf}, for a root object or a message, which are not members themselves. */
 export function fieldsWithin(shape: Shape, value: unknown): FieldTree {
   return nodeOf(false, fieldsBelow(shape, value)) ?? LEAF;
 }

@@ -11,7 +11,7 @@ export interface Manager {
   readonly fields: FieldTree;
 }
 
-/** Limit for update managers of an object, as in Kubernetes. The oldest ones are merged into one. */
+/** Maximum number of update managers of an object, as in Kubernetes. The oldest ones are merged into one. */
 const MAX_UPDATE_MANAGERS = 10;
 /** Name of the merged manager, as in Kubernetes. */
 const ANCIENT = "ancient-changes";

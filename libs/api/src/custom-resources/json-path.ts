@@ -13,7 +13,7 @@ type Step =
   | { readonly type: "all" }
   | { readonly type: "filter"; readonly path: readonly string[]; readonly equal: boolean; readonly value: string };
 
-/** Limit for steps, which bounds the time of an evaluation. */
+/** Maximum number of steps, which bounds the time of an evaluation. */
 const MAX_STEPS = 100;
 
 const FIELD = /\.((?:[^.[\]\\{}\s]|\\.)+)/y;

@@ -65,7 +65,7 @@ function resourceOf(
     readonly convert: Convert;
     /** Contains the resource in all served versions once all are created. */
     readonly resources: readonly Resource[];
-    /** The resource in the storage version, if it is another one. */
+    /** The resource in the storage version, if that differs from this version. */
     readonly storedResource?: Resource;
   },
 ): Resource {
@@ -122,7 +122,7 @@ function subresourcesOf(group: string, kind: string, { name, subresources }: Ver
 
 /**
  * Returns a function that converts stored objects: they have the version and schema of the time at which they were
- * written. An object that needs no change is returned as it is.
+ * written. An object that needs no change is returned unchanged.
  */
 function currentForm(custom: CustomKind, apiVersion: string, convert: Convert): (stored: KubeObject) => KubeObject {
   const known = new WeakMap<KubeObject, KubeObject>();
@@ -138,7 +138,7 @@ function currentForm(custom: CustomKind, apiVersion: string, convert: Convert): 
   };
 }
 
-/** Prunes a stored object and sets its defaults. An object that exceeds a limit with them stays readable as it is. */
+/** Prunes and defaults a stored object. Returns it unchanged if the result would exceed a limit, so that it stays readable. */
 function complete(custom: CustomKind, stored: KubeObject): KubeObject {
   try {
     return custom.withDefaults(custom.prune(stored).object);

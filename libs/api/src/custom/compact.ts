@@ -1,5 +1,5 @@
 type Shared = readonly [value: unknown, key: string];
-/** What the values in an object are: parts of a schema, schemas by name, or data such as a default. */
+/** The kind of values in an object: parts of a schema, schemas by name, or data such as a default. */
 type Context = "schema" | "schemas" | "data";
 
 const TEXTS: ReadonlySet<string> = new Set(["description", "title", "example", "externalDocs"]);

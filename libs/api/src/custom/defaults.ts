@@ -3,7 +3,7 @@ import { isObject, type JsonObject } from "../patch/value.ts";
 import type { JsonSchema } from "./json-schema.ts";
 import { type SchemaNode, fieldSchemaOf } from "./schema-node.ts";
 
-/** Limit for the JSON of all defaults in one object: the store rejects larger objects. */
+/** Maximum JSON size of all defaults in one object: the store rejects larger objects. */
 const MAX_DEFAULTED = 1_500_000;
 
 /**

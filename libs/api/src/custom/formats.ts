@@ -64,7 +64,7 @@ const isRgbColor: Check = (text) => {
   return parts !== null && parts.slice(1).every((part) => String(Number(part)) === part && Number(part) <= 255);
 };
 
-/** Amounts with units as in Go (`1h30m`) or Scala (`3 days`). In linear time, since users write these texts. */
+/** Durations in Go (`1h30m`) or Scala (`3 days`) syntax. Runs in linear time, since the input is untrusted. */
 const DURATION = compilePattern(
   "\\d\\s*(?i:(?:ns|us|µs|ms|s|m|h|hr|d|w|wk)(?:[^a-zµ]|$)|nano|micro|milli|sec|min|hour|day|week)",
 );
@@ -125,7 +125,7 @@ const FORMATS: ReadonlyMap<string, Check> = new Map(
   } satisfies Record<string, Check>),
 );
 
-/** Returns whether a text has a format. Formats that Kubernetes does not know match every text. */
+/** Returns whether a string matches a format. Unknown formats match every string. */
 export function hasFormat(format: string, text: string): boolean {
   return FORMATS.get(format.replaceAll("-", ""))?.(text) ?? true;
 }

@@ -1,5 +1,5 @@
 /**
- * Goal: no schema and no custom object occupies the server for long. Method: extreme schemas and objects of the largest
+ * Goal: no schema and no custom object occupies the server for long. Method: extreme schemas and objects of the maximum
  * size of a request must be processed or rejected quickly. The bound is generous for busy machines; without the limits,
  * these cases take minutes.
  */

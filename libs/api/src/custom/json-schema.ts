@@ -125,7 +125,7 @@ const RULE_SHAPES: ReadonlyMap<string, Shape> = new Map([
   ["optionalOldSelf", "boolean"],
 ]);
 
-/** Limit for nesting of schemas, which bounds recursion. */
+/** Maximum nesting depth of schemas, which bounds recursion. */
 const MAX_DEPTH = 100;
 
 /** Reports all fields of a schema with a wrong type. Unknown fields are ignored, as in Kubernetes. */
@@ -144,7 +144,7 @@ export function checkTypes(schema: unknown, path: string, problems: Problems, de
   }
 }
 
-/** A schema in a field of another one. `name` is its name or index there, if the field has several. */
+/** A nested schema. `name` is its key or index if the parent field holds several. */
 interface Part {
   readonly schema: JsonSchema;
   readonly field: string;
@@ -181,7 +181,7 @@ export function unknownSchemaFields(schema: unknown, path: string): string[] {
 }
 
 /**
- * Limit for the weights of all different patterns together. Compiling them takes up to 100 ms, in which no other request is
+ * Maximum total weight of all distinct patterns. Compiling them takes up to 100 ms, in which no other request is
  * served. The schemas of widely used operators have weights below 50.
  */
 const MAX_PATTERN_WEIGHT = 500;

@@ -6,9 +6,9 @@ import { shorten } from "../shorten.ts";
 import type { JsonSchema } from "./json-schema.ts";
 import { META_FIELDS, type SchemaNode } from "./schema-node.ts";
 
-/** Limit for nesting, which bounds recursion. */
+/** Maximum nesting depth, which bounds recursion. */
 const MAX_DEPTH = 100;
-/** Limit for reported fields. */
+/** Maximum number of reported fields. */
 const MAX_UNKNOWN = 100;
 
 /**
@@ -76,7 +76,7 @@ class Pruner {
     return result;
   }
 
-  /** Returns the metadata of an embedded resource without fields that no metadata has. */
+  /** Returns the metadata of an embedded resource without unknown fields. */
   private knownMetadata(metadata: unknown, path: string): unknown {
     if (!isObject(metadata)) return metadata;
     const unknown = Object.keys(metadata).filter((key) => !Object.hasOwn(ObjectMeta.fields, key));

@@ -5,24 +5,24 @@ import { MAX_REQUEST_BYTES, minSize } from "./rule-types.ts";
 import { type CompiledRule, compileRules } from "./rules.ts";
 import { valueSchemaOf } from "./schema-node.ts";
 
-/** Limits for the estimated costs of a rule, and of all rules of a schema, as in Kubernetes. */
+/** Limits on the estimated costs of a rule, and of all rules of a schema, as in Kubernetes. */
 const RULE_COST_LIMIT = 10_000_000;
 const SCHEMA_COST_LIMIT = 100_000_000;
 /**
- * Limits for the number of rules in a schema and their length together. Compiling them takes up to 30 ms, in which no other request is
- * served. The schemas of the Gateway API have a tenth.
+ * Limits on the number and total length of a schema's rules. Compiling them blocks the event loop for up to 30 ms. The
+ * Gateway API's schemas use a tenth of these limits.
  */
 const MAX_RULES = 2000;
 const MAX_RULES_LENGTH = 200_000;
-/** The most expensive rules that an error for the whole schema names. */
+/** Number of rules listed in the error for a schema that exceeds the cost limit. */
 const NAMED_RULES = 4;
 const REASONS = ["FieldValueDuplicate", "FieldValueForbidden", "FieldValueInvalid", "FieldValueRequired"];
 
 interface Position {
-  /** The largest number of values at this place, or infinite. */
+  /** Maximum cardinality of this schema node; Infinity if unbounded. */
   readonly count: number;
   readonly isResource: boolean;
-  /** The list above whose items have no previous value. */
+  /** The enclosing list whose items cannot be correlated with old values. */
   readonly uncorrelated?: string;
 }
 
@@ -133,7 +133,7 @@ function describeExcess(name: string, cost: number, limit: number): string {
   return `${name} exceeds budget by factor of ${factor}x (try simplifying the rule, or ${remedy})`;
 }
 
-/** Checks the texts of a rule. Returns whether it can be compiled. */
+/** Checks the string fields of a rule. Returns whether it can be compiled. */
 function checkTexts(schema: JsonSchema, rule: ValidationRule, path: string, problems: Problems): boolean {
   const hasLines = (text: string | undefined): boolean => /[\n\r]/.test(text?.trim() ?? "");
   const isBlank = (text: string | undefined): boolean => Boolean(text) && text!.trim() === "";

@@ -4,7 +4,7 @@ import { objectType } from "../rules/object-type.ts";
 import type { JsonSchema } from "./json-schema.ts";
 import { valueSchemaOf } from "./schema-node.ts";
 
-/** The largest request of Kubernetes, which limits lists and texts without a limit of their own. */
+/** Kubernetes' maximum request size, which bounds lists and strings that declare no maximum. */
 export const MAX_REQUEST_BYTES = 3 * 1024 * 1024;
 
 /** Kubernetes estimates no cost for comparing scalars and objects, and for the keys of maps. */
@@ -63,7 +63,7 @@ const limitOf = (limit: number | undefined): number | undefined =>
 function resourceType(schema: JsonSchema, isResource: boolean): Type {
   return objectType((key) => {
     const field = ownValue(schema.properties, key);
-    // A declaration of metadata counts if it has both names.
+    // A declared metadata schema is used only if it has both name and generateName.
     const hasNames = field?.properties?.["name"] !== undefined && field.properties["generateName"] !== undefined;
     if (isResource && META_TYPES.has(key) && !(key === "metadata" && hasNames)) return META_TYPES.get(key);
     return field === undefined ? undefined : partType(field);

@@ -13,7 +13,7 @@ export interface CompiledRule {
   readonly usesOldSelf: boolean;
 }
 
-/** Schemas whose rules stay compiled. A rule takes about 10 kB. */
+/** Number of schemas whose compiled rules are cached. A rule takes about 10 kB. */
 const CACHED_SCHEMAS = 500;
 /** Least recently used first. */
 const cache = new Map<JsonSchema, readonly CompiledRule[]>();
@@ -100,7 +100,7 @@ function buildTree(schema: JsonSchema, isRoot: boolean): RuleTree | undefined {
   return { schema, isResource, hasRules, fields, ...(items ? { items } : {}), ...(values ? { values } : {}) };
 }
 
-/** Returns the field of a rule's errors, below the one that the rule belongs to. */
+/** Returns the field path for a rule's errors, relative to the rule's schema. */
 export function errorField(schema: JsonSchema, { fieldPath }: ValidationRule, path: string): string {
   const below = fieldPath ? resolveFieldPath(schema, fieldPath) : undefined;
   if (!below) return path;

@@ -10,7 +10,7 @@ const NO_NODES: ReadonlyMap<string, SchemaNode> = new Map();
  * schema takes no memory.
  */
 export class SchemaNode {
-  /** For the functions in this folder. */
+  /** Internal to this folder. */
   readonly source: JsonSchema;
   private fields: ReadonlyMap<string, SchemaNode> | undefined;
   private values: SchemaNode | undefined;

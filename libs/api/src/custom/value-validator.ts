@@ -7,8 +7,8 @@ import type { JsonSchema } from "./json-schema.ts";
 import { fieldSchemaOf } from "./schema-node.ts";
 
 /**
- * Limit for the steps of one validation: visited values, compared alternatives and characters that patterns read. They take up to 100 ms,
- * in which no other request is served. Most objects of the largest size need less.
+ * Limit on the steps of one validation: visited values, compared alternatives and characters that patterns read. They
+ * take up to 100 ms, in which no other request is served. Most objects of the maximum size need less.
  */
 const MAX_STEPS = 1_000_000;
 
@@ -119,7 +119,7 @@ export class ValueValidator {
     const errorsOf = (alternative: JsonSchema): Problems => {
       const own = new Problems();
       this.checkChanged(alternative, value, old, path, own);
-      // Errors take longer than checks.
+      // Building an error costs more than a check.
       this.steps += 5 + own.list.length * 20;
       return own;
     };
@@ -197,7 +197,7 @@ function isMultiple(value: number, factor: number): boolean {
 function codePoints(text: string): number {
   let count = text.length;
   for (let at = 0; at < text.length; at++) {
-    // A high surrogate and its low one are one character.
+    // A surrogate pair counts as one character.
     if ((text.charCodeAt(at) & 0xfc00) === 0xd800 && (text.charCodeAt(at + 1) & 0xfc00) === 0xdc00) count--;
   }
   return count;

@@ -1,7 +1,7 @@
 import type { CronJob, Job, JobSpec } from "../kinds.ts";
 import { defaultPodSpec } from "./pod.ts";
 
-/** Without a limit of its own a Job with `backoffLimitPerIndex` fails by its indexes. */
+/** With `backoffLimitPerIndex`, the overall backoff limit defaults to unlimited. */
 const NO_BACKOFF_LIMIT = 2 ** 31 - 1;
 
 /** Kubernetes' SetDefaults_Job. */
@@ -14,7 +14,7 @@ export function defaultJob(job: Job): void {
 }
 
 function defaultJobSpec(spec: JobSpec): void {
-  // Without both it is a single pod. With only parallelism it is a work queue, which has no completions.
+  // If neither is set, the Job runs a single pod. With only parallelism it is a work queue, which has no completions.
   if (spec.completions === undefined && spec.parallelism === undefined) spec.completions = 1;
   spec.parallelism ??= 1;
   spec.backoffLimit ??= spec.backoffLimitPerIndex === undefined ? 6 : NO_BACKOFF_LIMIT;

@@ -10,7 +10,7 @@ export interface Rewrite {
   readonly group?: 1 | 2;
 }
 
-/** What the annotations of an Ingress set. */
+/** Options parsed from the annotations of an Ingress. */
 export interface IngressOptions {
   readonly protocol?: "HTTP" | "HTTPS" | "GRPC" | "GRPCS";
   readonly rewrite?: Rewrite;
@@ -21,7 +21,7 @@ export interface IngressOptions {
   readonly connectSeconds?: number;
   readonly readSeconds?: number;
   readonly sendSeconds?: number;
-  /** Limit of `Content-Length`. */
+  /** Maximum `Content-Length`. */
   readonly maxBodyBytes?: number;
   /** The clients that may send requests. */
   readonly sources?: readonly Ipv4Cidr[];
@@ -80,7 +80,7 @@ const PARSERS: Readonly<Record<string, Parser>> = {
   "use-regex": () => ({}),
 };
 
-/** Annotations that restrict access. Without their effect, the application would be open to everyone. */
+/** Annotations that restrict access. Ignoring them would expose the application. */
 const RESTRICTS = /^(?:auth-|enable-global-auth$|whitelist-|allowlist-|denylist-)/;
 
 export interface ParsedOptions {
@@ -109,7 +109,7 @@ export function parseIngressOptions(annotations: Readonly<Record<string, string>
   return { options, ignored, isUnsafe };
 }
 
-/** Ranges of IPv6 are valid, but contain no client. */
+/** IPv6 ranges are valid, but match no client. */
 function parseSources(text: string): IngressOptions | undefined {
   const parts = text.split(",").map((part) => part.trim());
   const sources = parts.flatMap((part) => ipv4RangeOf(part.includes("/") ? part : `${part}/32`) ?? []);

@@ -9,16 +9,16 @@ export interface MatchedPath {
   readonly rest?: { readonly prefix: PlainPath; readonly group: 1 | 2 };
 }
 
-/** Ends of the expressions that match a prefix and capture the rest, with the number of their last group. */
+/** Regex suffixes that capture the rest of a path, with the number of their last group. */
 const REST: readonly (readonly [end: string, group: 1 | 2])[] = [
   ["(/|$)(.*)", 2],
   ["/(.*)", 1],
   ["/?(.*)", 1],
 ];
-/** Characters of expressions. They do not appear in the path of a URL, or rarely. */
+/** Regex metacharacters, which are rare in URL paths. */
 const EXPRESSION = /[()[\]{}*?|^\\]/;
 
-/** Reads a path. Returns why the proxy does not support it otherwise. */
+/** Parses a path, or returns the reason why the proxy does not support it. */
 export function parseIngressPath({ path: text = "", pathType }: HTTPIngressPath): MatchedPath | string {
   if (pathType === "Exact") {
     const path = parseUrlPath(text);

@@ -11,17 +11,17 @@ import {
   parseHostPattern,
 } from "./text.ts";
 
-/** Leads requests to a backend. */
+/** Routes requests to a backend. */
 export interface IngressRoute {
   readonly host: HostPattern;
   readonly path: UrlPath;
-  /** Otherwise the path and all paths below it. */
+  /** If false, the path matches as a prefix. */
   readonly isExact: boolean;
   /** Name of an {@link IngressTarget}. */
   readonly target: string;
 }
 
-/** A port of a Service, with the options of Ingresses. Those with equal options share it, so that proxies need fewer. */
+/** A Service port with Ingress options. Ingresses with equal options share a target, which reduces the number of backends. */
 export interface IngressTarget {
   /** Unique, with letters, digits and `.:-_`. Contains the name of the oldest Ingress. */
   readonly name: string;
@@ -50,7 +50,7 @@ export interface IngressProblem {
 /** Annotations of Ingresses whose certificates are ordered automatically. */
 const TLS_ACME = ["kubernetes.io/tls-acme", "trireme.dev/tls-acme"];
 
-/** What the proxies serve. */
+/** Routing configuration of the proxies. */
 export interface IngressPlan {
   /** All hosts with routes, and whether each has TLS. */
   readonly hosts: ReadonlyMap<HostPattern, boolean>;

@@ -1,4 +1,4 @@
-/** Types for texts in the proxy's configuration. Only their parsers return them, so that no other text reaches it. */
+/** Types for strings in the proxy's configuration. Only their parsers return them, so that no other text reaches it. */
 
 declare const parsed: unique symbol;
 type Parsed<Name extends string> = string & { readonly [parsed]: { readonly [N in Name]: true } };
@@ -16,7 +16,7 @@ export const ANY_HOST = "*" as HostPattern;
 export const ROOT = "/" as PlainPath;
 
 const HOST = /^(?:\*\.)?[a-z0-9](?:[-a-z0-9]*[a-z0-9])?(?:\.[a-z0-9](?:[-a-z0-9]*[a-z0-9])?)*$/;
-/** Limit of a DNS name. */
+/** Maximum length of a DNS name. */
 const MAX_HOST = 253;
 /** Longer keys would not fit into one line of the proxy's files. */
 const MAX_PATH = 1024;

@@ -1,13 +1,13 @@
 import { TriremeError } from "@trireme/base";
 import { MAX_DEPTH, checkDepth, isObject, jsonEqual } from "./value.ts";
 
-/** Limit for operations in a patch, as in Kubernetes. */
+/** Maximum number of operations in a patch, as in Kubernetes. */
 const MAX_OPERATIONS = 10_000;
-/** Limit for bytes added by `copy` operations, as in Kubernetes. Copying a copy doubles the size each time. */
+/** Maximum number of bytes added by `copy` operations, as in Kubernetes. Copying a copy doubles the size each time. */
 const MAX_COPIED = 3 * 1024 * 1024;
 /** Minimum memory of a value in bytes. */
 const VALUE_BYTES = 20;
-/** Limit for list elements shifted by insertions and removals. */
+/** Maximum number of list elements shifted by insertions and removals. */
 const MAX_SHIFTED = 10_000_000;
 const PROTOTYPE_KEYS: ReadonlySet<string> = new Set(["__proto__", "constructor"]);
 

@@ -1,4 +1,4 @@
-/** Baseline level of the Pod Security Standards: blocks known ways from a pod to its node. */
+/** Baseline level of the Pod Security Standards: blocks known privilege escalations. */
 import { ownValue } from "@trireme/base";
 import type { LifecycleHandler, Probe, SELinuxOptions } from "../kinds.ts";
 import {

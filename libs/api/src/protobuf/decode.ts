@@ -8,7 +8,7 @@ import { formatMicroTime, formatTime } from "../time.ts";
 import { type WireField, readFields, readPacked, toNumber } from "./reader.ts";
 import { slotsOf } from "./slots.ts";
 
-/** Limit for nesting, which bounds recursion. No kind comes near it. */
+/** Maximum nesting depth, which bounds recursion. No kind comes near it. */
 const MAX_DEPTH = 60;
 
 /** Returns whether a body starts with the magic bytes of Kubernetes' protobuf. */

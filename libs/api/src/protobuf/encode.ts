@@ -7,7 +7,7 @@ import { parseTime } from "../time.ts";
 import { slotsOf } from "./slots.ts";
 import { BackwardWriter } from "./writer.ts";
 
-/** An object or a list. Its type determines the message. */
+/** An object or a list. Its kind selects the protobuf message. */
 interface Typed {
   readonly apiVersion?: string | undefined;
   readonly kind?: string | undefined;

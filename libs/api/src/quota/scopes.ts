@@ -50,7 +50,7 @@ function matches({ scopeName, operator, values = [] }: ScopedResourceSelectorReq
   }
 }
 
-/** Computed from the spec, since the status is not a decision of the user who creates the pod. */
+/** Computed from the spec, since the pod's creator does not set the status. */
 function isBestEffort({ spec }: Pod): boolean {
   return [...spec.containers, ...(spec.initContainers ?? [])].every(({ resources }) =>
     ["cpu", "memory"].every(

@@ -30,8 +30,8 @@ function isOver({ status }: Pod): boolean {
 }
 
 /**
- * Returns the time at which a terminating pod stops to count, in milliseconds. Its node has then not reported its end for
- * another grace period.
+ * Returns the time at which a terminating pod stops counting against quotas, in milliseconds. Its node has then not
+ * reported its end for another grace period.
  */
 export function endOfQuotaUsage({ metadata }: Pod): number | undefined {
   const end = metadata.deletionTimestamp === undefined ? undefined : parseTime(metadata.deletionTimestamp);

@@ -21,7 +21,7 @@ export interface AccessDecision {
 
 export type CheckAccess = (access: CheckedAccess) => AccessDecision;
 
-/** A request to which further calls add fields. */
+/** A partial authorization request, built up by chained calls. */
 interface Query {
   readonly check: CheckAccess;
   readonly access: Omit<CheckedAccess, "verb">;
@@ -85,7 +85,7 @@ export const ACCESS_FUNCTIONS: readonly Overload[] = [
   ]),
   method("allowed", [DECISION], BOOL, ([{ content }]: [Opaque<AccessDecision>]) => content.allowed),
   method("reason", [DECISION], STRING, ([{ content }]: [Opaque<AccessDecision>]) => content.reason),
-  // A check does not fail.
+  // Authorization checks never return an error.
   method("errored", [DECISION], BOOL, () => false),
   method("error", [DECISION], STRING, () => ""),
 ];

@@ -11,7 +11,7 @@ export interface CompiledExpression {
   /** The field that contains it. */
   readonly path: string;
   readonly source: string;
-  /** A text is the reason why it is invalid. */
+  /** The compiled program, or an error message. */
   readonly program: Program | string;
 }
 
@@ -121,7 +121,7 @@ function compileTo(
   path: string,
   environment: Environment,
 ): CompiledExpression {
-  // Objects are validated before a missing field is an error.
+  // This runs before required fields are checked, so they may be missing.
   const program = compile(source || "", environment);
   if (typeof program === "string") return { path, source, program: `compilation failed: ${program}` };
   const { kind } = program.type;

@@ -1,8 +1,8 @@
 import { type Evaluation, type Program, evaluate } from "@trireme/cel";
 
 /**
- * Largest costs of one expression and of all rules for one object: about 15 and 50 ms. Kubernetes allows 1 and 10 million,
- * since other requests continue there meanwhile. Comparing each item of a list with each other one suffices for 200 items.
+ * Cost limits for one expression and for all rules of an object: about 15 and 50 ms. Lower than Kubernetes' 1 and 10
+ * million, since evaluation blocks the event loop. Enough for a pairwise comparison of 200 list items.
  */
 const EXPRESSION_BUDGET = 300_000;
 const OBJECT_BUDGET = 1_000_000;
@@ -12,7 +12,7 @@ export class RuleBudget {
   private remaining: number;
   private readonly whole: RuleBudget | undefined;
 
-  /** `whole`: the budget that this one is a part of. */
+  /** `whole`: the parent budget. */
   constructor(limit = OBJECT_BUDGET, whole?: RuleBudget) {
     this.remaining = limit;
     this.whole = whole;

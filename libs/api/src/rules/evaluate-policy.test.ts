@@ -103,7 +103,7 @@ it("evaluates variables when they are read, once", () => {
   expect(evaluate(spec("variables.broken == 1"))).toEqual([
     { message: expect.stringContaining('composited variable "broken" fails to evaluate: no such key: none') },
   ]);
-  // The variable costs more than an expression may.
+  // The variable exceeds the per-expression cost limit.
   expect(evaluate(spec("variables.double == 1"))).toEqual([
     { message: expect.stringContaining("cost limit exceeded") },
   ]);

@@ -6,7 +6,7 @@ import { RuleBudget } from "./budget.ts";
 /** The values of the variables of expressions, by name. */
 export type RuleValues = ReadonlyMap<string, unknown>;
 
-/** Largest cost of one policy for one request, about 25 ms. */
+/** Maximum cost of one policy for one request, about 25 ms. */
 const POLICY_BUDGET = 500_000;
 const MAX_MESSAGE_LENGTH = 5 * 1024;
 

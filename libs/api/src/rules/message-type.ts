@@ -3,7 +3,7 @@ import { ownValue } from "@trireme/base";
 import type { Field, Message, Presence, Scalar } from "../schema/message.ts";
 import { objectType } from "./object-type.ts";
 
-/** Times and bytes are texts, as in objects whose type an expression does not know. */
+/** Timestamps and bytes are strings, as in dynamically typed objects. */
 const SCALARS: Readonly<Record<Scalar, Type>> = {
   string: STRING,
   bool: BOOL,

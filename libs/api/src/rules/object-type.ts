@@ -3,7 +3,7 @@ import type { Field, Type } from "@trireme/cel";
 const RESERVED =
   "true false null in as break const continue else for function if import let loop package namespace return var void while";
 const IS_RESERVED: ReadonlySet<string> = new Set(RESERVED.split(" "));
-/** Parts of field names that expressions contain in another form. */
+/** Character sequences that CEL field names escape. */
 const ESCAPES = new Map([
   ["__", "__underscores__"],
   [".", "__dot__"],

@@ -6,7 +6,7 @@ import { compilePolicy, expressionsOf } from "./admission-rules.ts";
 import { messageType } from "./message-type.ts";
 import { objectType } from "./object-type.ts";
 
-/** Limits of Kubernetes for the checked kinds, and for the length of all expressions that are compiled, about 20 ms. */
+/** Kubernetes' limit on the number of checked kinds, and a limit on the total length of compiled expressions (about 20 ms). */
 const MAX_KINDS = 10;
 const MAX_LENGTH = 100_000;
 
@@ -39,7 +39,7 @@ function typeWarnings(spec: ValidatingAdmissionPolicySpec): ExpressionWarning[] 
   return [...warnings].map(([fieldRef, texts]) => ({ fieldRef, warning: texts.join("\n") }));
 }
 
-/** Returns the built-in kinds that the rules name. As in Kubernetes, wildcards name none. */
+/** Returns the built-in kinds that the rules match. As in Kubernetes, wildcards are skipped. */
 function matchedKinds(match: MatchResources | undefined): Resource[] {
   const rules = match?.resourceRules ?? [];
   return SERVED_RESOURCES.filter(({ group, version, resource }) =>

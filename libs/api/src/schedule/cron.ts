@@ -50,7 +50,7 @@ const DESCRIPTORS: Readonly<Record<string, string>> = {
   "@hourly": "0 * * * *",
 };
 
-/** Limit for the length of a schedule. One that lists all values of all fields has 400 characters. */
+/** Maximum length of a schedule. One that lists all values of all fields has 400 characters. */
 const MAX_LENGTH = 1000;
 
 /** Parses a schedule. Returns an error message if it is invalid. Time zones in the text are not supported. */

@@ -11,7 +11,7 @@ const SIGNALS: readonly EvictionSignal[] = [
   "pid.available",
 ];
 
-/** The least available amount of a resource: an amount, or a share of the capacity from 0 to 1. */
+/** The minimum available amount of a resource: an amount, or a share of the capacity from 0 to 1. */
 export interface EvictionThreshold {
   readonly signal: EvictionSignal;
   readonly least: { readonly amount: number } | { readonly share: number };

@@ -2,7 +2,7 @@ import { type Ipv4, formatIpv4, ipv4Bounds, ipv4Number, parseIpv4, parseIpv4Cidr
 import type { Service } from "../kinds.ts";
 import { pattern } from "./setting.ts";
 
-/** Addresses as numbers, from `first` to `last`, both included. */
+/** Addresses as numbers, from `first` to `last`, inclusive. */
 interface AddressRange {
   readonly first: number;
   readonly last: number;

@@ -2,7 +2,7 @@
 export interface Setting<T> {
   /** Value if the key is absent. */
   readonly default: T;
-  /** One sentence, shown in help texts. */
+  /** One sentence, shown in help output. */
   readonly help: string;
   /** Description of valid values. Completes "must be ...". */
   readonly format: string;

@@ -2,7 +2,7 @@ import { type Ipv4, type Port, parseIpv4, parsePort } from "../address.ts";
 import { dnsSubdomainProblems } from "../validate/names.ts";
 import type { Setting } from "./setting.ts";
 
-/** A domain whose names are resolved by servers of its own. */
+/** A domain with dedicated name servers. */
 export interface StubDomain {
   readonly domain: string;
   /** In order of preference. */

@@ -8,7 +8,7 @@ import type {
 } from "../kinds.ts";
 import { AGE, NAME, count, printer, text } from "./column.ts";
 
-/** Targets displayed in a cell. The rest is counted. */
+/** Maximum number of targets shown in a cell; the rest appear as a count. */
 const TARGETS_SHOWN = 2;
 
 function nowOf(current: MetricValueStatus | undefined, target: MetricTarget): string {

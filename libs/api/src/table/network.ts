@@ -39,7 +39,7 @@ export const servicePrinter = printer<Service>([
   wide(text("Selector", "Selector of the Service's Pods.", ({ spec }: Service) => formatLabels(spec.selector))),
 ]);
 
-/** Entries displayed in a cell. The rest is counted. */
+/** Maximum number of entries shown in a cell; the rest appear as a count. */
 const LISTED = 3;
 
 function listed(entries: readonly string[], empty = "<unset>"): string {

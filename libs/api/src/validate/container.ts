@@ -150,7 +150,7 @@ function validateMounts(c: Container, path: string, context: ContainerContext, p
   }
 }
 
-/** Limit for the bytes of a path in Linux. */
+/** Maximum path length on Linux, in bytes. */
 const PATH_MAX = 4096;
 
 /** Validates a path below a mount point. */
@@ -160,7 +160,7 @@ export function validateRelativePath(value: string, path: string, problems: Prob
   if (value.split("/").includes("..")) problems.invalid(path, value, "must not contain '..'");
 }
 
-/** Limit for user and group ids, as in Kubernetes. */
+/** Limit on user and group ids, as in Kubernetes. */
 const MAX_ID = 2 ** 31 - 1;
 
 /** Validates a user or group id. */

@@ -7,13 +7,13 @@ import { isCidr, isIp, validateIp } from "./ip.ts";
 import { immutable } from "./metadata.ts";
 import { configKeyProblems, dnsSubdomainProblems, qualifiedNameProblems } from "./names.ts";
 
-/** Limit for the values of a ConfigMap or Secret: 1 MiB, as in Kubernetes. */
+/** Maximum data size of a ConfigMap or Secret: 1 MiB, as in Kubernetes. */
 const CONFIG_BYTES = 1024 * 1024;
-/** Limit for the message of an Event, as in Kubernetes. */
+/** Maximum length of an Event's message, as in Kubernetes. */
 const EVENT_MESSAGE_BYTES = 1024;
 
 export function validateConfigMap({ data = {}, binaryData = {} }: ConfigMap, problems: Problems): void {
-  // At once: a call of the encoder takes longer than a short value.
+  // Encode all values in one call: the per-call overhead dominates for short values.
   let size = new TextEncoder().encode(Object.values(data).join("")).length;
   for (const key of Object.keys(data)) {
     problems.each(`data[${key}]`, key, configKeyProblems(key));

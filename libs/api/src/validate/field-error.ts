@@ -16,7 +16,7 @@ export interface FieldError {
   readonly message: string;
 }
 
-/** Limit for errors of one object. */
+/** Maximum number of errors per object. */
 const MAX_ERRORS = 100;
 /** Length limit for details, which may quote values twice. */
 const DETAIL_LENGTH = 1000;

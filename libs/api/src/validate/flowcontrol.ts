@@ -73,7 +73,7 @@ export function validateApiService({ metadata, spec }: APIService, problems: Pro
   if (service === undefined && spec.insecureSkipTLSVerify === true) {
     problems.invalid("spec.insecureSkipTLSVerify", true, "local APIServices may not have insecureSkipTLSVerify");
   }
-  // The metrics of the resource usage may come from metrics-server.
+  // metrics-server may serve the resource metrics API.
   if (service !== undefined && BUILT_IN_GROUPS.has(group) && group !== "metrics.k8s.io") {
     problems.forbidden("spec.service", "the group has built-in resources");
   }

@@ -30,7 +30,7 @@ export function validateIp(ip: string, path: string, problems: Problems): void {
   if (!isIp(ip)) problems.invalid(path, ip, NOT_AN_IP);
 }
 
-/** Ranges without a unique remote machine (Kubernetes' `ValidateNonSpecialIP`). */
+/** Special-purpose ranges, rejected as in Kubernetes' `ValidateNonSpecialIP`. */
 const SPECIAL: Readonly<Record<string, string>> = {
   loopback: "may not be in the loopback range (127.0.0.0/8, ::1/128)",
   linkLocal: "may not be in the link-local range (169.254.0.0/16, fe80::/10)",

@@ -11,7 +11,7 @@ import {
   qualifiedNameProblems,
 } from "./names.ts";
 
-/** Limit for all keys and values of annotations together, as in Kubernetes. */
+/** Maximum total size of annotations, as in Kubernetes. */
 export const ANNOTATIONS_BYTES = 256 * 1024;
 
 export function validateMetadata(resource: Resource, { metadata }: KubeObject, problems: Problems): void {

@@ -22,11 +22,11 @@ import {
 } from "./names.ts";
 import { validateLoadBalancer } from "./service.ts";
 
-/** Sequences with several meanings, which proxies would resolve differently. */
+/** Ambiguous path sequences, which proxies normalize differently. */
 const AMBIGUOUS = ["//", "/./", "/../", "%2f", "%2F"];
 const AMBIGUOUS_ENDS = ["/..", "/."];
 
-/** Limit for the length of an IngressClass's controller, as in Kubernetes. */
+/** Maximum length of an IngressClass's controller, as in Kubernetes. */
 const CONTROLLER_LENGTH = 250;
 const CONTROLLER_PATH = "[A-Za-z0-9/\\-._~%!$&'()*+,;=:]+";
 const IS_CONTROLLER_PATH = new RegExp(`^${CONTROLLER_PATH}$`);

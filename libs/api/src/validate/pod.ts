@@ -9,7 +9,7 @@ import { dnsLabelProblems, dnsSubdomainProblems, qualifiedNameProblems } from ".
 import { validateContainerSecurity, validateSecurity } from "./security-context.ts";
 import { validateVolumes } from "./volume.ts";
 
-/** Limit of resolv.conf in glibc and musl. */
+/** resolv.conf limit in glibc and musl. */
 const MAX_NAMESERVERS = 3;
 
 export function validatePod(pod: Pod, problems: Problems): void {

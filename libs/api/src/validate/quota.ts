@@ -14,7 +14,7 @@ const STORAGE = new Set([
   ...["ephemeral-storage", "limits.ephemeral-storage", "requests.ephemeral-storage", "requests.storage"],
 ]);
 
-/** Pairs of scopes that select no pod together. */
+/** Mutually exclusive scopes. */
 const CONFLICTS = [
   ["BestEffort", "NotBestEffort"],
   ["Terminating", "NotTerminating"],

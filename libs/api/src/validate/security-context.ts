@@ -2,7 +2,7 @@ import type { AppArmorProfile, Container, EphemeralContainer, PodSpec, SeccompPr
 import { validateId, validateRelativePath } from "./container.ts";
 import type { Problems } from "./field-error.ts";
 
-/** Limit for sysctl names, as in Kubernetes. */
+/** Maximum length of a sysctl name, as in Kubernetes. */
 const MAX_SYSCTL_NAME = 253;
 const SYSCTL_SEGMENT = /^[a-z0-9](?:[-_a-z0-9]*[a-z0-9])?$/;
 const SYSCTL_FORMAT = "^([a-z0-9]([-_a-z0-9]*[a-z0-9])?[\\./])*[a-z0-9]([-_a-z0-9]*[a-z0-9])?$";

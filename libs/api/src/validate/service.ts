@@ -4,14 +4,14 @@ import { NOT_A_CIDR, isCidr, isIp, isIpv4, isIpv6, validateEndpointIp, validateI
 import { immutable, validateLabels } from "./metadata.ts";
 import { dnsLabelProblems, dnsSubdomainProblems, portNameProblems, portNumberProblems } from "./names.ts";
 
-/** Limit for the timeout of ClientIP affinity: one day, as in Kubernetes. */
+/** Maximum timeout of ClientIP affinity: one day, as in Kubernetes. */
 const AFFINITY_SECONDS_MAX = 86_400;
-/** Limit for endpoints of a slice, as in Kubernetes. */
+/** Maximum number of endpoints per slice, as in Kubernetes. */
 const ENDPOINTS_MAX = 1000;
 /** Limits for addresses of an endpoint and ports of a slice, as in Kubernetes. */
 const ADDRESSES_MAX = 100;
 const PORTS_MAX = 20_000;
-/** Limit for the ports of a Service, since each node has rules for each port and endpoint. */
+/** Limit on the ports of a Service, since each node has rules for each port and endpoint. */
 const SERVICE_PORTS_MAX = 500;
 
 /** Validates a Service. The allocator checks whether addresses and ports are free. */

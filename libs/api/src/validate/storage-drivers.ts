@@ -6,7 +6,7 @@ import { immutable, validateSelector } from "./metadata.ts";
 import { dnsSubdomainProblems, qualifiedNameProblems } from "./names.ts";
 
 const LIFECYCLE_MODES = ["Ephemeral", "Persistent"];
-/** Limits of the CSI specification. */
+/** Limits from the CSI specification. */
 const DRIVER_NAME_LENGTH = 63;
 const NODE_ID_LENGTH = 192;
 /** As for tokens of ServiceAccounts. */

@@ -15,7 +15,7 @@ import { dnsSubdomainProblems, portNumberProblems, qualifiedNameProblems } from 
 const OPERATIONS = ["*", "CONNECT", "CREATE", "DELETE", "UPDATE"];
 const REVIEW_VERSIONS = ["v1", "v1beta1"];
 const MAX_TIMEOUT_SECONDS = 30;
-/** Limit for match conditions, as in Kubernetes. */
+/** Maximum number of match conditions, as in Kubernetes. */
 const MAX_CONDITIONS = 64;
 
 export function validateWebhooks(

@@ -1,11 +1,11 @@
 import type { Node } from "./node.ts";
 import type { Type } from "./types.ts";
 
-/** The largest cost of an expression, and the largest size of its result. Infinite if there is no limit. */
+/** The maximum cost of an expression, and the maximum size of its result. Infinite if there is no limit. */
 interface Estimate {
   readonly cost: number;
   readonly size: number;
-  /** The largest size of the items or values, if known. */
+  /** The maximum size of the items or values, if known. */
   readonly itemSize?: number;
 }
 
@@ -26,7 +26,7 @@ const STEP_COSTS = {
   optFlatMap: 0,
 };
 
-/** Estimates the largest cost of an evaluation in the units of cel-go, from the largest sizes of its variables. */
+/** Estimates the maximum cost of an evaluation in the units of cel-go, from the maximum sizes of its variables. */
 export function estimateCost(node: Node): number {
   return estimate(node, new Map()).cost;
 }

@@ -20,11 +20,11 @@ export interface Overload {
   readonly run: (args: any, spend: Spend, sizes: readonly number[]) => Value;
   readonly cost?: (sizes: readonly number[]) => number;
   readonly size?: (sizes: readonly number[]) => number;
-  /** Further cost in the evaluation, for functions that are slower here than in Go. The estimate must not differ. */
+  /** Additional runtime cost for functions that are slower here than in Go. Does not affect the estimate. */
   readonly delay?: number;
 }
 
-/** Adds a cost in the evaluation to functions that are slow here. */
+/** Adds a runtime cost to functions that are slower here than in Go. */
 export function delayed(delay: number, overloads: readonly Overload[]): Overload[] {
   return overloads.map((overload) => ({ ...overload, delay }));
 }
@@ -53,13 +53,13 @@ export function method(
   return { name, isMethod: true, parameters, result, run, ...costs };
 }
 
-/** Cost of reading a text of this size once. */
+/** Cost of reading a string of this size once. */
 export const readText = (size: number): number => Math.ceil(size * 0.1);
 
-/** Reads the first argument once and returns a text of at most its size. */
+/** Reads the first argument once and returns a string of at most its size. */
 export const READS_TEXT: Costs = { cost: ([size = 0]) => readText(size), size: ([size = 0]) => size };
 
-/** Cost of matching a pattern: text and pattern are read in proportion to each other. */
+/** Cost of a regex match: proportional to the product of input and pattern length. */
 export const MATCHES_TEXT: Costs = {
   cost: ([text = 0, pattern = 0]) => readText(text + 1) * Math.ceil(pattern * 0.25),
   size: ([size = 0]) => size,

@@ -42,7 +42,7 @@ const SHAPES: ReadonlyMap<string, Shape> = new Map<string, Shape>([
   ["optFlatMap/2", { macro: "optFlatMap", variables: 1 }],
 ]);
 
-/** Checks a call of a macro. Returns undefined if the call is none. */
+/** Type-checks a macro call. Returns undefined if the call is not a macro. */
 export function checkMacro(checker: ExpressionChecker, call: Call): Node | undefined {
   const { name, target, args, at } = call;
   if (target === undefined) {

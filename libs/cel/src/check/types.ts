@@ -2,7 +2,7 @@ import { Duration, Timestamp, type Value } from "../run/values.ts";
 import { parseDuration, parseTimestamp } from "../run/time.ts";
 
 /**
- * A type of CEL. `maxSize` is the largest size of its values, for the estimate of costs: characters of a text, items of
+ * A CEL type. `maxSize` is the maximum size of its values, for the estimate of costs: characters of a string, items of
  * a list, entries of a map.
  */
 export interface Type {
@@ -139,7 +139,7 @@ const TYPE_NAMES: Partial<Record<Type["kind"], string>> = {
   optional: "optional_type",
 };
 
-/** Converts a value of JSON to its declared type. Other values are returned as they are. */
+/** Converts a JSON value to its declared type. Other values are returned unchanged. */
 export function convert(value: unknown, { kind }: Type): Value {
   if (typeof value === "number") return kind !== "double" && Number.isInteger(value) ? BigInt(value) : value;
   if (typeof value === "string" && kind !== "string") {

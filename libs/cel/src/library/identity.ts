@@ -5,7 +5,7 @@ import { type Value, entriesOf, equal, lookUp, typeNameOf } from "../run/values.
 type Spend = (cost: number) => void;
 type List = readonly unknown[];
 
-/** Returns a text that is equal for equal values. */
+/** Returns a string key that is identical for equal values. */
 function keyOf(value: unknown, spend: Spend): string {
   spend(1);
   if (typeof value === "string") return JSON.stringify(value);

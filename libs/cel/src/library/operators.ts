@@ -56,7 +56,7 @@ function nonZero(value: bigint, error: string): bigint {
   return value;
 }
 
-/** Cost and size of joining two values. */
+/** Cost and size of concatenating two values. */
 const JOINS = {
   cost: ([a = 0, b = 0]: readonly number[]) => readText(a + b),
   size: ([a = 0, b = 0]: readonly number[]) => a + b,
@@ -101,7 +101,7 @@ const COMPARABLE: readonly (readonly [Type, Type])[] = [
   ...[STRING, BYTES, BOOL, TIMESTAMP, DURATION].map((type): [Type, Type] => [type, type]),
 ];
 
-/** Comparing texts reads the shorter one. */
+/** The cost of a string comparison depends on the shorter operand. */
 const COMPARES = { cost: ([a = 0, b = 0]: readonly number[]) => readText(Math.min(a, b)) };
 
 function comparison(name: string, accepts: (order: number) => boolean): Overload[] {

@@ -49,7 +49,7 @@ export function patternOf(source: string, spend: (cost: number) => void): Patter
   return pattern;
 }
 
-/** Returns the number of characters in a text. */
+/** Returns the number of characters in a string. */
 function characters(text: string, spend: (cost: number) => void): bigint {
   spend(text.length / 50);
   let count = text.length;
@@ -92,7 +92,7 @@ function realToInt(value: number): bigint {
   return BigInt(Math.trunc(value));
 }
 
-/** Limit for the length of numbers as text. Converting longer ones takes quadratic time. */
+/** Maximum length of numbers as text. Converting longer ones takes quadratic time. */
 const MAX_DIGITS = 100;
 const wholeOf = (text: string): bigint | undefined =>
   text.length <= MAX_DIGITS && /^[+-]?\d+$/.test(text) ? BigInt(text.replace(/^\+/, "")) : undefined;

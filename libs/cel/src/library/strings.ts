@@ -6,7 +6,7 @@ import { formatDouble, patternOf } from "./standard.ts";
 
 type Spend = (cost: number) => void;
 
-/** Positions in texts count characters. Most texts have no surrogates, and then these are UTF-16 units. */
+/** Positions in strings count characters. Most strings have no surrogates, and then these are UTF-16 units. */
 const hasSurrogates = (text: string): boolean => /[\ud800-\udfff]/.test(text);
 
 function slice(text: string, start: bigint, end: bigint | undefined, spend: Spend): string {
@@ -137,7 +137,7 @@ function findAll(text: string, source: string, limit: number, spend: Spend): str
   return matches;
 }
 
-/** The extended functions on texts (version 2), and Kubernetes' functions on patterns. */
+/** The string extension library (version 2), and Kubernetes' regex library. */
 export const STRINGS: readonly Overload[] = [
   method("charAt", [STRING, INT], STRING, ([text, at]: [string, bigint], spend) =>
     at === BigInt(text.length) ? "" : slice(text, at, at + 1n, spend),

@@ -15,12 +15,12 @@ import {
 /** Thrown once an evaluation has spent its budget. */
 export const BUDGET_EXCEEDED = new EvaluationError("operation cancelled: actual cost limit exceeded");
 
-/** Types that are texts in JSON. */
+/** Types that are strings in JSON. */
 const CONVERTED_ITEMS: ReadonlySet<Type["kind"]> = new Set(["bytes", "duration", "timestamp"] as const);
 const NO_SIZES: readonly number[] = [];
 const LIST_COST = 10;
 const MAP_COST = 30;
-/** Cost of an error that another operand may make irrelevant: throwing is slow. */
+/** Cost of an error that short-circuiting may discard: throwing is slow. */
 const ERROR_COST = 100;
 
 type Fold = Node & { readonly op: "fold" };
@@ -94,7 +94,7 @@ export class Evaluator {
     return !decisive;
   }
 
-  /** Returns an error of an operand that another operand may make irrelevant. */
+  /** Returns an operand's error, which short-circuiting may discard. */
   private absorb(error: unknown): EvaluationError {
     if (!(error instanceof EvaluationError) || error === BUDGET_EXCEEDED) throw error;
     this.spend(ERROR_COST);
@@ -126,7 +126,7 @@ export class Evaluator {
     return result.value;
   }
 
-  /** Converts a value of JSON. Texts in lists are converted as well if their type is another one, such as duration. */
+  /** Converts a JSON value. Strings in lists are converted too if they have another declared type, such as duration. */
   private convert(value: unknown, type: Type): Value {
     const item = type.kind === "list" ? type.of![0]! : undefined;
     if (item === undefined || !CONVERTED_ITEMS.has(item.kind) || !Array.isArray(value)) return convert(value, type);
@@ -297,7 +297,7 @@ export class Evaluator {
   }
 }
 
-/** Whether a value is an object of JSON. Counting its keys takes time, unlike for other values. */
+/** Whether a value is a JSON object. Counting its keys takes time, unlike for other values. */
 function isObject(value: unknown): value is object {
   return typeof value === "object" && value !== null && Object.getPrototypeOf(value) === Object.prototype;
 }

@@ -1,6 +1,6 @@
 /**
- * Values of CEL as JavaScript values. An int is a bigint, a double a number. Objects and lists of JSON are used as they
- * are: their numbers and texts get the declared type when they are read ({@link ../check/types.ts}).
+ * Values of CEL as JavaScript values. An int is a bigint, a double a number. JSON objects and lists are used unchanged:
+ * their numbers and strings get the declared type when they are read ({@link ../check/types.ts}).
  */
 export type Value =
   | null
@@ -130,7 +130,7 @@ export function typeNameOf(value: unknown): string {
   return value instanceof Opaque ? value.type : "map";
 }
 
-/** Returns the entries of a map or an object. Keys of objects are texts. */
+/** Returns the entries of a map or an object. Keys of objects are strings. */
 export function entriesOf(map: unknown): [unknown, unknown][] {
   return map instanceof Map ? [...(map as ReadonlyMap<unknown, unknown>)] : Object.entries(map as object);
 }
@@ -209,7 +209,7 @@ export function compare(a: unknown, b: unknown): number | undefined {
   return undefined;
 }
 
-/** Orders texts by code points, as Go orders their UTF-8. JavaScript's `<` orders UTF-16 units. */
+/** Orders strings by code points, as Go orders their UTF-8. JavaScript's `<` orders UTF-16 units. */
 function compareTexts(a: string, b: string): number {
   if (a === b) return 0;
   const length = Math.min(a.length, b.length);
@@ -217,7 +217,7 @@ function compareTexts(a: string, b: string): number {
   while (at < length && a.charCodeAt(at) === b.charCodeAt(at)) at++;
   const unit = (text: string): number => {
     const code = at < text.length ? text.charCodeAt(at) : -1;
-    // Surrogates are parts of characters beyond all other units.
+    // Surrogates encode code points that sort after all other code units.
     return code >= 0xd800 && code < 0xe000 ? code + 0x10000 : code;
   };
   return unit(a) - unit(b);

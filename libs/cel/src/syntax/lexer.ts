@@ -88,7 +88,7 @@ function stringAt(source: string, at: number): Token {
   const body = source.slice(at + start.length, end);
   const text = source.slice(at, end + quote.length);
   const content = isRaw ? body : unescape(body, at, isBytes);
-  // In bytes, octal and hexadecimal escapes are bytes. They were moved to a private range, which texts hardly use.
+  // In bytes, octal and hexadecimal escapes are bytes. They were moved to a private range, which strings hardly use.
   return { type: "literal", text, value: isBytes ? bytesOf(content) : content, at };
 }
 

@@ -8,7 +8,7 @@ export class SourceError extends Error {
   }
 }
 
-/** Limit for the length of a source line in a description. */
+/** Maximum length of a source line in a description. */
 const MAX_LINE = 500;
 
 /** Describes an error with its position and source line, in the form of cel-go, which Kubernetes prints. */

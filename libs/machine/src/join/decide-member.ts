@@ -18,7 +18,7 @@ export interface JoiningMember {
   readonly replace?: string | undefined;
 }
 
-/** The next step until the joining server votes. */
+/** The next step in making the joining server a voting member. */
 export type MemberStep =
   | { readonly step: "remove"; readonly id: bigint; readonly why: string }
   | { readonly step: "add" }
@@ -32,7 +32,7 @@ export type MemberStep =
  */
 export function decideMember(members: readonly Member[], self: JoiningMember, isRunning: boolean): MemberStep {
   const own = members.find((member) => member.peerUrl === self.peerUrl);
-  // The failed server under the name to replace, at another address.
+  // The failed member to replace has that name and a different address.
   const failed = members.find((member) => self.replace !== undefined && member.name === self.replace && member !== own);
   if (failed !== undefined) return { step: "remove", id: failed.id, why: `replaced server "${failed.name}"` };
   if (own === undefined) {

@@ -128,7 +128,7 @@ export function serversFileOf(host: Pick<Machine, "dir">): string {
   return `${host.dir}/servers.json`;
 }
 
-/** While this file exists, the node terminates its pods and starts no others. It contains their time in seconds. */
+/** While this file exists, the node terminates its pods and starts no others. It contains their grace period in seconds. */
 export function shutdownFileOf(host: Pick<Machine, "dir">): string {
   return `${host.dir}/run/shutdown`;
 }

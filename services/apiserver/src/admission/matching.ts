@@ -28,8 +28,9 @@ export interface Selection {
 }
 
 /**
- * Returns the version in which the object is sent or evaluated, or undefined if no rule matches. With the matchPolicy Equivalent, rules
- * match all versions of a resource. Exact rules match the stored version, which all servers convert requests to.
+ * Returns the API version in which the object is sent or evaluated, or undefined if no rule matches. With the
+ * matchPolicy Equivalent, rules match all versions of a resource. Exact rules match the stored version, which all
+ * servers convert requests to.
  */
 export function matchedVersion({ matchPolicy, rules = [] }: Selection, request: Matched): Resource | undefined {
   const { resource } = request;

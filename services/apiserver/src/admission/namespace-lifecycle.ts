@@ -17,7 +17,7 @@ export const namespaceLifecycle: AdmissionPlugin = {
     checkNamespace(request);
     return request.object;
   },
-  // Again with the transaction's preconditions.
+  // Checked again, with the transaction's preconditions.
   validate(request) {
     checkNamespace(request);
     return [];

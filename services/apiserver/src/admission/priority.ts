@@ -61,7 +61,7 @@ function withPriority({ resource, object, cluster }: AdmissionRequest): Pod {
   return { ...pod, spec: { ...pod.spec, ...named, priority: value, preemptionPolicy: policy } };
 }
 
-/** Returns the class that the pod names, or the default class. Of several defaults the one with the lowest value counts. */
+/** Returns the class that the pod names, or the default class. Among several defaults, the lowest value wins. */
 function classOf({ spec }: Pod, cluster: AdmissionRequest["cluster"]): PriorityClass | undefined {
   if (spec.priorityClassName)
     return cluster.get(CLASSES, undefined, spec.priorityClassName) as PriorityClass | undefined;

@@ -19,7 +19,7 @@ afterEach(() => fixture.stop());
 
 const target = { resource: RESOURCEQUOTAS as Resource, namespace: "default", name: "q" };
 
-/** Creates a quota as the controller leaves it. */
+/** Creates a quota with the status that the controller would set. */
 async function limit(spec: ResourceQuotaSpec): Promise<void> {
   const quota = { apiVersion: "v1", kind: "ResourceQuota", metadata: { name: "q" }, spec };
   const created = await fixture.create(quota as KubeObject);

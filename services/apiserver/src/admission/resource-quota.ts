@@ -47,7 +47,7 @@ export const resourceQuota: AdmissionPlugin = {
   },
 };
 
-/** Returns the usage that the write adds. Negative for what an update releases. */
+/** Returns the usage delta of a write, which is negative if an update releases resources. */
 function requestedUsage({ resource, object, old }: AdmissionRequest): Amounts {
   const usage = quotaUsage(resource, object);
   const before = old === undefined ? new Map<string, Quantity>() : quotaUsage(resource, old);

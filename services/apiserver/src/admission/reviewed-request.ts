@@ -2,10 +2,10 @@ import { type KubeObject, NAMESPACES, type Resource, apiVersionOf, groupResource
 import type { AdmissionRequest, DeletionRequest, SubresourceRequest } from "../registry/admission.ts";
 import type { Matched } from "./matching.ts";
 
-/** A request that webhooks and admission policies decide about. */
+/** A request as evaluated by webhooks and admission policies. */
 export type ReviewedRequest = Omit<AdmissionRequest, "newUid" | "object"> & Matched;
 
-/** Neither webhooks nor policies decide about these: a faulty one could otherwise prevent its own removal. */
+/** Exempt from webhooks and policies: a faulty one could otherwise prevent its own removal. */
 const EXEMPT_GROUP = "admissionregistration.k8s.io";
 
 export function isExempt({ resource }: ReviewedRequest): boolean {
@@ -24,7 +24,7 @@ export function reviewedSubresource(request: SubresourceRequest): ReviewedReques
   return { ...request, old: undefined };
 }
 
-/** Returns the Namespace whose labels selectors match. A Namespace is in itself. */
+/** Returns the Namespace that namespace selectors match against. For a Namespace, this is the object itself. */
 export function namespaceOf({ cluster, object, old, resource }: ReviewedRequest): KubeObject | undefined {
   const current = object ?? old;
   if (groupResource(resource) === "namespaces") return current;

@@ -6,11 +6,11 @@ import { templatePath } from "./pod-templates.ts";
 const STORED = "stored, not enforced by this release";
 const NO_START = "nodes do not support it, and the pod will not start";
 
-/** An accepted field without its effect in Kubernetes. Paths include all elements of lists. */
+/** A field that is accepted but not implemented. Paths include all elements of lists. */
 interface UnenforcedField {
   readonly path: string;
   readonly effect: string;
-  /** By default each value except an empty one. */
+  /** Default: any non-empty value. */
   readonly applies: (value: unknown) => boolean;
 }
 
@@ -39,7 +39,7 @@ const PERSISTENT_VOLUMES = new Set(["hostPath", "local"]);
 
 /** Kinds that no component acts on. */
 const KINDS: ReadonlySet<string> = new Set([
-  // The range `kubernetes` and the addresses of Services are real.
+  // The ServiceCIDR `kubernetes` and the IPAddresses of Services are implemented.
   "servicecidrs.networking.k8s.io",
   "ipaddresses.networking.k8s.io",
   "csidrivers.storage.k8s.io",

@@ -20,7 +20,7 @@ const EVERYTHING: readonly PolicyRule[] = [
   { verbs: [ALL], nonResourceURLs: [ALL] },
 ];
 
-/** `incomplete` is the reason why the user may have more permissions. */
+/** `incomplete` explains why the list of rules may be incomplete. */
 export interface RulesOfUser extends Resolved {
   readonly incomplete?: string;
 }
@@ -45,7 +45,7 @@ export class Authorizer {
     return this.policies;
   }
 
-  /** Starts to deny requests. Called once the default roles exist. */
+  /** Enables denials. Called once the default roles exist. */
   begin(): void {
     this.bootstrapped = true;
   }

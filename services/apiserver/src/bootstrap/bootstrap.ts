@@ -117,7 +117,7 @@ async function ensureAll(options: BootstrapOptions): Promise<void> {
   await ensureSettings(pipeline);
 }
 
-/** The authorities and names that the servers of aggregated APIs trust. They read it with Kubernetes' library for API servers. */
+/** CAs and client names that aggregated API servers trust. They read them through k8s.io/apiserver. */
 function extensionAuthentication(ca: string): KubeObject {
   const data = {
     "client-ca-file": ca,

@@ -27,7 +27,7 @@ type ClusterWide = Exclude<ControllerAccount, "cluster-dns-controller" | "monito
 const RULES: Readonly<Record<ClusterWide, readonly PolicyRule[]>> = {
   // For Secrets with certificates.
   "acme-controller": [ruleFor("create get update", CORE, "secrets")],
-  // To aggregate permissions that it does not have itself.
+  // Needed to aggregate permissions that the controller does not hold.
   "clusterrole-aggregation-controller": [
     ruleFor("escalate get patch update", "rbac.authorization.k8s.io", "clusterroles"),
   ],

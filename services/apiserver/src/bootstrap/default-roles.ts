@@ -186,7 +186,7 @@ const LEASES = "coordination.k8s.io";
 
 const COMPONENT_ROLES: readonly ClusterRole[] = [
   clusterRole("system:node", NODE_RULES),
-  // Fewer permissions than in Kubernetes: this scheduler does not evict pods, and does not read workloads for spreading.
+  // Fewer permissions than in Kubernetes: this scheduler does not read workloads for spreading.
   clusterRole("system:kube-scheduler", [
     // To discover the servers.
     ruleFor("get", "discovery.k8s.io", "endpointslices"),
@@ -270,7 +270,7 @@ function electionRole([lease]: readonly [string, string]): Role {
     },
     rules: [
       ruleFor(READ_VERBS, LEASES, "leases"),
-      // A create cannot be restricted to a name. The apiserver checks the user of each election.
+      // RBAC cannot restrict `create` by resource name. The apiserver checks the user of each election.
       ruleFor("create", LEASES, "leases"),
       { ...ruleFor("delete patch update", LEASES, "leases"), resourceNames: [`trireme-${lease}`] },
     ],

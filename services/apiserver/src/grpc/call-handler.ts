@@ -27,7 +27,7 @@ export interface CallContext {
   readonly caller: Caller;
   /** Reserves memory for the response until the client has read it. Throws TooManyRequests. */
   buffer(bytes: number): void;
-  /** Waits until the caller may take its next step, such as sending a message. Returns undefined if it need not wait. */
+  /** Waits until fair queuing admits the caller's next step, such as sending a message. Returns undefined if it need not wait. */
   turn(): Promise<void> | undefined;
   /** Aborted when the client disconnects, the deadline expires, or the server stops. */
   readonly signal: AbortSignal;
@@ -35,7 +35,7 @@ export interface CallContext {
   throwIfCancelled(): void;
 }
 
-/** Longest time for a client to read the response after the request timeout. */
+/** Maximum time for a client to read the response after the request timeout. */
 const UNREAD_TIMEOUT_MS = 5000;
 
 /** Metric labels of manifest calls, which may contain any object. */
@@ -118,7 +118,7 @@ export class CallHandler {
     call.on("cancelled", () => disconnected.abort());
     const deadline = Number(call.getDeadline());
     const throwIfCancelled = (): void => {
-      // The timer of the deadline may be late.
+      // The deadline timer may fire late.
       if (clock.now() >= deadline) throw new TriremeError("Timeout", "the deadline of the call was exceeded");
       if (disconnected.signal.aborted || call.cancelled) throw new TriremeError("Cancelled", "the client disconnected");
     };

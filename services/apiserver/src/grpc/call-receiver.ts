@@ -14,7 +14,7 @@ import type { Caller } from "../request/request.ts";
 import type { CallAuthenticator } from "./call-authenticator.ts";
 import { toGrpcError } from "./errors.ts";
 
-/** Longest time for a call's message to arrive, as for request bodies of REST. */
+/** Maximum time for a call's message to arrive, as for request bodies of REST. */
 const MESSAGE_TIMEOUT_MS = 30_000;
 
 /** A client that reads nothing for this time is disconnected. */
@@ -25,8 +25,8 @@ const MAX_HEALTH_MESSAGE_BYTES = 4096;
 const HEALTH_SERVICE = "/grpc.health.v1.Health/";
 
 /**
- * Limit for concurrent health calls, including watches. At the limit, the address with the most calls loses its oldest
- * one.
+ * Maximum number of concurrent health calls, including watches. At the limit, the address with the most calls loses its
+ * oldest one.
  */
 const MAX_HEALTH_CALLS = 256;
 
@@ -112,7 +112,7 @@ export class CallReceiver {
     };
   }
 
-  /** Counts an incoming message against its caller's limits. Returns a function that ends the count. */
+  /** Counts an incoming message against its caller's limits. Returns a function that releases it. */
   private expectMessage(
     stream: ServerHttp2Stream,
     { user, actor = user }: Caller,

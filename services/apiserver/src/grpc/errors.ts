@@ -100,7 +100,7 @@ function bytes(writer: { finish(): Uint8Array }): Buffer {
   return Buffer.from(writer.finish());
 }
 
-/** Truncates a text without splitting surrogate pairs, which gRPC cannot encode. */
+/** Truncates a string without splitting surrogate pairs, which gRPC cannot encode. */
 function shorten(text: string, most: number): string {
   return (text.length <= most ? text : `${text.slice(0, most - 1)}…`).toWellFormed();
 }

@@ -12,7 +12,7 @@ import { reflectionHandler, servicesOf } from "./reflection.ts";
 import { CallReceiver } from "./call-receiver.ts";
 import { CallHandler, MANIFESTS } from "./call-handler.ts";
 
-/** Room for the fields around the largest body. */
+/** Allowance for the other fields of a message with a maximum-size body. */
 const MAX_MESSAGE_BYTES = MAX_BODY_BYTES + 64 * 1024;
 
 /** Largest response. The default of 4 MiB is too small for lists of a thousand pods. */

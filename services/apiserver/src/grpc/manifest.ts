@@ -10,7 +10,7 @@ import type { User } from "../request/user.ts";
 import type { LiveCatalog } from "../storage/catalog.ts";
 import { parseYaml } from "../yaml/yaml-thread.ts";
 
-/** Limit of objects per manifest. */
+/** Maximum number of objects per manifest. */
 const MAX_OBJECTS = 1000;
 
 export interface ManifestObject {

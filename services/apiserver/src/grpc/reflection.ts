@@ -60,7 +60,7 @@ export function reflectionHandler(
   calls: CallHandler,
 ): handleBidiStreamingCall<ServerReflectionRequest, ServerReflectionResponse> {
   return calls.stream("reflection", async (_context, call) => {
-    // The end of the requests must not destroy the stream before its status is sent.
+    // The end of the request stream must not destroy the stream before its status is sent.
     for await (const request of call.iterator({ destroyOnReturn: false }) as AsyncIterable<ServerReflectionRequest>) {
       const messageResponse = reflect(services, request);
       await send(call, { validHost: request.host, originalRequest: request, messageResponse });

@@ -9,7 +9,7 @@ import { repeatedJsonKeys } from "./json-keys.ts";
 /** Largest request body, as in Kubernetes. */
 export const MAX_BODY_BYTES = 3 * 1024 * 1024;
 
-/** Longest time for a body to arrive: enough for 3 MiB over a slow line. */
+/** Timeout for reading a body: enough for 3 MiB over a slow link. */
 const BODY_TIMEOUT_MS = 30_000;
 
 export interface BodyLimits {
@@ -94,7 +94,7 @@ export async function parseAnyBody(body: Buffer, contentType: string | undefined
   if (type === PROTOBUF_TYPE) return { value: decodeProtobuf(body) };
   const slice = new TimeSlice(systemClock);
   const parsed = await parseText(body.toString(), type, user);
-  // Other requests run before a large body is decoded.
+  // Yield to other requests before decoding a large body.
   await slice.pause();
   return parsed;
 }

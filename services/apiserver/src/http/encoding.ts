@@ -25,7 +25,7 @@ export interface ListParts<T> {
   readonly render: (item: T) => object;
 }
 
-/** Items that are encoded without a pause. */
+/** Number of items encoded between yields to the event loop. */
 const ITEMS_PER_TURN = 100;
 
 /** Returns the body of a list in pieces, which are rendered as the client reads. `pause` lets other requests run. */

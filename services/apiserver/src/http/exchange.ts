@@ -46,15 +46,15 @@ const SLICE_BYTES = 64 * 1024;
 /** A client that reads less than one slice in this time (2 KB/s) is disconnected. */
 const STALL_TIMEOUT_MS = 30_000;
 
-/** The same for logs and streams into pods: `kubectl logs | less` reads nothing for minutes. */
+/** Write timeout for logs and streams into pods: `kubectl logs | less` reads nothing for minutes. */
 export const STREAM_STALL_TIMEOUT_MS = 10 * 60_000;
 
-/** Waits for the next turn of the response's user; see {@link paceWrites}. */
+/** Waits in the user's fair queue; see {@link paceWrites}. */
 type Turn = () => Promise<void> | undefined;
 
 const turns = new WeakMap<Response, Turn>();
 
-/** Makes every slice of a response wait for its user's turn. */
+/** Applies per-user fair queuing to each slice of a response. */
 export function paceWrites(response: Response, turn: Turn): void {
   turns.set(response, turn);
 }

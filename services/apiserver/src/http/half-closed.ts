@@ -1,6 +1,6 @@
 import { type ServerHttp2Stream, constants } from "node:http2";
 
-/** Longest time for an HTTP/2 client to end its request body after the response. Then the stream is reset. */
+/** Maximum time for an HTTP/2 client to end its request body after the response. Then the stream is reset. */
 const HALF_CLOSED_TIMEOUT_MS = 5000;
 
 /** Resets a stream whose request body is still open some time after the response. */

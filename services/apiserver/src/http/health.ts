@@ -6,12 +6,12 @@ import type { WatchCache } from "../storage/watch-cache.ts";
 import { sendBytes } from "./exchange.ts";
 import { type Route, get } from "./routes.ts";
 
-/** Interval of store probes. Each costs one round of Raft heartbeats. */
+/** Interval between store probes. Each costs one round of Raft heartbeats. */
 const PROBE_EVERY_MS = 1000;
 
 /**
- * How long a successful probe counts. Longer than a leader election of the store, which would otherwise make all servers unready
- * at once.
+ * How long a successful probe remains valid. Longer than a leader election of the store, which would otherwise make all
+ * servers unready at once.
  */
 const PROBE_VALID_MS = 3500;
 

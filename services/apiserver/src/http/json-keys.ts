@@ -3,7 +3,7 @@ import { TriremeError } from "@trireme/base";
 /** Deeper nesting than any object has, and far from exhausting the stack in recursive functions. */
 const MAX_NESTING = 1000;
 
-/** Limit for reported keys, as in Kubernetes. */
+/** Maximum number of reported keys, as in Kubernetes. */
 const MAX_REPEATED = 100;
 
 /** An open object or array. */

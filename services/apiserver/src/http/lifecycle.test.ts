@@ -245,7 +245,7 @@ interface List {
 }
 const list = (path: string): Promise<List> => send(200, "GET", path) as Promise<unknown> as Promise<List>;
 
-/** Removes what delays a deletion until a controller has done its work. */
+/** Removes the finalizers that a controller would remove. */
 async function finish(path: string, deleted: KubeObject): Promise<void> {
   const { kind, metadata } = deleted;
   if (kind === "Namespace") {

@@ -48,12 +48,12 @@ const VERBS: Readonly<Record<string, string>> = {
 const TERMINATIONS = new Set([429, 504]);
 
 const DURATION = "apiserver_request_duration_seconds";
-/** Kubernetes' duration without admission webhooks. There are none, so it equals {@link DURATION}. */
+/** Kubernetes' SLI duration, which excludes webhook latency there. Here it equals {@link DURATION}. */
 const SLI_DURATION = "apiserver_request_sli_duration_seconds";
 
 /** The apiserver's metrics, with Kubernetes' names. */
 export interface ApiMetrics {
-  /** `isLong`: the request has no latency, like a watch. */
+  /** `isLong`: a long-running request such as a watch, whose latency is not recorded. */
   request(labels: RequestLabels, code: number, seconds: number, lasts?: boolean): void;
   /** Counts events sent to a watch. */
   watched(resource: Resource, events: number): void;

@@ -9,13 +9,13 @@ export const MEDIA_TYPES: Readonly<Record<Encoding, string>> = {
   protobuf: "application/vnd.kubernetes.protobuf",
 };
 
-/** The kind that a client requests instead of the objects' own one. */
+/** The kind that a client requests objects to be converted to. */
 type Conversion = "Table" | "PartialObjectMetadata" | "PartialObjectMetadataList";
 
-/** How objects are sent. */
+/** Response format. */
 export interface Format {
   readonly encoding: Encoding;
-  /** Undefined: the objects themselves. */
+  /** Undefined: no conversion. */
   readonly as: Conversion | undefined;
   /** apiVersion of the converted object. */
   readonly apiVersion: "meta.k8s.io/v1" | "meta.k8s.io/v1beta1";
@@ -34,7 +34,7 @@ export function formatOf(accept: string | undefined, hasTable = true): Format {
   return formats.find(({ encoding, as }) => encoding === "json" && as === first.as) ?? first;
 }
 
-/** Like {@link formatOf} for a watch. There are no streams of YAML, as in Kubernetes. */
+/** Like {@link formatOf} for a watch. YAML watches are not supported, as in Kubernetes. */
 export function watchFormatOf(accept: string | undefined): Format {
   const format = formatOf(accept);
   if (format.encoding !== "yaml") return format;

@@ -5,7 +5,7 @@ import { type Clock, type ConnectionGuard, connectionKey } from "@trireme/base";
 /** Idle timeout of unauthenticated connections. Load balancers probe every few seconds. */
 const UNAUTHENTICATED_IDLE_MS = 30_000;
 
-/** Interval of the search for idle connections. */
+/** Interval between sweeps for idle connections. */
 const SWEEP_MS = 5000;
 
 interface Open {

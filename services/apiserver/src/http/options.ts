@@ -68,7 +68,7 @@ export function watchOptions(query: URLSearchParams, name: string | undefined): 
   };
 }
 
-/** Kubernetes' limit for the name of a field manager. */
+/** Maximum length of a field manager's name, as in Kubernetes. */
 const MAX_MANAGER_BYTES = 128;
 
 /** Returns the options of a create, update or patch. `kind` is the name of the options in errors. */

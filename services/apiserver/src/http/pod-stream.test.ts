@@ -296,7 +296,7 @@ describe("a WebSocket into a pod", () => {
     const protocol = "SPDY/3.1+portforward.k8s.io";
     const { response, socket } = await upgrade("bound/portforward", handshake(protocol));
     expect(response.headers["sec-websocket-protocol"]).toBe(protocol);
-    // Binary messages of five bytes. That of a client is masked, here with zeros.
+    // Binary messages of five bytes. Client frames are masked, here with zeros.
     socket!.write(Buffer.from("\x82\x85\0\0\0\0hello", "latin1"));
     const [echoed] = (await once(socket!, "data")) as [Buffer];
     expect(echoed.toString("latin1")).toBe("\x82\x05hello");

@@ -9,7 +9,7 @@ import { SpdyStatus, versionOf } from "./spdy-status.ts";
 import { acceptSpdy, forwardStream } from "./tunnel.ts";
 import { acceptWebSocket, offeredProtocols, wantsWebSocket } from "./web-socket.ts";
 
-/** Port-forward with the frames of SPDY in the messages of a WebSocket. */
+/** Port-forward with SPDY frames tunneled over a WebSocket. */
 const SPDY_IN_WEBSOCKET = "SPDY/3.1+portforward.k8s.io";
 
 /** A WebSocket protocol with the channel in the first byte of each message. */

@@ -63,7 +63,7 @@ export function sendObject(
   sendEncoded(exchange, code, converted(exchange, of, object, format, nowMs), format, all);
 }
 
-/** Sends an object as it is. */
+/** Sends an object without conversion. */
 export function sendEncoded(
   { response }: Exchange,
   code: number,
@@ -78,7 +78,7 @@ function converted(exchange: Exchange, of: Versions, object: KubeObject, format:
   const { resource, served = resource } = of;
   const isOfKind = object.kind === resource.kind;
   const shown = servedForm(served, object);
-  // A Status is always sent as it is.
+  // A Status is never converted.
   if (format.as === undefined || (!isOfKind && object.kind !== SCALE.kind)) return shown;
   if (format.as === "Table") {
     const table = isOfKind
@@ -146,7 +146,7 @@ function listParts(
   }
 }
 
-/** Whether an object that is served as it is stored is sent as its shared JSON. */
+/** Whether the cached JSON of a stored object can be sent without conversion. */
 export function isPlain({ encoding, as }: Format): boolean {
   return encoding === "json" && as === undefined;
 }

@@ -28,16 +28,16 @@ import { type ResourceHandler, hasBody, isLongRunning, verbOf } from "./resource
 import type { Route, RouteTable } from "./routes.ts";
 import { authorizationIn } from "./web-socket.ts";
 
-/** Longest duration of a request, from its headers to the last byte of the response, unless it is long-running. As in Kubernetes. */
+/** Maximum duration of a request, from its headers to the last byte of the response, unless it is long-running. As in Kubernetes. */
 export const REQUEST_TIMEOUT_MS = 60_000;
 
-/** The same for unauthenticated requests: health probes take milliseconds. */
+/** Timeout of unauthenticated requests: health probes take milliseconds. */
 const UNAUTHENTICATED_TIMEOUT_MS = 10_000;
 
 /** Largest body of an unauthenticated request. A join with the certificate requests of a machine has 4 KiB. */
 const MAX_UNAUTHENTICATED_BODY_BYTES = 64 * 1024;
 
-/** Limit for concurrent unauthenticated bodies. At the limit, the address with the most bodies loses its oldest one. */
+/** Maximum number of concurrent unauthenticated bodies. At the limit, the address with the most bodies loses its oldest one. */
 const MAX_UNAUTHENTICATED_BODIES = 64;
 
 export interface RequestHandlerParts {

@@ -21,7 +21,7 @@ export interface RequestTarget {
 /** Methods that some path supports. OPTIONS is only for proxies. */
 const METHODS: ReadonlySet<string> = new Set(["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE"]);
 
-/** The path of a proxy, and the path behind it. */
+/** Splits a path into the proxy prefix and the upstream path. */
 const PROXY = /^(\/api\/v1\/(?:namespaces\/[^/]+\/(?:pods|services)|nodes)\/[^/]+\/proxy)(\/.*)?$/s;
 
 /** Kubernetes' deprecated paths of watches, such as `/api/v1/watch/namespaces/default/pods`. */

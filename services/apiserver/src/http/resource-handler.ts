@@ -80,7 +80,7 @@ export class ResourceHandler {
     this.now = now;
   }
 
-  /** Authorizes a request, then reads its body: the errors of a body are only for callers that may send it. */
+  /** Authorizes a request before reading its body, so that unauthorized callers see no parse errors. */
   async receive({ caller, query, method, body }: Exchange, info: RequestInfo, verb: string): Promise<void> {
     checkMethod(method, info);
     if (info.subresource === undefined && !info.resource.verbs.includes(verb)) throw methodNotAllowed(method, info);
@@ -100,7 +100,7 @@ export class ResourceHandler {
         this.operations.stream(caller, withName(target), subresource, query, protocols, signal),
       );
     }
-    // Before any write, since a client that accepts no supported format would take it for failed.
+    // Negotiate before writing: a client would treat a later 406 as a failed write.
     const accept = headerOf(exchange.request, "accept");
     const format = verb === "watch" ? watchFormatOf(accept) : formatOf(accept, hasTable(target));
     if (this.resourceMetrics.serves(target.resource)) {

@@ -134,7 +134,7 @@ export class HttpsServer {
     this.server.on("sessionError", (error) => log.debug("http/2 session failed", { err: error }));
   }
 
-  /** Node passes only the socket of such a request. With a response on it, errors are sent as for any other. */
+  /** Node provides only the socket for upgrade requests. Attach a response, so that errors are sent the usual way. */
   private responseOn(socket: TLSSocket, request: Request): ServerResponse {
     const response = new ServerResponse(request as IncomingMessage);
     response.shouldKeepAlive = false;

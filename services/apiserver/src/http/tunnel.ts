@@ -5,7 +5,7 @@ import type { Tunnel } from "../pipeline/pod-streams.ts";
 import { STREAM_STALL_TIMEOUT_MS, type Upgrade } from "./exchange.ts";
 import type { SpdyStatus } from "./spdy-status.ts";
 
-/** Longest time for a client to close after the end of the stream. */
+/** Maximum time for a client to close after the end of the stream. */
 const CLOSE_TIMEOUT_MS = 5000;
 
 /** Headers of the runtime's response that are forwarded to the client. */

@@ -35,7 +35,7 @@ export async function streamWatch(
     const request = exchange.request as IncomingMessage;
     if (upgrade !== undefined && wantsWebSocket(request)) {
       const messages = messagesOf(session, encode, onEvents, () => nextTurn(response));
-      // For watches the protocol has no meaning.
+      // Watches ignore the subprotocol.
       const client = acceptWebSocket(upgrade, request, offeredProtocols(request.headers)[0]);
       await sendMessages(client, messages, (event) => (format.encoding === "json" ? event.toString() : event));
       return;

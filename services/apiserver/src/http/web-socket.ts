@@ -15,8 +15,8 @@ const TOKEN_PROTOCOL = "base64url.bearer.authorization.k8s.io.";
 const MAX_MESSAGE_BYTES = 16 * 1024 * 1024;
 
 /**
- * Interval of unsolicited pongs. While a command does not read its input, the pings of the client wait behind it, and kubectl
- * disconnects after 60 s without a pong.
+ * Interval between unsolicited pongs. While a command does not read its input, the pings of the client wait behind it,
+ * and kubectl disconnects after 60 s without a pong.
  */
 const PONG_INTERVAL_MS = 20_000;
 
@@ -24,8 +24,8 @@ class ClientSocket extends WebSocket {
   connection: Duplex | undefined;
 
   /**
-   * Closes with code 1000 by default: other clients than browsers treat a close without code as an error. Some clients do not confirm
-   * it, but wait for the end of the connection.
+   * Closes with code 1000 by default: non-browser clients treat a close without code as an error. Some clients do not
+   * confirm it, but wait for the end of the connection.
    */
   override close(code = 1000, reason?: Buffer): void {
     super.close(code, reason);

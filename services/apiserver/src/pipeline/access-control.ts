@@ -94,7 +94,7 @@ function attributesOf(
     group: served.group,
     resource: resource.resource,
     subresource,
-    // As in Kubernetes, a Namespace is in itself: a RoleBinding in it may grant access to it.
+    // As in Kubernetes, a Namespace is authorized within its own namespace, so a RoleBinding there may grant access to it.
     namespace: resource.namespaced ? namespace : groupResource(resource) === "namespaces" ? name : undefined,
     name: name ?? fields.get("metadata.name"),
     nodeName: fields.get("spec.nodeName"),

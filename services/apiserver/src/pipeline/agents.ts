@@ -120,8 +120,8 @@ export class Agents {
 }
 
 /**
- * Returns what is wrong with the certificate at an address, or undefined if it is valid or the address is unreachable. Sends no
- * client certificate.
+ * Returns the error of the certificate at an address, or undefined if it is valid or the address is unreachable. Sends
+ * no client certificate.
  */
 function certificateProblemAt(node: string, host: string, ca: Buffer): Promise<string | undefined> {
   return new Promise((resolve) => {

@@ -12,12 +12,12 @@ export interface DialTarget {
   readonly port: number;
 }
 
-/** Longest time for an agent to connect. Its own timeout is shorter, and its error more precise. */
+/** Maximum time for an agent to connect. Its own timeout is shorter, and its error more precise. */
 const OPEN_TIMEOUT_MS = 8000;
 
 const HANDSHAKE_TIMEOUT_MS = 10_000;
 
-/** Size of a message. Larger writes are split. */
+/** Maximum message size. Larger writes are split. */
 const SLICE_BYTES = 64 * 1024;
 
 const EMPTY = Buffer.alloc(0);
@@ -82,7 +82,7 @@ export class Dialer {
 export function secure(connection: Duplex, options: ConnectionOptions): Promise<TLSSocket> {
   return new Promise((resolve, reject) => {
     const socket = connectTls({ ...options, socket: connection });
-    // As for the connection itself.
+    // Prevents an uncaught exception, as on the underlying connection.
     socket.on("error", () => undefined);
     const timer = setTimeout(() => socket.destroy(new Error("TLS handshake timeout")), HANDSHAKE_TIMEOUT_MS);
     const fail = (cause?: Error): void => {

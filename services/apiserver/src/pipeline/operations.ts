@@ -284,7 +284,7 @@ export class ResourceOperations {
     let isFresh: Promise<boolean> | undefined;
     return async ({ resource, namespace, name }) => {
       const at = { resource, namespace, name };
-      // Not before the first read: a request that fails earlier would leave an unhandled rejection.
+      // Requested lazily: a request that fails earlier would leave an unhandled rejection.
       isFresh ??= reads.fresh();
       return ((await isFresh) ? objects.cached(at) : await objects.fresh(at))?.object;
     };

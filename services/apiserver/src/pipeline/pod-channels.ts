@@ -4,8 +4,8 @@ import type { Tunnel } from "./pod-streams.ts";
 import { SpdyClient } from "./spdy-client.ts";
 
 /**
- * Channels of exec and attach, with their numbers in Kubernetes' WebSocket protocols. Of port-forward, port `i` has channel `2i`
- * for its data and `2i + 1` for an error.
+ * Channels of exec and attach, with their numbers in Kubernetes' WebSocket protocols. For port-forward, port `i` has
+ * channel `2i` for its data and `2i + 1` for an error.
  */
 export const CHANNEL = { stdin: 0, stdout: 1, stderr: 2, error: 3, resize: 4 } as const;
 
@@ -63,8 +63,8 @@ export class PodChannels {
   }
 
   /**
-   * Returns the data of all channels in order. That of a command ends with the runtime's Status on the error channel. Throws
-   * ServiceUnavailable if the connection breaks before the end.
+   * Returns the data of all channels in order. A command's output ends with the runtime's Status on the error channel.
+   * Throws ServiceUnavailable if the connection breaks before the end.
    */
   output(): AsyncIterable<ChannelData> {
     return this.isCommand ? this.commandOutput() : this.forwardedOutput();

@@ -37,12 +37,12 @@ export class PodLogs {
   }
 }
 
-/** Longest time until the first line of a log that is not followed. */
+/** Maximum time until the first line of a log that is not followed. */
 const RESPONSE_TIMEOUT_MS = 15_000;
 
 type Pending = { readonly piece: Promise<IteratorResult<{ data: Buffer }>> };
 
-/** Longest time until the first line of a followed log. Then the response starts without it. */
+/** Maximum time until the first line of a followed log. Then the response starts without it. */
 const FIRST_CHUNK_MS = 250;
 
 async function firstOf(pieces: AsyncIterator<{ data: Buffer }>, follow: boolean): Promise<Pending> {

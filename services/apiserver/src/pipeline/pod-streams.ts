@@ -12,7 +12,7 @@ export function isStreamKind(subresource: string | undefined): subresource is St
   return subresource === "exec" || subresource === "attach" || subresource === "portforward";
 }
 
-/** Whether requests to a subresource may last for any time: logs, streams and proxies. */
+/** Whether a subresource is long-running: logs, streams and proxies. */
 export function isLongRunningSubresource(subresource: string | undefined): boolean {
   return subresource === "log" || subresource === "proxy" || isStreamKind(subresource);
 }
@@ -29,10 +29,10 @@ export interface Tunnel {
   readonly call: ClientDuplexStream<TunnelRequest, TunnelResponse>;
 }
 
-/** Longest time for an agent and its runtime to open a stream. */
+/** Maximum time for an agent and its runtime to open a stream. */
 const OPEN_TIMEOUT_MS = 15_000;
 
-/** Limit of ports per request. */
+/** Maximum number of ports per request. */
 const MAX_PORTS = 64;
 
 /** Opens streams into pods through the agents of their nodes. */

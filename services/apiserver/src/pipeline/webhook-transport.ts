@@ -11,7 +11,7 @@ import type { ObjectStore } from "../registry/object-store.ts";
 import { type Dialer, secure } from "./dialer.ts";
 import type { Endpoints } from "./endpoints.ts";
 
-/** Limit of a response: a list of converted objects. */
+/** Maximum response size, enough for a list of converted objects. */
 const MAX_RESPONSE_BYTES = 16 * 1024 * 1024;
 
 /** Address of a webhook: a URL or a Service, and its CA in base64. */
@@ -23,7 +23,7 @@ export interface WebhookTransportParts {
   readonly dialer: Pick<Dialer, "dial">;
 }
 
-/** Returns the URL of a webhook. That of a Service has its DNS name, which its certificate must have. */
+/** Returns the URL of a webhook. For a Service it uses the DNS name, which the certificate must match. */
 export function webhookUrl({ url = "", service }: WebhookConfig): URL {
   if (service === undefined) return new URL(url);
   const { name, namespace, port = 443, path = "" } = service;
@@ -31,8 +31,8 @@ export function webhookUrl({ url = "", service }: WebhookConfig): URL {
 }
 
 /**
- * Posts to admission and conversion webhooks: to those of Services through a node, to those with a URL directly. Aggregated APIs use its
- * connections to Services.
+ * Posts to admission and conversion webhooks: through a node for Service references, directly for URLs. Aggregated APIs
+ * use its connections to Services.
  */
 export class WebhookTransport {
   private readonly parts: WebhookTransportParts;
@@ -79,7 +79,7 @@ export class WebhookTransport {
   }
 }
 
-/** Sends a body and returns that of the response. Redirects are errors. */
+/** Sends a request and returns the response body. Redirects are errors. */
 async function exchange(request: ClientRequest, body: string): Promise<string> {
   // A timeout while the response arrives is an error of the request as well.
   request.on("error", () => undefined);

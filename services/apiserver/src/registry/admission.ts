@@ -26,7 +26,7 @@ export interface AdmissionRequest extends Attributes {
 
 export interface DeletionRequest extends Attributes {
   readonly object: KubeObject;
-  /** An eviction was reviewed as the create of an Eviction before. */
+  /** An eviction has already been admitted as a CREATE of an Eviction. */
   readonly isEviction: boolean;
 }
 
@@ -67,7 +67,7 @@ export class ClusterReads {
   private readonly revisions = new Map<string, number>();
   private readonly updates = new Map<string, KubeObject>();
 
-  /** `observed`: objects that the cache lacks or had in another state. */
+  /** `observed`: objects that the cache lacks or holds in a stale version. */
   constructor(objects: ObjectStore, observed: Observed) {
     this.objects = objects;
     this.observed = observed;

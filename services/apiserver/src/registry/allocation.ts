@@ -39,8 +39,8 @@ const NODE_BLOCK_BITS = 24;
 const NODE_BLOCK_SIZE = 256;
 
 /**
- * Limit of claims per Service, and of claims that one write allocates and releases. The store accepts 128 operations per
- * transaction.
+ * Maximum number of claims per Service, and of claims that one write allocates and releases. The store accepts 128
+ * operations per transaction.
  */
 const MAX_CLAIMS = 120;
 
@@ -128,7 +128,7 @@ function needsNodePorts(service: Service): boolean {
   return type === "NodePort" || (type === "LoadBalancer" && service.spec?.allocateLoadBalancerNodePorts !== false);
 }
 
-/** Whether load balancers need to know which nodes have endpoints. */
+/** Whether the Service needs a health check node port. */
 function needsHealthCheck({ type, externalTrafficPolicy }: Service["spec"]): boolean {
   return type === "LoadBalancer" && externalTrafficPolicy === "Local";
 }

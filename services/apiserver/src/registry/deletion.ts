@@ -20,7 +20,7 @@ export type Deletion =
   | { readonly kind: "mark"; readonly next: KubeObject }
   | { readonly kind: "nothing" };
 
-/** Longest grace period, 68 years. The result of a longer one may not be a valid date. */
+/** Maximum grace period, 68 years. The result of a longer one may not be a valid date. */
 const MAX_GRACE_SECONDS = 2 ** 31 - 1;
 
 const FOREGROUND = "foregroundDeletion";

@@ -125,7 +125,7 @@ function fenceEffects(at: Location, next: Lease | undefined, current: Lease | un
   return { next, preconditions: [], also: [{ put: { key, value: Buffer.from(holder) } }] };
 }
 
-/** A restarted holder has the same name and another acquireTime, which makes it another term. */
+/** A restarted holder has the same name and a new acquireTime, so it starts a new term. */
 function termOf(lease: Lease): string {
   return `${lease.spec?.holderIdentity ?? ""} ${lease.spec?.acquireTime ?? ""}`;
 }

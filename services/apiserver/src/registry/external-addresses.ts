@@ -34,7 +34,7 @@ export interface ClusterAddresses {
   readonly pods: Block;
   readonly nodePorts: { readonly from: number; readonly to: number };
   machines(): ReadonlySet<string>;
-  /** As {@link hostPortsOf} returns them. */
+  /** In the format of {@link hostPortsOf}. */
   hostPorts(): ReadonlyMap<string, string>;
 }
 

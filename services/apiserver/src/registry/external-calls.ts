@@ -1,6 +1,6 @@
 import { type Clock, TriremeError } from "@trireme/base";
 
-/** Longest time that one write waits for calls, as long as a request may take. */
+/** Maximum time that one write waits for external calls; equal to the request timeout. */
 const MAX_WAIT_MS = 60_000;
 
 /** A call to another server, such as an admission webhook. Calls with the same key are the same request. */
@@ -49,7 +49,7 @@ export class ExternalResults {
 
 const external = new WeakSet<Error>();
 
-/** Marks an error that another server has decided. Newer state of the cluster would not change it. */
+/** Marks an error as an external server's decision, so that it is not retried with newer state. */
 export function decidedElsewhere<T extends Error>(error: T): T {
   external.add(error);
   return error;

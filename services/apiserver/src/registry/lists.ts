@@ -13,7 +13,7 @@ import { type Selection, selectionOf } from "./selection.ts";
 /** Keys per page of a list from the store. */
 const STORE_PAGE = 500;
 
-/** Continues a list at the newest revision, after that of its first page has expired. As in Kubernetes. */
+/** Continues a list at the newest revision, once the first page's revision has expired. As in Kubernetes. */
 const NEWEST = -1;
 
 interface Continue {

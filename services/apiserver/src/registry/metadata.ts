@@ -29,7 +29,7 @@ export function generateName(prefix: string): string {
   return prefix.slice(0, MAX_GENERATED_PREFIX) + nameSuffix();
 }
 
-/** `random`: bytes that are not used otherwise. */
+/** `random`: unused random bytes. */
 export function nameSuffix(random: Uint8Array = randomBytes(SUFFIX_LENGTH)): string {
   let suffix = "";
   for (const byte of random.subarray(0, SUFFIX_LENGTH)) suffix += SUFFIX_LETTERS[byte % SUFFIX_LETTERS.length];

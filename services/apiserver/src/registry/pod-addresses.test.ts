@@ -1,4 +1,4 @@
-/** Goal: nodes learn the labels and addresses of other nodes' pods, which NetworkPolicies need, and nothing else of them. */
+/** Goal: nodes can read only the labels and addresses of other nodes' pods, which NetworkPolicies need. */
 import { type KubeObject, PODS, PODS_WITH_ADDRESS, type Resource } from "@trireme/api";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { ADMIN, type Fixture, callerNamed, podNamed, startPipeline } from "../fixture.ts";

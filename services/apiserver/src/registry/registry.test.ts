@@ -305,7 +305,7 @@ describe("fences", () => {
     expect(await fixture.pipeline.bindAll(fenced(taken), wanted("b"))).toMatchObject([
       { revision: expect.any(Number) },
     ]);
-    // The same holder after a restart is another term.
+    // The same holder starts a new term after a restart.
     await patch(leaseAt, spec("server2", "2026-01-01T00:01:00.000000Z"));
     await expect(fixture.pipeline.bindAll(fenced(taken), wanted("c"))).rejects.toMatchObject({ code: "Fenced" });
   });

@@ -34,7 +34,7 @@ export function scaleOf(resource: Resource, object: KubeObject): Scale {
 interface Replicas {
   readonly spec: number;
   readonly status: number;
-  /** As in a query parameter. */
+  /** Formatted like the `labelSelector` query parameter. */
   readonly selector: string;
 }
 

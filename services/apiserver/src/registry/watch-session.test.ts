@@ -264,7 +264,7 @@ describe("lists", () => {
     const expired = await fixture.pipeline.list(ADMIN, pods, options).catch((thrown: unknown) => thrown);
     const status = statusOf(expired);
     expect(status).toMatchObject({ code: 410, reason: "Expired" });
-    // The token of the error continues the list at the newest revision.
+    // The error's continue token resumes the list at the newest revision.
     const rest = await fixture.pipeline.list(ADMIN, pods, { limit: 1, continueToken: status.metadata.continue });
     expect([names(rest.items), rest.remaining]).toEqual([["b"], 2]);
     const last = await fixture.pipeline.list(ADMIN, pods, { continueToken: rest.continueToken });

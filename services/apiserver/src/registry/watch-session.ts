@@ -28,7 +28,7 @@ export interface WatchScope {
   readonly selection: Selection;
   /** Applied to all objects that are sent. Selectors apply to the whole objects. */
   readonly view?: View;
-  /** Is called with objects before they are returned. */
+  /** Called with objects before they are returned. */
   readonly prepare?: (states: readonly StoredObject[]) => Promise<void>;
 }
 

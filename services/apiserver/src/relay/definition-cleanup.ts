@@ -15,15 +15,15 @@ import type { WatchCache } from "../storage/watch-cache.ts";
 
 const CRDS = CUSTOMRESOURCEDEFINITIONS as Resource;
 
-/** Interval at which definitions are checked whose objects have finalizers. */
+/** Poll interval for definitions whose objects have finalizers. */
 const RETRY_MS = 1000;
 
 /** Concurrent deletions of the objects of a definition. */
 const CONCURRENCY = 16;
 
 /**
- * Deletes the objects of CustomResourceDefinitions that are being deleted, and accepts names that another definition has
- * released. Runs on every server. Each deletes in another order, so they share the work.
+ * Deletes the objects of CustomResourceDefinitions that are being deleted, and accepts names that another definition
+ * has released. Runs on every server. Each deletes in a different order, so they share the work.
  */
 export class DefinitionCleanup {
   private readonly pipeline: RequestPipeline;

@@ -10,7 +10,7 @@ const EVENT_LIFE_MS = 60 * 60 * 1000;
 
 const SWEEP_EVERY_MS = 60_000;
 
-/** Limit of deletions per sweep, which bounds the load on the store. */
+/** Maximum number of deletions per sweep, which bounds the load on the store. */
 const MAX_PER_SWEEP = 500;
 
 /** All Events with at most this revision were written before `at`. */
@@ -20,8 +20,8 @@ interface Sample {
 }
 
 /**
- * Deletes expired Events. Runs on every server. The times in an Event are those of its author's clock, and updates do not
- * change its creation time, so its age is that of its revision. A server therefore deletes none in its first hour.
+ * Deletes expired Events. Runs on every server. Age is measured by revision, since an Event's timestamps come from its
+ * author's clock and updates keep its creation time. A server therefore deletes none in its first hour.
  */
 export class EventExpiry {
   private readonly pipeline: RequestPipeline;
@@ -30,7 +30,7 @@ export class EventExpiry {
   private readonly log: Logger;
   private cancel: (() => void) | undefined;
   private stopped = false;
-  /** One per sweep, of about the last hour. */
+  /** One per sweep, covering about the last hour. */
   private samples: readonly Sample[] = [];
 
   constructor(pipeline: RequestPipeline, cache: WatchCache, clock: Clock, log: Logger) {

@@ -1,4 +1,4 @@
-/** Query parameters, read as Kubernetes does: the first value of a repeated parameter counts, and unknown ones are ignored. */
+/** Query parameters, read as Kubernetes does: the first value of a repeated parameter wins, and unknown ones are ignored. */
 import { TriremeError } from "@trireme/base";
 
 /** Returns a boolean, or undefined without the parameter. `0` and `false` in any case are false, all other values are true, also "". */

@@ -42,7 +42,7 @@ export class StoredObject {
   }
 }
 
-/** The JSON has memory of its own, since in Node's shared buffers it would keep unrelated data in memory. */
+/** Allocated outside Node's buffer pool, where it would keep unrelated data alive. */
 function encode(object: KubeObject): Buffer {
   const text = JSON.stringify(object);
   const bytes = Buffer.allocUnsafeSlow(Buffer.byteLength(text));

@@ -1,15 +1,15 @@
 import type { Clock } from "@trireme/base";
 
-/** Longest work on one request before others are served. Far above the time that usual requests take. */
+/** Maximum time that one request runs before yielding. Typical requests take far less. */
 const SLICE_MS = 20;
 
 /**
- * Longest time that is left to others after a slice. A slice takes less, unless the machine is busy, and then others need more time as
- * well: a write takes several turns of the event loop.
+ * Maximum pause after a slice. Slices take this long only on a busy machine, where other requests need more time too: a
+ * write takes several event loop iterations.
  */
 const MAX_REST_MS = 200;
 
-/** Divides the work on a large object into slices, and leaves as much time to other requests in between. */
+/** Splits work on a large object into time slices, and pauses for an equal time between them. */
 export class TimeSlice {
   private readonly clock: Clock;
   private started: number;
@@ -19,7 +19,7 @@ export class TimeSlice {
     this.started = clock.monotonic();
   }
 
-  /** Called after a wait for something else, which is no work. */
+  /** Called after waiting for I/O, which does not count towards the slice. */
   restart(): void {
     this.started = this.clock.monotonic();
   }

@@ -25,7 +25,7 @@ const FORGET_AFTER_MS = 60_000;
 /** How long discovery waits for the store. */
 const NEWEST_WAIT_MS = 500;
 
-/** Is called when requests for a resource must use another schema, or its definition is gone. */
+/** Called when requests for a resource must use another schema, or its definition is gone. */
 export type OnChange = (definition: string) => void;
 
 /** The resources that this server serves. Follows the CustomResourceDefinitions in the watch cache. */
@@ -66,8 +66,8 @@ export class LiveCatalog {
   }
 
   /**
-   * Looks up something in the catalog. If it is missing, the cache catches up first: another server may have acknowledged
-   * its definition.
+   * Looks up an entry in the catalog. If it is missing, the cache catches up first: another server may have
+   * acknowledged its definition.
    */
   async find<T>(look: (catalog: ResourceCatalog) => T | undefined): Promise<T | undefined> {
     const found = look(this.current);

@@ -5,7 +5,7 @@ import { TriremeError } from "@trireme/base";
 /** Objects per request to a webhook. */
 const BATCH = 500;
 
-/** Limit for the JSON of converted objects that are not in the watch cache, such as request bodies. */
+/** Maximum JSON size of converted objects that are not in the watch cache, such as request bodies. */
 const RECENT_BYTES = 8 * 1024 * 1024;
 
 /** Conversions of one request: a write converts the body, the current object and the result. */
@@ -40,7 +40,7 @@ export class Conversions {
   private readonly convert: Convert;
   /** By object, then by webhook and apiVersion. Lasts as long as the object. */
   private known = new WeakMap<KubeObject, Map<string, KubeObject>>();
-  /** By content. An object that is read again from the store is another one with the same content. */
+  /** Keyed by content, since reading an object from the store again creates a new instance. */
   private readonly recent = new Map<string, { readonly object: KubeObject; readonly bytes: number }>();
   private recentBytes = 0;
 

@@ -17,7 +17,7 @@ export function resourceId(resource: GroupResource): string {
   return `${resource.group === "" ? "core" : resource.group}/${resource.resource}`;
 }
 
-/** Whether an id may be one of a custom resource: only their groups, and some built-in ones, have a dot. */
+/** Whether an id may belong to a custom resource: only their groups, and some built-in ones, have a dot. */
 export function isCustomId(id: string): boolean {
   const dot = id.indexOf(".");
   return dot !== -1 && dot < id.indexOf("/");

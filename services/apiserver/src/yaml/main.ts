@@ -4,8 +4,8 @@ import { errorFrom } from "@trireme/base";
 import { readDocuments } from "./read-documents.ts";
 
 /**
- * The longest JSON that is returned, characters: twice the largest body, since quotes and braces are added. Aliases can multiply a
- * text a hundred times, and the server's own thread parses the result.
+ * Maximum length of the returned JSON: twice the largest body, since quotes and braces are added. Aliases can multiply
+ * a string a hundred times, and the server's own thread parses the result.
  */
 const MAX_JSON_LENGTH = 6 * 1024 * 1024;
 

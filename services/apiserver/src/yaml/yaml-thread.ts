@@ -13,7 +13,7 @@ const IDLE_MS = 10_000;
 
 type Result = { readonly json: string } | { readonly problem: string };
 
-/** Parses YAML on a worker thread, since the parser reads less than 1 MB/s and would block the server. Users take turns. */
+/** Parses YAML on a worker thread, since the parser reads less than 1 MB/s and would block the server. Users are served round-robin. */
 export class YamlThread {
   private worker: Worker | undefined;
   /** Callbacks that start waiting tasks, by user in round-robin order. */

@@ -87,7 +87,7 @@ async function removeMember(members: Members, id: bigint): Promise<void> {
     try {
       await members.remove(id);
     } catch (thrown) {
-      // A previous attempt may have succeeded without a response. The member list decides.
+      // A previous attempt may have succeeded without a response. Check the member list.
       if (!(await members.list()).some((one) => one.id === id)) return;
       if (performance.now() > deadline) throw thrown;
     }

@@ -81,7 +81,7 @@ async function fromSource(
         await out.write(endRecord());
         return { revision, bytes: await out.finish() };
       });
-      // A key rotation meanwhile could seal Secrets in the snapshot with a key that is not in the backup.
+      // A concurrent key rotation could encrypt Secrets in the snapshot with a key that is not in the backup.
       if (JSON.stringify(readSharedFolder(source.pkiDir)) !== JSON.stringify(shared)) continue;
       await handle.sync();
       await rename(temporary, file);

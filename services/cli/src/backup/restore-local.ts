@@ -46,7 +46,7 @@ export async function restoreServers(plan: ClusterPlan, backup: Unpacked, progra
 /** Stops a server and deletes its data, except logs. */
 async function deleteData(plan: ClusterPlan, host: HostPlan): Promise<void> {
   mkdirPrivate(`${host.dir}/run`);
-  // The hold file of `host kill` prevents a restart meanwhile.
+  // The hold file of `host kill` prevents a restart in the meantime.
   if (keeperPid(plan) !== undefined) await killHost(host);
   for (const name of readdirSync(host.dir)) {
     if (name !== "run" && name !== "log") rmSync(`${host.dir}/${name}`, { recursive: true, force: true });

@@ -19,7 +19,7 @@ const FILE = "cluster.backup";
 
 /**
  * Saves a backup of the cluster in the repository of its volumes, below `cluster`, and deletes expired ones. `create`
- * writes the backup to a new file and reports its place.
+ * writes the backup to a new file and reports its location.
  */
 export async function backUpToRepository(
   client: ApiClient,

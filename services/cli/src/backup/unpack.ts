@@ -76,7 +76,7 @@ class Contents {
       this.into = this.storePieces;
       return;
     }
-    // Perhaps from a later release. Skipping it could lose data.
+    // Possibly written by a newer release. Skipping it could lose data.
     if (!name.startsWith(SHARED_PREFIX)) {
       throw new TriremeError("Invalid", `the backup contains "${name}", which this release does not support`);
     }

@@ -47,7 +47,7 @@ async function openAccess(options: AccessOptions): Promise<Access> {
   );
 }
 
-/** The used fields of a kubeconfig. */
+/** The kubeconfig fields that `tri` reads. */
 interface Kubeconfig {
   readonly "current-context"?: string;
   readonly contexts?: readonly { name: string; context: { cluster: string; user: string } }[];

@@ -20,7 +20,7 @@ import type { HostRole, ServerAddress } from "@trireme/pki";
 import { run } from "../shell.ts";
 import type { Facts, ProgramFact, ServerFact } from "./checks.ts";
 
-/** Number of timed writes; the median counts. */
+/** Number of timed writes; the median is used. */
 const SYNCS = 15;
 const BLOCK_BYTES = 4096;
 const RESPONSE_TIMEOUT_MS = 3_000;

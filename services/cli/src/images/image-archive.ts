@@ -6,7 +6,7 @@ import { type TarFile, indexTar, readAt } from "./tar-index.ts";
 const OCI = "application/vnd.oci.image";
 const MANIFEST = `${OCI}.manifest.v1+json`;
 
-/** Limit for manifests and configurations, as in containerd. */
+/** Maximum size of a manifest or configuration, as in containerd. */
 const MAX_JSON = 8 * 1024 * 1024;
 const HASH_CHUNK = 1024 * 1024;
 
@@ -69,7 +69,7 @@ export class ImageArchive {
     return this.file.close();
   }
 
-  /** Returns the images. `architectures`: those of the nodes, which select one of an image for several platforms. */
+  /** Returns the images. `architectures`: the nodes' architectures, used to select from multi-platform images. */
   async images(architectures: readonly string[]): Promise<readonly ArchivedImage[]> {
     if (this.entries.has("index.json")) {
       const { manifests } = (await this.json("index.json")) as Index;

@@ -19,7 +19,7 @@ export async function pushArchive(
   }
 }
 
-/** Returns the images to push, each with its name. `name` replaces that in the archive. */
+/** Returns the images to push, each with its name. `name` overrides the name in the archive. */
 function namedImages(
   images: readonly ArchivedImage[],
   name: string | undefined,

@@ -15,7 +15,7 @@ const PARALLEL_COPIES = 4;
 const ATTEMPTS = 10;
 const RETRY_MS = 500;
 
-/** Interval of progress reports. */
+/** Interval between progress reports. */
 const REPORT_MS = 3_000;
 
 /** A node without the image. It copies the image when a pod needs it. */

@@ -4,7 +4,7 @@ import { TriremeError } from "@trireme/base";
 
 const BLOCK = 512;
 
-/** Limit for the names in extended headers, in bytes. */
+/** Maximum size of an extended header, in bytes. */
 const MAX_EXTENSION = 1024 * 1024;
 
 /** A file in a tar archive. */
@@ -20,7 +20,7 @@ interface Extension {
   readonly size?: string;
 }
 
-/** Returns the position of each file in an uncompressed tar archive, by normalized path. Links lead to the file of their target. */
+/** Returns the position of each file in an uncompressed tar archive, by normalized path. Links resolve to their target. */
 export async function indexTar(archive: FileHandle): Promise<ReadonlyMap<string, TarFile>> {
   const files = new Map<string, TarFile>();
   const links = new Map<string, string>();

@@ -86,7 +86,7 @@ export async function clearVolatileState(host: HostPlan): Promise<void> {
   for (const suffix of ["", ".ttrpc"]) rmSync(`${criSocketOf(host)}${suffix}`, { force: true });
 }
 
-/** containerd's shims always create their sockets here, whatever containerd's own root and state are. */
+/** containerd's shims always create their sockets here, regardless of containerd's root and state directories. */
 const SHIM_SOCKETS = "/run/containerd/s/";
 
 function removeShimSockets(host: HostPlan): void {
@@ -103,7 +103,7 @@ function removeShimSockets(host: HostPlan): void {
   }
 }
 
-/** The CNI library stores the result of each sandbox here, by sandbox id, for the whole machine. */
+/** The CNI library caches the result of each sandbox here, by sandbox id, for the whole machine. */
 const CNI_RESULTS = "/var/lib/cni/results";
 
 function removeCniResults(host: HostPlan): void {

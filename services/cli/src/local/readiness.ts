@@ -6,7 +6,7 @@ import type { Progress } from "../progress.ts";
 import { tryGet, withAdminClient } from "./api.ts";
 import type { ClusterPlan } from "./cluster-plan.ts";
 
-/** Usually a few seconds, minutes on an overloaded machine. */
+/** Startup usually takes seconds, but minutes on an overloaded machine. */
 const READY_TIMEOUT_MS = 120_000;
 /** Each failed request costs a TLS handshake on a machine that is busy starting. */
 const POLL_MS = 100;

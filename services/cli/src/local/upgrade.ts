@@ -39,7 +39,7 @@ export async function upgrade(plan: ClusterPlan, progress: Progress): Promise<vo
   });
 }
 
-/** Restarts the outdated processes of one host whose supervisor has the new spec, each once the one before is ready. */
+/** Restarts the outdated processes of one host whose supervisor has the new spec, waiting for readiness after each. */
 export async function upgradeHost(host: Machine): Promise<readonly string[]> {
   await waitReady(host);
   return restartOutdated(readSupervisorSpec(host), () => waitReady(host));

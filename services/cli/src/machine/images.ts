@@ -5,7 +5,7 @@ import { type Machine, criSocketOf } from "@trireme/machine";
 import { run, runOk } from "../shell.ts";
 import { repoRoot } from "./programs.ts";
 
-/** Usually a few hundred milliseconds, much longer on a busy machine. */
+/** containerd usually starts in a few hundred milliseconds, but takes much longer on a busy machine. */
 const CONTAINERD_START_MS = 120_000;
 const POLL_MS = 50;
 

@@ -2,7 +2,7 @@ import { rmSync, writeFileSync } from "node:fs";
 import { TriremeError, sleep } from "@trireme/base";
 import { type Machine, processesIn, shutdownFileOf } from "@trireme/machine";
 
-/** Default time for all pods of a node: twice that of most workloads, and some for system pods. */
+/** Default shutdown grace period of a node: twice the usual pod grace period, plus time for system pods. */
 export const SHUTDOWN_SECONDS = 120;
 
 /** Time for the agent to notice the request, and to stop the last sandboxes. */

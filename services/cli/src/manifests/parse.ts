@@ -17,7 +17,7 @@ export type ManifestResource = Pick<Resource, "group" | "version" | "resource" |
 
 /** An object of a manifest file, valid for its kind. */
 export interface ManifestObject {
-  /** Undefined for a kind that is not built in. The server knows it, or another manifest defines it. */
+  /** Undefined for a kind that is not built in. The server serves it, or another manifest defines it. */
   readonly resource: ManifestResource | undefined;
   /** As written, without defaults. */
   readonly object: KubeObject;
@@ -61,7 +61,7 @@ export function parseManifests(file: string, text: string): ManifestObject[] {
   return found;
 }
 
-/** Limit of alias expansion, against exponentially large documents. */
+/** Limits alias expansion, which can make a document exponentially large. */
 const MAX_ALIASES = 1_000;
 
 function openList(value: unknown): unknown[] {

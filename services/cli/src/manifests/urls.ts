@@ -16,7 +16,7 @@ const REQUEST_TIMEOUT_MS = 2_000;
 export interface PublishedUrl {
   readonly scheme: "http" | "https";
   readonly host: string;
-  /** The port of the nodes. The local port differs if another program has it. */
+  /** The port on the nodes. The local port differs if this one is in use. */
   readonly port: number;
 }
 
@@ -54,7 +54,7 @@ async function waitForUrl(plan: ClusterPlan, { host, port, scheme }: PublishedUr
     const local = localPorts(plan)[port];
     const shown = (local ?? port) === (scheme === "https" ? 443 : 80) ? "" : `:${local ?? port}`;
     const url = `${scheme}://${host}${shown}/`;
-    // Any status counts. The program may also use another protocol than HTTP.
+    // Accept any status. The program may also use a protocol other than HTTP.
     if (local !== undefined && (await responds(scheme, host, local))) return `${url}${hintOf(host)}`;
     if (performance.now() > deadline) return `${url} (no HTTP response)`;
     await sleep(POLL_MS);

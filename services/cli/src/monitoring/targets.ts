@@ -13,7 +13,7 @@ export interface TargetGroup {
   readonly labels: Readonly<Record<string, string>>;
 }
 
-/** The used fields of `kubernetes_sd_configs`. */
+/** The supported fields of `kubernetes_sd_configs`. */
 export interface Discovery {
   readonly role: string;
   readonly namespaces?: { readonly names?: readonly string[] };

@@ -12,7 +12,7 @@ export interface SuiteResult {
 
 const MAX_FAILURE_LENGTH = 1000;
 
-/** The used fields of vitest's JSON report. */
+/** The relevant fields of vitest's JSON report. */
 export interface VitestReport {
   readonly numPassedTests: number;
   readonly numFailedTests: number;

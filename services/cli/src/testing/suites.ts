@@ -14,7 +14,7 @@ export interface Suite {
   readonly ci?: readonly string[];
   /**
    * The name of an earlier suite. When all suites run, this one starts together with it, because it mostly waits for
-   * the network or only computes. Its output is printed in its own turn.
+   * the network or only computes. Its output is printed in suite order.
    */
   readonly beside?: string;
   run(root: string, extra: readonly string[], show?: Show): Promise<SuiteResult>;
@@ -97,7 +97,7 @@ export async function runSuites(
     for (const other of suites.filter(({ beside }) => beside === name)) {
       const output: (string | Buffer)[] = [];
       const result = other.run(root, other.ci ?? [], (text) => void output.push(text));
-      // An error is thrown in the suite's own turn.
+      // Errors are thrown later, in suite order.
       result.catch(() => undefined);
       started.set(other.name, { result, output });
     }

@@ -22,7 +22,7 @@ const REQUESTS = [BACKUP_REQUEST, RESTORE_REQUEST, MOVE_REQUEST];
 /** Reasons of events after which a request is withdrawn. */
 const FAILURES = ["VolumeRequestFailed", "VolumeBackupFailed"];
 const POLL_MS = 500;
-/** The request continues without the command. */
+/** Maximum wait of the command. The request itself continues after it. */
 const TIMEOUT_MS = 6 * 3600_000;
 /** Time for the last event, which the agent sends separately. */
 const LAST_EVENT_MS = 10_000;

@@ -3,7 +3,7 @@ import { request } from "node:https";
 import { rootCertificates } from "node:tls";
 import { TriremeError } from "@trireme/base";
 
-/** Time limit of one request. */
+/** Request timeout. */
 const TIMEOUT_MS = 15_000;
 /** Certificate chains have a few kilobytes. */
 const MAX_RESPONSE = 256 * 1024;

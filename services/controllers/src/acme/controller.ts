@@ -26,13 +26,13 @@ import { ACCOUNT, accountKeyOf } from "./account.ts";
 import { AcmeClient, thumbprintOf } from "./client.ts";
 import { ISSUED, type PresentCertificate, type WantedCertificate, dueAt, wantedCertificates } from "./decide.ts";
 
-/** Interval of checks whether all proxies respond to challenges. */
+/** Poll interval while waiting for all proxies to respond to challenges. */
 const PROXIES_MS = 1_000;
 const PROXY_TIMEOUT_MS = 1_000;
 /** Delay after a failure, doubling: issuers allow a few failures per hour. */
 const MIN_RETRY_MS = 60_000;
 const MAX_RETRY_MS = 6 * 3_600_000;
-/** Longer delays exceed the limit of timers. */
+/** Longer delays overflow Node's timers. */
 const MAX_DELAY_MS = 24 * 3_600_000;
 
 export interface AcmeInformers {
@@ -43,8 +43,8 @@ export interface AcmeInformers {
 }
 
 /**
- * Orders and renews the certificates of Ingresses with an annotation for ACME, from the issuer in the cluster's settings.
- * Keys are those of the Secrets.
+ * Orders and renews the certificates of Ingresses with an annotation for ACME, from the issuer in the cluster's
+ * settings. Keyed by Secret.
  */
 export class AcmeController implements ReconcilerSpec {
   readonly name = "acme";

@@ -36,7 +36,7 @@ export function dueAt(
 ): number | undefined {
   const issuer = secret?.metadata.annotations?.[ISSUED];
   if (secret !== undefined && issuer === undefined) return undefined;
-  // Tests of a setup use another issuer, whose certificates browsers reject.
+  // A staging issuer may have signed the certificate, and browsers reject those.
   if (issuer !== directory) return 0;
   if (present === undefined || hosts.some((host) => !present.hosts.includes(host))) return 0;
   // Leaves a third of the lifetime for retries.

@@ -65,9 +65,9 @@ interface NodePods {
   readonly pods: readonly Pod[];
   /** The oldest pod that is neither terminating nor finished. */
   readonly pod: Pod | undefined;
-  /** Pods to delete whatever their template. */
+  /** Pods to delete regardless of their template. */
   readonly surplus: readonly Pod[];
-  /** How long a finished pod that is to be replaced has been finished. */
+  /** Time since the pod to replace has finished. */
   readonly finishedForMs: number | undefined;
   readonly isCurrent: boolean;
   readonly isReady: boolean;

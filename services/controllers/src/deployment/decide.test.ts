@@ -25,7 +25,7 @@ function deployment(spec: Partial<Deployment["spec"]> = {}, image = "web:1"): De
   };
 }
 
-/** The ReplicaSet that the API stores for the one that a decision creates. */
+/** Returns a newly created ReplicaSet as the API would store it. */
 function stored(set: ReplicaSet, change: { replicas?: number; available?: number; at?: string } = {}): ReplicaSet {
   const replicas = change.replicas ?? set.spec.replicas ?? 0;
   return {

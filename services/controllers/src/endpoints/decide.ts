@@ -7,7 +7,7 @@ export const MANAGED_ENDPOINTS = "endpoints.kubernetes.io/managed-by";
 const HEADLESS = "service.kubernetes.io/headless";
 const OVER_CAPACITY = "endpoints.kubernetes.io/over-capacity";
 
-/** Kubernetes' limit of addresses in an object. Clients that need all of them read EndpointSlices. */
+/** Kubernetes' limit on addresses in an object. Clients that need all of them read EndpointSlices. */
 const MAX_ADDRESSES = 1000;
 
 /** Returns the Endpoints to write for a Service, or undefined if `present` is up to date. */
@@ -58,7 +58,7 @@ function subsetsOf(
     ports: ports.map(portOf).toSorted((a, b) => a.port - b.port || ((a.name ?? "") < (b.name ?? "") ? -1 : 1)),
     endpoints: endpoints.filter(({ conditions }) => includesTerminating || conditions?.terminating !== true),
   }));
-  // Ready addresses first, since only they are truncated last.
+  // Ready addresses first, so that truncation drops them last.
   const ready = counted.map(({ endpoints }) => take(endpoints.filter(({ conditions }) => conditions?.ready !== false)));
   const subsets = counted.map(({ ports, endpoints }, index): EndpointSubset => {
     const notReady = take(endpoints.filter(({ conditions }) => conditions?.ready === false));

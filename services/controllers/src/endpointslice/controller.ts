@@ -99,7 +99,7 @@ export class EndpointSliceController implements ReconcilerSpec {
     const key = keyOf(service);
     const { clock } = this.context;
     const isWeighted = prefersLeastBusy(service);
-    // An update must show in the usage before the next one.
+    // Wait until usage reflects the previous update.
     const waitMs = (this.weighedAt.get(key) ?? Number.NEGATIVE_INFINITY) + WEIGHING_MS - clock.monotonic();
     if (isWeighted && waitMs > 0) return { requeueAfterMs: waitMs };
     if (isWeighted) this.weighedAt.set(key, clock.monotonic());

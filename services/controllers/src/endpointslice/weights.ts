@@ -4,7 +4,7 @@ import { ENDPOINT_WEIGHTS, type EndpointSlice, MAX_WEIGHT, endpointWeights } fro
 const MIN_WEIGHT = 10;
 /** Smaller changes are not worth an update of all nodes. */
 const MIN_CHANGE = 5;
-/** Part of the difference to the highest weight that each update removes, so that pods recover also without any load. */
+/** Fraction of the gap to the maximum weight that each update closes, so that weights recover even without load. */
 const RECOVERY = 0.2;
 /** Added to each usage, so that idle pods with little noise have equal weights. */
 const IDLE_MILLIS = 50;

@@ -8,7 +8,7 @@ import { FOREGROUND, type GarbageAction, ORPHAN, type OwnerState, decideGarbage,
 const BY_OWNER = "owner";
 /** Requests in flight for the owners of one object, which can name thousands. */
 const OWNERS_AT_ONCE = 8;
-/** Limit for the owners that a search for circles follows. */
+/** Maximum number of owners visited during cycle detection. */
 const MAX_ANCESTORS = 1_000;
 /** Fallback resync of an object that waits for its dependents. */
 const WAITING_REQUEUE_MS = 5_000;
@@ -157,7 +157,7 @@ export class GarbageCollector implements ReconcilerSpec {
     const resource = this.resourceOf(owner);
     // An owner of an unknown kind may exist: keep its dependents.
     if (resource === undefined) return "solid";
-    // Its deletion must be noticed from now on.
+    // Watch the owner's resource to observe its deletion.
     await this.custom.watch(groupResource(resource));
     const { namespace: own } = dependent.metadata;
     if (resource.namespaced && own === undefined) {

@@ -46,7 +46,7 @@ export function decideGarbage({ object, owners, dependents, circular }: GarbageO
   if (owners.includes("waiting")) {
     // The owner waits for this object, which in turn waits for its own dependents.
     const propagationPolicy = dependents.length > 0 ? "Foreground" : "Background";
-    // This object's dependents may own it in a circle. As in Kubernetes, its owners then stop waiting for it.
+    // This object's dependents may own it through a cycle. As in Kubernetes, its owners then stop waiting for it.
     const isBlocking = ownerReferences.some(({ blockOwnerDeletion }) => blockOwnerDeletion === true);
     const free = ownerReferences.map((owner) => ({ ...owner, blockOwnerDeletion: false }));
     return [

@@ -8,10 +8,10 @@ import {
 /** Kubernetes' default stabilization window for scaling down. */
 const SCALE_DOWN_WINDOW_SECONDS = 300;
 
-/** Longest window or period that the API accepts. */
+/** Maximum window or period that the API accepts. */
 const MAX_WINDOW_MS = 3600_000;
 
-/** Limit of recommendations in the history, more than any window holds at the sync interval. */
+/** Maximum number of recommendations in the history, more than any window holds at the sync interval. */
 const MAX_HISTORY = 4096;
 
 /** A recommendation or a change of the number of replicas. */

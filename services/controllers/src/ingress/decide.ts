@@ -63,7 +63,7 @@ export function ingressSlice(
   return sliceUpdate(slice, present);
 }
 
-/** Returns the Ingresses with other addresses than the Service, with the new status. */
+/** Returns the Ingresses whose addresses differ from the Service's, with updated status. */
 export function staleIngresses(ingresses: readonly Ingress[], service: Service | undefined): Ingress[] {
   const addresses = (service?.status?.loadBalancer?.ingress ?? []).flatMap(({ ip }) => (ip ? [{ ip }] : []));
   const isCurrent = ({ status }: Ingress): boolean => {

@@ -4,7 +4,7 @@ import { rankForDeletion } from "../replicaset/rank.ts";
 import { formatIndexes, parseIndexes } from "./indexes.ts";
 import { judgeFailure, satisfiedRule } from "./policies.ts";
 
-// Kubernetes' limit of pods created per reconciliation.
+// Kubernetes' limit on pods created per reconciliation.
 const MAX_CREATES_PER_RECONCILE = 500;
 // Kubernetes' backoff after failed pods: doubled by each failure since the last success.
 const FIRST_BACKOFF_MS = 10_000;
@@ -86,7 +86,7 @@ interface Counts {
   readonly failed: number;
   readonly completed: ReadonlySet<number>;
   readonly failedIndexes: ReadonlySet<number>;
-  /** Why a rule of `podFailurePolicy` fails the Job. */
+  /** Failure message from a matching `podFailurePolicy` rule. */
   readonly fatal: string | undefined;
 }
 

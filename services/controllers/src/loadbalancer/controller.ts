@@ -21,9 +21,9 @@ import { ignoring } from "../parallel.ts";
 import { withKind } from "../ownership.ts";
 import { decideLoadBalancers } from "./decide.ts";
 
-/** All Services are decided together, since they share the nodes' ports. */
+/** All Services are reconciled together, since they share the nodes' ports. */
 const KEY = "all";
-/** Interval of retries for Services that wait: not every change that frees a port is watched. */
+/** Retry interval for pending Services: not every change that frees a port is watched. */
 const RETRY_MS = 30_000;
 
 /** Assigns the nodes' addresses to Services of type LoadBalancer. */
@@ -32,7 +32,7 @@ export class LoadBalancerController implements ReconcilerSpec {
   readonly workers = 1;
   private readonly context: ControllerContext;
   private readonly configMaps: Informer<ConfigMap>;
-  /** The last reported reason why a Service waits, by its uid. */
+  /** The last reported reason why a Service is pending, by its uid. */
   private reported = new Map<string, string>();
 
   constructor(context: ControllerContext, configMaps: Informer<ConfigMap>) {

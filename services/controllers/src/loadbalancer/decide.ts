@@ -14,10 +14,10 @@ import {
 
 /** Kubernetes' label of nodes that load balancers do not use. */
 const EXCLUDED = "node.kubernetes.io/exclude-from-external-load-balancers";
-/** Limit for the addresses of a Service times its ports: the API allocates each pair, a limited number per write. */
+/** Limit on the addresses of a Service times its ports: the API allocates each pair, a limited number per write. */
 const MAX_ADDRESS_PORTS = 60;
 
-/** What the addresses of load balancers depend on. */
+/** Observed state for assigning load balancer addresses. */
 export interface LoadBalancerState {
   readonly services: readonly Service[];
   readonly nodes: readonly Node[];
@@ -39,7 +39,7 @@ interface Update {
 export interface LoadBalancerDecision {
   /** Services whose addresses change. Removals are first, since others may wait for the ports. */
   readonly updates: readonly Update[];
-  /** Services that wait, with the reason. */
+  /** Pending Services, with the reason. */
   readonly waiting: readonly { readonly service: Service; readonly reason: string }[];
 }
 

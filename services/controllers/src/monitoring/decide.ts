@@ -32,7 +32,7 @@ export const COMPONENTS: readonly Component[] = [
   { name: "kube-dns-metrics", app: "kube-dns", portName: "metrics", port: 9153, on: "nodes" },
 ];
 
-/** Limit of endpoints in the slice. */
+/** Maximum number of endpoints in the slice. */
 const MAX_ENDPOINTS = 1000;
 
 /** Returns the headless Service of a component. */

@@ -2,7 +2,7 @@
 export const HEARTBEAT_GRACE_MS = 5_000;
 /** Grace period for nodes that only renew their Lease, every 10 s, and their status. */
 export const LEASE_GRACE_MS = 40_000;
-/** Share of unreachable nodes from which on the fault is probably not the nodes': evictions stop. */
+/** Fraction of unreachable nodes at which evictions stop, since the fault is probably elsewhere. */
 export const MASS_LOSS_SHARE = 0.55;
 
 // An update of the Lease or status this long after the last heartbeat shows that heartbeats are missing.

@@ -65,7 +65,7 @@ function pod(name: string, on: string, state: object, owned = true): Pod {
   };
 }
 
-/** Describes the actions in short. */
+/** Summarizes the actions. */
 function describeActions({ actions }: ClaimDecision): string[] {
   const shorten = (annotations: Record<string, string> = {}): string =>
     Object.entries(KEYS)

@@ -3,7 +3,7 @@ import { labelSelectorMatches, formatTime } from "@trireme/api";
 import { claim, isActive, isReady, msUntilAvailable } from "../ownership.ts";
 import { rankForDeletion } from "./rank.ts";
 
-// Kubernetes' limit of pods created or deleted per reconciliation.
+// Kubernetes' limit on pods created or deleted per reconciliation.
 const MAX_CHANGES_PER_RECONCILE = 500;
 
 /** Observed state of a ReplicaSet, including all writes of the controller. */

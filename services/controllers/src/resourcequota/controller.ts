@@ -14,9 +14,7 @@ import { countUsage, mayCount, releasesQuota } from "./decide.ts";
  */
 const RECOUNT_MS = 2_000;
 
-/**
- * Interval of full counts. They release pods that are terminating on a failed node.
- */
+/** Interval between full counts. They release pods that are terminating on a failed node. */
 const RESYNC_MS = 30_000;
 
 /** Counts the usage of new quotas and releases that of deleted objects. The apiserver charges quotas for new objects. */

@@ -37,7 +37,7 @@ export function createRootCaController(context: Context, maps: Informer<ConfigMa
   return maintainInNamespaces(context, "root-ca-certificate-publisher", CONFIGMAPS, maps, desired, isUpToDate);
 }
 
-/** Maintains an object with a fixed name in every active namespace. Keys are those of namespaces. */
+/** Maintains an object with a fixed name in every active namespace. Keyed by namespace. */
 function maintainInNamespaces<T extends KubeObject>(
   { client, caches, log }: Context,
   name: string,

@@ -14,7 +14,7 @@ const LIFETIME_SECONDS = 2 ** 32;
 
 /**
  * Maintains Secrets of type `kubernetes.io/service-account-token`: sets their token, CA certificate and namespace, and
- * deletes them with their ServiceAccount. The tokens are bound to their Secret. Keys are those of Secrets.
+ * deletes them with their ServiceAccount. The tokens are bound to their Secret. Keyed by Secret.
  */
 export class TokenController implements ReconcilerSpec {
   readonly name = "serviceaccount-token";

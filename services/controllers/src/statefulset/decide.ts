@@ -2,7 +2,7 @@ import type { Pod, StatefulSet, StatefulSetStatus } from "@trireme/api";
 import { claim, controllerOf, isFinished, isReady, msUntilAvailable } from "../ownership.ts";
 import { REVISION_LABEL } from "../revisions.ts";
 
-/** Limit of pods created or deleted per reconciliation, as for other controllers of Kubernetes. */
+/** Maximum number of pods created or deleted per reconciliation, as in other Kubernetes controllers. */
 const MAX_STEPS_PER_RECONCILE = 500;
 
 /** Observed state of a StatefulSet, including all writes of the controller. */
@@ -40,7 +40,7 @@ interface Member {
 /** Returns the changes to a StatefulSet's pods for this reconciliation, and its new status. */
 export function decideStatefulSet(observed: StatefulSetObserved, now: number): StatefulSetDecision {
   const { set, updateRevision, isLost } = observed;
-  // Do not adopt pods whose name has no ordinal, whatever their labels.
+  // Do not adopt pods whose name has no ordinal, regardless of their labels.
   const candidates = observed.pods.filter(
     (pod) => controllerOf(pod) !== undefined || ordinalOf(set, pod) !== undefined,
   );

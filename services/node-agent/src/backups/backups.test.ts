@@ -58,7 +58,7 @@ describe("the commands of a backup", () => {
   const PRE = "backup.trireme.dev/pre-command";
   const POST = "backup.trireme.dev/post-command";
 
-  /** Returns what ran, in order. The command `fail` fails. */
+  /** Returns the executed commands, in order. The command `fail` fails. */
   async function run(annotations: Record<string, string>): Promise<string[]> {
     const log: string[] = [];
     const containers = ["c", "tools"].map((name) => ({ name, id: name, state: "running" }));

@@ -11,13 +11,13 @@ const CONTAINER = "backup.trireme.dev/container";
 const TIMEOUT_SECONDS = 600;
 const MAX_OUTPUT_BYTES = 1024;
 
-/** Returns the arguments of a command: a JSON array, or a line for the shell. */
+/** Returns the arguments of a command: a JSON array, or a shell command line. */
 export function commandOf(text: string): readonly string[] {
   try {
     const parsed: unknown = JSON.parse(text);
     if (Array.isArray(parsed) && parsed.every((one) => typeof one === "string")) return parsed;
   } catch {
-    // A line for the shell.
+    // Not JSON: treat it as a shell command line.
   }
   return ["/bin/sh", "-c", text];
 }

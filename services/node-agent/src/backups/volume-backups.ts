@@ -38,7 +38,7 @@ const RETRY_LAST_MS = 600_000;
 /** Interval at which a task checks whether it can start, and the number of checks until an event. */
 const START_CHECK_MS = 1_000;
 const CHECKS_BEFORE_EVENT = 30;
-/** Snapshots in the annotation of a volume. The repository has all. */
+/** Number of snapshots listed in a volume's annotation. The repository keeps all of them. */
 const MAX_LISTED = 20;
 
 export interface VolumeBackupsOptions {
@@ -89,7 +89,7 @@ export class VolumeBackups {
     this.unsubscribe = this.options.informer.onChange(({ type, object, old }) => {
       const { annotations, name } = object.metadata;
       if (type === "deleted") this.written.delete(name);
-      // The backoff applies to a task, not to the next one.
+      // The backoff is per task, so a new task starts without it.
       const isNew = annotations?.[VOLUME_TASK] !== old?.metadata.annotations?.[VOLUME_TASK];
       if (isNew || type === "deleted") this.retries.delete(name);
       this.wake(0);
@@ -275,7 +275,7 @@ function sourceOf(volume: PersistentVolume): ClaimName {
   return isName(namespace) && isName(name) && rest.length === 0 ? { namespace, name } : claimNameOf(volume);
 }
 
-/** The object of a volume's events. */
+/** The involved object of a volume's events. */
 function claimOf({ spec: { claimRef } }: PersistentVolume): PersistentVolumeClaim {
   const { name = "", namespace = "", uid = "" } = claimRef ?? {};
   const { version: apiVersion, kind } = PERSISTENTVOLUMECLAIMS;

@@ -11,7 +11,7 @@ import type { LeaseAcks } from "./lease-acks.ts";
 
 /** Bus topic of the proxies' acknowledgements. */
 const TOPIC = "proxy";
-/** Interval of acknowledgements without changes. They are the heartbeat of the proxy. */
+/** Interval between acknowledgements without changes. They are the heartbeat of the proxy. */
 const HEARTBEAT_MS = 1000;
 
 export interface DrainerOptions {
@@ -41,7 +41,7 @@ interface ProxyAcks {
   readonly applied: Map<string, number>;
 }
 
-/** Slices remembered per node, the most recently acknowledged: pods wait for recent changes only. */
+/** Number of recently acknowledged slices kept per node: pods wait for recent changes only. */
 const MAX_APPLIED = 2000;
 
 /**

@@ -9,7 +9,7 @@ const LEASE_NAMESPACE = "kube-node-lease";
 /** Revisions of applied EndpointSlices, as JSON. */
 const ANNOTATION = "trireme.dev/applied-endpointslices";
 const RETRY_MS = 200;
-/** After that many attempts all drains that need the acknowledgement have timed out. */
+/** Maximum write attempts. By then, every drain that needs the acknowledgement has timed out. */
 const MAX_ATTEMPTS = 5;
 
 export interface LeaseAcksOptions {

@@ -20,7 +20,7 @@ import { RESOURCES, evictionMessage, victimOf } from "./victim.ts";
 const CHECK_MS = 1000;
 /** Interval between evictions, as in kubelet: the resources of the last pod must be free before the next is chosen. */
 const EVICTION_INTERVAL_MS = 10_000;
-/** Interval of the checks of pods with a limit of local storage. */
+/** Interval between checks of pods' ephemeral storage limits. */
 const STORAGE_INTERVAL_MS = 30_000;
 /** Kubelet's grace period for evicted pods. */
 const GRACE_SECONDS = 1;
@@ -75,7 +75,7 @@ export class EvictionManager {
     return this.active;
   }
 
-  /** Records shortages, and evicts a pod if there is one, and those that exceed their own limits. */
+  /** Records resource pressure. Evicts one pod under pressure, and all pods that exceed their own limits. */
   async check(): Promise<void> {
     await this.relieve();
     await this.enforceStorageLimits();

@@ -19,7 +19,7 @@ export interface PodUsageOptions {
   readonly volumeRoot: string;
 }
 
-/** Measures what running pods use of a resource that the node is short of. */
+/** Measures the running pods' usage of a resource under pressure. */
 export class PodUsage {
   private readonly options: PodUsageOptions;
 
@@ -68,7 +68,7 @@ export class PodUsage {
     const { namespace = "default", name, uid = "" } = metadata;
     const paths = [join(volumeRoot, uid, "volumes"), host.logDirectory(namespace, name, uid)].filter(existsSync);
     if (paths.length === 0) return 0;
-    // Secrets are on file systems of their own.
+    // Secret volumes are separate file systems.
     const args = [
       "--summarize",
       "--one-file-system",

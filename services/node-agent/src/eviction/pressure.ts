@@ -1,9 +1,9 @@
 import type { EvictionSignal, EvictionThreshold } from "@trireme/api";
 
-/** Conditions of a node that a shortage sets. */
+/** Node conditions that report resource pressure. */
 export type Pressure = "MemoryPressure" | "DiskPressure" | "PIDPressure";
 
-/** An amount that is available on the node, of its capacity: bytes, inodes or process ids. */
+/** Available amount and capacity of a node resource: bytes, inodes or process ids. */
 export interface Available {
   readonly available: number;
   readonly capacity: number;
@@ -15,7 +15,7 @@ export type Signals = Readonly<Partial<Record<EvictionSignal, Available>>>;
 export interface Shortage {
   readonly signal: EvictionSignal;
   readonly available: number;
-  /** The least amount that should be available. */
+  /** Minimum available amount. */
   readonly threshold: number;
 }
 
@@ -29,7 +29,7 @@ const PRESSURES: Readonly<Record<EvictionSignal, Pressure>> = {
   "pid.available": "PIDPressure",
 };
 
-/** With this much free space, a threshold in percent does not matter: large disks are often fuller. */
+/** With this much free space, percentage thresholds are ignored: large disks often exceed them harmlessly. */
 const ENOUGH_DISK_BYTES = 5 * 1024 * 1024 * 1024;
 
 /** Returns the thresholds that are met, in their order. */
@@ -47,8 +47,8 @@ export function shortagesOf(thresholds: readonly EvictionThreshold[], signals: S
 }
 
 /**
- * Returns the conditions to report. Each lasts for `transitionMs` after its last shortage, so that it does not oscillate. An ended one
- * does not return when the time is extended.
+ * Returns the conditions to report. Each lasts for `transitionMs` after its last shortage, so that it does not
+ * oscillate. Raising `transitionMs` does not restore a cleared condition.
  */
 export function afterShortages(
   times: ShortageTimes,
@@ -63,14 +63,14 @@ export function afterShortages(
   };
 }
 
-/** Kubelet's reasons of the events about a condition that became true or false. */
+/** Kubelet's event reasons for a condition that became true or false. */
 const CHANGES: Readonly<Record<Pressure, readonly [begins: string, ends: string]>> = {
   MemoryPressure: ["NodeHasInsufficientMemory", "NodeHasSufficientMemory"],
   DiskPressure: ["NodeHasDiskPressure", "NodeHasNoDiskPressure"],
   PIDPressure: ["NodeHasInsufficientPID", "NodeHasSufficientPID"],
 };
 
-/** Returns the reasons of the events about changed conditions. */
+/** Returns the event reasons for changed conditions. */
 export function pressureChanges(before: ReadonlySet<Pressure>, after: ReadonlySet<Pressure>): string[] {
   const began = [...after].filter((pressure) => !before.has(pressure)).map((pressure) => CHANGES[pressure][0]);
   const ended = [...before].filter((pressure) => !after.has(pressure)).map((pressure) => CHANGES[pressure][1]);

@@ -12,7 +12,7 @@ export async function readSignals(dir: string): Promise<Signals> {
   ]);
   const bytes = (name: string): number => Number(new RegExp(`^${name}:\\s+(\\d+) kB$`, "m").exec(meminfo)?.[1]) * 1024;
   const pids = Math.min(Number(pidMax), Number(threadsMax));
-  // The fourth field has the running and all threads, such as 2/345.
+  // The fourth field is runnable/total threads, such as 2/345.
   const threads = Number(load.split(" ")[3]?.split("/")[1]);
   const all: Signals = {
     "memory.available": { available: bytes("MemAvailable"), capacity: bytes("MemTotal") },
@@ -24,7 +24,7 @@ export async function readSignals(dir: string): Promise<Signals> {
           "nodefs.inodesFree": { available: disk.ffree, capacity: disk.files },
         }),
   };
-  // Some file systems have no limit of inodes and report 0.
+  // Some file systems have no inode limit and report 0.
   return Object.fromEntries(
     Object.entries(all).filter(([, { available, capacity }]) => Number.isFinite(available) && capacity > 0),
   );

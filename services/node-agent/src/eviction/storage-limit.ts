@@ -8,8 +8,8 @@ export function hasStorageLimit({ spec }: Pod): boolean {
 }
 
 /**
- * Returns kubelet's message if a container exceeds its limit of `ephemeral-storage`, or the pod with its logs and volumes
- * the sum of the limits. The sum counts only if all containers have a limit. Pure.
+ * Returns kubelet's message if a container exceeds its `ephemeral-storage` limit, or if the pod, including logs and
+ * volumes, exceeds the sum of the limits. The sum applies only if all containers have a limit. Pure.
  */
 export function exceededStorage({ pod, used, containers }: PodUse): string | undefined {
   let sum: Quantity | undefined = Quantity.zero;

@@ -20,8 +20,8 @@ export const RESOURCES: Readonly<Record<EvictionSignal, readonly [name: string, 
 };
 
 /**
- * Returns the pod to evict, as kubelet does: first those that use more than they request, of these the lowest priority,
- * then the one that exceeds its requests by most. Critical pods are never evicted. Pure.
+ * Returns the pod to evict. Like kubelet, ranks by whether usage exceeds requests, then by priority, then by the
+ * excess. Critical pods are never evicted. Pure.
  */
 export function victimOf({ signal }: Pick<Shortage, "signal">, uses: readonly PodUse[]): PodUse | undefined {
   const [resource] = RESOURCES[signal];

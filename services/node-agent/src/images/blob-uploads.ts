@@ -45,8 +45,8 @@ export class BlobUploads {
   }
 
   /**
-   * Appends a part, and stores the blob after the last one. Returns the number of bytes received so far. A part with another
-   * offset is ignored, and the sender continues there.
+   * Appends a part, and stores the blob after the last one. Returns the number of bytes received so far. A part at an
+   * unexpected offset is ignored, and the sender resumes at the returned offset.
    */
   async append({ digest, lease, offset, size, data }: BlobPart): Promise<number> {
     if (this.active + this.idle.size >= MAX_UPLOADS && !this.idle.has(digest)) {

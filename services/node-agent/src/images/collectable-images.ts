@@ -52,7 +52,7 @@ export function collectableImages(state: {
     const names = [...repoTags, ...repoDigests];
     if (pinned || record === undefined || name === undefined || state.now - record.usedAt < MIN_AGE_MS) continue;
     if ([id, ...names].some((one) => needed.has(one))) continue;
-    // A name from another repository was loaded by hand.
+    // A name from another repository was loaded manually.
     if (!names.every((one) => record.access.has(repositoryOf(one)))) continue;
     found.push({ id, name, bytes: size, usedAt: record.usedAt });
   }

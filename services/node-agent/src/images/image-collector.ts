@@ -9,7 +9,7 @@ import { REJECTED } from "./pull-advice.ts";
 import type { PullRecords } from "./pull-records.ts";
 import type { PushedImages } from "./pushed-images.ts";
 
-/** Interval of the checks, as in kubelet. */
+/** Interval between checks, as in kubelet. */
 const INTERVAL_MS = 300_000;
 
 /** Size and free space of a file system, in bytes. */
@@ -101,7 +101,7 @@ export class ImageCollector {
       return true;
     } catch (error) {
       const { message } = errorFrom(error);
-      // The registry responds. It has accepted the credentials of a pod before, which the agent may no longer read.
+      // The registry is reachable. It accepted a pod's credentials earlier, but the agent may no longer have access to them.
       if (REJECTED.test(message)) return true;
       if (!hasCode(error, "NotFound")) unreachable.add(registry);
       return false;

@@ -90,7 +90,7 @@ export class ImageHandler {
     for (const digest of digests as string[]) {
       const offset = await uploads.received(digest, lease);
       if (offset !== undefined) missing[digest] = offset;
-      // Another node may lack it, and the client does not send what one node has.
+      // Another node may lack it, and the client skips blobs that any node has.
       else await store.label(digest, SHARED);
     }
     return missing;

@@ -27,7 +27,7 @@ interface Pulled {
   readonly startedAt: number;
 }
 
-/** An image on this node, and whether the pod may use it whatever its Secrets. */
+/** An image on this node, and whether the pod may use it regardless of its Secrets. */
 interface LocalImage {
   readonly id: string;
   /** Whether a container of the pod has used it. */
@@ -134,7 +134,7 @@ export class ImagePuller {
     }
   }
 
-  /** A pushed image counts as present, whatever the pull policy. Another user could own its name in a registry. */
+  /** A pushed image counts as present, regardless of the pull policy. Another user could own its name in a registry. */
   private async findPushed(pod: Pod, image: string, containers: readonly ContainerFact[]): Promise<string | Failure> {
     const { clock, events, pushed } = this.options;
     const requestedAt = clock.monotonic();

@@ -4,7 +4,7 @@ interface Blob {
   readonly digest: string;
 }
 
-/** The used fields of an image manifest, in the formats of OCI and Docker. */
+/** The relevant fields of an image manifest, in the formats of OCI and Docker. */
 export interface Manifest {
   readonly mediaType: string;
   readonly config: Blob;

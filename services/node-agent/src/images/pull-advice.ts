@@ -13,7 +13,7 @@ export interface PullFailure {
   readonly given: readonly string[];
 }
 
-/** How containerd reports that a registry requires other credentials. */
+/** Matches containerd's registry authentication errors. */
 export const REJECTED = /\b40[13]\b|unauthorized|forbidden|authorization failed|failed to authorize|access denied/i;
 
 /** Returns the cause of a failed pull, as far as it is known, and how to fix it. */

@@ -40,7 +40,7 @@ describe("PullRecords", () => {
     expect(records.wasLoaded("id", IMAGE, names)).toBe(false);
     records.succeeded(IMAGE, "id", secret("a", "1"));
     expect(names.map((name) => records.wasLoaded("id", name, names))).toEqual([false, true]);
-    // The runtime also finds images by the beginning of their id.
+    // The runtime also finds images by id prefix.
     expect(records.wasLoaded("0123456789ab", "0123456789ab", names)).toBe(false);
   });
 

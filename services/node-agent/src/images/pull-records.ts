@@ -31,7 +31,7 @@ interface StoredRecords {
 
 /**
  * Records which images the agent pulled, and with which credentials, so that a pod cannot use a private image that
- * another pod has pulled (Kubernetes' KubeletEnsureSecretPulledImages). Images without a record were loaded by hand.
+ * another pod has pulled (Kubernetes' KubeletEnsureSecretPulledImages). Images without a record were loaded manually.
  * Survives restarts of the agent.
  */
 export class PullRecords {
@@ -39,7 +39,7 @@ export class PullRecords {
   private readonly clock: Clock;
   private readonly log: Logger;
   private readonly images = new Map<string, PullRecord>();
-  /** Running pulls by image name. After a crash, their images have no record but were not loaded by hand. */
+  /** Running pulls by image name. After a crash, their images have no record but were not loaded manually. */
   private readonly pulling = new Map<string, number>();
 
   constructor(file: string, clock: Clock, log: Logger) {
@@ -58,8 +58,8 @@ export class PullRecords {
   }
 
   /**
-   * Whether the image was loaded by hand under this name, so that all pods may use it. The agent may have pulled the same image
-   * under another name. `names`: its names in the runtime.
+   * Whether the image was loaded manually under this name, so that all pods may use it. The agent may have pulled the
+   * same image under another name. `names`: its names in the runtime.
    */
   wasLoaded(id: string, image: string, names: readonly string[]): boolean {
     const isPulled = this.pulling.has(image) || this.images.get(id)?.access.has(repositoryOf(image)) === true;
@@ -71,7 +71,7 @@ export class PullRecords {
     return this.images.get(id);
   }
 
-  /** Notes that a pod needs the image. Stored with the next pull. */
+  /** Records that a pod needs the image. Stored with the next pull. */
   use(id: string): void {
     const record = this.images.get(id);
     if (record !== undefined) this.images.set(id, { ...record, usedAt: this.clock.now() });

@@ -15,7 +15,7 @@ import type { Peers } from "./peers.ts";
 const PUSHED = "trireme.io/pushed";
 export const SHARED = { [PUSHED]: "true" };
 
-/** Interval of the search for images that are no longer in the list. */
+/** Interval between sweeps for images that are no longer listed. */
 const CLEANUP_MS = 60_000;
 
 /** Whether a blob with these labels belongs to a pushed image. */

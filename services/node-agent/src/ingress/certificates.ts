@@ -4,7 +4,7 @@ import type { KeyValues } from "../pods/environment.ts";
 import type { ConfigWatcher, WatchedConfig } from "../volumes/config-watch.ts";
 import type { CertificateFile } from "./render.ts";
 
-/** Follows the Secrets with certificates. */
+/** Watches TLS Secrets. */
 export class Certificates {
   private readonly watcher: ConfigWatcher;
   private readonly onChange: () => void;
@@ -15,7 +15,7 @@ export class Certificates {
     this.onChange = onChange;
   }
 
-  /** Follows exactly these Secrets. Returns whether all have been read. */
+  /** Watches exactly these Secrets. Returns whether all have been read. */
   follow(wanted: readonly IngressCertificate[]): boolean {
     const next = new Map<string, WatchedConfig>();
     for (const { namespace, secret } of wanted) {

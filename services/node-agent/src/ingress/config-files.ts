@@ -7,7 +7,7 @@ import { CONFIG_FILE, type ProxyFiles } from "./render.ts";
 const CURRENT = "current";
 
 /**
- * Writes haproxy's files, each version to a directory of its own, so that a restart of haproxy never finds files of
+ * Writes haproxy's files, each version to a separate directory, so that a restart of haproxy never finds files of
  * different versions.
  */
 export class ConfigFiles {

@@ -7,14 +7,14 @@ import { certificateChanges, hasEntries, linesOf, partsOf } from "./live-changes
 import { CERTIFICATE_LIST, CONFIG_FILE, type ProxyFiles } from "./render.ts";
 import { type ServerState, parseServerState } from "./slots.ts";
 
-/** A command changes some fields in memory. */
+/** Commands only update in-memory state, so they complete quickly. */
 const TIMEOUT_MS = 1000;
 /** Commands per connection. Their text must fit into one of haproxy's buffers, 16 KiB. */
 const BATCH = 50;
 
 /** The running haproxy: a process of the supervisor, which the agent controls through its sockets. */
 export class Haproxy {
-  /** The socket of the worker, which serves. */
+  /** The socket of the worker process. */
   readonly socket: string;
   /** The root directory of the worker. */
   readonly root: string;
@@ -27,7 +27,7 @@ export class Haproxy {
     mkdirPrivate(this.root);
   }
 
-  /** Returns the structure of the files that serve; undefined if the process is not running. */
+  /** Returns the structure hash of the loaded configuration; undefined if the process is not running. */
   async structure(): Promise<string | undefined> {
     const info = await request(this.socket, "show info").catch(() => undefined);
     return info === undefined ? undefined : (/^description: (.*)$/m.exec(info)?.[1] ?? "");
@@ -55,7 +55,7 @@ export class Haproxy {
     for (const line of added) {
       const [file = ""] = line.split(" ");
       await this.expect(`new ssl cert ${file}`, /^New empty|already exists/);
-      // An empty line would end the text.
+      // An empty line would terminate the command's payload.
       const pem = linesOf(files.get(file) ?? "").join("\n");
       await this.expect(`set ssl cert ${file} <<\n${pem}\n`, /^Transaction (?:created|updated)/);
       await this.expect(`commit ssl cert ${file}`, /Success!/);
@@ -63,7 +63,7 @@ export class Haproxy {
     }
     for (const entry of removed) {
       await this.expect(`del ssl crt-list ${CERTIFICATE_LIST} ${entry}`, /deleted/);
-      // It may still be in another line.
+      // Another entry may still refer to the certificate.
       await this.expect(`del ssl cert ${entry.replace(/:\d+$/, "")}`, /deleted|in use/);
     }
   }
@@ -76,7 +76,7 @@ export class Haproxy {
     await this.expect(`commit map @${version} ${name}`, /^\s*$/);
   }
 
-  /** Returns the response, or throws if it is another one than expected. */
+  /** Returns the response, or throws if it is unexpected. */
   private async expect(command: string, response: RegExp): Promise<string> {
     const output = await request(this.socket, command);
     if (response.test(output)) return output;

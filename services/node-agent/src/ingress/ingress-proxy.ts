@@ -204,7 +204,10 @@ export class IngressProxy {
     });
   }
 
-  /** Finds the Ingresses that make haproxy reject its files. The next update omits them. No such input is known. */
+  /**
+   * Finds the Ingresses that make haproxy reject its files. The next update omits them. This is defensive: no known
+   * input triggers it.
+   */
   private async findRejected(managed: readonly Ingress[], present: ServerState): Promise<void> {
     const found = await searchAccepted(managed, (some) =>
       this.files.accepts(this.filesOf(this.planOf(some), present), (dir) => this.haproxy.check(dir)),
@@ -285,7 +288,7 @@ export class IngressProxy {
     while (!this.certificates.follow(wanted) && this.options.clock.monotonic() < deadline) await this.sleep(POLL_MS);
   }
 
-  /** Returns the certificates, first the one for hosts that have none. */
+  /** Returns the certificates, the default one first. */
   private certificatesOf({ certificates: wanted }: IngressPlan): CertificateFile[] {
     const files = this.certificates.files(wanted);
     const forAll = files.find(({ hosts }) => hosts.includes(ANY_HOST));

@@ -1,9 +1,9 @@
-/** Texts for the commands that change files in the running haproxy. */
+/** Payloads of the runtime API commands that update haproxy's maps and certificates. */
 
-/** Limit of a command's text. It must fit into one of haproxy's buffers, 16 KiB. */
+/** Maximum payload of a command. It must fit into one of haproxy's buffers, 16 KiB. */
 const MAX_TEXT = 8192;
 
-/** Returns the lines without empty ones. */
+/** Returns the non-empty lines. */
 export function linesOf(text: string): string[] {
   return text.split("\n").filter((line) => line.trim() !== "");
 }
@@ -14,7 +14,7 @@ export function hasEntries(output: string, wanted: readonly string[]): boolean {
   return present.size === wanted.length && wanted.every((entry) => present.has(entry));
 }
 
-/** Divides lines into texts for one command each. */
+/** Splits lines into payloads that each fit into one command. */
 export function partsOf(lines: readonly string[]): string[] {
   const parts: string[] = [];
   for (const line of lines) {

@@ -101,7 +101,7 @@ function globalSection(structure: string, { root, socket }: ProxyAddress): strin
   return [
     "global",
     "  default-path config",
-    // For normalize-uri.
+    // Required by normalize-uri.
     "  expose-experimental-directives",
     `  description "${structure}"`,
     `  stats socket "${socket}" mode 600 level admin expose-fd listeners`,
@@ -124,9 +124,9 @@ function globalSection(structure: string, { root, socket }: ProxyAddress): strin
     "  timeout http-keep-alive 60s",
     "  retries 3",
     "  option redispatch 1",
-    // A server may close a kept connection while a request is on its way.
+    // A server may close a keep-alive connection while a request is in flight.
     "  retry-on conn-failure empty-response",
-    // A reload must not close a kept connection under a client's request.
+    // A reload must not close a keep-alive connection while a client sends a request.
     "  option idle-close-on-response",
   ];
 }

@@ -1,7 +1,7 @@
 import type { Ipv4, Port } from "@trireme/api";
 import type { Target } from "../proxy/endpoints.ts";
 
-/** The servers of one backend in haproxy's configuration. Endpoints come and go in them without a reload. */
+/** The servers of one backend in haproxy's configuration. Endpoints are assigned to them without a reload. */
 export type Slots = readonly (Target | undefined)[];
 
 /** Servers of the running process, by the backend's name. */

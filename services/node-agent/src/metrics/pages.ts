@@ -27,7 +27,7 @@ export interface PageSources {
   readonly now: () => number;
 }
 
-/** Returns the endpoints of kubelet and kube-proxy that only read, by path. */
+/** Returns the read-only endpoints of kubelet and kube-proxy, by path. */
 export function agentPages(sources: PageSources): ReadonlyMap<string, Page> {
   const { kubelet, machine, node, now, pods, prober, proxy, volumes } = sources;
   const usage = new UsageReader(sources);

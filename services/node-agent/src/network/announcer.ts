@@ -6,7 +6,7 @@ import { runTool, tryTool } from "./tool.ts";
 
 /** Label of the announced addresses on the loopback interface. Linux answers ARP requests for them on all interfaces. */
 const LABEL = "lo:lb";
-/** Interval of checks whether another process has changed the addresses. */
+/** Interval for checking whether another process has changed the addresses. */
 const REFRESH_MS = 30_000;
 const RETRY_MS = 1000;
 

@@ -46,7 +46,7 @@ export function mergeTables(parts: Iterable<NftTable>): NftTable {
  */
 export class PartedTable {
   private parts: ReadonlyMap<string, NftTable> = new Map();
-  /** Number of parts that have a set, and by element. */
+  /** Reference counts per set and element. */
   private readonly counts = new Map<string, Map<string, number>>();
 
   get table(): NftTable {
@@ -77,7 +77,7 @@ export class PartedTable {
     for (const [name, { elements }] of sets) {
       const counts = this.counts.get(name) ?? new Map<string, number>();
       this.counts.set(name, counts);
-      // The empty text counts the parts that have the set.
+      // The entry for "" counts references to the set itself.
       for (const element of ["", ...elements]) {
         const count = (counts.get(element) ?? 0) + change;
         if (count === 0) counts.delete(element);
@@ -88,7 +88,7 @@ export class PartedTable {
   }
 }
 
-/** Renders the transaction that replaces the table, whatever it contains. Pure. */
+/** Renders the transaction that replaces the table, regardless of its content. Pure. */
 export function renderReplacement(name: string, table: NftTable): string {
   return `add table ip ${name}\ndelete table ip ${name}\nadd table ip ${name}\n${renderChanges(name, EMPTY, table)}`;
 }

@@ -44,7 +44,7 @@ export interface Paths {
   /** Peers in a directly connected subnet. */
   readonly direct: readonly Peer[];
   readonly tunnel?: TunnelPlan;
-  /** MTU of new pods: that of the path with the smallest packets. */
+  /** MTU of new pods: the smallest of all paths. */
   readonly podMtu: number;
 }
 
@@ -54,8 +54,8 @@ const OVERHEAD: Readonly<Record<Tunnel, number>> = { [VXLAN]: 50, [WIREGUARD]: 6
 const DEFAULT_MTU = 1500;
 
 /**
- * Returns the other nodes with pods. Skips pod CIDRs that overlap with that of this node or of an older node, so that no
- * node receives the traffic of another one's pods, and the keys of older nodes. Pure.
+ * Returns the other nodes with pods. Skips a pod CIDR that overlaps this node's or an older node's, and a key that an
+ * older node uses, so that no node can capture another's traffic. Pure.
  */
 export function peersOf(nodes: readonly Node[], self: string): Peer[] {
   const isSelf = (node: Node): boolean => node.metadata.name === self;

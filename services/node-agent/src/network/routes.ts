@@ -10,7 +10,7 @@ import type { Tunnels } from "./tunnels.ts";
 
 /** Protocol number of the agent's routes (`ip route ... proto`). Others are not modified. */
 const PROTO = "84";
-/** Interval of updates without a change. */
+/** Resync interval. */
 const REFRESH_MS = 5000;
 /**
  * Batches kernel events. The kernel removes the routes of an interface that goes down, and sends several events when it
@@ -63,13 +63,13 @@ export interface RoutesOptions {
   readonly tunnels: Pick<Tunnels, "remove" | "update">;
   /** Whether the setting `network.encryption` requires encryption. */
   readonly isEncrypted: () => boolean;
-  /** Is called with the paths before each update. */
+  /** Called with the paths before each update. */
   readonly onPaths?: (paths: Paths) => void;
   readonly clock: Clock;
   readonly log: Logger;
 }
 
-/** Keeps the routes to the pods of other nodes, and the tunnel that some of them need. */
+/** Maintains the routes to the pods of other nodes, and the tunnel that some of them need. */
 export class Routes {
   private readonly options: RoutesOptions;
   private readonly monitor: KernelNetworkMonitor;
@@ -102,7 +102,7 @@ export class Routes {
     this.cancel?.();
   }
 
-  /** Updates the routes: a node has changed. */
+  /** Updates the routes after a node has changed. */
   requestUpdate(): void {
     void this.sync();
   }

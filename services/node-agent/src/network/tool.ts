@@ -2,7 +2,7 @@ import { spawn } from "node:child_process";
 import { TriremeError } from "@trireme/base";
 
 const TIMEOUT_MS = 20_000;
-/** Limits of a tool's output. Lists of routes and rules are much shorter. */
+/** Size limits for a tool's output. Lists of routes and rules are much shorter. */
 const MAX_OUTPUT_BYTES = 16 * 1024 * 1024;
 const MAX_ERROR_BYTES = 4096;
 
@@ -18,7 +18,7 @@ export function runTool(command: string, args: readonly string[], input = ""): P
     child.stderr.setEncoding("utf8").on("data", (text: string) => {
       if (errors.length < MAX_ERROR_BYTES) errors += text;
     });
-    child.stdin.on("error", () => undefined); // The tool exited before it read all input. Its exit code matters.
+    child.stdin.on("error", () => undefined); // The tool exited before it read all input. Its exit code determines the result.
     child.on("error", (error) =>
       reject(new TriremeError("InternalError", `cannot run ${command}: is its package installed?`, { cause: error })),
     );

@@ -7,10 +7,10 @@ import { TUNNEL_TABLE, renderTunnelFilter } from "./tunnel-filter.ts";
 import { type VxlanEntries, macOf, vxlanCommands, vxlanDevice } from "./vxlan.ts";
 import { parsePeers, wireguardArguments } from "./wireguard.ts";
 
-/** Interval of replacements of the packet filter, in case another process has removed it. */
+/** Interval at which the packet filter is reapplied, in case another process has removed it. */
 const FILTER_REFRESH_MS = 30_000;
 
-/** Keeps the device of a tunnel to other nodes, its peers and its packet filter. */
+/** Maintains the device of a tunnel to other nodes, its peers and its packet filter. */
 export class Tunnels {
   private readonly address: Ipv4 | undefined;
   private readonly keyFile: string;
@@ -18,7 +18,7 @@ export class Tunnels {
   private filter = "";
   private filteredAt = 0;
 
-  /** `address` is that of the node. `keyFile` has the private key of {@link wireguardKey}. */
+  /** `address` is the node's address. `keyFile` has the private key of {@link wireguardKey}. */
   constructor(address: string, keyFile: string, clock: Clock) {
     this.address = parseIpv4(address);
     this.keyFile = keyFile;

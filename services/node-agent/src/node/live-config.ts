@@ -61,7 +61,7 @@ export class LiveConfig<T> {
     try {
       return JSON.parse(readFileSync(file, "utf8")) as Record<string, string>;
     } catch (err) {
-      // An interrupted write. The API has the data.
+      // The write was interrupted. The data is read from the API instead.
       log.warn("failed to read cached configuration", { file, err });
       return undefined;
     }

@@ -10,12 +10,10 @@ import { annotationsOf, labelsOf, newNode, nodeStatus } from "./node-object.ts";
 
 const LEASE_NAMESPACE = "kube-node-lease";
 const LEASE_SECONDS = 40;
-/**
- * Interval of Lease renewals. The node lifecycle controller reads the Lease only while the node's bus is disconnected.
- */
+/** Interval between Lease renewals. The node lifecycle controller reads the Lease only while the node's bus is disconnected. */
 const LEASE_MS = 10_000;
 const LEASE_WITHOUT_BUS_MS = 2000;
-/** The status is checked in this interval, and written if it changed or is older than STATUS_WRITE_MS. */
+/** The status is checked at this interval, and written if it changed or is older than STATUS_WRITE_MS. */
 const STATUS_CHECK_MS = 1000;
 const STATUS_WRITE_MS = 60_000;
 const MAX_CONFLICTS = 4;

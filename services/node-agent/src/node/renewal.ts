@@ -21,8 +21,8 @@ import {
 import type { Logger } from "@trireme/telemetry";
 
 /**
- * Interval of attempts to replace a certificate that the cluster CA of an older release signed. A rolling update takes
- * minutes.
+ * Interval between attempts to replace a certificate that the cluster CA of an older release signed. A rolling update
+ * takes minutes.
  */
 const MIGRATE_MS = 30_000;
 

@@ -17,7 +17,7 @@ export function isOutdated({ image = "" }: Container, instance: ContainerFact): 
   return instance.image !== "" && instance.image !== image;
 }
 
-/** Whether an instance of a regular container has another image than the pod's spec. */
+/** Whether a regular container runs an image that differs from the pod's spec. */
 export function isReplaced(pod: Pod, instance: ContainerFact): boolean {
   return pod.spec.containers.some((container) => container.name === instance.name && isOutdated(container, instance));
 }

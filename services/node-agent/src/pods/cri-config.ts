@@ -46,7 +46,7 @@ export function fqdnOf(pod: Pod, clusterDomain: string): string | undefined {
   return `${hostnameOf(pod)}.${subdomain}.${pod.metadata.namespace ?? "default"}.svc.${clusterDomain}`;
 }
 
-/** The kernel's limit of a host name. */
+/** The kernel's maximum host name length. */
 const MAX_HOSTNAME = 64;
 
 /** Returns the host name of the pod's UTS namespace. */

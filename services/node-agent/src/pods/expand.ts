@@ -2,9 +2,9 @@ import { TriremeError } from "@trireme/base";
 
 type Variables = ReadonlyMap<string, string>;
 
-/** The kernel's limit of one argument or `NAME=value` (`MAX_ARG_STRLEN`, execve(2)). */
+/** The kernel's limit on one argument or `NAME=value` (`MAX_ARG_STRLEN`, execve(2)). */
 const MAX_STRING_BYTES = 128 * 1024;
-/** The kernel's limit of all arguments and variables: a quarter of the default stack of 8 MiB (execve(2)). */
+/** The kernel's limit on all arguments and variables: a quarter of the default stack of 8 MiB (execve(2)). */
 const MAX_TOTAL_BYTES = 2 * 1024 * 1024;
 /** The terminating zero and the pointer. */
 const BYTES_PER_STRING = 9;

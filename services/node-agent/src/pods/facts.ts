@@ -17,7 +17,7 @@ export interface ContainerFact {
   /** The image in the container's spec at its creation; empty for containers of older releases. */
   readonly image: string;
   readonly imageRef: string;
-  /** Number of the crash backoff before this instance; stored in an annotation of the container. */
+  /** Crash backoff step before this instance; stored in a container annotation. */
   readonly crashStep: number;
 }
 

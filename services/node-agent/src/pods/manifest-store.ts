@@ -67,7 +67,7 @@ export class ManifestStore {
     this.unwritten.delete(uid);
     if (pod === undefined) return;
     const path = join(this.dir, `${uid}${SUFFIX}`);
-    // Managed fields are useless here and half of many manifests.
+    // Managed fields are not needed here and often make up half of a manifest.
     const { managedFields: _, ...metadata } = pod.metadata;
     await writeFile(`${path}.new`, JSON.stringify({ ...pod, metadata }), { mode: 0o600 });
     await rename(`${path}.new`, path);

@@ -158,7 +158,7 @@ function drained(state: PodState, at: number): PodState {
   return { ...state, facts: { ...facts, drain: "over", endingSince: facts.endingSince || at } };
 }
 
-/** A terminal phase in the API is final, whatever the runtime still has of the pod. */
+/** A terminal phase in the API is final, regardless of the runtime's state. */
 function endedOf({ status }: Pod): EndFact | undefined {
   const phase = status?.phase;
   if (phase !== "Succeeded" && phase !== "Failed") return undefined;
@@ -310,7 +310,7 @@ function advance(before: PodState, now: number, node: NodeIdentity, refresh: boo
 function probe(state: PodState, effects: PodEffect[]): PodState {
   const { pod, runtime, gone, endingSince, ended } = state.facts;
   if (pod === undefined || !state.synced) return state;
-  // A terminating pod is not ready, whatever its probes return.
+  // A terminating pod is not ready, regardless of its probes.
   const over = gone || ended !== undefined || endingSince !== 0;
   const running = over ? [] : runtime.containers.filter((container) => isStarted(pod, container, state.facts));
   const ip = runtime.sandboxes[0]?.ip ?? "";

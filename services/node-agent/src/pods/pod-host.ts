@@ -20,7 +20,7 @@ export interface PodHostOptions {
   readonly nodes: { list(): readonly Node[] };
 }
 
-/** The node as its pods see it: addresses, directories, cgroups and DNS. */
+/** Node-specific pod settings: addresses, directories, cgroups and DNS. */
 export class PodHost {
   readonly node: NodeIdentity;
   private readonly options: PodHostOptions;

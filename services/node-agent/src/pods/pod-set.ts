@@ -31,7 +31,7 @@ export interface PodSetOptions {
   readonly log: Logger;
 }
 
-/** Interval of relists. Nothing may depend on runtime events alone. */
+/** Interval between relists. Nothing may depend on runtime events alone. */
 const RELIST_MS = 10_000;
 /** Minimum interval between relists that failures and unknown events request. */
 const RELIST_GAP_MS = 100;
@@ -128,7 +128,7 @@ export class PodSet {
     });
   }
 
-  /** Lists the container runtime soon: events may have been lost. */
+  /** Schedules a relist, since events may have been lost. */
   relist(): void {
     if (this.stopped || this.relistRequested) return;
     this.relistRequested = true;

@@ -13,7 +13,7 @@ import type { Rejection } from "./facts.ts";
 import { isCritical } from "./priority.ts";
 import { unsupported } from "./security.ts";
 
-/** What the admission of a pod depends on. */
+/** Inputs to pod admission. */
 export interface AdmittingNode {
   /** Undefined until the agent has read it. */
   readonly node: Node | undefined;
@@ -67,7 +67,7 @@ function portConflict(pod: Pod, others: readonly Pod[]): Rejection | undefined {
   return isTaken ? predicate("NodePorts", "node(s) didn't have free ports for the requested pod ports") : undefined;
 }
 
-/** Resources that the node does not have at all are not a reason, as in kubelet. */
+/** As in kubelet, resources that the node does not advertise are ignored. */
 function shortage(pod: Pod, others: readonly Pod[], node: Node | undefined): Rejection | undefined {
   const allocatable = amountsOf(node?.status?.allocatable);
   const used: Record<string, number> = {};

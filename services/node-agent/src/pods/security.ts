@@ -36,8 +36,8 @@ export function sysctlsOf({ spec }: Pod): Record<string, string> {
 }
 
 /**
- * Returns why no node runs the pod, or undefined. `allowed` are sysctls, or prefixes with a `*`, that are permitted in
- * addition to the safe ones.
+ * Returns why the pod cannot run on any node, or undefined. `allowed` are sysctls, or prefixes with a `*`, that are
+ * permitted in addition to the safe ones.
  */
 export function unsupported(pod: Pod, allowed: readonly string[]): Rejection | undefined {
   const { os, securityContext } = pod.spec;

@@ -1,6 +1,6 @@
 import type { Pod, Service } from "@trireme/api";
 
-/** The Service whose variables the pods of all namespaces have. */
+/** The Service whose environment variables are injected in all namespaces. */
 const API_SERVICE = { namespace: "default", name: "kubernetes" };
 
 /**

@@ -30,7 +30,7 @@ it.each([
   enforcer.start();
   const pod = { metadata: { name: "p", namespace }, spec: { hostNetwork: title === "with hostNetwork" } } as Pod;
   let result: boolean | undefined;
-  // An address for documentation: no rules of this machine contain it.
+  // A documentation address (RFC 5737): no rules of this machine contain it.
   void enforcer.enforced(pod, "192.0.2.99").then(
     () => (result = true),
     () => (result = false),

@@ -12,11 +12,11 @@ import { LOCAL_PODS, NO_RULES, type PolicyRules, policyRules, selects } from "./
 import { POLICY_TABLE, renderBase, renderIpv6, renderChanges } from "./render.ts";
 import { SavedNamespaces } from "./saved-namespaces.ts";
 
-/** Minimum interval between two updates, and its factor of the last update's duration. */
+/** Minimum interval between updates: a fixed time, and a multiple of the last update's duration. */
 const GAP_MS = 20;
 const GAP_FACTOR = 2;
 const MAX_GAP_MS = 500;
-/** Interval of checks whether another process has removed the rules. */
+/** Interval for checking whether another process has removed the rules. */
 const REFRESH_MS = 30_000;
 const RETRY_MS = 1000;
 /** How long a container waits for the API before the last known policies decide whether it may start. */
@@ -195,7 +195,7 @@ export class PolicyEnforcer implements PolicyGate {
     const rules = policyRules({
       policies: list,
       namespaces: namespaces.list(),
-      // Pods of this node are known here first.
+      // Local state overrides the API for this node's pods, because it is newer.
       peers: new Map([...byAddress(this.peers?.list() ?? []), ...this.local.running(pods.list())]),
       local,
       nodes: nodes.list().flatMap((node) => internalIpv4(node) ?? []),
@@ -222,7 +222,7 @@ function isMoved(before: Node, after: Node): boolean {
   return internalIpv4(before) !== internalIpv4(after) || before.spec?.podCIDR !== after.spec?.podCIDR;
 }
 
-/** Whether a change of a pod leaves all rules as they are. */
+/** Whether a pod change leaves all rules unchanged. */
 function isSamePeer(before: Pod, after: Pod): boolean {
   return (
     podAddress(before) === podAddress(after) &&

@@ -10,7 +10,7 @@ function hasEnded({ status }: Pod): boolean {
   return status?.phase === "Succeeded" || status?.phase === "Failed";
 }
 
-/** Returns the pods by address. If two have the same, the newer one has it: the older one has not been deleted yet. */
+/** Returns the pods by address. On a conflict the newer pod wins: the older one has not been deleted yet. */
 export function byAddress(pods: readonly Pod[]): Map<Ipv4, Pod> {
   const out = new Map<Ipv4, Pod>();
   for (const pod of pods) {

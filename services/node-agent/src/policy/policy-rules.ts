@@ -4,7 +4,7 @@ import { labelSelectorMatches } from "@trireme/api";
 import { DNS, INGRESS, Peers, groupOf } from "./peers.ts";
 import { type Range, addressRange, coversAll, mergeRanges, portRange, rangesOf, withAliases } from "./ranges.ts";
 
-/** What the rules of a node depend on. Neither map has pods with `hostNetwork`. */
+/** Inputs to a node's rules. Neither map has pods with `hostNetwork`. */
 export interface PolicyState {
   readonly policies: readonly NetworkPolicy[];
   readonly namespaces: readonly Namespace[];
@@ -38,7 +38,7 @@ export const NO_RULES: PolicyRules = { sets: new Map(), chains: new Map(), ingre
 
 type Direction = "ingress" | "egress";
 
-/** Set of pairs of the address of a local pod with itself: a policy does not block a pod from itself. */
+/** Set of (address, address) pairs of local pods: a policy never blocks a pod's traffic to itself. */
 export const LOCAL_PODS = "local-pods";
 
 /**
@@ -141,7 +141,7 @@ class Builder {
     return [...new Set(lines.map((parts) => [...parts, "accept"].join(" ")))];
   }
 
-  /** Returns alternatives, each a list of conditions. No peers are all peers. */
+  /** Returns alternatives, each a list of conditions. An empty peer list matches all peers. */
   private peerMatches(peers: readonly NetworkPolicyPeer[], namespace: string, side: string): string[][] {
     if (peers.length === 0) return [[]];
     const out: string[][] = [];
@@ -187,7 +187,7 @@ class Builder {
     return out;
   }
 
-  /** A named port has the number that the server's pod gives it. */
+  /** A named port is resolved against the destination pod. */
   private namedPort(name: string, protocol: string, nftProtocol: string): string[][] {
     return [...this.peers.withPort(name, protocol)].map(([number, addresses]) => {
       const set = `port-${hash([name, protocol, number])}`;

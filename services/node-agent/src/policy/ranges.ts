@@ -1,7 +1,7 @@
 import type { IPBlock, Ipv4, NetworkPolicyPort } from "@trireme/api";
 import { ipv4Number, parseIpv4, parsePort } from "@trireme/api";
 
-/** Numbers from `first` to `last`, both included. */
+/** Numbers from `first` to `last`, inclusive. */
 export interface Range {
   readonly first: number;
   readonly last: number;
@@ -23,7 +23,7 @@ export function mergeRanges(ranges: readonly Range[]): Range[] {
 
 /**
  * Returns the IPv4 addresses of the blocks without their exceptions. IPv6 ranges are ignored. A block with an invalid
- * exception has no addresses, since it must not allow more than it says.
+ * exception has no addresses, so that it fails closed.
  */
 export function rangesOf(blocks: readonly IPBlock[]): Range[] {
   return mergeRanges(

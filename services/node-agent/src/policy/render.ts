@@ -23,7 +23,7 @@ const BASE = [
   `add map ${TABLE} ingress { type ipv4_addr : verdict; }`,
   `add map ${TABLE} egress { type ipv4_addr : verdict; }`,
   `add chain ${TABLE} deny`,
-  // Clients repeat a dropped SYN, for example until all nodes know a new pod. Established connections end.
+  // Clients retransmit a dropped SYN, e.g. until all nodes have observed a new pod. Established connections end.
   `add rule ${TABLE} deny tcp flags & (syn | rst) == 0x0 reject with tcp reset`,
   `add rule ${TABLE} deny drop`,
   ...baseChain("egress", "forward", 1, "saddr", "ct original ip saddr"),

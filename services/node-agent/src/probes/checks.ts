@@ -66,7 +66,7 @@ export function requestOnce(
   });
 }
 
-/** Limit of redirects to the same host, as in kubelet. A redirect to another host is a success. */
+/** Maximum number of redirects to the same host, as in kubelet. A redirect to another host is a success. */
 const MAX_REDIRECTS = 10;
 
 /** Runs an HTTP probe. As in kubelet, 200 to 399 is a success. */
@@ -154,7 +154,7 @@ export async function check(
   }
 }
 
-/** Limit of the output of exec probes, as in kubelet. */
+/** Limit on the output of exec probes, as in kubelet. */
 const MAX_OUTPUT = 10 * 1024;
 
 function atPort(host: string, port: number): string {

@@ -8,7 +8,10 @@ interface Group {
   readonly rules: readonly PortRule[];
 }
 
-/** Finds the Services whose rules nft rejects, and omits them until their rules change. No such input is known. */
+/**
+ * Finds the Services whose rules nft rejects, and omits them until their rules change. This is defensive: no known
+ * input triggers it.
+ */
 export class AcceptedRules {
   /** Rules of the rejected Services. */
   private rejected = new Map<string, string>();
@@ -47,7 +50,7 @@ export class AcceptedRules {
   }
 }
 
-/** Returns the groups without other rules. */
+/** Returns the groups with only the given rules. */
 export function onlyRules(groups: RuleGroups, rules: readonly PortRule[]): RuleGroups {
   const kept = new Set(rules);
   return new Map(

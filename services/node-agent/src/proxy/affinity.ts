@@ -9,9 +9,9 @@ import type { PortRule } from "./service-rules.ts";
  * `timeoutSeconds` after the client's last connection.
  */
 
-/** Limit for the clients of a target. The next ones get a random target for each connection. */
+/** Maximum number of clients per target. Further clients get a random target for each connection. */
 const MAX_CLIENTS = 65_535;
-/** Limit for targets with sets: a new connection looks up its client in each of them. */
+/** Maximum number of targets with sets: a new connection looks up its client in each of them. */
 const MAX_TARGETS = 100;
 
 /** Returns the targets of a Service port for inside and outside traffic by the name of their set. */

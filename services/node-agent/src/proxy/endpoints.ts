@@ -7,7 +7,7 @@ import { type NodeNetwork, isPrivatePort } from "./node-network.ts";
 export interface Target {
   readonly ip: Ipv4;
   readonly port: Port;
-  /** Share of the connections, relative to other endpoints. Without one: the highest. */
+  /** Share of the connections, relative to other endpoints. Default: the maximum. */
   readonly weight?: number;
 }
 

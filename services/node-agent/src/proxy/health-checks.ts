@@ -9,7 +9,7 @@ interface Health {
   readonly localEndpoints: number;
 }
 
-/** Time limit of a request, since any client can connect. */
+/** Request timeout, since any client can connect. */
 const TIMEOUT_MS = 5_000;
 const MAX_CONNECTIONS = 100;
 

@@ -17,13 +17,13 @@ import { RuleCache, type RuleGroups } from "./rule-cache.ts";
 import type { PortRule } from "./service-rules.ts";
 
 /**
- * Minimum interval between two updates, and its factor of the last update's duration: a burst of endpoint changes needs
- * few updates, and fewer on a busy machine.
+ * Minimum interval between updates, as a fixed time and as a multiple of the last update's duration: a burst of
+ * endpoint changes needs few updates, and fewer on a busy machine.
  */
 const GAP_MS = 50;
 const GAP_FACTOR = 2;
 const MAX_GAP_MS = 500;
-/** Interval of checks whether another process has removed the rules. */
+/** Interval for checking whether another process has removed the rules. */
 const REFRESH_MS = 30_000;
 const RETRY_MS = 1000;
 /** Maximum number of Services in one log entry. */
@@ -37,7 +37,7 @@ export interface ServiceProxyOptions {
   readonly network: () => NodeNetwork;
   /** Sends the same endpoints to the proxy for Ingresses. */
   readonly ingress: Pick<IngressProxy, "applyEndpoints">;
-  /** Is notified of the slices that the kernel's rules and the proxy for Ingresses contain. */
+  /** Notified of the slices that the kernel's rules and the proxy for Ingresses contain. */
   readonly drainer: Pick<Drainer, "applied">;
   /** Records Warning events about objects with invalid parts. */
   readonly events: Pick<EventRecorder, "warning">;
@@ -73,7 +73,7 @@ export class ServiceProxy {
     this.healthChecks = new HealthChecks(options.log);
   }
 
-  /** Updates the rules: an object has changed. */
+  /** Updates the rules after an object has changed. */
   requestUpdate(): void {
     if (this.stopped || this.isStale) return;
     this.isStale = true;
@@ -195,7 +195,7 @@ export class ServiceProxy {
   }
 }
 
-/** Returns the rules of the groups that are not the same in `others`. */
+/** Returns the rules of the groups that differ in `others`. */
 function differentRules(groups: RuleGroups, others: RuleGroups): PortRule[] {
   return [...groups].flatMap(([key, rules]) => (others.get(key) === rules ? [] : rules));
 }

@@ -180,8 +180,9 @@ function filters(): [string, NftChain][] {
 }
 
 /**
- * Returns the chain that drops the responses to connection attempts while the proxy for Ingresses restarts. Clients repeat
- * the attempt after a second, instead of failing. Only a reset of an attempt has the sequence number 0 (RFC 9293, 3.5.2).
+ * Returns the chain that drops the responses to connection attempts while the proxy for Ingresses restarts. Clients
+ * repeat the attempt after a second, instead of failing. Only the reset of a SYN has the sequence number 0 (RFC 9293,
+ * 3.5.2).
  */
 function ingressRestarts(): [string, NftChain] {
   const refusal = "tcp flags & (fin | syn | rst | ack) == rst | ack tcp sequence 0";

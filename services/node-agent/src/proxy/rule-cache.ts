@@ -106,10 +106,10 @@ function isSame(a: readonly unknown[], b: readonly unknown[]): boolean {
   return a === b || (a.length === b.length && a.every((one, index) => one === b[index]));
 }
 
-/** A multiset of texts. */
+/** A multiset of strings. */
 class Counts {
   private readonly counts = new Map<string, number>();
-  /** Number of texts that it contains more than once. */
+  /** Number of values that occur more than once. */
   duplicates = 0;
 
   of(text: string): number {

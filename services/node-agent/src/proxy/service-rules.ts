@@ -119,7 +119,7 @@ function sourceRangesOf({ spec }: Service): Ipv4Cidr[] | undefined {
 
 const servicesOfSlices = new WeakMap<EndpointSlice, string>();
 
-/** Returns the key of the slice's Service, or an empty text. Cached, since each update needs it for all slices. */
+/** Returns the key of the slice's Service, or an empty string. Cached, since each update needs it for all slices. */
 function serviceOf(slice: EndpointSlice): string {
   let key = servicesOfSlices.get(slice);
   if (key === undefined) {
@@ -166,7 +166,7 @@ class Claims {
     this.report = report;
   }
 
-  /** Returns the valid ones of the external addresses of a Service. */
+  /** Returns the valid external addresses of a Service. */
   externalAddresses(service: Service, texts: readonly string[]): Ipv4[] {
     return [...new Set(texts)].flatMap((text) => {
       const ip = parseIpv4(text);

@@ -19,7 +19,7 @@ import type { LifecycleHooks } from "./hooks.ts";
 import type { PodVolumes } from "./pod-volumes.ts";
 import type { ServiceLinks } from "./service-links.ts";
 
-/** Grace period after a preStop hook that used up the pod's, as in kubelet. */
+/** Extra grace period after a preStop hook has used up the pod's grace period, as in kubelet. */
 const AFTER_HOOK_SECONDS = 2;
 
 export interface ContainerRunnerOptions {
@@ -32,7 +32,7 @@ export interface ContainerRunnerOptions {
   readonly links: ServiceLinks;
   readonly policies: PolicyGate;
   readonly settings: { readonly current: ClusterSettings };
-  /** Limit of containers that start at once. */
+  /** Maximum number of containers that start at once. */
   readonly parallel: number;
   readonly events: PodEvents;
   readonly clock: Clock;

@@ -136,7 +136,7 @@ export class PodRunner {
   }
 }
 
-/** Kubelet's reason of the event about a failed step. */
+/** Kubelet's event reason for a failed step. */
 function eventReason(step: Step): string {
   if (step.type === "createSandbox") return "FailedCreatePodSandBox";
   return step.type === "prepare" ? "FailedMount" : "Failed";

@@ -6,7 +6,7 @@ import type { Volumes } from "../volumes/volumes.ts";
 
 /** File of the pod with its cached variables. */
 const FILE = "services.json";
-/** The kernel's limit of a process environment. */
+/** The kernel's size limit for a process environment. */
 const MAX_BYTES = 2 * 1024 * 1024;
 
 /**

@@ -24,10 +24,10 @@ const STATUS: Partial<Record<ErrorCode, number>> = {
   ServiceUnavailable: status.UNAVAILABLE,
 };
 
-/** Limit of concurrent tunnels. Each needs a connection to the runtime and a few hundred kilobytes. */
+/** Maximum number of concurrent tunnels. Each needs a connection to the runtime and a few hundred kilobytes. */
 const MAX_TUNNELS = 256;
 
-/** Limit of concurrent connections to pods. Each apiserver opens at most a quarter of them for users. */
+/** Maximum number of concurrent connections to pods. Each apiserver opens at most a quarter of them for users. */
 const MAX_CONNECTIONS = 2048;
 
 /** Detects disconnected apiservers, so that their streams end. */

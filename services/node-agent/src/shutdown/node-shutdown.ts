@@ -7,11 +7,11 @@ import type { PodEvents } from "../pods/messages.ts";
 import { shutdownStep } from "./shutdown-step.ts";
 
 const CHECK_MS = 500;
-/** Kubelet's message of pods that a shutdown terminates. */
+/** Kubelet's message for pods that a shutdown terminates. */
 const MESSAGE = "Pod was terminated in response to imminent node shutdown.";
 
 export interface NodeShutdownOptions {
-  /** The node shuts down while this file exists. It contains the time for all pods, in seconds. */
+  /** The node shuts down while this file exists. It contains the total grace period, in seconds. */
   readonly file: string | undefined;
   /** The pods that are bound to this node. */
   readonly pods: () => readonly Pod[];
@@ -64,7 +64,7 @@ export class NodeShutdown {
       if (object !== undefined) events.normal(object, "NodeShutdown", "Shutdown manager detected shutdown event");
     }
     const running = pods().filter(({ metadata }) => processesOf(metadata.uid ?? "") > 0);
-    // A pod that is ending already ignores the repetition.
+    // A pod that is already terminating ignores this.
     for (const { pod, graceSeconds } of shutdownStep(running, (this.deadline - clock.monotonic()) / 1000)) {
       end(pod, { phase: "Failed", reason: "Terminated", message: MESSAGE, graceSeconds, isDrained: true });
     }

@@ -1,9 +1,9 @@
 import type { Pod } from "@trireme/api";
 import { ownGraceOf } from "../pods/killing.ts";
 
-/** Time kept for the pods of each higher priority. */
+/** Time reserved for each higher priority level. */
 const RESERVED_SECONDS = 10;
-/** Grace period of a pod whose time is up. */
+/** Grace period once the shutdown deadline has passed. */
 const MIN_SECONDS = 1;
 
 /** A pod to terminate, and its grace period. */

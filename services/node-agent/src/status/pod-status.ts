@@ -65,7 +65,7 @@ function phaseOf(facts: PodFacts & { readonly pod: Pod }, last: PodStatus | unde
   return started ? "Running" : "Pending";
 }
 
-/** The phase of a deleted pod whose containers are not restarted, whatever its restart policy. */
+/** The phase of a deleted pod whose containers are not restarted, regardless of its restart policy. */
 function exitPhase({ pod, runtime }: PodFacts & { readonly pod: Pod }): string {
   const succeeded = pod.spec.containers.every(({ name }) => {
     const newest = newestOf(runtime, name);

@@ -11,7 +11,7 @@ import type { OpenedStream, StreamSource } from "./tunnel.ts";
 /** Timeout of the runtime's streaming server, which runs on this machine. */
 const RESPONSE_TIMEOUT_MS = 10_000;
 
-/** Limit of a forwarded error message. */
+/** Maximum length of a forwarded error message. */
 const MAX_MESSAGE_BYTES = 1024;
 
 type StreamingCri = Pick<Cri, "exec" | "attach" | "portForward">;

@@ -10,9 +10,7 @@ export interface ConfigSource {
   get(kind: "ConfigMap" | "Secret", namespace: string, name: string): Promise<KeyValues | undefined>;
 }
 
-/**
- * Replicas start together and refer to the same objects. Short, so that a later pod gets what was written before it.
- */
+/** Replicas start together and refer to the same objects. Short, so that a later pod sees earlier writes. */
 const CACHE_MS = 1000;
 const MAX_CACHED = 256;
 

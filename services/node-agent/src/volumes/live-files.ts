@@ -10,7 +10,7 @@ import type { Volumes } from "./volumes.ts";
 /** Delay before a failed write is retried. */
 const RETRY_MS = 5_000;
 
-/** Interval of checks for tokens that are due. The shortest token is due two minutes before it expires. */
+/** Interval between checks for tokens that are due. The shortest token is due two minutes before it expires. */
 const TOKEN_CHECK_MS = 60_000;
 
 export interface LiveFilesOptions {

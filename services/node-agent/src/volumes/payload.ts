@@ -19,8 +19,8 @@ export interface ProjectedFile {
 const DEFAULT_MODE = 0o644;
 
 /**
- * Limit of the files of one volume: 32 ConfigMaps of maximum size. Many items can refer to the same key, so that a
- * small manifest could exhaust the node's memory.
+ * Maximum total size of the files of one volume: 32 ConfigMaps of maximum size. Many items can refer to the same key,
+ * so that a small manifest could exhaust the node's memory.
  */
 const MAX_PAYLOAD_BYTES = 32 * 1024 * 1024;
 

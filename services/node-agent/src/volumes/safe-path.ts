@@ -5,9 +5,9 @@ import { TriremeError } from "@trireme/base";
 
 /** Linux' O_PATH, which Node does not define. Opening a pipe or a device with it has no side effect. */
 const O_PATH = 0o10000000;
-/** Limit of followed links, as in the kernel. */
+/** Maximum number of followed links, as in the kernel. */
 const MAX_LINKS = 40;
-/** Directories on the way, each with an open descriptor. */
+/** Maximum path depth; each level holds an open descriptor. */
 export const MAX_LEVELS = 256;
 
 /**

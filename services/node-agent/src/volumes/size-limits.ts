@@ -12,7 +12,7 @@ import type { Logger } from "@trireme/telemetry";
 import { runTool } from "../network/tool.ts";
 import { localPathOf } from "./claims.ts";
 
-/** Shortest pause between the measurements, as in kubelet. */
+/** Minimum interval between measurements, as in kubelet. */
 const PAUSE_MS = 60_000;
 /** The pause is at least this multiple of the last duration, so that large volumes cause little load. */
 const PAUSE_PER_DURATION = 20;
@@ -35,7 +35,7 @@ export interface SizeLimitsOptions {
 interface Limited {
   readonly path: string;
   readonly maxBytes: number;
-  /** Called when the directory is larger. */
+  /** Called when the directory exceeds its limit. */
   readonly exceeded: () => void;
 }
 

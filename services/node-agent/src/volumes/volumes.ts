@@ -30,7 +30,7 @@ import { limitSize } from "./quotas.ts";
 import { openInside } from "./safe-path.ts";
 import type { TokenSource } from "./tokens.ts";
 
-/** Kubernetes' limit of a termination message. Other files that are read back are shorter. */
+/** Kubernetes' size limit for a termination message. Other files that are read back are shorter. */
 const MAX_READ_BYTES = 4096;
 /**
  * Size of a projected volume's tmpfs. A Secret has at most 1 MiB, twice that during an update, and a volume may have
@@ -179,7 +179,7 @@ export class Volumes {
         if (unavailable !== undefined && needs.length > 0) throw unavailable;
         await this.writeProjected(volume, path, pod, sources, ({ kind, name }) => data.get(`${kind}/${name}`));
       } catch (error) {
-        // Existing files stay as they are while no apiserver is available.
+        // Existing files stay unchanged while no apiserver is available.
         if (!isUnavailable(error) || !(await isWritten(path))) throw error;
       }
     };
@@ -384,7 +384,7 @@ async function directoriesIn(dir: string): Promise<string[]> {
   return entries.filter((entry) => entry.isDirectory()).map((entry) => entry.name);
 }
 
-/** Handles ENOENT only: taking an unreadable directory for an empty one could remove data in use. */
+/** Handles ENOENT only: treating an unreadable directory as empty could remove data in use. */
 function ifAbsent<T>(value: T): (error: NodeJS.ErrnoException) => T {
   return (error) => {
     if (error.code !== "ENOENT") throw error;

@@ -20,7 +20,7 @@ const BATCH_EVENTS = 256;
 /** Maximum size of a fragment: etcd's request size limit. */
 const FRAGMENT_BYTES = 1.5 * 1024 * 1024;
 
-/** Interval of progress notifications for idle watchers that requested them. */
+/** Interval between progress notifications for idle watchers that requested them. */
 const PROGRESS_MS = 1000;
 
 /** Maximum watches per stream. */

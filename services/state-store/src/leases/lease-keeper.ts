@@ -7,7 +7,7 @@ import { serverError } from "../errors.ts";
 import type { PeerRequest, SendPeerRequest } from "../peers/requests.ts";
 import type { Replica } from "../replica/replica.ts";
 
-/** Interval of the expiry check; a lease can outlive its TTL by this time. */
+/** Interval between expiry checks; a lease can outlive its TTL by this time. */
 const CHECK_MS = 100;
 
 /** Maximum revocations in progress. Each is a log entry, so this leaves capacity for client writes. etcd allows 16. */

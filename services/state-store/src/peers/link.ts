@@ -36,7 +36,7 @@ const KEEPALIVE_MS = 1000;
  */
 const MAX_QUEUED_MESSAGES = 4096;
 
-/** Interval of the round-trip measurement. */
+/** Interval between round-trip measurements. */
 const PING_MS = 4000;
 
 /** Channel options for connections between members. */

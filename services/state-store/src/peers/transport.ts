@@ -197,7 +197,7 @@ export class PeerTransport {
 
   private async acceptRequest(call: ServerUnaryCall<AskRequest, AskResponse>): Promise<AskResponse> {
     const { hello, question } = call.request;
-    // A joining member does not know its ID yet. Any peer certificate is sufficient for the member list.
+    // A joining member has no ID yet. Any peer certificate is sufficient for the member list.
     if (question?.$case !== "listMembers" && question?.$case !== "ping") this.authenticate(call, hello);
     if (question === undefined) throw new TriremeError("BadRequest", "unsupported request from peer");
     return { answer: await this.handleRequest(question) };

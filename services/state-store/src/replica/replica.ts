@@ -224,7 +224,7 @@ export class Replica implements PeerHandler, RaftNode {
     this.moveLeader(next[0]);
     const until = clock.monotonic() + TRANSFER_TIMEOUT_MS;
     while (this.leader !== next[0] && clock.monotonic() < until) await sleep(heartbeatMs / 4);
-    // Refuse the proposals that followers send before they know the new leader. After the stop they would be lost.
+    // Refuse the proposals that followers send before they observe the new leader. After the stop they would be lost.
     await sleep(heartbeatMs);
   }
 

@@ -31,7 +31,7 @@ export interface Articles {
   /** Returns a page of articles, the newest first, optionally only those older than `before`. */
   list(before?: string): Promise<{ articles: ArticleSummary[]; more: boolean }>;
   find(id: string): Promise<Article | undefined>;
-  /** Stores the article and a due mail about it in one transaction. */
+  /** Stores the article and its pending notification in one transaction. */
   post(article: NewArticle): Promise<{ id: string; mail: string }>;
   /** Returns undefined if the article does not exist. */
   comment(articleId: string, comment: NewComment): Promise<Comment | undefined>;

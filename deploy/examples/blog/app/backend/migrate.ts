@@ -13,7 +13,7 @@ const STEPS = [
      author text not null, body text not null,
      created_at timestamptz not null default now());
    create index on comments (article_id);`,
-  // Due mails are stored with the articles; Redis only wakes the worker.
+  // Pending mails are stored with the articles; Redis only wakes the worker.
   `create table mails (
      id bigint generated always as identity primary key,
      article_id bigint not null references articles on delete cascade,

@@ -2,15 +2,15 @@ import { createClient } from "@redis/client";
 import { log, messageOf } from "./log.ts";
 import { setting } from "./settings.ts";
 
-/** Redis list of mails to send. It may be lost: the database contains the due mails. */
+/** Redis list of mails to send. It may be lost: the database contains the pending mails. */
 const LIST = "mails";
-/** Limit of the list. The worker finds further mails in the database. */
+/** Maximum length of the list. The worker finds further mails in the database. */
 const MAX_WAITING = 10_000;
 const RECONNECT_MS = 500;
 const COMMAND_MS = 2_000;
 
 export interface Queue {
-  /** Queues a due mail. Returns false if Redis is unavailable. */
+  /** Queues a pending mail. Returns false if Redis is unavailable. */
   add(mail: string): Promise<boolean>;
   /** Returns the next mail, or undefined after the timeout. */
   take(seconds: number): Promise<string | undefined>;

@@ -7,9 +7,9 @@ import { runUntilSignal } from "../shared/run.ts";
 import { numberSetting, setting } from "../shared/settings.ts";
 import { type DueMail, toMessage } from "./message.ts";
 
-/** How long to wait for Redis before querying the database for due mails. */
+/** How long to wait for Redis before querying the database for pending mails. */
 const POLL_SECONDS = 5;
-/** Longest duration of an iteration; the liveness probe fails after it. */
+/** Maximum duration of an iteration; the liveness probe fails after it. */
 const ITERATION_TIMEOUT_MS = 60_000;
 const RETRY_MS = 1_000;
 const SMTP_MS = 10_000;
@@ -30,8 +30,8 @@ runUntilSignal(async () => {
   let iterationStart = Date.now();
 
   /**
-   * Sends a due mail: the given one or the oldest. Its row is locked meanwhile, so that other workers skip it. A crash between
-   * sending and committing sends the mail twice, with the same Message-ID.
+   * Sends a pending mail: the given one or the oldest. Its row is locked meanwhile, so that other workers skip it. A
+   * crash between sending and committing sends the mail twice, with the same Message-ID.
    */
   async function sendOne(id: string | undefined): Promise<boolean> {
     return database.transaction(async (query) => {

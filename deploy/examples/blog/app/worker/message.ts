@@ -1,4 +1,4 @@
-/** A due mail and the article that it announces. */
+/** A pending mail and the article that it announces. */
 export interface DueMail {
   readonly id: string;
   readonly articleId: string;

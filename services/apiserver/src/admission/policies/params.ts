@@ -13,8 +13,8 @@ import type { ReviewedRequest } from "../reviewed-request.ts";
 type Problem = { readonly problem: string };
 
 /**
- * Returns the parameters with which a binding evaluates its policy, once for each of them. `null` is the parameter of
- * policies and bindings without one. The problems are Kubernetes'.
+ * Returns the parameters of a binding; its policy is evaluated once for each. `null` means that there is no parameter.
+ * Errors have Kubernetes' wording.
  */
 export function paramsOf(
   { paramKind }: ValidatingAdmissionPolicySpec,

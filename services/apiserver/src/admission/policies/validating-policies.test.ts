@@ -1,4 +1,4 @@
-/** Goal: ValidatingAdmissionPolicies decide about requests as in Kubernetes. */
+/** Goal: ValidatingAdmissionPolicies admit and deny requests as in Kubernetes. */
 import { type KubeObject, type Resource, resourceForKind } from "@trireme/api";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { ADMIN, type Fixture, callerNamed, podNamed, startPipeline } from "../../fixture.ts";

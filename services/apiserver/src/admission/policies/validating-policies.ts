@@ -31,10 +31,10 @@ import {
 import { ruleValues } from "../rule-values.ts";
 import { paramsOf } from "./params.ts";
 
-/** Largest cost of all policies for one request, about 100 ms. */
+/** Maximum cost of all policies for one request, about 100 ms. */
 const REQUEST_BUDGET = 2_000_000;
 
-/** What a policy reports to the audit log. */
+/** Audit log entry of a policy. */
 export interface PolicyAudit {
   readonly policy: string;
   readonly binding: string;
@@ -48,9 +48,9 @@ export interface PolicyAudit {
 
 export interface PolicyParts {
   readonly authorizer: Authorizer;
-  /** Returns the resources that parameters can have. */
+  /** Returns the resources that can be used as parameters. */
   readonly catalog: () => ResourceCatalog;
-  /** Is called again if a write is retried after a conflict. */
+  /** Called again if a write is retried after a conflict. */
   readonly audit: (record: PolicyAudit) => void;
 }
 
@@ -60,7 +60,7 @@ export function validatingPolicies(parts: PolicyParts): AdmissionPlugin {
     name: "ValidatingAdmissionPolicy",
     appliesTo: () => true,
     validate: (request) => review(parts, reviewedWrite(request)),
-    // An eviction was reviewed as the create of an Eviction before.
+    // An eviction has already been admitted as a CREATE of an Eviction.
     validateDeletion: (request) => (request.isEviction ? [] : review(parts, reviewedDeletion(request))),
     validateSubresource: (request) => review(parts, reviewedSubresource(request)),
   };

@@ -38,7 +38,7 @@ import type { ReviewResult, Webhook } from "./review.ts";
 /** Sends a request for review to a webhook. Never rejects. */
 export type CallWebhook = (webhook: Webhook, request: object) => Promise<ReviewResult>;
 
-/** A webhook that receives a request, and the version in which it does. */
+/** A matching webhook and the API version to send to it. */
 interface Match {
   readonly webhook: Webhook;
   readonly version: Resource;
@@ -58,7 +58,7 @@ export function withWebhooks(admission: Admission, call: CallWebhook, authorizer
       mutationWarnings.set(request.calls, done.warnings);
       const changed = reviewer.mutateInOrder(reviewed, webhooks, object, done);
       if (changed === object) return object;
-      // As in Kubernetes, the plugins run again after a change, and then the webhooks that want to see later changes.
+      // As in Kubernetes, the plugins run again after a change, and then the webhooks with reinvocationPolicy IfNeeded.
       const again = admission.mutate({ ...request, object: changed });
       const isStale = ({ webhook }: Match): boolean =>
         webhook.reinvocationPolicy === "IfNeeded" &&

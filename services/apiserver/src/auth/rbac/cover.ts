@@ -4,8 +4,8 @@ import { TriremeError } from "@trireme/base";
 import { ALL, pathMatches } from "./rules.ts";
 
 /**
- * Limit of comparisons per check. A rule allows every combination of its verbs, groups, resources and names, so small roles can
- * have millions. Usual roles need a few thousand comparisons.
+ * Maximum number of comparisons per check. A rule allows every combination of its verbs, groups, resources and names,
+ * so small roles can have millions. Usual roles need a few thousand comparisons.
  */
 const MAX_COMPARISONS = 5_000_000;
 

@@ -13,7 +13,7 @@ const SIGNATURE_BYTES = 64;
 /** Longest accepted token. Issued tokens have about 1 KiB. */
 const MAX_TOKEN_LENGTH = 16 * 1024;
 
-/** Limit for cached tokens per key. Each active ServiceAccount or pod uses one. */
+/** Maximum number of cached tokens per key. Each active ServiceAccount or pod uses one. */
 const MAX_VERIFIED = 4096;
 
 /** Cache of verified tokens: clients send the same token with every request. */

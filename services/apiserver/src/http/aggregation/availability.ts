@@ -22,7 +22,7 @@ import { type AggregatedApi, type AggregatedApis, identityHeaders } from "./aggr
 const RESOURCE = APISERVICES as Resource;
 const CALLER = { user: APISERVER, userAgent: "trireme-aggregator" };
 
-/** Interval of the checks. A new API is checked immediately, and more often until its server responds. */
+/** Interval between checks. A new API is checked immediately, and more often until its server responds. */
 const CHECK_EVERY_MS = 30_000;
 const RETRY_MS = 2_000;
 const TIMEOUT_MS = 5_000;
@@ -58,7 +58,7 @@ export class Availability {
   private cancel = (): void => {};
   private isRunning = false;
   private isDirty = false;
-  /** The versions of other servers. Another list after each change. */
+  /** Group versions served by aggregated APIs. Replaced on each change. */
   versions: readonly DiscoveredVersion[] = [];
 
   constructor(parts: AvailabilityParts) {
@@ -69,7 +69,7 @@ export class Availability {
     this.stopped = new AbortController();
     const check = (): void => void this.check();
     this.unsubscribe = this.parts.cache.subscribe(RESOURCE, {
-      // Not after a new status: servers with different results would cause each other's checks.
+      // Ignore status updates: servers with different results would trigger each other's checks.
       onEvent: ({ current, previous }) => {
         if (!deepEqual(specOf(current), specOf(previous))) check();
       },

@@ -12,12 +12,12 @@ const VERBS: Readonly<Record<string, readonly [ofObject: string, ofCollection: s
 };
 
 /**
- * Returns the authorization attributes of a request to a resource that this server does not know. Returns undefined for other paths, such
- * as discovery. Throws for invalid paths.
+ * Returns the authorization attributes of a request to a resource that this server does not serve. Returns undefined
+ * for other paths, such as discovery. Throws for invalid paths.
  */
 export function attributesOfPath(method: string, path: string, query: URLSearchParams): Attributes | undefined {
   const parts = withoutSlash(path).slice(1).split("/");
-  // The other server might read such a path as another one.
+  // The aggregated server might normalize this to a different path.
   if (parts.includes("")) throw noSuchPath();
   const [root, group = "", , ...rest] = parts.map(decodePart);
   if (root !== "apis" || rest.length === 0) return undefined;

@@ -42,7 +42,7 @@ export async function forwardRequest(exchange: Exchange, connection: Duplex, pat
   const answered = new Promise<Answer>((resolve, reject) => {
     outgoing.once("response", (response) => resolve({ response, head: undefined }));
     outgoing.once("upgrade", (response, _socket, head) => resolve({ response, head }));
-    // Errors after the response, such as data after its end, are those of reading it.
+    // Later errors, such as trailing data, surface while the response is read.
     outgoing.on("error", reject);
   });
   if (upgrade === undefined) request.pipe(outgoing);
@@ -128,7 +128,7 @@ const DECODERS: Readonly<Record<string, () => Transform>> = {
   zstd: createZstdDecompress,
 };
 
-/** Returns undefined for unknown encodings, in which links stay as they are. */
+/** Returns undefined for unknown encodings; links are then not rewritten. */
 function decoderOf({ headers }: IncomingMessage): Decoder | undefined {
   const encoding = (headers["content-encoding"] ?? "identity").trim().toLowerCase();
   if (encoding === "identity") return (incoming) => incoming;

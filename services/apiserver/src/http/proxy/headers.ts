@@ -1,7 +1,7 @@
 import type { IncomingHttpHeaders, OutgoingHttpHeaders } from "node:http";
 import { offeredProtocols } from "../web-socket.ts";
 
-/** Headers of one connection (RFC 9110, section 7.6.1), which a proxy does not forward. `Expect` has been answered. */
+/** Hop-by-hop headers (RFC 9110, section 7.6.1), which a proxy does not forward. `Expect` has been answered. */
 const HOP_BY_HOP = [
   "connection",
   "expect",
@@ -19,7 +19,7 @@ const HOP_BY_HOP = [
 /** Credentials of the caller, and headers in which authenticating proxies name a user. */
 const CREDENTIALS = /^(?:authorization|trireme-fence|x-forwarded-client-cert|(?:impersonate|x-remote)-.*)$/;
 
-/** Permissions for scripts of other websites. A pod must not grant them for the address of the API. */
+/** CORS headers. A pod must not set them for the API's origin. */
 const CORS = /^access-control-allow-(?:credentials|headers|methods|origin)$/;
 
 /** The client's connection and the path that it requested. */
@@ -46,8 +46,8 @@ export function requestHeaders(headers: IncomingHttpHeaders, forwarded: Forwarde
 }
 
 /**
- * Returns the headers for the client. `prefix` is the path of the proxy, `hosts` are the names under which the client and the proxy
- * know the pod.
+ * Returns the headers for the client. `prefix` is the path of the proxy, `hosts` are the names by which the client and
+ * the proxy address the pod.
  */
 export function responseHeaders(
   headers: IncomingHttpHeaders,

@@ -14,7 +14,7 @@ import { forwardRequest } from "./forward.ts";
 /** Port of the agent's HTTPS server, which has a part of the kubelet's API. */
 const AGENT_HTTPS_PORT = 10_250;
 
-/** Proxied connections of one apiserver to one node, and the share of one user. An agent accepts those of four servers. */
+/** Limits on proxied connections from one apiserver to one node, in total and per user. An agent accepts four times the total. */
 const MAX_PER_NODE = 512;
 const MAX_PER_USER = 128;
 

@@ -2,7 +2,7 @@ import type { CertificateSigningRequest, CertificateSigningRequestStatus } from 
 import { type CertRequest, type ParsedRequest, nodeIdentities } from "@trireme/pki";
 import type { HostRecord } from "../../auth/node/host-records.ts";
 
-/** Signers of this cluster: names of Kubernetes, with the authorities that the API accepts. */
+/** This cluster's signers: Kubernetes' signer names, backed by the CAs that the API trusts. */
 const SIGNERS: Readonly<Record<string, { readonly usage: string; readonly authority: "ca" | "node-ca" }>> = {
   "kubernetes.io/kube-apiserver-client": { usage: "client auth", authority: "ca" },
   "kubernetes.io/kube-apiserver-client-kubelet": { usage: "client auth", authority: "node-ca" },

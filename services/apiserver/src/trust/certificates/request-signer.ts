@@ -76,7 +76,7 @@ export class RequestSigner {
         try {
           await this.process(request);
         } catch (thrown) {
-          // Another server was faster, or the request was deleted.
+          // Another server won the race, or the request was deleted.
           if (hasCode(thrown, "Conflict") || hasCode(thrown, "NotFound")) continue;
           const { name } = request.metadata;
           this.options.log.warn("failed to sign certificate request", { name, err: errorFrom(thrown) });

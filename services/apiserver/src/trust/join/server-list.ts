@@ -16,7 +16,7 @@ import type { WatchCache } from "../../storage/watch-cache.ts";
 import { type HostRecord, freshHosts } from "../../auth/node/host-records.ts";
 import { JOIN_CALLER } from "./record-host.ts";
 
-/** Interval of Lease renewals. */
+/** Interval between Lease renewals. */
 const RENEW_MS = 4_000;
 /**
  * A server whose Lease has not changed for this time is not ready: three missed renewals and some tolerance for busy machines.
@@ -60,7 +60,7 @@ export class ServerList {
     void this.turn();
   }
 
-  /** Deletes the own Lease, so that the endpoint is removed immediately. */
+  /** Deletes this server's Lease, so that the endpoint is removed immediately. */
   async stop(): Promise<void> {
     this.stopped = true;
     this.cancel?.();

@@ -6,7 +6,7 @@ import { sealingKeyOf } from "./envelope.ts";
 import { readRingFile, writeRingFile } from "./ring-file.ts";
 import { Sealer } from "./sealer.ts";
 
-/** Only Secrets are encrypted, as Kubernetes recommends first. */
+/** Only Secrets are encrypted, as in Kubernetes' recommended configuration. */
 export const SEALED_PREFIX = "/registry/core/secrets/";
 
 /** The store key with the id of the write key. Its mod revision is a precondition of each encrypted write. */
@@ -15,7 +15,7 @@ export const WRITE_KEY_PATH = "/registry/sealing/writer";
 /** The id for unencrypted values, written by releases without encryption. */
 export const OPEN_VALUES = "";
 
-/** Values per page: 64 of the largest size are below the message limit. */
+/** Values per page: 64 of the maximum size are below the message limit. */
 const PAGE = 64;
 
 const RETRY_MS = 500;
@@ -159,7 +159,7 @@ export class SealingKeys {
     return ring;
   }
 
-  /** Activates the first key of this server in a new cluster, unless another server was faster. */
+  /** Activates the first key of this server in a new cluster, unless another server has done so. */
   private async activateFirst(): Promise<void> {
     const first = this.sealer.keys.keys[0]!.id;
     const result = await this.store.txn({

@@ -11,7 +11,7 @@ export type TokenKeyChange = { readonly add: string } | { readonly promote: stri
 export interface TokenKeyPeers {
   others(): Promise<readonly string[]>;
   ring(address: string): Promise<TokenKeyRing>;
-  /** Changes the keys of a server. Resolves when they are on its disk. */
+  /** Changes the keys of a server. Resolves once they are durable. */
   change(address: string, change: TokenKeyChange): Promise<TokenKeyRing>;
 }
 
