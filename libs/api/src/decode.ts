@@ -67,14 +67,14 @@ export function decodeStrict<T extends KubeObject>(
     const causes = decoder.wrong.map((w) => ({ reason: "FieldValueTypeInvalid", ...w }));
     throw new TriremeError("BadRequest", `${what}: ${list}`, { details: { causes } });
   }
-  const { ignored, meant, undeclared } = decoder;
+  const { ignored, suggested, undeclared } = decoder;
   if (mode === "Apply" && undeclared.length > 0) {
     const paths = undeclared.map((path) => `.${path}: field not declared in schema`);
     throw new TriremeError("BadRequest", `failed to create typed patch object (${what}): ${paths.join(", ")}`);
   }
   if ((mode === "Strict" || mode === "Apply") && ignored.length + lines.length > 0) {
     const inYaml = lines.length === 0 ? [] : [`yaml: unmarshal errors:\n  ${lines.join("\n  ")}`];
-    const hint = meant.size === 0 ? "" : ` (did you mean ${[...meant].join(", ")}?)`;
+    const hint = suggested.size === 0 ? "" : ` (did you mean ${[...suggested].join(", ")}?)`;
     throw new TriremeError(
       "BadRequest",
       `${what}: strict decoding error: ${[...inYaml, ...ignored].join(", ")}${hint}`,
@@ -104,7 +104,7 @@ class Decoder {
   /** Paths of the unknown fields. */
   readonly undeclared: string[] = [];
   /** Known names that are similar to unknown ones. */
-  readonly meant = new Set<string>();
+  readonly suggested = new Set<string>();
   private readonly repeated: ReadonlySet<string>;
   private elements = 0;
 
@@ -161,8 +161,8 @@ class Decoder {
     }
     if (this.ignored.length >= MAX_PROBLEMS) return;
     this.ignore(path);
-    const meant = closest(key, Object.keys(schema.fields));
-    if (meant !== undefined) this.meant.add(JSON.stringify(meant));
+    const suggested = closest(key, Object.keys(schema.fields));
+    if (suggested !== undefined) this.suggested.add(JSON.stringify(suggested));
   }
 
   private checkRepeated(path: string): void {

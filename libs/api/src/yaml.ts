@@ -39,7 +39,7 @@ const SCALARS: ScalarTag[] = [
     tag: "tag:yaml.org,2002:float",
     default: true,
     test: /^(?:[-+]?\.(?:inf|Inf|INF)|\.(?:nan|NaN|NAN))$/,
-    resolve: (text, onError) => onError(`unsupported value: ${text}: JSON has no such number`),
+    resolve: (text, onError) => onError(`unsupported value: ${text}: not representable in JSON`),
   },
   {
     tag: "tag:yaml.org,2002:binary",

@@ -18,7 +18,7 @@ export class FairSet<T> {
   private readonly groupOf = new Map<T, string>();
 
   constructor({ members, perGroup = members }: FairSetBounds) {
-    assert(members > 0 && perGroup > 0, "a fair set has room for one member at least");
+    assert(members > 0 && perGroup > 0, "a fair set's capacity must be at least 1");
     this.bounds = { members, perGroup };
   }
 

@@ -249,7 +249,9 @@ class NatsBus implements Bus {
     this.unconfirmed = 0;
     this.confirming = false;
     for (const entry of this.subscriptions) this.attach(connection, entry);
-    void this.watchPermissionErrors(connection).catch((err: unknown) => this.log.debug("bus status ended", { err }));
+    void this.watchPermissionErrors(connection).catch((err: unknown) =>
+      this.log.debug("bus status stream ended", { err }),
+    );
     this.metrics.connects.inc({ result: "ok" });
     this.log.info("bus connected", { server });
     this.setConnected(true);

@@ -135,7 +135,7 @@ it.each([
   ["'abc", "Syntax error: token recognition error at: ''abc'"],
   ["self.a ==\n  self.z", "ERROR: <input>:2:7: undefined field 'z'\n |   self.z\n | ......^"],
   ["(".repeat(1000), "expression recursion limit exceeded: 250"],
-  [`1${" + 1".repeat(10_000)}`, "expression has too many operators in a row"],
+  [`1${" + 1".repeat(10_000)}`, "expression has too many chained operators"],
   ["if", "reserved identifier: if"],
   ["duration('1x') > self.a", "invalid duration argument"],
   ["timestamp('2024-02-30T00:00:00Z')", "invalid timestamp argument"],

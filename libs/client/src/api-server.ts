@@ -334,6 +334,6 @@ function secureContextOf({ ca, cert, key }: ClientTls): SecureContext {
  */
 function checkServer(host: string, certificate: PeerCertificate): Error | undefined {
   const name = String(certificate.subject?.CN ?? "");
-  if (name.startsWith("system:")) return new Error(`the certificate is that of "${name}", not of an apiserver`);
+  if (name.startsWith("system:")) return new Error(`the certificate belongs to "${name}", not to an apiserver`);
   return checkServerIdentity(host, certificate);
 }

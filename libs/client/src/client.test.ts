@@ -408,7 +408,7 @@ describe("failover", () => {
   it("rejects a node's certificate, even if the API's CA signed it", async () => {
     const server = await startServer(0, tls.node);
     const pods = clientOf([server.address]).resource(PODS, "ns");
-    await expect(pods.get("x")).rejects.toThrow('the certificate is that of "system:node:node1"');
+    await expect(pods.get("x")).rejects.toThrow('the certificate belongs to "system:node:node1"');
     expect(server.seen).toEqual([]);
   });
 });

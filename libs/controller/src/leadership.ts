@@ -43,7 +43,7 @@ export class Leadership {
   }
 
   start(): void {
-    assert(!this.stopped, "a stopped leadership must not be started again");
+    assert(!this.stopped, "leader election must not be restarted after stop");
     this.election.start();
   }
 

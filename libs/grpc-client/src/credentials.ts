@@ -66,6 +66,6 @@ export function channelTo(address: string, ca: string | Buffer, identity: Identi
  */
 function checkServer(host: string, certificate: PeerCertificate): Error | undefined {
   const name = String(certificate.subject?.CN ?? "");
-  if (name.startsWith("system:")) return new Error(`the certificate is that of "${name}", not of an apiserver`);
+  if (name.startsWith("system:")) return new Error(`the certificate belongs to "${name}", not to an apiserver`);
   return checkServerIdentity(host, certificate);
 }

@@ -9,7 +9,7 @@ export const APISERVER_NAME = "kube-apiserver";
 /** Returns an error if a verified certificate does not belong to an apiserver. Ignores its addresses. */
 export function checkApiserverName({ subject }: Pick<PeerCertificate, "subject">): Error | undefined {
   if (subject?.CN === APISERVER_NAME) return undefined;
-  return new Error(`its certificate is that of "${subject?.CN ?? ""}", not of ${APISERVER_NAME}`);
+  return new Error(`its certificate belongs to "${subject?.CN ?? ""}", not to ${APISERVER_NAME}`);
 }
 
 /**

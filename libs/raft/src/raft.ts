@@ -286,7 +286,7 @@ export class Raft {
     if (!this.needsWrite()) {
       // Wait for the last write in flight. There is one, otherwise sendUnblockedResponses would have sent them.
       const last = core.log.writes.at(-1);
-      assert(responses.length === 0 || last !== undefined, "held responses need a write in flight");
+      assert(responses.length === 0 || last !== undefined, "responses must not be held without a write in flight");
       last?.messages.push(...responses);
       return undefined;
     }

@@ -1,7 +1,6 @@
 /**
  * The load balancer of a local cluster: forwards the API's ports and NodePorts of 127.0.0.1 to its servers and nodes.
  *
- * Run `src/main.ts` with a configuration file (`BalancerConfig` in @trireme/machine). Tests call {@link startBalancer},
- * and must `stop` it.
+ * Run `src/main.ts` with a configuration file (`BalancerConfig` in @trireme/machine).
  */
 export { type Balancer, startBalancer } from "./app.ts";

@@ -250,7 +250,7 @@ export class Kubelet {
     try {
       writeRegistryConfig(join(config.dir, "containerd/certs.d"), this.settings.current["images.registries"], log);
     } catch (err) {
-      log.error("failed to write the configuration of image registries", { err });
+      log.error("failed to write image registry configuration", { err });
     }
   }
 

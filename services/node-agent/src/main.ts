@@ -17,7 +17,7 @@ for (const signal of ["SIGTERM", "SIGINT"] as const) {
   process.on(signal, () => {
     if (stopping) return;
     stopping = true;
-    log.info("stopping, pods keep running", { signal });
+    log.info("shutting down, leaving pods running", { signal });
     setTimeout(() => process.exit(0), STOP_MS).unref();
     void agent.stop().then(() => process.exit(0));
   });

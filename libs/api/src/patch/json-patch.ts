@@ -57,7 +57,7 @@ export function jsonPatch(document: unknown, operations: unknown): unknown {
         break;
       case "move": {
         const from = pointerFrom(root, operation, index);
-        if (operation.path.startsWith(`${String(operation.from)}/`)) fail(index, "a value cannot move into itself");
+        if (operation.path.startsWith(`${String(operation.from)}/`)) fail(index, "cannot move a value into itself");
         at.add(from.remove());
         break;
       }

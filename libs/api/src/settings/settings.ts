@@ -146,9 +146,9 @@ export function validateClusterSettings(next: ConfigMap, old: ConfigMap | undefi
       if (setting.parse(text) === undefined) problems.invalid(field, text, `must be ${setting.format}`);
       continue;
     }
-    const meant = closest(key, keys);
-    if (meant === undefined) problems.notSupported(field, key, keys);
-    else problems.invalid(field, key, `unknown setting, did you mean "${meant}"?`);
+    const suggested = closest(key, keys);
+    if (suggested === undefined) problems.notSupported(field, key, keys);
+    else problems.invalid(field, key, `unknown setting, did you mean "${suggested}"?`);
   }
   if (Object.keys(next.binaryData ?? {}).length > 0) problems.forbidden("binaryData", "settings must be in `data`");
   return problems.list;

@@ -97,7 +97,7 @@ class Parser {
       } else {
         left = { kind: "call", name, args: [left, right], at };
       }
-      if (level >= 2 && length > MAX_DEPTH) throw new SourceError("expression has too many operators in a row", at);
+      if (level >= 2 && length > MAX_DEPTH) throw new SourceError("expression has too many chained operators", at);
     }
     return left;
   }
@@ -119,7 +119,7 @@ class Parser {
     let operand = start;
     for (let length = 0; ; length++) {
       const { at } = this.token;
-      if (length > MAX_DEPTH) throw new SourceError("expression has too many selections in a row", at);
+      if (length > MAX_DEPTH) throw new SourceError("expression has too many chained field selections", at);
       if (this.accept(".?")) {
         operand = { kind: "select", operand, field: this.name(true), isOptional: true, at };
       } else if (this.accept(".")) {

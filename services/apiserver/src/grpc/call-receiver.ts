@@ -69,7 +69,7 @@ export class CallReceiver {
   /** Returns the authenticated call of a handler. */
   of(call: { readonly metadata: Metadata }): ReceivedCall {
     const received = this.received.get(call.metadata);
-    assert(received !== undefined, "every call passes the interceptor");
+    assert(received !== undefined, "call bypassed the interceptor");
     return received;
   }
 
@@ -157,7 +157,7 @@ export class CallReceiver {
  */
 function streamOf(call: ServerInterceptingCallInterface): ServerHttp2Stream {
   const { stream } = call as unknown as { readonly stream?: ServerHttp2Stream };
-  assert(stream !== undefined, "grpc-js stores the stream in the innermost call");
+  assert(stream !== undefined, "HTTP/2 stream not found in the grpc-js call");
   return stream;
 }
 

@@ -74,7 +74,7 @@ function channelProtocolOf(offered: readonly string[]): ChannelProtocol {
   const protocol = CHANNEL_PROTOCOLS.find(({ name }) => names.includes(name));
   if (protocol !== undefined) return protocol;
   const supported = CHANNEL_PROTOCOLS.map(({ name }) => name).join(", ");
-  throw new TriremeError("BadRequest", `unsupported protocol ${offered.join(", ")}; supported are ${supported}`);
+  throw new TriremeError("BadRequest", `unsupported protocol ${offered.join(", ")}; supported protocols: ${supported}`);
 }
 
 async function forwardChannels(client: Duplex, tunnel: Tunnel, protocol: ChannelProtocol): Promise<void> {

@@ -102,8 +102,8 @@ export function decodePart(part: string): string {
   try {
     name = decodeURIComponent(part);
   } catch (thrown) {
-    throw new TriremeError("BadRequest", `the path part "${part}" is not valid percent-encoding`, { cause: thrown });
+    throw new TriremeError("BadRequest", `the path segment "${part}" is not valid percent-encoding`, { cause: thrown });
   }
-  if (NOT_IN_NAMES.test(name)) throw new TriremeError("BadRequest", `the path part "${part}" is not a valid name`);
+  if (NOT_IN_NAMES.test(name)) throw new TriremeError("BadRequest", `the path segment "${part}" is not a valid name`);
   return name;
 }

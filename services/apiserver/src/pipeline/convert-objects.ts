@@ -31,7 +31,7 @@ export function convertWith(transport: Pick<WebhookTransport, "post">): Convert 
       const { response } = JSON.parse(body) as Review;
       const { result, convertedObjects = [] } = response ?? {};
       if (result?.status !== "Success") throw new Error(result?.message || "the response has no result");
-      if (response?.uid !== uid) throw new Error("the response has another uid than the request");
+      if (response?.uid !== uid) throw new Error("the response uid does not match the request uid");
       if (convertedObjects.length !== objects.length) {
         throw new Error(`expected ${objects.length} converted objects, got ${convertedObjects.length}`);
       }

@@ -125,7 +125,7 @@ export class ObjectStore {
         current = newest;
         if (!wasPresent || change === undefined) continue;
       }
-      assert(change !== undefined, "rejections on fresh state are thrown");
+      assert(change !== undefined, "a rejection based on fresh state must be thrown");
       if (change === "unchanged") return { before: current, after: current, changed: false };
       if (!writes) return { before: current, after: toDryRunResult(at, change.next, current), changed: true };
       const result = await this.commit(at, current, guard.fence, change);
@@ -136,7 +136,11 @@ export class ObjectStore {
       observed = new Map([...observed, ...result.others]);
       isFresh = true;
     }
-    throw conflict(at.resource, at.name, `${MAX_ATTEMPTS} attempts lost to concurrent writers; please try again`);
+    throw conflict(
+      at.resource,
+      at.name,
+      `${MAX_ATTEMPTS} attempts conflicted with concurrent writes; please try again`,
+    );
   }
 
   /** Returns the revision of the write, or the observed values if a precondition failed. Throws Fenced. */
@@ -234,7 +238,7 @@ function readFailure(
   fence: Fence | undefined,
 ): Found {
   const kvs = result.responses.map((response) => {
-    assert("range" in response, `the failure branch of a write to ${key} reads only`);
+    assert("range" in response, `the failure branch of a write to ${key} must be read-only`);
     return response.range.kvs[0];
   });
   let at = 1;

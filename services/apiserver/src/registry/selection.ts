@@ -93,7 +93,7 @@ export function selectionOf(
     if (ownValue(getters, field) !== undefined) continue;
     // kubectl adds the whole selector to the message.
     const known = Object.keys(getters).toSorted().join(", ");
-    throw new TriremeError("BadRequest", `field label not supported: ${field}; supported are: ${known}`);
+    throw new TriremeError("BadRequest", `field label not supported: ${field}; supported fields: ${known}`);
   }
   const name = fields.find((one) => one.field === "metadata.name" && one.op === "=")?.value;
   return {

@@ -44,7 +44,7 @@ it("sends keys only to an apiserver at its own address", async () => {
   expect(requests).toBe(1);
   const nodes = await deriveNodeAuthority(ca);
   for (const cn of ["system:node:node1", "nats:server2", "admin"]) {
-    await expect(call(ca, cn)).rejects.toThrow(`its certificate is that of "${cn}"`);
+    await expect(call(ca, cn)).rejects.toThrow(`its certificate belongs to "${cn}"`);
   }
   await expect(call(ca, "kube-apiserver", "127.0.0.2")).rejects.toThrow("does not match certificate's altnames");
   await expect(call(nodes, "kube-apiserver")).rejects.toThrow("is unreachable");

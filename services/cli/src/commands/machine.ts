@@ -90,7 +90,7 @@ export function shutdownCommand(): Command {
     .action(async (options: MachineOptions & { readonly timeout: string }) => {
       const seconds = Number(options.timeout);
       if (!Number.isInteger(seconds) || seconds < 1) {
-        throw new TriremeError("BadRequest", `--timeout ${options.timeout}: must be a number of seconds from 1`);
+        throw new TriremeError("BadRequest", `--timeout ${options.timeout}: must be a number of seconds, at least 1`);
       }
       const host = machineOf(options, "node");
       await shutDownPods(host, seconds);

@@ -66,8 +66,8 @@ async function findResource(client: ApiClient, word: string): Promise<Named> {
 
 function pathOf(resource: Named, name: string | undefined, options: GetOptions): string {
   const prefix = resource.group === "" ? `/api/${resource.version}` : `/apis/${resource.group}/${resource.version}`;
-  const everywhere = !resource.namespaced || options.allNamespaces === true;
-  const scope = everywhere ? "" : `/namespaces/${encodeURIComponent(options.namespace)}`;
+  const isClusterWide = !resource.namespaced || options.allNamespaces === true;
+  const scope = isClusterWide ? "" : `/namespaces/${encodeURIComponent(options.namespace)}`;
   const one = name === undefined ? "" : `/${encodeURIComponent(name)}`;
   const query = options.selector === undefined ? "" : `?labelSelector=${encodeURIComponent(options.selector)}`;
   return `${prefix}${scope}/${resource.resource}${one}${query}`;

@@ -55,8 +55,8 @@ export async function createProgram(word = ""): Promise<Command> {
     .description("Trireme: a container orchestrator with the Kubernetes API")
     .showSuggestionAfterError()
     .showHelpAfterError("(see ./tri help)");
-  const meant = FAMILIES.filter(({ names }) => names.includes(word));
-  for (const family of meant.length > 0 ? meant : FAMILIES) {
+  const matching = FAMILIES.filter(({ names }) => names.includes(word));
+  for (const family of matching.length > 0 ? matching : FAMILIES) {
     for (const command of await family.load()) program.addCommand(command);
   }
   return program;

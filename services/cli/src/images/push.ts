@@ -49,7 +49,7 @@ export interface PushOptions {
 export async function readNodes(client: ApiClient): Promise<readonly Node[]> {
   const { items } = await client.resource<Node>(NODES).list();
   if (items.some(isNodeReady)) return items;
-  throw new TriremeError("ServiceUnavailable", "no node of the cluster is Ready: there is nowhere to push to");
+  throw new TriremeError("ServiceUnavailable", "cannot push: no node of the cluster is Ready");
 }
 
 /**

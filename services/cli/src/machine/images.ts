@@ -57,7 +57,7 @@ async function listImages(host: Machine): Promise<ReadonlyMap<string, string>> {
     if (performance.now() > deadline) {
       throw new TriremeError(
         "Timeout",
-        `${host.name}: containerd does not respond on ${criSocketOf(host)}; see ${host.dir}/log/containerd.log`,
+        `${host.name}: containerd is not responding on ${criSocketOf(host)}; see ${host.dir}/log/containerd.log`,
       );
     }
     await sleep(POLL_MS);

@@ -21,7 +21,7 @@ export async function shutDownPods(host: Machine, seconds: number): Promise<void
     if (left === 0) return;
     if (performance.now() > deadline) {
       const where = `${host.dir}/log/agent.log`;
-      throw new TriremeError("Timeout", `${host.name}: ${left} processes of pods are left; see ${where}`);
+      throw new TriremeError("Timeout", `${host.name}: ${left} pod processes are still running; see ${where}`);
     }
     await sleep(POLL_MS);
   }

@@ -154,7 +154,7 @@ export class AcmeClient {
         let text = "";
         response.setEncoding("utf8").on("data", (part: string) => {
           text += part;
-          if (text.length > MAX_RESPONSE) sent.destroy(new Error("the response is too long"));
+          if (text.length > MAX_RESPONSE) sent.destroy(new Error("the response is too large"));
         });
         response.on("error", reject);
         response.on("end", () => resolve({ status: response.statusCode ?? 0, headers: response.headers, body: text }));

@@ -2,7 +2,7 @@ import { type Job, type JobCondition, type JobStatus, type Pod, formatTime } fro
 import { claim, isActive, isFinished, isReady, podFinishTime } from "../ownership.ts";
 import { rankForDeletion } from "../replicaset/rank.ts";
 import { formatIndexes, parseIndexes } from "./indexes.ts";
-import { judgeFailure, satisfiedRule } from "./policies.ts";
+import { matchFailurePolicy, satisfiedRule } from "./policies.ts";
 
 // Kubernetes' limit on pods created per reconciliation.
 const MAX_CREATES_PER_RECONCILE = 500;
@@ -100,7 +100,7 @@ function countPods(job: Job, pods: readonly Pod[], isLost: (node: string) => boo
   const succeeded = pods.filter((pod) => pod.status?.phase === "Succeeded");
   const failures = pods
     .filter((pod) => pod.status?.phase === "Failed")
-    .map((pod) => ({ pod, ...judgeFailure(job, pod) }))
+    .map((pod) => ({ pod, ...matchFailurePolicy(job, pod) }))
     .filter(({ action }) => action !== "Ignore");
   const completed = parseIndexes(status?.completedIndexes);
   for (const pod of isIndexed(job) ? succeeded : []) {

@@ -7,7 +7,7 @@ export interface FailureVerdict {
 }
 
 /** Returns the action of the first rule in `podFailurePolicy` that matches a failed pod. Default: `Count`. */
-export function judgeFailure({ spec }: Job, pod: Pod): FailureVerdict {
+export function matchFailurePolicy({ spec }: Job, pod: Pod): FailureVerdict {
   const { name, namespace = "" } = pod.metadata;
   for (const [index, { action, onExitCodes, onPodConditions = [] }] of (spec.podFailurePolicy?.rules ?? []).entries()) {
     const rule = `matching ${action} rule at index ${index}`;

@@ -231,7 +231,7 @@ export class VolumeBackups {
     await repository.restore(snapshot, fresh);
     const [content, ...others] = await readdir(fresh);
     if (content === undefined || others.length > 0) {
-      throw new TriremeError("Invalid", `snapshot "${snapshot}" is not the backup of a volume`);
+      throw new TriremeError("Invalid", `snapshot "${snapshot}" is not a volume backup`);
     }
     await this.checkUnused(path);
     await removeTree(old);

@@ -77,7 +77,7 @@ export class EvictionManager {
 
   /** Records resource pressure. Evicts one pod under pressure, and all pods that exceed their own limits. */
   async check(): Promise<void> {
-    await this.relieve();
+    await this.evictUnderPressure();
     await this.enforceStorageLimits();
   }
 
@@ -92,7 +92,7 @@ export class EvictionManager {
     this.measuredAt = clock.monotonic();
   }
 
-  private async relieve(): Promise<void> {
+  private async evictUnderPressure(): Promise<void> {
     const { clock, collectImages } = this.options;
     const [first] = await this.readShortages();
     if (first === undefined || clock.monotonic() - this.evictedAt < EVICTION_INTERVAL_MS) return;
@@ -127,7 +127,10 @@ export class EvictionManager {
     if (object !== undefined) events.warning(object, "EvictionThresholdMet", `Attempting to reclaim ${resource}`);
     const victim = victimOf(shortage, await usage.measure(shortage.signal, pods().filter(isActive)));
     if (victim === undefined) {
-      log.warn("no pod to evict, the node stays short of a resource", { resource, available: shortage.available });
+      log.warn("node is under resource pressure, but no pod can be evicted", {
+        resource,
+        available: shortage.available,
+      });
       return;
     }
     this.end(victim.pod, shortage.signal, evictionMessage(shortage, victim));

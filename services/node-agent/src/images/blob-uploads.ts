@@ -50,7 +50,10 @@ export class BlobUploads {
    */
   async append({ digest, lease, offset, size, data }: BlobPart): Promise<number> {
     if (this.active + this.idle.size >= MAX_UPLOADS && !this.idle.has(digest)) {
-      throw new TriremeError("TooManyRequests", `the node receives ${MAX_UPLOADS} other blobs, please try again later`);
+      throw new TriremeError(
+        "TooManyRequests",
+        `too many concurrent blob uploads (limit ${MAX_UPLOADS}), please try again later`,
+      );
     }
     this.active += 1;
     try {

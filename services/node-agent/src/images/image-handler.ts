@@ -62,7 +62,7 @@ export class ImageHandler {
     const body = await readBody(request);
     if (path === "images") {
       const name = query.get("name") ?? "";
-      if (!isImageName(name)) throw new TriremeError("BadRequest", `name: "${name}" is not the name of an image`);
+      if (!isImageName(name)) throw new TriremeError("BadRequest", `name: "${name}" is not a valid image name`);
       return sendJson(response, await images.expect(name, digestOf(query, "digest")));
     }
     const lease = digestOf(query, "lease");

@@ -116,7 +116,7 @@ export class PullRecords {
       // The pull may have completed: its image is not accessible before another pull succeeds.
       for (const image of stored.pulling) this.pulling.set(image, 1);
     } catch (error) {
-      this.log.error("failed to read image pull records, treating images as loaded by hand", { err: errorFrom(error) });
+      this.log.error("failed to read image pull records, treating images as preloaded", { err: errorFrom(error) });
     }
   }
 

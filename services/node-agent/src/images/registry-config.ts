@@ -19,7 +19,7 @@ export function writeRegistryConfig(dir: string, registries: readonly RegistrySe
   for (const [host, { ca }] of files) if (ca !== "") writePrivateFile(join(dir, host, "ca.pem"), ca);
   for (const [host, { config }] of files) {
     if (isOurs(dir, host)) writePrivateFile(join(dir, host, "hosts.toml"), config);
-    else log.warn("ignoring cluster setting for a registry with a hosts.toml of its own", { registry: host });
+    else log.warn("ignoring cluster setting for a registry with a custom hosts.toml", { registry: host });
   }
   for (const host of readdirSync(dir)) {
     const isStale = !files.has(host) && existsSync(join(dir, host, "hosts.toml")) && isOurs(dir, host);

@@ -80,7 +80,7 @@ export class Haproxy {
   private async expect(command: string, response: RegExp): Promise<string> {
     const output = await request(this.socket, command);
     if (response.test(output)) return output;
-    throw new TriremeError("Invalid", `haproxy rejects "${command.split("\n")[0]}": ${output.trim()}`);
+    throw new TriremeError("Invalid", `haproxy rejected "${command.split("\n")[0]}": ${output.trim()}`);
   }
 
   /** Throws if haproxy would not start with the configuration. */
@@ -104,7 +104,7 @@ export class Haproxy {
 function request(path: string, command: string): Promise<string> {
   return new Promise((resolve, reject) => {
     const fail = (cause: unknown): void =>
-      reject(new TriremeError("ServiceUnavailable", `haproxy does not respond on ${path}`, { cause }));
+      reject(new TriremeError("ServiceUnavailable", `haproxy is not responding on ${path}`, { cause }));
     const socket = connect(path);
     let output = "";
     socket.setTimeout(TIMEOUT_MS, () => socket.destroy(new TriremeError("Timeout", "no response")));

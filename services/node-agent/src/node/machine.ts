@@ -64,19 +64,19 @@ async function osImage(): Promise<string> {
 const RUNTIME_GRACE_MS = 10_000;
 
 /** The part of the health that the kubelet determines. */
-type NodeDuties = Pick<NodeHealth, "pressures" | "isShuttingDown">;
+type KubeletHealth = Pick<NodeHealth, "pressures" | "isShuttingDown">;
 
 /** Reads the node's health. Ignores short outages of the container runtime. */
 export class HealthReader {
   private readonly cri: Cri;
-  private readonly duties: () => NodeDuties;
+  private readonly kubeletHealth: () => KubeletHealth;
   private readonly clock: Clock;
   private good: NodeHealth | undefined;
   private goodAt = 0;
 
-  constructor(cri: Cri, duties: () => NodeDuties, clock: Clock) {
+  constructor(cri: Cri, kubeletHealth: () => KubeletHealth, clock: Clock) {
     this.cri = cri;
-    this.duties = duties;
+    this.kubeletHealth = kubeletHealth;
     this.clock = clock;
   }
 
@@ -101,7 +101,7 @@ export class HealthReader {
       runtimeMessage:
         runtime instanceof Error ? `container runtime is down: ${runtime.message}` : "container runtime is not ready",
       networkReady: isTrue("NetworkReady"),
-      ...this.duties(),
+      ...this.kubeletHealth(),
     };
   }
 }

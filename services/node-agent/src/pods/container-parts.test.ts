@@ -205,12 +205,12 @@ describe("cri configuration", () => {
     expect(config.labels).toMatchObject({ "io.kubernetes.pod.uid": "u", "io.kubernetes.container.name": "c" });
   });
 
-  it("rejects a subPath that leaves its volume", () => {
+  it("rejects a subPath that escapes its volume", () => {
     const mount = (subPath: string) => ({ ...container, volumeMounts: [{ name: "v", mountPath: "/v", subPath }] });
     const subPath = (path: string) => subPathOf(mount(path).volumeMounts[0]!, new Map([["POD", "p"]]));
     expect(subPath("a/b")).toBe("a/b");
     expect(subPathOf({ name: "v", mountPath: "/v", subPathExpr: "x-$(POD)" }, new Map([["POD", "p"]]))).toBe("x-p");
-    for (const path of ["a/../../etc", "/etc", ".."]) expect(() => subPath(path)).toThrow("leaves its volume");
+    for (const path of ["a/../../etc", "/etc", ".."]) expect(() => subPath(path)).toThrow("escapes its volume");
   });
 
   it("mounts volumes, read-only if the volume or the mount is", () => {

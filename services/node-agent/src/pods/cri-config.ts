@@ -246,7 +246,7 @@ const PROPAGATION: Readonly<Record<string, MountPropagation>> = {
 export function subPathOf(mount: VolumeMount, env: ReadonlyMap<string, string>): string {
   const sub = mount.subPathExpr === undefined ? (mount.subPath ?? "") : expand(mount.subPathExpr, env);
   if (sub.startsWith("/") || sub.split("/").includes("..")) {
-    throw new TriremeError("Invalid", `subPath "${sub}" of volume "${mount.name}" leaves its volume`);
+    throw new TriremeError("Invalid", `subPath "${sub}" of volume "${mount.name}" escapes its volume`);
   }
   return sub;
 }

@@ -19,7 +19,7 @@ export interface Leftovers {
 export async function removeLeftovers({ volumes, cgroups, logRoot, isKnown, log }: Leftovers): Promise<void> {
   const attempt = async (kind: string, uid: string, remove: () => Promise<void>): Promise<void> => {
     if (isKnown(uid)) return;
-    await remove().catch((error: unknown) => log.warn("failed to remove leftover of a pod", { kind, uid, err: error }));
+    await remove().catch((error: unknown) => log.warn("failed to clean up orphaned pod", { kind, uid, err: error }));
   };
   for (const uid of await volumes.uids()) await attempt("volumes", uid, () => volumes.remove(uid));
   for (const uid of cgroups.uids()) await attempt("cgroup", uid, async () => cgroups.remove(uid));

@@ -166,8 +166,8 @@ function due(pod: Pod, facts: PodFacts): Due[] {
     if (isSidecar(container)) {
       out.push({ container, role: "sidecar" });
       const probed = current === undefined ? undefined : (facts.probes[current.id] ?? probeFact(container, []));
-      const hooked = current !== undefined && hookOf(pod, container, current, facts.hooks) === "done";
-      const started = current?.state === "running" && hooked && (probed?.started ?? false);
+      const isHookDone = current !== undefined && hookOf(pod, container, current, facts.hooks) === "done";
+      const started = current?.state === "running" && isHookDone && (probed?.started ?? false);
       if (!inited && !started) return out;
     } else if (!inited && !(current?.state === "exited" && current.exitCode === 0)) {
       out.push({ container, role: "init" });

@@ -142,7 +142,7 @@ export class PodSet {
     this.cancelRelist = undefined;
     this.relistRequested = false;
     this.relisting ??= this.readAll()
-      .catch((error: unknown) => log.warn("failed to list the container runtime", { err: error }))
+      .catch((error: unknown) => log.warn("failed to list pods in the container runtime", { err: error }))
       .finally(() => {
         this.relisting = undefined;
         if (!this.stopped) this.cancelRelist ??= clock.after(RELIST_MS, () => void this.relistNow());
@@ -277,7 +277,7 @@ export class PodSet {
       const runtime = (await index.readPod(uid)) ?? this.entries.get(uid)?.identity ?? emptyRuntimePod(uid, "", "");
       actor.send({ type: "runtime", runtime, seenAt, at: clock.now() });
     } catch (error) {
-      log.warn("failed to list the sandboxes of a pod", { uid, err: error });
+      log.warn("failed to list pod sandboxes", { uid, err: error });
       this.relist();
     }
   }

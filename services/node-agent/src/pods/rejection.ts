@@ -86,6 +86,6 @@ function predicate(name: string, why: string): Rejection {
 }
 
 function collide(a: HostPort, b: HostPort): boolean {
-  const everywhere = a.ip === "0.0.0.0" || b.ip === "0.0.0.0";
-  return a.port === b.port && a.protocol === b.protocol && (everywhere || a.ip === b.ip);
+  const isWildcard = a.ip === "0.0.0.0" || b.ip === "0.0.0.0";
+  return a.port === b.port && a.protocol === b.protocol && (isWildcard || a.ip === b.ip);
 }

@@ -51,7 +51,7 @@ export function podStatus(
 }
 
 function phaseOf(facts: PodFacts & { readonly pod: Pod }, last: PodStatus | undefined): string {
-  if (isOver(last?.phase)) return facts.ended?.phase ?? last!.phase!;
+  if (isTerminalPhase(last?.phase)) return facts.ended?.phase ?? last!.phase!;
   // The phase is not terminal before all containers exited, including sidecars.
   const over = !facts.runtime.containers.some(isRunning);
   if (over && facts.ended !== undefined) return facts.ended.phase;
@@ -74,13 +74,13 @@ function exitPhase({ pod, runtime }: PodFacts & { readonly pod: Pod }): string {
   return succeeded ? "Succeeded" : "Failed";
 }
 
-function isOver(phase: string | undefined): boolean {
+function isTerminalPhase(phase: string | undefined): boolean {
   return phase === "Succeeded" || phase === "Failed";
 }
 
 /** Returns the reason and message of the pod. */
 function reasonOf(facts: PodFacts, phase: string, last: PodStatus | undefined): Pick<PodStatus, "reason" | "message"> {
-  const { reason, message } = isOver(phase) && facts.ended?.reason !== undefined ? facts.ended : (last ?? {});
+  const { reason, message } = isTerminalPhase(phase) && facts.ended?.reason !== undefined ? facts.ended : (last ?? {});
   return { ...(reason === undefined ? {} : { reason }), ...(message === undefined ? {} : { message }) };
 }
 

@@ -79,7 +79,7 @@ function upgrade(
   return new Promise((resolve, reject) => {
     const request = httpRequest(url, { method, headers, agent: false, signal });
     const failed = (cause: Error): void =>
-      reject(new TriremeError("ServiceUnavailable", "the runtime's streaming server does not respond", { cause }));
+      reject(new TriremeError("ServiceUnavailable", "the runtime's streaming server is not responding", { cause }));
     request.setTimeout(RESPONSE_TIMEOUT_MS, () => request.destroy(new Error("timeout")));
     request.once("error", failed);
     request.once("upgrade", (response: IncomingMessage, socket: Socket, head: Buffer) => {

@@ -41,7 +41,8 @@ export class UsageSampler {
 
   start(): void {
     const roots = findCgroupRoots(readFileSync("/proc/self/mounts", "utf8"));
-    if (roots === undefined) this.options.log.warn("no cgroup accounting for CPU and memory, no usage metrics");
+    if (roots === undefined)
+      this.options.log.warn("cgroup CPU and memory accounting unavailable, usage metrics disabled");
     else this.sample(roots);
   }
 

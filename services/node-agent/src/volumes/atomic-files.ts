@@ -21,7 +21,7 @@ export async function writeAtomically(
   for (const file of files) {
     const path = normalize(file.path);
     if (path.startsWith("..") || path.startsWith("/")) {
-      throw new TriremeError("Invalid", `path "${file.path}" leaves its volume`);
+      throw new TriremeError("Invalid", `path "${file.path}" escapes its volume`);
     }
     // The last source of a path overrides the others.
     wanted.set(path, file);

@@ -63,7 +63,7 @@ describe("a path inside a volume", () => {
     ["link", "link"],
   ])("never leads out: %s (link to %s)", async (path, target) => {
     if (target !== "") symlinkSync(target, join(root, "link"));
-    await expect(opened(path)).rejects.toThrow("leaves its volume");
+    await expect(opened(path)).rejects.toThrow("escapes its volume");
   });
 
   it("is created on demand with the mode of the volume", async () => {
@@ -71,7 +71,7 @@ describe("a path inside a volume", () => {
     expect(await opened("x/y", { mode: 0o2777 })).toBe("/x/y");
     expect(statSync(join(root, "x", "y")).mode & 0o7777).toBe(0o2777);
     symlinkSync("../outside", join(root, "link"));
-    await expect(opened("link/new", { mode: 0o777 })).rejects.toThrow("leaves its volume");
+    await expect(opened("link/new", { mode: 0o777 })).rejects.toThrow("escapes its volume");
     expect(readdirSync(join(dir, "outside"))).toEqual(["secret"]);
   });
 });
@@ -105,7 +105,7 @@ describe("writeAtomically", () => {
 
   it("rejects paths outside of the volume", async () => {
     for (const path of ["../x", "/x", "a/../../x"]) {
-      await expect(writeAtomically(join(dir, "config"), [file(path, "")])).rejects.toThrow("leaves its volume");
+      await expect(writeAtomically(join(dir, "config"), [file(path, "")])).rejects.toThrow("escapes its volume");
     }
   });
 });

@@ -143,7 +143,7 @@ export class LiveFiles {
       .refresh(pod, host.environmentSources(pod, ""), lookup)
       .catch((error: unknown) => {
         // As in kubelet, the files of a deleted object stay.
-        log.info("failed to update the files of a pod", { pod: `${namespace}/${name}`, err: error });
+        log.info("failed to update pod volume files", { pod: `${namespace}/${name}`, err: error });
         if (this.pods.get(uid) === entry) entry.cancelRetry = clock.after(RETRY_MS, () => this.write(uid));
       })
       .finally(() => {

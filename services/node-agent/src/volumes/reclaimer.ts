@@ -124,7 +124,7 @@ export class Reclaimer {
     const mounts = await mountsBelow(path);
     if (mounts.length > 0) throw new TriremeError("Conflict", `${mounts.join(", ")} is mounted there`);
     if (!found.isDirectory()) {
-      throw new TriremeError("Invalid", `${path} is not a directory: remove it by hand`);
+      throw new TriremeError("Invalid", `${path} is not a directory: remove it manually`);
     }
     await removeTree(path);
   }

@@ -16,7 +16,7 @@ export const MAX_LEVELS = 256;
  * of `make`, if given.
  */
 export async function openInside(root: string, path: string, make?: { readonly mode: number }): Promise<FileHandle> {
-  const escape = (): TriremeError => new TriremeError("Invalid", `path "${path}" leaves its volume`);
+  const escape = (): TriremeError => new TriremeError("Invalid", `path "${path}" escapes its volume`);
   if (path.startsWith("/")) throw escape();
   const stack = [await open(root, O_PATH | constants.O_DIRECTORY)];
   const parts = path.split("/").filter((part) => part !== "" && part !== ".");

@@ -52,7 +52,7 @@ export class IncomingSnapshots {
   /** Returns the state of a received snapshot. */
   take(meta: SnapshotMeta): MvccStore {
     const store = this.received.get(meta.index);
-    assert(store !== undefined, "Raft installs a snapshot that was not received");
+    assert(store !== undefined, "cannot install a snapshot that was not received");
     this.received.clear();
     return store;
   }

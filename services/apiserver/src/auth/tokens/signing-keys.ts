@@ -94,12 +94,12 @@ export class SigningKeyFiles implements SigningKeys {
     if (!files.includes(SIGNING_KEY)) {
       throw new TriremeError("NotFound", `${join(this.dir, SIGNING_KEY)} is missing: copy it from another server`);
     }
-    const keys = files.filter((file) => !this.isOver(file)).map((file) => this.read(file));
+    const keys = files.filter((file) => !this.isExpired(file)).map((file) => this.read(file));
     return { signing: this.read(SIGNING_KEY), verifying: new Map(keys.map((key) => [key.id, key])) };
   }
 
   /** Whether a retired key has expired. Its file's modification time is the time of its retirement. */
-  private isOver(file: string): boolean {
+  private isExpired(file: string): boolean {
     return file.endsWith(".pub") && statSync(join(this.dir, file)).mtimeMs + RETIRED_FOR_MS < this.now();
   }
 

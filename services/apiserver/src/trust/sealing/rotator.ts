@@ -156,7 +156,7 @@ export class Rotator {
     }
     throw new TriremeError(
       "Conflict",
-      `some Secrets still use other keys than ${keyId} after ${MAX_PASSES} passes; no key was removed. Run ` +
+      `some Secrets still use keys other than ${keyId} after ${MAX_PASSES} passes; no key was removed. Run ` +
         "tri secrets rotate-key again",
     );
   }

@@ -33,7 +33,7 @@ export function sealedStore(store: StoreClient, keys: SealingKeys): StoreClient 
       if (!isSealedKey(request.key)) return store.put(request);
       const result = await writeSealed(store, keys, { compare: [], success: [{ put: request }] });
       const [answer] = result.responses;
-      assert(answer !== undefined && "put" in answer, "the response to a put is a put");
+      assert(answer !== undefined && "put" in answer, "unexpected response type for a put");
       return answer.put;
     },
     async deleteRange(request) {
@@ -73,7 +73,7 @@ async function writeSealed(store: StoreClient, keys: SealingKeys, request: TxnRe
     });
     if (result.succeeded) return result;
     const answer = result.responses.at(-1);
-    assert(answer !== undefined && "range" in answer, "the write key is read last");
+    assert(answer !== undefined && "range" in answer, "the last operation must read the write key");
     const found = answer.range.kvs[0];
     if (found?.modRevision === writeKey.revision) return { ...result, responses: result.responses.slice(0, -1) };
     keys.updateWriteKey(found);
@@ -83,7 +83,7 @@ async function writeSealed(store: StoreClient, keys: SealingKeys, request: TxnRe
 
 function sealPut(keys: SealingKeys, put: PutRequest, keyId: string): PutRequest {
   const value = keys.sealer.seal(put.key, put.value, keyId);
-  assert(value !== undefined, `key ${keyId} is available`);
+  assert(value !== undefined, `key ${keyId} must be available`);
   return { ...put, value };
 }
 
@@ -108,7 +108,7 @@ async function openAll(keys: SealingKeys, kvs: readonly KeyValue[]): Promise<rea
     if ("missing" in first) {
       await keys.ensureKey(first.missing);
       const second = tryOpen(keys, kv);
-      assert(!("missing" in second), `key ${first.missing} is available`);
+      assert(!("missing" in second), `key ${first.missing} must be available`);
       opened.push(second);
     } else opened.push(first);
   }

@@ -168,7 +168,7 @@ export class SealingKeys {
       failure: [{ range: { key: WRITE_KEY_PATH } }],
     });
     const seen = result.responses.at(-1)!;
-    assert("range" in seen, "the write key is read last");
+    assert("range" in seen, "the last operation must read the write key");
     this.updateWriteKey(seen.range.kvs[0]);
   }
 
