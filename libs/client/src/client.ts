@@ -136,24 +136,7 @@ function createResourceClient<T extends ApiObject>(
         continue: options.continue,
       });
       const path = collectionPath(resource, namespace) + query;
-      const list = (await json("GET", path, signal === undefined ? {} : { signal })) as {
-        metadata: { resourceVersion: string; continue?: string };
-        items: T[] | null;
-        kind?: string;
-        apiVersion?: string;
-      };
-      // Items of a list have no kind and apiVersion. Set them, as for objects from other requests.
-      const kind = list.kind?.replace(/List$/, "");
-      for (const item of list.items ?? []) {
-        item.kind ??= kind;
-        item.apiVersion ??= list.apiVersion;
-      }
-      const next = list.metadata.continue;
-      return {
-        items: list.items ?? [],
-        resourceVersion: list.metadata.resourceVersion,
-        ...(next === undefined || next === "" ? {} : { continue: next }),
-      };
+      return toApiList((await json("GET", path, signal === undefined ? {} : { signal })) as ListBody<T>);
     },
     create: async (object) =>
       (await json("POST", collectionPath(resource, namespace ?? object.metadata.namespace), { body: object })) as T,
@@ -182,5 +165,27 @@ function createResourceClient<T extends ApiObject>(
       const path = collectionPath(resource, namespace) + query;
       await runWatch<T>(transport, path, headersFor("GET"), { ...options, bookmarks }, onEvent);
     },
+  };
+}
+
+interface ListBody<T> {
+  metadata: { resourceVersion: string; continue?: string };
+  items: T[] | null;
+  kind?: string;
+  apiVersion?: string;
+}
+
+function toApiList<T extends ApiObject>(list: ListBody<T>): ApiList<T> {
+  // Items of a list have no kind and apiVersion. Set them, as for objects from other requests.
+  const kind = list.kind?.replace(/List$/, "");
+  for (const item of list.items ?? []) {
+    item.kind ??= kind;
+    item.apiVersion ??= list.apiVersion;
+  }
+  const next = list.metadata.continue;
+  return {
+    items: list.items ?? [],
+    resourceVersion: list.metadata.resourceVersion,
+    ...(next === undefined || next === "" ? {} : { continue: next }),
   };
 }

@@ -46,6 +46,8 @@ const DISK_BUCKETS = Array.from({ length: 14 }, (_, i) => 0.001 * 2 ** i);
 /** etcd's buckets for peer round trips: 0.1 ms to 3.3 s. */
 const ROUND_TRIP_BUCKETS = Array.from({ length: 16 }, (_, i) => 0.0001 * 2 ** i);
 
+const RPC_LABELS = ["grpc_service", "grpc_method", "grpc_type"] as const;
+
 /** Registers the metrics. `stats` is called at each scrape. */
 export function createStoreMetrics(registry: Registry, quotaBytes: number, stats: () => StoreStats): StoreMetrics {
   const hasLeaderGauge = registry.gauge("etcd_server_has_leader", "Whether or not a leader exists. 1 is existence.");
@@ -109,22 +111,12 @@ export function createStoreMetrics(registry: Registry, quotaBytes: number, stats
       "etcd_network_client_grpc_received_bytes_total",
       "Bytes received from clients.",
     ),
-    started: registry.counter("grpc_server_started_total", "RPCs started on the server.", [
-      "grpc_service",
-      "grpc_method",
-      "grpc_type",
-    ]),
+    started: registry.counter("grpc_server_started_total", "RPCs started on the server.", RPC_LABELS),
     requests: registry.counter("grpc_server_handled_total", "RPCs completed on the server.", [
-      "grpc_service",
-      "grpc_method",
-      "grpc_type",
+      ...RPC_LABELS,
       "grpc_code",
     ]),
-    requestSeconds: registry.histogram("grpc_server_handling_seconds", "Duration of RPCs.", [
-      "grpc_service",
-      "grpc_method",
-      "grpc_type",
-    ]),
+    requestSeconds: registry.histogram("grpc_server_handling_seconds", "Duration of RPCs.", RPC_LABELS),
     role(isLeader, hasLeader) {
       isLeaderGauge.set(isLeader ? 1 : 0);
       hasLeaderGauge.set(hasLeader ? 1 : 0);

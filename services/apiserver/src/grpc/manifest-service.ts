@@ -14,14 +14,17 @@ import { objectTargetOf, patchTypeOf, required, targetOf, withSubresource } from
 const SCALE_TRIES = 5;
 
 type ScaleDocument = KubeObject & { spec: { replicas: number } };
+type ReadMethods = Pick<ManifestServiceServer, "get" | "list" | "watch" | "logs">;
+type WriteMethods = Pick<ManifestServiceServer, "apply" | "patch" | "delete" | "scale" | "bindBatch">;
 
 /** Returns the methods of `trireme.api.v1.ManifestService`. */
 export function manifestService(pipeline: RequestPipeline, calls: CallHandler): ManifestServiceServer {
+  return { ...readMethods(pipeline, calls), ...writeMethods(pipeline, calls), ...streamMethods(pipeline, calls) };
+}
+
+function readMethods(pipeline: RequestPipeline, calls: CallHandler): ReadMethods {
   const { catalog } = pipeline;
   return {
-    apply: calls.unary("apply", "mutating", async (context, request) => ({
-      results: await applyManifest(pipeline, context, request),
-    })),
     get: calls.unary("get", "readOnly", async ({ caller }, request) => {
       const { subresource, resourceVersion, readable } = request;
       const of = withSubresource(await objectTargetOf(catalog, request.object), subresource);
@@ -63,6 +66,27 @@ export function manifestService(pipeline: RequestPipeline, calls: CallHandler): 
         end();
       }
     }),
+    logs: calls.stream("logs", async ({ caller, signal }, call) => {
+      const { request } = call;
+      if (request.namespace === "") throw required("namespace");
+      if (request.pod === "") throw required("pod");
+      const of = { resource: PODS as Resource, namespace: request.namespace, name: request.pod };
+      const pieces = await pipeline.logs(caller, of, logQueryOf(request), signal);
+      // Chunks may split a character.
+      const decoder = new StringDecoder("utf8");
+      for await (const data of pieces) {
+        await send(call, request.readable ? { data: NOTHING, text: decoder.write(data) } : { data, text: "" });
+      }
+    }),
+  };
+}
+
+function writeMethods(pipeline: RequestPipeline, calls: CallHandler): WriteMethods {
+  const { catalog } = pipeline;
+  return {
+    apply: calls.unary("apply", "mutating", async (context, request) => ({
+      results: await applyManifest(pipeline, context, request),
+    })),
     patch: calls.unary("patch", "mutating", async ({ caller }, request) => {
       const of = withSubresource(await objectTargetOf(catalog, request.object), request.subresource);
       const type = patchTypeOf(request.type);
@@ -114,19 +138,6 @@ export function manifestService(pipeline: RequestPipeline, calls: CallHandler): 
         }
       },
     ),
-    logs: calls.stream("logs", async ({ caller, signal }, call) => {
-      const { request } = call;
-      if (request.namespace === "") throw required("namespace");
-      if (request.pod === "") throw required("pod");
-      const of = { resource: PODS as Resource, namespace: request.namespace, name: request.pod };
-      const pieces = await pipeline.logs(caller, of, logQueryOf(request), signal);
-      // Chunks may split a character.
-      const decoder = new StringDecoder("utf8");
-      for await (const data of pieces) {
-        await send(call, request.readable ? { data: NOTHING, text: decoder.write(data) } : { data, text: "" });
-      }
-    }),
-    ...streamMethods(pipeline, calls),
     bindBatch: calls.unary("bindBatch", "mutating", async ({ caller }, request) => {
       const bindings = request.bindings.map(({ podUid, ...rest }) => ({ ...rest, uid: podUid }));
       const outcomes = await pipeline.bindAll(caller, bindings);
