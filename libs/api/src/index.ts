@@ -60,6 +60,7 @@ export type { IngressOptions, Rewrite } from "./ingress/options.ts";
 export { ANY_HOST, type CookieName, type HostPattern, type PlainPath, type UrlPath } from "./ingress/text.ts";
 export { indexRanges } from "./index-ranges.ts";
 export { NODE_SHUTTING_DOWN, isShuttingDown } from "./node-shutdown.ts";
+export { isPodTerminal } from "./pod-phase.ts";
 export * from "./priority.ts";
 export { accessValues } from "./rules/access-checks.ts";
 export { compileConditions, compilePolicy } from "./rules/admission-rules.ts";

@@ -1,4 +1,4 @@
-import { type Node, type Pod, keyOf } from "@trireme/api";
+import { type Node, type Pod, isPodTerminal, keyOf } from "@trireme/api";
 import { controllerUid, hostPortsOf } from "./pod-context.ts";
 import { addTo, amountsOf, podRequests, podRequestsForScoring } from "./resources.ts";
 import type { NodeState, Snapshot } from "./snapshot.ts";
@@ -47,10 +47,10 @@ export class ClusterState {
     const bound = pod.spec.nodeName !== undefined && pod.spec.nodeName !== "";
     const assumed = this.assumed.get(key);
     // The informer may still hold the pod as unbound while its binding is being written.
-    if (!bound && assumed !== undefined && assumed.metadata.uid === pod.metadata.uid && !isFinished(pod)) return;
+    if (!bound && assumed !== undefined && assumed.metadata.uid === pod.metadata.uid && !isPodTerminal(pod)) return;
     this.assumed.delete(key);
     this.removeFromNode(key);
-    if (bound && !isFinished(pod)) this.addToNode(key, pod, pod.spec.nodeName!);
+    if (bound && !isPodTerminal(pod)) this.addToNode(key, pod, pod.spec.nodeName!);
   }
 
   removePod(key: string): void {
@@ -140,10 +140,6 @@ function sumRequests(state: MutableNodeState): void {
     addTo(state.requested, podRequests(pod));
     addTo(state.requestedForScoring, podRequestsForScoring(pod));
   }
-}
-
-function isFinished(pod: Pod): boolean {
-  return pod.status?.phase === "Succeeded" || pod.status?.phase === "Failed";
 }
 
 function bump(counts: Map<string, number>, key: string, by: number): void {

@@ -6,6 +6,7 @@ import {
   type Pod,
   type Resource,
   apiVersionOf,
+  isPodTerminal,
   labelSelectorMatches,
 } from "@trireme/api";
 
@@ -67,12 +68,7 @@ export function claim<T extends KubeObject>(
 
 /** Whether a pod is neither finished nor terminating. */
 export function isActive(pod: Pod): boolean {
-  return !isFinished(pod) && pod.metadata.deletionTimestamp === undefined;
-}
-
-/** Whether all containers of a pod have terminated permanently. */
-export function isFinished(pod: Pod): boolean {
-  return pod.status?.phase === "Succeeded" || pod.status?.phase === "Failed";
+  return !isPodTerminal(pod) && pod.metadata.deletionTimestamp === undefined;
 }
 
 /** Whether a pod has the condition Ready. */

@@ -4,10 +4,11 @@ import {
   type Node,
   type Pod,
   type Service,
+  isPodTerminal,
   isUnicastIpv4,
   parseIpv4,
 } from "@trireme/api";
-import { isFinished, isLost, isReady } from "./ownership.ts";
+import { isLost, isReady } from "./ownership.ts";
 import type { EndpointGroup } from "./service-pods.ts";
 
 /** Input of {@link endpointGroups}. */
@@ -29,7 +30,7 @@ export function endpointGroups({ service, pods, nodeOf }: EndpointSources): Endp
     const address = parseIpv4(pod.status?.podIP);
     // Only IPv4 is supported, and the API rejects a slice with an invalid address. Finished pods have no endpoint; terminating ones
     // still serve open connections.
-    if (address === undefined || !isUnicastIpv4(address) || isFinished(pod)) continue;
+    if (address === undefined || !isUnicastIpv4(address) || isPodTerminal(pod)) continue;
     const ports = portsOf(service, pod);
     if (ports.length === 0 && (service.spec.ports?.length ?? 0) > 0) continue;
     const key = JSON.stringify(ports);

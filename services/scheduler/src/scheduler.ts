@@ -9,6 +9,7 @@ import {
   SELECTED_NODE,
   type StorageClass,
   apiVersionOf,
+  isPodTerminal,
   keyOf,
 } from "@trireme/api";
 import { type Clock, type Prng, type TriremeError, errorFrom } from "@trireme/base";
@@ -121,7 +122,7 @@ export class Scheduler {
 
   private onPod({ type, key, object, old }: Change<Pod>): void {
     const bound = (object.spec.nodeName ?? "") !== "";
-    if (type === "deleted" || isFinished(object)) {
+    if (type === "deleted" || isPodTerminal(object)) {
       this.state.removePod(key);
       this.queue.remove(key);
       if ((old?.spec.nodeName ?? object.spec.nodeName ?? "") !== "") this.clusterChanged();
@@ -346,12 +347,8 @@ function isSchedulable(pod: Pod): boolean {
     (pod.spec.schedulerName ?? SCHEDULER_NAME) === SCHEDULER_NAME &&
     (pod.spec.schedulingGates ?? []).length === 0 &&
     pod.metadata.deletionTimestamp === undefined &&
-    !isFinished(pod)
+    !isPodTerminal(pod)
   );
-}
-
-function isFinished(pod: Pod): boolean {
-  return pod.status?.phase === "Succeeded" || pod.status?.phase === "Failed";
 }
 
 /** Whether a node may now accept pods that it rejected before. Heartbeats in its status do not count. */

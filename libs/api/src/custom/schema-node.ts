@@ -36,10 +36,6 @@ export class SchemaNode {
     return this.source["x-kubernetes-preserve-unknown-fields"] ?? false;
   }
 
-  get embeddedResource(): boolean {
-    return this.source["x-kubernetes-embedded-resource"] ?? false;
-  }
-
   get properties(): ReadonlyMap<string, SchemaNode> {
     const { properties } = this.source;
     if (!properties) return NO_NODES;

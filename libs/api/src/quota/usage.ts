@@ -1,4 +1,5 @@
 /** Usage of objects under ResourceQuotas, as in Kubernetes' quota evaluators. The apiserver and the controller use it. */
+import { isPodTerminal } from "../pod-phase.ts";
 import type { PersistentVolumeClaim, Pod, Service } from "../kinds.ts";
 import { Quantity } from "../quantity.ts";
 import type { KubeObject, Resource } from "../resource.ts";
@@ -19,14 +20,10 @@ export function quotaUsage(resource: Pick<Resource, "group" | "resource">, objec
   const name = groupResource(resource);
   const usage = new Map([[`count/${name}`, ONE]]);
   if (PLAIN_NAMES.has(name)) usage.set(name, ONE);
-  if (name === "pods") return isOver(object as Pod) ? usage : addAmounts(usage, podUsage(object as Pod));
+  if (name === "pods") return isPodTerminal(object as Pod) ? usage : addAmounts(usage, podUsage(object as Pod));
   if (name === "services") return addAmounts(usage, serviceUsage(object as Service));
   if (name === "persistentvolumeclaims") return addAmounts(usage, claimUsage(object as PersistentVolumeClaim));
   return usage;
-}
-
-function isOver({ status }: Pod): boolean {
-  return status?.phase === "Succeeded" || status?.phase === "Failed";
 }
 
 /**

@@ -19,6 +19,7 @@ import {
   type Service,
   type StorageClass,
   describeClusterSettings,
+  formatIpv4,
 } from "@trireme/api";
 import type { Logger } from "@trireme/telemetry";
 import { APISERVER, PROXY_USER } from "../request/user.ts";
@@ -30,7 +31,7 @@ import { type OwnHost, markNodeAuthority, recordFirstServer } from "../trust/joi
 import type { RequestPipeline } from "../pipeline/pipeline.ts";
 import type { Caller } from "../request/request.ts";
 import { deepEqual } from "../registry/equality.ts";
-import { formatAddress, parseBlock } from "../registry/ipv4.ts";
+import { parseBlock } from "../registry/ipv4.ts";
 import type { ConsistentReads } from "../storage/consistent-reads.ts";
 import type { WatchCache } from "../storage/watch-cache.ts";
 
@@ -178,7 +179,7 @@ async function createOnce(
 }
 
 function kubernetesService(serviceCidr: string): Service {
-  const first = formatAddress(parseBlock(serviceCidr).first + 1);
+  const first = formatIpv4(parseBlock(serviceCidr).first + 1);
   return {
     metadata: { name: "kubernetes", namespace: "default", labels: { component: "apiserver", provider: "kubernetes" } },
     spec: {

@@ -7,6 +7,7 @@ import {
   type Resource,
   type Service,
   type ServicePort,
+  formatIpv4,
   invalidObject,
 } from "@trireme/api";
 import type { Compare, TxnOp } from "@trireme/store-client";
@@ -21,7 +22,7 @@ import {
   externalPorts,
   invalidAddress,
 } from "./external-addresses.ts";
-import { formatAddress, parseAddress } from "./ipv4.ts";
+import { parseAddress } from "./ipv4.ts";
 import type { Observed } from "./object-store.ts";
 
 /** Random attempts before a linear search. In a half full range, 32 consecutive misses have a probability of 1 in 4 billion. */
@@ -336,13 +337,13 @@ function addressFor(
     const address = parseAddress(given);
     const offset = address === undefined ? -1 : address - services.first;
     if (offset <= 0 || offset >= services.size - 1) {
-      const last = formatAddress(services.first + services.size - 1);
-      return invalid(`the provided IP is not in the valid range ${formatAddress(services.first)}-${last}`);
+      const last = formatIpv4(services.first + services.size - 1);
+      return invalid(`the provided IP is not in the valid range ${formatIpv4(services.first)}-${last}`);
     }
     return claims.isTaken(wanted) ? invalid("provided IP is already allocated") : given;
   }
   const band = Math.min(Math.max(MIN_STATIC_BAND, Math.floor(services.size / 16)), MAX_STATIC_BAND);
-  const text = (offset: number): string => formatAddress(services.first + offset);
+  const text = (offset: number): string => formatIpv4(services.first + offset);
   const dynamic = pick(claims, "serviceips", Math.min(band, services.size - 2), services.size - 2, text);
   const found = dynamic === "" ? pick(claims, "serviceips", 1, services.size - 2, text) : dynamic;
   if (found === "") throw new TriremeError("InternalError", "failed to allocate a serviceIP: range is full");
@@ -404,7 +405,7 @@ export function allocateNode(
   }
   const last = Math.floor(ranges.pods.size / NODE_BLOCK_SIZE);
   for (let i = 0; i < last; i++) {
-    const value = `${formatAddress(ranges.pods.first + i * NODE_BLOCK_SIZE)}/${NODE_BLOCK_BITS}`;
+    const value = `${formatIpv4(ranges.pods.first + i * NODE_BLOCK_SIZE)}/${NODE_BLOCK_BITS}`;
     if (!claims.isFree({ kind: "podcidrs", value })) continue;
     claims.take({ kind: "podcidrs", value });
     return { next: withBlock(next, value), preconditions: claims.preconditions, also: claims.also };

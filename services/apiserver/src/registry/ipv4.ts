@@ -1,4 +1,4 @@
-import { ipv4Number, parseIpv4 } from "@trireme/api";
+import { formatIpv4, ipv4Number, parseIpv4 } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
 
 export interface Block {
@@ -10,10 +10,6 @@ export interface Block {
 export function parseAddress(text: string): number | undefined {
   const address = parseIpv4(text);
   return address === undefined ? undefined : ipv4Number(address);
-}
-
-export function formatAddress(address: number): string {
-  return [24, 16, 8, 0].map((shift) => Math.floor(address / 2 ** shift) % 256).join(".");
 }
 
 /** Parses `10.96.0.0/16`. */
@@ -30,5 +26,5 @@ export function parseBlock(text: string): Block {
 
 /** Formats a block as `10.96.0.0/16`. */
 export function formatBlock({ first, size }: Block): string {
-  return `${formatAddress(first)}/${32 - Math.log2(size)}`;
+  return `${formatIpv4(first)}/${32 - Math.log2(size)}`;
 }

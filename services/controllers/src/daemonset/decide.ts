@@ -1,5 +1,5 @@
-import type { DaemonSet, DaemonSetStatus, Node, Pod } from "@trireme/api";
-import { byAge, claim, isFinished, isReady, msUntilAvailable, podFinishTime } from "../ownership.ts";
+import { type DaemonSet, type DaemonSetStatus, type Node, type Pod, isPodTerminal } from "@trireme/api";
+import { byAge, claim, isReady, msUntilAvailable, podFinishTime } from "../ownership.ts";
 import { REVISION_LABEL } from "../revisions.ts";
 import { fitOf, nodeOf } from "./node-fit.ts";
 
@@ -80,8 +80,8 @@ function nodePodsOf(observed: DaemonSetObserved, node: Node, pods: readonly Pod[
   const { name } = node.metadata;
   const fit = fitOf(daemonSet, node);
   const present = pods.filter(isPresent).toSorted(byAge);
-  const running = present.filter((pod) => !isFinished(pod));
-  const ended = present.filter(isFinished).map((pod) => ({ pod, since: now - podFinishTime(pod) }));
+  const running = present.filter((pod) => !isPodTerminal(pod));
+  const ended = present.filter(isPodTerminal).map((pod) => ({ pod, since: now - podFinishTime(pod) }));
   const toReplace = ended.filter(({ since }) => since >= REPLACE_FINISHED_AFTER_MS).map((one) => one.pod);
   const recentlyFinished = ended.filter(({ since }) => since < REPLACE_FINISHED_AFTER_MS).map(({ since }) => since);
   const [pod] = fit.shouldContinueRunning ? running : [];

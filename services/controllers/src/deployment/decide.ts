@@ -1,6 +1,13 @@
-import type { Deployment, DeploymentCondition, DeploymentStatus, Pod, ReplicaSet } from "@trireme/api";
+import {
+  type Deployment,
+  type DeploymentCondition,
+  type DeploymentStatus,
+  type Pod,
+  type ReplicaSet,
+  isPodTerminal,
+} from "@trireme/api";
 import { DEPLOYMENTS } from "@trireme/api";
-import { byAge, claim, controllerReference, isFinished } from "../ownership.ts";
+import { byAge, claim, controllerReference } from "../ownership.ts";
 import {
   REVISION,
   desiredReplicasOf,
@@ -97,7 +104,7 @@ function rollingUpdate(deployment: Deployment, newSet: ReplicaSet | undefined, o
 function recreate(observed: DeploymentObserved, newSet: ReplicaSet | undefined, old: readonly ReplicaSet[]): Plan {
   const { deployment } = observed;
   const stopped = old.map((set) => withReplicas(set, 0, deployment));
-  const oldPodsRun = old.some((set) => observed.podsOf(set).some((pod) => !isFinished(pod)));
+  const oldPodsRun = old.some((set) => observed.podsOf(set).some((pod) => !isPodTerminal(pod)));
   if (old.some((set) => replicasOf(set) > 0) || oldPodsRun) {
     // Two versions must never run concurrently: create the new set once the last old pod is gone.
     return { newSet, old: stopped, rolling: true };

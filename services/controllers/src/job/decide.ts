@@ -1,5 +1,5 @@
-import { type Job, type JobCondition, type JobStatus, type Pod, formatTime } from "@trireme/api";
-import { claim, isActive, isFinished, isReady, podFinishTime } from "../ownership.ts";
+import { type Job, type JobCondition, type JobStatus, type Pod, formatTime, isPodTerminal } from "@trireme/api";
+import { claim, isActive, isReady, podFinishTime } from "../ownership.ts";
 import { rankForDeletion } from "../replicaset/rank.ts";
 import { formatIndexes, parseIndexes } from "./indexes.ts";
 import { matchFailurePolicy, satisfiedRule } from "./policies.ts";
@@ -110,7 +110,7 @@ function countPods(job: Job, pods: readonly Pod[], isLost: (node: string) => boo
   return {
     active,
     ready: active.filter((pod) => isReady(pod) && !isLost(pod.spec.nodeName ?? "")).length,
-    terminating: pods.filter((pod) => !isFinished(pod) && pod.metadata.deletionTimestamp !== undefined).length,
+    terminating: pods.filter((pod) => !isPodTerminal(pod) && pod.metadata.deletionTimestamp !== undefined).length,
     succeeded: isIndexed(job) ? completed.size : Math.max(status?.succeeded ?? 0, succeeded.length),
     failed: Math.max(status?.failed ?? 0, failures.length),
     completed,

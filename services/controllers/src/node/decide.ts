@@ -5,9 +5,9 @@ import {
   type PodCondition,
   type Taint,
   formatTime,
+  isPodTerminal,
   isShuttingDown,
 } from "@trireme/api";
-import { isFinished } from "../ownership.ts";
 import { NOT_READY, UNREACHABLE, tolerationSeconds } from "./eviction.ts";
 
 const UNSCHEDULABLE = "node.kubernetes.io/unschedulable";
@@ -71,7 +71,7 @@ export function decideNode(observed: NodeObserved, now: number): NodeDecision {
 
   for (const pod of lost ? pods : []) {
     const condition = pod.status?.conditions?.find((one) => one.type === "Ready");
-    if (condition?.status !== "True" || isFinished(pod)) continue;
+    if (condition?.status !== "True" || isPodTerminal(pod)) continue;
     actions.push({ type: "unready", pod, condition: nodeNotReady(now) });
   }
 
@@ -134,7 +134,7 @@ function msUntilEviction(
   { massLoss, node, taintedSince, defaultTolerationSeconds }: NodeObserved,
   now: number,
 ): number | undefined {
-  if (isFinished(pod) || pod.metadata.deletionTimestamp !== undefined) return undefined;
+  if (isPodTerminal(pod) || pod.metadata.deletionTimestamp !== undefined) return undefined;
   let first: number | undefined;
   for (const taint of taints) {
     if (taint.effect !== "NoExecute") continue;

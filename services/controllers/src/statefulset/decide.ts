@@ -1,5 +1,5 @@
-import type { Pod, StatefulSet, StatefulSetStatus } from "@trireme/api";
-import { claim, controllerOf, isFinished, isReady, msUntilAvailable } from "../ownership.ts";
+import { type Pod, type StatefulSet, type StatefulSetStatus, isPodTerminal } from "@trireme/api";
+import { claim, controllerOf, isReady, msUntilAvailable } from "../ownership.ts";
 import { REVISION_LABEL } from "../revisions.ts";
 
 /** Maximum number of pods created or deleted per reconciliation, as in other Kubernetes controllers. */
@@ -49,7 +49,7 @@ export function decideStatefulSet(observed: StatefulSetObserved, now: number): S
     .flatMap((pod): Member[] => {
       const ordinal = ordinalOf(set, pod);
       if (ordinal === undefined) return [];
-      const isReporting = !isFinished(pod) && !isLost(pod.spec.nodeName ?? "");
+      const isReporting = !isPodTerminal(pod) && !isLost(pod.spec.nodeName ?? "");
       return [
         {
           ordinal,
@@ -93,7 +93,7 @@ function nextSteps(
     const member = byOrdinal.get(ordinal);
     if (member === undefined) {
       steps.push({ type: "create", ordinal, revision: ordinal < start + partition ? currentRevision : updateRevision });
-    } else if (isFinished(member.pod) && !member.isTerminating) steps.push({ type: "delete", pod: member.pod });
+    } else if (isPodTerminal(member.pod) && !member.isTerminating) steps.push({ type: "delete", pod: member.pod });
     if (isOrdered && !isHealthy(member)) {
       // Replace an outdated pod that is the only unhealthy one: otherwise a broken template would block its own fix.
       const isOnlyUnhealthy = members.every((other) => other === member || isHealthy(other));

@@ -1,5 +1,5 @@
-import type { EndpointSlice } from "@trireme/api";
-import { revisionOf, sliceKey } from "./drain-step.ts";
+import { type EndpointSlice, keyOf } from "@trireme/api";
+import { revisionOf } from "./drain-step.ts";
 
 /** Every change is repeated in all acknowledgements for this long, in case a message is lost. */
 const REPEAT_MS = 3000;
@@ -25,7 +25,7 @@ export class AppliedSlices {
     const changed: Record<string, number> = {};
     const next = new Map<string, Applied>();
     for (const slice of slices) {
-      const key = sliceKey(slice);
+      const key = keyOf(slice);
       const revision = revisionOf(slice);
       const before = this.slices.get(key);
       if (before?.revision === revision) {

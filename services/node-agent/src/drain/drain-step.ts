@@ -1,4 +1,4 @@
-import type { EndpointSlice } from "@trireme/api";
+import { type EndpointSlice, keyOf } from "@trireme/api";
 
 /** State of a pod's drain. Times are monotonic milliseconds. */
 export interface Drain {
@@ -84,7 +84,7 @@ function hasApplied(
 function revisionsOf(drain: Drain, slices: readonly EndpointSlice[]): Record<string, number | undefined> {
   const out: Record<string, number | undefined> = {};
   for (const slice of slices) {
-    const key = sliceKey(slice);
+    const key = keyOf(slice);
     const endpoint = slice.endpoints?.find((one) => one.targetRef?.uid === drain.uid);
     if (endpoint === undefined && !(key in drain.slices)) continue;
     // After a deletion `ready` does not matter: only `terminating` shows that the controller has observed it.
@@ -93,11 +93,6 @@ function revisionsOf(drain: Drain, slices: readonly EndpointSlice[]): Record<str
     out[key] = drain.slices[key] ?? (isServing ? undefined : revisionOf(slice));
   }
   return out;
-}
-
-/** Key of a slice in acknowledgements. */
-export function sliceKey(slice: EndpointSlice): string {
-  return `${slice.metadata.namespace ?? ""}/${slice.metadata.name}`;
 }
 
 export function revisionOf(slice: EndpointSlice): number {

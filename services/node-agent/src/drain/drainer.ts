@@ -1,4 +1,4 @@
-import { type EndpointSlice, type Node, type Pod, isNodeReady } from "@trireme/api";
+import { type EndpointSlice, type Node, type Pod, isNodeReady, keyOf } from "@trireme/api";
 import type { Clock } from "@trireme/base";
 import type { Ack, Bus } from "@trireme/bus";
 import { ackCodec, ackSubject, acksOfTopic, listen } from "@trireme/bus";
@@ -6,7 +6,7 @@ import type { Informer } from "@trireme/controller";
 import type { Logger, Registry } from "@trireme/telemetry";
 import type { AgentMetrics } from "../metrics.ts";
 import { AppliedSlices } from "./applied-slices.ts";
-import { type Drain, type ProxyState, STALE_AFTER_MS, drainStep, sliceKey, startDrain } from "./drain-step.ts";
+import { type Drain, type ProxyState, STALE_AFTER_MS, drainStep, startDrain } from "./drain-step.ts";
 import type { LeaseAcks } from "./lease-acks.ts";
 
 /** Bus topic of the proxies' acknowledgements. */
@@ -74,7 +74,7 @@ export class Drainer {
     this.stops.push(
       () => subscription.unsubscribe(),
       slices.onChange(({ type, object }) => {
-        if (type === "deleted") for (const { applied } of this.proxies.values()) applied.delete(sliceKey(object));
+        if (type === "deleted") for (const { applied } of this.proxies.values()) applied.delete(keyOf(object));
         this.review();
       }),
       nodes.onChange(({ type, object }) => {

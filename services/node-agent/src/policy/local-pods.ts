@@ -1,13 +1,9 @@
-import type { Ipv4, Pod } from "@trireme/api";
+import { type Ipv4, type Pod, isPodTerminal } from "@trireme/api";
 import { parseIpv4 } from "@trireme/api";
 
 /** Returns the address of a pod in the pod network, or undefined without one. Ended pods have released theirs. */
 export function podAddress(pod: Pod): Ipv4 | undefined {
-  return pod.spec.hostNetwork === true || hasEnded(pod) ? undefined : parseIpv4(pod.status?.podIP);
-}
-
-function hasEnded({ status }: Pod): boolean {
-  return status?.phase === "Succeeded" || status?.phase === "Failed";
+  return pod.spec.hostNetwork === true || isPodTerminal(pod) ? undefined : parseIpv4(pod.status?.podIP);
 }
 
 /** Returns the pods by address. On a conflict the newer pod wins: the older one has not been deleted yet. */
@@ -55,7 +51,7 @@ export class LocalPods {
 
   /** Returns the pods that exist in the API and have not ended. */
   running(current: readonly Pod[]): [Ipv4, Pod][] {
-    const uids = new Set(current.filter((pod) => !hasEnded(pod)).map(({ metadata }) => metadata.uid));
+    const uids = new Set(current.filter((pod) => !isPodTerminal(pod)).map(({ metadata }) => metadata.uid));
     return [...this.pods].filter(([, { metadata }]) => uids.has(metadata.uid));
   }
 }

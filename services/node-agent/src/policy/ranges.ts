@@ -1,4 +1,4 @@
-import type { IPBlock, Ipv4, NetworkPolicyPort } from "@trireme/api";
+import { type IPBlock, type Ipv4, type NetworkPolicyPort, formatIpv4 } from "@trireme/api";
 import { ipv4Number, parseIpv4, parsePort } from "@trireme/api";
 
 /** Numbers from `first` to `last`, inclusive. */
@@ -56,7 +56,7 @@ export function coversAll(ranges: readonly Range[]): boolean {
 
 /** Returns a range of addresses as nft writes it. */
 export function addressRange({ first, last }: Range): string {
-  return first === last ? dotted(first) : `${dotted(first)}-${dotted(last)}`;
+  return first === last ? formatIpv4(first) : `${formatIpv4(first)}-${formatIpv4(last)}`;
 }
 
 /** Returns the numbers of a port without a name, or undefined if they are invalid. Without a number all ports match. */
@@ -87,8 +87,4 @@ function without({ first, last }: Range, holes: readonly Range[]): Range[] {
   }
   if (next <= last) out.push({ first: next, last });
   return out;
-}
-
-function dotted(address: number): string {
-  return [24, 16, 8, 0].map((shift) => Math.floor(address / 2 ** shift) % 256).join(".");
 }
