@@ -1,9 +1,10 @@
 /**
- * `tri bench network`: requests of a pod to a pod of another node, through the rules of Services and NetworkPolicies and through
- * the proxy for Ingresses, as ratios to requests to the pod's own address. Each request has its own connection. Prints one JSON line for each path, with medians of
- * all rounds; ratios above 1 are better than the direct path. The client sends both kinds of requests in turn, so that
- * other load affects them equally. The node and the pods are network namespaces with the agent's Service proxy and
- * policies, without a cluster. Environment: TRIREME_BENCH_ROUNDS (9), TRIREME_BENCH_SECONDS (3) per measurement.
+ * `tri bench network`: requests of a pod to a pod of another node, through the rules of Services and NetworkPolicies
+ * and through the ingress proxy, as ratios to requests to the pod's own address. Each request has its own connection.
+ * Prints one JSON line for each path, with medians of all rounds; ratios above 1 are better than the direct path. The
+ * client sends both kinds of requests in turn, so that other load affects them equally. The node and the pods are
+ * network namespaces with the agent's Service proxy and policies, without a cluster. Environment: TRIREME_BENCH_ROUNDS
+ * (9), TRIREME_BENCH_SECONDS (3) per measurement.
  */
 import { type ChildProcess, execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";

@@ -1,4 +1,4 @@
-// Runs `etcdctl check perf` of Debian against the store.
+// Runs Debian's `etcdctl check perf` against the store.
 import { spawn } from "node:child_process";
 import { LoopbackStores } from "../bench/store/loopback.ts";
 import { expectAtMost } from "./report.ts";

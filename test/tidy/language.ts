@@ -41,7 +41,14 @@ const BANNED: readonly (readonly [pattern: RegExp, instead: string])[] = [
   [/\bstrangers?\b/i, "unauthenticated client, unauthorized client"],
   [/\bjudges?\b/i, "authorizer, authorizes"],
   [/\bmakes? (?:\w+ )?true\b/i, "reconciles"],
+  [/\/\*\* Limit of\b/, "Maximum number of, Maximum size of"],
+  [/\/\*\* Longest time\b/, "Timeout, Maximum time"],
+  [/\bin a circle\b/i, "in a cycle"],
   // Grammar.
+  [/\/\*\* Is (?:called|notified)\b/, "Called, Notified"],
+  [/\bfrom which on\b/i, "at which, above which"],
+  [/\b(?:is|has|uses?) (?:an)?other \w+ than\b/i, "differs from, other than"],
+  [/\bthe (?:message why|used fields)\b/i, "the reason why, the relevant fields"],
   [/\ballows? to\b/i, "allows reading, permits"],
   [
     /\bsome (?:hundred|thousand|ten thousand|dozens?|seconds|minutes|milliseconds|kilobytes)\b/i,

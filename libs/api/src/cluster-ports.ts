@@ -22,7 +22,7 @@ export const PRIVATE_SERVER_PORTS = [2379, 2380, 4222, 6222].map(tcp);
 /** Internal ports on nodes: the agent's gRPC API and the tunnels. Closed to pods. */
 export const PRIVATE_NODE_PORTS = [tcp(10_251), udp(VXLAN_PORT), udp(WIREGUARD_PORT)];
 
-/** TCP ports of nodes on which the proxy for Ingresses listens. Clients use the ports of its Service, 80 and 443. */
+/** TCP ports of nodes on which the ingress proxy listens. Clients use the ports of its Service, 80 and 443. */
 export const INGRESS_PORTS = { http: 10_880, https: 10_843 } as const;
 
 /** Ports for metrics and health that only servers have. */

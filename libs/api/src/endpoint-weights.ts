@@ -1,8 +1,8 @@
 import type { EndpointSlice, Service } from "./kinds.ts";
 
-/** Annotation of a Service. With the value `least-busy`, pods with a lower CPU usage get more connections. */
+/** Annotation on a Service. With the value `least-busy`, pods with a lower CPU usage get more connections. */
 export const LOAD_BALANCING = "trireme.dev/load-balancing";
-/** Annotation of an EndpointSlice with the weights of its endpoints, such as `10.244.1.2=100,10.244.2.2=40`. */
+/** Annotation on an EndpointSlice with the weights of its endpoints, such as `10.244.1.2=100,10.244.2.2=40`. */
 export const ENDPOINT_WEIGHTS = "trireme.dev/endpoint-weights";
 
 /** Default and maximum weight of an endpoint. */

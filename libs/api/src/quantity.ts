@@ -1,5 +1,5 @@
 /**
- * Resource quantities such as `250m`, `1.5Gi` or `1e3`, with exact arithmetic and the canonical form of Kubernetes
+ * Resource quantities such as `250m`, `1.5Gi` or `1e3`, with exact arithmetic and Kubernetes' canonical form
  * (apimachinery `pkg/api/resource`).
  */
 import { TriremeError } from "@trireme/base";

@@ -27,11 +27,11 @@ export function newestOf<T extends KubeObject>(objects: readonly T[]): T | undef
 export const LOCAL_PATH_PROVISIONER = "trireme.dev/local-path";
 /** Finalizer of local-path volumes. The agent removes it after the directory. */
 export const LOCAL_PATH_FINALIZER = "trireme.dev/local-path";
-/** Annotation of a Node: parent directory of its local-path volumes. */
+/** Annotation on a Node: parent directory of its local-path volumes. */
 export const LOCAL_PATH_ROOT = "trireme.dev/local-path-root";
-/** Label of a Node and of its local-path volumes: the node's name. */
+/** Label on a Node and of its local-path volumes: the node's name. */
 export const HOSTNAME_LABEL = "kubernetes.io/hostname";
-/** Annotation of a claim: the node that the scheduler selected for its first consumer. */
+/** Annotation on a claim: the node that the scheduler selected for its first consumer. */
 export const SELECTED_NODE = "volume.kubernetes.io/selected-node";
 /** Provisioner of classes whose volumes are created by an administrator. */
 export const NO_PROVISIONER = "kubernetes.io/no-provisioner";

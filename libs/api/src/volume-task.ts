@@ -1,25 +1,25 @@
 import type { PersistentVolume } from "./kinds.ts";
 import { parseTime } from "./time.ts";
 
-/** Annotation of a claim: any new value requests a backup. */
+/** Annotation on a claim: any new value requests a backup. */
 export const BACKUP_REQUEST = "backup.trireme.dev/request";
-/** Annotation of a claim: the snapshot that replaces the volume's content, or `latest`. Removed when it is restored. */
+/** Annotation on a claim: the snapshot that replaces the volume's content, or `latest`. Removed when it is restored. */
 export const RESTORE_REQUEST = "backup.trireme.dev/restore";
-/** Annotation of a claim: the node that its volume moves to. Removed when it has moved. */
+/** Annotation on a claim: the node that its volume moves to. Removed when it has moved. */
 export const MOVE_REQUEST = "trireme.dev/move-to";
 /**
- * Annotation of a claim while its volume moves, and of the new volume: the previous node, which deletes its directory
+ * Annotation on a claim while its volume moves, and of the new volume: the previous node, which deletes its directory
  * once the volume is restored.
  */
 export const MOVED_FROM = "trireme.dev/moved-from";
 
-/** Annotation of a volume: the task of its node's agent, written by the volume controller. */
+/** Annotation on a volume: the task of its node's agent, written by the volume controller. */
 export const VOLUME_TASK = "trireme.dev/volume-task";
-/** Annotation of a volume: the last completed task. */
+/** Annotation on a volume: the last completed task. */
 export const VOLUME_TASK_DONE = "trireme.dev/volume-task-done";
-/** Annotation of a volume: its newest snapshots, see {@link snapshotsOf}. */
+/** Annotation on a volume: its newest snapshots, see {@link snapshotsOf}. */
 export const SNAPSHOTS = "backup.trireme.dev/snapshots";
-/** Annotation of a volume that only administrators can write: a claim `NAMESPACE/NAME` whose snapshots it may restore. */
+/** Annotation on a volume that only administrators can write: a claim `NAMESPACE/NAME` whose snapshots it may restore. */
 export const RESTORE_SOURCE = "backup.trireme.dev/restore-source";
 
 /** Annotations that the agent of a volume's node writes. */

@@ -33,7 +33,7 @@ export interface Program {
   readonly type: Type;
   /** The variables of the environment that the expression uses. */
   readonly variables: ReadonlySet<string>;
-  /** The maximum cost of an evaluation, in the units of cel-go. Infinite if inputs have no limit. */
+  /** The maximum cost of an evaluation, in cel-go's units. Infinite if inputs have no limit. */
   readonly maxCost: number;
 }
 
@@ -55,7 +55,7 @@ export type Evaluation = { readonly cost: number } & (
   | { readonly error: string; readonly isExhausted: boolean }
 );
 
-/** Evaluates a program with the values of its variables. `budget` is its maximum cost, in the units of cel-go. */
+/** Evaluates a program with the values of its variables. `budget` is its maximum cost, in cel-go's units. */
 export function evaluate(program: Program, variables: ReadonlyMap<string, unknown>, budget: number): Evaluation {
   const evaluator = new Evaluator(variables, budget);
   try {

@@ -17,7 +17,7 @@ const LEASE_MS = 24 * 60 * 60 * 1000;
 const EMPTY = Buffer.alloc(0);
 
 /**
- * The blobs and image names of containerd, for images that do not come from a registry: CRI can only pull. Methods reject
+ * containerd's blobs and image names, for images that do not come from a registry: CRI can only pull. Methods reject
  * with a TriremeError.
  */
 export class ContentStore {

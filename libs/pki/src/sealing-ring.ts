@@ -77,7 +77,7 @@ export function parseSealingRing(text: string, source: string): SealingRing {
     if (secret.length !== KEY_BYTES || secret.toString("base64") !== key) {
       return refuse(`keys[${i}].key is not the base64 of ${KEY_BYTES} bytes`);
     }
-    if (id !== sealingKeyId(secret)) return refuse(`keys[${i}].key does not match its id: it was changed by hand`);
+    if (id !== sealingKeyId(secret)) return refuse(`keys[${i}].key does not match its id: it was modified`);
     return { id: sealingKeyId(secret), created, secret };
   });
   if (new Set(keys.map((one) => one.id)).size < keys.length) return refuse("it contains a duplicate key");

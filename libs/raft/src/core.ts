@@ -172,7 +172,7 @@ export class Core {
     this.vote = this.id;
   }
 
-  /** Appends an empty entry: entries of earlier terms are committed only by committing one of the own term (S4). */
+  /** Appends an empty entry: entries of earlier terms are committed only by committing one of the current term (S4). */
   becomeLeader(): void {
     assert(this.role === "candidate", "only a candidate can become leader");
     this.reset(this.term);

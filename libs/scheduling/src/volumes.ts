@@ -90,7 +90,7 @@ function isUsedByAnother(claim: string, { metadata }: Pod, nodes: Snapshot["node
   return false;
 }
 
-/** Annotation of a claim whose binding is complete: claim and volume reference each other. */
+/** Annotation on a claim whose binding is complete: claim and volume reference each other. */
 export const BIND_COMPLETED = "pv.kubernetes.io/bind-completed";
 
 export function isBound({ metadata, spec, status }: PersistentVolumeClaim): boolean {

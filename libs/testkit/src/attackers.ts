@@ -23,7 +23,7 @@ export interface Attack {
   stop(): void;
 }
 
-/** Streams per connection, below the limit of servers. */
+/** Streams per connection, below the server's limit. */
 const STREAMS_PER_CONNECTION = 200;
 
 /** Delay before a closed stream is opened again. */
@@ -35,7 +35,7 @@ const RETRY_MS = 1000;
  */
 const RECONNECT_MS = 5000;
 
-/** Streams or connections opened per turn of the event loop, so that several attacks start at the same time. */
+/** Streams or connections opened per event loop iteration, so that several attacks start at the same time. */
 const BATCH = 100;
 
 /** Opens all slots in batches. */

@@ -20,8 +20,8 @@ const VARZ: readonly (readonly [field: string, type: "counter" | "gauge", help: 
   ["out_bytes", "counter", "Bytes sent."],
   ["mem", "gauge", "Resident memory, bytes."],
   ["cpu", "gauge", "CPU usage, percent of one core."],
-  ["max_connections", "gauge", "Limit of connections."],
-  ["max_payload", "gauge", "Limit of a message's payload, bytes."],
+  ["max_connections", "gauge", "Maximum number of connections."],
+  ["max_payload", "gauge", "Maximum message payload in bytes."],
 ];
 
 /** The decoded response of `/varz`. */

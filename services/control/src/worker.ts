@@ -13,8 +13,8 @@ const HEALTHY_AFTER_MS = 30_000;
 const STOP_TIMEOUT_MS = 4000;
 
 /**
- * Limit of a worker's young generation (three semi-spaces). Node's default is 48 MB per thread; this limit saves 12 MB of 148 MB
- * on an idle control plane without measurable cost.
+ * Maximum size of a worker's young generation (three semi-spaces). Node's default is 48 MB per thread; this limit saves
+ * 12 MB of 148 MB on an idle control plane without measurable cost.
  */
 const YOUNG_GENERATION_MB = 6;
 

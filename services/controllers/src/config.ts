@@ -4,7 +4,7 @@ import { componentFlags } from "@trireme/controller";
 export const controllersFlags = {
   ...componentFlags,
   serviceCidr: flag.string({
-    help: "Address range of Services. Its tenth address is that of the cluster DNS.",
+    help: "Address range of Services. The cluster DNS uses its tenth address.",
     default: "10.96.0.0/16",
   }),
   defaultTolerationSeconds: flag.int({

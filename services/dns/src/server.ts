@@ -96,7 +96,7 @@ export class DnsServer {
           return;
         }
         const hasRoom = socket.write(withLength(await this.respond(query, bytes, "tcp", source)));
-        // One response in each turn of the event loop, and no further query before the client reads the response.
+        // One response in each event loop iteration, and no further query before the client reads the response.
         await (hasRoom ? nextTurn() : Promise.race([once(socket, "drain"), once(socket, "close")]));
       }
     };

@@ -22,7 +22,7 @@ export const agentFlags = {
     max: 64,
   }),
   shutdownFile: flag.string({
-    help: "While this file exists, the node terminates its pods and starts no others. Contains their time in seconds.",
+    help: "While this file exists, the node terminates its pods and starts no others. Contains their grace period in seconds.",
     optional: true,
   }),
   httpsPort: flag.int({ help: "Port of /healthz and /metrics.", default: 10_250, min: 1, max: 65_535 }),

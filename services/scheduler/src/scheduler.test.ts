@@ -153,7 +153,7 @@ class Fixture {
 
   async settle(ms = 0): Promise<void> {
     this.clock.advance(ms);
-    // Alternate between promises and turns of the event loop until nothing changes.
+    // Alternate between promises and event loop iterations until nothing changes.
     for (let i = 0; i < 20; i++) {
       await Promise.resolve();
       this.clock.advance(0);

@@ -150,7 +150,7 @@ export class Scheduler {
     this.scheduleSoon();
   }
 
-  /** Schedules pods in the next turn of the event loop, after events that arrive together. */
+  /** Schedules pods in the next event loop iteration, after events that arrive together. */
   private scheduleSoon(): void {
     if (!this.leading || this.cancelTurn !== undefined) return;
     this.cancelTurn = this.options.clock.after(0, () => {

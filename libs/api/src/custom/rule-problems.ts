@@ -26,7 +26,7 @@ interface Position {
   readonly uncorrelated?: string;
 }
 
-/** Reports rules that are invalid or too expensive, with the wording of Kubernetes. */
+/** Reports rules that are invalid or too expensive, with Kubernetes' wording. */
 export function checkRuleSources(root: JsonSchema, path: string, problems: Problems): void {
   const checker = new RuleChecker(problems);
   checker.check(root, path, { count: 1, isResource: true });

@@ -18,7 +18,7 @@ interface Position {
 const TYPES = ["array", "boolean", "integer", "number", "object", "string"];
 const INT_OR_STRING: readonly JsonSchema[] = [{ type: "integer" }, { type: "string" }];
 
-/** Reports why a schema is not structural, with the wording of Kubernetes. */
+/** Reports why a schema is not structural, with Kubernetes' wording. */
 export function checkStructural(schema: JsonSchema, path: string, problems: Problems): void {
   if (schema.nullable) problems.forbidden(`${path}.nullable`, "nullable cannot be true at the root");
   checkNode(schema, path, { level: "root", inMetadata: false }, problems);

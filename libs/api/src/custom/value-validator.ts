@@ -12,7 +12,7 @@ import { fieldSchemaOf } from "./schema-node.ts";
  */
 const MAX_STEPS = 1_000_000;
 
-/** Checks values against the validations of a schema, with the wording of Kubernetes. */
+/** Checks values against the validations of a schema, with Kubernetes' wording. */
 export class ValueValidator {
   private steps = 0;
   private readonly correlation: Correlation;

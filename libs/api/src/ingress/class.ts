@@ -3,7 +3,7 @@ import { newestOf } from "../storage-class.ts";
 
 /** `spec.controller` of the IngressClasses whose Ingresses the nodes' proxies serve. */
 export const INGRESS_CONTROLLER = "trireme.dev/ingress";
-/** Annotation of the IngressClass for Ingresses without a class. */
+/** Annotation on the IngressClass for Ingresses without a class. */
 export const IS_DEFAULT_INGRESS_CLASS = "ingressclass.kubernetes.io/is-default-class";
 /** The class of Ingresses before `spec.ingressClassName` existed. */
 export const INGRESS_CLASS_ANNOTATION = "kubernetes.io/ingress.class";

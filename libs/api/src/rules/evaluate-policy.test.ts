@@ -1,4 +1,4 @@
-/** Goal: admission policies have the results and messages of Kubernetes, within a budget. */
+/** Goal: admission policies have Kubernetes' results and messages, within a budget. */
 import { describe, expect, it } from "vitest";
 import type { ValidatingAdmissionPolicySpec } from "../kinds.ts";
 import { accessValues } from "./access-checks.ts";

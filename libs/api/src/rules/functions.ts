@@ -113,5 +113,5 @@ const FORMAT_FUNCTIONS: readonly Overload[] = [
   ),
 ];
 
-/** The functions of CEL that Kubernetes offers to all rules. */
+/** The CEL functions that Kubernetes provides to all rules. */
 export const RULE_FUNCTIONS = functionsWith([...delayed(10, QUANTITIES), ...FORMAT_FUNCTIONS]);

@@ -26,7 +26,7 @@ const STEP_COSTS = {
   optFlatMap: 0,
 };
 
-/** Estimates the maximum cost of an evaluation in the units of cel-go, from the maximum sizes of its variables. */
+/** Estimates the maximum cost of an evaluation in cel-go's units, from the maximum sizes of its variables. */
 export function estimateCost(node: Node): number {
   return estimate(node, new Map()).cost;
 }

@@ -1,5 +1,5 @@
 /**
- * Values of CEL as JavaScript values. An int is a bigint, a double a number. JSON objects and lists are used unchanged:
+ * CEL values as JavaScript values. An int is a bigint, a double a number. JSON objects and lists are used unchanged:
  * their numbers and strings get the declared type when they are read ({@link ../check/types.ts}).
  */
 export type Value =
@@ -158,7 +158,7 @@ function numberOf(value: unknown): bigint | number | undefined {
   return value instanceof Uint ? value.value : undefined;
 }
 
-/** Equality of CEL: numbers are equal across types, other values of different types are not. `spend` counts the work. */
+/** CEL equality: numbers are equal across types, other values of different types are not. `spend` counts the work. */
 export function equal(a: unknown, b: unknown, spend: (cost: number) => void): boolean {
   if (a === b) return true;
   if (typeof a === "string" || typeof b === "string") return false;

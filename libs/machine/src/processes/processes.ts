@@ -108,7 +108,7 @@ function nodeChildren(file: HostFile, host: Machine, programs: Programs): ChildS
   ];
 }
 
-/** The proxy for Ingresses. The agent writes its configuration once there are any. */
+/** The ingress proxy. The agent writes its configuration once there are any. */
 function ingress(host: Machine): ChildSpec {
   const dir = `${host.dir}/ingress`;
   const config = `${dir}/current/haproxy.cfg`;

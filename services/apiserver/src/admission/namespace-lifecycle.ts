@@ -12,7 +12,7 @@ export const namespaceLifecycle: AdmissionPlugin = {
   name: "NamespaceLifecycle",
   appliesTo: ({ resource, old }) => resource.namespaced && old === undefined,
   reads: ({ object }) => [{ resource: NAMESPACES as Resource, namespace: undefined, name: object.metadata.namespace! }],
-  // Before the object is validated: a missing namespace is the first error that a client should see.
+  // Runs before the object is validated: a missing namespace is the first error that a client should see.
   mutate(request) {
     checkNamespace(request);
     return request.object;

@@ -52,7 +52,7 @@ export function createAdmission(parts: AdmissionParts): Admission {
     podSecurity(auditPodSecurity),
     unenforced,
     validatingPolicies(parts),
-    // Last, since only admitted objects count.
+    // Runs last, since only admitted objects count.
     resourceQuota,
   ]);
 }

@@ -85,7 +85,7 @@ async function ensureAll(options: BootstrapOptions): Promise<void> {
   for (const name of SYSTEM_NAMESPACES) {
     await createOnce(pipeline, NAMESPACES as Resource, undefined, { metadata: { name } });
   }
-  // First, since machines may want to join immediately. Only the first server creates its own record; joins create all others.
+  // Created first, since machines may want to join immediately. Only the first server creates its own record; joins create all others.
   const hosts = await freshHosts(cache, reads);
   if (!hosts.some((host) => host.role === "server")) {
     await ensureEndpoints(pipeline, apiServers);
@@ -104,7 +104,7 @@ async function ensureAll(options: BootstrapOptions): Promise<void> {
     const object = extensionAuthentication(options.rootCa);
     await createOnce(pipeline, CONFIGMAPS as Resource, "kube-system", object);
   }
-  // Before the default roles, without which requests are rejected: all pods need these classes.
+  // Created before the default roles, without which requests are rejected: all pods need these classes.
   for (const priorityClass of SYSTEM_PRIORITY_CLASSES) {
     await createOnce(pipeline, PRIORITYCLASSES as Resource, undefined, priorityClass);
   }

@@ -14,7 +14,7 @@ import type { Caller } from "../request/request.ts";
 import type { CallAuthenticator } from "./call-authenticator.ts";
 import { toGrpcError } from "./errors.ts";
 
-/** Maximum time for a call's message to arrive, as for request bodies of REST. */
+/** Maximum time for a call's message to arrive, as for REST request bodies. */
 const MESSAGE_TIMEOUT_MS = 30_000;
 
 /** A client that reads nothing for this time is disconnected. */

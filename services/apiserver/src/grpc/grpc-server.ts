@@ -15,7 +15,7 @@ import { CallHandler, MANIFESTS } from "./call-handler.ts";
 /** Allowance for the other fields of a message with a maximum-size body. */
 const MAX_MESSAGE_BYTES = MAX_BODY_BYTES + 64 * 1024;
 
-/** Largest response. The default of 4 MiB is too small for lists of a thousand pods. */
+/** Maximum response size. The default of 4 MiB is too small for lists of a thousand pods. */
 const MAX_RESPONSE_BYTES = 64 * 1024 * 1024;
 
 /** Concurrent calls per connection, as for REST. */

@@ -6,7 +6,7 @@ import type { User } from "../request/user.ts";
 import { parseYaml } from "../yaml/yaml-thread.ts";
 import { repeatedJsonKeys } from "./json-keys.ts";
 
-/** Largest request body, as in Kubernetes. */
+/** Maximum request body size, as in Kubernetes. */
 export const MAX_BODY_BYTES = 3 * 1024 * 1024;
 
 /** Timeout for reading a body: enough for 3 MiB over a slow link. */

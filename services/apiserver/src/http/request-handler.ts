@@ -34,7 +34,7 @@ export const REQUEST_TIMEOUT_MS = 60_000;
 /** Timeout of unauthenticated requests: health probes take milliseconds. */
 const UNAUTHENTICATED_TIMEOUT_MS = 10_000;
 
-/** Largest body of an unauthenticated request. A join with the certificate requests of a machine has 4 KiB. */
+/** Maximum body size of an unauthenticated request. A join with the certificate requests of a machine has 4 KiB. */
 const MAX_UNAUTHENTICATED_BODY_BYTES = 64 * 1024;
 
 /** Maximum number of concurrent unauthenticated bodies. At the limit, the address with the most bodies loses its oldest one. */

@@ -14,7 +14,7 @@ const SYN_REPLY = 2;
 const RST_STREAM = 3;
 const FIN = 0x01;
 
-/** Longest buffered frame. Runtimes write about 10 KB at once. */
+/** Maximum size of a buffered frame. Runtimes write about 10 KB at once. */
 const MAX_HELD_BYTES = 1024 * 1024;
 
 /** The first protocol version whose error stream has a Status instead of text. */

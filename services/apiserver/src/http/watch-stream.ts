@@ -9,10 +9,10 @@ import { type Format, MEDIA_TYPES } from "./negotiation.ts";
 import { type Versions, isPlain, partialOf, tableOf } from "./rendering.ts";
 import { acceptWebSocket, offeredProtocols, sendMessages, wantsWebSocket } from "./web-socket.ts";
 
-/** Longest watch. Clients request 5 to 10 minutes and then reconnect. */
+/** Maximum watch duration. Clients request 5 to 10 minutes and then reconnect. */
 const MAX_WATCH_SECONDS = 3600;
 
-/** Annotation of the bookmark after the last initial event (`sendInitialEvents`). */
+/** Annotation on the bookmark after the last initial event (`sendInitialEvents`). */
 const INITIAL_END = { "k8s.io/initial-events-end": "true" };
 
 /** Streams a watch, over a WebSocket if the client requests it, until it disconnects, the timeout ends, or the session ends. */

@@ -11,7 +11,7 @@ const BASE64 = "base64.binary.k8s.io";
 /** Kubernetes' protocol that contains a bearer token, since browsers cannot set other headers of a WebSocket. */
 const TOKEN_PROTOCOL = "base64url.bearer.authorization.k8s.io.";
 
-/** Longest message of a client. Python's client sends the whole input of a command in one. */
+/** Maximum size of a client message. Python's client sends the whole input of a command in one. */
 const MAX_MESSAGE_BYTES = 16 * 1024 * 1024;
 
 /**

@@ -13,7 +13,7 @@ const PING = 6;
 const FIN = 0x01;
 const NO_HEADERS = Buffer.alloc(0);
 
-/** Longest accepted frame. Runtimes write about 10 KB at once. */
+/** Maximum frame size. Runtimes write about 10 KB at once. */
 const MAX_FRAME_BYTES = 1024 * 1024;
 
 /** RFC 1950: deflate with the smallest window and no dictionary. Precedes the first header block. */

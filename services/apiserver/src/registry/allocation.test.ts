@@ -168,7 +168,7 @@ describe("allocation", () => {
     await fixture.create({ ...podNamed("p"), spec } as KubeObject);
     const thief = service("s", { externalIPs: ["192.0.2.21"], ports: [{ port: 80 }] });
     thief.metadata.namespace = "b";
-    await expect(fixture.create(thief)).rejects.toThrow("TCP port 80 of it is a host port of a pod");
+    await expect(fixture.create(thief)).rejects.toThrow("TCP port 80 is in use as a pod's host port");
     await fixture.create(service("own", { externalIPs: ["192.0.2.21"], ports: [{ port: 80 }] }));
   });
 

@@ -311,7 +311,7 @@ function externalErrors(
     const error = reservedError(port, ranges);
     if (error !== undefined) errors.push(error);
     else if (isHostPort(port, wanted.value)) {
-      errors.push(invalidAddress(port, `${port.protocol} port ${port.port} of it is a host port of a pod`));
+      errors.push(invalidAddress(port, `${port.protocol} port ${port.port} is in use as a pod's host port`));
     } else if (claims.isTaken(wanted)) {
       errors.push(invalidAddress(port, `${port.protocol} port ${port.port} of it is already allocated to a Service`));
     }

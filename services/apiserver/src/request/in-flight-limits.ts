@@ -45,8 +45,8 @@ export const LEVELS: Readonly<Record<PriorityLevel, Bounds>> = {
 const RETRY_AFTER_SECONDS = 1;
 
 /**
- * Limits the requests in flight of REST and gRPC, per priority level and per user. Requests beyond a limit are rejected with 429
- * and `Retry-After`; there is no queue.
+ * Limits in-flight REST and gRPC requests, per priority level and per user. Requests beyond a limit are rejected with
+ * 429 and `Retry-After`; there is no queue.
  */
 export class InFlightLimits {
   private readonly held = new Map<string, number>();

@@ -1,8 +1,8 @@
 import { type User, flowOf } from "./user.ts";
 
 /**
- * Steps per user and turn of the event loop. A step starts a request or writes a slice of a response. 16 slices are 1 MiB, which
- * takes a few milliseconds to encrypt.
+ * Steps per user and event loop iteration. A step starts a request or writes a slice of a response. 16 slices are 1
+ * MiB, which takes a few milliseconds to encrypt.
  */
 const STEPS_PER_TURN = 16;
 

@@ -4,7 +4,7 @@ import { expect, it } from "vitest";
 import { ADMIN, startPipeline } from "../fixture.ts";
 import { TimeSlice } from "./time-slice.ts";
 
-/** A clock that advances with each reading. Its timers end in the next turn of the event loop. */
+/** A clock that advances with each reading. Its timers end in the next event loop iteration. */
 class SteppingClock implements Clock {
   step = 0;
   /** Durations of all timers. */

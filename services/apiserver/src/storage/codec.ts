@@ -13,7 +13,7 @@ export const SEALED = 1;
 const packr = new Packr({ useRecords: false });
 const unpackr = new Unpackr({ useRecords: false });
 
-/** Largest stored object. The store's limit for a request is 1.5 MiB, as in etcd. */
+/** Maximum size of a stored object. The store's limit for a request is 1.5 MiB, as in etcd. */
 export const MAX_OBJECT_BYTES = 1_400_000;
 
 /** Encodes an object for the store, without its resourceVersion: that is the revision of the write. */

@@ -38,7 +38,7 @@ export async function restoreServers(plan: ClusterPlan, backup: Unpacked, progra
   for (const node of plan.nodes) if (!hasSameCa(node, backup)) await resetNode(plan, node);
   // The old release's certificates are replaced by new ones from the servers' CA.
   if (isLegacy(plan)) rmSync(`${plan.dir}/pki`, { recursive: true });
-  // Before anything starts, because a supervisor exits without its spec.
+  // Written before anything starts, because a supervisor exits without its spec.
   await createIdentities(plan);
   prepareHosts(plan, programs);
 }

@@ -85,7 +85,7 @@ export function shutdownCommand(): Command {
     .description("terminate the pods of this machine before it is powered off")
     .addOption(dataDirOption())
     .addOption(cgroupOption())
-    .option("--timeout <seconds>", "time for all pods", String(SHUTDOWN_SECONDS))
+    .option("--timeout <seconds>", "total grace period for all pods", String(SHUTDOWN_SECONDS))
     .addHelpText("after", SHUTDOWN_HELP)
     .action(async (options: MachineOptions & { readonly timeout: string }) => {
       const seconds = Number(options.timeout);

@@ -53,7 +53,7 @@ export function volumeCommand(): Command {
   add(
     new Command("move")
       .description("back up a volume and restore it on another node")
-      .requiredOption("--to <node>", "the other node"),
+      .requiredOption("--to <node>", "the destination node"),
     ({ to }) => ({ [MOVE_REQUEST]: to }),
   );
   return command;

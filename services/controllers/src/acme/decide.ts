@@ -1,6 +1,6 @@
 import type { IngressPlan, Secret } from "@trireme/api";
 
-/** Annotation of the Secrets that this controller writes: the issuer's directory. It never replaces those of users. */
+/** Annotation on the Secrets that this controller writes: the issuer's directory. It never replaces user-managed Secrets. */
 export const ISSUED = "trireme.dev/acme";
 
 /** A Secret that needs a certificate for these hosts. */

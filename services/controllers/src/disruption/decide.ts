@@ -40,7 +40,7 @@ export interface DisruptionDecision {
   readonly requeueAfterMs: number | undefined;
 }
 
-/** Computes how many pods of a budget may be evicted, by the rules of Kubernetes. */
+/** Computes how many pods of a budget may be evicted, by Kubernetes' rules. */
 export function decideDisruptions(observed: DisruptionObserved, now: number): DisruptionDecision {
   const { budget, pods, isLost } = observed;
   const events: DisruptionEvent[] = [];

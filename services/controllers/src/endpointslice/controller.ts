@@ -30,7 +30,7 @@ const WEIGHING_MS = 10_000;
 
 type Desired = Omit<EndpointSliceObserved, "slices">;
 
-/** Maintains the EndpointSlices of Services with a selector, and those that mirror Endpoints of users. */
+/** Maintains the EndpointSlices of Services with a selector, and those that mirror user-managed Endpoints. */
 export class EndpointSliceController implements ReconcilerSpec {
   readonly name = "endpointslice";
   readonly workers = 8;

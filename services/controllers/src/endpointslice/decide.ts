@@ -75,7 +75,7 @@ export function decideEndpointSlices({ owner, groups, slices }: EndpointSliceObs
     }
     missing.push(...rest.map((endpoints) => ({ ports: group.ports, endpoints })));
   }
-  // Reuse unneeded slices for missing content, so that endpoints are available at all times.
+  // Reuse obsolete slices for new endpoints, so that endpoints are available at all times.
   const [...spare] = unused;
   for (const content of missing.splice(0, spare.length)) {
     const slice = spare.shift()!;

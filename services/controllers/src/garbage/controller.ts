@@ -182,7 +182,7 @@ export class GarbageCollector implements ReconcilerSpec {
     return waits === true && owner.blockOwnerDeletion === true ? "waiting" : "solid";
   }
 
-  /** Reports an owner reference across namespaces, with the event of Kubernetes. */
+  /** Reports an owner reference across namespaces, with the same event as Kubernetes. */
   private reportNamespace({ apiVersion, kind, name, uid }: OwnerReference, dependent: KubeObject): void {
     const { namespace = "" } = dependent.metadata;
     const owner = `[${apiVersion}/${kind}, namespace: ${namespace}, name: ${name}, uid: ${uid}]`;

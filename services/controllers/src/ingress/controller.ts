@@ -33,7 +33,7 @@ export interface IngressInformers {
 }
 
 /**
- * Maintains the Service of the proxies for Ingresses while there are any, publishes its addresses in their status, and
+ * Maintains the Service of the ingress proxies while there are any, publishes its addresses in their status, and
  * reports their faults. The agents configure the proxies.
  */
 export class IngressController implements ReconcilerSpec {

@@ -8,7 +8,7 @@ import type {
 } from "@trireme/api";
 import type { EventSpec } from "../context.ts";
 
-/** Annotation of a volume: the provisioner that created it. */
+/** Annotation on a volume: the provisioner that created it. */
 export const PROVISIONED_BY = "pv.kubernetes.io/provisioned-by";
 
 /** Observed state of a claim, including all writes of the controller. */

@@ -98,7 +98,7 @@ function bindByName({ claim, volumes }: ClaimObserved): ClaimDecision {
     return { ...pending, event: { type: "Warning", reason: "FailedBinding", message } };
   }
   if (!volumeSatisfies(claim, volume)) {
-    const message = `Cannot bind to requested volume "${volume.metadata.name}": requested PV is too small or of another access mode or volume mode`;
+    const message = `Cannot bind to requested volume "${volume.metadata.name}": requested PV is too small or has a different access mode or volume mode`;
     return { ...pending, event: { type: "Warning", reason: "VolumeMismatch", message } };
   }
   return bindTo(claim, volume);

@@ -9,8 +9,8 @@ import { ignoring } from "../parallel.ts";
 import { countUsage, mayCount, releasesQuota } from "./decide.ts";
 
 /**
- * Delay of the second count after new limits are in force. It includes the objects that were created during the first one, when no
- * server charged them.
+ * Delay before usage is recounted after new limits take effect. The recount includes objects that were created,
+ * uncharged, during the first count.
  */
 const RECOUNT_MS = 2_000;
 

@@ -26,7 +26,7 @@ import {
 import { claimsOf, ownersOf, volumesOf } from "./claims.ts";
 import { decideStatefulSet, ordinalOf, rangeOf } from "./decide.ts";
 
-/** Label of a StatefulSet's ControllerRevision. */
+/** Label on a StatefulSet's ControllerRevision. */
 const HASH_LABEL = "controller.kubernetes.io/hash";
 
 /** Runs the pods of each StatefulSet, with stable names and claims. */

@@ -5,7 +5,7 @@ import type { RuntimeIndex } from "../pods/runtime-index.ts";
 
 /** Annotations of pods: commands that run in a container before and after its volumes are saved. */
 const COMMANDS = { pre: "backup.trireme.dev/pre-command", post: "backup.trireme.dev/post-command" } as const;
-/** Annotation of a pod: the container of the commands. Default: the first one. */
+/** Annotation on a pod: the container of the commands. Default: the first one. */
 const CONTAINER = "backup.trireme.dev/container";
 
 const TIMEOUT_SECONDS = 600;

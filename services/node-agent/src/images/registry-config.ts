@@ -1,4 +1,4 @@
-/** Configures the registries of containerd (`certs.d/HOST/hosts.toml`), which reads it at each pull. */
+/** Configures containerd's registries (`certs.d/HOST/hosts.toml`). containerd reads the files at each pull. */
 import { X509Certificate } from "node:crypto";
 import { existsSync, mkdirSync, readFileSync, readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";

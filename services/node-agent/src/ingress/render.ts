@@ -48,7 +48,7 @@ const LIMITS = ["mworker-max-reloads 32", "hard-stop-after 1h"];
 /**
  * Renders haproxy's files. The first certificate is the one for hosts without a certificate. Pure.
  *
- * Text of users is in the plan only as types whose parsers exclude all characters with a meaning in these files.
+ * User input reaches the plan only through parsers that reject haproxy's special characters.
  */
 export function proxyFiles(
   plan: IngressPlan,

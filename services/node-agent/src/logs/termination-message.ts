@@ -1,7 +1,7 @@
 import { terminationFile } from "../pods/termination-file.ts";
 import { readLog } from "./log-reader.ts";
 
-/** Limits of a termination message that is read from the log, as in kubelet. */
+/** Size limits for a termination message that is read from the log, as in kubelet. */
 const LINES = 80;
 const BYTES = 2048;
 

@@ -30,7 +30,7 @@ export class Tunnels {
     const { address } = this;
     const { tunnel } = paths;
     if (tunnel === undefined || address === undefined) return;
-    // Before the device exists, so that it never accepts other packets.
+    // Applied before the device exists, so that it never accepts other packets.
     await this.updateFilter(renderTunnelFilter(paths, address));
     const present = links.find(({ name }) => name === tunnel.device);
     const commands = deviceCommands(tunnel, address, present);

@@ -9,7 +9,7 @@ export interface MachineFacts {
   readonly address: string;
   /** Public key of the node's WireGuard device. */
   readonly wireguardKey: WireguardKey;
-  /** Parent directory of volumes of the class local-path. */
+  /** Parent directory of local-path volumes. */
   readonly localPathRoot: string;
   readonly cpus: number;
   readonly memoryBytes: number;

@@ -13,7 +13,7 @@ export interface EnvironmentSources {
   readonly podIP: string;
   /** Variables for Services. The container's own variables override them. */
   readonly services: ReadonlyMap<string, string>;
-  /** Limits of containers without limits. */
+  /** Default limits for containers that set none. */
   readonly allocatable: { readonly cpuMilli: number; readonly memoryBytes: number };
   /** Returns undefined if the object does not exist. */
   config(kind: "ConfigMap" | "Secret", name: string): KeyValues | undefined;

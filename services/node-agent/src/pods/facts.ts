@@ -14,7 +14,7 @@ export interface ContainerFact {
   readonly exitCode: number;
   readonly reason: string;
   readonly message: string;
-  /** The image in the container's spec at its creation; empty for containers of older releases. */
+  /** The image in the container's spec at its creation; empty for containers from older releases. */
   readonly image: string;
   readonly imageRef: string;
   /** Crash backoff step before this instance; stored in a container annotation. */

@@ -10,7 +10,7 @@ export function podCgroup(parent: string, uid: string): string {
   return `${parent}/${PREFIX}${uid}`;
 }
 
-/** Returns the possible paths of a container's cgroup. Pods of older releases have no cgroup of their own. */
+/** Returns the possible paths of a container's cgroup. Pods from older releases have no cgroup of their own. */
 export function containerCgroups(parent: string, uid: string, id: string): readonly string[] {
   return [`${podCgroup(parent, uid)}/${id}`, `${parent}/${id}`];
 }

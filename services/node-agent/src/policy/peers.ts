@@ -3,7 +3,7 @@ import { type Labels, labelSelectorMatches, parsePort } from "@trireme/api";
 
 /** The cluster DNS runs on the nodes. Policies select it like the pods that run it in other clusters. */
 export const DNS = { namespace: "kube-system", labels: { "k8s-app": "kube-dns" } } as const;
-/** The proxy for Ingresses also runs on the nodes, and sends requests to pods of all nodes. */
+/** The ingress proxy also runs on the nodes, and sends requests to pods of all nodes. */
 export const INGRESS = { namespace: "kube-system", labels: { "app.kubernetes.io/name": "ingress" } } as const;
 
 /** Addresses of pods with the same namespace and labels. A selector is evaluated once for all of them. */

@@ -12,7 +12,7 @@ export interface PolicyState {
   readonly peers: ReadonlyMap<Ipv4, Pod>;
   /** The pods of this node. */
   readonly local: ReadonlyMap<Ipv4, Pod>;
-  /** Addresses of the nodes, which run the cluster DNS and the proxies for Ingresses. */
+  /** Addresses of the nodes, which run the cluster DNS and the ingress proxies. */
   readonly nodes: readonly Ipv4[];
   /** Address of each node's connections through a tunnel, by the node's address. */
   readonly tunnelSources: ReadonlyMap<Ipv4, Ipv4>;

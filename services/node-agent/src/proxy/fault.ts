@@ -5,7 +5,7 @@ import type { EventRecorder } from "@trireme/controller";
 /** Reports an invalid part of an object that the proxy ignores. */
 export type Report = (object: Service | EndpointSlice, reason: string, message: string) => void;
 
-/** Limits of reported faults per update, since users can cause any number. */
+/** Limits on reported faults per update, since users can cause any number. */
 const MAX_FAULTS_OF_OBJECT = 3;
 const MAX_FAULTS = 1000;
 

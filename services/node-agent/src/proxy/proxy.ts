@@ -35,9 +35,9 @@ export interface ServiceProxyOptions {
   readonly services: { list(): readonly Service[] };
   readonly slices: { list(): readonly EndpointSlice[] };
   readonly network: () => NodeNetwork;
-  /** Sends the same endpoints to the proxy for Ingresses. */
+  /** Sends the same endpoints to the ingress proxy. */
   readonly ingress: Pick<IngressProxy, "applyEndpoints">;
-  /** Notified of the slices that the kernel's rules and the proxy for Ingresses contain. */
+  /** Notified of the slices that the kernel's rules and the ingress proxy contain. */
   readonly drainer: Pick<Drainer, "applied">;
   /** Records Warning events about objects with invalid parts. */
   readonly events: Pick<EventRecorder, "warning">;

@@ -180,9 +180,8 @@ function filters(): [string, NftChain][] {
 }
 
 /**
- * Returns the chain that drops the responses to connection attempts while the proxy for Ingresses restarts. Clients
- * repeat the attempt after a second, instead of failing. Only the reset of a SYN has the sequence number 0 (RFC 9293,
- * 3.5.2).
+ * Returns the chain that drops the responses to connection attempts while the ingress proxy restarts. Clients repeat
+ * the attempt after a second, instead of failing. Only the reset of a SYN has the sequence number 0 (RFC 9293, 3.5.2).
  */
 function ingressRestarts(): [string, NftChain] {
   const refusal = "tcp flags & (fin | syn | rst | ack) == rst | ack tcp sequence 0";
@@ -196,7 +195,7 @@ function translations({ podCidr }: NodeNetwork): [string, NftChain][] {
   const spoofed = `iifname "${BRIDGE}" ip saddr != ${podCidr} drop`;
   return [
     ...(podCidr === undefined ? [] : [baseChain("sources", "filter hook prerouting priority raw", spoofed)]),
-    // Before the host ports of the CNI plugin (-100).
+    // Runs before the CNI plugin's host port rules (-100).
     baseChain("nat-prerouting", "nat hook prerouting priority -101", "jump services"),
     baseChain("nat-output", "nat hook output priority -101", "jump services"),
     baseChain(

@@ -30,7 +30,7 @@ export interface PortRule {
 
 type ClusterIPs = Pick<ReadonlySet<string>, "has">;
 
-/** Label of a slice with the name of its Service. */
+/** Label on a slice with the name of its Service. */
 export const SERVICE_NAME = "kubernetes.io/service-name";
 
 const PROTOCOLS: Readonly<Record<string, Protocol>> = { TCP: "tcp", UDP: "udp", SCTP: "sctp" };
@@ -153,7 +153,7 @@ function byAge(services: readonly Service[]): Service[] {
     .map(({ service }) => service);
 }
 
-/** Assigns addresses and ports to Services. The API validates them as well, but not for objects of older releases. */
+/** Assigns addresses and ports to Services. The API validates them as well, but not for objects from older releases. */
 class Claims {
   private readonly taken = new Set<string>();
   private readonly clusterIPs: ClusterIPs;

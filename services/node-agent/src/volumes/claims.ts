@@ -58,7 +58,7 @@ export class ApiClaimSource implements ClaimSource {
   }
 }
 
-/** Returns the directory of a volume of the class local-path; undefined for volumes of other classes and nodes. */
+/** Returns the directory of a local-path volume; undefined for volumes of other classes and nodes. */
 export function localPathOf(volume: PersistentVolume, root: string, node: string): string | undefined {
   const { name, annotations, labels } = volume.metadata;
   if (annotations?.["pv.kubernetes.io/provisioned-by"] !== LOCAL_PATH_PROVISIONER) return undefined;

@@ -53,7 +53,7 @@ async function giveTree(directory: FileHandle, gid: number, readOnly: boolean, l
       await child.close();
     }
   }
-  // Last, so that OnRootMismatch does not skip an interrupted change.
+  // Changed last, so that OnRootMismatch does not skip an interrupted change.
   await give(directory, gid, readOnly);
 }
 

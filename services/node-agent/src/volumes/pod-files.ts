@@ -27,7 +27,7 @@ export function hostsFile(pod: Pod, ip: string, clusterDomain: string, nodeHosts
   return `${lines.join("\n")}\n`;
 }
 
-/** Whether a string has no whitespace. Pods of older releases may have invalid names. */
+/** Whether a string has no whitespace. Pods from older releases may have invalid names. */
 const isWord = (text: string): boolean => /^[!-~]+$/.test(text);
 
 /** Content of a resolv.conf. */

@@ -54,7 +54,7 @@ export interface VolumesOptions {
   readonly tokens: TokenSource;
   /** Name of the node. */
   readonly node: string;
-  /** Parent of the volumes of the class local-path. */
+  /** Parent of the local-path volumes. */
   readonly localPathRoot: string;
 }
 

@@ -8,7 +8,7 @@ import { hashFrames } from "../snapshot/state-hash.ts";
 /** Hashes kept, one per compaction. A member that lags slightly is compared at an earlier compaction. */
 const KEPT_HASHES = 10;
 
-/** Attempts of the check at startup, and the delay between them; the other members may be starting too. */
+/** Number of startup check attempts, and the delay between them; the other members may be starting too. */
 const START_ROUNDS = 10;
 const START_RETRY_MS = 1000;
 

@@ -111,7 +111,7 @@ export class Proposer {
     schedule();
   }
 
-  /** Proposes a request again that `refusing` did not append: at once if the new leader is known, else with the queue. */
+  /** Proposes a request again after `refusing` rejected it: immediately if the new leader is known, otherwise through the queue. */
   private refused(queued: Queued, refusing: NodeId, overloaded: boolean): void {
     const { proposals, leader } = this.options;
     if (overloaded) proposals.reject(queued.counter, serverError("tooManyRequests"));

@@ -96,7 +96,7 @@ export function claimsProblem(
   of: { readonly issuer: string; readonly audiences: readonly string[]; readonly nowMs: number },
 ): string | undefined {
   const now = of.nowMs / 1000;
-  if (claims.iss !== of.issuer) return "the token has another issuer";
+  if (claims.iss !== of.issuer) return "the token has an unexpected issuer";
   if (claims.exp <= now) return "the token has expired";
   if (claims.nbf > now + SKEW_SECONDS) return "the token is not valid yet";
   if (!claims.aud.some((one) => of.audiences.includes(one))) return "the token is for another audience";

@@ -10,7 +10,7 @@ const ALGORITHM = "ES256";
 const ENCODING = "ieee-p1363";
 const SIGNATURE_BYTES = 64;
 
-/** Longest accepted token. Issued tokens have about 1 KiB. */
+/** Maximum token length. Issued tokens have about 1 KiB. */
 const MAX_TOKEN_LENGTH = 16 * 1024;
 
 /** Maximum number of cached tokens per key. Each active ServiceAccount or pod uses one. */

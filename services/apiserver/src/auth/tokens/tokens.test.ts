@@ -139,7 +139,7 @@ describe("rejected tokens (A6)", () => {
     expect(await reason(token)).toBe("the token is for another audience");
     expect(await review(token, ["vault", "other"])).toMatchObject({ authenticated: true, audiences: ["vault"] });
     expect(await reason(signToken(KEYS.signing, { ...claimsOf(token), iss: "https://elsewhere" }), ["vault"])).toBe(
-      "the token has another issuer",
+      "the token has an unexpected issuer",
     );
   });
 

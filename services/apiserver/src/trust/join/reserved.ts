@@ -16,7 +16,7 @@ const block = (first: string, bits: number, what: string): Reserved["blocks"][nu
 
 /** Addresses that cannot identify a machine (RFC 6890). */
 const SPECIAL = [
-  block("0.0.0.0", 8, "not an address of a machine"),
+  block("0.0.0.0", 8, "not a host address"),
   block("127.0.0.0", 8, "a loopback address"),
   block("169.254.0.0", 16, "a link-local address"),
   block("224.0.0.0", 4, "a multicast address"),

@@ -100,7 +100,7 @@ describe("a key ring", () => {
     ['{"version":1,"keys":[{"id":"x","created":"t","key":"AAAA"}]}', "not the base64 of 32 bytes"],
     [
       `{"version":1,"keys":[{"id":"x","created":"t","key":"${Buffer.alloc(32).toString("base64")}"}]}`,
-      "changed by hand",
+      "was modified",
     ],
   ])("that is invalid is rejected: %s", (text, reason) => {
     expect(() => parseSealingRing(text, "/pki/sealing.json")).toThrow(reason);
