@@ -59,9 +59,10 @@ const BANNED: readonly (readonly [pattern: RegExp, instead: string])[] = [
 /** Reports banned words. */
 export function checkLanguage(file: RepoFile): Violation[] {
   if (EXEMPT.some((start) => file.path.startsWith(start))) return [];
+  const present = BANNED.filter(([pattern]) => pattern.test(file.text));
   const out: Violation[] = [];
   for (const [at, line] of file.text.split("\n").entries()) {
-    for (const [pattern, instead] of BANNED) {
+    for (const [pattern, instead] of present) {
       const found = pattern.exec(line);
       if (found === null) continue;
       const message = `line ${at + 1}: "${found[0]}": use ${instead}`;
