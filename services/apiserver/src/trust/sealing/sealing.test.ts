@@ -98,10 +98,7 @@ describe("a key ring", () => {
     ['{"version":2,"keys":[]}', "version 2"],
     ['{"version":1,"keys":[]}', "no keys"],
     ['{"version":1,"keys":[{"id":"x","created":"t","key":"AAAA"}]}', "not the base64 of 32 bytes"],
-    [
-      `{"version":1,"keys":[{"id":"x","created":"t","key":"${Buffer.alloc(32).toString("base64")}"}]}`,
-      "was modified",
-    ],
+    [`{"version":1,"keys":[{"id":"x","created":"t","key":"${Buffer.alloc(32).toString("base64")}"}]}`, "was modified"],
   ])("that is invalid is rejected: %s", (text, reason) => {
     expect(() => parseSealingRing(text, "/pki/sealing.json")).toThrow(reason);
     expect(() => parseSealingRing(text, "/pki/sealing.json")).toThrow("/pki/sealing.json");
