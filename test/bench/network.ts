@@ -1,9 +1,10 @@
 /**
- * `tri bench network`: requests of a pod to a pod of another node, through the rules of Services and NetworkPolicies and through
- * the proxy for Ingresses, as ratios to requests to the pod's own address. Each request has its own connection. Prints one JSON line for each path, with medians of
- * all rounds; ratios above 1 are better than the direct path. The client sends both kinds of requests in turn, so that
- * other load affects them equally. The node and the pods are network namespaces with the agent's Service proxy and
- * policies, without a cluster. Environment: TRIREME_BENCH_ROUNDS (9), TRIREME_BENCH_SECONDS (3) per measurement.
+ * `tri bench network`: requests of a pod to a pod of another node, through the rules of Services and NetworkPolicies
+ * and through the ingress proxy, as ratios to requests to the pod's own address. Each request has its own connection.
+ * Prints one JSON line for each path, with medians of all rounds; ratios above 1 are better than the direct path. The
+ * client sends both kinds of requests in turn, so that other load affects them equally. The node and the pods are
+ * network namespaces with the agent's Service proxy and policies, without a cluster. Environment: TRIREME_BENCH_ROUNDS
+ * (9), TRIREME_BENCH_SECONDS (3) per measurement.
  */
 import { type ChildProcess, execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
@@ -36,7 +37,7 @@ const SERVER_PORT = 9000;
  */
 const DIRECT_PORT = 9001;
 /**
- * Addresses of the client. For the policies, each is a pod in a namespace of its own: without policies, with one of many,
+ * Addresses of the client. For the policies, each is a pod in a separate namespace: without policies, with one of many,
  * and with all of them.
  */
 const CLIENTS = { open: "10.244.1.3", isolated: "10.244.1.4", crowded: "10.244.1.5" } as const;
@@ -170,7 +171,7 @@ try {
   await createNetwork();
   await lineOf(start("server", PEER, "serve", String(SERVER_PORT), String(DIRECT_PORT)));
   await createRules();
-  // Shows the error of the measurement.
+  // Control run, which shows the measurement error.
   await compare("direct", CLIENTS.open, SERVER, SERVER_PORT);
   await compare("cluster IP", CLIENTS.open, "10.96.1.7", 87);
   await compare("node port", CLIENTS.open, NODE, 30_007);

@@ -67,6 +67,7 @@ export {
 } from "./ingress/text.ts";
 export { indexRanges } from "./index-ranges.ts";
 export { NODE_SHUTTING_DOWN, isShuttingDown } from "./node-shutdown.ts";
+export { isPodTerminal } from "./pod-phase.ts";
 export * from "./priority.ts";
 export { accessValues } from "./rules/access-checks.ts";
 export { compileConditions, compilePolicy } from "./rules/admission-rules.ts";

@@ -4,12 +4,12 @@ import type { KubeObject } from "./resource.ts";
 /** Annotations that mark the default class. The second one dates from before v1. */
 const IS_DEFAULT = ["storageclass.kubernetes.io/is-default-class", "storageclass.beta.kubernetes.io/is-default-class"];
 
-/** Returns whether this is the class of claims without a class. */
+/** Returns whether this is the default StorageClass. */
 export function isDefaultClass({ metadata }: StorageClass): boolean {
   return IS_DEFAULT.some((key) => metadata.annotations?.[key] === "true");
 }
 
-/** Returns the class of claims without a class. */
+/** Returns the default StorageClass. */
 export function defaultClassOf(classes: readonly StorageClass[]): StorageClass | undefined {
   return newestOf(classes.filter(isDefaultClass));
 }
@@ -27,11 +27,11 @@ export function newestOf<T extends KubeObject>(objects: readonly T[]): T | undef
 export const LOCAL_PATH_PROVISIONER = "trireme.dev/local-path";
 /** Finalizer of local-path volumes. The agent removes it after the directory. */
 export const LOCAL_PATH_FINALIZER = "trireme.dev/local-path";
-/** Annotation of a Node: parent directory of its local-path volumes. */
+/** Annotation on a Node: parent directory of its local-path volumes. */
 export const LOCAL_PATH_ROOT = "trireme.dev/local-path-root";
-/** Label of a Node and of its local-path volumes: the node's name. */
+/** Label on a Node and of its local-path volumes: the node's name. */
 export const HOSTNAME_LABEL = "kubernetes.io/hostname";
-/** Annotation of a claim: the node that the scheduler selected for its first consumer. */
+/** Annotation on a claim: the node that the scheduler selected for its first consumer. */
 export const SELECTED_NODE = "volume.kubernetes.io/selected-node";
 /** Provisioner of classes whose volumes are created by an administrator. */
 export const NO_PROVISIONER = "kubernetes.io/no-provisioner";

@@ -172,7 +172,7 @@ export class Core {
     this.vote = this.id;
   }
 
-  /** Appends an empty entry: entries of earlier terms are committed only by committing one of the own term (S4). */
+  /** Appends an empty entry: entries of earlier terms are committed only by committing one of the current term (S4). */
   becomeLeader(): void {
     assert(this.role === "candidate", "only a candidate can become leader");
     this.reset(this.term);
@@ -228,7 +228,7 @@ export class Core {
     for (const id of this.progress.keys()) if (id !== this.id) this.scheduleAppend(id, sendIfEmpty);
   }
 
-  /** Schedules sending the commit index to `to`, in a message of its own or with the next one. */
+  /** Schedules sending the commit index to `to`, in a separate message or with the next one. */
   scheduleCommit(to: NodeId, progress: Progress): void {
     const piggyback = this.config.piggybackCommit && this.eagerCommitIndex <= progress.sentCommit;
     this.commitUnsent ||= piggyback;

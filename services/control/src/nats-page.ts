@@ -4,7 +4,7 @@ import { Exposition, type Page } from "@trireme/telemetry";
 /** The endpoint is local and serves from memory, so a slower server is considered hung. */
 const TIMEOUT_MS = 1000;
 
-/** Limit of the response, which has about 2 KB. */
+/** Maximum response size. A typical response is about 2 KB. */
 const MAX_BYTES = 256 * 1024;
 
 /** Exported fields of nats-server's `/varz`, with the names of prometheus-nats-exporter. */
@@ -20,8 +20,8 @@ const VARZ: readonly (readonly [field: string, type: "counter" | "gauge", help: 
   ["out_bytes", "counter", "Bytes sent."],
   ["mem", "gauge", "Resident memory, bytes."],
   ["cpu", "gauge", "CPU usage, percent of one core."],
-  ["max_connections", "gauge", "Limit of connections."],
-  ["max_payload", "gauge", "Limit of a message's payload, bytes."],
+  ["max_connections", "gauge", "Maximum number of connections."],
+  ["max_payload", "gauge", "Maximum message payload in bytes."],
 ];
 
 /** The decoded response of `/varz`. */

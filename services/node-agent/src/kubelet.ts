@@ -224,7 +224,7 @@ export class Kubelet {
       onGap: () => this.pods.relist(),
     });
     await this.pods.start();
-    // Only now all pods of the node are known.
+    // The node's pod list is complete only at this point.
     this.collector.start();
     this.evictions.start();
     this.shutdown.start();
@@ -250,7 +250,7 @@ export class Kubelet {
     try {
       writeRegistryConfig(join(config.dir, "containerd/certs.d"), this.settings.current["images.registries"], log);
     } catch (err) {
-      log.error("failed to write the configuration of image registries", { err });
+      log.error("failed to write image registry configuration", { err });
     }
   }
 

@@ -9,6 +9,7 @@ import {
   SELECTED_NODE,
   type StorageClass,
   apiVersionOf,
+  isPodTerminal,
   keyOf,
 } from "@trireme/api";
 import { type Clock, type Prng, type TriremeError, errorFrom } from "@trireme/base";
@@ -31,7 +32,7 @@ import { SchedulingQueue } from "./queue.ts";
 /** `spec.schedulerName` of the pods that this scheduler handles. */
 export const SCHEDULER_NAME = "default-scheduler";
 
-// Limit of concurrent bindings: enough to hide the latency of a commit without overloading the API.
+// Maximum number of concurrent bindings: enough to hide the latency of a commit without overloading the API.
 const MAX_BINDINGS = 16;
 // Pods scheduled in a row before the event loop runs.
 const MAX_PODS_PER_TURN = 64;
@@ -121,7 +122,7 @@ export class Scheduler {
 
   private onPod({ type, key, object, old }: Change<Pod>): void {
     const bound = (object.spec.nodeName ?? "") !== "";
-    if (type === "deleted" || isFinished(object)) {
+    if (type === "deleted" || isPodTerminal(object)) {
       this.state.removePod(key);
       this.queue.remove(key);
       if ((old?.spec.nodeName ?? object.spec.nodeName ?? "") !== "") this.clusterChanged();
@@ -149,7 +150,7 @@ export class Scheduler {
     this.scheduleSoon();
   }
 
-  /** Schedules pods in the next turn of the event loop, after events that arrive together. */
+  /** Schedules pods in the next event loop iteration, after events that arrive together. */
   private scheduleSoon(): void {
     if (!this.leading || this.cancelTurn !== undefined) return;
     this.cancelTurn = this.options.clock.after(0, () => {
@@ -346,12 +347,8 @@ function isSchedulable(pod: Pod): boolean {
     (pod.spec.schedulerName ?? SCHEDULER_NAME) === SCHEDULER_NAME &&
     (pod.spec.schedulingGates ?? []).length === 0 &&
     pod.metadata.deletionTimestamp === undefined &&
-    !isFinished(pod)
+    !isPodTerminal(pod)
   );
-}
-
-function isFinished(pod: Pod): boolean {
-  return pod.status?.phase === "Succeeded" || pod.status?.phase === "Failed";
 }
 
 /** Whether a node may now accept pods that it rejected before. Heartbeats in its status do not count. */

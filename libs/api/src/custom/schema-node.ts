@@ -10,7 +10,7 @@ const NO_NODES: ReadonlyMap<string, SchemaNode> = new Map();
  * schema takes no memory.
  */
 export class SchemaNode {
-  /** For the functions in this folder. */
+  /** Internal to this folder. */
   readonly source: JsonSchema;
   private fields: ReadonlyMap<string, SchemaNode> | undefined;
   private values: SchemaNode | undefined;
@@ -34,10 +34,6 @@ export class SchemaNode {
 
   get preserveUnknownFields(): boolean {
     return this.source["x-kubernetes-preserve-unknown-fields"] ?? false;
-  }
-
-  get embeddedResource(): boolean {
-    return this.source["x-kubernetes-embedded-resource"] ?? false;
   }
 
   get properties(): ReadonlyMap<string, SchemaNode> {

@@ -11,17 +11,17 @@ import {
   wildcardOf,
 } from "./text.ts";
 
-/** Leads requests to a backend. */
+/** Routes requests to a backend. */
 export interface IngressRoute {
   readonly host: HostPattern;
   readonly path: UrlPath;
-  /** Otherwise the path and all paths below it. */
+  /** If false, the path matches as a prefix. */
   readonly isExact: boolean;
   /** Name of an {@link IngressTarget}. */
   readonly target: string;
 }
 
-/** A port of a Service, with the options of Ingresses. Those with equal options share it, so that proxies need fewer. */
+/** A Service port with Ingress options. Ingresses with equal options share a target, which reduces the number of backends. */
 export interface IngressTarget {
   /** Unique, with letters, digits and `.:-_`. Contains the name of the oldest Ingress. */
   readonly name: string;

@@ -108,7 +108,7 @@ function nodeChildren(file: HostFile, host: Machine, programs: Programs): ChildS
   ];
 }
 
-/** The proxy for Ingresses. The agent writes its configuration once there are any. */
+/** The ingress proxy. The agent writes its configuration once there are any. */
 function ingress(host: Machine): ChildSpec {
   const dir = `${host.dir}/ingress`;
   const config = `${dir}/current/haproxy.cfg`;
@@ -128,7 +128,7 @@ export function serversFileOf(host: Pick<Machine, "dir">): string {
   return `${host.dir}/servers.json`;
 }
 
-/** While this file exists, the node terminates its pods and starts no others. It contains their time in seconds. */
+/** While this file exists, the node terminates its pods and starts no others. It contains their grace period in seconds. */
 export function shutdownFileOf(host: Pick<Machine, "dir">): string {
   return `${host.dir}/run/shutdown`;
 }

@@ -13,7 +13,7 @@ import { templatePath } from "./pod-templates.ts";
 const STORED = "stored, not enforced by this release";
 const NO_START = "nodes do not support it, and the pod will not start";
 
-/** An accepted field without its effect in Kubernetes. Paths include all elements of lists. */
+/** A field that is accepted but not implemented. Paths include all elements of lists. */
 interface UnenforcedField {
   readonly path: string;
   /** The consequence, if it is more than that the field is ignored. */
@@ -52,7 +52,7 @@ const PERSISTENT_VOLUMES = new Set(["hostPath", "local"]);
 
 /** Kinds that no component acts on. */
 const KINDS: ReadonlySet<string> = new Set([
-  // The range `kubernetes` and the addresses of Services are real.
+  // The ServiceCIDR `kubernetes` and the IPAddresses of Services are implemented.
   "servicecidrs.networking.k8s.io",
   "ipaddresses.networking.k8s.io",
   "csidrivers.storage.k8s.io",

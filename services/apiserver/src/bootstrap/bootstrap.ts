@@ -19,6 +19,7 @@ import {
   type Service,
   type StorageClass,
   describeClusterSettings,
+  formatIpv4,
 } from "@trireme/api";
 import type { Logger } from "@trireme/telemetry";
 import { APISERVER, PROXY_USER } from "../request/user.ts";
@@ -30,7 +31,7 @@ import { type OwnHost, markNodeAuthority, recordFirstServer } from "../trust/joi
 import type { RequestPipeline } from "../pipeline/pipeline.ts";
 import type { Caller } from "../request/request.ts";
 import { deepEqual } from "../registry/equality.ts";
-import { formatAddress, parseBlock } from "../registry/ipv4.ts";
+import { parseBlock } from "../registry/ipv4.ts";
 import type { ConsistentReads } from "../storage/consistent-reads.ts";
 import type { WatchCache } from "../storage/watch-cache.ts";
 
@@ -84,7 +85,7 @@ async function ensureAll(options: BootstrapOptions): Promise<void> {
   for (const name of SYSTEM_NAMESPACES) {
     await createOnce(pipeline, NAMESPACES as Resource, undefined, { metadata: { name } });
   }
-  // First, since machines may want to join immediately. Only the first server creates its own record; joins create all others.
+  // Created first, since machines may want to join immediately. Only the first server creates its own record; joins create all others.
   const hosts = await freshHosts(cache, reads);
   if (!hosts.some((host) => host.role === "server")) {
     await ensureEndpoints(pipeline, apiServers);
@@ -103,7 +104,7 @@ async function ensureAll(options: BootstrapOptions): Promise<void> {
     const object = extensionAuthentication(options.rootCa);
     await createOnce(pipeline, CONFIGMAPS as Resource, "kube-system", object);
   }
-  // Before the default roles, without which requests are rejected: all pods need these classes.
+  // Created before the default roles, without which requests are rejected: all pods need these classes.
   for (const priorityClass of SYSTEM_PRIORITY_CLASSES) {
     await createOnce(pipeline, PRIORITYCLASSES as Resource, undefined, priorityClass);
   }
@@ -117,7 +118,7 @@ async function ensureAll(options: BootstrapOptions): Promise<void> {
   await ensureSettings(pipeline);
 }
 
-/** The authorities and names that the servers of aggregated APIs trust. They read it with Kubernetes' library for API servers. */
+/** CAs and client names that aggregated API servers trust. They read them through k8s.io/apiserver. */
 function extensionAuthentication(ca: string): KubeObject {
   const data = {
     "client-ca-file": ca,
@@ -178,7 +179,7 @@ async function createOnce(
 }
 
 function kubernetesService(serviceCidr: string): Service {
-  const first = formatAddress(parseBlock(serviceCidr).first + 1);
+  const first = formatIpv4(parseBlock(serviceCidr).first + 1);
   return {
     metadata: { name: "kubernetes", namespace: "default", labels: { component: "apiserver", provider: "kubernetes" } },
     spec: {

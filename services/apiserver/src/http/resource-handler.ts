@@ -96,7 +96,7 @@ export class ResourceHandler {
     this.now = now;
   }
 
-  /** Authorizes a request, then reads its body: the errors of a body are only for callers that may send it. */
+  /** Authorizes a request before reading its body, so that unauthorized callers see no parse errors. */
   async receive({ caller, query, method, body }: Exchange, info: RequestInfo, verb: string): Promise<void> {
     checkMethod(method, info);
     if (info.subresource === undefined && !info.resource.verbs.includes(verb)) throw methodNotAllowed(method, info);

@@ -9,10 +9,10 @@ import { type Format, MEDIA_TYPES } from "./negotiation.ts";
 import { type Versions, isPlain, partialOf, tableOf } from "./rendering.ts";
 import { acceptWebSocket, offeredProtocols, sendMessages, wantsWebSocket } from "./web-socket.ts";
 
-/** Longest watch. Clients request 5 to 10 minutes and then reconnect. */
+/** Maximum watch duration. Clients request 5 to 10 minutes and then reconnect. */
 const MAX_WATCH_SECONDS = 3600;
 
-/** Annotation of the bookmark after the last initial event (`sendInitialEvents`). */
+/** Annotation on the bookmark after the last initial event (`sendInitialEvents`). */
 const INITIAL_END = { "k8s.io/initial-events-end": "true" };
 
 /** Streams a watch, over a WebSocket if the client requests it, until it disconnects, the timeout ends, or the session ends. */
@@ -35,7 +35,7 @@ export async function streamWatch(
     const request = exchange.request as IncomingMessage;
     if (upgrade !== undefined && wantsWebSocket(request)) {
       const messages = messagesOf(session, encode, onEvents, () => nextTurn(response));
-      // For watches the protocol has no meaning.
+      // Watches ignore the subprotocol.
       const client = acceptWebSocket(upgrade, request, offeredProtocols(request.headers)[0]);
       await sendMessages(client, messages, (event) => (format.encoding === "json" ? event.toString() : event));
       return;

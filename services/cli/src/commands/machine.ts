@@ -85,12 +85,12 @@ export function shutdownCommand(): Command {
     .description("terminate the pods of this machine before it is powered off")
     .addOption(dataDirOption())
     .addOption(cgroupOption())
-    .option("--timeout <seconds>", "time for all pods", String(SHUTDOWN_SECONDS))
+    .option("--timeout <seconds>", "total grace period for all pods", String(SHUTDOWN_SECONDS))
     .addHelpText("after", SHUTDOWN_HELP)
     .action(async (options: MachineOptions & { readonly timeout: string }) => {
       const seconds = Number(options.timeout);
       if (!Number.isInteger(seconds) || seconds < 1) {
-        throw new TriremeError("BadRequest", `--timeout ${options.timeout}: must be a number of seconds from 1`);
+        throw new TriremeError("BadRequest", `--timeout ${options.timeout}: must be a number of seconds, at least 1`);
       }
       const host = machineOf(options, "node");
       await shutDownPods(host, seconds);

@@ -15,7 +15,7 @@ const PARALLEL_COPIES = 4;
 const ATTEMPTS = 10;
 const RETRY_MS = 500;
 
-/** Interval of progress reports. */
+/** Interval between progress reports. */
 const REPORT_MS = 3_000;
 
 /** A node without the image. It copies the image when a pod needs it. */
@@ -49,7 +49,7 @@ export interface PushOptions {
 export async function readNodes(client: ApiClient): Promise<readonly Node[]> {
   const { items } = await client.resource<Node>(NODES).list();
   if (items.some(isNodeReady)) return items;
-  throw new TriremeError("ServiceUnavailable", "no node of the cluster is Ready: there is nowhere to push to");
+  throw new TriremeError("ServiceUnavailable", "cannot push: no node of the cluster is Ready");
 }
 
 /**

@@ -5,7 +5,7 @@ import { type Machine, criSocketOf } from "@trireme/machine";
 import { run, runOk } from "../shell.ts";
 import { repoRoot } from "./programs.ts";
 
-/** Usually a few hundred milliseconds, much longer on a busy machine. */
+/** containerd usually starts in a few hundred milliseconds, but takes much longer on a busy machine. */
 const CONTAINERD_START_MS = 120_000;
 const POLL_MS = 50;
 
@@ -57,7 +57,7 @@ async function listImages(host: Machine): Promise<ReadonlyMap<string, string>> {
     if (performance.now() > deadline) {
       throw new TriremeError(
         "Timeout",
-        `${host.name}: containerd does not respond on ${criSocketOf(host)}; see ${host.dir}/log/containerd.log`,
+        `${host.name}: containerd is not responding on ${criSocketOf(host)}; see ${host.dir}/log/containerd.log`,
       );
     }
     await sleep(POLL_MS);

@@ -2,7 +2,7 @@ import { rmSync, writeFileSync } from "node:fs";
 import { TriremeError, sleep } from "@trireme/base";
 import { type Machine, processesIn, shutdownFileOf } from "@trireme/machine";
 
-/** Default time for all pods of a node: twice that of most workloads, and some for system pods. */
+/** Default shutdown grace period of a node: twice the usual pod grace period, plus time for system pods. */
 export const SHUTDOWN_SECONDS = 120;
 
 /** Time for the agent to notice the request, and to stop the last sandboxes. */
@@ -21,7 +21,7 @@ export async function shutDownPods(host: Machine, seconds: number): Promise<void
     if (left === 0) return;
     if (performance.now() > deadline) {
       const where = `${host.dir}/log/agent.log`;
-      throw new TriremeError("Timeout", `${host.name}: ${left} processes of pods are left; see ${where}`);
+      throw new TriremeError("Timeout", `${host.name}: ${left} pod processes are still running; see ${where}`);
     }
     await sleep(POLL_MS);
   }

@@ -3,7 +3,7 @@ import { request } from "node:https";
 import { rootCertificates } from "node:tls";
 import { TriremeError } from "@trireme/base";
 
-/** Time limit of one request. */
+/** Request timeout. */
 const TIMEOUT_MS = 15_000;
 /** Certificate chains have a few kilobytes. */
 const MAX_RESPONSE = 256 * 1024;
@@ -154,7 +154,7 @@ export class AcmeClient {
         let text = "";
         response.setEncoding("utf8").on("data", (part: string) => {
           text += part;
-          if (text.length > MAX_RESPONSE) sent.destroy(new Error("the response is too long"));
+          if (text.length > MAX_RESPONSE) sent.destroy(new Error("the response is too large"));
         });
         response.on("error", reject);
         response.on("end", () => resolve({ status: response.statusCode ?? 0, headers: response.headers, body: text }));

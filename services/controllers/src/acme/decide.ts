@@ -1,6 +1,6 @@
 import type { IngressPlan, Secret } from "@trireme/api";
 
-/** Annotation of the Secrets that this controller writes: the issuer's directory. It never replaces those of users. */
+/** Annotation on the Secrets that this controller writes: the issuer's directory. It never replaces user-managed Secrets. */
 export const ISSUED = "trireme.dev/acme";
 
 /** A Secret that needs a certificate for these hosts. */
@@ -36,7 +36,7 @@ export function dueAt(
 ): number | undefined {
   const issuer = secret?.metadata.annotations?.[ISSUED];
   if (secret !== undefined && issuer === undefined) return undefined;
-  // Tests of a setup use another issuer, whose certificates browsers reject.
+  // A staging issuer may have signed the certificate, and browsers reject those.
   if (issuer !== directory) return 0;
   if (present === undefined || hosts.some((host) => !present.hosts.includes(host))) return 0;
   // Leaves a third of the lifetime for retries.

@@ -1,5 +1,5 @@
-import type { DaemonSet, DaemonSetStatus, Node, Pod } from "@trireme/api";
-import { byAge, claim, isFinished, isReady, msUntilAvailable, podFinishTime } from "../ownership.ts";
+import { type DaemonSet, type DaemonSetStatus, type Node, type Pod, isPodTerminal } from "@trireme/api";
+import { byAge, claim, isReady, msUntilAvailable, podFinishTime } from "../ownership.ts";
 import { REVISION_LABEL } from "../revisions.ts";
 import { fitOf, nodeOf } from "./node-fit.ts";
 
@@ -65,9 +65,9 @@ interface NodePods {
   readonly pods: readonly Pod[];
   /** The oldest pod that is neither terminating nor finished. */
   readonly pod: Pod | undefined;
-  /** Pods to delete whatever their template. */
+  /** Pods to delete regardless of their template. */
   readonly surplus: readonly Pod[];
-  /** How long a finished pod that is to be replaced has been finished. */
+  /** Time since the pod to replace has finished. */
   readonly finishedForMs: number | undefined;
   readonly isCurrent: boolean;
   readonly isReady: boolean;
@@ -80,8 +80,8 @@ function nodePodsOf(observed: DaemonSetObserved, node: Node, pods: readonly Pod[
   const { name } = node.metadata;
   const fit = fitOf(daemonSet, node);
   const present = pods.filter(isPresent).toSorted(byAge);
-  const running = present.filter((pod) => !isFinished(pod));
-  const ended = present.filter(isFinished).map((pod) => ({ pod, since: now - podFinishTime(pod) }));
+  const running = present.filter((pod) => !isPodTerminal(pod));
+  const ended = present.filter(isPodTerminal).map((pod) => ({ pod, since: now - podFinishTime(pod) }));
   const toReplace = ended.filter(({ since }) => since >= REPLACE_FINISHED_AFTER_MS).map((one) => one.pod);
   const recentlyFinished = ended.filter(({ since }) => since < REPLACE_FINISHED_AFTER_MS).map(({ since }) => since);
   const [pod] = fit.shouldContinueRunning ? running : [];

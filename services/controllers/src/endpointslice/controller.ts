@@ -30,7 +30,7 @@ const WEIGHING_MS = 10_000;
 
 type Desired = Omit<EndpointSliceObserved, "slices">;
 
-/** Maintains the EndpointSlices of Services with a selector, and those that mirror Endpoints of users. */
+/** Maintains the EndpointSlices of Services with a selector, and those that mirror user-managed Endpoints. */
 export class EndpointSliceController implements ReconcilerSpec {
   readonly name = "endpointslice";
   readonly workers = 8;
@@ -99,7 +99,7 @@ export class EndpointSliceController implements ReconcilerSpec {
     const key = keyOf(service);
     const { clock } = this.context;
     const isWeighted = prefersLeastBusy(service);
-    // An update must show in the usage before the next one.
+    // Wait until usage reflects the previous update.
     const waitMs = (this.weighedAt.get(key) ?? Number.NEGATIVE_INFINITY) + WEIGHING_MS - clock.monotonic();
     if (isWeighted && waitMs > 0) return { requeueAfterMs: waitMs };
     if (isWeighted) this.weighedAt.set(key, clock.monotonic());

@@ -18,8 +18,8 @@ const PORTS = [
 ];
 
 /**
- * Returns the Service of the proxies for Ingresses, which every node runs. It has the addresses of a load balancer like
- * any other Service. With the policy Local, the proxies see the addresses of their clients.
+ * Returns the Service of the ingress proxies, which every node runs. It has the addresses of a load balancer like any
+ * other Service. With the policy Local, the proxies see the addresses of their clients.
  */
 export function ingressService(): Service {
   return {
@@ -63,7 +63,7 @@ export function ingressSlice(
   return sliceUpdate(slice, present);
 }
 
-/** Returns the Ingresses with other addresses than the Service, with the new status. */
+/** Returns the Ingresses whose addresses differ from the Service's, with updated status. */
 export function staleIngresses(ingresses: readonly Ingress[], service: Service | undefined): Ingress[] {
   const addresses = (service?.status?.loadBalancer?.ingress ?? []).flatMap(({ ip }) => (ip ? [{ ip }] : []));
   const isCurrent = ({ status }: Ingress): boolean => {

@@ -1,10 +1,10 @@
-import { type Job, type JobCondition, type JobStatus, type Pod, formatTime } from "@trireme/api";
-import { claim, isActive, isFinished, isReady, podFinishTime } from "../ownership.ts";
+import { type Job, type JobCondition, type JobStatus, type Pod, formatTime, isPodTerminal } from "@trireme/api";
+import { claim, isActive, isReady, podFinishTime } from "../ownership.ts";
 import { rankForDeletion } from "../replicaset/rank.ts";
 import { formatIndexes, parseIndexes } from "./indexes.ts";
-import { judgeFailure, satisfiedRule } from "./policies.ts";
+import { matchFailurePolicy, satisfiedRule } from "./policies.ts";
 
-// Kubernetes' limit of pods created per reconciliation.
+// Kubernetes' limit on pods created per reconciliation.
 const MAX_CREATES_PER_RECONCILE = 500;
 // Kubernetes' backoff after failed pods: doubled by each failure since the last success.
 const FIRST_BACKOFF_MS = 10_000;
@@ -86,7 +86,7 @@ interface Counts {
   readonly failed: number;
   readonly completed: ReadonlySet<number>;
   readonly failedIndexes: ReadonlySet<number>;
-  /** Why a rule of `podFailurePolicy` fails the Job. */
+  /** Failure message from a matching `podFailurePolicy` rule. */
   readonly fatal: string | undefined;
 }
 
@@ -100,7 +100,7 @@ function countPods(job: Job, pods: readonly Pod[], isLost: (node: string) => boo
   const succeeded = pods.filter((pod) => pod.status?.phase === "Succeeded");
   const failures = pods
     .filter((pod) => pod.status?.phase === "Failed")
-    .map((pod) => ({ pod, ...judgeFailure(job, pod) }))
+    .map((pod) => ({ pod, ...matchFailurePolicy(job, pod) }))
     .filter(({ action }) => action !== "Ignore");
   const completed = parseIndexes(status?.completedIndexes);
   for (const pod of isIndexed(job) ? succeeded : []) {
@@ -110,7 +110,7 @@ function countPods(job: Job, pods: readonly Pod[], isLost: (node: string) => boo
   return {
     active,
     ready: active.filter((pod) => isReady(pod) && !isLost(pod.spec.nodeName ?? "")).length,
-    terminating: pods.filter((pod) => !isFinished(pod) && pod.metadata.deletionTimestamp !== undefined).length,
+    terminating: pods.filter((pod) => !isPodTerminal(pod) && pod.metadata.deletionTimestamp !== undefined).length,
     succeeded: isIndexed(job) ? completed.size : Math.max(status?.succeeded ?? 0, succeeded.length),
     failed: Math.max(status?.failed ?? 0, failures.length),
     completed,

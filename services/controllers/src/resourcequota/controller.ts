@@ -9,14 +9,12 @@ import { ignoring } from "../parallel.ts";
 import { countUsage, mayCount, releasesQuota } from "./decide.ts";
 
 /**
- * Delay of the second count after new limits are in force. It includes the objects that were created during the first one, when no
- * server charged them.
+ * Delay before usage is recounted after new limits take effect. The recount includes objects that were created,
+ * uncharged, during the first count.
  */
 const RECOUNT_MS = 2_000;
 
-/**
- * Interval of full counts. They release pods that are terminating on a failed node.
- */
+/** Interval between full counts. They release pods that are terminating on a failed node. */
 const RESYNC_MS = 30_000;
 
 /** Counts the usage of new quotas and releases that of deleted objects. The apiserver charges quotas for new objects. */

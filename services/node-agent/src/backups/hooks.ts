@@ -5,19 +5,19 @@ import type { RuntimeIndex } from "../pods/runtime-index.ts";
 
 /** Annotations of pods: commands that run in a container before and after its volumes are saved. */
 const COMMANDS = { pre: "backup.trireme.dev/pre-command", post: "backup.trireme.dev/post-command" } as const;
-/** Annotation of a pod: the container of the commands. Default: the first one. */
+/** Annotation on a pod: the container of the commands. Default: the first one. */
 const CONTAINER = "backup.trireme.dev/container";
 
 const TIMEOUT_SECONDS = 600;
 const MAX_OUTPUT_BYTES = 1024;
 
-/** Returns the arguments of a command: a JSON array, or a line for the shell. */
+/** Returns the arguments of a command: a JSON array, or a shell command line. */
 export function commandOf(text: string): readonly string[] {
   try {
     const parsed: unknown = JSON.parse(text);
     if (Array.isArray(parsed) && parsed.every((one) => typeof one === "string")) return parsed;
   } catch {
-    // A line for the shell.
+    // Not JSON: treat it as a shell command line.
   }
   return ["/bin/sh", "-c", text];
 }

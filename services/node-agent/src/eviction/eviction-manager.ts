@@ -20,7 +20,7 @@ import { RESOURCES, evictionMessage, victimOf } from "./victim.ts";
 const CHECK_MS = 1000;
 /** Interval between evictions, as in kubelet: the resources of the last pod must be free before the next is chosen. */
 const EVICTION_INTERVAL_MS = 10_000;
-/** Interval of the checks of pods with a limit of local storage. */
+/** Interval between checks of pods' ephemeral storage limits. */
 const STORAGE_INTERVAL_MS = 30_000;
 /** Kubelet's grace period for evicted pods. */
 const GRACE_SECONDS = 1;
@@ -75,9 +75,9 @@ export class EvictionManager {
     return this.active;
   }
 
-  /** Records shortages, and evicts a pod if there is one, and those that exceed their own limits. */
+  /** Records resource pressure. Evicts one pod under pressure, and all pods that exceed their own limits. */
   async check(): Promise<void> {
-    await this.relieve();
+    await this.evictUnderPressure();
     await this.enforceStorageLimits();
   }
 
@@ -92,7 +92,7 @@ export class EvictionManager {
     this.measuredAt = clock.monotonic();
   }
 
-  private async relieve(): Promise<void> {
+  private async evictUnderPressure(): Promise<void> {
     const { clock, collectImages } = this.options;
     const [first] = await this.readShortages();
     if (first === undefined || clock.monotonic() - this.evictedAt < EVICTION_INTERVAL_MS) return;
@@ -127,7 +127,10 @@ export class EvictionManager {
     if (object !== undefined) events.warning(object, "EvictionThresholdMet", `Attempting to reclaim ${resource}`);
     const victim = victimOf(shortage, await usage.measure(shortage.signal, pods().filter(isActive)));
     if (victim === undefined) {
-      log.warn("no pod to evict, the node stays short of a resource", { resource, available: shortage.available });
+      log.warn("node is under resource pressure, but no pod can be evicted", {
+        resource,
+        available: shortage.available,
+      });
       return;
     }
     this.end(victim.pod, shortage.signal, evictionMessage(shortage, victim));

@@ -62,7 +62,7 @@ export class ImageHandler {
     const body = await readBody(request);
     if (path === "images") {
       const name = query.get("name") ?? "";
-      if (!isImageName(name)) throw new TriremeError("BadRequest", `name: "${name}" is not the name of an image`);
+      if (!isImageName(name)) throw new TriremeError("BadRequest", `name: "${name}" is not a valid image name`);
       return sendJson(response, await images.expect(name, digestOf(query, "digest")));
     }
     const lease = digestOf(query, "lease");
@@ -90,7 +90,7 @@ export class ImageHandler {
     for (const digest of digests as string[]) {
       const offset = await uploads.received(digest, lease);
       if (offset !== undefined) missing[digest] = offset;
-      // Another node may lack it, and the client does not send what one node has.
+      // Another node may lack it, and the client skips blobs that any node has.
       else await store.label(digest, SHARED);
     }
     return missing;

@@ -48,7 +48,7 @@ const LIMITS = ["mworker-max-reloads 32", "hard-stop-after 1h"];
 /**
  * Renders haproxy's files. The first certificate is the one for hosts without a certificate. Pure.
  *
- * Text of users is in the plan only as types whose parsers exclude all characters with a meaning in these files.
+ * User input reaches the plan only through parsers that reject haproxy's special characters.
  */
 export function proxyFiles(
   plan: IngressPlan,
@@ -101,7 +101,7 @@ function globalSection(structure: string, { root, socket }: ProxyAddress): strin
   return [
     "global",
     "  default-path config",
-    // For normalize-uri.
+    // Required by normalize-uri.
     "  expose-experimental-directives",
     `  description "${structure}"`,
     `  stats socket "${socket}" mode 600 level admin expose-fd listeners`,
@@ -124,9 +124,9 @@ function globalSection(structure: string, { root, socket }: ProxyAddress): strin
     "  timeout http-keep-alive 60s",
     "  retries 3",
     "  option redispatch 1",
-    // A server may close a kept connection while a request is on its way.
+    // A server may close a keep-alive connection while a request is in flight.
     "  retry-on conn-failure empty-response",
-    // A reload must not close a kept connection under a client's request.
+    // A reload must not close a keep-alive connection while a client sends a request.
     "  option idle-close-on-response",
   ];
 }

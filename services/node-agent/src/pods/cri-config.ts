@@ -46,7 +46,7 @@ export function fqdnOf(pod: Pod, clusterDomain: string): string | undefined {
   return `${hostnameOf(pod)}.${subdomain}.${pod.metadata.namespace ?? "default"}.svc.${clusterDomain}`;
 }
 
-/** The kernel's limit of a host name. */
+/** The kernel's maximum host name length. */
 const MAX_HOSTNAME = 64;
 
 /** Returns the host name of the pod's UTS namespace. */
@@ -246,7 +246,7 @@ const PROPAGATION: Readonly<Record<string, MountPropagation>> = {
 export function subPathOf(mount: VolumeMount, env: ReadonlyMap<string, string>): string {
   const sub = mount.subPathExpr === undefined ? (mount.subPath ?? "") : expand(mount.subPathExpr, env);
   if (sub.startsWith("/") || sub.split("/").includes("..")) {
-    throw new TriremeError("Invalid", `subPath "${sub}" of volume "${mount.name}" leaves its volume`);
+    throw new TriremeError("Invalid", `subPath "${sub}" of volume "${mount.name}" escapes its volume`);
   }
   return sub;
 }

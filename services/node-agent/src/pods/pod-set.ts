@@ -31,7 +31,7 @@ export interface PodSetOptions {
   readonly log: Logger;
 }
 
-/** Interval of relists. Nothing may depend on runtime events alone. */
+/** Interval between relists. Nothing may depend on runtime events alone. */
 const RELIST_MS = 10_000;
 /** Minimum interval between relists that failures and unknown events request. */
 const RELIST_GAP_MS = 100;
@@ -128,7 +128,7 @@ export class PodSet {
     });
   }
 
-  /** Lists the container runtime soon: events may have been lost. */
+  /** Schedules a relist, since events may have been lost. */
   relist(): void {
     if (this.stopped || this.relistRequested) return;
     this.relistRequested = true;
@@ -142,7 +142,7 @@ export class PodSet {
     this.cancelRelist = undefined;
     this.relistRequested = false;
     this.relisting ??= this.readAll()
-      .catch((error: unknown) => log.warn("failed to list the container runtime", { err: error }))
+      .catch((error: unknown) => log.warn("failed to list pods in the container runtime", { err: error }))
       .finally(() => {
         this.relisting = undefined;
         if (!this.stopped) this.cancelRelist ??= clock.after(RELIST_MS, () => void this.relistNow());
@@ -277,7 +277,7 @@ export class PodSet {
       const runtime = (await index.readPod(uid)) ?? this.entries.get(uid)?.identity ?? emptyRuntimePod(uid, "", "");
       actor.send({ type: "runtime", runtime, seenAt, at: clock.now() });
     } catch (error) {
-      log.warn("failed to list the sandboxes of a pod", { uid, err: error });
+      log.warn("failed to list pod sandboxes", { uid, err: error });
       this.relist();
     }
   }

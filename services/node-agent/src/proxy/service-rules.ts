@@ -30,7 +30,7 @@ export interface PortRule {
 
 type ClusterIPs = Pick<ReadonlySet<string>, "has">;
 
-/** Label of a slice with the name of its Service. */
+/** Label on a slice with the name of its Service. */
 export const SERVICE_NAME = "kubernetes.io/service-name";
 
 const PROTOCOLS: Readonly<Record<string, Protocol>> = { TCP: "tcp", UDP: "udp", SCTP: "sctp" };
@@ -119,7 +119,7 @@ function sourceRangesOf({ spec }: Service): Ipv4Cidr[] | undefined {
 
 const servicesOfSlices = new WeakMap<EndpointSlice, string>();
 
-/** Returns the key of the slice's Service, or an empty text. Cached, since each update needs it for all slices. */
+/** Returns the key of the slice's Service, or an empty string. Cached, since each update needs it for all slices. */
 function serviceOf(slice: EndpointSlice): string {
   let key = servicesOfSlices.get(slice);
   if (key === undefined) {
@@ -153,7 +153,7 @@ function byAge(services: readonly Service[]): Service[] {
     .map(({ service }) => service);
 }
 
-/** Assigns addresses and ports to Services. The API validates them as well, but not for objects of older releases. */
+/** Assigns addresses and ports to Services. The API validates them as well, but not for objects from older releases. */
 class Claims {
   private readonly taken = new Set<string>();
   private readonly clusterIPs: ClusterIPs;
@@ -166,7 +166,7 @@ class Claims {
     this.report = report;
   }
 
-  /** Returns the valid ones of the external addresses of a Service. */
+  /** Returns the valid external addresses of a Service. */
   externalAddresses(service: Service, texts: readonly string[]): Ipv4[] {
     return [...new Set(texts)].flatMap((text) => {
       const ip = parseIpv4(text);

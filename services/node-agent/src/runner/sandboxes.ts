@@ -16,7 +16,7 @@ export interface SandboxRunnerOptions {
   readonly cgroups: PodCgroups;
   readonly volumes: PodVolumes;
   readonly runtimes: RuntimeHandlers;
-  /** Limit of sandboxes that are created at once, and of those that are removed at once. */
+  /** Maximum number of sandboxes that are created at once, and of those that are removed at once. */
   readonly parallel: number;
   readonly clock: Clock;
 }
@@ -40,7 +40,7 @@ export class SandboxRunner {
     }
     const { runtimeClassName = "" } = pod.spec;
     const handler = runtimeClassName === "" ? "" : await runtimes(runtimeClassName);
-    // Before the first process starts, so that the limits apply to it.
+    // Created before the first process starts, so that the limits apply to it.
     cgroups.ensure(pod);
     const id = await this.creations.run(() => cri.runPodSandbox(host.sandboxConfig(pod, attempt), handler));
     index.add(id, { uid: pod.metadata.uid ?? "", sandboxId: id });

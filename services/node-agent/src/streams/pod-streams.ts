@@ -11,7 +11,7 @@ import type { OpenedStream, StreamSource } from "./tunnel.ts";
 /** Timeout of the runtime's streaming server, which runs on this machine. */
 const RESPONSE_TIMEOUT_MS = 10_000;
 
-/** Limit of a forwarded error message. */
+/** Maximum length of a forwarded error message. */
 const MAX_MESSAGE_BYTES = 1024;
 
 type StreamingCri = Pick<Cri, "exec" | "attach" | "portForward">;
@@ -79,7 +79,7 @@ function upgrade(
   return new Promise((resolve, reject) => {
     const request = httpRequest(url, { method, headers, agent: false, signal });
     const failed = (cause: Error): void =>
-      reject(new TriremeError("ServiceUnavailable", "the runtime's streaming server does not respond", { cause }));
+      reject(new TriremeError("ServiceUnavailable", "the runtime's streaming server is not responding", { cause }));
     request.setTimeout(RESPONSE_TIMEOUT_MS, () => request.destroy(new Error("timeout")));
     request.once("error", failed);
     request.once("upgrade", (response: IncomingMessage, socket: Socket, head: Buffer) => {

@@ -5,9 +5,9 @@ import { TriremeError } from "@trireme/base";
 
 /** Linux' O_PATH, which Node does not define. Opening a pipe or a device with it has no side effect. */
 const O_PATH = 0o10000000;
-/** Limit of followed links, as in the kernel. */
+/** Maximum number of followed links, as in the kernel. */
 const MAX_LINKS = 40;
-/** Directories on the way, each with an open descriptor. */
+/** Maximum path depth; each level holds an open descriptor. */
 export const MAX_LEVELS = 256;
 
 /**
@@ -16,7 +16,7 @@ export const MAX_LEVELS = 256;
  * of `make`, if given.
  */
 export async function openInside(root: string, path: string, make?: { readonly mode: number }): Promise<FileHandle> {
-  const escape = (): TriremeError => new TriremeError("Invalid", `path "${path}" leaves its volume`);
+  const escape = (): TriremeError => new TriremeError("Invalid", `path "${path}" escapes its volume`);
   if (path.startsWith("/")) throw escape();
   const stack = [await open(root, O_PATH | constants.O_DIRECTORY)];
   const parts = path.split("/").filter((part) => part !== "" && part !== ".");
