@@ -27,8 +27,8 @@ describe("strategicMergePatch", () => {
     const original = pod([{ name: "a", image: "x:1", args: ["1"], env: [{ name: "E", value: "1" }] }, { name: "b" }]);
     const patch = pod([{ name: "a", image: "x:2", args: ["2"], env: [{ name: "F", value: "2" }] }]);
     const env = [
-      { name: "E", value: "1" },
       { name: "F", value: "2" },
+      { name: "E", value: "1" },
     ];
     expect(strategicMergePatch(Pod, original, patch)).toEqual(
       pod([{ name: "a", image: "x:2", args: ["2"], env }, { name: "b" }]),
@@ -75,7 +75,7 @@ describe("strategicMergePatch", () => {
   it("adds and removes elements of mergeable scalar lists", () => {
     const original = { metadata: { finalizers: ["a", "b"] } };
     expect(strategicMergePatch(Pod, original, { metadata: { finalizers: ["c", "a"] } })).toEqual({
-      metadata: { finalizers: ["a", "b", "c"] },
+      metadata: { finalizers: ["c", "a", "b"] },
     });
     const removal = { metadata: { "$deleteFromPrimitiveList/finalizers": ["a"] } };
     expect(strategicMergePatch(Pod, original, removal)).toEqual({ metadata: { finalizers: ["b"] } });

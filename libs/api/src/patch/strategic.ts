@@ -92,7 +92,9 @@ function mergeValue(schema: Schema, original: unknown, patch: unknown, order?: r
   if (isObject(patch) && isObject(original)) return mergeObject(schema, original, patch);
   const mergeKey = patchKeyOf(schema);
   if (Array.isArray(patch) && Array.isArray(original) && mergeKey !== undefined) {
-    return mergeKey === "" ? union(original, patch) : mergeList(schema, original, patch, mergeKey, order);
+    const merged = mergeKey === "" ? union(original, patch) : mergeList(schema, original, patch, mergeKey, order);
+    // Without the directive the order is that of the patch, which puts new elements first.
+    return order === undefined ? inOrder(merged, patch, original, mergeKey) : merged;
   }
   return clean(patch);
 }

@@ -110,6 +110,7 @@ const FIELDS: Readonly<Record<string, readonly UnenforcedField[]>> = {
   services: [
     field("spec.loadBalancerIP", "except for addresses in the setting services.load-balancer"),
     field("spec.ipFamilyPolicy", "the cluster has only IPv4 addresses", is("RequireDualStack")),
+    field("spec.ipFamilies", "the cluster has only IPv4 addresses", (all) => (all as string[]).some(isNot("IPv4"))),
   ],
   persistentvolumes: [
     field("spec.mountOptions"),

@@ -174,6 +174,30 @@ describe("typed clients", () => {
     expect((await send("/apis/example.com/v1/as")).json["kind"]).toBe("As");
   });
 
+  it("create a Lease by an update, unless it has preconditions", async () => {
+    const put = async (path: string, more = {}): Promise<number> =>
+      (await send(`${path}/new`, { method: "PUT", body: { metadata: { name: "new", ...more } } })).status;
+    const leases = "/apis/coordination.k8s.io/v1/namespaces/default/leases";
+    expect([await put(MAPS), await put(leases, { resourceVersion: "1" })]).toEqual([404, 404]);
+    expect([await put(leases), await put(leases)]).toEqual([201, 200]);
+  });
+
+  it("can apply a Scale", async () => {
+    const path = "/api/v1/namespaces/default/replicationcontrollers";
+    const template = { metadata: { labels: { a: "b" } }, spec: { containers: [{ name: "a", image: "a" }] } };
+    await send(path, { method: "POST", body: { metadata: { name: "a" }, spec: { template } } });
+    const body = { apiVersion: "autoscaling/v1", kind: "Scale", metadata: { name: "a" }, spec: { replicas: 3 } };
+    const headers = { "content-type": "application/apply-patch+yaml" };
+    await send(`${path}/a/scale?fieldManager=test&force=true`, { method: "PATCH", body, headers });
+    expect((await send(`${path}/a`)).json).toMatchObject({ spec: { replicas: 3 } });
+  });
+
+  it("receive a warning for a Service that requests IPv6", async () => {
+    const body = { metadata: { name: "a" }, spec: { ipFamilies: ["IPv6"], ports: [{ port: 80 }] } };
+    const { headers } = await send("/api/v1/namespaces/default/services", { method: "POST", body });
+    expect(headers["warning"]).toContain("spec.ipFamilies: stored, not enforced by this release");
+  });
+
   it("can create a namespace with their finalizer", async () => {
     const body = { metadata: { name: "a" }, spec: { finalizers: ["example.com/a"] } };
     const { json } = await send("/api/v1/namespaces", { method: "POST", body });

@@ -45,6 +45,14 @@ const COLLECTION_CONCURRENCY = 16;
 /** How long a write waits for the cache to reach the resourceVersion that it carries, which another server may have returned. */
 const WRITE_CATCH_UP_MS = 100;
 
+/** Resources that an update creates if they are missing, as in Kubernetes. */
+const CREATED_ON_UPDATE: ReadonlySet<string> = new Set([
+  ...["endpoints", "events", "limitranges", "services", "leases.coordination.k8s.io", "runtimeclasses.node.k8s.io"],
+  ...["roles", "rolebindings", "clusterroles", "clusterrolebindings"].map(
+    (name) => `${name}.rbac.authorization.k8s.io`,
+  ),
+]);
+
 export interface OperationParts {
   readonly authorizer: Authorizer;
   readonly tokens: TokenAuthority;
@@ -165,13 +173,18 @@ export class ResourceOperations {
   async update(caller: Caller, target: NamedTarget, body: unknown, options: WriteOptions): Promise<Written> {
     const { registry } = this.parts;
     await this.catchUp(body);
-    if (target.subresource !== "scale") {
-      return this.write(target, () =>
+    if (target.subresource === "scale") {
+      return { object: await replaceScale(registry, caller, target, body, options), created: false, warnings: [] };
+    }
+    try {
+      return await this.write(target, () =>
         this.onFreshPolicy(options, () => registry.update(caller, target, body, options)),
       );
+    } catch (thrown) {
+      if (!hasCode(thrown, "NotFound") || !createsOnUpdate(target, body)) throw thrown;
+      await this.access.authorize(caller, "create", target);
+      return this.create(caller, target, body, options);
     }
-    const object = await replaceScale(registry, caller, target, body, options);
-    return { object, created: false, warnings: [] };
   }
 
   async patch(caller: Caller, target: NamedTarget, options: PatchOptions): Promise<Written> {
@@ -365,6 +378,12 @@ const SUCCESS = {
   status: "Success",
   code: 201,
 } as unknown as KubeObject;
+
+/** An update with preconditions refers to an object that was deleted, and does not create it again. */
+function createsOnUpdate({ resource, subresource }: Target, body: unknown): boolean {
+  const { uid, resourceVersion } = (body as Partial<KubeObject>).metadata ?? {};
+  return subresource === undefined && !uid && !resourceVersion && CREATED_ON_UPDATE.has(api.groupResource(resource));
+}
 
 function nameIn(body: unknown): string {
   const name = (body as { metadata?: { name?: unknown } } | null)?.metadata?.name;

@@ -92,13 +92,12 @@ export async function patchScale(
   options: PatchOptions,
 ): Promise<Scale> {
   if (current === undefined) throw notFound(target.resource, target.name);
-  if (options.type === "apply") {
-    throw new TriremeError("UnsupportedMediaType", "the scale subresource supports json, merge and strategic patches");
-  }
+  // A Scale has one writable field, which an apply takes over like a merge patch.
+  const type = options.type === "apply" ? "merge" : options.type;
   const view = scaleOf(target.resource, current);
   const { resourceVersion: _, ...metadata } = view.metadata;
   // Without a resourceVersion, concurrent changes to other fields do not conflict.
-  const after = patched(Scale, { ...view, metadata }, options.type, options.body);
+  const after = patched(Scale, { ...view, metadata }, type, options.body);
   return replaceScale(registry, caller, target, after, options);
 }
 
