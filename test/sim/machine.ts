@@ -1,7 +1,7 @@
 import { type ErrorCode, errorFrom } from "@trireme/base";
 import type { ConnectRequest } from "@trireme/proto/trireme/raft/v1/raft";
 import type { Raft } from "@trireme/raft";
-import { type StoreApp, type StoreConfig, startStore } from "@trireme/state-store";
+import { StoreApp, type StoreConfig } from "@trireme/state-store";
 import type { LogKeys, Logger, Registry } from "@trireme/telemetry";
 import type { Coverage, Counted } from "./coverage.ts";
 import { inspect } from "./inspection.ts";
@@ -141,7 +141,7 @@ export class Machine {
   private run(): void {
     const { world, host } = this;
     const { incarnation } = host;
-    startStore({
+    const app = new StoreApp({
       config: this.config,
       tls: { client: NO_TLS, peer: NO_TLS },
       log: this.logger(),
@@ -149,8 +149,9 @@ export class Machine {
       clock: clockOf(),
       onFatal: (error) => this.fatal(error),
       onRemoved: () => this.markRemoved(),
-    }).then(
-      (app) => {
+    });
+    app.start().then(
+      () => {
         if (host.incarnation === incarnation) this.started(app);
       },
       (thrown: unknown) => {

@@ -14,84 +14,103 @@ const LOCALHOST = "127.0.0.1";
 /** Servers are one hop away, so a slower connect means that the server is down. */
 const CONNECT_TIMEOUT_MS = 500;
 
-export interface Balancer {
-  stop(): void;
-}
+/** Forwards the two API ports and all NodePorts. */
+export class Balancer {
+  private readonly config: BalancerConfig;
+  private readonly log: Logger;
+  private readonly https: Forwarder;
+  private readonly grpc: Forwarder;
+  private readonly health: HealthChecker;
+  private readonly stopping = new AbortController();
+  private servers: readonly WatchedServer[] = [];
+  private turn = 0;
 
-/** Starts listening on the two API ports and on all NodePorts. */
-export async function startBalancer(config: BalancerConfig, log: Logger): Promise<Balancer> {
-  const directory = new ServerDirectory({
-    apiServers: config.servers.map((server) => `${server.address}:${config.serverHttpsPort}`),
-    natsUrls: [],
-    file: config.serversFile,
-    writes: true,
-    log,
-  });
-  let servers = withConfigured(directory.servers, config.servers);
-  let turn = 0;
-  const apiTargets = (port: number) => (): Target[] => {
-    const ready = servers.filter((server) => health.isReady(server.name));
-    // If all servers fail their health check, the check itself may be at fault: keep trying them all.
-    const candidates = ready.length > 0 ? ready : servers;
-    turn += 1;
-    return candidates.map((_, i) => {
-      const server = candidates[(turn + i) % candidates.length] ?? candidates[0];
-      return { key: server?.name ?? "", host: server?.address ?? "", port };
+  constructor(config: BalancerConfig, log: Logger) {
+    this.config = config;
+    this.log = log;
+    const forwarderTo = (port: number): Forwarder =>
+      new Forwarder({ targets: () => this.apiTargets(port), connectTimeoutMs: CONNECT_TIMEOUT_MS });
+    this.https = forwarderTo(config.serverHttpsPort);
+    this.grpc = forwarderTo(config.serverGrpcPort);
+    this.health = new HealthChecker({
+      servers: [],
+      port: config.serverHttpsPort,
+      caFile: config.caFile,
+      certFile: config.certFile,
+      keyFile: config.keyFile,
+      listener: {
+        onChange: (server, inRotation) => {
+          log.info(inRotation ? "server in rotation" : "server out of rotation", { server: server.name });
+        },
+        onUnresponsive: (server) => {
+          log.warn("server unresponsive, resetting its connections", { server: server.name });
+          for (const forwarder of [this.https, this.grpc]) forwarder.resetConnections(server.name);
+        },
+      },
     });
-  };
-  const forwarders = [config.serverHttpsPort, config.serverGrpcPort].map(
-    (port) => new Forwarder({ targets: apiTargets(port), connectTimeoutMs: CONNECT_TIMEOUT_MS }),
-  );
-  const health = new HealthChecker({
-    servers,
-    port: config.serverHttpsPort,
-    caFile: config.caFile,
-    certFile: config.certFile,
-    keyFile: config.keyFile,
-    listener: {
-      onChange: (server, inRotation) => {
-        log.info(inRotation ? "server in rotation" : "server out of rotation", { server: server.name });
-      },
-      onUnresponsive: (server) => {
-        log.warn("server unresponsive, resetting its connections", { server: server.name });
-        for (const forwarder of forwarders) forwarder.resetConnections(server.name);
-      },
-    },
-  });
-  await Promise.all([
-    forwarders[0]?.listen(config.httpsPort, LOCALHOST),
-    forwarders[1]?.listen(config.grpcPort, LOCALHOST),
-  ]);
-  log.info("listening", { https: config.httpsPort, grpc: config.grpcPort });
-  const nodePorts = new NodePorts(config.nodePortsFile, log);
-  const client = createApiClient({
-    servers: directory.apiServers,
-    ca: readFileSync(config.caFile),
-    cert: readFileSync(config.certFile),
-    key: readFileSync(config.keyFile),
-    userAgent: "trireme-balancer",
-  });
-  directory.addClient(client, directory.apiServers);
-  directory.onChange((now) => {
-    servers = withConfigured(now, config.servers);
-    health.setServers(servers);
-  });
-  const stopPolling = directory.poll(client, systemClock);
-  const ending = new AbortController();
-  const isApiReady = (): boolean => servers.some((server) => health.isReady(server.name));
-  const options = { isApiReady, log, signal: ending.signal };
-  void mirror(client.resource<Service>(SERVICES), "services", (all) => nodePorts.setServices(all), options);
-  void mirror(client.resource<Node>(NODES), "nodes", (all) => nodePorts.setNodes(all), options);
-  return {
-    stop() {
+  }
+
+  async start(): Promise<void> {
+    const { config, log } = this;
+    const directory = new ServerDirectory({
+      apiServers: config.servers.map((server) => `${server.address}:${config.serverHttpsPort}`),
+      natsUrls: [],
+      file: config.serversFile,
+      writes: true,
+      log,
+    });
+    this.setServers(directory.servers);
+    await Promise.all([this.https.listen(config.httpsPort, LOCALHOST), this.grpc.listen(config.grpcPort, LOCALHOST)]);
+    log.info("listening", { https: config.httpsPort, grpc: config.grpcPort });
+    const nodePorts = new NodePorts(config.nodePortsFile, log);
+    const client = createApiClient({
+      servers: directory.apiServers,
+      ca: readFileSync(config.caFile),
+      cert: readFileSync(config.certFile),
+      key: readFileSync(config.keyFile),
+      userAgent: "trireme-balancer",
+    });
+    directory.addClient(client, directory.apiServers);
+    directory.onChange((listed) => this.setServers(listed));
+    const stopPolling = directory.poll(client, systemClock);
+    const { signal } = this.stopping;
+    const options = { isApiReady: () => this.readyServers().length > 0, log, signal };
+    void mirror(client.resource<Service>(SERVICES), "services", (all) => nodePorts.setServices(all), options);
+    void mirror(client.resource<Node>(NODES), "nodes", (all) => nodePorts.setNodes(all), options);
+    signal.addEventListener("abort", () => {
       stopPolling();
-      ending.abort();
       client.close();
       nodePorts.close();
-      health.stop();
-      for (const forwarder of forwarders) forwarder.close();
-    },
-  };
+    });
+  }
+
+  stop(): void {
+    this.stopping.abort();
+    this.health.stop();
+    this.https.close();
+    this.grpc.close();
+  }
+
+  private setServers(listed: readonly WatchedServer[]): void {
+    this.servers = withConfigured(listed, this.config.servers);
+    this.health.setServers(this.servers);
+  }
+
+  private readyServers(): WatchedServer[] {
+    return this.servers.filter(({ name }) => this.health.isReady(name));
+  }
+
+  /** Returns the servers to try for a new connection, in round-robin order. */
+  private apiTargets(port: number): Target[] {
+    const ready = this.readyServers();
+    // If all servers fail their health check, the check itself may be at fault: keep trying them all.
+    const candidates = ready.length > 0 ? ready : this.servers;
+    this.turn += 1;
+    return candidates.map((_, i) => {
+      const { name, address } = candidates[(this.turn + i) % candidates.length]!;
+      return { key: name, host: address, port };
+    });
+  }
 }
 
 /**

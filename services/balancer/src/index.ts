@@ -3,4 +3,4 @@
  *
  * Run `src/main.ts` with a configuration file (`BalancerConfig` in @trireme/machine).
  */
-export { type Balancer, startBalancer } from "./app.ts";
+export { Balancer } from "./app.ts";

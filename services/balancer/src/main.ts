@@ -3,14 +3,15 @@ import { collectWhenIdle, systemClock } from "@trireme/base";
 import { flag, parseConfigOrExit } from "@trireme/config";
 import type { BalancerConfig } from "@trireme/machine";
 import { createLogger } from "@trireme/telemetry";
-import { startBalancer } from "./app.ts";
+import { Balancer } from "./app.ts";
 
 /** Starts the balancer of a local cluster: API and NodePorts on 127.0.0.1. */
 const flags = parseConfigOrExit("balancer", {
   config: flag.string({ help: "The JSON file that names servers, ports and certificates.", placeholder: "FILE" }),
 });
 const config = JSON.parse(readFileSync(flags.config, "utf8")) as BalancerConfig;
-const balancer = await startBalancer(config, createLogger("balancer"));
+const balancer = new Balancer(config, createLogger("balancer"));
+await balancer.start();
 collectWhenIdle(systemClock);
 for (const signal of ["SIGTERM", "SIGINT"] as const) {
   process.on(signal, () => {

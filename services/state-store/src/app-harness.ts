@@ -7,7 +7,7 @@ import { type ServiceError, credentials } from "@grpc/grpc-js";
 import { type Ca, type KeyPair, createCa, issue } from "@trireme/pki";
 import { ClusterClient, KVClient, LeaseClient, MaintenanceClient, WatchClient } from "@trireme/proto/etcdserverpb/rpc";
 import { createRegistry, silentLogger } from "@trireme/telemetry";
-import { type StoreApp, startStore } from "./app.ts";
+import { StoreApp } from "./app.ts";
 import type { StoreConfig } from "./config.ts";
 import type { TlsFiles } from "./tls.ts";
 
@@ -83,7 +83,7 @@ export class StoreHarness {
   async start(config: StoreConfig): Promise<StoreApp> {
     const { name, address } = config;
     const pair = await issue({ ca: this.ca, cn: name, sans: [address, "localhost", name], server: true, client: true });
-    const app = await startStore({
+    const app = new StoreApp({
       config,
       tls: { client: this.files(pair), peer: this.files(pair) },
       log: silentLogger,
@@ -100,6 +100,7 @@ export class StoreHarness {
         );
       },
     });
+    await app.start();
     this.apps.set(name, app);
     return app;
   }

@@ -1,7 +1,7 @@
 import { randomInt } from "node:crypto";
 import { once } from "node:events";
 import { Server } from "@grpc/grpc-js";
-import { type Clock, TriremeError, createPrng, errorFrom, systemClock } from "@trireme/base";
+import { type Clock, TriremeError, assert, createPrng, errorFrom, systemClock } from "@trireme/base";
 import { WatchHub } from "@trireme/mvcc";
 import {
   AlarmRequest_AlarmAction,
@@ -39,13 +39,6 @@ import { CorruptionCheck } from "./replica/corruption.ts";
 import { Replica } from "./replica/replica.ts";
 import type { StoreTls } from "./tls.ts";
 
-/** A running member of the store. */
-export interface StoreApp {
-  readonly replica: Replica;
-  readonly corruption: CorruptionCheck;
-  stop(): Promise<void>;
-}
-
 export interface StoreOptions {
   readonly config: StoreConfig;
   readonly tls: StoreTls;
@@ -68,52 +61,80 @@ const SERVER_OPTIONS = {
   "grpc.enable_channelz": 0,
 };
 
-/** Starts a member: recovers its state, connects to its peers and serves clients. */
-export async function startStore(options: StoreOptions): Promise<StoreApp> {
-  const { config, tls, log, onFatal } = options;
-  const registry = options.registry ?? createRegistry();
-  const clock = options.clock ?? systemClock;
-  let started: Replica | undefined;
-  const metrics = createStoreMetrics(registry, config.quotaBytes, () => statsOf(started));
-  const onSync = (seconds: number): void => metrics.walFsync.observe(seconds);
-  const state = await bootstrap({ config, tls, log, clock, onSync, onFatal });
-  const member = createMember({ ...options, clock, metrics }, state);
-  const { replica, transport, leases, compactor, corruption, membership } = member;
-  started = replica;
+/** A member of the store. */
+export class StoreApp {
+  private readonly options: StoreOptions;
+  private member: Member | undefined;
+  private listeners: Listeners | undefined;
 
-  const peerServer = new Server(SERVER_OPTIONS);
-  transport.serve(peerServer);
-  const peers = new GrpcListener(peerServer, tls.peer, log);
-  const clients = new GrpcListener(createClientServer(member, metrics, config.electionMs), tls.client, log);
-  const ops = createOpsServer({ tls: tls.client, registry, isHealthy: () => replica.isHealthy });
-  ops.listen(config.metricsPort, config.address);
-  await once(ops, "listening");
-  await peers.listen(config.peerPort, config.address);
-  await clients.listen(config.clientPort, config.address);
-  leases.start(replica);
-  replica.start(transport);
-  compactor.start();
-  corruption.start();
-  membership.publish().catch((error: unknown) => log.warn("failed to publish member", { err: errorFrom(error) }));
-  log.info("serving client requests", { address: `${config.address}:${config.clientPort}`, member: config.name });
+  constructor(options: StoreOptions) {
+    this.options = options;
+  }
 
-  return {
-    replica,
-    corruption,
-    async stop() {
-      compactor.stop();
-      corruption.stop();
-      membership.stop();
-      await replica.transferBeforeStop();
-      leases.stop();
-      // Requests in flight need the other members to complete.
-      await clients.close();
-      await peers.close();
-      ops.close();
-      ops.closeAllConnections();
-      await replica.stop();
-    },
-  };
+  get replica(): Replica {
+    return this.recovered().replica;
+  }
+
+  get corruption(): CorruptionCheck {
+    return this.recovered().corruption;
+  }
+
+  /** Recovers the state, connects to the peers and serves clients. Throws Gone if the member was removed. */
+  async start(): Promise<void> {
+    const { config, tls, log, onFatal, registry = createRegistry(), clock = systemClock } = this.options;
+    const metrics = createStoreMetrics(registry, config.quotaBytes, () => statsOf(this.member?.replica));
+    const onSync = (seconds: number): void => metrics.walFsync.observe(seconds);
+    const state = await bootstrap({ config, tls, log, clock, onSync, onFatal });
+    const member = createMember({ ...this.options, clock, metrics }, state);
+    const { replica, transport, leases, compactor, corruption, membership } = member;
+    this.member = member;
+
+    const peerServer = new Server(SERVER_OPTIONS);
+    transport.serve(peerServer);
+    const peers = new GrpcListener(peerServer, tls.peer, log);
+    const clients = new GrpcListener(createClientServer(member, metrics, config.electionMs), tls.client, log);
+    const ops = createOpsServer({ tls: tls.client, registry, isHealthy: () => replica.isHealthy });
+    this.listeners = { peers, clients, ops };
+    ops.listen(config.metricsPort, config.address);
+    await once(ops, "listening");
+    await peers.listen(config.peerPort, config.address);
+    await clients.listen(config.clientPort, config.address);
+    leases.start(replica);
+    replica.start(transport);
+    compactor.start();
+    corruption.start();
+    membership.publish().catch((error: unknown) => log.warn("failed to publish member", { err: errorFrom(error) }));
+    log.info("serving client requests", { address: `${config.address}:${config.clientPort}`, member: config.name });
+  }
+
+  /** Transfers the leadership, completes requests in flight and closes the WAL. */
+  async stop(): Promise<void> {
+    if (this.listeners === undefined) return;
+    const { peers, clients, ops } = this.listeners;
+    const { replica, leases, compactor, corruption, membership } = this.recovered();
+    compactor.stop();
+    corruption.stop();
+    membership.stop();
+    await replica.transferBeforeStop();
+    leases.stop();
+    // Requests in flight need the other members to complete.
+    await clients.close();
+    await peers.close();
+    ops.close();
+    ops.closeAllConnections();
+    await replica.stop();
+  }
+
+  private recovered(): Member {
+    assert(this.member !== undefined, "the store has not started");
+    return this.member;
+  }
+}
+
+interface Listeners {
+  readonly peers: GrpcListener;
+  readonly clients: GrpcListener;
+  readonly ops: ReturnType<typeof createOpsServer>;
 }
 
 type Member = ReturnType<typeof createMember>;

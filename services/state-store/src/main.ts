@@ -2,7 +2,7 @@ import { setPriority } from "node:os";
 import { EXIT_REMOVED, collectWhenIdle, errorFrom, systemClock } from "@trireme/base";
 import { parseConfigOrExit } from "@trireme/config";
 import { createLogger } from "@trireme/telemetry";
-import { startStore } from "./app.ts";
+import { StoreApp } from "./app.ts";
 import { programFlags } from "./config.ts";
 import { restoreStore } from "./restore.ts";
 import { readStoreTls } from "./tls.ts";
@@ -27,7 +27,7 @@ if (config.restoreFrom !== undefined) {
   process.exit(0);
 }
 
-const app = await startStore({
+const app = new StoreApp({
   config,
   tls: readStoreTls(config.pkiDir, (err) =>
     log.error("failed to reload certificate, keeping the current one", { err }),
@@ -39,7 +39,8 @@ const app = await startStore({
     process.exit(1);
   },
   onRemoved: () => process.exit(EXIT_REMOVED),
-}).catch((error: unknown) => {
+});
+await app.start().catch((error: unknown) => {
   const { code, message } = errorFrom(error);
   log.error("failed to start store", { err: message });
   process.exit(code === "Gone" ? EXIT_REMOVED : 1);
