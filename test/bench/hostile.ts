@@ -1,0 +1,127 @@
+/**
+ * `tri bench hostile`: latency of other clients while one client writes objects that are expensive to process. A reader
+ * and a writer of a Lease send requests to the same server, one after the other. Prints one JSON line per case, in ms;
+ * the case `nothing` is the baseline.
+ */
+import { sleep } from "@trireme/base";
+import { apiRequest } from "../e2e/api-request.ts";
+import { adminCredentials, status, tri, triOk } from "../e2e/cluster.ts";
+import { expectThat } from "../e2e/process.ts";
+
+const GOAL_MS = 200;
+const ROUNDS = 3;
+/** Includes the work that follows a write in caches and controllers. */
+const SETTLE_MS = 1_000;
+const PAUSE_MS = 10;
+const GROUP = "hostile.example.com";
+const APPLY = { "content-type": "application/apply-patch+yaml" };
+
+const many = <T>(count: number, make: (index: number) => T): T[] => Array.from({ length: count }, (_, i) => make(i));
+const fields = (count: number, make: (index: number) => unknown): object =>
+  Object.fromEntries(many(count, (i) => [`f${i}`, make(i)]));
+const object = (properties: object): object => ({ type: "object", properties });
+const rules = (...texts: string[]): object => ({ "x-kubernetes-validations": texts.map((rule) => ({ rule })) });
+const nested = (depth: number): object => (depth === 0 ? { type: "string" } : object({ a: nested(depth - 1) }));
+const pairs = (maxItems: number): object => ({
+  ...{ type: "array", maxItems, items: { type: "integer" } },
+  ...rules("self.all(a, self.all(b, a + b >= 0))"),
+});
+
+/** Schemas of a `spec`, each with a value. */
+const SCHEMAS: Readonly<Record<string, readonly [schema: object, spec: unknown]>> = {
+  "deep schema": [nested(40), { a: {} }],
+  "too deep schema": [nested(1_000), {}],
+  "wide schema": [object(fields(5_000, () => ({ type: "string" }))), fields(5_000, () => "x")],
+  "quadratic rule": [pairs(1_000), many(1_000, (i) => i)],
+  "too expensive rule": [pairs(100_000), []],
+  "many rules": [{ type: "integer", ...rules(...many(1_000, (i) => `self != ${i}`)) }, -1],
+  "backtracking pattern": [{ type: "string", pattern: "^(a+)+$" }, `${"a".repeat(50_000)}!`],
+  "backtracking rule": [
+    { type: "string", maxLength: 60_000, ...rules("self.matches('^(a+)+$')") },
+    `${"a".repeat(50_000)}!`,
+  ],
+  "many patterns": [object(fields(2_000, (i) => ({ type: "string", pattern: `${i}a{900}` }))), {}],
+};
+
+/** Applies an object on the server side. Returns the status code. */
+type Apply = (collection: string, name: string, body: object) => Promise<number>;
+
+let definitions = 0;
+
+/** Writes a definition and, unless it is rejected, an object of it. Returns the status codes. */
+async function writeCustom(apply: Apply, schema: object, spec: unknown): Promise<number[]> {
+  const kind = `Case${definitions++}`;
+  const plural = `${kind.toLowerCase()}s`;
+  const version = { name: "v1", served: true, storage: true, schema: { openAPIV3Schema: object({ spec: schema }) } };
+  const code = await apply("/apis/apiextensions.k8s.io/v1/customresourcedefinitions", `${plural}.${GROUP}`, {
+    ...{ apiVersion: "apiextensions.k8s.io/v1", kind: "CustomResourceDefinition" },
+    spec: { group: GROUP, names: { plural, kind }, scope: "Cluster", versions: [version] },
+  });
+  if (code !== 201) return [code];
+  return [code, await apply(`/apis/${GROUP}/v1/${plural}`, "one", { apiVersion: `${GROUP}/v1`, kind, spec })];
+}
+
+/** Prints the latency of the requests of `others` while `write` runs. */
+async function measure(
+  figure: string,
+  others: readonly (() => Promise<number>)[],
+  write: (round: number) => Promise<number[]>,
+): Promise<void> {
+  const times: number[] = [];
+  const codes = new Set<number>();
+  let isDone = false;
+  const probe = async (): Promise<void> => {
+    while (!isDone) {
+      const started = performance.now();
+      const code = await others[times.length % others.length]!();
+      expectThat(code < 300, `${figure}: a request of another client failed with ${code}`);
+      times.push(Math.round(performance.now() - started));
+      await sleep(PAUSE_MS);
+    }
+  };
+  const writeAll = async (): Promise<void> => {
+    for (let round = 0; round < ROUNDS; round++) {
+      for (const code of await write(round)) codes.add(code);
+      await sleep(SETTLE_MS);
+    }
+  };
+  await Promise.all([probe(), writeAll().finally(() => (isDone = true))]);
+  times.sort((a, b) => a - b);
+  const [median, max] = [times[times.length >> 1]!, times.at(-1)!];
+  const verdict = { goal: GOAL_MS, reached: max <= GOAL_MS };
+  console.log(JSON.stringify({ bench: "hostile", figure, codes: [...codes], unit: "ms", median, max, ...verdict }));
+}
+
+async function measureAll(): Promise<void> {
+  const address = (await status()).servers[0]!.endpoints.https;
+  const { server: _, ...identity } = await adminCredentials();
+  const apply: Apply = async (collection, name, content) => {
+    const [path, body] = [`${collection}/${name}?fieldManager=bench`, { ...content, metadata: { name } }];
+    return (await apiRequest(address, identity, { method: "PATCH", path, headers: APPLY, body })).status;
+  };
+  let leaseTransitions = 0;
+  const others = [
+    async () => (await apiRequest(address, identity, { method: "GET", path: "/api/v1/nodes" })).status,
+    () =>
+      apply("/apis/coordination.k8s.io/v1/namespaces/default/leases", "other", {
+        ...{ apiVersion: "coordination.k8s.io/v1", kind: "Lease" },
+        spec: { leaseTransitions: leaseTransitions++ },
+      }),
+  ];
+  await measure("nothing", others, () => Promise.resolve([]));
+  await measure("ConfigMap of 4,000 keys", others, async (round) => {
+    const map = { apiVersion: "v1", kind: "ConfigMap", data: fields(4_000, () => `round ${round}`) };
+    return [await apply("/api/v1/namespaces/default/configmaps", "large", map)];
+  });
+  for (const [figure, [schema, spec]] of Object.entries(SCHEMAS)) {
+    await measure(figure, others, () => writeCustom(apply, schema, spec));
+  }
+}
+
+await tri(["down", "--purge"]);
+try {
+  await triOk("up", "--nodes", "1");
+  await measureAll();
+} finally {
+  await tri(["down", "--purge"]);
+}
