@@ -36,6 +36,7 @@ function benchCommand(): Command {
     .description("run benchmarks; prints JSON lines")
     .argument("[name]", "one benchmark (default: all)")
     .argument("[parts...]", "arguments of the benchmark, described in its first lines")
+    .addHelpText("after", () => `\nBenchmarks, in test/bench: ${benchmarks(repoRoot()).join(", ")}`)
     .action(async (name: string | undefined, parts: string[]) => {
       const existing = benchmarks(repoRoot());
       if (name !== undefined && !existing.includes(name)) {

@@ -1,4 +1,5 @@
-import { expect, it } from "vitest";
+import { join } from "node:path";
+import { expect, it, vi } from "vitest";
 import { FAMILIES, createProgram } from "./program.ts";
 
 it("lists the names of all commands", async () => {
@@ -14,4 +15,12 @@ it("loads the requested command, or all commands", async () => {
   expect(await named("server")).toEqual(["server", "agent"]);
   const all = FAMILIES.flatMap(({ names }) => names).toSorted();
   for (const word of ["help", "--help", "statsu", undefined]) expect((await named(word)).toSorted()).toEqual(all);
+});
+
+it.each(["test", "bench"])("the tri script prints the current help of %s", async (word) => {
+  vi.stubEnv("TRIREME_ROOT", join(import.meta.dirname, "../../../.."));
+  let help = "";
+  const command = (await createProgram(word)).commands.find((one) => one.name() === word)!;
+  command.configureOutput({ writeOut: (text) => (help += text), getOutHelpWidth: () => 100 }).outputHelp();
+  await expect(help).toMatchFileSnapshot(`../../help/${word}.txt`);
 });
