@@ -2,7 +2,7 @@ import { createHash } from "node:crypto";
 import { parseIpv4 } from "@trireme/api";
 import type { NftChain, NftSet } from "../network/nft-table.ts";
 import type { Target } from "./endpoints.ts";
-import type { PortRule } from "./service-rules.ts";
+import { type PortRule, allTargets } from "./service-rules.ts";
 
 /**
  * Session affinity `ClientIP`. For each target the kernel has a set of its clients, whose elements expire
@@ -16,7 +16,7 @@ const MAX_TARGETS = 100;
 
 /** Returns the targets of a Service port for inside and outside traffic by the name of their set. */
 function targetsOf(rule: PortRule): Map<string, Target> {
-  return new Map([...rule.targets, ...(rule.localTargets ?? [])].map((target) => [setOf(rule, target), target]));
+  return new Map(allTargets(rule).map((target) => [setOf(rule, target), target]));
 }
 
 /** Whether the kernel keeps the clients of a Service port. Otherwise the hash of their address selects the target. */

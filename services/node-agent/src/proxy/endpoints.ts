@@ -9,12 +9,12 @@ export interface Target {
   readonly port: Port;
   /** Share of the connections, relative to other endpoints. Without one: the highest. */
   readonly weight?: number;
+  readonly isTerminating?: true;
 }
 
-/** A target, its node, and the nodes and zones that prefer it. */
+/** A target, and the nodes and zones that prefer it. */
 export interface Entry {
   readonly target: Target;
-  readonly node: string | undefined;
   readonly hints?: Endpoint["hints"];
 }
 
@@ -26,12 +26,14 @@ const MAX_TARGETS = 10_000;
 
 /**
  * Returns the endpoints for new connections: the ready ones or, if there are none, those that serve while terminating.
+ * With `node`, only the endpoints on that node count.
  */
 export function endpointsOf(
   slices: readonly EndpointSlice[],
   port: ServicePort,
   network: NodeNetwork,
   report: Report,
+  node?: string,
 ): Entry[] {
   const ready = new Map<string, Entry>();
   const terminating = new Map<string, Entry>();
@@ -42,7 +44,7 @@ export function endpointsOf(
     for (const endpoint of slice.endpoints ?? []) {
       const text = endpoint.addresses?.[0];
       const pool = poolOf(endpoint);
-      if (text === undefined || pool === undefined) continue;
+      if (text === undefined || pool === undefined || (node !== undefined && endpoint.nodeName !== node)) continue;
       const ip = parseIpv4(text);
       if (ip === undefined || !isUnicastIpv4(ip)) {
         report(slice, "EndpointAddressIgnored", `endpoint address ${JSON.stringify(text)} is not routable`);
@@ -52,10 +54,15 @@ export function endpointsOf(
         report(slice, "EndpointAddressIgnored", `port ${number} of ${ip} is reserved for the cluster itself`);
         continue;
       }
-      const { hints, nodeName: node } = endpoint;
+      const { hints } = endpoint;
       const weight = weights.size === 0 ? undefined : (weights.get(ip) ?? MAX_WEIGHT);
-      const target = { ip, port: number, ...(weight === undefined ? {} : { weight }) };
-      const entry = { target, node, ...(hints === undefined ? {} : { hints }) };
+      const target: Target = {
+        ip,
+        port: number,
+        ...(weight === undefined ? {} : { weight }),
+        ...(pool === "ready" ? {} : { isTerminating: true }),
+      };
+      const entry = { target, ...(hints === undefined ? {} : { hints }) };
       (pool === "ready" ? ready : terminating).set(`${ip}:${number}`, entry);
     }
   }

@@ -20,7 +20,7 @@ export function serviceHealth(services: readonly Service[], rules: readonly Port
     if (localTargets === undefined) continue;
     const service = key.slice(0, key.lastIndexOf(":"));
     const known = endpoints.get(service) ?? new Set();
-    for (const { ip } of localTargets) known.add(ip);
+    for (const { ip, isTerminating } of localTargets) if (!isTerminating) known.add(ip);
     endpoints.set(service, known);
   }
   const out = new Map<Port, Health>();

@@ -5,6 +5,7 @@ import { renderChanges, renderReplacement } from "../network/nft-table.ts";
 import { staleFlows } from "./proxy.ts";
 import { AcceptedRules } from "./accepted-rules.ts";
 import { FaultEvents } from "./fault.ts";
+import { serviceHealth } from "./health-checks.ts";
 import type { NodeNetwork } from "./node-network.ts";
 import { TABLE, proxyTable } from "./render.ts";
 import { type PortRule, portRules } from "./service-rules.ts";
@@ -97,6 +98,34 @@ describe("portRules", () => {
     const local = service("web", { externalTrafficPolicy: "Local" });
     expect(portRules([local], slices, "n2")[0]!.localTargets).toEqual([{ ip: "10.244.2.3", port: 8080 }]);
     expect(portRules([service("web", { clusterIP: "None" })], slices, "n1")).toEqual([]);
+  });
+});
+
+describe("the traffic policy Local", () => {
+  const ports = [{ port: 80, name: "http", nodePort: 30080 }];
+  const remote = at("10.244.2.3", "n2");
+  const toRemote = "meta l4proto tcp dnat to 10.244.2.3:8080";
+
+  it.each([
+    ["internalTrafficPolicy", ["jump mark-masquerade", toRemote], []],
+    [
+      "externalTrafficPolicy",
+      ["ip saddr != @pod-cidrs fib saddr type != local return", "fib saddr type local jump mark-masquerade", toRemote],
+      ["tcp . 30080 : goto refuse"],
+    ],
+  ])("as %s leaves the node port open to other clients", (field, rules, refused) => {
+    const web = service("web", { ports, [field]: "Local" });
+    const { chains, sets } = proxyTable(portRules([web], [slice("web", [remote])], "n1"), network);
+    expect(chains.get("ext/10.96.0.10/tcp/80")?.rules).toEqual(rules);
+    expect([...sets.get("refused-node-ports")!.elements]).toEqual(refused);
+  });
+
+  it("uses the node's terminating endpoints, and fails the health check", () => {
+    const ending = { ready: false, serving: true, terminating: true };
+    const web = service("web", { type: "LoadBalancer", externalTrafficPolicy: "Local", healthCheckNodePort: 30999 });
+    const rules = portRules([web], [slice("web", [at("10.244.1.2", "n1", ending), remote])], "n1");
+    expect(rules[0]!.localTargets).toMatchObject([{ ip: "10.244.1.2" }]);
+    expect([...serviceHealth([web], rules).values()]).toMatchObject([{ localEndpoints: 0 }]);
   });
 });
 
@@ -286,9 +315,13 @@ describe("staleFlows", () => {
       ),
       ports: [{ name: "http", port: 53, protocol: "UDP" }],
     });
-    const rules = (ips: string[]) => portRules([service("dns", { ports })], [udpSlice(ips)], "n1");
+    const rules = (ips: string[]) =>
+      portRules([service("dns", { ports, externalIPs: ["192.0.2.1"] })], [udpSlice(ips)], "n1");
     const stale = staleFlows(rules(["10.244.1.2", "10.244.1.3"]), rules(["10.244.1.3"]));
-    expect(stale.map(({ ip }) => ip)).toEqual(["10.244.1.2"]);
+    expect(stale.map((filter) => filter.join(" "))).toEqual([
+      "--orig-dst 10.96.0.10 --orig-port-dst 53 --reply-src 10.244.1.2",
+      "--orig-dst 192.0.2.1 --orig-port-dst 53 --reply-src 10.244.1.2",
+    ]);
     const tcp = portRules([service("web", {})], [slice("web", [at("10.244.1.2", "n1")])], "n1");
     expect(staleFlows(tcp, [])).toEqual([]);
   });

@@ -14,7 +14,7 @@ import { HealthChecks, serviceHealth } from "./health-checks.ts";
 import type { NodeNetwork } from "./node-network.ts";
 import { TABLE, baseTable, proxyTable, serviceTable } from "./render.ts";
 import { RuleCache, type RuleGroups } from "./rule-cache.ts";
-import type { PortRule } from "./service-rules.ts";
+import { type PortRule, allTargets } from "./service-rules.ts";
 
 /**
  * Minimum interval between two updates, and its factor of the last update's duration: a burst of endpoint changes needs
@@ -210,26 +210,27 @@ async function clientsOf(rules: readonly PortRule[]): Promise<string> {
 
 /** Removes conntrack entries of removed UDP endpoints. UDP flows do not end, so that clients would keep using them. */
 async function removeStaleFlows(before: readonly PortRule[], after: readonly PortRule[]): Promise<void> {
-  for (const { rule, ip } of staleFlows(before, after)) {
-    const where = ["--orig-dst", rule.clusterIP, "--orig-port-dst", String(rule.port), "--reply-src", ip];
-    await tryTool("conntrack", ["-D", "-p", "udp", ...where]);
-    if (rule.nodePort !== undefined) {
-      await tryTool("conntrack", ["-D", "-p", "udp", "--orig-port-dst", String(rule.nodePort), "--reply-src", ip]);
-    }
-  }
+  for (const filter of staleFlows(before, after)) await tryTool("conntrack", ["-D", "-p", "udp", ...filter]);
 }
 
-/** Returns the UDP endpoints in `before` that are not in `after`. Pure. */
-export function staleFlows(
-  before: readonly PortRule[],
-  after: readonly PortRule[],
-): { readonly rule: PortRule; readonly ip: string }[] {
-  const out: { rule: PortRule; ip: string }[] = [];
-  const now = new Map(after.map((rule) => [`${rule.key}/${rule.clusterIP}/${rule.port}`, rule]));
-  for (const rule of before) {
-    if (rule.protocol !== "udp") continue;
-    const kept = new Set(now.get(`${rule.key}/${rule.clusterIP}/${rule.port}`)?.targets.map((target) => target.ip));
-    for (const target of rule.targets) if (!kept.has(target.ip)) out.push({ rule, ip: target.ip });
-  }
-  return out;
+/** Returns conntrack's filters for the flows to UDP endpoints in `before` that are not in `after`. Pure. */
+export function staleFlows(before: readonly PortRule[], after: readonly PortRule[]): string[][] {
+  const idOf = ({ clusterIP, key, port }: PortRule): string => `${key}/${clusterIP}/${port}`;
+  const addressesOf = (rule?: PortRule): Set<string> => new Set(rule && allTargets(rule).map(({ ip }) => ip));
+  const now = new Map(after.map((rule) => [idOf(rule), rule]));
+  return before.flatMap((rule) => {
+    const { clusterIP, externalIPs, loadBalancerIPs, nodePort, port, protocol } = rule;
+    if (protocol !== "udp") return [];
+    const filters = [clusterIP, ...externalIPs, ...loadBalancerIPs].map((ip) => [
+      "--orig-dst",
+      ip,
+      "--orig-port-dst",
+      `${port}`,
+    ]);
+    if (nodePort !== undefined) filters.push(["--orig-port-dst", `${nodePort}`]);
+    const kept = addressesOf(now.get(idOf(rule)));
+    return [...addressesOf(rule)].flatMap((ip) =>
+      kept.has(ip) ? [] : filters.map((one) => [...one, "--reply-src", ip]),
+    );
+  });
 }

@@ -12,7 +12,7 @@ import { type NftChain, type NftSet, type NftTable, mergeTables } from "../netwo
 import { clientChains, clientSets, hasClients, selectByClient } from "./affinity.ts";
 import type { Target } from "./endpoints.ts";
 import type { NodeNetwork } from "./node-network.ts";
-import type { PortRule } from "./service-rules.ts";
+import { type PortRule, allTargets } from "./service-rules.ts";
 
 /** The nftables table of the Service proxy. */
 export const TABLE = "trireme-proxy";
@@ -33,7 +33,7 @@ export function serviceTable(rules: readonly PortRule[]): NftTable {
     set(
       "hairpins",
       "ipv4_addr . ipv4_addr",
-      rules.flatMap((rule) => rule.targets.map((target) => `${target.ip} . ${target.ip}`)),
+      rules.flatMap((rule) => allTargets(rule).map((target) => `${target.ip} . ${target.ip}`)),
     ),
     ...servicePorts(rules),
     ...rules.flatMap(clientSets),
@@ -89,8 +89,23 @@ function verdictMap(name: string, type: string, elements: readonly string[]): [s
 const BY_ADDRESS = "ipv4_addr . inet_proto . inet_service";
 const BY_PORT = "inet_proto . inet_service";
 
-/** Targets of a Service port for traffic from outside the cluster. */
-const externalTargets = ({ localTargets, targets }: PortRule): readonly Target[] => localTargets ?? targets;
+const FROM_OUTSIDE = "ip saddr != @pod-cidrs fib saddr type != local";
+
+/** Targets of a Service port regardless of its traffic policies. */
+const clusterTargets = (rule: PortRule): readonly Target[] => rule.clusterTargets ?? rule.targets;
+
+/** Returns the rules for node ports and external addresses. */
+function externalRules(rule: PortRule): string[] {
+  const { localTargets } = rule;
+  if (localTargets === undefined) return ["jump mark-masquerade", ...selectTarget(rule, clusterTargets(rule))];
+  if (localTargets.length > 0) return selectTarget(rule, localTargets);
+  // As with kube-proxy, pods and the node itself reach the endpoints of other nodes despite the policy Local.
+  return [
+    `${FROM_OUTSIDE} return`,
+    "fib saddr type local jump mark-masquerade",
+    ...selectTarget(rule, clusterTargets(rule)),
+  ];
+}
 
 /** Returns the names of the chains for traffic to the cluster IP, the load balancer, and all other addresses. */
 function chainsOf({ clusterIP, port, protocol, sourceRanges }: PortRule) {
@@ -101,17 +116,15 @@ function chainsOf({ clusterIP, port, protocol, sourceRanges }: PortRule) {
 
 /** Returns the chains of a Service port. */
 function serviceChains(rule: PortRule): [string, NftChain][] {
-  const { externalIPs, loadBalancerIPs, localTargets, nodePort, sourceRanges, targets } = rule;
+  const { externalIPs, loadBalancerIPs, nodePort, sourceRanges, targets } = rule;
   const { balanced, external, internal } = chainsOf(rule);
   const chains = clientChains(rule);
   if (targets.length > 0) {
     // Responses to other machines would bypass this node, so masquerade their requests.
-    const masquerade = "ip saddr != @pod-cidrs fib saddr type != local jump mark-masquerade";
-    chains.push(chain(internal, masquerade, ...selectTarget(rule, targets)));
+    chains.push(chain(internal, `${FROM_OUTSIDE} jump mark-masquerade`, ...selectTarget(rule, targets)));
   }
-  if (externalTargets(rule).length > 0 && (nodePort !== undefined || externalIPs.length + loadBalancerIPs.length > 0)) {
-    const masquerade = localTargets === undefined ? ["jump mark-masquerade"] : [];
-    chains.push(chain(external, ...masquerade, ...selectTarget(rule, externalTargets(rule))));
+  if (clusterTargets(rule).length > 0 && (nodePort !== undefined || externalIPs.length + loadBalancerIPs.length > 0)) {
+    chains.push(chain(external, ...externalRules(rule)));
     if (sourceRanges !== undefined) {
       chains.push(chain(balanced, ...sourceRanges.map((range) => `ip saddr ${range} goto ${external}`), "drop"));
     }
@@ -130,15 +143,15 @@ function servicePorts(rules: readonly PortRule[]): [string, NftSet][] {
     const { balanced, external, internal } = chainsOf(rule);
     const keyOf = (ip: Ipv4): string => `${ip} . ${protocol} . ${port}`;
     if (targets.length > 0) addresses.push(`${keyOf(clusterIP)} : goto ${internal}`);
-    else refused.push(...[clusterIP, ...externalIPs, ...loadBalancerIPs].map((ip) => `${keyOf(ip)} : goto refuse`));
-    const isOpen = externalTargets(rule).length > 0;
+    else refused.push(`${keyOf(clusterIP)} : goto refuse`);
+    const isOpen = clusterTargets(rule).length > 0;
     if (isOpen) {
       addresses.push(...externalIPs.map((ip) => `${keyOf(ip)} : goto ${external}`));
       addresses.push(...loadBalancerIPs.map((ip) => `${keyOf(ip)} : goto ${balanced}`));
-    }
+    } else refused.push(...[...externalIPs, ...loadBalancerIPs].map((ip) => `${keyOf(ip)} : goto refuse`));
     if (nodePort === undefined) continue;
     if (isOpen) nodePorts.push(`${protocol} . ${nodePort} : goto ${external}`);
-    else refusedPorts.push(`${protocol} . ${nodePort} : goto refuse`);
+    if (!isOpen || rule.localTargets?.length === 0) refusedPorts.push(`${protocol} . ${nodePort} : goto refuse`);
   }
   return [
     verdictMap("service-addresses", BY_ADDRESS, addresses),

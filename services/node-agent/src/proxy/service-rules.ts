@@ -26,6 +26,13 @@ export interface PortRule {
   readonly targets: readonly Target[];
   /** Targets of external traffic with `externalTrafficPolicy: Local`. */
   readonly localTargets?: readonly Target[];
+  /** Targets on all nodes, if `internalTrafficPolicy: Local` restricts those of the cluster IP. */
+  readonly clusterTargets?: readonly Target[];
+}
+
+/** Returns the targets of all addresses of a port. May contain duplicates. */
+export function allTargets({ clusterTargets = [], localTargets = [], targets }: PortRule): Target[] {
+  return [...targets, ...localTargets, ...clusterTargets];
 }
 
 type ClusterIPs = Pick<ReadonlySet<string>, "has">;
@@ -65,10 +72,11 @@ export function portRules(
       const number = parsePort(port.port);
       if (protocol === undefined || number === undefined) continue;
       if (!claims.takeClusterAddress(service, clusterIP, protocol, number)) continue;
-      const found = endpointsOf(byService.get(key) ?? [], port, network, report);
-      const local = found.filter((entry) => entry.node === nodeName);
-      const inside =
-        service.spec.internalTrafficPolicy === "Local" ? local : preferredEndpoints(found, nodeName, network.zone);
+      const own = byService.get(key) ?? [];
+      const found = preferredEndpoints(endpointsOf(own, port, network, report), nodeName, network.zone);
+      const targets = found.map(({ target }) => target);
+      const local = (): Target[] =>
+        endpointsOf(own, port, network, () => undefined, nodeName).map(({ target }) => target);
       const nodePort = claims.takeNodePort(service, protocol, port.nodePort);
       out.push({
         key: `${key}:${port.name ?? ""}`,
@@ -80,8 +88,10 @@ export function portRules(
         loadBalancerIPs: loadBalancerIPs.filter((ip) => claims.takeExternalPort(service, ip, protocol, number)),
         ...(sourceRanges === undefined ? {} : { sourceRanges }),
         affinitySeconds: affinityOf(service),
-        targets: inside.map((entry) => entry.target),
-        ...(service.spec.externalTrafficPolicy === "Local" ? { localTargets: local.map((entry) => entry.target) } : {}),
+        ...(service.spec.internalTrafficPolicy === "Local"
+          ? { targets: local(), clusterTargets: targets }
+          : { targets }),
+        ...(service.spec.externalTrafficPolicy === "Local" ? { localTargets: local() } : {}),
       });
     }
   }
