@@ -67,7 +67,7 @@ describe("an invalid object", () => {
     expect(data("web")).toEqual(["10.96.0.10"]);
     expect(data("bad")).toEqual(["10.244.1.2"]);
     expect(data("10-244-1-2.bad")).toEqual(["10.244.1.2"]);
-    expect(data("invalid")).toBe("nodata");
+    expect(data("invalid")).toBe("nxdomain");
     expect(data("long")).toBe("nodata");
   });
 });
@@ -81,7 +81,7 @@ describe("zone", () => {
     ["db-0.db.default.svc.cluster.local", "A", "10.244.1.2"],
     ["10-244-1-3.db.default.svc.cluster.local", "A", "10.244.1.3"],
     ["10-244-1-4.db.default.svc.cluster.local", "A", "nxdomain"],
-    ["empty.default.svc.cluster.local", "A", "nodata"],
+    ["empty.default.svc.cluster.local", "A", "nxdomain"],
     ["out.default.svc.cluster.local", "A", "example.org"],
     ["_http._tcp.web.default.svc.cluster.local", "SRV", "80 web.default.svc.cluster.local"],
     [

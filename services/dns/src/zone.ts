@@ -208,6 +208,7 @@ function resolveService(
   const all = entry.backends.filter((b) => b.ready || (service.spec.publishNotReadyAddresses ?? false));
   if (rest.length === 0) {
     const ips = headless ? all.map((backend) => backend.ip) : [service.spec.clusterIP!];
+    if (ips.length === 0) return undefined;
     return found(wantsA ? ips.map((ip) => a(qname, ip)) : type === "SRV" ? srvOf(entry, all, base, qname).answers : []);
   }
   if (rest.length === 2 && rest[0]!.startsWith("_") && rest[1]!.startsWith("_")) {
