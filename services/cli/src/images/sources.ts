@@ -1,5 +1,5 @@
 import { spawn } from "node:child_process";
-import { createReadStream, createWriteStream, existsSync } from "node:fs";
+import { createReadStream, createWriteStream, existsSync, statSync } from "node:fs";
 import { mkdtemp, open, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -30,7 +30,7 @@ export async function withSource<T>(source: string, work: (source: Source) => Pr
   const copy = join(dir, "image.tar");
   try {
     if (source === "-") await pipeline(process.stdin, createWriteStream(copy));
-    else if (!existsSync(source)) {
+    else if (!existsSync(source) || statSync(source).isDirectory()) {
       await save(source, copy);
       return await work({ path: copy, name: source });
     }
