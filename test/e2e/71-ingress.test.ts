@@ -97,13 +97,14 @@ beforeAll(async () => {
       APP,
       secretWith(await createCa(HOST)),
       ingress("all", 'host: ""'),
-      ingress("shop", `host: ${HOST}`, `tls: [{ hosts: [${HOST}], secretName: shop }]`),
       ingress(
         "faulty",
         'host: "*.faulty.example"',
         "tls: [{ secretName: missing }]",
         '{ nginx.ingress.kubernetes.io/auth-url: "x" }',
       ),
+      // Last, so that a node that serves it serves the others, too.
+      ingress("shop", `host: ${HOST}`, `tls: [{ hosts: [${HOST}], secretName: shop }]`),
     ].join("\n---\n"),
   );
   await kubectl("rollout", "status", "deployment/web", "-n", NS, "--timeout=60s");

@@ -133,8 +133,8 @@ export class IngressProxy {
   }
 
   private requestUpdate(): void {
+    if (!this.isSyncing && !this.isStale) this.schedule(GAP_MS);
     this.isStale = true;
-    if (!this.isSyncing) this.schedule(GAP_MS);
   }
 
   private schedule(delay: number): void {

@@ -1,0 +1,24 @@
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { ManualClock } from "@trireme/base";
+import { silentLogger } from "@trireme/telemetry";
+import { expect, it, onTestFinished, vi } from "vitest";
+import { IngressProxy } from "./ingress-proxy.ts";
+
+it("frequent changes do not postpone an update", async () => {
+  const dir = mkdtempSync(join(tmpdir(), "ingress-"));
+  onTestFinished(() => rmSync(dir, { recursive: true }));
+  const clock = new ManualClock();
+  const listeners: (() => void)[] = [];
+  const informer = { list: vi.fn<() => []>(() => []), onChange: (listener: () => void) => listeners.push(listener) };
+  const informers = { ingresses: informer, ingressClasses: informer, services: informer, slices: informer };
+  const proxy = new IngressProxy({ dir, clock, informers, log: silentLogger } as never);
+  await proxy.start();
+  for (let change = 0; change < 10; change++) {
+    for (const listener of listeners) listener();
+    clock.advance(100);
+  }
+  proxy.stop();
+  expect(informer.list).toHaveBeenCalled();
+});
