@@ -57,7 +57,15 @@ export * from "./endpoint-weights.ts";
 export * from "./ingress/class.ts";
 export * from "./ingress/plan.ts";
 export type { IngressOptions, Rewrite } from "./ingress/options.ts";
-export { ANY_HOST, type CookieName, type HostPattern, type PlainPath, type UrlPath } from "./ingress/text.ts";
+export {
+  ANY_HOST,
+  type CookieName,
+  type HeaderValue,
+  type HostPattern,
+  OTHER_HOSTS,
+  type PlainPath,
+  type UrlPath,
+} from "./ingress/text.ts";
 export { indexRanges } from "./index-ranges.ts";
 export { NODE_SHUTTING_DOWN, isShuttingDown } from "./node-shutdown.ts";
 export * from "./priority.ts";

@@ -1,5 +1,14 @@
 import { type Ipv4Cidr, ipv4RangeOf } from "../address.ts";
-import { type CookieName, type PlainPath, parseCookieName, parsePlainPath } from "./text.ts";
+import {
+  type CookieName,
+  type HeaderValue,
+  type Origin,
+  type PlainPath,
+  parseCookieName,
+  parseHeaderValue,
+  parseOrigin,
+  parsePlainPath,
+} from "./text.ts";
 
 const PREFIX = "nginx.ingress.kubernetes.io/";
 
@@ -29,24 +38,60 @@ export interface IngressOptions {
   readonly isSticky?: boolean;
   readonly cookieName?: CookieName;
   readonly cookieSeconds?: number;
+  readonly deniedSources?: readonly Ipv4Cidr[];
+  /** Redirects all requests. With `keepsPath`, their path and query follow the URL. */
+  readonly redirect?: { readonly url: HeaderValue; readonly code: 301 | 302; readonly keepsPath: boolean };
+  /** Redirects requests for `/`. */
+  readonly appRoot?: HeaderValue;
+  readonly upstreamHost?: HeaderValue;
+  readonly forwardedPrefix?: HeaderValue;
+  readonly hasCors?: boolean;
+  /** Default: all. */
+  readonly corsOrigins?: readonly Origin[];
+  readonly corsCredentials?: boolean;
+  readonly corsMethods?: HeaderValue;
+  readonly corsHeaders?: HeaderValue;
+  readonly corsExposedHeaders?: HeaderValue;
+  readonly corsSeconds?: number;
 }
 
 type Parser = (text: string) => IngressOptions | undefined;
 
 const UNITS: Readonly<Record<string, number>> = { "": 1, k: 1024, m: 1024 ** 2, g: 1024 ** 3 };
 const MAX_SECONDS = 86_400;
+/** Each origin is a rule that haproxy evaluates for each request. */
+const MAX_ORIGINS_LENGTH = 2048;
 const BACKEND_PROTOCOLS = ["HTTP", "HTTPS", "GRPC", "GRPCS"] as const;
 
 const flag =
-  (key: "redirectsTls" | "redirectsAll"): Parser =>
+  (key: "redirectsTls" | "redirectsAll" | "hasCors" | "corsCredentials"): Parser =>
   (text) =>
     text === "true" || text === "false" ? { [key]: text === "true" } : undefined;
 
 const seconds =
-  (key: "connectSeconds" | "readSeconds" | "sendSeconds" | "cookieSeconds"): Parser =>
+  (
+    key: "connectSeconds" | "readSeconds" | "sendSeconds" | "cookieSeconds" | "corsSeconds",
+    max = MAX_SECONDS,
+  ): Parser =>
   (text) => {
     const value = /^\d{1,9}s?$/.test(text) ? Number.parseInt(text, 10) : 0;
-    return value > 0 ? { [key]: Math.min(MAX_SECONDS, value) } : undefined;
+    return value > 0 ? { [key]: Math.min(max, value) } : undefined;
+  };
+
+const header =
+  (
+    key: "appRoot" | "upstreamHost" | "forwardedPrefix" | "corsMethods" | "corsHeaders" | "corsExposedHeaders",
+  ): Parser =>
+  (text) => {
+    const value = parseHeaderValue(text);
+    return value && { [key]: value };
+  };
+
+const redirect =
+  (code: 301 | 302): Parser =>
+  (text) => {
+    const url = parseHeaderValue(text.replace(/\$request_uri$/, ""));
+    return url && /^https?:\/\//.test(url) ? { redirect: { url, code, keepsPath: url !== text } } : undefined;
   };
 
 const PARSERS: Readonly<Record<string, Parser>> = {
@@ -75,7 +120,29 @@ const PARSERS: Readonly<Record<string, Parser>> = {
     const cookieName = parseCookieName(text);
     return cookieName && { cookieName };
   },
-  "session-cookie-max-age": seconds("cookieSeconds"),
+  "session-cookie-max-age": seconds("cookieSeconds", Infinity),
+  "session-cookie-expires": seconds("cookieSeconds", Infinity),
+  "denylist-source-range": (text) => {
+    const deniedSources = parseSources(text)?.sources;
+    return deniedSources && { deniedSources };
+  },
+  "permanent-redirect": redirect(301),
+  "temporal-redirect": redirect(302),
+  "app-root": (text) => (/^\/./.test(text) ? header("appRoot")(text) : undefined),
+  "upstream-vhost": header("upstreamHost"),
+  "x-forwarded-prefix": header("forwardedPrefix"),
+  "enable-cors": flag("hasCors"),
+  "cors-allow-origin": (text) => {
+    if (text === "*") return {};
+    if (text.length > MAX_ORIGINS_LENGTH) return undefined;
+    const corsOrigins = text.split(",").map((part) => parseOrigin(part.trim()));
+    return corsOrigins.every((origin) => origin !== undefined) ? { corsOrigins } : undefined;
+  },
+  "cors-allow-credentials": flag("corsCredentials"),
+  "cors-allow-methods": header("corsMethods"),
+  "cors-allow-headers": header("corsHeaders"),
+  "cors-expose-headers": header("corsExposedHeaders"),
+  "cors-max-age": seconds("corsSeconds", Infinity),
   // Expressions that the proxy does not support are reported for their paths.
   "use-regex": () => ({}),
 };
@@ -89,6 +156,11 @@ export interface ParsedOptions {
   readonly ignored: readonly string[];
   /** Whether one of them restricts access, so that the Ingress must not be served. */
   readonly isUnsafe: boolean;
+}
+
+/** Returns whether an Ingress is meant for only a part of the requests of another one. */
+export function isCanary(annotations: Readonly<Record<string, string>> = {}): boolean {
+  return annotations[`${PREFIX}canary`] === "true";
 }
 
 /** Reads the annotations of ingress-nginx. */
@@ -105,6 +177,8 @@ export function parseIngressOptions(annotations: Readonly<Record<string, string>
     if (found !== undefined) continue;
     ignored.push(parse === undefined ? `${key} is not supported` : `${key} has an invalid or unsupported value`);
     isUnsafe ||= RESTRICTS.test(name);
+    // The default would allow all origins.
+    if (name === "cors-allow-origin") options = { ...options, corsOrigins: [] };
   }
   return { options, ignored, isUnsafe };
 }

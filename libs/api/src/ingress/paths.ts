@@ -12,6 +12,7 @@ export interface MatchedPath {
 /** Ends of the expressions that match a prefix and capture the rest, with the number of their last group. */
 const REST: readonly (readonly [end: string, group: 1 | 2])[] = [
   ["(/|$)(.*)", 2],
+  ["/()(.*)", 2],
   ["/(.*)", 1],
   ["/?(.*)", 1],
 ];
@@ -29,10 +30,11 @@ export function parseIngressPath({ path: text = "", pathType }: HTTPIngressPath)
     const prefix = parsePlainPath(text.slice(0, -end.length) || "/");
     if (prefix !== undefined) return { path: prefix, isExact: false, rest: { prefix, group } };
   }
-  if (EXPRESSION.test(text)) {
+  const plain = text.replace(/\/\.?\*$/, "/");
+  if (EXPRESSION.test(plain)) {
     return `path ${JSON.stringify(text)} is ignored: the only supported expressions are a path and (/|$)(.*) or /(.*)`;
   }
-  const path = text === "" ? ROOT : parseUrlPath(text);
+  const path = text === "" ? ROOT : parseUrlPath(plain);
   return path === undefined ? invalid(text) : { path, isExact: false };
 }
 

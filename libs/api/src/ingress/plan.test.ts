@@ -39,6 +39,8 @@ describe("routes", () => {
     ["an exact path", { path: "/shop", type: "Exact" }, "=a.example/shop n:x:web:80"],
     ["a wildcard", { host: "*.example" }, "*.example/ n:x:web:80"],
     ["all hosts", { host: "" }, "*/ n:x:web:80"],
+    ["all paths below one", { path: "/shop/.*", type: "ImplementationSpecific" }, "a.example/shop/ n:x:web:80"],
+    ["all paths", { path: "/*", type: "ImplementationSpecific" }, "a.example/ n:x:web:80"],
     ["no path", { path: "", type: "ImplementationSpecific" }, "a.example/ n:x:web:80"],
     [
       "a removed prefix",
@@ -68,6 +70,16 @@ describe("routes", () => {
     expect(messagesOf(newer, older)).toEqual(["path / of host a.example is ignored: the older Ingress n/z has it"]);
   });
 
+  it("differ by the last slash of exact paths", () => {
+    const both = [ingress("a", { path: "/x", type: "Exact" }), ingress("b", { path: "/x/", type: "Exact" })];
+    expect(routesOf(...both)).toHaveLength(2);
+  });
+
+  it("do not lead to a canary instead of the main Ingress", () => {
+    const canary = ingress("a", { annotations: { canary: "true" }, port: 81 });
+    expect(routesOf(canary, ingress("main"))).toEqual(["a.example/ n:main:web:80"]);
+  });
+
   it("lead to the same backend if Ingresses have equal options", () => {
     const annotations = { "proxy-read-timeout": "9" };
     const [first, equal, other] = [ingress("a"), ingress("b", { host: "b" }), ingress("c", { host: "c", annotations })];
@@ -75,10 +87,15 @@ describe("routes", () => {
     expect(planOf(first, equal, other).targets.map(({ name }) => name)).toEqual(["n:a:web:80", "n:c:web:80"]);
   });
 
-  it("lead to a default backend for all other requests of the Ingress's hosts", () => {
+  it("lead to a default backend for all other requests of the Ingress's hosts, and for unknown hosts", () => {
     const one = ingress("x", { path: "/shop" });
     const spec = { ...one.spec, defaultBackend: { service: { name: "web", port: { name: "http" } } } };
-    expect(routesOf({ ...one, spec })).toEqual(["a.example/shop n:x:web:80", "a.example/ n:x:web:http"]);
+    expect(routesOf({ ...one, spec })).toEqual([
+      "a.example/shop n:x:web:80",
+      "a.example/ n:x:web:http",
+      "_/ n:x:web:http",
+    ]);
+    expect(routesOf({ ...one, spec }, ingress("y")), "a newer rule").toContain("a.example/ n:x:web:80");
     expect(routesOf({ ...one, spec: { defaultBackend: spec.defaultBackend } })).toEqual(["*/ n:x:web:http"]);
   });
 });
@@ -88,6 +105,7 @@ describe("annotations", () => {
     ["backend-protocol", "grpc", { protocol: "GRPC" }],
     ["proxy-body-size", "8m", { maxBodyBytes: 8_388_608 }],
     ["proxy-read-timeout", "120", { readSeconds: 120 }],
+    ["session-cookie-max-age", "172800", { cookieSeconds: 172_800 }],
     ["ssl-redirect", "false", { redirectsTls: false }],
     ["whitelist-source-range", "10.0.0.0/8, 192.0.2.1, ::/0", { sources: ["10.0.0.0/8", "192.0.2.1/32"] }],
     ["rewrite-target", "/new", { rewrite: { path: "/new" } }],
@@ -99,6 +117,11 @@ describe("annotations", () => {
     ["session-cookie-name", "a b"],
     ["rewrite-target", "/%[env(HOME)]"],
     ["rewrite-target", "/a\n  server evil 192.0.2.1:80"],
+    ["permanent-redirect", "https://a.example/%[env(HOME)]"],
+    ["permanent-redirect", "https://a.example/' if TRUE"],
+    ["upstream-vhost", "$host"],
+    ["cors-allow-origin", "https://a.example, -f /etc/passwd"],
+    ["cors-allow-headers", "a\n  server evil"],
     ["configuration-snippet", "return 200;"],
     ["__proto__", "x"],
   ])("reports %s: %j and serves the Ingress", (key, text) => {
@@ -108,6 +131,7 @@ describe("annotations", () => {
   });
 
   it.each([
+    ["denylist-source-range", "all"],
     ["auth-url", "https://auth.example"],
     ["whitelist-source-range", "10.0.0.0/8; deny"],
   ])("serves no Ingress whose access would be unrestricted without %s", (key, text) => {

@@ -1,9 +1,10 @@
 import type { HTTPIngressPath, Ingress, IngressBackend, Service, ServicePort } from "../kinds.ts";
-import { type IngressOptions, parseIngressOptions } from "./options.ts";
+import { type IngressOptions, isCanary, parseIngressOptions } from "./options.ts";
 import { parseIngressPath } from "./paths.ts";
 import {
   ANY_HOST,
   type HostPattern,
+  OTHER_HOSTS,
   type PlainPath,
   ROOT,
   type UrlPath,
@@ -63,7 +64,7 @@ export interface IngressPlan {
 
 /**
  * Returns the routes of all Ingresses. If two have the same host and path, or certificates for the same host, the older
- * one is used. `serviceOf` returns a Service by namespace and name.
+ * one is used, and a canary last. `serviceOf` returns a Service by namespace and name.
  */
 export function planIngresses(
   ingresses: readonly Ingress[],
@@ -71,7 +72,7 @@ export function planIngresses(
 ): IngressPlan {
   const planner = new Planner(serviceOf);
   const order = ({ metadata }: Ingress): string =>
-    `${metadata.creationTimestamp ?? ""} ${metadata.namespace ?? ""}/${metadata.name}`;
+    `${Number(isCanary(metadata.annotations))} ${metadata.creationTimestamp ?? ""} ${metadata.namespace ?? ""}/${metadata.name}`;
   for (const ingress of ingresses.toSorted((a, b) => (order(a) < order(b) ? -1 : 1))) planner.add(ingress);
   return planner.plan();
 }
@@ -79,6 +80,8 @@ export function planIngresses(
 class Planner {
   private readonly serviceOf: (namespace: string, name: string) => Service | undefined;
   private readonly routes = new Map<string, IngressRoute & { readonly owner: string }>();
+  /** Routes to default backends, which yield to the rules of all Ingresses. */
+  private readonly defaults: (IngressRoute & { readonly owner: string })[] = [];
   private readonly targets = new Map<string, IngressTarget>();
   /** The same targets by their content. */
   private readonly shared = new Map<string, IngressTarget>();
@@ -91,10 +94,12 @@ class Planner {
   }
 
   plan(): IngressPlan {
+    for (const route of this.defaults) this.route(route);
     const routes = [...this.routes.values()];
     const hosts = new Map(
       routes.map(({ host }) => [host, [...this.tlsHosts].some((pattern) => coversHost(pattern, host))] as const),
     );
+    hosts.delete(OTHER_HOSTS);
     const [targets, certificates] = [[...this.shared.values()], [...this.certificates.values()]];
     return { hosts, routes, targets, certificates, problems: this.problems };
   }
@@ -119,11 +124,10 @@ class Planner {
     }
     this.addTls(ingress, hosts);
     if (defaultBackend === undefined) return;
-    const target = this.target(ingress, defaultBackend, options, isUnsafe);
+    const target = this.target(ingress, defaultBackend, ROOT, options, isUnsafe);
     if (target === undefined) return;
-    // Requests that match no other rule of the Ingress.
-    for (const host of hosts.length === 0 ? [ANY_HOST] : hosts) {
-      this.route({ host, path: ROOT, isExact: false, target: target.name, owner: keyOf(ingress) });
+    for (const host of hosts.length === 0 ? [ANY_HOST] : [...hosts, OTHER_HOSTS]) {
+      this.defaults.push({ host, path: ROOT, isExact: false, target: target.name, owner: keyOf(ingress) });
     }
   }
 
@@ -146,7 +150,7 @@ class Planner {
       );
     }
     const prefix = group === undefined ? undefined : rest?.prefix;
-    const target = this.target(ingress, item.backend, options, isUnsafe, prefix);
+    const target = this.target(ingress, item.backend, item.path || ROOT, options, isUnsafe, prefix);
     if (target === undefined) return;
     const owner = keyOf(ingress);
     const older = this.route({ host, path, isExact, target: target.name, owner });
@@ -156,7 +160,7 @@ class Planner {
 
   /** Adds a route and returns the key of the Ingress that has it. */
   private route(route: IngressRoute & { readonly owner: string }): string {
-    const key = `${route.host} ${route.isExact} ${route.path.replace(/\/$/, "")}`;
+    const key = `${route.host} ${route.isExact} ${route.isExact ? route.path : route.path.replace(/\/$/, "")}`;
     const present = this.routes.get(key);
     if (present === undefined) this.routes.set(key, route);
     return present?.owner ?? route.owner;
@@ -165,7 +169,8 @@ class Planner {
   private target(
     ingress: Ingress,
     { service: wanted }: IngressBackend,
-    options: IngressOptions,
+    path: string,
+    annotated: IngressOptions,
     isUnsafe: boolean,
     prefix?: PlainPath,
   ): IngressTarget | undefined {
@@ -176,7 +181,11 @@ class Planner {
     const { namespace = "", name } = ingress.metadata;
     const wantedPort = wanted.port?.name || String(wanted.port?.number);
     const parts = [namespace, name, wanted.name, wantedPort, ...(prefix?.split("/").filter(Boolean) ?? [])];
-    const id = parts.join(":");
+    // As in ingress-nginx, a rule whose path is the rewrite target leaves its requests unchanged.
+    const { rewrite, ...others } = annotated;
+    const keepsPath = rewrite?.path === path && rewrite.group === undefined;
+    const options = keepsPath ? others : annotated;
+    const id = parts.join(":") + (keepsPath ? ":" : "");
     const known = this.targets.get(id);
     if (known !== undefined) return known;
     const service = this.serviceOf(namespace, wanted.name);

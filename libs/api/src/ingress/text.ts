@@ -11,8 +11,14 @@ export type UrlPath = Parsed<"UrlPath">;
 export type PlainPath = UrlPath & Parsed<"PlainPath">;
 /** The name of a cookie. */
 export type CookieName = Parsed<"CookieName">;
+/** The value of a header, without quotes, backslashes, variables and brackets. */
+export type HeaderValue = Parsed<"HeaderValue">;
+/** Scheme, host or wildcard, and port. */
+export type Origin = Parsed<"Origin">;
 
 export const ANY_HOST = "*" as HostPattern;
+/** The hosts that no rule names. */
+export const OTHER_HOSTS = "_" as HostPattern;
 export const ROOT = "/" as PlainPath;
 
 const HOST = /^(?:\*\.)?[a-z0-9](?:[-a-z0-9]*[a-z0-9])?(?:\.[a-z0-9](?:[-a-z0-9]*[a-z0-9])?)*$/;
@@ -23,6 +29,8 @@ const MAX_PATH = 1024;
 const URL_PATH = /^\/[!-~]*$/;
 const PLAIN_PATH = /^\/[A-Za-z0-9/._-]*$/;
 const COOKIE = /^[A-Za-z0-9_.-]{1,64}$/;
+const HEADER_VALUE = /^[\w ,.:/*?&=#%+~@-]{1,1024}$/;
+const ORIGIN = /^[a-z]{1,32}:\/\/(?:\*\.)?[A-Za-z0-9.-]{1,253}(?::\d{1,5})?$/;
 
 export function parseHostPattern(text: string): HostPattern | undefined {
   return text.length <= MAX_HOST && HOST.test(text) ? (text as HostPattern) : undefined;
@@ -38,6 +46,14 @@ export function parsePlainPath(text: string): PlainPath | undefined {
 
 export function parseCookieName(text: string): CookieName | undefined {
   return COOKIE.test(text) ? (text as CookieName) : undefined;
+}
+
+export function parseHeaderValue(text: string): HeaderValue | undefined {
+  return HEADER_VALUE.test(text) ? (text as HeaderValue) : undefined;
+}
+
+export function parseOrigin(text: string): Origin | undefined {
+  return ORIGIN.test(text) ? (text as Origin) : undefined;
 }
 
 /** Returns whether a pattern includes a host or a narrower pattern. A wildcard stands for one label. */

@@ -30,7 +30,9 @@ let certificate = "";
 /** Starts a server that returns its name, the request's path and one header. */
 async function listen(name: string): Promise<Port> {
   const server = createServer(({ headers, url }, response) =>
-    response.end(`${name} ${url} ${headers["x-forwarded-proto"]} ${headers["x-forwarded-for"]}`),
+    response
+      .setHeader("received", `${headers.host} ${headers["x-forwarded-prefix"]}`)
+      .end(`${name} ${url} ${headers["x-forwarded-proto"]} ${headers["x-forwarded-for"]}`),
   );
   servers.push(server);
   await new Promise<void>((resolve) => server.listen(0, LOCAL, resolve));
@@ -82,6 +84,17 @@ const INGRESSES = [
   ingress("wildcard", "*.example", ["/"]),
   ingress("tls", "tls.example", ["/"]),
   ingress("closed", "closed.example", ["/"], { "whitelist-source-range": "192.0.2.0/24" }),
+  ingress("denied", "denied.example", ["/"], { "denylist-source-range": "192.0.2.1, 127.0.0.0/8" }),
+  ingress("root", "root.example", ["/", "/old"], { "rewrite-target": "/", "app-root": "/app" }),
+  ingress("gone", "gone.example", ["/"], { "permanent-redirect": "https://b.example/a%20b$request_uri" }),
+  ingress("away", "away.example", ["/"], { "temporal-redirect": "https://b.example/?a=b#c" }),
+  ingress("vhost", "vhost.example", ["/"], { "upstream-vhost": "inner:81", "x-forwarded-prefix": "/p" }),
+  ingress("open", "open.example", ["/"], { "enable-cors": "true" }),
+  ingress("cors", "cors.example", ["/"], {
+    "enable-cors": "true",
+    "cors-allow-origin": "https://a.test, https://*.b.test",
+    "cors-allow-methods": "GET, PUT",
+  }),
   ingress("small", "small.example", ["/"], { "proxy-body-size": "1k" }),
   ingress("sticky", "sticky.example", ["/"], { affinity: "cookie", "session-cookie-name": "route" }),
   ingress("grpc", "grpc.example", ["/"], { "backend-protocol": "GRPCS", "proxy-read-timeout": "600" }),
@@ -136,9 +149,15 @@ interface Answer {
   readonly headers: Readonly<Record<string, unknown>>;
 }
 
-function send(host: string, path: string, { secure = false, headers = {} } = {}): Promise<Answer> {
+function send(host: string, path: string, { secure = false, headers = {}, method = "GET" } = {}): Promise<Answer> {
   return new Promise((resolve, reject) => {
-    const options = { host: LOCAL, path, headers: { host, connection: "close", ...headers }, agent: false as const };
+    const options = {
+      host: LOCAL,
+      method,
+      path,
+      headers: { host, connection: "close", ...headers },
+      agent: false as const,
+    };
     const sent = secure
       ? secureRequest({ ...options, port: ports.https, servername: host, rejectUnauthorized: false })
       : request({ ...options, port: ports.http });
@@ -165,10 +184,42 @@ it.each([
   ["b.example", "/any", 200, "/any"],
   ["b.c.example", "/any", 404, undefined],
   ["closed.example", "/", 403, undefined],
+  ["denied.example", "/", 403, undefined],
+  ["root.example", "/style.css", 200, "/style.css"],
+  ["root.example", "/old/x", 200, "/"],
 ])("%s%s: %i", async (host, path, status, received) => {
   const answer = await send(host, path);
   expect(answer.status).toBe(status);
   if (received !== undefined) expect(answer.body).toBe(`app ${received} http ${LOCAL}`);
+});
+
+it.each([
+  ["root.example", "/", 302, { location: "/app" }],
+  ["gone.example", "/x?y", 301, { location: "https://b.example/a%20b/x?y" }],
+  ["away.example", "/x", 302, { location: "https://b.example/?a=b#c" }],
+  ["vhost.example", "/", 200, { received: "inner:81 /p" }],
+  ["open.example", "/", 200, { "access-control-allow-origin": "*" }],
+])("%s%s: %i with %j", async (host, path, status, headers) => {
+  expect(await send(host, path)).toMatchObject({ status, headers });
+});
+
+it.each([
+  ["https://a.test", true],
+  ["https://x.b.test", true],
+  ["https://a.test.evil", false],
+  ["https://a-test", false],
+])("responds to a preflight request from %s: allowed %s", async (origin, isAllowed) => {
+  const { headers, status } = await send("cors.example", "/", { method: "OPTIONS", headers: { origin } });
+  expect([status, headers["access-control-allow-origin"], headers["access-control-allow-methods"]]).toEqual(
+    isAllowed ? [204, origin, "GET, PUT"] : [204, undefined, undefined],
+  );
+});
+
+it("sends unknown hosts to a default backend, but not the hosts of other Ingresses", async () => {
+  const one = ingress("z", "z.test", ["/z"]);
+  const spec = { ...one.spec, defaultBackend: { service: { name: "web", port: { number: 80 } } } };
+  await haproxy.change(filesFor([...INGRESSES, { ...one, spec }], ports.app));
+  expect([(await send("unknown.test", "/x")).status, (await send("a.example", "/x")).status]).toEqual([200, 404]);
 });
 
 it("redirects hosts with TLS, and serves them over TLS", async () => {

@@ -1,10 +1,12 @@
 import { createHash } from "node:crypto";
 import {
+  type HeaderValue,
   type HostPattern,
   type IngressOptions,
   type IngressPlan,
   type IngressRoute,
   type IngressTarget,
+  OTHER_HOSTS,
   type UrlPath,
   prefersLeastBusy,
 } from "@trireme/api";
@@ -150,7 +152,7 @@ const NORMALIZED_PATH = [
 
 /**
  * Finds the backend: by the host, exact before wildcard, then by its path, exact before the longest prefix. Rules without
- * a host apply to the remaining requests.
+ * a host apply to the remaining requests, and after them a default backend to those for unknown hosts.
  */
 function frontend({ address, httpPort, httpsPort, thumbprint }: ProxyAddress): string[] {
   const unless = (name: string): string => `if !{ ${name} -m found }`;
@@ -168,6 +170,7 @@ function frontend({ address, httpPort, httpsPort, thumbprint }: ProxyAddress): s
       `  http-request set-var(txn.target) "${host},concat(,txn.path),map_str(exact.map)" ${unless(TARGET)}`,
       `  http-request set-var(txn.target) "${host},concat(,txn.path,/),map_beg(prefix.map)" ${unless(TARGET)}`,
     ]),
+    `  http-request set-var(txn.target) str(${OTHER_HOSTS}/),map_beg(prefix.map) ${unless(TARGET)} { ${SITE} -m str * }`,
     `  http-request return status 404 content-type text/plain string "no Ingress has this host and path" ${unless(TARGET)}`,
     "  http-request set-header X-Forwarded-For %[src]",
     "  http-request set-header X-Real-IP %[src]",
@@ -197,7 +200,12 @@ const SERVER_OPTIONS: Readonly<Record<NonNullable<IngressOptions["protocol"]>, s
 function backend({ backend: served, name, options, prefix }: IngressTarget, slots: Slots): string[] {
   if (served === undefined) {
     const text = `string "the Service of this Ingress is not available"`;
-    return [`backend ${name}`, `  http-request return status 503 content-type text/plain ${text}`];
+    return [
+      `backend ${name}`,
+      ...access(options),
+      ...locations(options),
+      `  http-request return status 503 content-type text/plain ${text}`,
+    ];
   }
   const servers = slots.map((slot, index) => {
     const address = slot === undefined ? "0.0.0.0:0" : `${slot.ip}:${slot.port}`;
@@ -209,6 +217,9 @@ function backend({ backend: served, name, options, prefix }: IngressTarget, slot
     `  http-request disable-l7-retry unless ${idempotent}`,
     ...access(options),
     ...redirect(options),
+    ...locations(options),
+    ...cors(options),
+    ...requestHeaders(options),
     ...timeouts(options),
     ...cookie(options),
     ...rewrite(options, prefix),
@@ -217,9 +228,10 @@ function backend({ backend: served, name, options, prefix }: IngressTarget, slot
   ];
 }
 
-function access({ maxBodyBytes = 0, sources }: IngressOptions): string[] {
+function access({ deniedSources = [], maxBodyBytes = 0, sources }: IngressOptions): string[] {
   return [
     // One range per line, because the number of words in a line is limited.
+    ...deniedSources.map((range) => `  http-request deny status 403 if { src ${range} }`),
     ...(sources ?? []).map((range) => `  acl allowed src ${range}`),
     ...(sources === undefined
       ? []
@@ -234,6 +246,51 @@ function redirect({ redirectsAll = false, redirectsTls = true }: IngressOptions)
   if (!redirectsAll && !redirectsTls) return [];
   const condition = redirectsAll ? "" : ` { ${SITE},map_str(tls.map) -m found }`;
   return [`  http-request redirect prefix https://%[${HOST}] code 308 if !{ ssl_fc }${condition}`];
+}
+
+/** Returns a literal for arguments in which `%` starts an expression. */
+const quoted = (value: HeaderValue): string => `'${value.replaceAll("%", "%%")}'`;
+
+function locations({ appRoot, redirect: to }: IngressOptions): string[] {
+  const rule = "  http-request redirect location";
+  return [
+    ...(appRoot === undefined ? [] : [`${rule} ${quoted(appRoot)} code 302 if { path / }`]),
+    ...(to === undefined ? [] : [`${rule} ${quoted(to.url)}${to.keepsPath ? "%[pathq]" : ""} code ${to.code}`]),
+  ];
+}
+
+function requestHeaders({ forwardedPrefix, upstreamHost }: IngressOptions): string[] {
+  return Object.entries({ Host: upstreamHost, "X-Forwarded-Prefix": forwardedPrefix }).flatMap(([name, value]) =>
+    value === undefined ? [] : [`  http-request set-header ${name} ${quoted(value)}`],
+  );
+}
+
+/** Defaults of ingress-nginx. */
+const CORS_METHODS = "GET, PUT, POST, DELETE, PATCH, OPTIONS" as HeaderValue;
+const CORS_HEADERS =
+  "DNT,Keep-Alive,User-Agent,X-Requested-With,If-Modified-Since,Cache-Control,Content-Type,Range,Authorization" as HeaderValue;
+const CORS_SECONDS = 1_728_000;
+
+function cors(options: IngressOptions): string[] {
+  if (!options.hasCors) return [];
+  const origins = options.corsOrigins?.map((origin) => {
+    const pattern = origin.replaceAll(".", "[.]").replace("*", "[a-z0-9-]+");
+    return `req.fhdr(origin) if { req.fhdr(origin) -i -m reg '^${pattern}$' }`;
+  });
+  const headers = [
+    "Allow-Origin %[var(txn.origin)]",
+    `Allow-Methods ${quoted(options.corsMethods ?? CORS_METHODS)}`,
+    `Allow-Headers ${quoted(options.corsHeaders ?? CORS_HEADERS)}`,
+    `Max-Age ${options.corsSeconds ?? CORS_SECONDS}`,
+    ...(options.corsCredentials === false ? [] : ["Allow-Credentials true"]),
+    ...(options.corsExposedHeaders === undefined ? [] : [`Expose-Headers ${quoted(options.corsExposedHeaders)}`]),
+  ];
+  return [
+    ...(origins ?? ["str(*)"]).map((origin) => `  http-request set-var(txn.origin) ${origin}`),
+    "  http-request return status 204 if METH_OPTIONS",
+    ...headers.map((one) => `  http-after-response set-header Access-Control-${one} if { var(txn.origin) -m found }`),
+    ...(origins === undefined ? [] : ["  http-after-response add-header Vary Origin"]),
+  ];
 }
 
 function timeouts({ connectSeconds, readSeconds, sendSeconds }: IngressOptions): string[] {
