@@ -60,7 +60,9 @@ export type { IngressOptions, Rewrite } from "./ingress/options.ts";
 export {
   ANY_HOST,
   type CookieName,
+  type HeaderValue,
   type HostPattern,
+  OTHER_HOSTS,
   type PlainPath,
   type UrlPath,
   wildcardOf,
