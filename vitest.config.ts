@@ -14,15 +14,12 @@ const PURE = "libs/{api,base,cel,mvcc,raft,scheduling}/{src,testing}/**/*.test.t
 /** Length to which messages shorten values. The summary of CI shows messages, but no differences. */
 const chaiConfig = { truncateThreshold: 400 };
 
-const unit = {
-  chaiConfig,
-  setupFiles: ["test/property-seed.ts"],
-  // Generous, since property tests take long on a busy machine.
-  testTimeout: 30_000,
-  hookTimeout: 30_000,
-};
+/** Timeouts only limit failing tests. They allow for a machine that is slow or stalls. */
+const common = { chaiConfig, testTimeout: 120_000, hookTimeout: 120_000, expect: { poll: { timeout: 30_000 } } };
 
-const slow = { chaiConfig, testTimeout: 300_000, hookTimeout: 300_000, fileParallelism: false };
+const unit = { ...common, setupFiles: ["test/property-seed.ts"] };
+
+const slow = { ...common, testTimeout: 300_000, hookTimeout: 300_000, fileParallelism: false };
 
 export default defineConfig({
   test: {
@@ -42,7 +39,7 @@ export default defineConfig({
           ...unit,
         },
       },
-      { test: { name: "tidy", include: ["test/tidy/**/*.test.ts"] } },
+      { test: { name: "tidy", include: ["test/tidy/**/*.test.ts"], ...common } },
       { test: { name: "integration", include: ["test/integration/**/*.test.ts"], ...slow } },
       { test: { name: "chaos", include: ["test/chaos/**/*.test.ts"], ...slow } },
       { test: { name: "e2e", include: ["test/e2e/**/*.test.ts"], ...slow } },
