@@ -14,3 +14,4 @@ export { type ScriptCommand, type ScriptOutcome, rewriteScript, runScript } from
 export { inLinearTime } from "./linear-time.ts";
 export { type NatsCluster, startNatsCluster } from "./nats-cluster.ts";
 export { type Pebble, startPebble } from "./pebble.ts";
+export { memoryTmpdir, startTickingClock } from "./stalls.ts";

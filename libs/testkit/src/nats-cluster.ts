@@ -22,7 +22,7 @@ import { join } from "node:path";
 const BINARY = existsSync("/usr/sbin/nats-server") ? "/usr/sbin/nats-server" : "nats-server";
 
 /** A nats-server starts in about 10 ms; the margin is for a loaded machine. */
-const START_TIMEOUT_MS = 10_000;
+const START_TIMEOUT_MS = 30_000;
 
 /** Real nats-servers as child processes of a test, on the loopback interface. */
 export interface NatsCluster {
