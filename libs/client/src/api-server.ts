@@ -289,7 +289,8 @@ export class ApiServer {
   }
 
   private scheduleCheck(): void {
-    if (this.cancelTimer !== undefined || this.active.size === 0) return;
+    // The end of a probe schedules the next check.
+    if (this.cancelTimer !== undefined || this.isProbing || this.active.size === 0) return;
     const dueMs = Math.max(0, this.lastActivity + this.timing.silenceMs - this.clock.monotonic());
     this.cancelTimer = this.clock.after(dueMs, () => {
       this.cancelTimer = undefined;

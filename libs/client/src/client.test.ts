@@ -1,3 +1,4 @@
+import { ManualClock } from "@trireme/base";
 import { type KeyPair, createCa, issue } from "@trireme/pki";
 import { spawnSync } from "node:child_process";
 import type { IncomingMessage, ServerResponse } from "node:http";
@@ -5,7 +6,8 @@ import { createServer } from "node:https";
 import { type AddressInfo, type Socket, connect, createServer as createTcpServer } from "node:net";
 import { join } from "node:path";
 import type { TLSSocket } from "node:tls";
-import { afterEach, beforeAll, describe, expect, it } from "vitest";
+import { startTickingClock } from "@trireme/testkit";
+import { afterEach, beforeAll, describe, expect, it, vi } from "vitest";
 import {
   type ApiClient,
   type ApiObject,
@@ -29,7 +31,9 @@ const PODS = { group: "", version: "v1", resource: "pods", namespaced: true };
 const DEPLOYMENTS = { group: "apps", version: "v1", resource: "deployments", namespaced: true };
 const NODES = { group: "", version: "v1", resource: "nodes", namespaced: false };
 
-// Detects a blocked server within a second, and allows for delays on a busy machine.
+const clock = startTickingClock();
+
+// Detects a blocked server within a second.
 const TIMING: Partial<ClientTiming> = {
   connectMs: 800,
   requestMs: 3000,
@@ -116,6 +120,7 @@ function clientOf(servers: readonly string[], extra: Partial<ClientOptions> = {}
     ...tls.client,
     userAgent: "test",
     timing: TIMING,
+    clock,
     ...extra,
   });
   cleanups.push(() => client.close());
@@ -258,7 +263,7 @@ it("uses new connections after a renewal of its certificate, and completes reque
     },
   };
   const servers = [`127.0.0.1:${(server.address() as AddressInfo).port}`];
-  const client = createApiClient({ servers, tls: live, userAgent: "test", timing: TIMING });
+  const client = createApiClient({ servers, tls: live, userAgent: "test", timing: TIMING, clock });
   cleanups.push(() => client.close());
   const pods = client.resource(PODS, "ns");
   await pods.get("a");
@@ -350,6 +355,24 @@ describe("failover", () => {
     expect(await pods.create({ metadata: { name: "y" } })).toMatchObject({ metadata: { name: b.address } });
     a.heal();
     await until(() => client.currentServer === a.address);
+  });
+
+  it("does not poll while a probe is in flight", async () => {
+    const server = await startServer();
+    server.handle = () => {};
+    const manual = new ManualClock();
+    const client = clientOf([server.address], { clock: manual });
+    const pods = client.resource(PODS, "ns");
+    const first = pods.get("a");
+    await until(() => server.seen.length === 1);
+    server.cut();
+    manual.advance(TIMING.silenceMs!);
+    const after = vi.spyOn(manual, "after");
+    const ended = Promise.allSettled([first, pods.get("b")]);
+    await new Promise(setImmediate);
+    expect(after.mock.calls.map(([ms]) => ms)).not.toContain(0);
+    client.close();
+    await ended;
   });
 
   it("waits for a slow but live server until the deadline, then prefers another", async () => {
