@@ -73,20 +73,12 @@ describe("a ConfigMap with 20,000 keys", () => {
 
 it("an object with 1,000 managers is applied and updated", () => {
   const resource = CONFIGMAPS;
-  let live: ConfigMap | undefined;
-  for (const i of many(1000, (index) => index)) {
-    live = serverSideApply({ resource, live, applied: configMap(1, `${i}`), manager: `m${i}`, force: true, now });
-    const { metadata } = live;
+  const managedFields = many(1000, (i) => {
     const fieldsV1 = { "f:data": { [`f:own-${i}`]: {} } };
-    const own = {
-      manager: `own-${i}`,
-      operation: "Apply",
-      apiVersion: "v1",
-      fieldsType: "FieldsV1",
-      fieldsV1,
-    } as const;
-    live = { ...live, metadata: { ...metadata, managedFields: [...(metadata.managedFields ?? []).slice(0, -1), own] } };
-  }
+    return { manager: `own-${i}`, operation: "Apply", apiVersion: "v1", fieldsType: "FieldsV1", fieldsV1 } as const;
+  });
+  const small = configMap(1, "999");
+  const live = { ...small, metadata: { ...small.metadata, managedFields } };
   const large = { resource, applied: configMap(20_000), manager: "large", force: true, now };
   const first = inLinearTime(() => serverSideApply({ ...large, live }));
   expect(first.metadata.managedFields).toHaveLength(1001);

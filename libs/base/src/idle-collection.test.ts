@@ -9,12 +9,12 @@ describe("collectWhenIdle", () => {
   it("frees memory that is no longer used", async () => {
     const clock = new ManualClock();
     const stop = collectWhenIdle(clock);
-    const allocate = (): number => Array.from({ length: 40 }, () => new Uint8Array(MB).fill(1)).length;
     const before = usedMb();
-    expect(allocate()).toBe(40);
+    const buffers = Array.from({ length: 40 }, () => new Uint8Array(MB).fill(1));
     expect(usedMb() - before).toBeGreaterThan(30);
+    buffers.length = 0;
     clock.advance(30_000);
-    await expect.poll(() => usedMb() - before, { timeout: 20_000 }).toBeLessThan(10);
+    await expect.poll(() => usedMb() - before).toBeLessThan(10);
     stop();
-  }, 30_000);
+  });
 });

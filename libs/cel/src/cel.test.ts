@@ -1,3 +1,4 @@
+import { inLinearTime } from "@trireme/testkit";
 import { describe, expect, it } from "vitest";
 import { DOUBLE, DYN, INT, STRING, type Type, listOf, mapOf } from "./check/types.ts";
 import { compile, evaluate, functionsWith } from "./program.ts";
@@ -168,9 +169,7 @@ describe("the budget", () => {
   ])("ends evaluations with %s", (_, source) => {
     const program = compile(source, environment);
     if (typeof program === "string") throw new Error(program);
-    const started = performance.now();
-    const result = evaluate(program, variables, BUDGET);
-    expect(performance.now() - started).toBeLessThan(5000);
+    const result = inLinearTime(() => evaluate(program, variables, BUDGET));
     expect(result).toMatchObject({ isExhausted: true, error: "operation cancelled: actual cost limit exceeded" });
   });
 

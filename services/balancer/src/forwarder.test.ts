@@ -31,7 +31,7 @@ async function forward(
 ): Promise<{ forwarder: Forwarder; port: number }> {
   const forwarder = new Forwarder({
     targets: typeof targets === "function" ? targets : () => targets,
-    connectTimeoutMs: 500,
+    connectTimeoutMs: 30_000,
     onConnectFailure: (target) => void failures.push(target.key),
   });
   forwarders.push(forwarder);

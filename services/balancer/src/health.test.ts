@@ -77,7 +77,7 @@ describe("HealthChecker", () => {
     } finally {
       watch.stop();
     }
-  }, 60_000);
+  });
 });
 
 describe("withConfigured", () => {

@@ -2,11 +2,12 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
-import { systemClock } from "@trireme/base";
+import { ManualClock } from "@trireme/base";
 import { silentLogger } from "@trireme/telemetry";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { SupervisedWorker } from "./worker.ts";
 
+const clock = new ManualClock();
 let dir: string;
 beforeAll(() => {
   dir = mkdtempSync(join(tmpdir(), "control-"));
@@ -21,7 +22,7 @@ function workerOf(name: string, body: string, argv: string[] = []): { worker: Su
   const write = `import { appendFileSync } from "node:fs"; const write = (t) => appendFileSync(${JSON.stringify(out)}, t + ";");`;
   writeFileSync(program, `${write}\n${body}`);
   const spec = { name, program: pathToFileURL(program).href, argv };
-  return { worker: new SupervisedWorker(spec, systemClock, silentLogger), output: () => readFileSync(out, "utf8") };
+  return { worker: new SupervisedWorker(spec, clock, silentLogger), output: () => readFileSync(out, "utf8") };
 }
 
 describe("a supervised worker", () => {
@@ -54,20 +55,18 @@ describe("a supervised worker", () => {
     await expect(worker.metrics("none")).rejects.toThrow("no such page");
     await expect(worker.metrics("bad")).rejects.toThrow("injected");
     await worker.stop();
-  }, 10_000);
+  });
 
   it("restarts when its program throws, at start or later", async () => {
-    const { worker, output } = workerOf(
-      "crashing",
-      `write("up"); setTimeout(() => { throw new Error("injected"); }, 5);`,
-    );
-    worker.start();
-    await expect.poll(output, { timeout: 5000 }).toBe("up;up;");
-    await worker.stop();
-    const { worker: broken, output: brokenOutput } = workerOf("broken", `write("up"); throw new Error("injected");`);
-    broken.start();
-    await expect.poll(brokenOutput, { timeout: 5000 }).toBe("up;up;");
-    await broken.stop();
+    const crashing = workerOf("crashing", `write("up"); setTimeout(() => { throw new Error("injected"); }, 5);`);
+    const broken = workerOf("broken", `write("up"); throw new Error("injected");`);
+    for (const { worker, output } of [crashing, broken]) {
+      worker.start();
+      await expect.poll(() => worker.running).toBe(false);
+      clock.advance(250);
+      await expect.poll(output).toBe("up;up;");
+      await worker.stop();
+    }
   });
 
   it("is terminated when it does not exit", async () => {
@@ -77,7 +76,9 @@ describe("a supervised worker", () => {
     );
     worker.start();
     await expect.poll(output).toBe("up;");
-    await worker.stop();
+    const stopped = worker.stop();
+    clock.advance(4000);
+    await stopped;
     expect(worker.running).toBe(false);
-  }, 10_000);
+  });
 });

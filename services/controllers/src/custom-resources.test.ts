@@ -1,7 +1,7 @@
 import { ManualClock } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import { silentLogger } from "@trireme/telemetry";
-import { expect, it, vi } from "vitest";
+import { expect, it } from "vitest";
 import { CustomResources } from "./custom-resources.ts";
 import { FakeCluster } from "./fake-api.ts";
 
@@ -24,10 +24,10 @@ it("watches few resources without objects, and others once they have objects or 
   const custom = new CustomResources({ client: client as unknown as ApiClient, definitions, clock, log: silentLogger });
   const watched: string[] = [];
   const stop = custom.follow(({ resource }) => watched.push(resource.resource));
-  await vi.waitFor(() => expect(watched).toEqual(names.slice(0, 50)));
+  await expect.poll(() => watched).toEqual(names.slice(0, 50));
   await custom.watch("things58.example.com");
   expect(watched.slice(50)).toEqual(["things58"]);
   clock.advance(30_000);
-  await vi.waitFor(() => expect(watched.slice(51)).toEqual(["things55"]));
+  await expect.poll(() => watched.slice(51)).toEqual(["things55"]);
   stop();
 });

@@ -18,6 +18,7 @@ import {
   type StatusResponse,
 } from "@trireme/proto/etcdserverpb/rpc";
 import { rangeOp } from "@trireme/mvcc";
+import { memoryTmpdir, startTickingClock } from "@trireme/testkit";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { type Clients, StoreHarness, call } from "./app-harness.ts";
 import type { StoreConfig } from "./config.ts";
@@ -31,8 +32,6 @@ import type { StoreConfig } from "./config.ts";
 
 const FAST = { heartbeatMs: 50, electionMs: 600 };
 
-/** Timeout of conditions; generous for loaded machines. */
-const SOON = { timeout: 20_000 };
 const url = (config: StoreConfig): string => `https://${config.address}:${config.peerPort}`;
 
 let harness: StoreHarness;
@@ -74,11 +73,11 @@ async function joiningConfig(name: string, address: string): Promise<StoreConfig
 }
 
 beforeAll(async () => {
-  harness = await StoreHarness.create();
+  harness = await StoreHarness.create(memoryTmpdir(), startTickingClock());
   configs.push(await harness.config("one", "127.1.1.1", FAST));
   await harness.start(configs[0]!);
   clients.push(harness.clients(configs[0]!));
-}, 90_000);
+});
 
 afterAll(() => harness.close());
 
@@ -103,26 +102,26 @@ describe("a cluster that grows and shrinks", () => {
 
     await harness.start(configs[1]!);
     clients.push(harness.clients(configs[1]!));
-    await expect.poll(() => get("k19", 1, true).catch(() => undefined), SOON).toBe("19");
+    await expect.poll(() => get("k19", 1, true).catch(() => undefined)).toBe("19");
     expect(await details(get("k19", 1))).toBe("14 etcdserver: rpc not supported for learner");
     expect(await details(put("x", "y", 1))).toBe("14 etcdserver: rpc not supported for learner");
     expect((await status(1)).isLearner).toBe(true);
-    await expect.poll(() => details(promote(learner)), SOON).toBe("ok");
-    await expect.poll(async () => (await list()).find(({ ID }) => ID === learner)?.name, SOON).toBe("two");
+    await expect.poll(() => details(promote(learner))).toBe("ok");
+    await expect.poll(async () => (await list()).find(({ ID }) => ID === learner)?.name).toBe("two");
     expect(await put("by two", "1", 1).then(() => get("by two", 0))).toBe("1");
-  }, 90_000);
+  });
 
   it("accepts membership requests on any member, and rejects changes that could lose the quorum", async () => {
     configs.push(await joiningConfig("three", "127.1.1.3"));
     // Both voters must have been connected for a while.
-    await expect.poll(() => details(add([url(configs[2]!)], true, 1)), SOON).toBe("ok");
+    await expect.poll(() => details(add([url(configs[2]!)], true, 1))).toBe("ok");
     await harness.start(configs[2]!);
     clients.push(harness.clients(configs[2]!));
     const id = await idOf(2);
-    await expect.poll(() => details(promote(id, 1)), SOON).toBe("ok");
-    await expect.poll(() => put("by three", "1", 2).then(() => get("by three", 1)), SOON).toBe("1");
+    await expect.poll(() => details(promote(id, 1))).toBe("ok");
+    await expect.poll(() => put("by three", "1", 2).then(() => get("by three", 1))).toBe("1");
     // A fourth member can be added without starting it once all others are healthy, but not a fifth.
-    await expect.poll(() => details(add(["https://127.1.1.8:2380"], false)), SOON).toBe("ok");
+    await expect.poll(() => details(add(["https://127.1.1.8:2380"], false))).toBe("ok");
     expect(await details(add(["https://127.1.1.9:2380"], false))).toMatch(/unhealthy cluster/);
     const [one, two] = [await idOf(0), await idOf(1)];
     const fourth = (await list()).find(({ peerURLs }) => peerURLs[0]!.includes("127.1.1.8"))!.ID;
@@ -131,7 +130,7 @@ describe("a cluster that grows and shrinks", () => {
     expect((await list()).map(({ ID }) => ID).sort()).toEqual([one, two, id].sort());
     // The third member's first snapshot was older than the second member, which must not be reported as removed.
     expect(harness.removed).toEqual([]);
-  }, 90_000);
+  });
 
   it("B21: updating URLs does not promote a learner, and URLs stay unique", async () => {
     const learner = await call<MemberAddResponse>((done) =>
@@ -161,7 +160,7 @@ describe("a cluster that grows and shrinks", () => {
     expect(await details(move(next, ids[next]!))).toBe("9 etcdserver: not leader");
     expect(await details(move(at, 5n))).toBe("9 etcdserver: bad leader transferee");
     expect(await details(move(at, ids[next]!))).toBe("ok");
-    await expect.poll(async () => (await status(at)).leader, SOON).toBe(ids[next]);
+    await expect.poll(async () => (await status(at)).leader).toBe(ids[next]);
     // Every member forwards the request to the leader, which has extended the lease.
     for (const each of clients) {
       const left = await call<LeaseTimeToLiveResponse>((done) =>
@@ -170,10 +169,8 @@ describe("a cluster that grows and shrinks", () => {
       expect(left).toMatchObject({ grantedTTL: 3n });
       expect(left.TTL).toBeGreaterThanOrEqual(2n);
     }
-    await expect
-      .poll(() => [...harness.apps.values()].map((app) => app.replica.store.leases.size), SOON)
-      .toEqual([0, 0, 0]);
-  }, 90_000);
+    await expect.poll(() => [...harness.apps.values()].map((app) => app.replica.store.leases.size)).toEqual([0, 0, 0]);
+  });
 
   it("applies every write once while the leadership moves", async () => {
     const ids = [await idOf(0), await idOf(1), await idOf(2)];
@@ -192,7 +189,7 @@ describe("a cluster that grows and shrinks", () => {
       const from = ids.indexOf((await status(0)).leader);
       const targetID = ids[(from + 1) % 3]!;
       await call<MoveLeaderResponse>((done) => clients[from]!.maintenance.moveLeader({ targetID }, done));
-      await expect.poll(async () => (await status(0)).leader, SOON).toBe(targetID);
+      for (const at of ids.keys()) await expect.poll(async () => (await status(at)).leader).toBe(targetID);
     }
     isMoving = false;
     await Promise.all(writers);
@@ -202,7 +199,7 @@ describe("a cluster that grows and shrinks", () => {
       const { kvs } = await call<RangeResponse>((done) => clients[0]!.kv.range(request, done));
       expect([key, kvs[0]!.version]).toEqual([key, BigInt(count)]);
     }
-  }, 90_000);
+  });
 
   it("compares members at each compaction and raises an alarm for a member with different data", async () => {
     await put("same", "old");
@@ -216,7 +213,7 @@ describe("a cluster that grows and shrinks", () => {
       return `${answer.hash} ${answer.compactRevision}`;
     };
     await compact(header!.revision);
-    await expect.poll(async () => new Set([await hash(0), await hash(1), await hash(2)]).size, SOON).toBe(1);
+    await expect.poll(async () => new Set([await hash(0), await hash(1), await hash(2)]).size).toBe(1);
     const checkAll = async (): Promise<void> => {
       for (const app of harness.apps.values()) await app.corruption.check();
     };
@@ -229,7 +226,7 @@ describe("a cluster that grows and shrinks", () => {
     const value = broken.range(rangeOp("same")).kvs[0]!.value;
     value[0]! ^= 1;
     await compact((await put("other", "x")).header!.revision);
-    await expect.poll(async () => checkAll().then(alarms), SOON).toEqual([{ member: await idOf(2), type: "corrupt" }]);
+    await expect.poll(async () => checkAll().then(alarms)).toEqual([{ member: await idOf(2), type: "corrupt" }]);
     expect(await details(put("x", "y"))).toBe("15 etcdserver: corrupt cluster");
     expect(await details(get("same", 0, true))).toBe("15 etcdserver: corrupt cluster");
     expect((await status(0)).errors).toEqual([`memberID:${await idOf(2)} alarm:CORRUPT `]);
@@ -237,18 +234,18 @@ describe("a cluster that grows and shrinks", () => {
     // Removing the member clears its alarm.
     await remove(await idOf(2));
     expect(await details(put("x", "y"))).toBe("ok");
-    await expect.poll(() => harness.removed, SOON).toEqual(["three"]);
+    await expect.poll(() => harness.removed).toEqual(["three"]);
     await harness.stop("three");
-  }, 90_000);
+  });
 
   it("shrinks to a single member, even if the removed one is the leader", async () => {
     const ids = [await idOf(0), await idOf(1)];
     const leading = ids.indexOf((await status(0)).leader);
     const staying = 1 - leading;
-    await expect.poll(() => details(remove(ids[leading]!, staying)), SOON).toBe("ok");
+    await expect.poll(() => details(remove(ids[leading]!, staying))).toBe("ok");
     expect((await list(staying)).map(({ ID }) => ID)).toEqual([ids[staying]]);
     expect(await details(put("alone", "1", staying))).toBe("ok");
-    await expect.poll(() => harness.removed.length, SOON).toBe(2);
+    await expect.poll(() => harness.removed.length).toBe(2);
     expect(await details(remove(ids[staying]!, staying))).toBe(
       "9 etcdserver: re-configuration failed due to not enough started members",
     );
@@ -256,7 +253,7 @@ describe("a cluster that grows and shrinks", () => {
     // When it restarts, its peers report the removal again.
     await harness.stop(name);
     await harness.start(configs[leading]!);
-    await expect.poll(() => harness.removed.length, SOON).toBe(3);
+    await expect.poll(() => harness.removed.length).toBe(3);
     expect(await details(put("alone", "2", staying))).toBe("ok");
-  }, 90_000);
+  });
 });

@@ -1,9 +1,9 @@
 // Runs store members in this process, with real sockets, TLS and files. For tests.
 import { mkdtempSync, rmSync } from "node:fs";
 import { createServer } from "node:net";
-import { tmpdir } from "node:os";
 import path from "node:path";
 import { type ServiceError, credentials } from "@grpc/grpc-js";
+import type { Clock } from "@trireme/base";
 import { type Ca, type KeyPair, createCa, issue } from "@trireme/pki";
 import { ClusterClient, KVClient, LeaseClient, MaintenanceClient, WatchClient } from "@trireme/proto/etcdserverpb/rpc";
 import { createRegistry, silentLogger } from "@trireme/telemetry";
@@ -29,24 +29,33 @@ export interface Clients {
 
 /** Members with a common CA and directory. */
 export class StoreHarness {
-  readonly dir = mkdtempSync(path.join(tmpdir(), "store-"));
+  readonly dir: string;
   readonly ca: Ca;
   readonly apps = new Map<string, StoreApp>();
   /** Members whose removal was reported to them. */
   readonly removed: string[] = [];
   /** The member counts on the other members when a member was removed. */
   readonly memberCountsAtRemoval = new Map<string, readonly number[]>();
+  private readonly clock: Clock;
   private readonly operator: KeyPair;
   private readonly opened: { close(): void }[] = [];
 
-  private constructor(ca: Ca, operator: KeyPair) {
+  private constructor(parent: string, clock: Clock, ca: Ca, operator: KeyPair) {
+    this.dir = mkdtempSync(path.join(parent, "store-"));
+    this.clock = clock;
     this.ca = ca;
     this.operator = operator;
   }
 
-  static async create(): Promise<StoreHarness> {
+  /** Creates a harness with a new directory in `parent`. */
+  static async create(parent: string, clock: Clock): Promise<StoreHarness> {
     const ca = await createCa("store test CA");
-    return new StoreHarness(ca, await issue({ ca, cn: "operator", o: "trireme:operators", client: true }));
+    return new StoreHarness(
+      parent,
+      clock,
+      ca,
+      await issue({ ca, cn: "operator", o: "trireme:operators", client: true }),
+    );
   }
 
   files(pair: KeyPair): TlsFiles {
@@ -86,6 +95,7 @@ export class StoreHarness {
     const app = await startStore({
       config,
       tls: { client: this.files(pair), peer: this.files(pair) },
+      clock: this.clock,
       log: silentLogger,
       registry: createRegistry({ processMetrics: false }),
       onFatal: (error) => {

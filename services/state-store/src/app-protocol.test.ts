@@ -16,6 +16,7 @@ import {
   type SessionResponse,
   SessionServiceClient,
 } from "@trireme/proto/trireme/store/v1/session";
+import { memoryTmpdir, startTickingClock } from "@trireme/testkit";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { type Clients, StoreHarness, call } from "./app-harness.ts";
 import type { StoreApp } from "./app.ts";
@@ -64,7 +65,7 @@ const put = (key: string, value: Buffer): Promise<PutResponse> =>
   call((done) => etcd.kv.put(PutRequest.fromPartial({ key: bytes(key), value }), done));
 
 beforeAll(async () => {
-  harness = await StoreHarness.create();
+  harness = await StoreHarness.create(memoryTmpdir(), startTickingClock());
   config = await harness.config("server1", ADDRESS);
   app = await harness.start(config);
   operator = await issue({ ca: harness.ca, cn: "operator", o: "trireme:operators", client: true });
@@ -87,7 +88,7 @@ describe("sessions", () => {
     const send = async (...requests: NonNullable<SessionRequest["request"]>[]): Promise<unknown[]> => {
       const batch = requests.map((request) => ({ id: ++id, request }));
       stream.write({ requests: batch });
-      await expect.poll(() => batch.every((each) => responses.has(each.id)), { timeout: 5000 }).toBe(true);
+      await expect.poll(() => batch.every((each) => responses.has(each.id))).toBe(true);
       return batch.map((each) => responses.get(each.id)!.value);
     };
     const attach = PutRequest.fromPartial({ key: bytes("s"), value: bytes("1"), lease: 9n });
@@ -136,7 +137,7 @@ describe("watches", () => {
       });
       stream.write({ requestUnion: { $case: "createRequest", value } });
       const events = (): number => responses.reduce((sum, each) => sum + each.events.length, 0);
-      await expect.poll(events, { timeout: 5000 }).toBe(5);
+      await expect.poll(events).toBe(5);
       stream.cancel();
       return responses.slice(1);
     };
@@ -160,7 +161,7 @@ describe("physical compaction", () => {
     const compaction = call((respond) =>
       etcd.kv.compact(CompactionRequest.fromPartial({ revision, physical: true }), respond),
     ).then(() => (done = true));
-    await expect.poll(() => store.compactRevision, { timeout: 5000 }).toBe(Number(revision));
+    await expect.poll(() => store.compactRevision).toBe(Number(revision));
     await new Promise((resolve) => setTimeout(resolve, 30));
     expect([done, store.needsTrim]).toEqual([false, true]);
     release();

@@ -18,6 +18,7 @@ import {
 import { type StoreClient, type WatchEvent, createStoreClient } from "@trireme/store-client";
 import { SnapshotReader } from "@trireme/mvcc";
 import { createHash } from "node:crypto";
+import { memoryTmpdir, startTickingClock } from "@trireme/testkit";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { type Clients, StoreHarness, call } from "./app-harness.ts";
 import type { StoreApp } from "./app.ts";
@@ -33,6 +34,7 @@ const ADDRESS = "127.1.0.9";
 const text = (bytes: Uint8Array): string => Buffer.from(bytes).toString();
 const bytes = (value: string): Buffer => Buffer.from(value);
 
+const clock = startTickingClock();
 let harness: StoreHarness;
 let config: StoreConfig;
 let app: StoreApp;
@@ -44,13 +46,13 @@ const connect = (pair: KeyPair): StoreClient =>
   createStoreClient({ endpoints: [`${ADDRESS}:${config.clientPort}`], tls: harness.files(pair) });
 
 beforeAll(async () => {
-  harness = await StoreHarness.create();
+  harness = await StoreHarness.create(memoryTmpdir(), clock);
   config = await harness.config("server1", ADDRESS, { quotaBytes: 1024 * 1024 });
   app = await harness.start(config);
   apiserver = await issue({ ca: harness.ca, cn: "apiserver:server1", o: "trireme:apiservers", client: true });
   client = connect(apiserver);
   etcd = harness.clients(config);
-}, 30_000);
+});
 
 afterAll(async () => {
   await client.close();
@@ -158,7 +160,7 @@ describe("a single member", () => {
     await expect(client.txn(txn)).rejects.toMatchObject(full);
     const { revision } = await client.deleteRange({ key: "/q/a" });
     await client.compact(revision);
-    await expect.poll(() => app.replica.store.sizeBytes, { timeout: 5000 }).toBeLessThan(1_000_000);
+    await expect.poll(() => app.replica.store.sizeBytes).toBeLessThan(1_000_000);
     // The alarm stays active until it is disarmed.
     await expect(client.txn(txn)).rejects.toMatchObject(full);
     const alarm: AlarmRequest = { action: AlarmRequest_AlarmAction.GET, memberID: 0n, alarm: AlarmType.NONE };
@@ -187,9 +189,8 @@ describe("a single member", () => {
     const raised = await grant(0n, 0n);
     expect(raised.ID).toBeGreaterThan(0n);
     expect(raised.TTL).toBe(1n);
-    await expect.poll(() => app.replica.store.leases.has(raised.ID), { timeout: 5000 }).toBe(false);
-    // Longer than a busy machine delays a renewal.
-    const short = await grant(0n, 4n);
+    await expect.poll(() => app.replica.store.leases.has(raised.ID)).toBe(false);
+    const short = await grant(0n, 10n);
     await attach("/l/a", 7n);
     await attach("/l/b", short.ID);
     expect(await left(7n, true)).toMatchObject({ grantedTTL: 60n, keys: [bytes("/l/a")] });
@@ -202,26 +203,26 @@ describe("a single member", () => {
     const responses: LeaseKeepAliveResponse[] = [];
     stream.on("data", (response: LeaseKeepAliveResponse) => responses.push(response));
     stream.on("error", () => undefined);
-    const started = performance.now();
-    while (performance.now() - started < 4500) {
+    for (let renewal = 0; renewal < 4; renewal++) {
+      clock.advance(4000);
       const before = responses.length;
       stream.write({ ID: short.ID });
-      await expect.poll(() => responses.length, { timeout: 4000 }).toBeGreaterThan(before);
-      await new Promise((resolve) => setTimeout(resolve, 200));
+      await expect.poll(() => responses.length).toBeGreaterThan(before);
     }
-    expect(new Set(responses.map(({ TTL }) => TTL))).toEqual(new Set([4n]));
+    expect(new Set(responses.map(({ TTL }) => TTL))).toEqual(new Set([10n]));
     expect((await client.range({ key: "/l/b" })).count).toBe(1);
-    await expect.poll(async () => (await client.range({ key: "/l/b" })).count, { timeout: 15_000 }).toBe(0);
+    clock.advance(10_000);
+    await expect.poll(async () => (await client.range({ key: "/l/b" })).count).toBe(0);
     // B19: an expired lease is not renewed.
     responses.length = 0;
     stream.write({ ID: short.ID });
-    await expect.poll(() => responses[0]?.TTL, { timeout: 5000 }).toBe(0n);
+    await expect.poll(() => responses[0]?.TTL).toBe(0n);
     stream.cancel();
     await call<LeaseRevokeResponse>((done) => etcd.lease.leaseRevoke({ ID: 7n }, done));
     expect((await client.range({ key: "/l/", rangeEnd: "/l0" })).count).toBe(0);
     const again = call<LeaseRevokeResponse>((done) => etcd.lease.leaseRevoke({ ID: 7n }, done));
     await expect(again).rejects.toMatchObject({ code: 5, details: "etcdserver: requested lease not found" });
-  }, 40_000);
+  });
 
   it("does not let operators delete API objects by revoking a lease (A37)", async () => {
     await call<LeaseGrantResponse>((done) => etcd.lease.leaseGrant({ ID: 11n, TTL: 60n }, done));
@@ -268,8 +269,8 @@ describe("a single member", () => {
     for (const each of values.slice(300)) await client.put(each);
     const after = await client.range({ key: "/r/", rangeEnd: "/r0", revision: whole.revision });
     expect(after.kvs).toEqual(whole.kvs);
-    await expect.poll(() => received.length, { timeout: 15_000 }).toBe(400);
+    await expect.poll(() => received.length).toBe(400);
     expect(received).toEqual(Array.from({ length: 400 }, (_, i) => before + 1 + i));
     watch.close();
-  }, 40_000);
+  });
 });

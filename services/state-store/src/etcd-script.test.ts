@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import path from "node:path";
 import { credentials } from "@grpc/grpc-js";
 import { ClusterClient, KVClient, LeaseClient, MaintenanceClient, WatchClient } from "@trireme/proto/etcdserverpb/rpc";
-import { type ScriptCommand, rewriteScript, runScript } from "@trireme/testkit";
+import { type ScriptCommand, memoryTmpdir, rewriteScript, runScript, startTickingClock } from "@trireme/testkit";
 import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
 import { type Clients, StoreHarness, call } from "./app-harness.ts";
 import { EtcdScript } from "./etcd-script.ts";
@@ -26,7 +26,7 @@ interface Target {
 let target: Target | undefined;
 let harness: StoreHarness;
 beforeAll(async () => {
-  harness = await StoreHarness.create();
+  harness = await StoreHarness.create(memoryTmpdir(), startTickingClock());
 });
 afterEach(() => target?.stop());
 afterAll(() => harness.close());

@@ -38,7 +38,7 @@ const TARGETS = { version: 0, create: 1, mod: 2, value: 3, lease: 4 } as const;
 const QUIET_MS = 15;
 /** Time to wait for responses while recording, when their number is unknown. */
 const RECORD_QUIET_MS = 400;
-const RESPONSE_MS = 5000;
+const RESPONSE_MS = 30_000;
 
 /** Runs the commands of a script against a server. */
 export class EtcdScript {

@@ -1,3 +1,4 @@
+import { memoryTmpdir, startTickingClock } from "@trireme/testkit";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { StoreHarness } from "./app-harness.ts";
 
@@ -6,11 +7,11 @@ const FAST = { heartbeatMs: 50, electionMs: 600 };
 let harness: StoreHarness;
 
 beforeAll(async () => {
-  harness = await StoreHarness.create();
-  const configs = [await harness.config("one", "127.1.2.1", FAST), await harness.config("two", "127.1.2.2", FAST)];
+  harness = await StoreHarness.create(memoryTmpdir(), startTickingClock());
+  const configs = [await harness.config("one", "127.1.4.1", FAST), await harness.config("two", "127.1.4.2", FAST)];
   const initialCluster = new Map(configs.map((each) => [each.name, `${each.address}:${each.peerPort}`]));
   for (const config of configs) await harness.start({ ...config, initialCluster });
-}, 60_000);
+});
 
 afterAll(() => harness.close());
 
@@ -18,16 +19,14 @@ afterAll(() => harness.close());
 // itself.
 it("a removed leader keeps running until the remaining voter, which may need its vote, has applied the removal", async () => {
   const leaderOf = () => [...harness.apps].find(([, { replica }]) => replica.status().role === "leader");
-  await expect.poll(() => leaderOf()?.[0], { timeout: 20_000 }).toBeDefined();
+  await expect.poll(() => leaderOf()?.[0]).toBeDefined();
   const [name, { replica }] = leaderOf()!;
   const { id } = replica.store.members.list().find((member) => member.name === name)!;
   // Bypass the membership request, which transfers the leadership first.
   await expect
-    .poll(() => replica.changeMembers({ op: "remove", id }, { $case: "memberRemove", value: { id } }), {
-      timeout: 20_000,
-    })
+    .poll(() => replica.changeMembers({ op: "remove", id }, { $case: "memberRemove", value: { id } }))
     .toMatchObject({ result: {} });
-  await expect.poll(() => harness.removed, { timeout: 20_000 }).toContain(name);
+  await expect.poll(() => harness.removed).toContain(name);
   expect(harness.memberCountsAtRemoval.get(name)).toEqual([1]);
-  await expect.poll(() => leaderOf()?.[0], { timeout: 20_000 }).toBe(name === "one" ? "two" : "one");
-}, 60_000);
+  await expect.poll(() => leaderOf()?.[0]).toBe(name === "one" ? "two" : "one");
+});

@@ -14,6 +14,7 @@ import {
 } from "@trireme/proto/etcdserverpb/rpc";
 import { silentLogger } from "@trireme/telemetry";
 import { RESTORE_REVISION_BUMP } from "@trireme/mvcc";
+import { memoryTmpdir, startTickingClock } from "@trireme/testkit";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { type Clients, StoreHarness, call } from "./app-harness.ts";
 import type { StoreConfig } from "./config.ts";
@@ -29,7 +30,7 @@ let file: string;
 let lastRevision: bigint;
 let oldMembers: MemberListResponse;
 beforeAll(async () => {
-  harness = await StoreHarness.create();
+  harness = await StoreHarness.create(memoryTmpdir(), startTickingClock());
   const config = await harness.config("one", "127.0.0.1");
   await harness.start(config);
   const etcd = harness.clients(config);

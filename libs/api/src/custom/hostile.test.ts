@@ -3,24 +3,17 @@
  * size of a request must be processed or rejected quickly. The bound is generous for busy machines; without the limits,
  * these cases take minutes.
  */
+import { inLinearTime } from "@trireme/testkit";
 import { describe, expect, it } from "vitest";
 import { compileSchema } from "./compile.ts";
 import { applySchemaDefaults } from "./defaults.ts";
 import { pruneUnknown } from "./prune.ts";
 import { validateCustom } from "./validate.ts";
 
-const MAX_MS = 10_000;
 const many = <T>(count: number, make: (index: number) => T): T[] => Array.from({ length: count }, (_, i) => make(i));
 const string = { type: "string" };
 const object = (properties: object, more: object = {}): object => ({ type: "object", properties, ...more });
 const listOf = (items: object): object => object({ list: { type: "array", items } });
-
-function quickly<T>(run: () => T): T {
-  const started = performance.now();
-  const result = run();
-  expect(performance.now() - started).toBeLessThan(MAX_MS);
-  return result;
-}
 
 describe("hostile schemas", () => {
   const nested = (depth: number): object => (depth === 0 ? string : object({ a: nested(depth - 1) }));
@@ -51,7 +44,7 @@ describe("hostile schemas", () => {
       undefined,
     ],
   ])("that are %s are checked quickly", (_, schema, problem) => {
-    const { problems } = quickly(() => {
+    const { problems } = inLinearTime(() => {
       const compiled = compileSchema(schema, "schema");
       return { problems: compiled.problems };
     });
@@ -66,7 +59,7 @@ describe("hostile objects", () => {
       listOf(object({}, { anyOf: many(10_000, (i) => ({ required: [`f${i}`] })) })),
       "schema",
     );
-    const errors = quickly(() => validateCustom(schema, { list: many(90_000, () => ({})) }));
+    const errors = inLinearTime(() => validateCustom(schema, { list: many(90_000, () => ({})) }));
     expect(errors.map(({ message }) => message)).toContainEqual(expect.stringContaining("too expensive to validate"));
   });
 
@@ -76,7 +69,7 @@ describe("hostile objects", () => {
     expect(validateCustom(schema, { a: "a".repeat(100) })).toMatchObject([
       { message: expect.stringContaining("match") },
     ]);
-    const errors = quickly(() => validateCustom(schema, { a: "a".repeat(1000) }));
+    const errors = inLinearTime(() => validateCustom(schema, { a: "a".repeat(1000) }));
     expect(errors.map(({ message }) => message)).toContainEqual(expect.stringContaining("too expensive to validate"));
   });
 
@@ -87,13 +80,13 @@ describe("hostile objects", () => {
     const schema = (depth: number): object =>
       object({ t: { type: "array", items: string }, ...(depth === 0 ? {} : { n: schema(depth - 1) }) });
     const compiled = compileSchema(schema(90), "schema").schema;
-    expect(quickly(() => validateCustom(compiled, nested(90, "x"), nested(90, "y")))).toEqual([]);
+    expect(inLinearTime(() => validateCustom(compiled, nested(90, "x"), nested(90, "y")))).toEqual([]);
   });
 
   it("cannot grow by defaults without a limit", () => {
     const large = { type: "string", default: "x".repeat(100_000) };
     const { schema } = compileSchema(listOf(object({ large })), "schema");
-    expect(() => quickly(() => applySchemaDefaults(schema, { list: many(90_000, () => ({})) }))).toThrow(
+    expect(() => inLinearTime(() => applySchemaDefaults(schema, { list: many(90_000, () => ({})) }))).toThrow(
       "bytes of defaults",
     );
   });
@@ -102,7 +95,7 @@ describe("hostile objects", () => {
     const { schema } = compileSchema(object({}, { "x-kubernetes-preserve-unknown-fields": true }), "schema");
     const deep = JSON.parse(`${'{"a":'.repeat(10_000)}1${"}".repeat(10_000)}`) as object;
     expect(() => pruneUnknown(schema, deep)).toThrow("nested deeper than 100 levels");
-    expect(() => quickly(() => pruneUnknown(schema, { a: many(500_000, () => ({})) }))).toThrow(
+    expect(() => inLinearTime(() => pruneUnknown(schema, { a: many(500_000, () => ({})) }))).toThrow(
       "more than 100000 elements",
     );
     const polluting = JSON.parse('{"__proto__":{"x":1},"constructor":2}') as object;

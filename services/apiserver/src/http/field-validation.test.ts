@@ -1,3 +1,4 @@
+import { inLinearTime } from "@trireme/testkit";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { type Answer, type ServerFixture, sendTo, startServer } from "../server-fixture.ts";
 import { repeatedJsonKeys } from "./json-keys.ts";
@@ -114,7 +115,5 @@ it("finds repeated keys of JSON in linear time", () => {
   const text = String.raw`{"a\"b":[{"x":1},{"x":"{,\\","\u0078":2,"y":{}}],"c":{"":1,"":2},"d":[],"a\"b":1}`;
   expect([...repeatedJsonKeys(text)]).toEqual(['a"b[1].x', "c.", 'a"b']);
   const backslashes = JSON.stringify({ a: "\\".repeat(1_000_000), b: '\\"'.repeat(500_000) });
-  const started = performance.now();
-  expect(repeatedJsonKeys(backslashes).size).toBe(0);
-  expect(performance.now() - started).toBeLessThan(3000);
+  expect(inLinearTime(() => repeatedJsonKeys(backslashes)).size).toBe(0);
 });

@@ -1,5 +1,5 @@
 import { readFileSync } from "node:fs";
-import { request as httpsRequest } from "node:https";
+import { Agent, request as httpsRequest } from "node:https";
 import { join } from "node:path";
 import { type Resource, SERVED_RESOURCES } from "@trireme/api";
 import { readKeyPair } from "@trireme/pki";
@@ -11,11 +11,16 @@ import { type ServerFixture, startServer } from "../server-fixture.ts";
  * parameters of all wrong types.
  */
 
+/** Reuses connections: handshakes would take most of the time. */
+const keepAlive = new Agent({ keepAlive: true });
 let server: ServerFixture;
 beforeAll(async () => {
   server = await startServer();
 });
-afterAll(() => server.stop());
+afterAll(() => {
+  keepAlive.destroy();
+  return server.stop();
+});
 
 interface Answer {
   readonly code: number;
@@ -34,7 +39,7 @@ function send(method: string, path: string, body?: unknown, type = "application/
       port: server.ports.rest,
       path,
       method,
-      agent: false,
+      agent: keepAlive,
       headers,
       ...tls,
     } as const;

@@ -84,7 +84,7 @@ describe("one ServiceAccount", () => {
     const attack = begin(
       attackWithStreams(tenant, { method: "POST", path: MAPS, count: 210, body: '{"metadata":{"name":"' }),
     );
-    await expect.poll(() => attack.counts["429"], { timeout: 20_000 }).toBeGreaterThanOrEqual(150);
+    await expect.poll(() => attack.counts["429"]).toBeGreaterThanOrEqual(150);
     expect(attack.counts["open"]).toBeGreaterThanOrEqual(seats.receiving * share);
     const made = await send("POST", "/api/v1/namespaces/default/configmaps", { metadata: { name: "during" } });
     expect(made.status).toBe(201);
@@ -97,8 +97,8 @@ describe("one ServiceAccount", () => {
     }
     const before = process.memoryUsage();
     const attack = begin(attackWithStreams(tenant, { method: "GET", path: MAPS, count: 480 }));
-    await expect.poll(() => attack.counts["429"], { timeout: 20_000 }).toBeGreaterThanOrEqual(380);
-    await expect.poll(() => attack.counts["200"], { timeout: 10_000 }).toBe(seats.readOnly * share);
+    await expect.poll(() => attack.counts["429"]).toBeGreaterThanOrEqual(380);
+    await expect.poll(() => attack.counts["200"]).toBe(seats.readOnly * share);
     expect((await send("GET", "/api/v1/namespaces")).status).toBe(200);
     const used = process.memoryUsage();
     // 100 lists of 4.5 MB, each with one slice in memory.
@@ -107,7 +107,7 @@ describe("one ServiceAccount", () => {
 
   it("gets 429 with Retry-After", async () => {
     const attack = begin(attackWithStreams(tenant, { method: "GET", path: MAPS, count: 200 }));
-    await expect.poll(() => attack.counts["429"], { timeout: 20_000 }).toBeGreaterThan(0);
+    await expect.poll(() => attack.counts["429"]).toBeGreaterThan(0);
     const { status, headers, body } = await send("GET", MAPS, undefined, { as: "", token: tenant.token! });
     expect([status, headers["retry-after"]]).toEqual([429, "1"]);
     expect(JSON.parse(body)).toMatchObject({ kind: "Status", reason: "TooManyRequests", code: 429 });
@@ -122,11 +122,11 @@ describe("one ServiceAccount", () => {
     const body = "\0\0\0\u0010\0";
     const at = { ...tenant, port: server.ports.grpc };
     const attack = begin(attackWithStreams(at, { ...grpc, path: `${service}/Apply`, body }));
-    await expect.poll(() => attack.counts["grpc 8"], { timeout: 20_000 }).toBeGreaterThanOrEqual(150);
+    await expect.poll(() => attack.counts["grpc 8"]).toBeGreaterThanOrEqual(150);
     const unauthenticated = begin(
       attackWithStreams({ host: HOST, port: server.ports.grpc, ca }, { ...grpc, path: `${service}/Apply`, body }),
     );
-    await expect.poll(() => unauthenticated.counts["grpc 16"], { timeout: 20_000 }).toBeGreaterThanOrEqual(200);
+    await expect.poll(() => unauthenticated.counts["grpc 16"]).toBeGreaterThanOrEqual(200);
     // Health checks need no authentication but have small messages.
     const large = `\0\0\u0010\0\0${"x".repeat(8000)}`;
     const health = begin(
@@ -135,7 +135,7 @@ describe("one ServiceAccount", () => {
         { ...grpc, path: "/grpc.health.v1.Health/Check", body: large },
       ),
     );
-    await expect.poll(() => health.counts["cut"], { timeout: 20_000 }).toBeGreaterThanOrEqual(200);
+    await expect.poll(() => health.counts["cut"]).toBeGreaterThanOrEqual(200);
     const made = await send("POST", "/api/v1/namespaces/default/configmaps", { metadata: { name: "during-grpc" } });
     expect(made.status).toBe(201);
   });
@@ -158,7 +158,7 @@ describe("unauthenticated clients", () => {
     first.on("error", () => undefined);
     const attack = begin(attackWithConnections(foreign(), "tcp", 1100));
     await closed;
-    await expect.poll(() => attack.counts["open"], { timeout: 10_000 }).toBeGreaterThan(900);
+    await expect.poll(() => attack.counts["open"]).toBeGreaterThan(900);
     expect((await send("GET", "/api/v1/namespaces")).status).toBe(200);
     expect((await send("GET", "/readyz", undefined, { as: "" })).status).toBe(200);
   });
@@ -166,7 +166,7 @@ describe("unauthenticated clients", () => {
   it("with incomplete or large bodies do not prevent joins", async () => {
     const join = { method: "POST", path: "/trireme/v1/join", body: '{"token":"' };
     const attack = begin(attackWithStreams(foreign(), { ...join, count: 300 }));
-    await expect.poll(() => attack.counts["cut"], { timeout: 10_000 }).toBeGreaterThan(200);
+    await expect.poll(() => attack.counts["cut"]).toBeGreaterThan(200);
     const body = { token: "abc.def", role: "node", name: "n", address: "10.0.0.9", host: "x" };
     expect((await send("POST", join.path, body, { as: "" })).status).toBe(400);
     const large = await send("POST", join.path, { ...body, host: "x".repeat(100_000) }, { as: "" });

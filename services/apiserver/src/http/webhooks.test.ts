@@ -388,7 +388,7 @@ describe("a validating webhook", () => {
   });
 
   it("that fails is ignored or rejects the request", async () => {
-    decide = () => new Promise((resolve) => setTimeout(() => resolve({ allowed: true }), 1500));
+    decide = () => new Promise(() => undefined);
     const elsewhere = { url: "https://169.254.169.254/x" };
     const failures: [object, string][] = [
       [{ timeoutSeconds: 1 }, "context deadline exceeded"],

@@ -140,5 +140,5 @@ describe("pod logs", () => {
     expect(await errorOf("bound", "?previous=true")).toBe('404 previous terminated container "c" not found');
     expect(await errorOf("free")).toContain('400 container "c" in pod "free" is waiting to start');
     expect(await errorOf("lost")).toBe('503 the agent of node "node2" is unreachable; is the node Ready?');
-  }, 10_000);
+  });
 });

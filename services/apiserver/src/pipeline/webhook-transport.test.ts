@@ -27,7 +27,7 @@ afterAll(() => {
 });
 
 /** Posts from a cluster with the Service `hook` in the namespace `team`. */
-function post(config: WebhookConfig): Promise<string> {
+function post(config: WebhookConfig, timeoutMs = 30_000): Promise<string> {
   const service = { metadata: { name: "hook", namespace: "team" } } as KubeObject;
   const transport = new WebhookTransport({
     objects: {
@@ -36,7 +36,7 @@ function post(config: WebhookConfig): Promise<string> {
     endpoints: { ofService: () => [{ node: "n1", address: "10.0.0.1", port: 8443 }] },
     dialer: { dial: () => Promise.resolve(connect((server.address() as AddressInfo).port, "127.0.0.1")) },
   });
-  return transport.post(config, webhookUrl(config), "{}", AbortSignal.timeout(1000));
+  return transport.post(config, webhookUrl(config), "{}", AbortSignal.timeout(timeoutMs));
 }
 
 const hook = (service: { name?: string; path?: string }, { cert }: Ca = ca): WebhookConfig => ({
@@ -51,7 +51,7 @@ it("posts to a Service through a node", async () => {
 
 it("reports the reason of a failure", async () => {
   await expect(post(hook({ path: "/broken" }))).rejects.toThrow("the server responded with status 500");
-  await expect(post(hook({ path: "/slow" }))).rejects.toThrow("aborted");
+  await expect(post(hook({ path: "/slow" }), 200)).rejects.toThrow("aborted");
   await expect(post(hook({ name: "other" }))).rejects.toThrow('service "other" not found');
   await expect(post(hook({}, await createCa("another CA")))).rejects.toThrow("tls: ");
 });

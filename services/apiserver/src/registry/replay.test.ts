@@ -71,8 +71,9 @@ it.each([1, 2, 3])("resumed watches see every event exactly once (seed %i)", asy
       let left = 1 + pick(10);
       await picture.follow(servers[pick(2)]!, () => !writing || left-- <= 0);
     }
-    const done = performance.now() + 100;
-    await picture.follow(servers[pick(2)]!, () => performance.now() > done);
+    // Counts reads instead of time, which passes during a stall.
+    let left = 50;
+    await picture.follow(servers[pick(2)]!, () => left-- <= 0);
     return picture;
   };
   const writers = Promise.all([write(), write(), write()]).then(() => {

@@ -398,5 +398,5 @@ describe("any rolling update", () => {
       ),
       { numRuns: 120 },
     );
-  }, 30_000);
+  });
 });

@@ -8,7 +8,7 @@ import {
   type Resource,
   apiVersionOf,
 } from "@trireme/api";
-import { describe, expect, it, vi } from "vitest";
+import { describe, expect, it } from "vitest";
 import { FakeCluster, customResources } from "../fake-api.ts";
 import { ReplicaSetController } from "../replicaset/controller.ts";
 import { GarbageCollector } from "./controller.ts";
@@ -99,7 +99,7 @@ it("custom objects are owners once their resource is discovered", async () => {
   const queued: string[] = [];
   const stop = collector.watch((key) => queued.push(key));
   queued.length = 0;
-  await vi.waitFor(() => expect(queued).toEqual(["configmaps|ns/result"]));
+  await expect.poll(() => queued).toEqual(["configmaps|ns/result"]);
   await collector.reconcile("configmaps|ns/result");
   expect(cluster.requests).toEqual(["delete configmaps"]);
   stop();

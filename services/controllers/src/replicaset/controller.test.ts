@@ -163,5 +163,5 @@ describe("the ReplicaSet controller", () => {
       ),
       { numRuns: 100 },
     );
-  }, 30_000);
+  });
 });

@@ -112,14 +112,19 @@ const isServing = ({ structure }: ProxyFiles): Promise<void> =>
   vi.waitFor(async () => expect(await haproxy.structure()).toBe(structure), { timeout: 20_000 });
 
 beforeAll(async () => {
-  const free = [await listen("http"), await listen("https")] as const;
-  for (const server of servers.splice(0)) server.close();
-  ports = { http: free[0], https: free[1], app: await listen("app"), other: await listen("other") };
+  ports = {
+    http: await listen("http"),
+    https: await listen("https"),
+    app: await listen("app"),
+    other: await listen("other"),
+  };
   const { cert, key } = await createCa("test");
   certificate = cert + key;
   const files = filesFor(INGRESSES, ports.app);
   await configFiles.replace(files, (path) => haproxy.check(path));
   const options = ["-W", "-S", join(dir, "master.sock"), "-f", join(dir, "current/haproxy.cfg")];
+  // Released as late as possible, since other tests request free ports too.
+  for (const server of servers.splice(0, 2)) server.close();
   process = spawn("haproxy", options, { stdio: "ignore" });
   await isServing(files);
 });

@@ -50,8 +50,8 @@ afterAll(() => {
 
 const container = { name: "c", ports: [] };
 const where = { cri: undefined as never, container, containerId: "c0", ip: HOST };
-const http = (path: string, more: object = {}) =>
-  check({ httpGet: { path, port: httpPort, ...more }, timeoutSeconds: 1 }, where);
+const http = (path: string, more: object = {}, timeoutSeconds = 30) =>
+  check({ httpGet: { path, port: httpPort, ...more }, timeoutSeconds }, where);
 
 describe("an HTTP probe", () => {
   it("follows redirects to the same host and accepts those to another one", async () => {
@@ -73,7 +73,7 @@ describe("an HTTP probe", () => {
     expect((await http("/", { port: closed })).message).toBe(
       `Get "http://${HOST}:${closed}/": dial tcp ${HOST}:${closed}: connect: connection refused`,
     );
-    expect((await http("/slow")).message).toContain("context deadline exceeded");
+    expect((await http("/slow", {}, 1)).message).toContain("context deadline exceeded");
   });
 
   it("resolves redirects with another scheme or port", () => {
@@ -87,15 +87,19 @@ describe("an HTTP probe", () => {
 
 describe("the other probes", () => {
   it("support gRPC", async () => {
-    const probe = (port: number, service = "") => check({ grpc: { port, service }, timeoutSeconds: 1 }, where);
+    const probe = (port: number, service = "", timeoutSeconds = 30) =>
+      check({ grpc: { port, service }, timeoutSeconds }, where);
     expect(await probe(grpcPort)).toEqual({ ok: true, message: "" });
     expect((await probe(grpcPort, "unhealthy")).message).toBe('service unhealthy (responded with "NOT_SERVING")');
-    expect((await probe(closed)).message).toContain(`failed to connect service "${HOST}:${closed}" within 1s`);
+    expect((await probe(closed, "", 1)).message).toContain(`failed to connect service "${HOST}:${closed}" within 1s`);
   });
 
   it("support TCP and exec", async () => {
-    expect(await check({ tcpSocket: { port: httpPort } }, where)).toEqual({ ok: true, message: "" });
-    expect((await check({ tcpSocket: { port: closed } }, where)).message).toBe(
+    expect(await check({ tcpSocket: { port: httpPort }, timeoutSeconds: 30 }, where)).toEqual({
+      ok: true,
+      message: "",
+    });
+    expect((await check({ tcpSocket: { port: closed }, timeoutSeconds: 30 }, where)).message).toBe(
       `dial tcp ${HOST}:${closed}: connect: connection refused`,
     );
     const execSync = async () => ({ exitCode: 1, stdout: Buffer.from("out "), stderr: Buffer.from("err") });

@@ -41,8 +41,7 @@ class OnePod {
   }
 
   async until(count: number): Promise<void> {
-    for (let i = 0; i < 200 && this.writes.length < count; i++) await new Promise((r) => setTimeout(r, 5));
-    expect(this.writes).toHaveLength(count);
+    await expect.poll(() => this.writes, { interval: 5 }).toHaveLength(count);
   }
 }
 

@@ -93,11 +93,10 @@ it("applies back-pressure to the runtime", async () => {
   call.once("data", () => call.pause());
   let before = -1;
   // The runtime stops once all buffers are full.
-  while (before !== written) {
+  while (before !== written || written === 0) {
     before = written;
     await new Promise((resolve) => setTimeout(resolve, 200));
   }
-  expect(written).toBeGreaterThan(0);
   expect(written).toBeLessThan(512);
   call.cancel();
 });

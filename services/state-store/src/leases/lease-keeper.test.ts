@@ -72,7 +72,7 @@ describe("long leases", () => {
     expect(await leases.renew(7n)).toBe(1000);
     expect(proposed).toEqual([]);
     clock.advance(301_000);
-    await expect.poll(() => proposed.length, { timeout: 5000 }).toBe(1);
+    await expect.poll(() => proposed.length).toBe(1);
     expect(proposed[0]!.request).toEqual({
       $case: "leaseCheckpoint",
       value: { term: 4n, leases: [{ id: 7n, remaining: 699n }] },
@@ -84,7 +84,7 @@ describe("long leases", () => {
     expect([proposed.length, ttls]).toEqual([1, []]);
     proposed[0]!.apply();
     expect(store.leases.get(7n)?.remaining).toBe(699);
-    await expect.poll(() => proposed.length, { timeout: 5000 }).toBe(2);
+    await expect.poll(() => proposed.length).toBe(2);
     expect([store.leases.get(7n)?.remaining, ttls]).toEqual([699, []]);
     proposed[1]!.apply();
     await Promise.all(renewals);
@@ -110,15 +110,15 @@ describe("long leases", () => {
     } = startKeeper(() => new Promise((resolve) => barriers.push(resolve)));
     const clear = inheritCheckpoint(store, leases);
     clock.advance(102_000);
-    await expect.poll(() => barriers.length, { timeout: 5000 }).toBe(1);
+    await expect.poll(() => barriers.length).toBe(1);
     // The read barrier applies everything that was committed before.
     clear();
     barriers[0]!();
     await new Promise((resolve) => setTimeout(resolve, 50));
     expect(proposed).toEqual([]);
     clock.advance(900_000);
-    await expect.poll(() => barriers.length, { timeout: 5000 }).toBe(2);
+    await expect.poll(() => barriers.length).toBe(2);
     barriers[1]!();
-    await expect.poll(() => proposed.map(({ request }) => request.$case), { timeout: 5000 }).toEqual(["leaseRevoke"]);
+    await expect.poll(() => proposed.map(({ request }) => request.$case)).toEqual(["leaseRevoke"]);
   });
 });

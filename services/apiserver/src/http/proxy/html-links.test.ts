@@ -1,3 +1,4 @@
+import { inLinearTime } from "@trireme/testkit";
 import { describe, expect, it } from "vitest";
 import { HtmlLinks } from "./html-links.ts";
 
@@ -36,10 +37,10 @@ describe("links in HTML", () => {
   });
 
   it("are found in linear time", () => {
-    const started = performance.now();
-    for (const part of ["<a href=/x ", "a=b ", "<a href=", '"', "/"]) {
-      expect(rewrite(`<a ${part.repeat(300_000)}`, 65_536).length).toBeGreaterThan(300_000);
-    }
-    expect(performance.now() - started).toBeLessThan(10_000);
+    inLinearTime(() => {
+      for (const part of ["<a href=/x ", "a=b ", "<a href=", '"', "/"]) {
+        expect(rewrite(`<a ${part.repeat(300_000)}`, 65_536).length).toBeGreaterThan(300_000);
+      }
+    });
   });
 });

@@ -51,7 +51,7 @@ describe("a certificate request", () => {
       const { certificate } = (await get("jane")).status;
       expect(certificate).toBeDefined();
       return Buffer.from(certificate!, "base64").toString();
-    });
+    }, 30_000);
     const review = { apiVersion: "authentication.k8s.io/v1", kind: "SelfSubjectReview" };
     const path = "/apis/authentication.k8s.io/v1/selfsubjectreviews";
     writeKeyPair(server.dir, "jane", { cert, key });
@@ -68,7 +68,7 @@ describe("a certificate request", () => {
       const { conditions = [] } = (await get("component")).status;
       expect(conditions.map(({ type }) => type)).toEqual(["Approved", "Failed"]);
       expect(conditions[1]!.message).toContain('"system:apiservers" is reserved');
-    });
+    }, 30_000);
   });
 
   it("is rejected for administrators and without a valid request", async () => {
