@@ -4,6 +4,7 @@ import { Metadata } from "@grpc/grpc-js";
 import { KVClient, RangeRequest } from "@trireme/proto/etcdserverpb/rpc";
 import { LoopbackStores } from "../bench/store/loopback.ts";
 import { expectAtMost, note } from "./report.ts";
+import { retry } from "./writes.ts";
 
 const OBJECTS = 20_000;
 const PREFIX = "/registry/core/pods/";
@@ -12,7 +13,6 @@ const SMALLEST_BYTES = 1000;
 const LARGEST_BYTES = 2000;
 /** The maximum number of operations in a transaction. */
 const PUTS_PER_TXN = 128;
-const ATTEMPTS = 5;
 
 /** 99 % of the event loop turns start within this time. */
 const P99_BOUND_MS = 20;
@@ -65,18 +65,6 @@ export async function boundList({ lists, byClock }: ListOptions): Promise<void> 
   } finally {
     await session.close();
     await stores.stop();
-  }
-}
-
-/** Retries a write, since connections may time out on a busy machine. The writes are idempotent. */
-async function retry(write: () => Promise<unknown>): Promise<void> {
-  for (let attempt = 1; ; attempt++) {
-    try {
-      await write();
-      return;
-    } catch (error) {
-      if (attempt === ATTEMPTS) throw error;
-    }
   }
 }
 

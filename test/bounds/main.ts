@@ -1,6 +1,7 @@
 // ./tri test bounds: limits for the memory, disk usage and latency of the store, measured with three processes on
 // loopback. Without options it runs the short version for CI.
 import { parseArgs } from "node:util";
+import { memoryTmpdir } from "@trireme/testkit";
 import { boundBusy } from "./busy.ts";
 import { boundPerf } from "./etcdctl-perf.ts";
 import { boundList } from "./list.ts";
@@ -26,6 +27,8 @@ const { values } = parseArgs({
   },
 });
 const { full, verbose } = values;
+// In CI, downloads keep the disk busy.
+if (process.argv.length === 2) process.env["TMPDIR"] = memoryTmpdir();
 
 const parts: Readonly<Record<string, () => Promise<void>>> = {
   writes: () => {

@@ -1,12 +1,13 @@
 // Memory and disk usage stay bounded under overwrites: many writes to few keys through one pipelined session, while the
 // usage of each store is measured.
-import { sleep } from "@trireme/base";
+import { errorFrom, sleep } from "@trireme/base";
 import { diskBytes, residentBytes } from "../bench/store/kernel.ts";
 import { LoopbackStores } from "../bench/store/loopback.ts";
 import { MB, MIB, expectAtMost, note } from "./report.ts";
 
 const IN_FLIGHT = 256;
 const POLL_MS = 250;
+const ATTEMPTS = 5;
 
 /** Resident memory for 10 MB of live data, independent of the amount written. */
 const RSS_BOUND = 250 * MB;
@@ -38,7 +39,9 @@ export async function boundWrites({ writtenBytes, liveBytes, valueBytes, verbose
     const writer = async (): Promise<void> => {
       while (next < puts) {
         const i = next++;
-        await session.put({ key: `/registry/bounds/${i % keys}`, value: Buffer.alloc(valueBytes, i % 251) });
+        await retry(() =>
+          session.put({ key: `/registry/bounds/${i % keys}`, value: Buffer.alloc(valueBytes, i % 251) }),
+        );
       }
     };
     await Promise.all(Array.from({ length: IN_FLIGHT }, writer));
@@ -62,5 +65,17 @@ export async function boundWrites({ writtenBytes, liveBytes, valueBytes, verbose
   } finally {
     await session.close();
     await stores.stop();
+  }
+}
+
+/** Repeats an idempotent write that got no response: a stall of one second can close the client's connection. */
+export async function retry(write: () => Promise<unknown>): Promise<unknown> {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return await write();
+    } catch (error) {
+      if (attempt === ATTEMPTS || !["Unknown", "Timeout", "ServiceUnavailable"].includes(errorFrom(error).code))
+        throw error;
+    }
   }
 }

@@ -16,7 +16,7 @@ request() {
   port=$(sed -E 's#^http://127\.0\.0\.1:([0-9]+)/.*#\1#' <<<"$1")
   exec 3<>"/dev/tcp/127.0.0.1/$port" || return 1
   printf 'GET / HTTP/1.0\r\n\r\n' >&3
-  timeout 5 cat <&3
+  timeout 30 cat <&3
   exec 3>&-
 }
 
@@ -42,9 +42,11 @@ responds() {
   request "$url" | grep -q '^hello-'
 }
 
+# It installs and builds nothing. The time limit allows for other suites that run meanwhile.
 repeat_up() {
   local started=$SECONDS
-  up && [ $((SECONDS - started)) -le 15 ] && grep -q 'hello unchanged' /tmp/up.log
+  up && [ $((SECONDS - started)) -le 60 ] && grep -q 'hello unchanged' /tmp/up.log &&
+    ! grep -E '^  (apt-get|Node|npm|code from proto/|bundles) ' /tmp/up.log
 }
 
 # Prints the network links of clusters. Other clusters of this machine may have some.

@@ -37,7 +37,7 @@ export class Agent {
   }
 
   /** Waits until `find` returns a value. Calls it after each message of the agent. */
-  async until<T>(condition: string, find: () => T | undefined | false, ms = 20_000): Promise<T> {
+  async until<T>(condition: string, find: () => T | undefined | false, ms = 60_000): Promise<T> {
     const deadline = Date.now() + ms;
     for (;;) {
       const value = find();

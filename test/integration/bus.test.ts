@@ -188,24 +188,29 @@ describe("bus identities", () => {
   });
 
   it("is disconnected when its claims expire, and reconnects with renewed ones", async () => {
-    const expires = Math.floor(Date.now() / 1000) + 2;
-    let credentials = nats.credentials(controllersPermissions(), expires);
+    let expires = 0;
+    const changes: BusStatus[] = [];
     const bus = createNatsBus({
       servers: nats.servers,
       tls: () => nats.tls,
-      credentials: () => credentials,
+      credentials: () => {
+        // On a slow machine the claims may expire before the first connection.
+        if (changes.length === 0) expires = Math.floor(Date.now() / 1000) + 2;
+        return nats.credentials(controllersPermissions(), expires);
+      },
       name: "short-lived",
     });
     buses.push(bus);
-    await eventually("connected", () => bus.status() === "connected");
-    await eventually("disconnected", () => bus.status() === "disconnected");
+    bus.onStatus((status) => changes.push(status));
+    await eventually("connected, then disconnected", () => changes.length >= 2);
     // Expiry has a resolution of one second: until it has passed, the server accepts the client and disconnects it again.
     await sleep((expires + 1) * 1000 - Date.now() + 100);
+    await eventually("disconnected", () => bus.status() === "disconnected");
     const seen: BusStatus[] = [bus.status()];
     bus.onStatus((status) => seen.push(status));
     await sleep(400);
     expect(seen).toEqual(["disconnected"]);
-    credentials = nats.credentials(controllersPermissions());
+    expires += 3600;
     await eventually("connected again", () => bus.status() === "connected");
   });
 });

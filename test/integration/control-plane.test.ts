@@ -305,7 +305,9 @@ describe("the control plane", () => {
   it("creates exactly the requested number of pods when the leader stops in the meantime", async () => {
     await deployments().create(deployment("many", 40));
     await eventually("some pods", async () => (await podsOf("many")).length > 3);
-    const leader = [...servers].find(([, { controllers }]) => controllers.leadership.isLeader)!;
+    const leader = await eventually("a leader", async () =>
+      [...servers].find(([, { controllers }]) => controllers.leadership.isLeader),
+    );
     const created = new Set<string>();
     const stop = new AbortController();
     const { resourceVersion, items } = await admin.resource<Pod>(PODS, "default").list({ labelSelector: "app=many" });
@@ -321,7 +323,9 @@ describe("the control plane", () => {
     await watching;
     expect(created.size).toBe(40);
     const next = [...servers.values()][0]!;
-    expect([next.controllers.leadership.isLeader, next.scheduler.leadership.isLeader]).toEqual([true, true]);
+    await expect
+      .poll(() => [next.controllers.leadership.isLeader, next.scheduler.leadership.isLeader])
+      .toEqual([true, true]);
     startServer(leader[0]);
   });
 
@@ -380,7 +384,7 @@ describe("the control plane", () => {
     await eventually("the quota is used up", async () => (await pods()) === 4);
     await used("4");
     await sets.delete("a");
-    await eventually("b is complete", async () => (await sets.get("b")).status?.availableReplicas === 3, 40_000);
+    await eventually("b is complete", async () => (await sets.get("b")).status?.availableReplicas === 3);
     await used("3");
   });
 

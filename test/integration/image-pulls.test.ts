@@ -87,7 +87,7 @@ describe.runIf(canRunPods && hasRegistry)("images of a private registry", () => 
     try {
       const total = BigInt(4 * MIB);
       const offset = BigInt(2 * MIB);
-      await expect.poll(() => cri.listDownloads(), { timeout: 10_000 }).toMatchObject([{ offset, total }]);
+      await expect.poll(() => cri.listDownloads()).toMatchObject([{ offset, total }]);
     } finally {
       download.kill("SIGKILL");
       cri.close();

@@ -53,8 +53,8 @@ describe.runIf(canRunPods)("the node's agent on a real containerd", () => {
       `/sys/fs/cgroup${host.cgroupParent}/poduid-web/${id}/memory.max`,
     ].find(existsSync)!;
     expect(readFileSync(limit, "utf8").trim()).toBe(String(64 * 1024 * 1024));
-    const log = readFileSync(`${host.dir}/pods/default_web_uid-web/c/0.log`, "utf8");
-    expect(log).toMatch(/ stdout F serving web\n/);
+    const log = (): string => readFileSync(`${host.dir}/pods/default_web_uid-web/c/0.log`, "utf8");
+    await expect.poll(log).toMatch(/ stdout F serving web\n/);
   });
 
   it("restarts a killed container at once", async () => {
@@ -62,9 +62,9 @@ describe.runIf(canRunPods)("the node's agent on a real containerd", () => {
     const killedAt = Date.now();
     host.ctr("task", "kill", "-s", "SIGKILL", idOf(before));
     await agent.until("a restart", () => agent.statuses.get("web")!.containerStatuses![0]!.restartCount === 1);
-    const after = await agent.podReady("web");
     // A back-off would take ten seconds.
     expect(Date.now() - killedAt).toBeLessThan(10_000);
+    const after = await agent.podReady("web");
     expect(after.containerStatuses![0]!.lastState?.terminated?.exitCode).toBe(137);
   });
 
@@ -84,13 +84,13 @@ describe.runIf(canRunPods)("the node's agent on a real containerd", () => {
     agent.send({ op: "services", services, slices: [slice] });
     await agent.until("rules", () => agent.messages.some((message) => "synced" in message));
     const get = (url: string): string => {
-      const code = `fetch("${url}",{signal:AbortSignal.timeout(3000)}).then(async r=>console.log((await r.text()).trim()),e=>console.log(e.cause?.code??e.name))`;
+      const code = `fetch("${url}",{signal:AbortSignal.timeout(30_000)}).then(async r=>console.log((await r.text()).trim()),e=>console.log(e.cause?.code??e.name))`;
       return host.run(process.execPath, "-e", code).trim();
     };
     expect(get("http://10.96.0.50/")).toBe("web");
     expect(get(`http://${host.address}:30080/`)).toBe("web");
     expect(get("http://10.96.0.51/")).toBe("ECONNREFUSED");
-    const outside = await fetch(`http://${host.address}:30080/`, { signal: AbortSignal.timeout(3000) });
+    const outside = await fetch(`http://${host.address}:30080/`, { signal: AbortSignal.timeout(30_000) });
     expect((await outside.text()).trim()).toBe("web");
     // The pod connects to itself through its Service.
     const inside = host.ctr(
@@ -99,7 +99,7 @@ describe.runIf(canRunPods)("the node's agent on a real containerd", () => {
       "--exec-id",
       "hairpin",
       idOf(agent.statuses.get("web")!),
-      ...["timeout", "3", "wget", "-qO-", "http://10.96.0.50/"],
+      ...["timeout", "30", "wget", "-qO-", "http://10.96.0.50/"],
     );
     expect(inside.trim()).toBe("web");
   });
@@ -191,9 +191,8 @@ describe.runIf(canRunPods)("the node's agent on a real containerd", () => {
     agent.send({ op: "listed" });
     await agent.ready();
     // The API does not have `faulty` and `job`: they are orphans.
-    await agent.until(
-      "the removal of orphans",
-      () => agent.messages.filter((message) => "removed" in message).length === 2,
+    await agent.until("the removal of orphans", () =>
+      ["uid-faulty", "uid-job"].every((uid) => agent.messages.some((message) => message["removed"] === uid)),
     );
     const status = agent.statuses.get("web") ?? before;
     expect(idOf(status)).toBe(idOf(before));
@@ -203,8 +202,7 @@ describe.runIf(canRunPods)("the node's agent on a real containerd", () => {
   });
 
   it("restarts a container from its cached manifest while no apiserver is available", async () => {
-    await agent.until("the manifest on disk", () => existsSync(`${host.dir}/manifests/uid-web.json`));
-    expect(readdirSync(`${host.dir}/manifests`)).toEqual(["uid-web.json"]);
+    await expect.poll(() => readdirSync(`${host.dir}/manifests`)).toEqual(["uid-web.json"]);
     const { restartCount } = adopted!.containerStatuses![0]!;
     await agent.kill();
     agent = new Agent(host, POD_CIDR);

@@ -159,8 +159,15 @@ describe("connections", () => {
   const NEIGHBOUR = `${NETNS}-n`;
   const inside = (...args: string[]): string => ip("netns", "exec", NETNS, ...args);
   /** Connects to port 80 and returns the address of the target, or nothing after a timeout. */
-  const connect = (netns: string, address: string): string =>
-    ip("netns", "exec", netns, "bash", "-c", `timeout 5 bash -c 'cat < /dev/tcp/${address}/80' || true`);
+  const connect = (netns: string, address: string, isBlocked = false): string =>
+    ip(
+      "netns",
+      "exec",
+      netns,
+      "bash",
+      "-c",
+      `timeout ${isBlocked ? 1 : 30} bash -c 'cat < /dev/tcp/${address}/80' || true`,
+    );
   const addresses = Array.from({ length: 8 }, (_, i) => `10.244.1.${i + 2}`);
   let server: ChildProcess;
 
@@ -209,7 +216,7 @@ describe("connections", () => {
     ]) {
       const spec = { clusterIP: "10.96.0.51", type: "LoadBalancer", loadBalancerSourceRanges: [range] };
       await update([service("web", spec, { status })], [targets("10.244.1.2")]);
-      expect(connect(NEIGHBOUR, "192.0.2.21"), range).toBe(expected);
+      expect(connect(NEIGHBOUR, "192.0.2.21", expected === ""), range).toBe(expected);
     }
   });
 
@@ -228,7 +235,7 @@ describe("connections", () => {
       const isAnnounced = (): boolean => inside("ip", "address", "show", "dev", "lo").includes("192.0.2.150/32");
       await until("announcement", () => isAnnounced() === (node === "n1"));
       ip("-n", NEIGHBOUR, "neighbour", "flush", "dev", "eth0");
-      expect(connect(NEIGHBOUR, "192.0.2.150"), node).toBe(expected);
+      expect(connect(NEIGHBOUR, "192.0.2.150", expected === ""), node).toBe(expected);
     }
   });
 
@@ -241,8 +248,9 @@ describe("connections", () => {
       const endpoints = [{ addresses: ["10.244.1.2"], nodeName }];
       await update([service("web", { clusterIP: "10.96.0.51", ...local })], [slice("web", endpoints)]);
       const request = "exec 3<>/dev/tcp/127.0.0.1/30999; printf 'GET / HTTP/1.1\\r\\nHost: n\\r\\n\\r\\n' >&3; cat <&3";
-      const response = inside("timeout", "10", "bash", "-c", request);
-      expect(response).toMatch(new RegExp(`^HTTP/1.1 ${status} .*"name":"web"`, "s"));
+      // The port opens independently of the rules.
+      const response = (): string => inside("timeout", "10", "bash", "-c", request);
+      await expect.poll(response).toMatch(new RegExp(`^HTTP/1.1 ${status} .*"name":"web"`, "s"));
     }
   });
 });

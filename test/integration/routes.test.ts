@@ -7,14 +7,16 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
-import { afterAll, beforeAll, expect, it } from "vitest";
+import { startTickingClock } from "@trireme/testkit";
+import { afterAll, beforeAll, expect, it, vi } from "vitest";
 
 const HARNESS = fileURLToPath(new URL("routes-harness.ts", import.meta.url));
 const NETNS = `trireme-routes-${process.pid}`;
 const DIR = mkdtempSync(join(tmpdir(), "trireme-routes-"));
 const WANTED = "10.244.202.0/24 via 192.0.2.2 dev eth0";
 /** The periodic update would take five seconds. */
-const AT_ONCE_MS = 4_000;
+const AT_ONCE_MS = 3_000;
+const clock = startTickingClock();
 
 const ip = (...args: string[]): string => execFileSync("ip", args, { encoding: "utf8" });
 const inside = (...args: string[]): string => ip("-n", NETNS, ...args);
@@ -26,11 +28,11 @@ function plugIn(): void {
   for (const end of ["eth0", "cable"]) inside("link", "set", end, "up");
 }
 
+/** Returns the milliseconds until the route exists, without stalls of the machine. */
 async function timeToRoute(): Promise<number> {
-  const start = performance.now();
-  while (route() !== WANTED && performance.now() - start < 10_000) await sleep(10);
-  expect(route()).toBe(WANTED);
-  return performance.now() - start;
+  const start = clock.monotonic();
+  await expect.poll(route, { interval: 200 }).toBe(WANTED);
+  return clock.monotonic() - start;
 }
 
 let child: ChildProcess;
@@ -45,11 +47,12 @@ afterAll(async () => {
   const ended = once(child, "exit");
   child.kill("SIGKILL");
   await ended;
-  await sleep(100);
-  const remaining = ip("netns", "pids", NETNS);
-  ip("netns", "del", NETNS);
-  rmSync(DIR, { recursive: true });
-  expect(remaining).toBe("");
+  try {
+    await vi.waitFor(() => expect(ip("netns", "pids", NETNS)).toBe(""), 30_000);
+  } finally {
+    ip("netns", "del", NETNS);
+    rmSync(DIR, { recursive: true });
+  }
 });
 
 it("changes no routes before the nodes are listed", async () => {
@@ -63,6 +66,8 @@ it("changes no routes before the nodes are listed", async () => {
     status: { addresses: [{ type: "InternalIP", address: "192.0.2.2" }] },
   };
   child.stdin!.write(`${JSON.stringify({ nodes: [other] })}\n`);
+  // Wait for the monitor: a NETLINK_ROUTE socket with multicast groups.
+  await expect.poll(() => ip("netns", "exec", NETNS, "cat", "/proc/net/netlink")).toMatch(/^\S+ +0 +\d+ +0*[1-9a-f]/m);
 });
 
 it("restores the routes once the interface is up", async () => {

@@ -4,10 +4,10 @@ import type { ChannelCredentials, ServiceError } from "@grpc/grpc-js";
 import { createCa, issue, writeKeyPair, writePrivateFile } from "@trireme/pki";
 import type { Ca, KeyPair } from "@trireme/pki";
 import { KVClient, MaintenanceClient, PutRequest, RangeRequest } from "@trireme/proto/etcdserverpb/rpc";
+import { memoryTmpdir } from "@trireme/testkit";
 import { execFile, execFileSync, spawn } from "node:child_process";
 import type { ChildProcess } from "node:child_process";
 import { closeSync, mkdtempSync, openSync, readFileSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 
@@ -201,7 +201,7 @@ export class StoreMember {
 
 /** The cluster and its private network. */
 export class StoreCluster {
-  readonly dir = mkdtempSync(join(tmpdir(), "trireme-store-"));
+  readonly dir = mkdtempSync(join(memoryTmpdir(), "trireme-store-"));
   readonly fabric = `st${process.pid}`;
   readonly members: StoreMember[];
   readonly extraFlags: readonly string[];
@@ -234,7 +234,12 @@ export class StoreCluster {
     this.wire();
     await this.writeCertificates();
     for (const member of this.members) member.start();
-    await this.leader();
+    await this.synced();
+  }
+
+  /** Waits until every member reaches the leader and has applied all acknowledged writes. */
+  async synced(): Promise<void> {
+    for (const member of this.members) await until(member.name, () => member.range("nothing", "", { timeoutMs: 2000 }));
   }
 
   private wire(): void {
@@ -316,6 +321,8 @@ export class StoreCluster {
   etcdctlFlags(members: readonly StoreMember[]): string[] {
     return [
       `--endpoints=${members.map(({ address }) => `${address}:2379`).join(",")}`,
+      "--dial-timeout=20s",
+      "--command-timeout=20s",
       `--cacert=${join(this.dir, "ca.crt")}`,
       `--cert=${join(this.dir, "operator.crt")}`,
       `--key=${join(this.dir, "operator.key")}`,

@@ -39,6 +39,8 @@ describe("etcdctl", () => {
   const ctl = async (...args: string[]): Promise<string> => {
     const { ok, stdout, stderr } = await cluster.etcdctl(all, [], args);
     expect(ok, `etcdctl ${args.join(" ")}: ${stderr}`).toBe(true);
+    // The next command may read the local state of another member.
+    await cluster.synced();
     return stdout;
   };
   const failure = async (...args: string[]): Promise<string> => {
@@ -113,7 +115,7 @@ describe("etcdctl", () => {
   it("move-leader", async () => {
     const leader = await cluster.leader();
     const [target] = cluster.others(leader);
-    const id = (await target!.status())!.memberId.toString(16);
+    const id = (await until("a status", () => target!.status())).memberId.toString(16);
     const { stdout, stderr } = await cluster.etcdctl([leader], [], ["move-leader", id]);
     expect(stdout, stderr).toMatch(new RegExp(`^Leadership transferred from [0-9a-f]+ to ${id}\\n$`));
     expect(await cluster.leader()).toBe(target);

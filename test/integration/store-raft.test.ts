@@ -1,11 +1,11 @@
 import { spawn } from "node:child_process";
 import { readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
 import { StoreCluster, until } from "./store-cluster.ts";
 import type { StoreMember } from "./store-cluster.ts";
 
-// Three real processes with real disks and links. Each test injects a fault and compares acknowledged requests with the
+// Three real processes with real files and links. Each test injects a fault and compares acknowledged requests with the
 // state afterwards.
 
 const UNAVAILABLE = /etcdserver: (no leader|request timed out|leader changed)/;
@@ -25,6 +25,8 @@ describe("three stores", () => {
   const any = (): StoreMember => all[0]!;
 
   beforeAll(() => cluster.start());
+  // Members may still be reconnecting after the fault of the previous test.
+  beforeEach(() => cluster.synced());
   afterAll(async () => {
     // The logs explain most failures.
     if (process.env["VERBOSE"] !== undefined)
@@ -62,13 +64,13 @@ describe("three stores", () => {
     let output = "";
     txn.stdout.on("data", (data: Buffer) => (output += data.toString()));
     txn.stdin.end('value("ctl/b") = "3"\n\nput ctl/c yes\n\nput ctl/c no\n\n');
-    await new Promise((resolve) => txn.once("exit", resolve));
+    await new Promise((resolve) => txn.once("close", resolve));
     expect(output).toContain("SUCCESS");
     expect(await ctl("get", "ctl/c", "--print-value-only")).toBe("yes\n");
 
     const members = await ctl("member", "list");
     for (const { name, address } of all) expect(members).toMatch(new RegExp(`started, ${name}, .*${address}:2380`));
-    const statuses = await Promise.all(all.map((member) => member.status()));
+    const statuses = await Promise.all(all.map((member) => until("a status", () => member.status())));
     expect(new Set(statuses.map((status) => status?.leader)).size).toBe(1);
     expect(new Set(statuses.map((status) => status?.memberId)).size).toBe(3);
     // etcdctl 3.4 prints the health to stderr.
@@ -125,7 +127,7 @@ describe("three stores", () => {
       outcome(survivor!.put("quorum", "during", 15_000)),
       outcome(survivor!.get("quorum", { timeoutMs: 15_000 })),
       // etcdctl reports the same error.
-      survivor!.etcdctl("--command-timeout=10s", "put", "quorum", "by hand"),
+      survivor!.etcdctl("put", "quorum", "by hand"),
     ]);
     expect(put).toMatch(UNAVAILABLE);
     expect(get).toMatch(UNAVAILABLE);
@@ -134,7 +136,7 @@ describe("three stores", () => {
     expect(await survivor!.get("quorum", { serializable: true })).toBe("before");
 
     for (const member of killed) member.start();
-    for (const member of killed) await until(member.name, () => member.get("quorum", { timeoutMs: 1000 }));
+    await cluster.synced();
     await any().put("quorum", "after");
     for (const member of all) expect(await member.get("quorum")).toBe("after");
   });
@@ -182,6 +184,7 @@ describe("three stores", () => {
     // The read fails or returns the new value. The write may still be applied by the new leader.
     expect(await read).toMatch(/^ok newer$|etcdserver: |UNAVAILABLE/);
     await write;
+    await cluster.synced();
     expect(await leader.get("stop")).toBe("newer");
   });
 
@@ -258,12 +261,13 @@ describe("three stores", () => {
   });
 
   it("keep all acknowledged puts when all members are killed at once", async () => {
-    await cluster.leader();
     const acknowledged = new Map<string, number>();
+    const sent = new Map<string, number>();
     let stop = false;
     const writer = async (id: number): Promise<void> => {
       const key = `all/${id}`;
       for (let i = 1; !stop; i++) {
+        sent.set(key, i);
         const result = await outcome(all[id % 3]!.put(key, String(i), 4000));
         if (result.startsWith("ok")) acknowledged.set(key, i);
       }
@@ -283,21 +287,21 @@ describe("three stores", () => {
         member.range("all/", "all0", { timeoutMs: 2000 }),
       );
       for (const [key, count] of acknowledged) {
-        // One more write of unknown outcome may have been applied.
+        // Later writes of unknown outcome may have been applied.
         expect(Number(stored.get(key)), key).toBeGreaterThanOrEqual(count);
-        expect(Number(stored.get(key)), key).toBeLessThanOrEqual(count + 1);
+        expect(Number(stored.get(key)), key).toBeLessThanOrEqual(sent.get(key)!);
       }
     }
   });
 
   it("do not start a member without its data under its old ID, since it could vote twice", async () => {
-    await cluster.leader();
     const lost = all[1]!;
     await lost.kill();
     rmSync(lost.dataDir, { recursive: true });
     lost.start();
     expect(await lost.ended()).toBe(1);
     expect(lost.log()).toMatch(/member [0-9a-f]+ has already been bootstrapped.*member remove/);
+    await cluster.leader(cluster.others(lost));
     expect(await outcome(all[0]!.put("lost", "1"))).toMatch(/^ok/);
   });
 });

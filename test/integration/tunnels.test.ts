@@ -88,8 +88,8 @@ beforeAll(async () => {
 afterAll(async () => {
   await stopAgents();
   for (const netns of [ROUTER, ...NODES.map(netnsOf)]) {
-    // The agents leave their encrypted tunnels, and with them wireguard-go.
-    for (const pid of ip("netns", "pids", netns).split("\n")) if (pid !== "") process.kill(Number(pid));
+    // The agents leave their encrypted tunnels, and with them wireguard-go. Other processes may be exiting.
+    spawnSync("busybox", ["kill", ...ip("netns", "pids", netns).split("\n").filter(Boolean)]);
     ip("netns", "del", netns);
   }
   rmSync(DIR, { recursive: true });
@@ -104,6 +104,8 @@ it("connects pods by VXLAN, and the nodes themselves to pods", async () => {
 });
 
 it("accepts VXLAN packets from nodes alone", async () => {
+  // An agent would restore the filter that this test deletes.
+  await stopAgents();
   const device = ["type", "vxlan", "id", "84", "dstport", "4789", "remote", addressOf(2), "local", "192.0.2.1"];
   ip("-n", ROUTER, "link", "add", "intruder", ...device);
   ip("-n", ROUTER, "addr", "add", "10.244.1.0/32", "dev", "intruder");
@@ -132,7 +134,6 @@ it("accepts VXLAN packets from nodes alone", async () => {
 
 it("adopts the tunnel of an earlier agent, and removes it once it is unused", async () => {
   const device = inside(1, "-o", "link", "show", "trireme-vxlan").split(":")[0];
-  await stopAgents();
   expect(ping(1, podOf(1))).toBe(true);
   for (const node of NODES) await startAgent(node, "vxlan");
   update(false);
@@ -152,12 +153,15 @@ it("never sends packets of pods in clear text if encryption is required", async 
   update(true);
   await expect.poll(() => inside(1, "-o", "link", "show"), { timeout: WAIT_MS }).not.toContain("trireme-vxlan");
   const hasKernelModule = inside(1, "-o", "link", "show").includes("trireme-wg");
-  expect(ping(1, podOf(1))).toBe(hasKernelModule);
+  if (hasKernelModule) await expect.poll(() => ping(1, podOf(1))).toBe(true);
+  else expect(ping(1, podOf(1))).toBe(false);
   await stopAgents();
   for (const node of NODES) await startAgent(node, "wireguard");
   update(true);
   await expect.poll(() => ping(1, podOf(1)) && ping(2, podOf(2)), { timeout: WAIT_MS }).toBe(true);
-  expect(ping(1, "")).toBe(true);
+  await expect.poll(() => ping(1, "")).toBe(true);
+  // An agent would set the device up again.
+  await stopAgents();
   // Without the device, packets must not take the route of the router.
   inside(1, "link", "set", "trireme-wg", "down");
   expect(ping(1, podOf(1))).toBe(false);

@@ -67,7 +67,7 @@ export class Trial {
   /** Starts the load and waits for the first writes. */
   static async start(cluster: Cluster, prefix: string, clockRate = SAME_CLOCKS): Promise<Trial> {
     const leader = await cluster.leader();
-    const { header } = await leader.connection.range("nothing");
+    const { header } = await until("the revision", () => leader.connection.range("nothing"));
     const trial = new Trial(cluster, prefix, Number(header?.revision), clockRate);
     await trial.writes(WARM_WRITES);
     return trial;
@@ -139,7 +139,8 @@ export class Trial {
 
   /** Reads the history up to now from `members`, so that it may be compacted. Returns its revision. */
   async recordHistory(members = this.cluster.members): Promise<number> {
-    const { header } = await (await this.cluster.leader()).connection.range("nothing");
+    const leader = await this.cluster.leader();
+    const { header } = await until("the revision", () => leader.connection.range("nothing"));
     const revision = Number(header?.revision);
     const [first, ...others] = await Promise.all(
       members.map((member) =>

@@ -1,4 +1,5 @@
 import { sleep } from "@trireme/base";
+import { startTickingClock } from "@trireme/testkit";
 import { must } from "../../../guarantees/violation.ts";
 import type { Member } from "../member.ts";
 import type { Scenario } from "../scenario.ts";
@@ -34,8 +35,11 @@ async function cutIncomingOfLeader(trial: Trial): Promise<void> {
   const leader = await cluster.leader();
   const at = Date.now();
   network.cutIncoming(leader.host, cluster.hostsExcept(leader));
+  // Raft counts ticks, so stalls of the machine must not count here either.
+  const clock = startTickingClock();
+  const cutAt = clock.now();
   const line = await trial.logged(leader, "no leader", { after: at });
-  const ms = line.at - at;
+  const ms = Math.min(line.at, clock.now()) - cutAt;
   const successor = await cluster.leader(cluster.others(leader));
   await trial.writes(20);
   const dropped = network.dropped(leader.host);
