@@ -1,15 +1,33 @@
+import { globSync } from "node:fs";
 import { defineConfig } from "vitest/config";
 import { BaseSequencer, type TestSpecification } from "vitest/node";
 
-/** Runs files in the order of their names: the end-to-end tests share one cluster, which the last file removes. */
+/**
+ * Runs files in the order of their names: the end-to-end tests share one cluster, which the last file removes. Projects
+ * are not interleaved, since a worker is reused only if the next file belongs to its project.
+ */
 class ByName extends BaseSequencer {
   override sort(files: TestSpecification[]): Promise<TestSpecification[]> {
-    return Promise.resolve(files.toSorted((a, b) => (a.moduleId < b.moduleId ? -1 : 1)));
+    const key = ({ moduleId, project }: TestSpecification): string => `${project.name} ${moduleId}`;
+    return Promise.resolve(files.toSorted((a, b) => (key(a) < key(b) ? -1 : 1)));
   }
 }
 
-/** Packages without sockets, processes or module state: all their test files in a worker share the loaded modules. */
-const PURE = "libs/{api,base,cel,mvcc,raft,scheduling}/{src,testing}/**/*.test.ts";
+/** Tests without servers, module mocks or measurements of memory: the files in a worker share the loaded modules. */
+const PURE = globSync(
+  [
+    "libs/{api,base,cel,controller,mvcc,raft,scheduling}/{src,testing}/**/*.test.ts",
+    "services/{controllers,node-agent,scheduler}/src/**/*.test.ts",
+    "services/apiserver/src/{admission,auth,bootstrap,registry,relay,request,storage}/**/*.test.ts",
+  ],
+  {
+    cwd: import.meta.dirname,
+    exclude: [
+      "**/{acme,backups,streams}/**",
+      "**/{authenticator,checks,enforcer,haproxy,idle-collection,renewal,volumes}.test.ts",
+    ],
+  },
+);
 
 /** Length to which messages shorten values. The summary of CI shows messages, but no differences. */
 const chaiConfig = { truncateThreshold: 400 };
@@ -25,7 +43,7 @@ export default defineConfig({
   test: {
     sequence: { sequencer: ByName },
     projects: [
-      { test: { name: "unit-pure", include: [PURE], isolate: false, ...unit } },
+      { test: { name: "unit-pure", include: PURE, isolate: false, ...unit } },
       {
         test: {
           name: "unit",
@@ -35,7 +53,7 @@ export default defineConfig({
             "deploy/**/*.test.ts",
             "test/{guarantees,sim}/**/*.test.ts",
           ],
-          exclude: [PURE, "**/node_modules/**"],
+          exclude: [...PURE, "**/node_modules/**"],
           ...unit,
         },
       },
