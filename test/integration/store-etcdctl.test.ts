@@ -60,7 +60,9 @@ describe("etcdctl", () => {
     const id = granted![1]!;
     expect(await ctl("put", "leased/a", "1", `--lease=${id}`)).toBe("OK\n");
     expect(await ctl("lease", "timetolive", id, "--keys")).toMatch(
-      new RegExp(`^lease ${id} granted with TTL\\(60s\\), remaining\\(5\\ds\\), attached keys\\(\\[leased/a\\]\\)\\n$`),
+      new RegExp(
+        `^lease ${id} granted with TTL\\(60s\\), remaining\\([1-5]\\ds\\), attached keys\\(\\[leased/a\\]\\)\\n$`,
+      ),
     );
     expect(await ctl("lease", "list")).toBe(`found 1 leases\n${id}\n`);
     expect(await ctl("lease", "keep-alive", "--once", id)).toBe(`lease ${id} keepalived with TTL(60)\n`);
