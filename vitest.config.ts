@@ -1,34 +1,49 @@
+import { globSync } from "node:fs";
 import { defineConfig } from "vitest/config";
 import { BaseSequencer, type TestSpecification } from "vitest/node";
 
-/** Runs files in the order of their names: the end-to-end tests share one cluster, which the last file removes. */
+/**
+ * Runs files in the order of their names: the end-to-end tests share one cluster, which the last file removes. Projects
+ * are not interleaved, since a worker is reused only if the next file belongs to its project.
+ */
 class ByName extends BaseSequencer {
   override sort(files: TestSpecification[]): Promise<TestSpecification[]> {
-    return Promise.resolve(files.toSorted((a, b) => (a.moduleId < b.moduleId ? -1 : 1)));
+    const key = ({ moduleId, project }: TestSpecification): string => `${project.name} ${moduleId}`;
+    return Promise.resolve(files.toSorted((a, b) => (key(a) < key(b) ? -1 : 1)));
   }
 }
 
-/** Packages without sockets, processes or module state: all their test files in a worker share the loaded modules. */
-const PURE = "libs/{api,base,cel,mvcc,raft,scheduling}/{src,testing}/**/*.test.ts";
+/** Tests without servers, module mocks or measurements of memory: the files in a worker share the loaded modules. */
+const PURE = globSync(
+  [
+    "libs/{api,base,cel,controller,mvcc,raft,scheduling}/{src,testing}/**/*.test.ts",
+    "services/{controllers,node-agent,scheduler}/src/**/*.test.ts",
+    "services/apiserver/src/{admission,auth,bootstrap,registry,relay,request,storage}/**/*.test.ts",
+  ],
+  {
+    cwd: import.meta.dirname,
+    exclude: [
+      "**/{acme,backups,streams}/**",
+      "**/{authenticator,checks,enforcer,haproxy,idle-collection,renewal,volumes}.test.ts",
+    ],
+  },
+);
 
 /** Length at which assertion messages truncate values. The CI summary shows messages but no diffs. */
 const chaiConfig = { truncateThreshold: 400 };
 
-const unit = {
-  chaiConfig,
-  setupFiles: ["test/property-seed.ts"],
-  // Generous, since property tests take long on a busy machine.
-  testTimeout: 30_000,
-  hookTimeout: 30_000,
-};
+/** Timeouts only limit failing tests. They allow for a machine that is slow or stalls. */
+const common = { chaiConfig, testTimeout: 120_000, hookTimeout: 120_000, expect: { poll: { timeout: 30_000 } } };
 
-const slow = { chaiConfig, testTimeout: 300_000, hookTimeout: 300_000, fileParallelism: false };
+const unit = { ...common, setupFiles: ["test/property-seed.ts"] };
+
+const slow = { ...common, testTimeout: 300_000, hookTimeout: 300_000, fileParallelism: false };
 
 export default defineConfig({
   test: {
     sequence: { sequencer: ByName },
     projects: [
-      { test: { name: "unit-pure", include: [PURE], isolate: false, ...unit } },
+      { test: { name: "unit-pure", include: PURE, isolate: false, ...unit } },
       {
         test: {
           name: "unit",
@@ -38,11 +53,11 @@ export default defineConfig({
             "deploy/**/*.test.ts",
             "test/{guarantees,sim}/**/*.test.ts",
           ],
-          exclude: [PURE, "**/node_modules/**"],
+          exclude: [...PURE, "**/node_modules/**"],
           ...unit,
         },
       },
-      { test: { name: "tidy", include: ["test/tidy/**/*.test.ts"] } },
+      { test: { name: "tidy", include: ["test/tidy/**/*.test.ts"], ...common } },
       { test: { name: "integration", include: ["test/integration/**/*.test.ts"], ...slow } },
       { test: { name: "chaos", include: ["test/chaos/**/*.test.ts"], ...slow } },
       { test: { name: "e2e", include: ["test/e2e/**/*.test.ts"], ...slow } },
