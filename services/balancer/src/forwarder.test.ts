@@ -1,5 +1,5 @@
 import { type AddressInfo, type Server, type Socket, connect, createServer } from "node:net";
-import { afterEach, describe, expect, it } from "vitest";
+import { afterEach, describe, expect, it, vi } from "vitest";
 import { Forwarder, type Target } from "./forwarder.ts";
 
 const servers: Server[] = [];
@@ -7,6 +7,7 @@ const sockets: Socket[] = [];
 const forwarders: Forwarder[] = [];
 
 afterEach(() => {
+  vi.useRealTimers();
   for (const forwarder of forwarders.splice(0)) forwarder.close();
   for (const socket of sockets.splice(0)) socket.destroy();
   for (const server of servers.splice(0)) server.close();
@@ -78,6 +79,19 @@ describe("Forwarder", () => {
     socket.once("data", () => socket.end());
     expect(await received).toBe("b:xbye");
     expect(failures).toEqual(["down"]);
+  });
+
+  it("waits for the last target beyond the connect timeout", async () => {
+    const target = await echo("a");
+    vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] });
+    const { port } = await forward(() => {
+      // The process stalls while it connects.
+      process.nextTick(() => vi.advanceTimersByTime(3_000));
+      return [target];
+    });
+    const { socket, received } = dial(port);
+    socket.end("x");
+    expect(await received).toBe("a:xbye");
   });
 
   it("resets a client when no target accepts", async () => {

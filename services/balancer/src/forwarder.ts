@@ -11,6 +11,7 @@ export interface Target {
 export interface ForwarderOptions {
   /** Returns the targets for a new connection, in the order in which they are tried. */
   readonly targets: () => readonly Target[];
+  /** Time after which the next target is tried. */
   readonly connectTimeoutMs: number;
   /** Called when a target refuses a connection or the connect times out. */
   readonly onConnectFailure?: (target: Target) => void;
@@ -18,6 +19,9 @@ export interface ForwarderOptions {
 
 /** Further connections are refused: each holds two sockets and their buffers. */
 const MAX_CONNECTIONS = 8_192;
+
+/** A short timeout only helps while there is another target. On a busy machine, all targets may exceed it. */
+const LAST_CONNECT_TIMEOUT_MS = 10_000;
 
 /**
  * A TCP forwarder on one local port. Nothing is read from the client until a target accepts, so that the next target
@@ -70,7 +74,8 @@ export class Forwarder {
       return;
     }
     const upstream = connect({ host: target.host, port: target.port, allowHalfOpen: true, noDelay: true });
-    const timeout = setTimeout(() => upstream.destroy(new Error("connect timeout")), this.options.connectTimeoutMs);
+    const timeoutMs = rest.length > 0 ? this.options.connectTimeoutMs : LAST_CONNECT_TIMEOUT_MS;
+    const timeout = setTimeout(() => upstream.destroy(new Error("connect timeout")), timeoutMs);
     const failed = (): void => {
       clearTimeout(timeout);
       this.options.onConnectFailure?.(target);
