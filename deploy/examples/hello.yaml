@@ -27,11 +27,13 @@ spec:
               path: /readyz
               port: http
             periodSeconds: 1
+            timeoutSeconds: 5
           livenessProbe:
             httpGet:
               path: /livez
               port: http
             periodSeconds: 1
+            timeoutSeconds: 5
             failureThreshold: 3
           resources:
             requests:

@@ -34,8 +34,8 @@ const CONVERGED_MS = 60_000;
  * heartbeat of it yet, as after an earlier fault. The controller may have to be elected first.
  */
 const NOT_READY_MS = 60_000;
-/** Requests per second through each node, on new and on reused connections. */
-const RATES = { fresh: 5, kept: 5 };
+/** Requests per second through each node, on new and on reused connections. They time out within a fault. */
+const RATES = { fresh: 5, kept: 5, timeoutMs: 5_000 };
 /** The suite's own address in the containers' network. */
 const OUTSIDE = ".254/24";
 
@@ -168,6 +168,15 @@ describe(`twelve faults, ${ROUNDS} times`, () => {
       const lost = (
         await Promise.all(of("server").map(async (server) => lostWrites(acknowledged, await observer.written(server))))
       ).flat();
+      // The monitor of a restarted node may start later than its pods.
+      await eventually("both pods were observed, and requests were sent", async () => {
+        const seen = new Set(monitor.observations.slice(observed).map(({ pod }) => pod));
+        expect([...seen].toSorted(), JSON.stringify([...monitor.problems])).toEqual([
+          `${STATEFUL_SET}-0`,
+          `${STATEFUL_SET}-1`,
+        ]);
+        expect((await results()).sent - before.sent).toBeGreaterThan(10);
+      });
       const twice = parallelRuns(monitor.observations);
       const after = await results();
       outcomes.push({
@@ -184,12 +193,6 @@ describe(`twelve faults, ${ROUNDS} times`, () => {
       });
       expect(lost).toEqual([]);
       expect(twice).toEqual([]);
-      const seen = new Set(monitor.observations.slice(observed).map(({ pod }) => pod));
-      expect([...seen].toSorted(), JSON.stringify([...monitor.problems])).toEqual([
-        `${STATEFUL_SET}-0`,
-        `${STATEFUL_SET}-1`,
-      ]);
-      expect(after.sent - before.sent).toBeGreaterThan(10);
       if (affectsNoNode(fault)) {
         // Ignore late errors of requests that were sent during the previous fault.
         const late = after.failedSentAt.filter((at) => at >= begunAt).map((at) => new Date(at).toISOString());

@@ -17,7 +17,7 @@ interface ActiveFailure {
 }
 
 /** Time limit until a failure is active. A loaded engine may be slow. */
-const ACTIVE_MS = 10_000;
+const ACTIVE_MS = 60_000;
 const noop = (): Promise<void> => Promise.resolve();
 
 /** Injects all failures of a fault at once, and verifies each. */

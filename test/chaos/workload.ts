@@ -12,7 +12,7 @@ const container = (name: string): string => `
         - name: ${name}
           image: trireme.local/hello:1
           ports: [{ name: http, containerPort: 8080 }]
-          readinessProbe: { httpGet: { path: /readyz, port: http }, periodSeconds: 1 }
+          readinessProbe: { httpGet: { path: /readyz, port: http }, periodSeconds: 1, timeoutSeconds: 10 }
           resources: { requests: { cpu: 10m, memory: 16Mi } }`;
 
 /** A Service with pods that may be replaced, and pods that may only run once at any time. */

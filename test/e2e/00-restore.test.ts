@@ -99,7 +99,8 @@ describe("a backup", () => {
     await eventually("some writes are acknowledged", () => expectThat(written.size >= 20, `${written.size}`));
     const acknowledged = written.size;
     const made = await triOk("backup", FILE);
-    await eventually("more writes follow", () => expectThat(written.size >= acknowledged + 20, `${written.size}`));
+    const goal = written.size + 20;
+    await eventually("more writes follow", () => expectThat(written.size >= goal, `${written.size}`));
     stopped = true;
     await load;
     const revision = Number(/at revision (\d+)/.exec(made)?.[1]);

@@ -4,7 +4,7 @@
  */
 import { existsSync } from "node:fs";
 import { beforeAll, describe, expect, it } from "vitest";
-import { type Any, CLUSTER, HELLO, ensureCluster, getJson, status, triOk } from "./cluster.ts";
+import { type Any, CLUSTER, HELLO, ensureCluster, getJson, settledStatus, status, triOk } from "./cluster.ts";
 import { fetchText } from "./http.ts";
 
 describe("tri up -f hello.yaml", () => {
@@ -51,7 +51,7 @@ describe("tri up -f hello.yaml", () => {
   });
 
   it("reports three servers with one leader, three nodes, and the leaders of all elections", async () => {
-    const now = await status();
+    const now = await settledStatus();
     expect(now.servers.map((server) => server.name)).toEqual(["server1", "server2", "server3"]);
     expect(now.servers.filter((server) => server.leader)).toHaveLength(1);
     expect(now.nodes.map((node) => node.name)).toEqual(["node1", "node2", "node3"]);

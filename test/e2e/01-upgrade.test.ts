@@ -10,8 +10,9 @@ import { CONFIGMAPS, type ConfigMap, PODS, type Pod, SECRETS, type Secret } from
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { CLUSTER, HELLO, ROOT } from "./cluster.ts";
 import { type FollowingClient, followingClient } from "./following-client.ts";
+import { fetchText } from "./http.ts";
 import { type Load, startLoad, startSteadyWriter, sumOf } from "./load.ts";
-import { must } from "./process.ts";
+import { eventually, must } from "./process.ts";
 
 /** The first release whose data this one has to keep. */
 const FIRST_RELEASE = "1a43320";
@@ -75,7 +76,9 @@ const UNKNOWN_OUTCOME = /may have taken effect|may or may not have taken effect/
 async function upgradeUnderLoad(round: string): Promise<void> {
   const [before, old] = [await containers(), await status()];
   expect(before).toHaveLength(3);
-  load = startLoad(`http://${old.nodes[0]!.address}:30080/`, { fresh: 100, kept: 100 });
+  const url = `http://${old.nodes[0]!.address}:30080/`;
+  await eventually("the node has the rules of the Service", () => fetchText(url));
+  load = startLoad(url, { fresh: 100, kept: 100 });
   const writing = startSteadyWriter(kubeconfig, WRITES_PER_SECOND, round);
 
   await tri(ROOT, 600_000, "upgrade");

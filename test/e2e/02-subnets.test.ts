@@ -25,7 +25,7 @@ spec:
   containers:
     - name: c
       image: trireme.local/hello:1
-      readinessProbe: { httpGet: { path: /readyz, port: 8080 }, periodSeconds: 1 }
+      readinessProbe: { httpGet: { path: /readyz, port: 8080 }, periodSeconds: 1, timeoutSeconds: 10 }
 ---
 apiVersion: v1
 kind: Service
@@ -95,7 +95,7 @@ describe("between nodes of different subnets", () => {
   it("clients reach pods by the node port of the other node, and processes of a node by the cluster IP", async () => {
     expect((await fetchText(`http://${machines.addresses.get("node1")}:30082`)).trim()).toBe("far");
     const address = await kubectl("get", "service", "far", "-o", "jsonpath={.spec.clusterIP}");
-    const wget = ["busybox", "timeout", "3", "wget", "-qO-", `http://${address}`];
+    const wget = ["busybox", "timeout", "30", "wget", "-qO-", `http://${address}`];
     expect((await must("ip", ["netns", "exec", `tri-${NAME}-node1`, ...wget])).trim()).toBe("far");
   });
 

@@ -35,7 +35,7 @@ spec:
         - name: web
           image: trireme.local/hello:1
           ports: [{ containerPort: 8080 }]
-          readinessProbe: { httpGet: { path: /, port: 8080 }, periodSeconds: 1 }
+          readinessProbe: { httpGet: { path: /, port: 8080 }, periodSeconds: 1, timeoutSeconds: 10 }
           resources: { requests: { cpu: 10m, memory: 16Mi }, limits: { memory: 64Mi } }
 `;
 
@@ -87,13 +87,17 @@ describe("kubectl", () => {
   });
 
   it("describe", async () => {
-    const text = await kubectl("describe", "deployment", "web", "-n", NS);
-    expect(text).toMatch(/Replicas: +2 desired \| 2 updated \| 2 total \| 2 available/);
-    expect(text).toContain("ScalingReplicaSet");
+    await eventually("the Deployment has its event", async () => {
+      const text = await kubectl("describe", "deployment", "web", "-n", NS);
+      expect(text).toMatch(/Replicas: +2 desired \| 2 updated \| 2 total \| 2 available/);
+      expect(text).toContain("ScalingReplicaSet");
+    });
     const pod = (await livePods("app=web", NS))[0].metadata.name;
-    const podText = await kubectl("describe", "pod", pod, "-n", NS);
-    expect(podText).toMatch(/Status: +Running/);
-    expect(podText).toContain("Scheduled");
+    await eventually("the pod has its event", async () => {
+      const podText = await kubectl("describe", "pod", pod, "-n", NS);
+      expect(podText).toMatch(/Status: +Running/);
+      expect(podText).toContain("Scheduled");
+    });
     expect(await kubectl("describe", "node", "node1")).toMatch(/Conditions:/);
   });
 

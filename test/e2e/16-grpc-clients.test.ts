@@ -21,11 +21,12 @@ import {
   ensureCluster,
   kubectl,
   kubectlPath,
+  settledStatus,
   status,
   triOk,
   tryKubectl,
 } from "./cluster.ts";
-import { run } from "./process.ts";
+import { eventually, run } from "./process.ts";
 
 const PAGE = readFileSync(join(ROOT, "deploy/examples/grpc-client/README.md"), "utf8");
 
@@ -87,7 +88,7 @@ beforeAll(async () => {
   const { ca, cert, key } = await adminCredentials();
   tls = { ca, cert, key };
   // The leader last: the test freezes the first server.
-  const sorted = [...(await status()).servers].toSorted((a, b) => Number(a.leader) - Number(b.leader));
+  const sorted = (await settledStatus()).servers.toSorted((a, b) => Number(a.leader) - Number(b.leader));
   servers = sorted.map((one) => one.endpoints.grpc);
   admin = connect({ servers, ...tls });
   amy = connect({ servers, ...tls, impersonate: { user: "amy" } });
@@ -353,21 +354,23 @@ describe("a frozen server", () => {
       }
     })();
     await client.apply(configMap("before"), { namespace: "grpc-a" });
-    await expect.poll(() => seen, { timeout: 10_000 }).toContain("ADDED before");
+    await expect.poll(() => seen, { timeout: 90_000 }).toContain("ADDED before");
     await triOk("host", "freeze", frozen);
     try {
       // The read is retried on another server within its deadline.
       expect((await maps.get("before")).metadata.name).toBe("before");
       expect(client.currentServer).not.toBe(servers[0]);
-      const health = new Map((await client.health()).map((one) => [one.server, one.serving]));
-      expect(health.get(servers[0]!)).toBe(false);
-      expect(health.get(client.currentServer)).toBe(true);
+      await eventually("the health checks find the frozen server", async () => {
+        const health = new Map((await client.health()).map((one) => [one.server, one.serving]));
+        expect(health.get(servers[0]!)).toBe(false);
+        expect(health.get(client.currentServer)).toBe(true);
+      });
       await client.apply(configMap("while"), { namespace: "grpc-a" });
-      await expect.poll(() => seen, { timeout: 20_000 }).toContain("ADDED while");
+      await expect.poll(() => seen, { timeout: 90_000 }).toContain("ADDED while");
     } finally {
       await triOk("host", "thaw", frozen);
     }
-    await expect.poll(async () => (await client.health()).every((one) => one.serving), { timeout: 30_000 }).toBe(true);
+    await expect.poll(async () => (await client.health()).every((one) => one.serving), { timeout: 90_000 }).toBe(true);
     done.abort();
     await watching;
     expect(seen.filter((one) => one !== "ADDED kube-root-ca.crt")).toEqual(["ADDED before", "ADDED while"]);

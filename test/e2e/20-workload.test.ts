@@ -20,6 +20,7 @@ import {
   kubectl,
   leaveNamespace,
   livePods,
+  nodePortResponds,
 } from "./cluster.ts";
 import { fetchText } from "./http.ts";
 import { expectThat, must, eventually } from "./process.ts";
@@ -42,8 +43,8 @@ spec:
           image: trireme.local/hello:1
           env: [{ name: COLOUR, value: green }]
           ports: [{ name: http, containerPort: 8080 }]
-          readinessProbe: { httpGet: { path: /readyz, port: http }, periodSeconds: 1, failureThreshold: 1 }
-          livenessProbe: { httpGet: { path: /livez, port: http }, periodSeconds: 1, failureThreshold: 2 }
+          readinessProbe: { httpGet: { path: /readyz, port: http }, periodSeconds: 1, timeoutSeconds: 10, failureThreshold: 1 }
+          livenessProbe: { httpGet: { path: /livez, port: http }, periodSeconds: 1, timeoutSeconds: 10, failureThreshold: 2 }
           resources: { requests: { cpu: 10m, memory: 16Mi }, limits: { cpu: 500m, memory: 48Mi } }
 ---
 apiVersion: v1
@@ -131,22 +132,23 @@ describe("a workload", () => {
   });
 
   it("reaches all three pods with 60 requests through the Service", async () => {
-    await eventually("the local NodePort responds", () => fetchText(url));
-    const seen = await hits(60, url);
+    await nodePortResponds(NODE_PORT);
     const names = (await livePods("app=echo", NS)).map((pod) => pod.metadata.name);
-    expect([...seen.keys()].toSorted()).toEqual(names.toSorted());
+    await eventually("the rules contain all pods", async () => {
+      expect([...(await hits(60, url)).keys()].toSorted()).toEqual(names.toSorted());
+    });
   });
 
   it("is reachable by DNS name and cluster IP, from a pod and from a node", async () => {
     const [pod] = await livePods("app=echo", NS);
     const name = `echo.${NS}.svc.cluster.local`;
     for (const host of ["echo", `echo.${NS}`, name]) {
-      expect(await inPod(pod, "busybox", "timeout", "3", "wget", "-qO-", `http://${host}/`), host).toMatch(/^echo-/);
+      expect(await inPod(pod, "busybox", "timeout", "20", "wget", "-qO-", `http://${host}/`), host).toMatch(/^echo-/);
     }
     const { clusterIP } = (await getJson("service", "echo", "-n", NS)).spec;
     const { nodes } = await cachedStatus();
     for (const node of nodes) {
-      const get = ["3", "busybox", "wget", "-qO-"];
+      const get = ["20", "busybox", "wget", "-qO-"];
       expect((await inHost(node.netns, "timeout", [...get, `http://${clusterIP}/`])).stdout, node.name).toMatch(
         /^echo-/,
       );
@@ -254,7 +256,8 @@ spec: { type: LoadBalancer, selector: { app: echo }, ports: [{ port: ${port}, ta
       expectThat(!isReady(await getJson("pod", name, "-n", NS)), "still Ready");
     });
     await eventually("the pod gets no requests", async () => {
-      expectThat(!(await hits(12, url)).has(name), "still gets requests");
+      // Enough requests to detect a single node with old rules.
+      expectThat(!(await hits(90, url)).has(name), "still gets requests");
     });
     expect((await hits(60, url)).has(name)).toBe(false);
     expect((await getJson("pod", name, "-n", NS)).status.containerStatuses[0].restartCount).toBe(0);

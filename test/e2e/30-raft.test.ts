@@ -4,7 +4,7 @@
  */
 import { spawn } from "node:child_process";
 import { beforeAll, describe, expect, it } from "vitest";
-import { type ClusterStatus, ensureCluster, etcdctl, inHost, status, triOk } from "./cluster.ts";
+import { type ClusterStatus, ensureCluster, etcdctl, inHost, settledStatus, status, triOk } from "./cluster.ts";
 import { expectThat, eventually } from "./process.ts";
 
 const SYNC_PUTS = 100;
@@ -55,13 +55,14 @@ describe("raft", () => {
   });
 
   it("syncs each serial put on the leader and on a follower", async () => {
-    const now = await status();
+    const now = await settledStatus();
     const leader = leaderOf(now);
     const follower = now.servers.find((server) => !server.leader)!;
     let followerSyncs = (): number => 0;
     const leaderSyncs = await countSyncs(leader.pids.store, async () => {
       followerSyncs = await countSyncs(follower.pids.store, async () => {
-        for (let i = 0; i < SYNC_PUTS; i++) await put("/e2e/sync", String(i), [leader.endpoints.etcd]);
+        // Through the follower, which could otherwise fall behind and sync several puts at once.
+        for (let i = 0; i < SYNC_PUTS; i++) await put("/e2e/sync", String(i), [follower.endpoints.etcd]);
       });
     });
     expect(leaderSyncs()).toBeGreaterThanOrEqual(SYNC_PUTS);
@@ -69,23 +70,24 @@ describe("raft", () => {
   });
 
   it("acknowledges no writes on a partitioned leader, and returns no stale reads after it heals", async () => {
-    const leader = leaderOf(await status());
+    const now = await settledStatus();
+    const leader = leaderOf(now);
     await put("/e2e/cut", "before", [leader.endpoints.etcd]);
     await triOk("host", "cut", leader.name);
     try {
-      const { cacert, cert, key } = (await status()).etcd;
+      const { cacert, cert, key } = now.etcd;
       const flags = ["--cacert", cacert, "--cert", cert, "--key", key, "--command-timeout=3s"];
       const env = { ETCDCTL_API: "3" };
       const args = ["--endpoints", leader.endpoints.etcd, ...flags, "put", "/e2e/cut", "in the minority"];
       const alone = await inHost(leader.netns, "etcdctl", args, { env, timeoutMs: 15_000 });
       expect(alone.code).not.toBe(0);
-      const others = (await status()).servers.filter((server) => server.name !== leader.name);
+      const others = now.servers.filter((server) => server.name !== leader.name);
       await eventually("the majority writes", () => put("/e2e/cut", "in the majority", [others[0]!.endpoints.etcd]));
     } finally {
       await triOk("host", "heal", leader.name);
     }
-    await eventually("the healed member responds", () => get("/e2e/cut", [leader.endpoints.etcd]));
-    expect(await get("/e2e/cut", [leader.endpoints.etcd])).toBe("in the majority");
+    const first = await eventually("the healed member responds", () => get("/e2e/cut", [leader.endpoints.etcd]));
+    expect(first).toBe("in the majority");
   });
 
   it("rejects puts and linearizable gets without quorum, and serves serializable gets", async () => {

@@ -21,6 +21,7 @@ import {
   kubectl,
   leaveNamespace,
   livePods,
+  settledStatus,
   status,
   tryKubectl,
 } from "./cluster.ts";
@@ -92,7 +93,7 @@ describe("the bus", () => {
 
   it("increments the relay's stream counters in the metrics of its server", async () => {
     const counters = async (): Promise<number> => {
-      const now = await status();
+      const now = await settledStatus();
       const server = now.servers.find((each) => each.name === now.elections["relay"])!;
       const pki = `/var/lib/trireme/${CLUSTER}/hosts/${server.name}/pki`;
       const admin = `/var/lib/trireme/${CLUSTER}/pki`;
@@ -102,7 +103,7 @@ describe("the bus", () => {
       expectThat(rows.length > 0, `no tri_relay_stream_seq`);
       return rows.reduce((sum, row) => sum + Number(row[1]), 0);
     };
-    const before = await counters();
+    const before = await eventually("the relay has counters", counters);
     await kubectl("create", "configmap", "counted", "-n", NS);
     await eventually("counted", async () => expectThat((await counters()) > before, "no rise"));
   });

@@ -5,12 +5,13 @@
 import { beforeAll, afterAll, describe, expect, it } from "vitest";
 import {
   CLUSTER,
+  cachedStatus,
   ensureCluster,
   freshNamespace,
   getJson,
-  kubectl,
   leaveNamespace,
   livePods,
+  settledStatus,
   status,
   triOk,
   tryKubectl,
@@ -19,6 +20,25 @@ import { apiRequest, serverIdentity } from "./api-request.ts";
 import { expectThat, eventually } from "./process.ts";
 
 const NS = "elections";
+
+async function runDeployment(name: string): Promise<void> {
+  await eventually("the API accepts a write", async () => {
+    const { code, stderr } = await tryKubectl([
+      "create",
+      "deployment",
+      name,
+      "--image=trireme.local/hello:1",
+      "-n",
+      NS,
+    ]);
+    // An attempt that failed during the store's election may have taken effect.
+    expectThat(code === 0 || stderr.includes("already exists"), stderr);
+  });
+  await eventually("a new Deployment runs", async () => {
+    const pods = await livePods(`app=${name}`, NS);
+    expectThat(pods.length === 1 && pods[0].status?.phase === "Running", "not Running");
+  });
+}
 
 describe("elections", () => {
   beforeAll(async () => {
@@ -29,37 +49,33 @@ describe("elections", () => {
     await leaveNamespace(NS);
   });
 
-  it.each(["scheduler", "controllers", "relay"])(
-    "fail over when the server that runs %s is killed",
-    async (election) => {
-      const holder = await eventually(`${election} has a leader`, async () => {
-        const name = (await status()).elections[election];
-        expectThat(/^server\d$/.test(name ?? ""), `leader: ${name}`);
-        return name!;
-      });
+  it("fail over when the server of their leader is killed", async () => {
+    let pending = ["scheduler", "controllers", "relay"];
+    while (pending.length > 0) {
+      const { elections } = await settledStatus();
+      const holder = elections[pending[0]!]!;
+      expect(holder).toMatch(/^server\d$/);
+      // One kill covers all elections that the server leads.
+      const held = pending.filter((election) => elections[election] === holder);
+      pending = pending.filter((election) => !held.includes(election));
       await triOk("host", "kill", holder);
       try {
-        const name = `after-${election}`;
-        await eventually("the API accepts a write", () =>
-          kubectl("create", "deployment", name, "--image=trireme.local/hello:1", "-n", NS),
-        );
-        await eventually("a new Deployment runs", async () => {
-          const pods = await livePods(`app=${name}`, NS);
-          expectThat(pods.length === 1 && pods[0].status?.phase === "Running", "not Running");
-        });
-        await eventually("another server is the leader", async () => {
-          const now = (await status()).elections[election];
-          expectThat(now !== undefined && now !== holder, `leader: ${now}`);
+        await runDeployment(`after-${held[0]}`);
+        await eventually(`other servers lead ${held.join(", ")}`, async () => {
+          const now = (await status()).elections;
+          for (const election of held) expect(now[election] ?? holder, election).not.toBe(holder);
         });
       } finally {
         await triOk("host", "start", holder);
       }
-      await eventually("the server is back", async () => {
-        const found = (await status()).servers.find((server) => server.name === holder);
-        expectThat((found?.pids.control ?? 0) > 0, "no control process");
+    }
+    for (const { name, endpoints } of (await cachedStatus()).servers) {
+      await eventually(`${name} is ready`, async () => {
+        const identity = serverIdentity(CLUSTER, name, "scheduler");
+        expect((await apiRequest(endpoints.https, identity, { method: "GET", path: "/readyz" })).status).toBe(200);
       });
-    },
-  );
+    }
+  });
 
   it("reject a write with an old fence", async () => {
     const lease = await getJson("lease", "trireme-scheduler", "-n", "kube-system");

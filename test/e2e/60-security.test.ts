@@ -12,6 +12,8 @@ import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { type ClusterStatus, adminCredentials, ensureCluster, status } from "./cluster.ts";
 import { must } from "./process.ts";
 
+const TIMEOUT_MS = 15_000;
+
 const strip = (address: string): string => address.replace(/^[a-z]+:\/\//, "").replace(/\/.*$/, "");
 
 /** Returns all addresses in the status. */
@@ -25,7 +27,7 @@ function addressesOf(now: ClusterStatus): Map<string, string> {
   return out;
 }
 
-/** Sends a plaintext HTTP request and returns the response, within two seconds. */
+/** Sends a plaintext HTTP request and returns the response. */
 function plaintext(address: string): Promise<string> {
   const [host, port] = address.split(":");
   return new Promise((resolve) => {
@@ -37,7 +39,7 @@ function plaintext(address: string): Promise<string> {
       socket.destroy();
       resolve(got);
     };
-    socket.setTimeout(2_000, done);
+    socket.setTimeout(TIMEOUT_MS, done);
     socket.on("data", (chunk) => (got += chunk.toString("latin1")));
     socket.on("error", done);
     socket.on("close", done);
@@ -68,7 +70,7 @@ function overHttp1(address: string, credentials: Credentials): Promise<string> {
       socket.destroy();
       resolve(got);
     };
-    socket.setTimeout(2_000, done);
+    socket.setTimeout(TIMEOUT_MS, done);
     socket.on("data", (chunk) => (got += chunk.toString("latin1")));
     socket.on("error", (error) => {
       got += `error: ${error.message}`;
@@ -87,7 +89,7 @@ function overHttp2(address: string, credentials: Credentials): Promise<string> {
     };
     session.on("error", (error) => done(`error: ${error.message}`));
     session.on("close", () => done("error: closed"));
-    session.setTimeout(2_000, () => done("error: no response"));
+    session.setTimeout(TIMEOUT_MS, () => done("error: no response"));
     const stream = session.request({
       ":method": "POST",
       ":path": "/trireme.api.v1.ManifestService/List",

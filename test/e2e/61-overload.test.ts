@@ -17,7 +17,7 @@ import {
   freshNamespace,
   getJson,
   leaveNamespace,
-  status,
+  settledStatus,
 } from "./cluster.ts";
 import { expectThat, eventually } from "./process.ts";
 
@@ -80,7 +80,7 @@ const leasesOf = async (namespace: string): Promise<Any[]> =>
 async function leadership(): Promise<unknown> {
   const elections = (await leasesOf("kube-system")).filter(({ metadata }) => metadata.name.startsWith("trireme-"));
   const held = elections.map(({ metadata, spec }) => [metadata.name, spec.holderIdentity, spec.leaseTransitions]);
-  return [held, (await status()).servers.find(({ leader }) => leader)?.name];
+  return [held, (await settledStatus()).servers.find(({ leader }) => leader)?.name];
 }
 
 it("an attacking account and unauthenticated clients do not block other clients", async () => {

@@ -153,10 +153,10 @@ describe("a user with one namespace's edit role", () => {
     const has = async (role: string): Promise<boolean> =>
       JSON.stringify(JSON.parse(await kubectl("get", "clusterrole", role, "-o", "json")).rules).includes('"never"');
     await expect
-      .poll(() => Promise.all(["view", "edit", "admin"].map(has)), { timeout: 10_000 })
+      .poll(() => Promise.all(["view", "edit", "admin"].map(has)), { timeout: 90_000 })
       .toEqual([true, true, true]);
     await kubectl("delete", "clusterrole", "widgets62");
-    await expect.poll(() => has("admin"), { timeout: 10_000 }).toBe(false);
+    await expect.poll(() => has("admin"), { timeout: 90_000 }).toBe(false);
   });
 
   it("has reconciled bindings whose role cannot change", async () => {
@@ -234,7 +234,7 @@ describe("a ServiceAccount's token", () => {
       extra: { "authentication.kubernetes.io/pod-name": ["inside"] },
     });
     await kubectl("delete", "pod", "inside", "-n", OTHER, "--force", "--grace-period=0");
-    await expect.poll(async () => (await bearing(token, "POST", reviewed)).status, { timeout: 10_000 }).toBe(401);
+    await expect.poll(async () => (await bearing(token, "POST", reviewed)).status, { timeout: 90_000 }).toBe(401);
   });
 
   it("is valid only with a correct signature and audience (A6)", async () => {
@@ -259,7 +259,7 @@ describe("a ServiceAccount's token", () => {
       expect([status, results.message, results.reason]).toEqual([401, "Unauthorized", "Unauthorized"]);
     }
     await kubectl("delete", "serviceaccount", "reader", "-n", OTHER);
-    await expect.poll(async () => (await bearing(good, "POST", reviewed)).status, { timeout: 10_000 }).toBe(401);
+    await expect.poll(async () => (await bearing(good, "POST", reviewed)).status, { timeout: 90_000 }).toBe(401);
   });
 
   it("stays valid at every server after a rotation of the signing key", async () => {

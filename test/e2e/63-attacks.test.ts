@@ -271,6 +271,10 @@ describe("a node that reports another node's address to the API (A22, A28)", () 
     process.kill(agent, "SIGSTOP");
     try {
       expect((await moveTo(addressOf(VICTIM))).status).toBe(200);
+      // A read updates the server's cache. With the old address, a request would wait for the frozen agent.
+      for (const { endpoints } of now.servers) {
+        await apiRequest(endpoints.https, identity, { method: "GET", path: `/api/v1/nodes/${ATTACKER}` });
+      }
       const response = await eventually("the API uses the reported address", async () => {
         const one = await log();
         expectThat(one.status === 502, JSON.stringify(one));

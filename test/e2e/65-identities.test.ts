@@ -202,23 +202,27 @@ describe("a node's expiring certificates", () => {
 
   const hostIdIn = (cert: X509Certificate): string | undefined => /^OU=(.*)$/m.exec(cert.subject)?.[1];
 
-  /** Issues the node's certificates again, so that the last third of their lifetime begins in {@link DUE_IN_MS}. */
-  async function endSoon(): Promise<string> {
+  /** Issues the node's certificate again, so that the last third of its lifetime begins in `dueInMs`. Returns its serial. */
+  async function replaceCertificate(dueInMs: number): Promise<string> {
     const found = new X509Certificate(read("node.crt"));
     const [identity] = nodeIdentities(RENEWED, node().address) as [NodeIdentity];
     const hostId = hostIdIn(found)!;
     // Certificates are valid from ten minutes before their creation.
-    const days = (1.5 * DUE_IN_MS + 300_000) / 86_400_000;
+    const days = (1.5 * dueInMs + 300_000) / 86_400_000;
     const request = { ...identity, ca: readCa(shared, "node-ca"), ou: hostId, server: true, client: true, days };
     const cert = await sign(request, publicKeyOf(read("node.key")));
+    writePrivateFile(`${pki}/node.crt`, cert);
+    return new X509Certificate(cert).serialNumber;
+  }
+
+  /** Replaces the node's credentials for the bus by ones that are due for renewal. */
+  function replaceBusCredentials(): void {
     const { account } = JSON.parse(readFileSync(`${shared}/bus.json`, "utf8"));
     const { seed } = JSON.parse(read("nats-creds/node.json"));
     const at = Date.now();
     const claims = { name: `node:${RENEWED}`, expires: Math.floor(at / 1000) + 20, ...nodePermissions(RENEWED) };
     const jwt = signUser(claims, publicKeyOfSeed(seed), account, at - 40_000);
     writePrivateFile(`${pki}/nats-creds/node.json`, JSON.stringify({ jwt, seed }));
-    writePrivateFile(`${pki}/node.crt`, cert);
-    return new X509Certificate(cert).serialNumber;
   }
 
   it("are renewed and used without restarts, broken streams or a new connection to the bus", async () => {
@@ -232,17 +236,20 @@ describe("a node's expiring certificates", () => {
     const connects = await metric('tri_bus_connects_total{result="ok"}');
     expect(connects).toBeGreaterThan(0);
     const first = await Promise.all([served(10250), served(10251)]);
-    const ending = await endSoon();
+    // Not due yet: a certificate that is renewed within seconds may never be observed.
+    const replaced = await replaceCertificate(3_600_000);
     const count = 12;
     const script = `i=0; while [ $i -lt ${count} ]; do echo $i; sleep 0.5; i=$((i+1)); done; echo done`;
     const exec = tryKubectl(["exec", "-n", NS, "talker", "--", "busybox", "sh", "-c", script]);
-    await eventually("the expiring certificate is in use", async () => {
-      for (const port of [10250, 10251]) expect([await served(port), port]).toEqual([ending, port]);
+    await eventually("the replaced certificate is in use", async () => {
+      for (const port of [10250, 10251]) expect([await served(port), port]).toEqual([replaced, port]);
     });
+    replaceBusCredentials();
+    const ending = await replaceCertificate(DUE_IN_MS);
     await eventually("the renewed certificate is in use", async () => {
       for (const port of [10250, 10251]) {
         const serial = await served(port);
-        expectThat(serial !== ending && !first.includes(serial), `${serial} at ${port}`);
+        expectThat(![...first, replaced, ending].includes(serial), `${serial} at ${port}`);
       }
     });
     const renewed = new X509Certificate(read("node.crt"));

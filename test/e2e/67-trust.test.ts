@@ -201,7 +201,7 @@ describe("a join", () => {
     expect(next.status, next.body.message).toBe(200);
     // The replaced machine is no longer a node.
     const old = { ca: admin.ca, cert: first.body.certificates.node, key: first.body.key };
-    const renewed = await apiRequest(admin.server, old, { method: "POST", path: RENEW_PATH, body: {} });
+    const renewed = await apiRequest(server().endpoints.https, old, { method: "POST", path: RENEW_PATH, body: {} });
     expect([renewed.status, renewed.body.message]).toEqual([403, expect.stringContaining("is another machine now")]);
   });
 
@@ -315,7 +315,9 @@ describe("a node certificate of an older release, signed by the API's CA", () =>
       const { body: found } = await apiRequest(admin.server, admin, { method: "GET", path: record() });
       expectThat(found.data.nodeAuthority === "true", JSON.stringify(found.data));
     });
-    expect((await use()).status).toBe(403);
+    await eventually("the old certificate is rejected again", async () => {
+      expect((await use()).status).toBe(403);
+    });
   });
 });
 
@@ -371,13 +373,13 @@ describe("the trust relations:", () => {
   it("NATS accepts client certificates of both CAs", async () => {
     const { address } = server();
     /** Reads the plain-text line that begins a NATS connection, then starts TLS. */
-    const client = async (identity: Partial<Identity>): Promise<string> => {
+    const client = async (identity: Partial<Identity>, timeoutMs?: number): Promise<string> => {
       const socket = connect(4222, address);
       await new Promise((resolve) => socket.once("data", resolve));
-      return handshake(address, 4222, { socket, ALPNProtocols: [], ...identity });
+      return handshake(address, 4222, { socket, ALPNProtocols: [], ...identity }, timeoutMs);
     };
     const { cert, key } = stolen("dns");
-    expect(await client({ cert: cert!, key: key! })).not.toMatch(/^rejected/);
+    expect(await client({ cert: cert!, key: key! }, 2_000)).not.toMatch(/^rejected/);
     expect(await client({})).toMatch(/^rejected/);
     const peer = serverIdentity(CLUSTER, server().name, "peer");
     expect(await client({ cert: peer.cert!, key: peer.key! })).toMatch(/^rejected/);

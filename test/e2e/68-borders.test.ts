@@ -4,6 +4,7 @@
  * node's certificate and a user's objects are used outside their purpose; connections are opened from a pod's network
  * and from a node.
  */
+import { spawn } from "node:child_process";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { apiRequest, serverIdentity } from "./api-request.ts";
 import {
@@ -158,7 +159,7 @@ it("blocks the ports of store, peers, NATS and agents for pods, even through a S
 const LISTEN = `
 const received = [];
 const socket = require("node:dgram").createSocket("udp4").bind(6868, process.argv[1]);
-const end = () => { console.log(JSON.stringify(received)); process.exit(); };
+const end = () => { console.log(JSON.stringify([...new Set(received)])); process.exit(); };
 socket.on("message", (text) => { received.push(String(text)); if (String(text) === "own") setTimeout(end, 300); });
 setTimeout(end, 30_000);`;
 
@@ -170,7 +171,7 @@ for (const address of from) {
   const text = address.startsWith("198.51.100.") ? "forged" : "own";
   setInterval(() => socket.send(text, 6868, to), text === "own" ? 500 : 50);
 }
-setTimeout(() => process.exit(), 3_000);`;
+setTimeout(() => process.exit(), 30_000);`;
 
 it("drops packets of a pod whose source address is outside its node's range", async () => {
   const pod = (await livePods("app=hello")).find(isReady);
@@ -179,12 +180,15 @@ it("drops packets of a pod whose source address is outside its node's range", as
   const inPod = (...command: string[]): Promise<string> =>
     must("nsenter", ["--net", "--target", String(pid), ...command]);
   await inPod("ip", "addr", "add", "198.51.100.68/32", "dev", "eth0");
+  const send = [process.execPath, "-e", SEND, address, "198.51.100.68", pod.status.podIP];
+  const sender = spawn("nsenter", ["--net", "--target", String(pid), ...send], {
+    stdio: ["ignore", "ignore", "inherit"],
+  });
   try {
-    const received = inHost(netns, process.execPath, ["-e", LISTEN, address]);
-    const sent = inPod(process.execPath, "-e", SEND, address, "198.51.100.68", pod.status.podIP);
-    expect(JSON.parse((await received).stdout)).toEqual(["own"]);
-    await sent;
+    const received = await inHost(netns, process.execPath, ["-e", LISTEN, address]);
+    expect(JSON.parse(received.stdout)).toEqual(["own"]);
   } finally {
+    sender.kill();
     await inPod("ip", "addr", "del", "198.51.100.68/32", "dev", "eth0");
   }
 });

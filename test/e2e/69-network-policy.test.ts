@@ -22,7 +22,7 @@ spec:
   containers:
     - name: c
       image: trireme.local/hello:1
-      readinessProbe: { httpGet: { path: /readyz, port: 8080 }, periodSeconds: 1 }
+      readinessProbe: { httpGet: { path: /readyz, port: 8080 }, periodSeconds: 1, timeoutSeconds: 10 }
 `;
 const PODS = ["web", "friend", "other"].map(pod).join("---");
 const POLICIES = `
@@ -72,11 +72,10 @@ it("enforces policies for new pods, and their removal", async () => {
   const web: Any = await getJson("pod", "web", "-n", NS);
   const get = ["timeout", "3", "wget", "-qO-", `http://${web.status.podIP}:8080/`];
   const lookup = ["timeout", "3", "nslookup", "kubernetes.default.svc.cluster.local"];
-  await expect.poll(() => succeeds("friend", ...get), { timeout: 20_000 }).toBe(true);
-  expect(await succeeds("other", ...get)).toBe(false);
-  expect(await succeeds("friend", ...lookup)).toBe(true);
-  expect(await succeeds("other", ...lookup)).toBe(false);
+  await expect.poll(() => succeeds("friend", ...get), { timeout: 90_000 }).toBe(true);
+  await expect.poll(() => succeeds("friend", ...lookup), { timeout: 90_000 }).toBe(true);
+  expect(await Promise.all([succeeds("other", ...get), succeeds("other", ...lookup)])).toEqual([false, false]);
   await kubectl("delete", "networkpolicy", "--all", "-n", NS);
-  await expect.poll(() => succeeds("other", ...get), { timeout: 20_000 }).toBe(true);
-  expect(await succeeds("other", ...lookup)).toBe(true);
+  await expect.poll(() => succeeds("other", ...get), { timeout: 90_000 }).toBe(true);
+  await expect.poll(() => succeeds("other", ...lookup), { timeout: 90_000 }).toBe(true);
 });

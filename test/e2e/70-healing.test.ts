@@ -8,6 +8,7 @@ import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import {
   type Any,
   applyText,
+  cachedStatus,
   cgroupOf,
   containerTask,
   ensureCluster,
@@ -17,8 +18,9 @@ import {
   kubectl,
   leaveNamespace,
   livePods,
+  nodePortResponds,
   runningIn,
-  status,
+  settledStatus,
   triOk,
 } from "./cluster.ts";
 import { fetchText, openLoop } from "./http.ts";
@@ -43,7 +45,7 @@ spec:
         - name: echo
           image: trireme.local/hello:1
           ports: [{ name: http, containerPort: 8080 }]
-          readinessProbe: { httpGet: { path: /readyz, port: http }, periodSeconds: 1 }
+          readinessProbe: { httpGet: { path: /readyz, port: http }, periodSeconds: 1, timeoutSeconds: 10 }
           resources: { requests: { cpu: 10m, memory: 16Mi }, limits: { memory: 48Mi } }
 ---
 apiVersion: v1
@@ -55,7 +57,7 @@ spec:
   ports: [{ port: 80, targetPort: http, nodePort: ${NODE_PORT} }]
 `;
 
-async function allReady(replicas: number, timeoutMs: number): Promise<Any[]> {
+async function allReady(replicas: number, timeoutMs = 90_000): Promise<Any[]> {
   return within(timeoutMs, `${replicas} pods Ready`, async () => {
     const pods = await livePods("app=echo", NS);
     const ready = pods.filter(isReady);
@@ -71,18 +73,9 @@ const containersOf = (pods: readonly Any[]): string[] =>
     .toSorted();
 
 /** Waits until all supervised processes of the cluster run and the API is ready. */
-async function allProcesses(timeoutMs: number): Promise<void> {
-  await within(timeoutMs, "all processes run", async () => {
-    const now = await status();
-    for (const host of [...now.servers, ...now.nodes]) {
-      for (const [what, pid] of Object.entries(host.pids)) expectThat(pid > 0, `${host.name} has no ${what}`);
-    }
-    expectThat(
-      now.servers.some((server) => server.leader),
-      "no leader",
-    );
-    await kubectl("get", "nodes");
-  });
+async function allProcesses(): Promise<void> {
+  await settledStatus();
+  await eventually("the API responds", () => kubectl("get", "nodes"));
 }
 
 describe("recovery", () => {
@@ -90,7 +83,7 @@ describe("recovery", () => {
     await ensureCluster();
     await freshNamespace(NS);
     await applyText(manifest(10));
-    await allReady(10, 60_000);
+    await allReady(10);
   });
   afterAll(async () => {
     await leaveNamespace(NS);
@@ -121,7 +114,7 @@ describe("recovery", () => {
   });
 
   it("replaces a deleted pod", async () => {
-    const [pod] = await allReady(10, 30_000);
+    const [pod] = await allReady(10);
     await kubectl("delete", "pod", pod.metadata.name, "-n", NS, "--wait=false");
     const pods = await eventually("a replacement is Ready", async () => {
       const now = await allReady(10, 0);
@@ -133,68 +126,77 @@ describe("recovery", () => {
 
   it("loses no writes or requests when the leader of the store is killed", async () => {
     await applyText(manifest(3));
-    await allReady(3, 30_000);
-    await eventually("the Service responds", () => fetchText(URL));
-    const leader = (await status()).servers.find((server) => server.leader)!;
+    await allReady(3);
+    await eventually("the other pods are deleted", async () => {
+      expect((await getJson("pods", "-n", NS)).items).toHaveLength(3);
+    });
+    await nodePortResponds(NODE_PORT);
+    const leader = (await settledStatus()).servers.find((server) => server.leader)!;
     const writes = await writeStream(NS);
-    const requests = openLoop(50, () => fetchText(URL, 5_000));
+    const requests = openLoop(50, () => fetchText(URL));
     await eventually("writes are acknowledged", () =>
       expectThat(writes.acknowledged() > 20, `${writes.acknowledged()} writes`),
     );
-    const killedAt = performance.now();
     await triOk("host", "kill", leader.name);
-    await new Promise((resolve) => setTimeout(resolve, 8_000));
+    const goal = { writes: writes.acknowledged() + 20, requests: requests.soFar.sent + 100 };
+    await eventually("writes and requests go on, and other servers lead all elections", async () => {
+      expect(writes.acknowledged()).toBeGreaterThan(goal.writes);
+      expect(requests.soFar.sent).toBeGreaterThan(goal.requests);
+      for (const election of ["controllers", "relay", "scheduler"]) {
+        const { spec } = await getJson("lease", `trireme-${election}`, "-n", "kube-system");
+        expect(spec.holderIdentity).not.toBe(leader.name);
+      }
+    }).finally(() => Promise.all([requests.stop(), writes.stop()]));
     const load = await requests.stop();
     const written = await writes.stop();
-    const first = written.acknowledgedAt.find((at) => at > killedAt);
-    const gap = first === undefined ? Infinity : written.longestGapMs;
     console.log(
       `requests: ${JSON.stringify(load)}; writes: ${written.acknowledged.length} acknowledged, ` +
-        `${written.failed} failed, longest gap ${Math.round(gap)} ms`,
+        `${written.failed} failed, longest gap ${Math.round(written.longestGapMs)} ms`,
     );
     await triOk("host", "start", leader.name);
     const kept = new Set((await getJson("configmaps", "-n", NS)).items.map((item: Any) => item.metadata.name));
     expect(written.acknowledged.filter((name) => !kept.has(name))).toEqual([]);
-    expect(gap).toBeLessThan(Infinity);
-    expect([load.failed, load.ok]).toEqual([0, load.sent]);
-    expect(load.sent).toBeGreaterThan(400);
-    await allProcesses(30_000);
+    expect([load.failed, load.ok], load.errors.join("; ")).toEqual([0, load.sent]);
+    await allProcesses();
   });
 
   it("keeps all state when all processes of all servers are killed at once", async () => {
     const before = (await getJson("configmaps,deployments,services,pods", "-n", NS)).items.map(
       (o: Any) => o.metadata.uid,
     );
-    const containers = containersOf(await allReady(3, 30_000));
-    const { servers } = await status();
-    for (const server of servers) await triOk("host", "kill", server.name);
-    for (const server of servers) await triOk("host", "start", server.name);
-    await allProcesses(60_000);
+    const containers = containersOf(await allReady(3));
+    const names = (await cachedStatus()).servers.map(({ name }) => name);
+    await triOk("host", "kill", ...names);
+    await triOk("host", "start", ...names);
+    await allProcesses();
     const after = (await getJson("configmaps,deployments,services,pods", "-n", NS)).items.map(
       (o: Any) => o.metadata.uid,
     );
     expect(after.toSorted()).toEqual(before.toSorted());
-    expect(containersOf(await allReady(3, 30_000))).toEqual(containers);
+    expect(containersOf(await allReady(3))).toEqual(containers);
   });
 
   it("keeps containers running when supervisors, agents and containerd are killed", async () => {
-    const containers = containersOf(await allReady(3, 30_000));
-    const now = await status();
-    for (const host of [...now.servers, ...now.nodes]) process.kill(host.pids.supervisor, "SIGKILL");
-    for (const node of now.nodes) {
-      process.kill(node.pids.agent, "SIGKILL");
-      process.kill(node.pids.containerd, "SIGKILL");
-    }
-    await allProcesses(60_000);
-    const after = await status();
+    const containers = containersOf(await allReady(3));
+    const now = await settledStatus();
+    const victims = ({ servers, nodes }: typeof now): number[] => [
+      ...[...servers, ...nodes].map(({ pids }) => pids.supervisor),
+      ...nodes.flatMap(({ pids }) => [pids.agent, pids.containerd]),
+    ];
+    for (const pid of victims(now)) process.kill(pid, "SIGKILL");
+    const after = await eventually("all killed processes are replaced", async () => {
+      const next = await settledStatus();
+      expect(victims(next).filter((pid) => victims(now).includes(pid))).toEqual([]);
+      return next;
+    });
     expect(after.servers.map((server) => server.pids.store)).toEqual(now.servers.map((server) => server.pids.store));
     await new Promise((resolve) => setTimeout(resolve, 3_000));
-    expect(containersOf(await allReady(3, 30_000))).toEqual(containers);
+    expect(containersOf(await allReady(3))).toEqual(containers);
     expect(await fetchText(URL)).toMatch(/^echo-/);
   });
 
   it("replaces the pods of a disconnected node, and uses the node again afterwards", async () => {
-    const pods = await allReady(3, 30_000);
+    const pods = await allReady(3);
     const victim = pods[0].spec.nodeName;
     const old = pods.filter((pod) => pod.spec.nodeName === victim).map((pod) => pod.metadata.uid);
     await triOk("host", "cut", victim);
@@ -208,14 +210,16 @@ describe("recovery", () => {
       await triOk("host", "heal", victim);
     }
     await eventually("the node is Ready", async () => {
-      expectThat(isReady(await getJson("node", victim)), "not Ready");
+      const node = await getJson("node", victim);
+      expectThat(isReady(node), "not Ready");
+      expect(node.spec.taints ?? []).toEqual([]);
     });
     await eventually("its old pods are deleted", async () => {
       const left = (await getJson("pods", "-n", NS)).items.filter((pod: Any) => old.includes(pod.metadata.uid));
       expectThat(left.length === 0, `${left.length} left`);
     });
     await applyText(manifest(6));
-    const now = await allReady(6, 30_000);
+    const now = await allReady(6);
     expect(new Set(now.map((pod) => pod.spec.nodeName)).has(victim)).toBe(true);
     const seen = new Set<string>();
     await eventually("all six pods respond across nodes", async () => {

@@ -22,7 +22,7 @@ import {
   kubectl,
   livePods,
   isReady,
-  status,
+  settledStatus,
   triOk,
   tryKubectl,
 } from "./cluster.ts";
@@ -64,8 +64,9 @@ afterAll(async () => {
 });
 
 /** Waits until exactly these alerts fire. Alerts that match `also` are allowed, as effects of the same fault. */
-async function fires(timeoutMs: number, expected: readonly string[], also: RegExp = /^$/): Promise<void> {
-  await within(timeoutMs, `alerts: ${expected.join(", ") || "none"}`, async () => {
+async function fires(expected: readonly string[], also: RegExp = /^$/): Promise<void> {
+  // The slowest alert takes 18 s on an idle machine and up to a minute on a loaded one.
+  await within(120_000, `alerts: ${expected.join(", ") || "none"}`, async () => {
     const firing = (await prometheus.alerts("firing")).filter((one) => expected.includes(one) || !also.test(one));
     expectThat(
       isDeepStrictEqual(firing, expected.toSorted()),
@@ -96,7 +97,9 @@ describe("an unmodified Prometheus", () => {
       for (const { job } of targets) counts[job] = (counts[job] ?? 0) + 1;
       expect(counts).toEqual(wanted);
     });
-    expect((await prometheus.query("demo_orders_total"))[0]?.metric).toMatchObject({ namespace: NS, pod: "data-0" });
+    await eventually("the pod's sample is stored", async () => {
+      expect((await prometheus.query("demo_orders_total"))[0]?.metric).toMatchObject({ namespace: NS, pod: "data-0" });
+    });
   });
 
   it("reads all series of the documented table", async () => {
@@ -141,7 +144,7 @@ describe("an unmodified Prometheus", () => {
   });
 
   it("fires no alert in a healthy cluster", async () => {
-    await fires(20_000, []);
+    await fires([]);
   });
 });
 
@@ -152,7 +155,7 @@ describe("the alerts", () => {
   });
 
   it("fire for six simultaneous faults, each with its object", async () => {
-    const now = await status();
+    const now = await settledStatus();
     // A killed server also stops its NATS, so another server's NATS is frozen. The leader stays, to cause no further
     // alert.
     const leaders = new Set([now.servers.find(({ leader }) => leader)?.name, now.elections["controllers"]]);
@@ -167,8 +170,7 @@ describe("the alerts", () => {
     undo.push(() => kubectl("delete", "-n", NS, "pod/crashing", "deployment/stuck", "--wait=false"));
     undo.push(() => Promise.all([triOk("host", "start", killed!.name), triOk("host", "start", node)]));
     await Promise.all([triOk("host", "kill", killed!.name), triOk("host", "kill", node)]);
-    // This takes 18 s on an idle machine and up to a minute on a loaded one.
-    await fires(120_000, [
+    await fires([
       "DeploymentStuck stuck",
       `NATSDown ${frozen.address}:7777`,
       `NodeNotReady ${node}`,
@@ -179,28 +181,27 @@ describe("the alerts", () => {
   });
 
   it("fire for one slow disk, and for a slow API with two", async () => {
-    const followers = (await status()).servers.filter(({ leader }) => !leader);
+    const followers = (await settledStatus()).servers.filter(({ leader }) => !leader);
     const writes = await writeStream(NS);
     undo.push(() => writes.stop());
     const [one, two] = followers;
     undo.push(await slowSyncs(one!.pids.store, 0.6));
     // Requests to the apiserver of that member wait for it.
-    await fires(60_000, [`StoreFsyncSlow ${one!.address}:2382`], /^APILatency/);
+    await fires([`StoreFsyncSlow ${one!.address}:2382`], /^APILatency/);
     await undo.pop()!();
     for (const { pids } of [one!, two!]) undo.push(await slowSyncs(pids.store, 1.5));
     const slow = [one!, two!].map(({ address }) => `StoreFsyncSlow ${address}:2382`);
-    await fires(40_000, [...slow, "APILatency POST"], /^APILatency/);
+    await fires([...slow, "APILatency POST"], /^APILatency/);
   });
 
   it("fire for a missing leader and for API errors", async () => {
-    const servers = (await status()).servers;
+    const servers = (await settledStatus()).servers;
     const [left, ...stopped] = servers.toSorted((a, b) => Number(b.leader) - Number(a.leader));
     // Each request fails only after a long timeout, so several run in parallel.
     const writes = await Promise.all(Array.from({ length: 8 }, () => writeStream(NS)));
     undo.push(() => Promise.all(writes.map((one) => one.stop())));
     for (const { pids } of stopped) undo.push(await freeze(pids.store));
     await fires(
-      60_000,
       [
         "APIErrors",
         `StoreNoLeader ${left!.address}:2382`,

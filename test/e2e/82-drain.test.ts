@@ -41,7 +41,7 @@ spec:
         - name: web
           image: trireme.local/hello:1
           ports: [{ name: http, containerPort: 8080 }]
-          readinessProbe: { httpGet: { path: /readyz, port: http }, periodSeconds: 1 }
+          readinessProbe: { httpGet: { path: /readyz, port: http }, periodSeconds: 1, timeoutSeconds: 10 }
           resources: { requests: { cpu: 10m, memory: 16Mi } }
 ---
 apiVersion: v1

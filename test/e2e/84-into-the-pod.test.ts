@@ -31,7 +31,7 @@ spec:
   containers:
     - name: web
       image: trireme.local/hello:1
-      readinessProbe: { httpGet: { path: /readyz, port: 8080 }, periodSeconds: 1 }
+      readinessProbe: { httpGet: { path: /readyz, port: 8080 }, periodSeconds: 1, timeoutSeconds: 10 }
     - name: cat
       image: trireme.local/hello:1
       command: [busybox, cat]

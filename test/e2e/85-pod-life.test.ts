@@ -51,7 +51,7 @@ const PODS = [
     containers: [
       {
         name: "c",
-        script: `busybox date +%s%3N > /tmp/started; ${FOREVER}`,
+        script: FOREVER,
         lifecycle: {
           postStart: { exec: { command: busybox("sh", "-c", "busybox sleep 1; echo said > /tmp/hook") } },
           preStop: { httpGet: { path: "/bye", port: 8080, host: "127.0.0.1" } },
@@ -73,7 +73,12 @@ const PODS = [
         restartPolicy: "Always",
         script:
           "trap 'echo first ends >> /v/log; exit 0' TERM; busybox sleep 1; echo first is up >> /v/log; touch /v/up; busybox sleep 1000 & wait",
-        startupProbe: { exec: { command: busybox("test", "-e", "/v/up") }, periodSeconds: 1, failureThreshold: 30 },
+        startupProbe: {
+          exec: { command: busybox("test", "-e", "/v/up") },
+          periodSeconds: 1,
+          timeoutSeconds: 10,
+          failureThreshold: 30,
+        },
         volumeMounts: [{ name: "v", mountPath: "/v" }],
       },
       {
@@ -81,6 +86,7 @@ const PODS = [
         restartPolicy: "Always",
         script:
           "trap 'echo second ends >> /v/log; exit 0' TERM; echo second is up >> /v/log; busybox sleep 1000 & wait",
+        startupProbe: { exec: { command: busybox("grep", "second", "/v/log") }, timeoutSeconds: 10 },
         volumeMounts: [{ name: "v", mountPath: "/v" }],
       },
       { name: "init", script: "echo init >> /v/log", volumeMounts: [{ name: "v", mountPath: "/v" }] },
@@ -147,7 +153,7 @@ const PODS = [
   pod("works", {
     tolerations: [{ operator: "Exists" }],
     containers: [
-      { name: "c", readinessProbe: { httpGet: { path: "/readyz", port: 8080 }, periodSeconds: 1 } },
+      { name: "c", readinessProbe: { httpGet: { path: "/readyz", port: 8080 }, periodSeconds: 1, timeoutSeconds: 10 } },
       { name: "mortal", script: FOREVER },
     ],
   }),
@@ -180,9 +186,9 @@ describe("the pod lifecycle:", () => {
   it("a postStart hook delays its container and the next one", async () => {
     await kubectl("wait", "-n", NS, "--for=condition=Ready", "pod/hooked", "--timeout=90s");
     expect((await exec("hooked", "cat", "/tmp/hook")).trim()).toBe("said");
-    const began = Number(await exec("hooked", "stat", "-c", "%Y", "/tmp/started"));
+    const hookEnded = Number(await exec("hooked", "stat", "-c", "%Y", "/tmp/hook"));
     const { startedAt } = statusOf(await get("hooked"), "next").state.running;
-    expect(Date.parse(startedAt) / 1000).toBeGreaterThanOrEqual(began + 1);
+    expect(Date.parse(startedAt) / 1000).toBeGreaterThanOrEqual(hookEnded);
   });
 
   it("a failing postStart hook ends its container each time", async () => {
@@ -233,14 +239,16 @@ describe("the pod lifecycle:", () => {
   });
 
   it("a crashing container is restarted with a backoff, and its previous logs can be read", async () => {
-    await eventually("backing off", async () => {
-      const { state, restartCount } = statusOf(await get("crashes"));
-      expectThat(state.waiting?.reason === "CrashLoopBackOff" && restartCount >= 1, JSON.stringify(state));
+    const { state, lastState } = await eventually("backing off", async () => {
+      const now = statusOf(await get("crashes"));
+      expectThat(now.state.waiting?.reason === "CrashLoopBackOff" && now.restartCount >= 1, JSON.stringify(now));
+      return now;
     });
-    const { state, lastState } = statusOf(await get("crashes"));
     expect(state.waiting.message).toMatch(/^back-off \d+s restarting failed container=c pod=crashes_pod-life\(/);
     expect(lastState.terminated).toMatchObject({ exitCode: 3, reason: "Error" });
-    expect(await kubectl("logs", "-n", NS, "crashes", "--previous")).toBe("life\n");
+    await eventually("the log is read between two restarts", async () => {
+      expect(await kubectl("logs", "-n", NS, "crashes", "--previous")).toBe("life\n");
+    });
     await eventually("the event exists", async () => {
       expect((await events("crashes")).join("\n")).toMatch(/BackOff: Back-off restarting failed container c in pod/);
     });
@@ -336,11 +344,21 @@ describe("the pod lifecycle:", () => {
     const wait = "until busybox stty size | busybox grep -q 33.77; do busybox sleep 0.3; done; echo resized";
     const command = `${await kubectlPath()} exec -it -n ${NS} works -c c -- busybox sh -c '${wait}'`;
     const env = { KUBECONFIG: await kubeconfig() };
-    const done = await run("script", ["-qec", `stty rows 33 cols 77; ${command}`, "/dev/null"], {
-      env,
-      timeoutMs: 10_000,
-    });
+    const done = await run("script", ["-qec", `stty rows 33 cols 77; ${command}`, "/dev/null"], { env });
     expect(done).toMatchObject({ code: 0, stdout: expect.stringContaining("resized") });
+  });
+
+  it("a pod with a readiness gate is ready only after the gate's condition is true", async () => {
+    await eventually("running, not ready", async () => {
+      const { status } = await get("gated");
+      expectThat(statusOf({ status }).ready === true, "not started");
+      const ready = status.conditions.find((one: Any) => one.type === "Ready");
+      expect(ready).toMatchObject({ status: "False", reason: "ReadinessGatesNotReady" });
+    });
+    const conditions = [{ type: "example.com/gate", status: "True" }];
+    const body = JSON.stringify({ status: { conditions } });
+    await kubectl("patch", "pod", "gated", "-n", NS, "--subresource=status", "--type=strategic", "-p", body);
+    await eventually("ready", async () => expectThat(isReady(await get("gated")), "not ready"));
   });
 
   it("an exec fails if its container or agent stops", async () => {
@@ -386,18 +404,5 @@ describe("the pod lifecycle:", () => {
       await triOk("host", "thaw", nodeName);
     }
     await eventually("ready again", async () => expect((await ready()).status).toBe("True"));
-  });
-
-  it("a pod with a readiness gate is ready only after the gate's condition is true", async () => {
-    await eventually("running, not ready", async () => {
-      const { status } = await get("gated");
-      expectThat(statusOf({ status }).ready === true, "not started");
-      const ready = status.conditions.find((one: Any) => one.type === "Ready");
-      expect(ready).toMatchObject({ status: "False", reason: "ReadinessGatesNotReady" });
-    });
-    const conditions = [{ type: "example.com/gate", status: "True" }];
-    const body = JSON.stringify({ status: { conditions } });
-    await kubectl("patch", "pod", "gated", "-n", NS, "--subresource=status", "--type=strategic", "-p", body);
-    await eventually("ready", async () => expectThat(isReady(await get("gated")), "not ready"));
   });
 });

@@ -135,6 +135,8 @@ spec:
     await eventually("the last pod is deleted", async () => {
       expectThat((await names()).join() === "db-0", "still two");
     });
-    expect(await kubectl("get", "sts", "-n", NS)).toMatch(/NAME +READY +AGE\ndb +1\/1/);
+    await eventually("the status counts one pod", async () => {
+      expect(await kubectl("get", "sts", "-n", NS)).toMatch(/NAME +READY +AGE\ndb +1\/1/);
+    });
   });
 });

@@ -47,6 +47,8 @@ spec:
   schedule: "* * * * *"
   timeZone: Europe/Vienna
   suspend: true
+  # The next minute may begin during the test.
+  concurrencyPolicy: Forbid
   jobTemplate:
     metadata: { labels: { made-by: late } }
     spec:
@@ -62,12 +64,14 @@ spec:
     expect(await kubectl("get", "cj", "late", "-n", NS)).toMatch(
       /NAME +SCHEDULE +TIMEZONE +SUSPEND +ACTIVE +LAST SCHEDULE +AGE\nlate +\* \* \* \* \* +Europe\/Vienna +True +0 +3h/,
     );
+    const resumedAt = Date.now();
     await kubectl("patch", "cronjob", "late", "-n", NS, "--type=merge", "-p", '{"spec":{"suspend":false}}');
     await eventually("the Job exists", async () => expectThat((await jobsOf("late")).length > 0, "no Job"));
     await kubectl("patch", "cronjob", "late", "-n", NS, "--type=merge", "-p", '{"spec":{"suspend":true}}');
     const [job] = await jobsOf("late");
     const scheduled = Number(/^late-(\d+)$/.exec(job.metadata.name)![1]) * 60_000;
-    expect(Math.abs(Date.now() - scheduled)).toBeLessThan(70_000);
+    expect(scheduled).toBeGreaterThan(resumedAt - 60_000);
+    expect(scheduled).toBeLessThanOrEqual(Date.now());
     expect(job.metadata.labels).toMatchObject({ "made-by": "late" });
     const timestamp = job.metadata.annotations["batch.kubernetes.io/cronjob-scheduled-timestamp"];
     expect(timestamp).toMatch(/:00\+0[12]:00$/);

@@ -54,7 +54,7 @@ spec:
   scaleTargetRef: { apiVersion: apps/v1, kind: Deployment, name: hungry }
   maxReplicas: 3
   metrics: [{ type: Resource, resource: { name: memory, target: { type: AverageValue, averageValue: 5Mi } } }]
-  behavior: { scaleUp: { policies: [{ type: Pods, value: 1, periodSeconds: 60 }] } }
+  behavior: { scaleUp: { policies: [{ type: Pods, value: 1, periodSeconds: 600 }] } }
 `;
 /** The default of five minutes is too long for a test. */
 const EAGER = '{"spec":{"behavior":{"scaleDown":{"stabilizationWindowSeconds":0}}}}';
@@ -123,15 +123,17 @@ describe("autoscaling", () => {
   });
 
   it("reports its measurements and decisions in conditions", async () => {
-    const { status: current } = await getJson("hpa", "busy", "-n", NS);
-    expect(current).toMatchObject({ desiredReplicas: 3, lastScaleTime: expect.any(String) });
-    expect(current.currentMetrics[0].resource.current.averageUtilization).toBeGreaterThan(100);
-    expect(await conditions("busy")).toEqual({
-      AbleToScale: expect.stringMatching(/^True: /),
-      ScalingActive: expect.stringMatching(/^True: ValidMetricFound: /),
-      ScalingLimited: expect.stringMatching(/^True: TooManyReplicas: /),
+    await eventually("the status follows the scaling", async () => {
+      const { status: current } = await getJson("hpa", "busy", "-n", NS);
+      expect(current).toMatchObject({ desiredReplicas: 3, lastScaleTime: expect.any(String) });
+      expect(current.currentMetrics[0].resource.current.averageUtilization).toBeGreaterThan(100);
+      expect(await conditions("busy")).toEqual({
+        AbleToScale: expect.stringMatching(/^True: /),
+        ScalingActive: expect.stringMatching(/^True: ValidMetricFound: /),
+        ScalingLimited: expect.stringMatching(/^True: TooManyReplicas: /),
+      });
+      expect(await kubectl("get", "hpa", "busy", "-n", NS)).toMatch(/busy +Deployment\/busy +cpu: \d+%\/100% +1 +3 +3/);
     });
-    expect(await kubectl("get", "hpa", "busy", "-n", NS)).toMatch(/busy +Deployment\/busy +cpu: \d+%\/100% +1 +3 +3/);
   });
 
   it("scales by memory, one pod at a time with such a policy", async () => {
@@ -140,11 +142,12 @@ describe("autoscaling", () => {
       const { ScalingLimited: limited } = await conditions("hungry");
       expectThat(limited?.startsWith("True: ScaleUpLimit: ") ?? false, `${limited}`);
     });
-    const { status: current } = await getJson("hpa", "hungry", "-n", NS);
-    const held = Number(/^(\d+)$/.exec(current.currentMetrics[0].resource.current.averageValue)![1]) / 2 ** 20;
-    console.log(`memory under an autoscaler: ${held.toFixed(1)} MiB measured, ${HELD_MEBIBYTES} MiB held`);
-    expect(held).toBeGreaterThan(HELD_MEBIBYTES * 0.9);
-    expect(held).toBeLessThan(HELD_MEBIBYTES * 1.3);
+    await eventually("both pods are measured with their memory", async () => {
+      const { status: current } = await getJson("hpa", "hungry", "-n", NS);
+      const held = Number(/^(\d+)$/.exec(current.currentMetrics[0].resource.current.averageValue)![1]) / 2 ** 20;
+      expect(held).toBeGreaterThan(HELD_MEBIBYTES * 0.9);
+      expect(held).toBeLessThan(HELD_MEBIBYTES * 1.3);
+    });
   });
 
   it("keeps the size without metrics and reports why, then scales down after the load has ended", async () => {
@@ -160,7 +163,9 @@ describe("autoscaling", () => {
         expectThat(active?.startsWith("False: FailedGetResourceMetric: ") ?? false, `${active}`);
       });
       expect(await replicas("busy")).toBe(3);
-      expect((await tryKubectl(["top", "pod", "-n", NS])).stderr).toMatch(/metrics not available|not available yet/i);
+      await eventually("the samples of all nodes expire in the API", async () => {
+        expect((await tryKubectl(["top", "pod", "-n", NS])).stderr).toMatch(/metrics not available|not available yet/i);
+      });
     } finally {
       for (const pid of pids) process.kill(pid, "SIGCONT");
     }

@@ -136,7 +136,9 @@ afterAll(async () => {
 describe("requests", () => {
   it("of pods and nodes reach pods on all nodes, over HTTP and UDP", async () => {
     const urls = addresses.flatMap((address) => [`http://${address}:8080`, `udp://${address}:8080`]);
-    expect(await fromAll(...urls)).toEqual(clients.map(() => ["a", "a", "b", "b"]));
+    await eventually("both pods listen", async () => {
+      expect(await fromAll(...urls)).toEqual(clients.map(() => ["a", "a", "b", "b"]));
+    });
     expect(await kubectl("exec", "-n", NS, "b", "--", "cat", "/etc/resolv.conf")).toBe(
       "search example.com\nnameserver 192.0.2.53\n",
     );

@@ -77,10 +77,12 @@ const CONTAINERS: [string, object, string, string][] = [
 const get = (kind: string, name: string): Promise<Any> => getJson(kind, name, "-n", NS);
 const inPod = (name: string, ...command: string[]): Promise<string> =>
   kubectl("exec", "-n", NS, name, "--", ...command);
-const probe = (handler: object): object => ({ ...handler, periodSeconds: 1, failureThreshold: 1 });
+const probe = (handler: object): object => ({ ...handler, periodSeconds: 1, timeoutSeconds: 30, failureThreshold: 1 });
 const succeeds = { exec: { command: ["true"] } };
 const fails = { exec: { command: ["false"] } };
 const SERVED = { httpGet: { path: "/healthz", port: 8080 } };
+/** Delays liveness probes until the server listens. */
+const startupProbe = { ...probe(SERVED), failureThreshold: 90 };
 const volumes = [{ name: "v", emptyDir: {} }];
 const volumeMounts = [{ name: "v", mountPath: "/v" }];
 /** Fails the first time in a pod. */
@@ -97,8 +99,14 @@ const PODS: Any[] = [
   pod("server", { containers: [{ name: "c", image: IMAGE, args: ["a", "b c"] }] }),
   pod("healthy", {
     containers: [
-      { name: "c", image: IMAGE, livenessProbe: probe(SERVED), readinessProbe: { ...SERVED, initialDelaySeconds: 5 } },
-      stays("tcp", { livenessProbe: probe({ tcpSocket: { port: 8080 } }) }),
+      {
+        name: "c",
+        image: IMAGE,
+        startupProbe,
+        livenessProbe: probe(SERVED),
+        readinessProbe: { ...SERVED, initialDelaySeconds: 5 },
+      },
+      stays("tcp", { startupProbe, livenessProbe: probe({ tcpSocket: { port: 8080 } }) }),
       stays("exec", { livenessProbe: probe(succeeds) }),
     ],
   }),
@@ -147,6 +155,16 @@ describe("a pod", () => {
     await leaveNamespace(NS);
   });
 
+  it("starts once its subpath can be expanded", async () => {
+    await eventually("the reason why it does not start", async () => {
+      const { state } = (await get("pod", "subpath")).status.containerStatuses[0];
+      expect(state.waiting?.reason).toBe("CreateContainerConfigError");
+    });
+    await kubectl("annotate", "pod", "subpath", "-n", NS, "part=a");
+    await kubectl("wait", "-n", NS, "--for=condition=Ready", "pod/subpath", "--timeout=90s");
+    expect(await inPod("subpath", "sh", "-c", "echo text >/part/file; cat /v/a/x/file")).toBe("text\n");
+  });
+
   it("runs its containers with their users, rights, environment and arguments", async () => {
     const { status } = await phase("containers", "Succeeded");
     const output = await Promise.all(CONTAINERS.map(([name]) => kubectl("logs", "-n", NS, "containers", "-c", name)));
@@ -183,6 +201,31 @@ describe("a pod", () => {
     expect(await left()).toBe("cgi-bin index.html");
   });
 
+  it("is evicted for one of higher priority that needs its place", async () => {
+    const [{ metadata, status }] = (await getJson("nodes")).items;
+    const { cpu } = status.allocatable;
+    const millis = cpu.endsWith("m") ? Number(cpu.slice(0, -1)) : Number(cpu) * 1000;
+    const large = (name: string, spec: object): Any => {
+      const resources = { requests: { cpu: `${Math.floor(millis * 0.6)}m` } };
+      const nodeSelector = { "kubernetes.io/hostname": metadata.name };
+      return pod(name, { nodeSelector, containers: [stays("c", { resources })], ...spec });
+    };
+    await applyText(JSON.stringify(large("unimportant", {})));
+    await phase("unimportant", "Running");
+    await applyText(JSON.stringify(large("critical", { priorityClassName: "system-cluster-critical" })));
+    await phase("critical", "Running");
+    expect(await kubectl("get", "pods", "unimportant", "-n", NS, "--ignore-not-found")).toBe("");
+    await eventually("the event exists", async () => {
+      expect(await kubectl("events", "-n", NS, "--for", "pod/unimportant")).toContain("Preempted by pod");
+    });
+  });
+
+  it("fails at a deadline that was set while it runs", async () => {
+    await phase("deadline", "Running");
+    await kubectl("patch", "pod", "deadline", "-n", NS, "-p", '{"spec":{"activeDeadlineSeconds":1}}');
+    expect((await phase("deadline", "Failed")).status.reason).toBe("DeadlineExceeded");
+  });
+
   it("is restarted as its policy requires, and starts no containers after a failed init container", async () => {
     const { status } = await phase("second-time", "Succeeded");
     expect(status.containerStatuses[0]).toMatchObject({ restartCount: 1, state: { terminated: { exitCode: 0 } } });
@@ -199,39 +242,6 @@ describe("a pod", () => {
     await kubectl("wait", "-n", NS, "--for=condition=Complete", "job/retries", "--timeout=60s");
     const { items } = await getJson("pods", "-n", NS, "-l", "job-name=retries");
     expect(items.map((one: Any) => one.status.containerStatuses[0].restartCount)).toEqual([1, 1]);
-  });
-
-  it("starts once its subpath can be expanded", async () => {
-    await eventually("the reason why it does not start", async () => {
-      const { state } = (await get("pod", "subpath")).status.containerStatuses[0];
-      expect(state.waiting?.reason).toBe("CreateContainerConfigError");
-    });
-    await kubectl("annotate", "pod", "subpath", "-n", NS, "part=a");
-    await kubectl("wait", "-n", NS, "--for=condition=Ready", "pod/subpath", "--timeout=90s");
-    expect(await inPod("subpath", "sh", "-c", "echo text >/part/file; cat /v/a/x/file")).toBe("text\n");
-  });
-
-  it("is evicted for one of higher priority that needs its place", async () => {
-    const [{ metadata, status }] = (await getJson("nodes")).items;
-    const { cpu } = status.allocatable;
-    const millis = cpu.endsWith("m") ? Number(cpu.slice(0, -1)) : Number(cpu) * 1000;
-    const large = (name: string, spec: object): Any => {
-      const resources = { requests: { cpu: `${Math.floor(millis * 0.6)}m` } };
-      const nodeSelector = { "kubernetes.io/hostname": metadata.name };
-      return pod(name, { nodeSelector, containers: [stays("c", { resources })], ...spec });
-    };
-    await applyText(JSON.stringify(large("unimportant", {})));
-    await phase("unimportant", "Running");
-    await applyText(JSON.stringify(large("critical", { priorityClassName: "system-cluster-critical" })));
-    await phase("critical", "Running");
-    expect(await kubectl("get", "pods", "unimportant", "-n", NS, "--ignore-not-found")).toBe("");
-    expect(await kubectl("events", "-n", NS, "--for", "pod/unimportant")).toContain("Preempted by pod");
-  });
-
-  it("fails at a deadline that was set while it runs", async () => {
-    await phase("deadline", "Running");
-    await kubectl("patch", "pod", "deadline", "-n", NS, "-p", '{"spec":{"activeDeadlineSeconds":1}}');
-    expect((await phase("deadline", "Failed")).status.reason).toBe("DeadlineExceeded");
   });
 
   it("is ready after the initial delay, never with a failing probe, and not restarted while its probes succeed", async () => {

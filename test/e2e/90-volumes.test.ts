@@ -40,6 +40,7 @@ kind: Pod
 metadata: { name: ${name}, namespace: ${NS} }
 spec:
   ${QUICK}
+  ${STAYS}
   securityContext: { fsGroup: 2000 }
   containers:
     - name: c
@@ -154,6 +155,20 @@ describe("volumes", () => {
     await leaveNamespace(NS);
   });
 
+  it("wait for a missing ConfigMap with an event, and start once it exists", async () => {
+    await eventually("the pod reports the reason", async () => {
+      const waiting = await get("pod", "waiter");
+      expect(waiting.status.containerStatuses[0].state.waiting.reason).toBe("ContainerCreating");
+      const events = await kubectl("events", "-n", NS, "--for", "pod/waiter");
+      expect(events).toMatch(
+        /Warning +FailedMount .*MountVolume.SetUp failed for volume "l" : configmap "late" not found/,
+      );
+    });
+    await kubectl("create", "configmap", "late", "-n", NS, "--from-literal=a=b");
+    await ready("waiter");
+    expect(await sh("waiter", "cat /etc/l/a")).toBe("b");
+  });
+
   it("have a default class, and kubectl's columns show which claim is bound to which volume", async () => {
     await ready("writer");
     expect(await kubectl("get", "sc")).toMatch(
@@ -170,9 +185,11 @@ describe("volumes", () => {
         new RegExp(`^${volumeName} +64Mi +RWO +Delete +Bound +${NS}/data +local-path +<unset> `, "m"),
       );
     });
-    const events = await kubectl("events", "-n", NS, "--for", "pvc/data");
-    expect(events).toContain("waiting for first consumer to be created before binding");
-    expect(events).toContain(`Successfully provisioned volume ${volumeName}`);
+    await eventually("the events exist", async () => {
+      const events = await kubectl("events", "-n", NS, "--for", "pvc/data");
+      expect(events).toContain("waiting for first consumer to be created before binding");
+      expect(events).toContain(`Successfully provisioned volume ${volumeName}`);
+    });
   });
 
   it("keep the data of a pod for the next one on the same node", async () => {
@@ -252,18 +269,6 @@ describe("volumes", () => {
     expect(await sh("reader", "stat -Lc %a /etc/k/password; readlink /etc/k/password")).toBe("400\n..data/password\n");
   });
 
-  it("wait for a missing ConfigMap with an event, and start once it exists", async () => {
-    const waiting = await get("pod", "waiter");
-    expect(waiting.status.containerStatuses[0].state.waiting.reason).toBe("ContainerCreating");
-    const events = await kubectl("events", "-n", NS, "--for", "pod/waiter");
-    expect(events).toMatch(
-      /Warning +FailedMount .*MountVolume.SetUp failed for volume "l" : configmap "late" not found/,
-    );
-    await kubectl("create", "configmap", "late", "-n", NS, "--from-literal=a=b");
-    await ready("waiter");
-    expect(await sh("waiter", "cat /etc/l/a")).toBe("b");
-  });
-
   it("with Secrets and data are available again after a power failure of their node", async () => {
     const before = await get("pod", "reader");
     const { nodeName } = before.spec;
@@ -282,7 +287,6 @@ describe("volumes", () => {
   it("are deleted after their release, but not while a pod uses them", async () => {
     const { volumeName } = (await get("pvc", "data")).spec;
     const { path } = (await getJson("pv", volumeName)).spec.local;
-    await eventually("the pod is there", async () => (await tryKubectl(["get", "pod", "third", "-n", NS])).code === 0);
     await kubectl("delete", "pvc", "data", "-n", NS, "--wait=false");
     expect(await kubectl("get", "pvc", "data", "-n", NS)).toMatch(/^data +Terminating /m);
     expect(readdirSync(path)).toContain("file");

@@ -23,8 +23,8 @@ import {
   isReady,
   kubectl,
   leaveNamespace,
+  nodePortResponds,
 } from "./cluster.ts";
-import { fetchText } from "./http.ts";
 import { type Load, expectNoneFailed, startLoad, sumOf } from "./load.ts";
 import { expectThat, must, eventually } from "./process.ts";
 import { type WriteReport, writeStream } from "./write-stream.ts";
@@ -50,8 +50,8 @@ spec:
         - name: web
           image: trireme.local/hello:1
           ports: [{ name: http, containerPort: 8080 }]
-          readinessProbe: { httpGet: { path: /readyz, port: http }, periodSeconds: 1 }
-          livenessProbe: { httpGet: { path: /livez, port: http }, periodSeconds: 1 }
+          readinessProbe: { httpGet: { path: /readyz, port: http }, periodSeconds: 1, timeoutSeconds: 10 }
+          livenessProbe: { httpGet: { path: /livez, port: http }, periodSeconds: 1, timeoutSeconds: 10 }
           resources: { requests: { cpu: 10m, memory: 16Mi } }
 ---
 apiVersion: v1
@@ -172,7 +172,7 @@ describe("kill -9", () => {
       kubectl("rollout", "status", "deployment/web", "-n", NS, "--timeout=60s"),
       kubectl("wait", "pod/client", "-n", NS, "--for=condition=Ready", "--timeout=60s"),
     ]);
-    await eventually("the Service responds", () => fetchText(`http://127.0.0.1:${NODE_PORT}/`));
+    await nodePortResponds(NODE_PORT);
     clusterIP = (await getJson("service", "web", "-n", NS)).spec.clusterIP;
     clientPid = (await containerTask(await getJson("pod", "client", "-n", NS))).pid;
   });
@@ -216,6 +216,5 @@ describe("kill -9", () => {
       expect(written.acknowledged.filter((name) => !kept.has(name))).toEqual([]);
       expectNoneFailed(total, 100);
     },
-    90_000,
   );
 });

@@ -60,10 +60,15 @@ async function write(title: string, body: string): Promise<string> {
   return page.url();
 }
 
-/** Reloads the list until it contains the article. */
-async function reloadUntilSeen(title: string): Promise<void> {
+/** Loads the list, which must contain the article. */
+async function expectListed(title: string): Promise<void> {
   await page.goto(url);
   await page.getByRole("link", { name: title }).waitFor({ timeout: 15_000 });
+}
+
+/** The Service of a database that became ready may still lack it on the backend's node. */
+function reloadUntilSeen(title: string): Promise<void> {
+  return eventually(`"${title}" is listed`, () => expectListed(title));
 }
 
 async function rolledOut(name: string): Promise<void> {
@@ -100,7 +105,7 @@ describe("the example blog", () => {
     expect(url).toMatch(/^http:\/\/127\.0\.0\.1:\d+\/$/);
     browser = await chromium.launch({ executablePath: CHROMIUM, args: FLAGS });
     page = await browser.newPage();
-    page.setDefaultTimeout(15_000);
+    page.setDefaultTimeout(60_000);
     page.on("response", (it) => void (it.status() >= 400 && failures.push(`${it.status()} ${it.url()}`)));
     page.on("requestfailed", (it) => {
       // Leaving a page aborts its requests.
@@ -157,7 +162,7 @@ describe("the example blog", () => {
     const served = new Set<string>();
     let reloads = 0;
     const reload = async (): Promise<void> => {
-      await reloadUntilSeen("Three banks of oars");
+      await expectListed("Three banks of oars");
       served.add(/version \d/.exec((await page.locator("#served", { hasText: "version" }).textContent()) ?? "")![0]);
       reloads += 1;
     };
@@ -218,7 +223,7 @@ describe("the example blog", () => {
     // Each reader sends its next request after a response, so that the machine is busy but not overloaded.
     let reading = true;
     const read = async (): Promise<void> => {
-      while (reading) await fetchText(`${url}api/articles`, 15_000);
+      while (reading) await fetchText(`${url}api/articles`, 60_000);
     };
     const readers = Promise.all(Array.from({ length: READERS }, read));
     const started = performance.now();

@@ -51,7 +51,9 @@ function visit(url: string): Promise<{ readonly title: string | undefined; reado
 
 it("serves both hosts with a certificate of the issuer, and renews it", async () => {
   const [balanced, store, staff] = urls as [string, string, string];
-  expect(await fetchText(balanced)).toContain("<title>Oars and ropes</title>");
+  expect(await eventually("the load balancer responds", () => fetchText(balanced))).toContain(
+    "<title>Oars and ropes</title>",
+  );
   const first = await eventually("the store has a valid certificate", () => visit(store));
   expect(first.title).toBe("Oars and ropes");
   expect((await eventually("the staff's pages have one", () => visit(staff))).title).toBe("Orders");

@@ -63,7 +63,7 @@ describe("the example operator", () => {
     const { conditions, address } = await untilReady(1);
     expect(conditions).toMatchObject([{ type: "Ready", status: "True", message: "1 of 1 replicas are available" }]);
     expect(address).toBe(`http://website-hello.${NS}.svc`);
-    expect(await page()).toContain("Three banks of oars.");
+    expect(await eventually("the Service has an endpoint", page)).toContain("Three banks of oars.");
     expect(await kubectl("get", "websites", "-n", NS)).toMatch(/NAME +READY +REPLICAS +ADDRESS +AGE\nhello +True +1 /);
   });
 
@@ -90,12 +90,13 @@ describe("the example operator", () => {
     const holder = async () => (await getJson("lease", "operator", "-n", OPERATOR)).spec.holderIdentity;
     const leader = await holder();
     await kubectl("delete", "pod", leader, "-n", OPERATOR, "--grace-period=0", "--force");
+    // The process runs on for a moment after the deletion of its pod.
+    await eventually("the leader loses the Lease", async () => expect(await holder()).not.toBe(leader));
     await applyText(website({ ...SPEC, pages: { index: "A new page." } }));
     await eventually("another pod updates the page", async () => {
       const { data } = await getJson("configmap", "website-hello", "-n", NS);
       expectThat(data["index.html"].includes("A new page."), "old page");
     });
-    expect(await holder()).not.toBe(leader);
   });
 
   it("removes everything of a deleted website", async () => {

@@ -2,8 +2,9 @@ import { existsSync, mkdirSync, readFileSync, readdirSync, writeFileSync } from 
 import { join } from "node:path";
 import { parse } from "yaml";
 import { type Any, apiRequest } from "./api-request.ts";
+import { fetchText } from "./http.ts";
 import { objectPaths } from "./object-paths.ts";
-import { type Finished, type RunOptions, expectThat, must, run } from "./process.ts";
+import { type Finished, type RunOptions, eventually, expectThat, must, run } from "./process.ts";
 
 export type { Any };
 
@@ -60,6 +61,31 @@ export async function status(): Promise<ClusterStatus> {
 }
 
 /**
+ * Returns the status once all processes run, and the store and all elections have a leader. `tri status` omits leaders
+ * that do not respond within a second or two.
+ */
+export function settledStatus(): Promise<ClusterStatus> {
+  return eventually("all processes run, and all leaders are known", async () => {
+    const now = await status();
+    expectThat(isRunning(now) && Object.keys(now.elections).length >= 3, JSON.stringify(now));
+    return now;
+  });
+}
+
+function isRunning({ servers, nodes, balancer }: ClusterStatus): boolean {
+  const pids = [balancer.pid, ...[...servers, ...nodes].flatMap((host) => Object.values<number>(host.pids))];
+  // A stopped process has no pid.
+  return pids.every((pid) => pid > 0) && servers.some(({ leader }) => leader);
+}
+
+/** Waits until all nodes and the balancer forward a NodePort. Each applies a new Service independently. */
+export async function nodePortResponds(port: number): Promise<void> {
+  for (const host of [...(await cachedStatus()).nodes.map(({ address }) => address), "127.0.0.1"]) {
+    await eventually(`${host}:${port} responds`, () => fetchText(`http://${host}:${port}/`));
+  }
+}
+
+/**
  * Starts the cluster with its example unless it is already complete, which most test files preserve: this check takes a
  * third of an idempotent `up`. Saves a description of the machine from before the first start.
  */
@@ -75,10 +101,9 @@ export async function ensureCluster(): Promise<ClusterStatus> {
 }
 
 /** Returns whether everything that `up` waits for is ready: processes, APIs, nodes and the example. */
-async function isWhole({ servers, nodes, balancer, kubeconfig: path }: ClusterStatus): Promise<boolean> {
-  const pids = [balancer.pid, ...[...servers, ...nodes].flatMap((host) => Object.values<number>(host.pids))];
-  // A stopped process has no pid.
-  if (pids.some((pid) => !(pid > 0)) || !servers.some(({ leader }) => leader)) return false;
+async function isWhole(now: ClusterStatus): Promise<boolean> {
+  if (!isRunning(now)) return false;
+  const { servers, nodes, kubeconfig: path } = now;
   kubeconfigPath = Promise.resolve(path);
   try {
     const { server, ...identity } = await adminCredentials();

@@ -1,10 +1,10 @@
 import { type ConnectionOptions, connect } from "node:tls";
 
 /**
- * Starts a TLS connection, and returns how it ended within two seconds: `accepted`, `open` (a server that waits) or
+ * Starts a TLS connection, and returns how it ended within `timeoutMs`: `accepted`, `open` (a server that waits) or
  * `rejected: <reason>`. The server's certificate is not verified.
  */
-export function handshake(host: string, port: number, options: ConnectionOptions): Promise<string> {
+export function handshake(host: string, port: number, options: ConnectionOptions, timeoutMs = 30_000): Promise<string> {
   return new Promise((resolve) => {
     const socket = connect({ host, port, rejectUnauthorized: false, ALPNProtocols: ["h2"], ...options });
     const done = (outcome: string): void => {
@@ -15,6 +15,6 @@ export function handshake(host: string, port: number, options: ConnectionOptions
     socket.once("data", () => done("accepted"));
     socket.once("error", (error) => done(`rejected: ${error.message}`));
     socket.once("close", () => done("rejected: closed"));
-    socket.setTimeout(2_000, () => done("open"));
+    socket.setTimeout(timeoutMs, () => done("open"));
   });
 }

@@ -2,7 +2,9 @@ import { Agent, request } from "node:http";
 import { Agent as SecureAgent, request as secureRequest } from "node:https";
 
 /** Time limit of a complete response. */
-const TIMEOUT_MS = 5_000;
+const TIMEOUT_MS = 15_000;
+/** The test app closes idle connections after 5 s. A request that is sent at that moment would fail. */
+const MAX_IDLE_MS = 3_000;
 
 /**
  * Sends one GET without a retry. Rejects unless the complete response is a 200 within `timeoutMs`, including the wait
@@ -33,7 +35,7 @@ export function fetchText(url: string, timeoutMs = TIMEOUT_MS): Promise<string> 
 
 /**
  * Sends GETs over this many reused connections in turn. A connection is reused until a response has `Connection:
- * close`, or the time in its `Keep-Alive` header has passed. HTTP allows a client to repeat a GET when a reused
+ * close`, or it was idle for {@link MAX_IDLE_MS}. HTTP allows a client to repeat a GET when a reused
  * connection closes (RFC 9112, 9.3.1); this client counts it as failed instead.
  */
 export function keptConnections(
@@ -45,9 +47,17 @@ export function keptConnections(
     { length: connections },
     () => new (isSecure ? SecureAgent : Agent)({ keepAlive: true, maxSockets: 1 }),
   );
+  const usedAt = new Map<Agent, number>();
   let turn = 0;
   return {
-    send: (url) => get(url, agents[turn++ % connections]!, timeoutMs),
+    send(url) {
+      const agent = agents[turn++ % connections]!;
+      if (performance.now() - (usedAt.get(agent) ?? 0) > MAX_IDLE_MS) {
+        for (const socket of Object.values(agent.freeSockets).flat()) socket?.destroy();
+      }
+      usedAt.set(agent, performance.now());
+      return get(url, agent, timeoutMs);
+    },
     close: () => agents.forEach((agent) => agent.destroy()),
   };
 }
@@ -67,6 +77,8 @@ export interface LoadReport {
 
 /** Errors beyond this number are only counted. */
 const MAX_FAILED_TIMES = 10_000;
+/** Fewer than the listen backlog of the test app, which the requests that are due after a stall would exceed. */
+const MAX_OPEN = 50;
 
 /**
  * Sends requests at a constant rate without retries until it is stopped. Slow responses do not reduce the rate, so a
@@ -75,7 +87,7 @@ const MAX_FAILED_TIMES = 10_000;
 export function openLoop(
   ratePerSecond: number,
   send: () => Promise<unknown>,
-  maxOpen = Number.POSITIVE_INFINITY,
+  maxOpen = MAX_OPEN,
 ): { readonly soFar: LoadReport; stop(): Promise<LoadReport> } {
   const report: LoadReport = { sent: 0, ok: 0, failed: 0, errors: [], failedSentAt: [], slowestMs: 0 };
   const inFlight = new Set<Promise<void>>();

@@ -14,7 +14,7 @@ export interface Rates {
   readonly kept: number;
   /** Time limit of a complete response in ms; by default the generator's own. */
   readonly timeoutMs?: number;
-  /** Limit for open requests of each kind. A busy machine then gets fewer requests; by default they accumulate. */
+  /** Limit for open requests of each kind. A busy machine then gets fewer requests. */
   readonly maxOpen?: number;
 }
 

@@ -17,6 +17,8 @@ export interface SteadyReport {
 }
 
 const MAX_ERRORS = 10;
+/** Further writes are postponed, so that a restart interrupts no more of them on a slow machine than on a fast one. */
+const MAX_OPEN = 10;
 
 const [kubeconfig = "", rate, prefix] = process.argv.slice(2);
 const perSecond = Number(rate);
@@ -44,7 +46,7 @@ function write(): void {
 
 const timer = setInterval(() => {
   const due = ((performance.now() - start) / 1000) * perSecond;
-  while (number < due) write();
+  while (number < due && underWay.size < MAX_OPEN) write();
 }, 1000 / perSecond);
 
 process.stdin.resume().once("end", () => {

@@ -40,7 +40,7 @@ export interface Comparison {
 }
 
 /** Time limit of a command. All waits in transcripts have shorter timeouts of their own. */
-const COMMAND_TIMEOUT_MS = 45_000;
+const COMMAND_TIMEOUT_MS = 120_000;
 
 /** Runs a transcript in all sessions in parallel, and compares the output. */
 export async function runTranscript(path: string, sessions: readonly Session[]): Promise<Comparison[]> {

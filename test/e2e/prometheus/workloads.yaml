@@ -52,6 +52,7 @@ spec:
     metadata: { labels: { app: once } }
     spec:
       restartPolicy: Never
+      terminationGracePeriodSeconds: 0
       containers: [{ name: c, image: "trireme.local/hello:1", command: [busybox, sleep, "100000"] }]
 ---
 apiVersion: v1
