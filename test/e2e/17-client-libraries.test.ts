@@ -49,7 +49,7 @@ beforeAll(async () => {
 });
 afterAll(() => leaveNamespace(NS));
 
-describe("client libraries", () => {
+describe.concurrent("client libraries", () => {
   it("python3-kubernetes", async () => {
     const env = { KUBECONFIG: await kubeconfig(), PYTHONPATH: await pythonModules("python3-kubernetes") };
     const args = [join(SCRIPTS, "client.py"), NS, IMAGE];

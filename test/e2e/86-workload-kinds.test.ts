@@ -19,7 +19,7 @@ import { expectThat, eventually } from "./process.ts";
 
 const NS = "kinds";
 
-describe("other workload kinds:", () => {
+describe.concurrent("other workload kinds:", () => {
   beforeAll(async () => {
     await ensureCluster();
     await freshNamespace(NS);
@@ -32,7 +32,7 @@ describe("other workload kinds:", () => {
   it("a Job from kubectl create completes, and kubectl wait returns", async () => {
     await kubectl("create", "job", "once", "-n", NS, "--image=trireme.local/hello:1", "--", "busybox", "true");
     await kubectl("wait", "--for=condition=complete", "job/once", "-n", NS, "--timeout=90s");
-    expect(await kubectl("get", "jobs", "-n", NS)).toMatch(
+    expect(await kubectl("get", "jobs", "once", "-n", NS)).toMatch(
       /NAME +STATUS +COMPLETIONS +DURATION +AGE\nonce +Complete +1\/1/,
     );
     const { items } = await getJson("pods", "-n", NS, "-l", "job-name=once");

@@ -1,6 +1,6 @@
 /**
  * Goal: the example shop works as its README describes: both host names have certificates of an ACME issuer, which are renewed.
- * Method: the example's issuer with certificates that expire after half a minute, and a client that trusts only its root.
+ * Method: the example's issuer with certificates that expire after 15 s, and a client that trusts only its root.
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
@@ -23,7 +23,7 @@ let urls: string[];
 
 beforeAll(async () => {
   await ensureCluster();
-  const args = ["--cluster", CLUSTER, "--root", root, "--validity-seconds", "30"];
+  const args = ["--cluster", CLUSTER, "--root", root, "--validity-seconds", "15"];
   issuer = spawn(process.execPath, [join(ROOT, EXAMPLE, "issuer.ts"), ...args], {
     stdio: ["ignore", "ignore", "inherit"],
   });
