@@ -1,6 +1,6 @@
 /**
  * Goal: the example shop works as its README describes: both host names have certificates of an ACME issuer, which are renewed.
- * Method: the example's issuer with certificates that expire after half a minute, and a client that trusts only its root.
+ * Method: the example's issuer with certificates that expire after 15 s, and a client that trusts only its root.
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
@@ -23,7 +23,7 @@ let urls: string[];
 
 beforeAll(async () => {
   await ensureCluster();
-  const args = ["--cluster", CLUSTER, "--root", root, "--validity-seconds", "30"];
+  const args = ["--cluster", CLUSTER, "--root", root, "--validity-seconds", "15"];
   issuer = spawn(process.execPath, [join(ROOT, EXAMPLE, "issuer.ts"), ...args], {
     stdio: ["ignore", "ignore", "inherit"],
   });
@@ -51,7 +51,9 @@ function visit(url: string): Promise<{ readonly title: string | undefined; reado
 
 it("serves both hosts with a certificate of the issuer, and renews it", async () => {
   const [balanced, store, staff] = urls as [string, string, string];
-  expect(await fetchText(balanced)).toContain("<title>Oars and ropes</title>");
+  expect(await eventually("the load balancer responds", () => fetchText(balanced))).toContain(
+    "<title>Oars and ropes</title>",
+  );
   const first = await eventually("the store has a valid certificate", () => visit(store));
   expect(first.title).toBe("Oars and ropes");
   expect((await eventually("the staff's pages have one", () => visit(staff))).title).toBe("Orders");
