@@ -5,7 +5,7 @@ import { join } from "node:path";
 import type { Pod } from "@trireme/api";
 import { ManualClock } from "@trireme/base";
 import { silentLogger } from "@trireme/telemetry";
-import { expect, it } from "vitest";
+import { expect, it, vi } from "vitest";
 import { PolicyEnforcer } from "./enforcer.ts";
 
 const unavailable = {
@@ -46,4 +46,19 @@ it.each([
     .toBe(starts);
   enforcer.stop();
   rmSync(dir, { recursive: true });
+});
+
+it("the deletion of a running pod schedules an update", () => {
+  const clock = new ManualClock(0);
+  const after = vi.spyOn(clock, "after");
+  const pod = { metadata: { name: "p" }, spec: {}, status: { podIP: "192.0.2.99" } };
+  const onChange = (listener: (change: object) => void): void => listener({ type: "deleted", object: pod, old: pod });
+  const informers = {
+    pods: { ...unavailable, onChange },
+    policies: unavailable,
+    namespaces: unavailable,
+    nodes: unavailable,
+  };
+  new PolicyEnforcer({ dir: "/nonexistent", informers: informers as never, clock, log: silentLogger }).start();
+  expect(after).toHaveBeenCalledOnce();
 });

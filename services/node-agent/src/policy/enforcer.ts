@@ -82,8 +82,8 @@ export class PolicyEnforcer implements PolicyGate {
     policies.onChange(() => this.requestUpdate());
     namespaces.onChange(() => this.requestUpdate());
     pods.onChange((change) => this.onPod(change));
-    nodes.onChange(({ object, old }) => {
-      if (old === undefined || isMoved(old, object)) this.requestUpdate();
+    nodes.onChange(({ object, old, type }) => {
+      if (type === "deleted" || old === undefined || isMoved(old, object)) this.requestUpdate();
     });
   }
 
@@ -107,8 +107,8 @@ export class PolicyEnforcer implements PolicyGate {
     throw new TriremeError("ServiceUnavailable", "the NetworkPolicies of the pod are not enforced yet");
   }
 
-  private onPod({ object, old }: Change<Pod>): void {
-    if (old === undefined || !isSamePeer(old, object)) this.requestUpdate();
+  private onPod({ object, old, type }: Change<Pod>): void {
+    if (type === "deleted" || old === undefined || !isSamePeer(old, object)) this.requestUpdate();
   }
 
   private hasSynced(): boolean {
