@@ -36,10 +36,10 @@ export interface CallMetadata {
 
 /** Authenticates calls with the connection's certificate or a bearer token, like REST. */
 export class CallAuthenticator {
-  private readonly parts: Pick<GrpcParts, "authenticator" | "pipeline">;
+  private readonly parts: Pick<GrpcParts, "authenticator" | "pacer" | "pipeline">;
   private readonly listener: Pick<TlsListener, "socketOf">;
 
-  constructor(parts: Pick<GrpcParts, "authenticator" | "pipeline">, listener: Pick<TlsListener, "socketOf">) {
+  constructor(parts: Pick<GrpcParts, "authenticator" | "pacer" | "pipeline">, listener: Pick<TlsListener, "socketOf">) {
     this.parts = parts;
     this.listener = listener;
   }
@@ -50,6 +50,8 @@ export class CallAuthenticator {
     const socket = this.listener.socketOf(call.getPeer());
     if (socket === undefined) throw new TriremeError("Cancelled", "the connection is closed");
     const user = await this.parts.authenticator.userOf(socket, text("authorization"));
+    // grpc-js does not expose the session, which a GOAWAY requires.
+    await this.parts.pacer.start(user, () => socket.destroy());
     if (user === ANONYMOUS) throw unauthenticated();
     const caller = { user, fence: parseFence(text("trireme-fence")), userAgent: text("user-agent") };
     const impersonated = requestedUser((name) => call.metadata.get(name).map(String));

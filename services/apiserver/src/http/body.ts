@@ -6,6 +6,9 @@ import type { User } from "../request/user.ts";
 import { parseYaml } from "../yaml/yaml-thread.ts";
 import { repeatedJsonKeys } from "./json-keys.ts";
 
+/** Larger bodies are parsed and decoded in separate time slices. */
+const LARGE_BODY_BYTES = 32 * 1024;
+
 /** Maximum request body size, as in Kubernetes. */
 export const MAX_BODY_BYTES = 3 * 1024 * 1024;
 
@@ -91,11 +94,10 @@ const PROTOBUF_TYPE = "application/vnd.kubernetes.protobuf";
 export async function parseAnyBody(body: Buffer, contentType: string | undefined, user: User): Promise<ParsedBody> {
   if (body.length === 0) return { value: undefined };
   const type = mediaTypeOf(contentType);
-  if (type === PROTOBUF_TYPE) return { value: decodeProtobuf(body) };
-  const slice = new TimeSlice(systemClock);
-  const parsed = await parseText(body.toString(), type, user);
-  // Yield to other requests before decoding a large body.
-  await slice.pause();
+  const slice = body.length > LARGE_BODY_BYTES ? new TimeSlice(systemClock, user) : undefined;
+  await slice?.next();
+  const parsed = type === PROTOBUF_TYPE ? { value: decodeProtobuf(body) } : await parseText(body.toString(), type, user);
+  await slice?.next();
   return parsed;
 }
 

@@ -1,10 +1,11 @@
 /**
- * Goal: HTTP/2 floods that cost the sender nothing close the connection. Method: frames written by hand (RFC 9113, section 4.1).
- * Node has the limits; this test detects a release without them.
+ * Goal: floods that cost the sender nothing close the connection. Method: frames written by hand (RFC 9113, section 4.1).
+ * Node has the limits for frames; this test detects a release without them.
  */
 import { once } from "node:events";
+import { connect as connectHttp2, constants } from "node:http2";
 import { connect } from "node:tls";
-import { afterAll, beforeAll, it } from "vitest";
+import { afterAll, beforeAll, expect, it } from "vitest";
 import { type ServerFixture, startServer } from "../server-fixture.ts";
 
 let server: ServerFixture;
@@ -65,4 +66,25 @@ it.each(Object.keys(FLOODS))("a flood of %s ends its connection", async (name) =
     await new Promise((resolve) => setImmediate(resolve));
   }
   await closed;
+});
+
+it("a flood of pipelined HTTP/1.1 requests ends its connection", async () => {
+  const socket = connect({ host: "127.0.0.1", port: server.ports.rest, rejectUnauthorized: false });
+  let received = "";
+  socket.on("error", () => undefined).on("data", (chunk) => (received += String(chunk)));
+  socket.write("GET /livez HTTP/1.1\r\nHost: x\r\n\r\n".repeat(BATCH));
+  await new Promise((resolve) => socket.once("close", resolve));
+  expect(received.split("200 OK").length).toBeLessThan(BATCH);
+});
+
+it("a burst of requests on many connections is refused in part, and clients may retry them", async () => {
+  const url = `https://127.0.0.1:${server.ports.rest}`;
+  const sessions = Array.from({ length: 4 }, () => connectHttp2(url, { rejectUnauthorized: false }));
+  await Promise.all(sessions.map((session) => once(session, "remoteSettings")));
+  const streams = sessions.flatMap((session) => Array.from({ length: 200 }, () => session.request({ ":path": "/livez" })));
+  for (const stream of streams) stream.on("error", () => undefined).resume();
+  await Promise.all(streams.map((stream) => new Promise((resolve) => stream.once("close", resolve))));
+  for (const session of sessions) session.destroy();
+  const { NGHTTP2_NO_ERROR, NGHTTP2_REFUSED_STREAM } = constants;
+  expect(new Set(streams.map(({ rstCode }) => rstCode))).toEqual(new Set([NGHTTP2_NO_ERROR, NGHTTP2_REFUSED_STREAM]));
 });

@@ -54,16 +54,17 @@ export class OpenConnections {
     if (this.isDraining) session.close();
   }
 
-  /** Counts a request until it closes. */
-  use(socket: TLSSocket, request: Closing): void {
+  /** Counts a request until it closes. Returns the number of requests in flight on its connection. */
+  use(socket: TLSSocket, request: Closing): number {
     const connection = this.open.get(connectionKey(socket));
-    if (connection === undefined) return;
+    if (connection === undefined) return 0;
     connection.requests += 1;
     request.once("close", () => {
       connection.requests -= 1;
       connection.idleSince = this.clock.monotonic();
       if (this.isDraining && connection.requests === 0) end(connection);
     });
+    return connection.requests;
   }
 
   /** Closes connections without requests, now or when their last request ends. HTTP/2 clients receive a GOAWAY. */

@@ -40,6 +40,9 @@ const MAX_UNAUTHENTICATED_BODY_BYTES = 64 * 1024;
 /** Maximum number of concurrent unauthenticated bodies. At the limit, the address with the most bodies loses its oldest one. */
 const MAX_UNAUTHENTICATED_BODIES = 64;
 
+/** The reason of every request's signal. The default would capture a stack trace per request. */
+const CLOSED = new DOMException("the response is closed", "AbortError");
+
 export interface RequestHandlerParts {
   readonly authenticator: Authenticator;
   readonly pipeline: RequestPipeline;
@@ -66,17 +69,24 @@ export class RequestHandler {
 
   /** Never rejects. */
   async handle(request: Request, response: Response, upgrade?: Upgrade): Promise<void> {
-    const { clock, metrics } = this.parts;
+    const { clock, metrics, pacer } = this.parts;
     const started = clock.monotonic();
     const closed = new AbortController();
-    response.on("close", () => closed.abort());
-    response.on("error", () => closed.abort());
+    response.on("close", () => closed.abort(CLOSED));
+    response.on("error", () => closed.abort(CLOSED));
     const resources = new RequestResources(clock, () => this.fail(request, response, timedOut(), closed.signal));
     resources.limitTime(UNAUTHENTICATED_TIMEOUT_MS);
     const labels: { current: RequestLabels } = { current: { ...NO_RESOURCE, verb: request.method ?? "" } };
     try {
       const exchange = await this.authenticate(request, response, closed.signal, resources, upgrade);
       const route = this.parts.routes.find(exchange.method, exchange.path);
+      if ("stream" in request) {
+        // After a GOAWAY, open streams continue, and further ones are refused unparsed. Clients retry these (RFC 9113, 8.7).
+        await pacer.start(exchange.caller.user, () => request.stream.session?.close());
+      } else if (route?.authorize !== "public") {
+        await pacer.turn(exchange.caller.user);
+      }
+      closed.signal.throwIfAborted();
       if (route?.authorize === "public") await this.servePublic(route, exchange);
       else await this.serveAuthenticated(route, exchange, resources, labels);
     } catch (thrown) {
@@ -162,9 +172,7 @@ export class RequestHandler {
     const { limits, pacer, pipeline } = this.parts;
     const { user } = received.caller;
     if (user === ANONYMOUS) throw unauthenticated();
-    const turn = (): Promise<void> | undefined => pacer.turn(user);
-    paceWrites(received.response, turn);
-    await turn();
+    paceWrites(received.response, () => pacer.turn(user));
     const impersonated = requestedUser(headersOf(received.request));
     const exchange =
       impersonated === undefined

@@ -25,6 +25,9 @@ const TCP_KEEPALIVE_MS = 30_000;
 /** Concurrent requests per HTTP/2 connection, as in Kubernetes. */
 const MAX_STREAMS_PER_CONNECTION = 250;
 
+/** Concurrent requests per HTTP/1.1 connection. Kubernetes clients do not pipeline. */
+const MAX_PIPELINED = 16;
+
 /** `upgrade` is set if the client requests another protocol. */
 type Handler = (request: Request, response: Response, upgrade?: Upgrade) => Promise<void>;
 
@@ -66,7 +69,10 @@ export class HttpsServer {
     this.connections = new OpenConnections(guard, KEEP_ALIVE_MS, systemClock);
     this.server = createSecureServer(options, (request, response) => {
       if (this.isClosing && "shouldKeepAlive" in response) response.shouldKeepAlive = false;
-      if (request.httpVersionMajor === 1) this.connections.use(request.socket as TLSSocket, response);
+      if (request.httpVersionMajor === 1) {
+        const socket = request.socket as TLSSocket;
+        if (socket.destroyed || this.connections.use(socket, response) > MAX_PIPELINED) return void socket.destroy();
+      }
       answer(request, response);
     });
     this.server.on("upgrade", (request: IncomingMessage, socket: TLSSocket, head: Buffer) => {

@@ -72,7 +72,7 @@ export class Registry {
   }
 
   async create(caller: Caller, target: Target, body: unknown, options: WriteOptions): Promise<Written> {
-    const slice = new TimeSlice(this.clock);
+    const slice = new TimeSlice(this.clock, caller.user);
     const { object: incoming, warnings } = readBody(target, body, options);
     await slice.pause();
     const { resource, served } = target;

@@ -47,7 +47,7 @@ export function contextOf(
     calls: new ExternalResults(clock),
     newUid: randomUUID(),
     nowMs: clock.now(),
-    slice: new TimeSlice(clock),
+    slice: new TimeSlice(clock, caller.user),
   };
 }
 

@@ -1,3 +1,4 @@
+import { levelOf } from "./in-flight-limits.ts";
 import { type User, flowOf } from "./user.ts";
 
 /**
@@ -7,16 +8,35 @@ import { type User, flowOf } from "./user.ts";
 const STEPS_PER_TURN = 16;
 
 /**
+ * Requests of a user that wait for their first step. One HTTP/2 connection cannot exceed it. Parsing and authentication precede
+ * the first step, and take seconds for 10,000 requests that arrive together.
+ */
+const MAX_STARTING = 250;
+
+/**
  * Shares the event loop fairly among users. Hundreds of requests in one packet, or thousands of watches with pending events,
  * would otherwise block it for seconds. Steps beyond a user's share wait for the next turn in FIFO order.
  */
 export class RequestPacer {
   private readonly taken = new Map<string, number>();
   private readonly waiting = new Map<string, (() => void)[]>();
+  private readonly starting = new Map<string, number>();
   private readonly nextTurn: (run: () => void) => void;
 
   constructor(nextTurn: (run: () => void) => void = setImmediate) {
     this.nextTurn = nextTurn;
+  }
+
+  /**
+   * Like {@link turn}, for the first step of a request. Calls `shed` if too many requests of the user wait for theirs; it must stop
+   * further requests on that connection. Administrators are exempt.
+   */
+  start(user: User, shed: () => void): Promise<void> | undefined {
+    const turn = this.turn(user);
+    if (turn === undefined || levelOf(user) === "system") return turn;
+    const flow = flowOf(user);
+    if (this.countStarting(flow, 1) > MAX_STARTING) shed();
+    return turn.then(() => void this.countStarting(flow, -1));
   }
 
   /** Resolves when a request of the user may take its next step. Returns undefined if it need not wait. */
@@ -33,6 +53,13 @@ export class RequestPacer {
       if (queue === undefined) this.waiting.set(flow, [resolve]);
       else queue.push(resolve);
     });
+  }
+
+  private countStarting(flow: string, change: number): number {
+    const count = (this.starting.get(flow) ?? 0) + change;
+    if (count === 0) this.starting.delete(flow);
+    else this.starting.set(flow, count);
+    return count;
   }
 
   private begin(): void {

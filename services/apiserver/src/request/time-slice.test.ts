@@ -1,5 +1,6 @@
+import { setImmediate } from "node:timers/promises";
 import { CONFIGMAPS, type Resource } from "@trireme/api";
-import { type Clock, systemClock } from "@trireme/base";
+import { type Clock, ManualClock, systemClock } from "@trireme/base";
 import { expect, it } from "vitest";
 import { ADMIN, startPipeline } from "../fixture.ts";
 import { TimeSlice } from "./time-slice.ts";
@@ -21,7 +22,7 @@ class SteppingClock implements Clock {
 
 it("leaves as much time to others as a slice has taken", async () => {
   const clock = new SteppingClock();
-  const slice = new TimeSlice(clock);
+  const slice = new TimeSlice(clock, { ...ADMIN.user, name: "alone" });
   clock.step = 19;
   expect(slice.pause()).toBeUndefined();
   await slice.pause();
@@ -31,6 +32,23 @@ it("leaves as much time to others as a slice has taken", async () => {
   slice.restart();
   expect(slice.pause()).toBeUndefined();
   expect(clock.timers).toEqual([38, 200]);
+});
+
+it("runs one slice of a user at a time, independently of other users", async () => {
+  const clock = new ManualClock();
+  const resumed: string[] = [];
+  for (const name of ["tenant", "tenant", "tenant", "other"]) {
+    void new TimeSlice(clock, { ...ADMIN.user, name }).next(30).then(() => resumed.push(name));
+  }
+  const advance = async (ms: number): Promise<string[]> => {
+    clock.advance(ms);
+    await setImmediate();
+    return resumed.splice(0);
+  };
+  expect(await advance(29)).toEqual([]);
+  expect(await advance(1)).toEqual(["tenant", "other"]);
+  expect(await advance(1)).toEqual(["tenant"]);
+  expect(await advance(1)).toEqual(["tenant"]);
 });
 
 it("interrupts each kind of write", async () => {

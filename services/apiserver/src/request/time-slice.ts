@@ -1,4 +1,5 @@
 import type { Clock } from "@trireme/base";
+import { type User, flowOf } from "./user.ts";
 
 /** Maximum time that one request runs before yielding. Typical requests take far less. */
 const SLICE_MS = 20;
@@ -9,13 +10,24 @@ const SLICE_MS = 20;
  */
 const MAX_REST_MS = 200;
 
-/** Splits work on a large object into time slices, and pauses for an equal time between them. */
+/** A user with several large requests at once gets a fifth of the event loop instead of half. */
+const CONCURRENT_REST_FACTOR = 4;
+
+/** Paused computations by flow. The queues belong to the process, like the event loop that they share. */
+const queues = new Map<string, (() => void)[]>();
+
+/**
+ * Splits work on a large object into time slices. The slices of all requests of a user run one at a time, with a pause
+ * after each, so that concurrent requests do not increase the user's share of the event loop.
+ */
 export class TimeSlice {
   private readonly clock: Clock;
+  private readonly user: User;
   private started: number;
 
-  constructor(clock: Clock) {
+  constructor(clock: Clock, user: User) {
     this.clock = clock;
+    this.user = user;
     this.started = clock.monotonic();
   }
 
@@ -27,12 +39,31 @@ export class TimeSlice {
   /** Called between the steps of a computation. Returns undefined until the slice is used up. */
   pause(): Promise<void> | undefined {
     const elapsed = this.clock.monotonic() - this.started;
-    if (elapsed < SLICE_MS) return undefined;
-    return new Promise((resolve) => {
-      this.clock.after(Math.min(elapsed, MAX_REST_MS), () => {
-        this.restart();
-        resolve();
-      });
+    return elapsed < SLICE_MS ? undefined : this.next(elapsed);
+  }
+
+  /** Waits for the user's next slice. `usedMs` is the length of the current one. */
+  async next(usedMs = 0): Promise<void> {
+    const flow = flowOf(this.user);
+    if (!queues.has(flow)) {
+      queues.set(flow, []);
+      this.resumeAfter(flow, usedMs);
+    }
+    await new Promise<void>((resolve) => queues.get(flow)!.push(resolve));
+    this.restart();
+  }
+
+  private resumeAfter(flow: string, usedMs: number): void {
+    const { clock } = this;
+    const queue = queues.get(flow)!;
+    const restMs = Math.min(usedMs, MAX_REST_MS) * (queue.length > 1 ? CONCURRENT_REST_FACTOR : 1);
+    clock.after(restMs, () => {
+      const resume = queue.shift();
+      if (resume === undefined) return void queues.delete(flow);
+      const started = clock.monotonic();
+      resume();
+      // A tick that a microtask schedules runs after all microtasks, and thus at the end of the slice.
+      queueMicrotask(() => process.nextTick(() => this.resumeAfter(flow, clock.monotonic() - started)));
     });
   }
 }
