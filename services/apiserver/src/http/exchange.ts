@@ -1,5 +1,5 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
-import type { Http2ServerRequest, Http2ServerResponse } from "node:http2";
+import { type Http2ServerRequest, Http2ServerResponse } from "node:http2";
 import { Readable, type Writable } from "node:stream";
 import type { TLSSocket } from "node:tls";
 import { createGzip } from "node:zlib";
@@ -218,7 +218,9 @@ function* slicesOf(pieces: Iterable<Buffer>): Generator<Buffer> {
  * reads nothing for `stallMs`.
  */
 export function write(stream: Writable, bytes: Buffer | string, stallMs = STALL_TIMEOUT_MS): Promise<void> {
-  if (stream.destroyed || stream.writableEnded) return Promise.reject(clientDisconnected());
+  // An HTTP/2 response has no `destroyed`, and emits no further event once it is closed.
+  const { destroyed } = stream instanceof Http2ServerResponse ? stream.stream : stream;
+  if (destroyed || stream.writableEnded) return Promise.reject(clientDisconnected());
   if (stream.write(bytes)) return Promise.resolve();
   return new Promise((resolve, reject) => {
     const settle = (isClosed: boolean): void => {

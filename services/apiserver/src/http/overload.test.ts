@@ -2,6 +2,7 @@
  * Attacks on a server by a tenant's ServiceAccount and by unauthenticated clients. Requests of an administrator must succeed
  * meanwhile.
  */
+import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { createServer as createHttpServer } from "node:http";
 import { constants, connect as connectHttp2 } from "node:http2";
@@ -55,6 +56,15 @@ function send(
   });
 }
 
+/** Waits until the server has released all seats. */
+async function noSeatsTaken(): Promise<void> {
+  const counts = async (): Promise<Set<string>> => {
+    const { body } = await send("GET", "/metrics", undefined, { port: server.ports.metrics });
+    return new Set(body.match(/(?<=^apiserver_(?:current_inflight|longrunning)_requests\S* )\d+$/gm));
+  };
+  await expect.poll(counts).toEqual(new Set(["0"]));
+}
+
 const begin = (attack: Attack): Attack => {
   attacks.push(attack);
   return attack;
@@ -74,8 +84,9 @@ beforeAll(async () => {
   const { token } = (JSON.parse(body) as { status: { token: string } }).status;
   tenant = { host: HOST, port: server.ports.rest, ca, token };
 });
-afterEach(() => {
+afterEach(async () => {
   for (const attack of attacks.splice(0)) attack.stop();
+  await noSeatsTaken();
 });
 afterAll(() => server.stop());
 
@@ -103,6 +114,15 @@ describe("one ServiceAccount", () => {
     const used = process.memoryUsage();
     // 100 lists of 4.5 MB, each with one slice in memory.
     expect(used.external + used.arrayBuffers - before.external - before.arrayBuffers).toBeLessThan(200e6);
+  });
+
+  it.each(["", "?watch=true&labelSelector=none"])("holds no seats after it cancelled requests%s", async (query) => {
+    const session = connectHttp2(`https://${HOST}:${server.ports.rest}`, { ca });
+    const headers = { ":path": MAPS + query, authorization: `Bearer ${tenant.token}` };
+    const streams = Array.from({ length: 90 }, () => session.request(headers).on("error", () => undefined));
+    await once(streams[0]!, "response");
+    session.destroy();
+    await noSeatsTaken();
   });
 
   it("gets 429 with Retry-After", async () => {

@@ -31,6 +31,8 @@ export async function streamWatch(
   const onGone = (): void => session.close();
   signal.addEventListener("abort", onGone, { once: true });
   try {
+    // The client may have disconnected while the session was opened.
+    signal.throwIfAborted();
     const encode = encoderFor(of, format, query, now);
     const request = exchange.request as IncomingMessage;
     if (upgrade !== undefined && wantsWebSocket(request)) {

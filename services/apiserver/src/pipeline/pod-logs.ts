@@ -23,6 +23,7 @@ export class PodLogs {
     const nodeName = pod.spec?.nodeName ?? "";
     if (nodeName === "") throw waiting(pod, container, "the pod has not been assigned to a node yet");
     const client = await this.agents.of(nodeName);
+    signal.throwIfAborted();
     const call = client.logs(request);
     signal.addEventListener("abort", () => call.cancel(), { once: true });
     const pieces = call[Symbol.asyncIterator]() as AsyncIterator<{ data: Buffer }>;
