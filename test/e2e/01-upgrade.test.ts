@@ -6,7 +6,17 @@
 import { mkdtempSync, readFileSync, readdirSync, rmSync, utimesSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { CONFIGMAPS, type ConfigMap, PODS, type Pod, SECRETS, type Secret } from "@trireme/api";
+import {
+  CONFIGMAPS,
+  type ConfigMap,
+  NODES,
+  type Node,
+  PODS,
+  type Pod,
+  SECRETS,
+  type Secret,
+  isAgentRestarting,
+} from "@trireme/api";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { CLUSTER, HELLO, ROOT } from "./cluster.ts";
 import { type FollowingClient, followingClient } from "./following-client.ts";
@@ -18,6 +28,8 @@ import { eventually, must } from "./process.ts";
 const FIRST_RELEASE = "1a43320";
 const NAME = `${CLUSTER.slice(0, 14)}-old`;
 const WRITES_PER_SECOND = 50;
+/** Each restart of the three stores and the three apiservers may interrupt the ten open writes of the writer. */
+const MAX_INTERRUPTED = 6 * 10;
 
 let checkout = "";
 /** A kubeconfig for the first server itself: the client then finds the others, whose ports are not the load balancer's. */
@@ -96,7 +108,9 @@ async function upgradeUnderLoad(round: string): Promise<void> {
   expect(report.sent).toBeGreaterThan(1000);
   expect(await containers()).toEqual(before);
   expect(written.errors.filter((message) => !UNKNOWN_OUTCOME.test(message))).toEqual([]);
-  expect(written.failed).toBeLessThan(written.acknowledged.length / 50);
+  expect(written.failed).toBeLessThanOrEqual(MAX_INTERRUPTED);
+  const nodes = await following!.client.resource<Node>(NODES).list();
+  expect(nodes.items.filter(isAgentRestarting)).toEqual([]);
 }
 
 it("upgrades a cluster of the first release without a lost write, a failed request or a restarted container", async () => {

@@ -68,7 +68,7 @@ export {
   wildcardOf,
 } from "./ingress/text.ts";
 export { indexRanges } from "./index-ranges.ts";
-export { NODE_SHUTTING_DOWN, isShuttingDown } from "./node-shutdown.ts";
+export { AGENT_RESTARTING, NODE_SHUTTING_DOWN, isAgentRestarting, isShuttingDown } from "./node-shutdown.ts";
 export { isPodTerminal } from "./pod-phase.ts";
 export * from "./priority.ts";
 export { accessValues } from "./rules/access-checks.ts";

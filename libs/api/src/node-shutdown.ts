@@ -7,3 +7,10 @@ export function isShuttingDown({ status }: Node): boolean {
   const ready = status?.conditions?.find(({ type }) => type === "Ready");
   return ready?.status === "False" && ready.message === NODE_SHUTTING_DOWN;
 }
+
+/** Annotation of a Node whose agent is about to be restarted. The new agent removes it when it registers. */
+export const AGENT_RESTARTING = "trireme.dev/agent-restarting";
+
+export function isAgentRestarting({ metadata }: Node): boolean {
+  return metadata.annotations?.[AGENT_RESTARTING] !== undefined;
+}

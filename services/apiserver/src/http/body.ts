@@ -96,7 +96,8 @@ export async function parseAnyBody(body: Buffer, contentType: string | undefined
   const type = mediaTypeOf(contentType);
   const slice = body.length > LARGE_BODY_BYTES ? new TimeSlice(systemClock, user) : undefined;
   await slice?.next();
-  const parsed = type === PROTOBUF_TYPE ? { value: decodeProtobuf(body) } : await parseText(body.toString(), type, user);
+  const parsed =
+    type === PROTOBUF_TYPE ? { value: decodeProtobuf(body) } : await parseText(body.toString(), type, user);
   await slice?.next();
   return parsed;
 }

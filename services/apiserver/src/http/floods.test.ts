@@ -81,7 +81,9 @@ it("a burst of requests on many connections is refused in part, and clients may 
   const url = `https://127.0.0.1:${server.ports.rest}`;
   const sessions = Array.from({ length: 4 }, () => connectHttp2(url, { rejectUnauthorized: false }));
   await Promise.all(sessions.map((session) => once(session, "remoteSettings")));
-  const streams = sessions.flatMap((session) => Array.from({ length: 200 }, () => session.request({ ":path": "/livez" })));
+  const streams = sessions.flatMap((session) =>
+    Array.from({ length: 200 }, () => session.request({ ":path": "/livez" })),
+  );
   for (const stream of streams) stream.on("error", () => undefined).resume();
   await Promise.all(streams.map((stream) => new Promise((resolve) => stream.once("close", resolve))));
   for (const session of sessions) session.destroy();

@@ -1,7 +1,8 @@
-import { type Machine, type SupervisorSpec, readSupervisorSpec, restartOutdated, waitReady } from "@trireme/machine";
+import { type SupervisorSpec, restartOutdated, waitReady } from "@trireme/machine";
 import { readFileSync } from "node:fs";
 import { TriremeError } from "@trireme/base";
 import { findPrograms } from "../machine/programs.ts";
+import { upgradeHost } from "../machine/upgrade-host.ts";
 import type { Progress } from "../progress.ts";
 import type { ClusterPlan } from "./cluster-plan.ts";
 import { createIdentities, rejectLegacy } from "./identities.ts";
@@ -37,10 +38,4 @@ export async function upgrade(plan: ClusterPlan, progress: Progress): Promise<vo
     const supervisors = children.filter(({ name }) => name !== "balancer");
     await restartOutdated({ name: "keeper", children: supervisors }, async () => undefined);
   });
-}
-
-/** Restarts the outdated processes of one host whose supervisor has the new spec, waiting for readiness after each. */
-export async function upgradeHost(host: Machine): Promise<readonly string[]> {
-  await waitReady(host);
-  return restartOutdated(readSupervisorSpec(host), () => waitReady(host));
 }

@@ -1,4 +1,14 @@
-import { type Lease, NODES, type Node, PODS, type Pod, type Taint, isNodeReady, splitKey } from "@trireme/api";
+import {
+  type Lease,
+  NODES,
+  type Node,
+  PODS,
+  type Pod,
+  type Taint,
+  isAgentRestarting,
+  isNodeReady,
+  splitKey,
+} from "@trireme/api";
 import { errorFrom, hasCode } from "@trireme/base";
 import { ALL, type Bus, heartbeatCodec, nodeOfSubject } from "@trireme/bus";
 import type { Informer } from "@trireme/controller";
@@ -71,8 +81,9 @@ export class NodeController implements ReconcilerSpec {
       }),
       this.context.caches.nodes.onChange(({ type, object }) => {
         const { name } = object.metadata;
-        if (type === "deleted") this.health.forget(name);
-        else this.health.status(name, statusTime(object), now());
+        if (type === "deleted") return this.health.forget(name);
+        this.health.status(name, statusTime(object), now());
+        this.health.restarting(name, isAgentRestarting(object), now());
       }),
     ];
     return () => stops.forEach((stop) => stop?.());

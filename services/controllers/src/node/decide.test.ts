@@ -204,6 +204,16 @@ describe("NodeHealth", () => {
     expect(health.msUntilLost("a", 100_000)).toBe(HEARTBEAT_GRACE_MS);
   });
 
+  it("uses the grace period of Leases during a planned restart of the agent", () => {
+    const health = three();
+    health.restarting("c", true, 0);
+    for (const name of ["a", "b"]) health.heartbeat(name, 12_000);
+    expect(health.msUntilLost("c", 12_000)).toBe(LEASE_GRACE_MS - 12_000);
+    health.restarting("c", false, 12_000);
+    health.heartbeat("c", 12_000);
+    expect(health.msUntilLost("c", 12_000)).toBe(HEARTBEAT_GRACE_MS);
+  });
+
   it("counts any changed timestamp in the status as an update of the node", () => {
     const health = new NodeHealth();
     health.status("a", "2001-01-01T00:00:00Z", 0);

@@ -15,6 +15,7 @@ interface NodeEntry {
   apiMs: number;
   renewTime: string | undefined;
   statusTime: string | undefined;
+  isRestarting: boolean;
 }
 
 /**
@@ -52,6 +53,14 @@ export class NodeHealth {
     entry.apiMs = now;
   }
 
+  /** Records whether a planned restart of the agent is in progress. Missing heartbeats do not count during it. */
+  restarting(node: string, isRestarting: boolean, now: number): void {
+    const entry = this.entry(node, now);
+    if (entry.isRestarting === isRestarting) return;
+    entry.isRestarting = isRestarting;
+    entry.apiMs = now;
+  }
+
   forget(node: string): void {
     this.nodes.delete(node);
   }
@@ -80,7 +89,7 @@ export class NodeHealth {
     const last = Math.max(apiMs, beatMs ?? 0);
     // A node that still reaches the API after its last heartbeat has only lost the bus.
     const byBus = beatMs !== undefined && apiMs <= beatMs + BUS_SILENCE_MS && !this.isBusFaulty(now);
-    return last + (byBus ? HEARTBEAT_GRACE_MS : LEASE_GRACE_MS) - now;
+    return last + (byBus && !entry.isRestarting ? HEARTBEAT_GRACE_MS : LEASE_GRACE_MS) - now;
   }
 
   /**
@@ -96,7 +105,7 @@ export class NodeHealth {
   private entry(node: string, now: number): NodeEntry {
     let entry = this.nodes.get(node);
     if (entry === undefined) {
-      entry = { beatMs: undefined, apiMs: now, renewTime: undefined, statusTime: undefined };
+      entry = { beatMs: undefined, apiMs: now, renewTime: undefined, statusTime: undefined, isRestarting: false };
       this.nodes.set(node, entry);
     }
     return entry;

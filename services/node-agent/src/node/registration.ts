@@ -1,4 +1,12 @@
-import { LEASES, type Lease, NODES, type Node, formatMicroTime } from "@trireme/api";
+import {
+  AGENT_RESTARTING,
+  LEASES,
+  type Lease,
+  NODES,
+  type Node,
+  formatMicroTime,
+  isAgentRestarting,
+} from "@trireme/api";
 import { type Clock, errorFrom, hasCode } from "@trireme/base";
 import type { Bus } from "@trireme/bus";
 import type { ApiClient, ResourceClient } from "@trireme/client";
@@ -108,10 +116,11 @@ export class Registration {
       if (!hasCode(error, "AlreadyExists") && !hasCode(error, "Unknown")) throw error;
       const existing = await this.nodes.get(machine.name);
       const [labels, annotations] = [labelsOf(machine), annotationsOf(machine)];
-      if (contains(existing.metadata.labels, labels) && contains(existing.metadata.annotations, annotations)) {
-        return existing;
-      }
-      return this.nodes.patch(machine.name, { type: "merge", body: { metadata: { labels, annotations } } });
+      const isCurrent =
+        contains(existing.metadata.labels, labels) && contains(existing.metadata.annotations, annotations);
+      if (isCurrent && !isAgentRestarting(existing)) return existing;
+      const metadata = { labels, annotations: { ...annotations, [AGENT_RESTARTING]: null } };
+      return this.nodes.patch(machine.name, { type: "merge", body: { metadata } });
     }
   }
 

@@ -70,7 +70,7 @@ describe("payloadOf", () => {
         () => "",
       );
     expect(payload(100)).toHaveLength(100);
-    expect(() => inLinearTime(() => payload(20_000))).toThrow('the files of volume "v" have more than 33554432 bytes');
+    expect(() => inLinearTime(() => payload(20_000))).toThrow('volume "v" exceeds the limit of 33554432 bytes');
   });
 
   it("supports projected volumes", () => {

@@ -69,7 +69,7 @@ export function payloadOf(
     if (bytes > MAX_PAYLOAD_BYTES) {
       throw new TriremeError(
         "Invalid",
-        `the files of volume "${volume.name}" have more than ${MAX_PAYLOAD_BYTES} bytes`,
+        `total size of the files in volume "${volume.name}" exceeds the limit of ${MAX_PAYLOAD_BYTES} bytes`,
       );
     }
     files.push(file);
