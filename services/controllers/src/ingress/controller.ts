@@ -21,7 +21,14 @@ import { type ControllerContext, type Outcome, type ReconcilerSpec, combineSubsc
 import { withKind } from "../ownership.ts";
 import { ignoring } from "../parallel.ts";
 import { ServiceEndpoints } from "../service-endpoints.ts";
-import { INGRESS_SLICE, ingressService, ingressSlice, staleIngresses } from "./decide.ts";
+import {
+  BACKEND_WAIT_MS,
+  INGRESS_SLICE,
+  awaitsBackend,
+  ingressService,
+  ingressSlice,
+  staleIngresses,
+} from "./decide.ts";
 
 /** All Ingresses are reconciled together, since they share hosts and one Service. */
 const KEY = "all";
@@ -71,21 +78,27 @@ export class IngressController implements ReconcilerSpec {
   }
 
   async reconcile(): Promise<Outcome | void> {
-    const { caches, client } = this.context;
+    const { caches, client, clock } = this.context;
     const { namespace, name } = INGRESS_SERVICE;
     const managed = managedIngresses(this.informers.ingresses.list(), this.informers.ingressClasses.list());
     const service = caches.services.get(namespace, name);
-    const plan = planIngresses(managed, (inNamespace, of) => caches.services.get(inNamespace, of));
+    const serviceOf = (inNamespace: string, of: string) => caches.services.get(inNamespace, of);
+    const plan = planIngresses(managed, serviceOf);
     this.report([...plan.problems, ...this.missingClasses(), ...this.unusableSecrets(managed, plan)]);
-    for (const ingress of staleIngresses(managed, service)) {
+    const published = managed.filter((ingress) => !awaitsBackend(ingress, serviceOf, clock.now()));
+    for (const ingress of staleIngresses(published, service)) {
       const api = client.resource<Ingress>(INGRESSES, ingress.metadata.namespace);
       await ignoring("NotFound", api.updateStatus(withKind(INGRESSES, ingress)));
     }
     if (managed.length > 0) {
       if (service !== undefined) await this.publishAccount(service);
-      return this.endpoints.reconcile(keyOf(ingressService()), ingressService(), INGRESS_SLICE, (created, present) =>
-        ingressSlice(created, caches.nodes.list(), present),
+      const outcome = await this.endpoints.reconcile(
+        keyOf(ingressService()),
+        ingressService(),
+        INGRESS_SLICE,
+        (created, present) => ingressSlice(created, caches.nodes.list(), present),
       );
+      return outcome ?? (published.length < managed.length ? { requeueAfterMs: BACKEND_WAIT_MS } : undefined);
     }
     // Frees the ports for other Services.
     if (service !== undefined) await ignoring("NotFound", client.resource<Service>(SERVICES, namespace).delete(name));

@@ -1,6 +1,6 @@
 import type { Ingress, Node, Service } from "@trireme/api";
 import { expect, it } from "vitest";
-import { ingressService, ingressSlice, staleIngresses } from "./decide.ts";
+import { BACKEND_WAIT_MS, awaitsBackend, ingressService, ingressSlice, staleIngresses } from "./decide.ts";
 
 const node = (name: string, address: string, status: string): Node => ({
   metadata: { name },
@@ -26,4 +26,12 @@ it("Ingresses have the addresses of the Service", () => {
   const stale = staleIngresses([current, other], withAddresses<Service>("192.0.2.21"));
   expect(stale.map(({ metadata, status }) => [metadata.name, status])).toEqual([["192.0.2.22", current.status]]);
   expect(staleIngresses([current], undefined)[0]?.status).toEqual({ loadBalancer: { ingress: [] } });
+});
+
+it("a new Ingress waits a limited time for its first backend", () => {
+  const metadata = { name: "a", creationTimestamp: "1970-01-01T00:00:00Z" };
+  const ingress = { metadata, spec: { defaultBackend: { service: { name: "web" } } } } as Ingress;
+  expect(awaitsBackend(ingress, () => undefined, 0)).toBe(true);
+  expect(awaitsBackend(ingress, ingressService, 0)).toBe(false);
+  expect(awaitsBackend(ingress, () => undefined, BACKEND_WAIT_MS)).toBe(false);
 });

@@ -63,6 +63,24 @@ export function ingressSlice(
   return sliceUpdate(slice, present);
 }
 
+/** Maximum wait for the first backend. An Ingress that only redirects never has one. */
+export const BACKEND_WAIT_MS = 20_000;
+
+/**
+ * Whether a new Ingress has none of its backend Services yet. Its address is not published meanwhile: clients and DNS
+ * controllers take it as a sign that the Ingress serves requests.
+ */
+export function awaitsBackend(
+  { metadata, spec }: Ingress,
+  serviceOf: (namespace: string, name: string) => Service | undefined,
+  now: number,
+): boolean {
+  const paths = (spec?.rules ?? []).flatMap(({ http }) => http?.paths ?? []);
+  const backends = [spec?.defaultBackend, ...paths.map(({ backend }) => backend)];
+  const isNew = now - Date.parse(metadata.creationTimestamp ?? "") < BACKEND_WAIT_MS;
+  return isNew && !backends.some((one) => one?.service && serviceOf(metadata.namespace ?? "", one.service.name));
+}
+
 /** Returns the Ingresses whose addresses differ from the Service's, with updated status. */
 export function staleIngresses(ingresses: readonly Ingress[], service: Service | undefined): Ingress[] {
   const addresses = (service?.status?.loadBalancer?.ingress ?? []).flatMap(({ ip }) => (ip ? [{ ip }] : []));
