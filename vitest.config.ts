@@ -13,7 +13,7 @@ class ByName extends BaseSequencer {
   }
 }
 
-/** Tests without servers, module mocks or measurements of memory: the files in a worker share the loaded modules. */
+/** Tests that can run without isolation, because they use no servers, module mocks or memory measurements. */
 const PURE = globSync(
   [
     "libs/{api,base,cel,controller,mvcc,raft,scheduling}/{src,testing}/**/*.test.ts",
@@ -32,7 +32,7 @@ const PURE = globSync(
 /** Length at which assertion messages truncate values. The CI summary shows messages but no diffs. */
 const chaiConfig = { truncateThreshold: 400 };
 
-/** Timeouts only limit failing tests. They allow for a machine that is slow or stalls. */
+/** Generous timeouts, to tolerate slow or stalled machines. They only prolong tests that fail. */
 const common = { chaiConfig, testTimeout: 120_000, hookTimeout: 120_000, expect: { poll: { timeout: 30_000 } } };
 
 const unit = { ...common, setupFiles: ["test/property-seed.ts"] };

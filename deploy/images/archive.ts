@@ -3,8 +3,8 @@ import { join } from "node:path";
 import { type Image, archiveChunks, imageDigest } from "./image.ts";
 
 /**
- * Writes images to one archive, `DIR/images.tar`, and their names and manifest digests to `DIR/images.txt`. Each file is
- * replaced atomically, the archive last.
+ * Writes images to one archive, `DIR/images.tar`, and their names and manifest digests to `DIR/images.txt`. Each file
+ * is replaced atomically, the archive last.
  */
 export function writeImages(dir: string, images: readonly Image[], arch: string): void {
   const archive = join(dir, "images.tar");

@@ -13,8 +13,8 @@ import type { TarEntry } from "./tar.ts";
 
 /**
  * `node build-folder.ts FOLDER CACHE` builds the images that `FOLDER/images.ts` describes (see recipe.ts) into
- * `CACHE/images.tar` and `CACHE/images.txt`, unless their inputs are unchanged. The versions of Debian packages are those of
- * the first build, until CACHE is removed or the mirror no longer has them.
+ * `CACHE/images.tar` and `CACHE/images.txt`, unless their inputs are unchanged. The versions of Debian packages are
+ * those of the first build, until CACHE is removed or the mirror no longer has them.
  */
 const [folderArgument, cacheArgument] = process.argv.slice(2);
 if (folderArgument === undefined || cacheArgument === undefined) {
@@ -38,7 +38,7 @@ if (!existsSync(join(cache, "images.tar")) || !existsSync(stamp) || readFileSync
       build(module.images, debian);
     } catch (thrown) {
       if (!isStaleList(thrown)) throw thrown;
-      // The package lists are older than the mirror's content.
+      // The cached package lists are stale. Refresh them and retry.
       refreshLists(debian);
       build(module.images, debian);
     }

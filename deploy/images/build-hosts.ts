@@ -9,8 +9,8 @@ import { BASE, images } from "./hosts/images.ts";
  * `node build-hosts.ts` builds the images that hosts/images.ts describes and prints the path of their archive for
  * `docker load -i`. Concurrent builds wait for each other.
  *
- * `--context DIR` writes one build context per image for `docker build --build-arg BASE=...`; `--base IMAGE` also runs that
- * build.
+ * `--context DIR` writes one build context per image for `docker build --build-arg BASE=...`; `--base IMAGE` also runs
+ * that build.
  */
 const { base, context } = parseArgs({ options: { base: { type: "string" }, context: { type: "string" } } }).values;
 const root = join(import.meta.dirname, "../..");

@@ -8,7 +8,7 @@ export type Dependencies = ReadonlyMap<string, readonly (readonly string[])[]>;
 export function parseDepends(text: string): Dependencies {
   const out = new Map<string, string[][]>();
   let choices: string[][] = [];
-  /** Whether the previous line ended with `|`, so that the next one is an alternative. */
+  /** Whether the previous dependency was marked with `|`, which makes the next dependency an alternative to it. */
   let open = false;
   /** Whether the previous line was a virtual package, whose providers follow indented. */
   let virtual = false;
@@ -34,8 +34,9 @@ export function parseDepends(text: string): Dependencies {
 }
 
 /**
- * Returns the packages and all their dependencies, sorted, except `without` and what only these need. Among alternatives it
- * prefers a package that is included anyway, else the first. Throws for unknown packages.
+ * Returns the packages and their transitive dependencies, sorted. Skips packages in `without` and does not follow their
+ * dependencies. Among alternatives, prefers a package that is already included, otherwise the first. Throws for unknown
+ * packages.
  */
 export function closureOf(
   packages: readonly string[],
@@ -60,7 +61,7 @@ export function closureOf(
   }
 }
 
-/** Prefers alternatives that are included or excluded anyway, else the first. */
+/** Returns a reducer that picks an alternative that is already included or excluded, defaulting to the first. */
 function preferring(found: ReadonlySet<string>, without: ReadonlySet<string>) {
   const settled = (name: string): boolean => found.has(name) || without.has(name);
   return (first: string, second: string): string => (settled(second) && !settled(first) ? second : first);

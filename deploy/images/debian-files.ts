@@ -34,7 +34,7 @@ export function mergedPath(path: string): string {
   return MERGED.test(path) ? `usr/${path}` : path;
 }
 
-/** Whether an image contains a package's file. `drop` are additional patterns, in which `*` matches any text. */
+/** Whether a package's file belongs in the image. `drop` lists extra exclusion patterns; `*` matches any text. */
 export function isIncluded(path: string, drop: readonly string[] = []): boolean {
   return ![...NOT_IN_IMAGES, ...drop].some((pattern) => matches(pattern, path));
 }

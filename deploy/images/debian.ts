@@ -30,7 +30,7 @@ export interface DebianArchive {
   files(packages: readonly string[]): Map<string, DebFile>;
   /** Downloads missing files. apt verifies their hashes. */
   fetch(packages: readonly string[], files: ReadonlyMap<string, DebFile>): void;
-  /** Returns the files of a downloaded package that images contain, without directories. */
+  /** Unpacks a downloaded package and returns the files to include in the image. Omits directories. */
   unpack(file: DebFile, drop: readonly string[]): TarEntry[];
 }
 
@@ -38,7 +38,9 @@ export interface DebianArchive {
 const APT_MS = 300_000;
 const MAX_OUTPUT_BYTES = 64 * 1024 * 1024;
 
-/** Opens the archive with its state in `dir`. Package lists are downloaded once, and again after {@link refreshLists}. */
+/**
+ * Opens the archive with its state in `dir`. Package lists are downloaded once, and again after {@link refreshLists}.
+ */
 export function openDebianArchive(dir: string, log: (text: string) => void): DebianArchive {
   for (const program of ["/usr/bin/apt-get", "/usr/bin/dpkg-deb"]) {
     if (!existsSync(program)) {

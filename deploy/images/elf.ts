@@ -28,7 +28,7 @@ export function neededLibraries(content: Uint8Array): string[] {
     if (tag === TAG_NEEDED) names.push(value);
     if (tag === TAG_STRING_TABLE) table = value;
   }
-  // The tag has the table's address in memory; its segment maps this to an offset in the file.
+  // DT_STRTAB holds a virtual address. Translate it to a file offset using the segment that contains it.
   const segment = headers.find((it) => it.type === PROGRAM_LOAD && table >= it.address && table < it.address + it.size);
   if (segment === undefined) return [];
   const start = Number(table - segment.address + segment.offset);
@@ -51,7 +51,7 @@ export function needsOf(files: readonly TarEntry[]): Need[] {
   );
 }
 
-/** Returns the required libraries that no layer provides, by the library's file name. The loader finds it in any directory. */
+/** Returns the required libraries that no layer provides. Matches by file name only, ignoring the directory. */
 export function unmetNeeds(layers: readonly { readonly paths: readonly string[]; readonly needs: readonly Need[] }[]) {
   const there = new Set(layers.flatMap(({ paths }) => paths.map((path) => path.slice(path.lastIndexOf("/") + 1))));
   return layers.flatMap(({ needs }) => needs.filter(({ library }) => !there.has(library)));

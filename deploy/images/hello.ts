@@ -6,7 +6,7 @@ import type { TarEntry } from "./tar.ts";
 /** Paths of busybox in Debian's package busybox-static. */
 const BUSYBOX_PATHS = ["/bin/busybox", "/usr/bin/busybox"];
 
-/** Concurrent connections: busybox's nc accepts one per `l`. */
+/** Listen backlog. busybox nc derives it from the number of `-l` flags. */
 const BACKLOG = 64;
 
 /** Idle timeout of keep-alive connections, in seconds. */
@@ -17,8 +17,9 @@ const CLOSING = "/tmp/closing";
 
 /**
  * Serves the pod's name on port 8080. `/readyz` and `/livez` are files: delete one (`rm /www/readyz`, or request
- * `/cgi-bin/fail?readyz`) to make that probe fail. The shell is process 1. After SIGTERM it drains: it accepts the connections in
- * the kernel's queue but no new ones, responds with `Connection: close`, and exits after the last connection.
+ * `/cgi-bin/fail?readyz`) to make that probe fail. The shell is process 1. After SIGTERM it drains: it accepts the
+ * connections in the kernel's queue but no new ones, responds with `Connection: close`, and exits after the last
+ * connection.
  */
 const START = `#!/bin/sh
 mkdir -p /www/cgi-bin

@@ -11,7 +11,7 @@ export interface ImageConfig {
   readonly user?: string;
   /** Signal that stops the process. Default: SIGTERM. */
   readonly stopSignal?: string;
-  /** Paths of volumes. */
+  /** Mount points declared as volumes. */
   readonly volumes?: readonly string[];
   readonly healthcheck?: Healthcheck;
 }
@@ -22,7 +22,7 @@ export interface Healthcheck {
   readonly test: readonly string[];
   readonly intervalNs: number;
   readonly timeoutNs: number;
-  /** Failures during this time after the start do not count. */
+  /** Startup grace period, during which failed checks are not counted. */
   readonly startPeriodNs: number;
   readonly retries: number;
 }
@@ -37,7 +37,7 @@ export interface Layer {
 export interface Image {
   /** Repository and tag, e.g. `trireme.local/pause:1`. */
   readonly name: string;
-  /** Lowest first. */
+  /** Base layer first. */
   readonly layers: readonly Layer[];
   readonly config: ImageConfig;
 }
@@ -61,8 +61,8 @@ export function packImages(images: readonly Image[], arch: string): Buffer {
 }
 
 /**
- * Returns one archive of the images in both Docker's (`manifest.json`) and OCI's format (`index.json`) with shared blobs, which
- * `ctr`, `docker load` and skopeo read. Only one layer at a time is in memory.
+ * Returns one archive of the images in both Docker's (`manifest.json`) and OCI's format (`index.json`) with shared
+ * blobs, which `ctr`, `docker load` and skopeo read. Only one layer at a time is in memory.
  */
 export function archiveChunks(images: readonly Image[], arch: string): Generator<Uint8Array> {
   const blobs = new Map<string, () => Uint8Array>();

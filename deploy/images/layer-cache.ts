@@ -11,11 +11,11 @@ export interface CachedLayer extends Layer {
   readonly needs: readonly Need[];
 }
 
-/** A cache of layers on disk, by the hash of their inputs. */
+/** On-disk layer cache, keyed by the hash of each layer's inputs. */
 export interface LayerCache {
   /** Returns the layer for `inputs` (any JSON value), or creates it. */
   get(inputs: unknown, create: () => readonly TarEntry[]): CachedLayer;
-  /** Deletes the layers that have not been requested. */
+  /** Deletes the layers that were not used since the cache was opened. */
   prune(): void;
 }
 

@@ -10,9 +10,9 @@ const SIGACTION_BYTES = 32;
 const SIG_IGN = 1n;
 
 /**
- * Ignores SIGCHLD, then calls pause(2) in a loop. In a pod with a shared process namespace it is the parent of all
- * orphans, and the kernel removes exited children of a process that ignores SIGCHLD. As process 1 of a pod it ignores
- * SIGTERM; the runtime kills it.
+ * Machine code per architecture. Ignores SIGCHLD, then calls pause(2) in a loop. In a pod with a shared process
+ * namespace it inherits all orphans, and ignoring SIGCHLD makes the kernel reap them. As PID 1 it also ignores SIGTERM,
+ * so the runtime has to kill it.
  */
 const CODE: Readonly<Record<string, { readonly machine: number; readonly code: readonly number[] }>> = {
   // mov eax, 13 (rt_sigaction); mov edi, 17; mov esi, 0x400078; xor edx, edx; mov r10d, 8; syscall

@@ -1,14 +1,14 @@
 import type { ImageConfig } from "./image.ts";
 
 /**
- * Describes an image. A folder of manifests may contain a file `images.ts` that exports `images: ImageRecipe[]`; `tri up -f
- * FOLDER` builds them and loads them onto the nodes. Source paths are relative to that folder; paths in images have no leading
- * slash.
+ * Describes an image. A folder of manifests may contain a file `images.ts` that exports `images: ImageRecipe[]`;
+ * `tri up -f FOLDER` builds them and loads them onto the nodes. Source paths are relative to that folder; paths in
+ * images have no leading slash.
  */
 export interface ImageRecipe {
   /** Repository and tag, e.g. `trireme.local/blog-backend:1`. */
   readonly name: string;
-  /** Lowest first. Images share equal layers, on disk and on the nodes. */
+  /** Base layer first. Identical layers are shared between images, on disk and on the nodes. */
   readonly layers: readonly LayerRecipe[];
   readonly config: ImageConfig;
 }
@@ -16,13 +16,13 @@ export interface ImageRecipe {
 export type LayerRecipe = DebianLayer | BundleLayer | FilesLayer;
 
 /**
- * The files of Debian packages and their dependencies, except those in lower layers. Packages are unpacked, not installed: their
- * scripts do not run. Documentation, translations and service files are omitted.
+ * The files of Debian packages and their dependencies, except those in lower layers. Packages are unpacked, not
+ * installed: their scripts do not run. Documentation, translations and service files are omitted.
  */
 export interface DebianLayer {
   readonly from: "debian";
   readonly packages: readonly string[];
-  /** Dependencies that the image does not need, with everything that only they depend on. */
+  /** Dependencies to exclude, along with any packages that only they depend on. */
   readonly without?: readonly string[];
   /** Patterns (`*`) of files that the image does not need. */
   readonly drop?: readonly string[];
@@ -40,12 +40,12 @@ export interface BundleLayer {
 /** Files, directories and links. */
 export interface FilesLayer {
   readonly from: "files";
-  /** Source file or directory by path in the image. */
+  /** Maps a path in the image to the source file or directory to copy there. */
   readonly copy?: Readonly<Record<string, string>>;
-  /** Link target by path in the image. */
+  /** Maps a path in the image to its symlink target. */
   readonly links?: Readonly<Record<string, string>>;
   readonly folders?: Readonly<Record<string, number>>;
-  /** Text by path in the image. */
+  /** Maps a path in the image to literal file contents. */
   readonly texts?: Readonly<Record<string, string>>;
   /** Paths of executable files in the image. */
   readonly executable?: readonly string[];

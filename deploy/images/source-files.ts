@@ -24,7 +24,7 @@ export function readSourceFiles(root: string, layer: FilesLayer): TarEntry[] {
   ];
 }
 
-/** Returns the files below a directory by relative path, sorted; for a file, the empty path. */
+/** Lists a directory recursively and returns sorted relative file paths. Returns `[""]` if `path` is a file. */
 export function filesBelow(path: string): string[] {
   if (statSync(path).isFile()) return [""];
   return readdirSync(path)

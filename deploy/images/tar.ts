@@ -13,8 +13,8 @@ export function packTar(entries: Iterable<TarEntry>): Buffer {
 }
 
 /**
- * Yields a ustar archive in chunks; only the current entry is in memory. The output is deterministic (owner root, time zero), so
- * that an image's digest changes only with its content.
+ * Yields a ustar archive in chunks; only the current entry is in memory. The output is deterministic (owner root, time
+ * zero), so that an image's digest changes only with its content.
  */
 export function* tarChunks(entries: Iterable<TarEntry>): Generator<Uint8Array> {
   for (const entry of entries) {

@@ -1,6 +1,7 @@
 /**
- * `tri bench first-light`: how long a new cluster, a Deployment and scaling take. Runs five rounds on a new cluster and
- * prints each measurement as a JSON line with all runs and their median. Seconds, and bytes of resident memory.
+ * `tri bench first-light`: times cluster startup, a Deployment rollout and scaling. Runs five rounds, each on a new
+ * cluster, and prints each measurement as a JSON line with all runs and their median. Times are in seconds, resident
+ * memory is in bytes.
  */
 import { readFileSync } from "node:fs";
 import {
@@ -57,7 +58,7 @@ const available = (count: number) => () =>
     );
   });
 
-/** Returns the resident memory of all processes of a server and a node without containers and shims, in bytes. */
+/** Returns the total resident memory of one server and one node in bytes, excluding containers and shims. */
 async function memory(): Promise<number> {
   const now = await status();
   const rss = (pid: number): number =>

@@ -10,7 +10,7 @@ import { expectThat } from "../e2e/process.ts";
 
 const GOAL_MS = 200;
 const ROUNDS = 3;
-/** Includes the work that follows a write in caches and controllers. */
+/** Extra measurement time after a write, to cover the work that it triggers in caches and controllers. */
 const SETTLE_MS = 1_000;
 const PAUSE_MS = 10;
 const GROUP = "hostile.example.com";
@@ -27,7 +27,7 @@ const pairs = (maxItems: number): object => ({
   ...rules("self.all(a, self.all(b, a + b >= 0))"),
 });
 
-/** Schemas of a `spec`, each with a value. */
+/** Test cases: a CRD schema for `spec`, and the `spec` of a custom resource to validate against it. */
 const SCHEMAS: Readonly<Record<string, readonly [schema: object, spec: unknown]>> = {
   "deep schema": [nested(40), { a: {} }],
   "too deep schema": [nested(1_000), {}],
@@ -43,12 +43,12 @@ const SCHEMAS: Readonly<Record<string, readonly [schema: object, spec: unknown]>
   "many patterns": [object(fields(2_000, (i) => ({ type: "string", pattern: `${i}a{900}` }))), {}],
 };
 
-/** Applies an object on the server side. Returns the status code. */
+/** Writes an object with server-side apply. Returns the status code. */
 type Apply = (collection: string, name: string, body: object) => Promise<number>;
 
 let definitions = 0;
 
-/** Writes a definition and, unless it is rejected, an object of it. Returns the status codes. */
+/** Creates a CRD and, if it is accepted, a custom resource of that kind. Returns the status codes. */
 async function writeCustom(apply: Apply, schema: object, spec: unknown): Promise<number[]> {
   const kind = `Case${definitions++}`;
   const plural = `${kind.toLowerCase()}s`;

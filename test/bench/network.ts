@@ -1,10 +1,10 @@
 /**
- * `tri bench network`: requests of a pod to a pod of another node, through the rules of Services and NetworkPolicies
- * and through the ingress proxy, as ratios to requests to the pod's own address. Each request has its own connection.
- * Prints one JSON line for each path, with medians of all rounds; ratios above 1 are better than the direct path. The
- * client sends both kinds of requests in turn, so that other load affects them equally. The node and the pods are
- * network namespaces with the agent's Service proxy and policies, without a cluster. Environment: TRIREME_BENCH_ROUNDS
- * (9), TRIREME_BENCH_SECONDS (3) per measurement.
+ * `tri bench network`: measures cross-node pod-to-pod requests through Services, NetworkPolicies and the ingress proxy,
+ * relative to direct requests to the pod IP. Each request has its own connection. Prints one JSON line for each path,
+ * with medians of all rounds; ratios above 1 are better than the direct path. The client sends both kinds of requests
+ * in turn, so that other load affects them equally. The node and the pods are network namespaces with the agent's
+ * Service proxy and policies, without a cluster. Environment: TRIREME_BENCH_ROUNDS (9), TRIREME_BENCH_SECONDS (3) per
+ * measurement.
  */
 import { type ChildProcess, execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
@@ -21,7 +21,7 @@ const ROUNDS = Number(process.env["TRIREME_BENCH_ROUNDS"] ?? 9);
 const SECONDS = process.env["TRIREME_BENCH_SECONDS"] ?? "3";
 const SERVICES = 1000;
 const POLICIES = 500;
-/** Other pods of the node, each with a policy. */
+/** Number of additional pods on the node, each with a NetworkPolicy. */
 const PODS = 100;
 const fileOf = (path: string): string => fileURLToPath(new URL(path, import.meta.url));
 const PEER = fileOf("network/peer.ts");
@@ -32,13 +32,13 @@ const NODE = "192.0.2.21";
 const SERVER = "10.244.2.2";
 const SERVER_PORT = 9000;
 /**
- * The port for direct requests, with the same server. With the same port, the kernel would have to find another source port for
- * most connections through a Service: conntrack still has the direct connections with the client's own one.
+ * Second server port, used for direct requests. If both paths shared a port, most Service connections would collide
+ * with conntrack entries of direct connections, and the kernel would have to remap their source port.
  */
 const DIRECT_PORT = 9001;
 /**
- * Addresses of the client. For the policies, each is a pod in a separate namespace: without policies, with one of many,
- * and with all of them.
+ * Client IPs. Each represents a pod in its own namespace, selected by no NetworkPolicy (`open`), by one of many
+ * (`isolated`), or by all of them (`crowded`).
  */
 const CLIENTS = { open: "10.244.1.3", isolated: "10.244.1.4", crowded: "10.244.1.5" } as const;
 const netnsOf = (name: string): string => `trireme-bench-${name}-${process.pid}`;
@@ -97,7 +97,7 @@ async function createNetwork(): Promise<void> {
   ip("-n", node, "addr", "add", `${NODE}/24`, "dev", "eth0");
   ip("-n", node, "route", "add", "10.244.2.0/24", "via", "192.0.2.22");
   ip("-n", netnsOf("server"), "addr", "add", `${SERVER}/32`, "dev", "lo");
-  // Closed connections would delay later ones that have the same port of the client, whose ports are used up in seconds.
+  // The client cycles through its ephemeral ports in seconds, so TIME_WAIT entries would delay new connections.
   setSysctl("node", "net/netfilter/nf_conntrack_tcp_timeout_time_wait", 1);
   setSysctl("server", "net/ipv4/tcp_max_tw_buckets", 0);
   setSysctl("node", "net/ipv4/ip_forward", 1);
@@ -145,14 +145,14 @@ async function createRules(): Promise<void> {
   };
   for (const [file, input] of Object.entries(inputs)) {
     const child = start("node", fileOf(file), DIR);
-    // The proxy writes a line at its start, too.
+    // Skip the line that the proxy prints at startup.
     if (file.includes("proxy")) await lineOf(child);
     child.stdin!.write(`${JSON.stringify(input)}\n`);
     await lineOf(child);
   }
 }
 
-/** Compares requests from an address of the client to a host and port with direct ones. */
+/** Compares the latency of requests from `source` to `host:port` with that of direct requests. */
 async function compare(path: string, source: string, host: string, port: number): Promise<void> {
   const runs: [Result, Result][] = [];
   const targets = [CLIENTS.open, SERVER, String(DIRECT_PORT), source, host, String(port)];

@@ -1,5 +1,5 @@
-// No elections on a machine with busy CPUs: runs two busy loops per CPU at normal priority beside a low write load, and
-// checks the term on all members.
+// Checks that CPU contention causes no leader elections: runs two busy loops per CPU at normal priority alongside a
+// light write load, and checks the term on all members.
 import { type ChildProcess, spawn } from "node:child_process";
 import { availableParallelism } from "node:os";
 import { sleep } from "@trireme/base";

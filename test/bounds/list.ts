@@ -8,23 +8,23 @@ import { retry } from "./writes.ts";
 
 const OBJECTS = 20_000;
 const PREFIX = "/registry/core/pods/";
-/** The object sizes are distributed evenly between these. */
+/** Object sizes are uniformly distributed over this range. */
 const SMALLEST_BYTES = 1000;
 const LARGEST_BYTES = 2000;
 /** The maximum number of operations in a transaction. */
 const PUTS_PER_TXN = 128;
 
-/** 99 % of the event loop turns start within this time. */
+/** Upper bound for the p99 event loop delay. */
 const P99_BOUND_MS = 20;
-/** A store that blocks its event loop longer than this sends a heartbeat late. Holds on an idle machine. */
+/** Event loop delay limit on an idle machine. A longer stall delays a heartbeat. */
 const HEARTBEAT_MS = 100;
-/** Half the election timeout: beyond that a blocked leader risks its term. Holds on a busy machine, too. */
+/** Event loop delay limit on a busy machine: half the election timeout. A longer stall risks an election. */
 const HALF_ELECTION_MS = 500;
 
 export interface ListOptions {
   /** Lists per member and client. */
   readonly lists: number;
-  /** Measures wall-clock delays, which requires an idle machine. Otherwise the CPU time of the event loop thread. */
+  /** Whether to measure wall-clock delay, which requires an idle machine, instead of event loop CPU time. */
   readonly byClock: boolean;
 }
 

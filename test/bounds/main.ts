@@ -27,7 +27,7 @@ const { values } = parseArgs({
   },
 });
 const { full, verbose } = values;
-// In CI, downloads keep the disk busy.
+// Use a memory-backed temporary directory, because downloads keep the disk busy in CI.
 if (process.argv.length === 2) process.env["TMPDIR"] = memoryTmpdir();
 
 const parts: Readonly<Record<string, () => Promise<void>>> = {

@@ -9,7 +9,7 @@ const IN_FLIGHT = 256;
 const POLL_MS = 250;
 const ATTEMPTS = 5;
 
-/** Resident memory for 10 MB of live data, independent of the amount written. */
+/** Resident memory limit for 10 MB of live data, independent of the amount written. */
 const RSS_BOUND = 250 * MB;
 const DISK_PER_LIVE_BYTE = 3;
 const DISK_EXTRA_BYTES = 192 * MIB;
@@ -68,7 +68,7 @@ export async function boundWrites({ writtenBytes, liveBytes, valueBytes, verbose
   }
 }
 
-/** Repeats an idempotent write that got no response: a stall of one second can close the client's connection. */
+/** Retries an idempotent write that got no response: a stall of one second can close the client's connection. */
 export async function retry(write: () => Promise<unknown>): Promise<unknown> {
   for (let attempt = 1; ; attempt++) {
     try {

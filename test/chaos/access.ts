@@ -12,7 +12,7 @@ export interface Access {
   readonly admin: KeyPair;
   /** Files for etcdctl. */
   readonly operator: { readonly cacert: string; readonly cert: string; readonly key: string };
-  /** A kubeconfig. Each command sets the server. */
+  /** Path of a kubeconfig. Each command passes its own `--server`. */
   readonly kubeconfig: string;
 }
 

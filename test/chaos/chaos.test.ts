@@ -30,11 +30,12 @@ const ROUNDS = Number(process.env.TRIREME_CHAOS_ROUNDS ?? 1);
 /** Time limit to recover after a fault. A restarted node starts containerd and its pods again. */
 const CONVERGED_MS = 60_000;
 /**
- * A node is NotReady 5 s after its last heartbeat, or 40 s after it renewed its Lease if the leading controller has received no
- * heartbeat of it yet, as after an earlier fault. The controller may have to be elected first.
+ * A node becomes NotReady 5 s after its last heartbeat. If the leading controller has not received a heartbeat from the
+ * node yet, as after an earlier fault, it takes 40 s from the last Lease renewal. A controller election may add to
+ * this.
  */
 const NOT_READY_MS = 60_000;
-/** Requests per second through each node, on new and on reused connections. They time out within a fault. */
+/** Requests per second through each node, on new and on reused connections. The timeout is shorter than a fault. */
 const RATES = { fresh: 5, kept: 5, timeoutMs: 5_000 };
 /** The suite's own address in the containers' network. */
 const OUTSIDE = ".254/24";
@@ -59,7 +60,7 @@ describe(`twelve faults, ${ROUNDS} times`, () => {
     }).trim();
     engine = await timed("a Docker engine", openEngine());
     process.env.DOCKER_HOST = engine.url;
-    // The image of Ryuk is on a registry. This suite removes its containers itself, also those of an earlier run.
+    // Ryuk would require a registry pull. The suite removes its own containers, including those of earlier runs.
     process.env.TESTCONTAINERS_RYUK_DISABLED = "true";
     process.env.TESTCONTAINERS_HOST_OVERRIDE = "127.0.0.1";
     const file = readFileSync(join(ROOT, "deploy/compose.yaml"), "utf8");

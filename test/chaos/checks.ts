@@ -1,4 +1,4 @@
-/** A container with a running process at some time. All machines share the clock of one kernel. */
+/** Records that a container was running at a given time. All machines share the same kernel clock. */
 export interface Observation {
   readonly atMs: number;
   readonly node: string;
@@ -6,7 +6,7 @@ export interface Observation {
   readonly container: string;
 }
 
-/** Returns the acknowledged writes that are missing or have another value. */
+/** Returns the acknowledged writes that are missing or have the wrong value. */
 export function lostWrites(acknowledged: ReadonlyMap<string, string>, found: ReadonlyMap<string, string>): string[] {
   return [...acknowledged].flatMap(([name, value]) => {
     const now = found.get(name);

@@ -14,9 +14,9 @@ export interface Machine {
   readonly cgroup: "private" | "host" | undefined;
   readonly restart: string;
   readonly stopGraceSeconds: number;
-  /** From path in the container to its mount options. */
+  /** Mount options by container path. */
   readonly tmpfs: Readonly<Record<string, string>>;
-  /** From path in the container to the volume's name. */
+  /** Volume names by container path. */
   readonly volumes: Readonly<Record<string, string>>;
   /** Machines that must be healthy before this one starts. */
   readonly after: readonly string[];
@@ -98,7 +98,7 @@ function machineOf(name: string, tree: Tree, network: string, volumes: ReadonlyS
     image: String(tree.image),
     hostname: String(tree.hostname),
     address,
-    // `docker compose` also uses an empty text for a value without content.
+    // Treat a null value as the empty string.
     environment: Object.fromEntries(
       Object.entries(tree.environment as Tree).map(([key, it]) => [key, String(it ?? "")]),
     ),

@@ -9,7 +9,7 @@ export interface Engine {
   /** The value of DOCKER_HOST. */
   readonly url: string;
   readonly isPrivate: boolean;
-  /** Gives the suite an address in a network of the engine, unless it has one. */
+  /** Assigns the test process an address on a Docker bridge. A no-op unless the engine is private. */
   reach(bridge: string, address: string): Promise<void>;
   /** Stops a private engine and deletes its data. Other engines keep running. */
   stop(): Promise<void>;
@@ -20,9 +20,9 @@ const DIR = "/var/lib/trireme-chaos";
 const SOCKET = `${DIR}/docker.sock`;
 /** The parent cgroup of all containers. */
 const CGROUP = "trireme-chaos";
-/** The outer end of the link into the engine's network namespace. */
+/** Host end of the veth pair into the engine's network namespace. */
 const LINK = "trichaos0";
-/** A higher share than other processes get, so that heartbeats are sent in time while compilers run. */
+/** CPU shares above the default, so that concurrent builds do not delay heartbeats. */
 const CPU_SHARES = 8 * 1024;
 const START_MS = 60_000;
 

@@ -17,7 +17,7 @@ export interface Fault {
   readonly seconds: number;
 }
 
-/** Long enough to elect another leader, but too short for a NotReady node. */
+/** Fault duration in seconds: long enough for a leader election, too short for a node to become NotReady. */
 const SHORT = 3;
 /** A node is NotReady after 5 s. Its pods are replaced 5 s later and then need time to start. */
 const UNTIL_REPLACED = 13;

@@ -12,11 +12,11 @@ interface ActiveFailure {
   /** Throws unless the failure is active. */
   verify(): Promise<void>;
   heal(): Promise<unknown>;
-  /** Throws unless the failure has left a trace, e.g. a new start time. */
+  /** Throws unless there is evidence that the failure occurred, e.g. a new start time. */
   verifyAfter(): Promise<void>;
 }
 
-/** Time limit until a failure is active. A loaded engine may be slow. */
+/** Timeout for an injected failure to take effect. A loaded Docker engine may be slow. */
 const ACTIVE_MS = 60_000;
 const noop = (): Promise<void> => Promise.resolve();
 
@@ -117,7 +117,7 @@ async function natsPid(host: Host): Promise<string> {
   return String(pid);
 }
 
-/** Longer than a healthy machine takes to respond. */
+/** Probe timeout. A healthy machine responds well within it. */
 const RESPONSE_MS = 1_000;
 
 /** Sends invalid data to a machine's TLS port. A running machine rejects it at once. */

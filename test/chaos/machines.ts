@@ -9,11 +9,11 @@ import {
 } from "testcontainers";
 import type { Compose, Machine } from "./compose.ts";
 
-/** Prefix of all names in the engine, which others may use as well. */
+/** Name prefix for the suite's Docker objects, since the engine may be shared. */
 const PREFIX = "trireme-chaos";
 /** Name of the network's bridge, at most 15 characters. */
 export const BRIDGE = "trichaosbr";
-/** Time limit for a machine's start, which takes about ten seconds on an idle machine with two cores. */
+/** Startup timeout of a machine. Startup takes about ten seconds on an idle two-core host. */
 const START_MS = 90_000;
 
 type Client = Awaited<ReturnType<typeof getContainerRuntimeClient>>;
@@ -32,7 +32,7 @@ class MachineContainer extends GenericContainer {
       .withTmpFs({ ...machine.tmpfs })
       .withBindMounts(Object.entries(machine.volumes).map(([target, name]) => ({ source: volumeOf(name), target })))
       .withPullPolicy(PullPolicy.neverPull())
-      // The command of the image's health check, without its interval.
+      // Run the image's health check command directly instead of waiting for its interval.
       .withWaitStrategy(Wait.forSuccessfulCommand("host-healthy"))
       .withStartupTimeout(START_MS);
     // This field is missing in the types of testcontainers.
@@ -51,7 +51,7 @@ function addressConfig(machine: Machine) {
   return { IPAMConfig: { IPv4Address: machine.address } };
 }
 
-/** A started machine, and actions on it. */
+/** Handle for controlling a started machine. */
 export class Host {
   readonly machine: Machine;
   private readonly container: StartedTestContainer;
@@ -79,14 +79,14 @@ export class Host {
     return this.client.container.dockerode.getNetwork(PREFIX);
   }
 
-  /** Runs a command inside, and returns its output. Throws with the output if it fails. */
+  /** Runs a command in the container and returns its output. Throws with the output if it fails. */
   async exec(...command: string[]): Promise<string> {
     const { exitCode, stdout, stderr } = await this.container.exec(command);
     if (exitCode !== 0) throw new Error(`${this.name}: ${command.join(" ")}: exit ${exitCode}\n${stdout}\n${stderr}`);
     return stdout;
   }
 
-  /** Runs a command inside, and calls `onLine` for each line of its output. Resolves when it ends. */
+  /** Runs a command in the container and calls `onLine` for each line of its output. Resolves when it ends. */
   async follow(command: readonly string[], onLine: (line: string) => void): Promise<void> {
     const exec = await this.docker.exec({ Cmd: [...command], AttachStdout: true });
     const stream = await exec.start({ hijack: true, stdin: false });
@@ -124,12 +124,12 @@ export class Host {
     return this.network.disconnect({ Container: this.container.getId() });
   }
 
-  /** Reconnects the machine with its address. */
+  /** Reconnects the machine to the network with its original IP address. */
   reconnect(): Promise<unknown> {
     return this.network.connect({ Container: this.container.getId(), EndpointConfig: addressConfig(this.machine) });
   }
 
-  /** Returns the state in Docker. */
+  /** Returns the container state reported by Docker. */
   async state(): Promise<HostState> {
     const { State, NetworkSettings, RestartCount } = await this.docker.inspect();
     return {

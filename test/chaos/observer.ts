@@ -8,7 +8,7 @@ import type { Host } from "./machines.ts";
 import { NODE_PORT, POD_COUNT } from "./workload.ts";
 import { NAMESPACE } from "./writers.ts";
 
-/** This many requests to a node reach pods of both nodes, except once in about ten thousand tries. */
+/** Enough requests per node to hit pods on both nodes with a probability of about 99.99%. */
 const REQUESTS_PER_NODE = 16;
 
 /** Checks the state of the cluster from outside, with third-party clients where possible. */

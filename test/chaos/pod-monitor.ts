@@ -2,14 +2,14 @@ import { sleep } from "@trireme/base";
 import type { Host } from "./machines.ts";
 import type { Observation } from "./checks.ts";
 
-/** Interval of the observations. */
+/** Sampling interval. */
 const EVERY_MS = 500;
 /** Delay until the next attempt after an error. */
 const RETRY_MS = 300;
 
 /**
- * Returns a program for the node's Node.js. It prints a line for each running container of the StatefulSet's pods, with
- * the kernel's uptime, the pod's name and the container's id. It reads the kernel's process list, and thus depends
+ * Returns a Node.js script to run on a node. It prints a line for each running container of the StatefulSet's pods,
+ * with the kernel's uptime, the pod's name and the container's id. It reads the kernel's process list, and thus depends
  * neither on the agent nor on containerd. Processes that end meanwhile are skipped.
  */
 function program(statefulSet: string): string {

@@ -15,7 +15,7 @@ const container = (name: string): string => `
           readinessProbe: { httpGet: { path: /readyz, port: http }, periodSeconds: 1, timeoutSeconds: 10 }
           resources: { requests: { cpu: 10m, memory: 16Mi } }`;
 
-/** A Service with pods that may be replaced, and pods that may only run once at any time. */
+/** The test workload: a Deployment behind a Service, and a StatefulSet whose pods must never run twice at once. */
 export const MANIFEST = `
 apiVersion: v1
 kind: Namespace

@@ -27,9 +27,9 @@ export interface Writers {
   stop(): Promise<void>;
 }
 
-/** Time limit of a request. The client then uses another server. */
+/** Request timeout, after which the client fails over to the next server. */
 const TIMEOUT_MS = 3_000;
-/** Pauses between two writes. kubectl needs a process for each, which takes much CPU time. */
+/** Delay between writes. Longer for kubectl, since spawning a process per write is CPU-intensive. */
 const PAUSES_MS = { kubectl: 1_000, grpc: 50 } as const;
 
 /**
@@ -109,7 +109,7 @@ function kubectlWriter({ kubeconfig }: Access, servers: readonly string[]): Writ
 
 function grpcWriter({ ca, admin }: Access, servers: readonly string[]): Write {
   const identity = credentials.createSsl(Buffer.from(ca), Buffer.from(admin.key), Buffer.from(admin.cert));
-  // Reconnect at once when it is a disconnected server's turn again.
+  // Use a short backoff, so that failing back to a previously disconnected server reconnects quickly.
   const options = { "grpc.ssl_target_name_override": "localhost", "grpc.initial_reconnect_backoff_ms": 100 };
   const clients = servers.map((server) => new ManifestServiceClient(`${server}:6444`, identity, options));
   return {

@@ -64,7 +64,7 @@ async function running(): Promise<string[]> {
 
 let address = "";
 let servers: string[] = [];
-/** Acknowledged names with their revisions. */
+/** Revisions of the acknowledged writes, by object name. */
 const written = new Map<string, number>();
 let before: { tasks: string[]; pods: Any[] };
 let backup: { revision: number; key: string };

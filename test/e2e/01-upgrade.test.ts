@@ -1,7 +1,7 @@
 /**
- * Goal: `tri upgrade` replaces a running cluster of the first release by this one: no acknowledged write is lost, no
- * request to a Service fails, no container restarts. Method: that release is checked out of the repository's history and started
- * by its own `tri`; 50 writes and 200 requests a second run through the upgrade.
+ * Goal: `tri upgrade` upgrades a running cluster from the first release to the current one: no acknowledged write is
+ * lost, no request to a Service fails, no container restarts. Method: that release is checked out of the repository's
+ * history and started by its own `tri`; 50 writes and 200 requests a second run through the upgrade.
  */
 import { mkdtempSync, readFileSync, readdirSync, rmSync, utimesSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -14,13 +14,16 @@ import { fetchText } from "./http.ts";
 import { type Load, startLoad, startSteadyWriter, sumOf } from "./load.ts";
 import { eventually, must } from "./process.ts";
 
-/** The first release whose data this one has to keep. */
+/** The oldest release whose data must survive an upgrade. */
 const FIRST_RELEASE = "1a43320";
 const NAME = `${CLUSTER.slice(0, 14)}-old`;
 const WRITES_PER_SECOND = 50;
 
 let checkout = "";
-/** A kubeconfig for the first server itself: the client then finds the others, whose ports are not the load balancer's. */
+/**
+ * A kubeconfig that points directly at the first server, so that the client can discover the other servers. Their port
+ * differs from the load balancer's.
+ */
 let kubeconfig = "";
 let following: FollowingClient | undefined;
 let load: Load | undefined;
@@ -69,10 +72,10 @@ afterAll(async () => {
   rmSync(checkout, { recursive: true, force: true });
 });
 
-/** Errors of writes with an unknown outcome: they were on their way to a leader of the store that stopped. */
+/** Matches errors of writes with an unknown outcome, which were in flight when the store leader stopped. */
 const UNKNOWN_OUTCOME = /may have taken effect|may or may not have taken effect/;
 
-/** Runs `tri upgrade` under load. Everything has to succeed, but for a few writes whose outcome is unknown. */
+/** Runs `tri upgrade` under load. All requests must succeed, except for a few writes with an unknown outcome. */
 async function upgradeUnderLoad(round: string): Promise<void> {
   const [before, old] = [await containers(), await status()];
   expect(before).toHaveLength(3);

@@ -1,6 +1,7 @@
 /**
- * Goal: pods, Services, DNS and NetworkPolicies work between nodes of different subnets. Method: the fabric of the local
- * cluster routes between the bridge and a second subnet with one node. It has no routes to pods, like other routers.
+ * Goal: pods, Services, DNS and NetworkPolicies work between nodes of different subnets. Method: the fabric of the
+ * local cluster routes between the bridge and a second subnet with one node. Like a real router, it has no routes to
+ * pod CIDRs.
  */
 import { rmSync, writeFileSync } from "node:fs";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
@@ -50,7 +51,7 @@ async function apply(text: string): Promise<void> {
   await kubectl("apply", "-f", MANIFEST);
 }
 
-/** Returns the response to a pod's request, or an empty text. */
+/** Fetches `url` from inside the pod. Returns the response body, or an empty string on failure. */
 async function get(pod: string, url: string): Promise<string> {
   const args = ["exec", pod, "--", "timeout", "3", "wget", "-qO-", url];
   return (await run(await kubectlPath(), args, { env: { KUBECONFIG, ...KUBECTL_ENV } })).stdout.trim();

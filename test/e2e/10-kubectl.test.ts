@@ -1,5 +1,5 @@
 /**
- * Goal: kubectl works unchanged. Method: the commands of a first session with their expected output, in a separate
+ * Goal: kubectl works unchanged. Method: run a new user's typical commands and check their output, in a separate
  * namespace.
  */
 import { spawn } from "node:child_process";

@@ -34,7 +34,7 @@ const releasesOf = (file: string): readonly KubectlVersion[] =>
 /** A hundred parallel commands take half a minute on two idle cores, and minutes on busy ones. */
 const TRANSCRIPT_TIMEOUT_MS = 300_000;
 
-/** Returns the namespace of a session. Short, since names of objects contain it. */
+/** Returns a session's namespace. The name is kept short because object names include it. */
 const namespaceOf = (file: string, release: string): string => `${basename(file, ".txt")}-${release.replace(".", "-")}`;
 
 async function sessionOf(cluster: ClusterStatus, file: string, index: number): Promise<Session> {

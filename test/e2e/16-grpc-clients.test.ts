@@ -30,7 +30,7 @@ import { eventually, run } from "./process.ts";
 
 const PAGE = readFileSync(join(ROOT, "deploy/examples/grpc-client/README.md"), "utf8");
 
-/** Returns the code blocks of a language in order. */
+/** Returns the README's code blocks in the given language, in order. */
 function blocks(mark: string): string[] {
   return [...PAGE.matchAll(/^```(\w+)\n([\s\S]*?)^```$/gm)].filter((one) => one[1] === mark).map((one) => one[2]!);
 }
@@ -87,7 +87,7 @@ beforeAll(async () => {
   await remove();
   const { ca, cert, key } = await adminCredentials();
   tls = { ca, cert, key };
-  // The leader last: the test freezes the first server.
+  // Sort the leader last, because the test freezes the first server.
   const sorted = (await settledStatus()).servers.toSorted((a, b) => Number(a.leader) - Number(b.leader));
   servers = sorted.map((one) => one.endpoints.grpc);
   admin = connect({ servers, ...tls });
@@ -112,13 +112,13 @@ const failure = (work: Promise<unknown>): Promise<StatusError> =>
 
 describe("the example's README", () => {
   it("has commands with the described output", async () => {
-    // The page expects kubectl and node in PATH.
+    // The README expects kubectl and node in PATH.
     const bin = mkdtempSync(join(tmpdir(), "trireme-grpc-"));
     symlinkSync(await kubectlPath(), join(bin, "kubectl"));
     const script = blocks("sh")
       .map((block, i) => `echo "== block ${i + 1}"\n${block}`)
       .join("");
-    // The page uses the default cluster, the tests another one.
+    // The README uses the default cluster; point its commands at the test cluster.
     const env = { TRIREME_CLUSTER: CLUSTER, PATH: `${bin}:${dirname(process.execPath)}:${process.env["PATH"]}` };
     const done = await run("bash", ["-euo", "pipefail", "-c", script], { cwd: ROOT, timeoutMs: 110_000, env });
     rmSync(bin, { recursive: true });

@@ -1,6 +1,6 @@
 /**
- * Goal: client libraries of other languages work unchanged. Method: a script for each library, installed from its usual package,
- * creates, watches, lists, patches and deletes objects, reads logs and runs a command in a pod.
+ * Goal: client libraries of other languages work unchanged. Method: a script for each library, installed from its usual
+ * package, creates, watches, lists, patches and deletes objects, reads logs and runs a command in a pod.
  */
 import { existsSync, mkdirSync, rmSync } from "node:fs";
 import { join } from "node:path";

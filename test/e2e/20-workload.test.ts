@@ -256,7 +256,7 @@ spec: { type: LoadBalancer, selector: { app: echo }, ports: [{ port: ${port}, ta
       expectThat(!isReady(await getJson("pod", name, "-n", NS)), "still Ready");
     });
     await eventually("the pod gets no requests", async () => {
-      // Enough requests to detect a single node with old rules.
+      // Enough requests to detect a single node with stale proxy rules.
       expectThat(!(await hits(90, url)).has(name), "still gets requests");
     });
     expect((await hits(60, url)).has(name)).toBe(false);

@@ -61,7 +61,7 @@ describe("raft", () => {
     let followerSyncs = (): number => 0;
     const leaderSyncs = await countSyncs(leader.pids.store, async () => {
       followerSyncs = await countSyncs(follower.pids.store, async () => {
-        // Through the follower, which could otherwise fall behind and sync several puts at once.
+        // Write through the follower, which could otherwise fall behind and sync several puts at once.
         for (let i = 0; i < SYNC_PUTS; i++) await put("/e2e/sync", String(i), [follower.endpoints.etcd]);
       });
     });
@@ -104,7 +104,7 @@ describe("raft", () => {
       // etcdctl retries reads until this timeout.
       const timeout = "--command-timeout=5s";
       const [denied, read] = await Promise.all([
-        // Another key, since the rejected put may still be committed when the others return.
+        // Use a separate key: the rejected put may still be committed when the other members return.
         etcdctl(["put", "/e2e/rejected", "x", timeout], { endpoints, timeoutMs: 30_000 }),
         etcdctl(["get", "/e2e/quorum", timeout], { endpoints, timeoutMs: 30_000 }),
       ]);

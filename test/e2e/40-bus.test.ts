@@ -1,6 +1,6 @@
 /**
  * Goal: events are delivered over NATS, each identity receives only its own subjects, and the cluster works without
- * NATS. Method: a subscriber with a node's credentials; all nats-servers stopped during a scale.
+ * NATS. Method: a subscriber with a node's credentials; all nats-servers stopped during a scaling operation.
  */
 import { readFileSync } from "node:fs";
 import {

@@ -90,7 +90,7 @@ describe("a user with one namespace's edit role", () => {
     };
     const account = (namespace: string, name = "default") => as(`system:serviceaccount:${namespace}:${name}`);
     expect(await acting({})).toBe(200);
-    // The impersonated account may not list pods. A rejected impersonation names another resource.
+    // Impersonating either account is allowed. The 403 is because the `default` account may not list pods.
     expect(await acting(account(TEAM, "editor"))).toBe(200);
     expect(await acting(account(TEAM))).toBe(403);
     const others = [
@@ -136,7 +136,7 @@ describe("a user with one namespace's edit role", () => {
       "impersonate-group": "system:masters",
     });
     expect(masters.status).toBe(200);
-    // Impersonation does not allow further impersonation: the header here has the administrator's own permissions.
+    // That request used the administrator's permission to impersonate. The impersonated user does not inherit it.
     const nodes = { verb: "impersonate", resource: "groups", name: "system:masters" };
     const review = await send(
       "POST",
@@ -210,7 +210,7 @@ describe("a ServiceAccount's token", () => {
   it("is mounted in each pod and can list pods at the API's DNS name", async () => {
     const pod = await getJson("pod", "inside", "-n", OTHER);
     const { pid } = await containerTask(pod);
-    // Enters the pod's network and files, and verifies the name in the certificate.
+    // Runs in the pod's network namespace with the pod's credentials, and verifies the server's host name.
     const script = `
       const { readFileSync } = require("node:fs");
       const read = (file) => readFileSync("/proc/${pid}/root${SECRETS}/" + file, "utf8");

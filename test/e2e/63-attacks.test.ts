@@ -104,7 +104,7 @@ describe("the store's peer port (A5)", () => {
   });
 
   it("rejects a certificate used for another member or another cluster, and logs the attempt", async () => {
-    // The ids exceed the precision of a number.
+    // Quote the IDs, which exceed the precision of a JavaScript number.
     const list = (await etcdctl(["member", "list", "-w", "json"])).stdout.replaceAll(/:(\d{16,})/g, ':"$1"');
     const table = JSON.parse(list);
     const [own, target, other] = now.servers.map(({ name }) =>
@@ -208,7 +208,7 @@ describe("a stolen node's credential on the bus (A23)", () => {
         });
       }
       for (const subject of pub) attacker.publish(subject, beat);
-      // It may publish these subjects, but the content is about another node.
+      // The attacker may publish to these subjects, but the payloads claim to be from another node.
       attacker.publish(heartbeatSubject(ATTACKER), beat);
       const falseSample = {
         v: 1,
@@ -266,7 +266,7 @@ describe("a node that reports another node's address to the API (A22, A28)", () 
     const log = () => apiRequest(server, identity, { method: "GET", path });
     expect((await log()).status).toBe(200);
     for (const nobodys of ["127.0.0.1", "169.254.169.254"]) expect((await moveTo(nobodys)).status).toBe(403);
-    // The real agent would correct the reported address at once.
+    // Pause the real agent, which would otherwise correct the reported address immediately.
     const { agent } = (await status()).nodes.find(({ name }) => name === ATTACKER)!.pids;
     process.kill(agent, "SIGSTOP");
     try {

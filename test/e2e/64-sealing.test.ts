@@ -16,7 +16,7 @@ const SECRETS = `/api/v1/namespaces/${NAMESPACE}/secrets`;
 const PLAIN = `plain-${randomBytes(12).toString("hex")}`;
 const ROTATED = `rotated-${randomBytes(12).toString("hex")}`;
 const SEEN = `seen-${randomBytes(12).toString("hex")}`;
-/** Secrets that are written during the rotation. */
+/** Number of Secrets written during the rotation. */
 const WRITTEN = 12;
 
 const base64 = (text: string): string => Buffer.from(text).toString("base64");

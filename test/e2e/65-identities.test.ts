@@ -1,9 +1,9 @@
 /**
- * Goal: a certificate contains only what was agreed, and is renewed in time. A machine that requests another name,
- * another group or other addresses is rejected by the join and the renewal (A24). A node's expiring certificates are
- * renewed and used without a restart, a broken stream or a lost connection. Method: a test machine joins the running
- * cluster, once with correct values and once with each false one; a node's certificates are replaced by ones that
- * expire soon.
+ * Goal: a certificate contains only the approved identity, and is renewed in time. A machine that requests another
+ * name, another group or other addresses is rejected by the join and the renewal (A24). A node's expiring certificates
+ * are renewed and used without a restart, a broken stream or a lost connection. Method: a test machine joins the
+ * running cluster, once with correct values and once with each forged value; a node's certificates are replaced by ones
+ * that expire soon.
  */
 import { X509Certificate } from "node:crypto";
 import { readFileSync } from "node:fs";
@@ -42,10 +42,10 @@ import {
 } from "./cluster.ts";
 import { expectThat, eventually } from "./process.ts";
 
-/** The address of a test machine. Nothing listens there. */
+/** Name and address of a fake machine. Nothing listens on the address. */
 const NAME = "guest65";
 const ADDRESS = "192.0.2.65";
-/** The node whose name is requested. */
+/** The node that the forged requests try to impersonate. */
 const VICTIM = "node1";
 
 const NS = "identities65";
@@ -71,7 +71,7 @@ let admin: Awaited<ReturnType<typeof adminCredentials>>;
 let keys: { host: string; node: string; dns: string };
 let token = "";
 
-/** The correct values of a request. */
+/** The identities that the test machine is entitled to request. */
 const [NODE, DNS] = nodeIdentities(NAME, ADDRESS) as [NodeIdentity, NodeIdentity];
 
 interface CertificateRequest {
@@ -110,7 +110,7 @@ const renewAs =
   (requested) =>
     apiRequest(admin.server, identity, { method: "POST", path: RENEW_PATH, body: requested });
 
-/** Returns a request with one changed certificate. */
+/** Returns a node certificate request with the given identity fields overridden. */
 async function request(
   changed: Partial<NodeIdentity>,
   groups: readonly string[] = [NODE.o],
@@ -119,7 +119,7 @@ async function request(
   return { certificates: { node: await createRequest({ cn, o: groups, sans }, keys.node) }, bus: {} };
 }
 
-/** Returns all false requests, each with the expected part of the message. */
+/** Returns the forged requests, each with a substring of the expected error message. */
 async function falseRequests(): Promise<[requested: CertificateRequest, named: string][]> {
   const admins = await createRequest({ cn: "admin", o: "system:masters" }, keys.node);
   const seed = publicKeyOfSeed(createUserSeed());
@@ -202,12 +202,15 @@ describe("a node's expiring certificates", () => {
 
   const hostIdIn = (cert: X509Certificate): string | undefined => /^OU=(.*)$/m.exec(cert.subject)?.[1];
 
-  /** Issues the node's certificate again, so that the last third of its lifetime begins in `dueInMs`. Returns its serial. */
+  /**
+   * Issues the node's certificate again, so that the last third of its lifetime begins in `dueInMs`. Returns its
+   * serial.
+   */
   async function replaceCertificate(dueInMs: number): Promise<string> {
     const found = new X509Certificate(read("node.crt"));
     const [identity] = nodeIdentities(RENEWED, node().address) as [NodeIdentity];
     const hostId = hostIdIn(found)!;
-    // Certificates are valid from ten minutes before their creation.
+    // Certificates are backdated by ten minutes.
     const days = (1.5 * dueInMs + 300_000) / 86_400_000;
     const request = { ...identity, ca: readCa(shared, "node-ca"), ou: hostId, server: true, client: true, days };
     const cert = await sign(request, publicKeyOf(read("node.key")));
@@ -236,7 +239,7 @@ describe("a node's expiring certificates", () => {
     const connects = await metric('tri_bus_connects_total{result="ok"}');
     expect(connects).toBeGreaterThan(0);
     const first = await Promise.all([served(10250), served(10251)]);
-    // Not due yet: a certificate that is renewed within seconds may never be observed.
+    // Not yet due for renewal: a certificate that is renewed within seconds might never be observed.
     const replaced = await replaceCertificate(3_600_000);
     const count = 12;
     const script = `i=0; while [ $i -lt ${count} ]; do echo $i; sleep 0.5; i=$((i+1)); done; echo done`;

@@ -196,7 +196,7 @@ describe("an allowed pod", () => {
     const path = pods(RESTRICTED, "/held/ephemeralcontainers");
     const type = "application/strategic-merge-patch+json";
     const { server, ...identity } = admin;
-    // An administrator cannot either. The role `edit` has no permission for this subresource.
+    // Even an administrator is rejected. The `edit` role has no permission for this subresource.
     const options = { method: "PATCH", path, body, headers: { "content-type": type } };
     const { status, body: response } = await apiRequest(server, identity, options);
     expect(`${status} ${response.message}`).toContain('403 pods "held" is forbidden: violates PodSecurity');
@@ -209,7 +209,7 @@ describe("an allowed pod", () => {
     const group = dirname(container);
     const limit = (): string => readFileSync(join(group, "pids.max"), "utf8").trim();
     expect(existsSync(group) && limit()).toBe("4096");
-    // A small limit and sleeping processes keep the load on the machine low. Running pods follow the setting.
+    // A small limit and sleeping processes keep the load on the machine low. The limit also applies to running pods.
     await settings({ "pods.pids-limit": "64" });
     await eventually("the new limit", () => expectThat(limit() === "64", limit()));
     await inPod("held", "while :; do busybox sleep 60 < /dev/null > /dev/null 2>&1 & done");

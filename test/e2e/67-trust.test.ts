@@ -216,7 +216,7 @@ describe("a join", () => {
       const { status, body } = await join({ ...guest, token: await newToken(), at: server().endpoints.https });
       expect([status >= 400 && status < 500, body.message]).toEqual([true, expect.stringMatching(why)]);
     }
-    // A token for the address does not help.
+    // These addresses are rejected even with a token issued for the address.
     const taken = ["10.96.0.1", "10.244.0.1", "127.0.0.1", "0.0.0.0", "169.254.1.1", "224.0.0.1", "255.255.255.255"];
     for (const one of [...taken, server().address, attacker().address]) {
       const { status, body } = await join({ name: GUEST, address: one, token: await newToken({ address: one }) });
@@ -304,7 +304,7 @@ describe("a node certificate of an older release, signed by the API's CA", () =>
     const use = () => apiRequest(server().endpoints.https, { ca: admin.ca, cert: old, key: read("node.key") }, get);
     const rejected = await use();
     expect([rejected.status, rejected.body.message]).toEqual([403, expect.stringContaining("has a newer certificate")]);
-    // As before the update, the record contains no certificate.
+    // Reset the host record to its pre-upgrade state, in which no certificate from the node CA is recorded.
     const headers = { "content-type": "application/merge-patch+json" };
     const body = { data: { nodeAuthority: null } };
     const patched = await apiRequest(admin.server, admin, { method: "PATCH", path: record(), headers, body });

@@ -64,7 +64,7 @@ const tries = process.argv.slice(1).map((to) => new Promise((resolve) => {
 }));
 Promise.all(tries).then((all) => console.log(JSON.stringify(Object.fromEntries(all))));`;
 
-/** Tries connections from a process's network, and returns how each ended. */
+/** Dials each target from the process's network namespace and returns the outcomes. */
 async function connections(pid: number, to: readonly string[]): Promise<Record<string, string>> {
   const command = ["--net", "--target", String(pid), process.execPath, "-e", CONNECT, ...to];
   return JSON.parse(await must("nsenter", command)) as Record<string, string>;
@@ -163,7 +163,7 @@ const end = () => { console.log(JSON.stringify([...new Set(received)])); process
 socket.on("message", (text) => { received.push(String(text)); if (String(text) === "own") setTimeout(end, 300); });
 setTimeout(end, 30_000);`;
 
-/** Sends each text from its address until the process is killed. */
+/** Script that repeatedly sends UDP packets from each source address until it is killed. */
 const SEND = `
 const [to, ...from] = process.argv.slice(1);
 for (const address of from) {

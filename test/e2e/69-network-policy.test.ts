@@ -1,4 +1,7 @@
-/** Goal: NetworkPolicies written through the API are enforced between pods, and the cluster DNS can be allowed like a pod. */
+/**
+ * Goal: NetworkPolicies written through the API are enforced between pods, and the cluster DNS can be allowed like a
+ * pod.
+ */
 import { afterAll, beforeAll, expect, it } from "vitest";
 import {
   type Any,

@@ -97,7 +97,7 @@ describe("recovery", () => {
       const before = new Set(runningIn(podCgroup));
       const killed = performance.now();
       process.kill(pid, "SIGKILL");
-      // The kernel shows when the new program runs. Requests to the API would distort the measurement.
+      // Detect the restart through the cgroup. Polling the API would distort the measurement.
       const deadline = killed + 60_000;
       while (!runningIn(podCgroup).some((each) => !before.has(each))) {
         expectThat(performance.now() < deadline, `${pod.metadata.name} does not run again`);

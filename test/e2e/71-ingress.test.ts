@@ -1,7 +1,7 @@
 /**
- * Goal: an Ingress of a user gets an address, routes by host and path, has the certificate of its Secret, and loses no request
- * during rolling updates and changes of certificates. If a node's proxy is killed, only its open requests fail. A faulty
- * Ingress gets events and disturbs no other.
+ * Goal: an Ingress gets an address, routes by host and path, serves the certificate from its Secret, and drops no
+ * requests during rolling updates and certificate rotation. If a node's proxy is killed, only its in-flight requests
+ * fail. An invalid Ingress is reported through events and does not affect other Ingresses.
  */
 import { once } from "node:events";
 import { request } from "node:https";
@@ -39,7 +39,7 @@ const NS = "ingress71";
 const HOST = "shop.example";
 /** Requests per second of each of the two generators. The limits allow for slow machines. */
 const RATES = { fresh: 75, kept: 75, timeoutMs: 30_000, maxOpen: 50 };
-/** Connections of a generator. */
+/** Number of keep-alive connections per load generator. */
 const KEPT_CONNECTIONS = 50;
 const BALANCED_PORT = 8071;
 const APP = `
@@ -105,7 +105,7 @@ beforeAll(async () => {
         "tls: [{ secretName: missing }]",
         '{ nginx.ingress.kubernetes.io/auth-url: "x" }',
       ),
-      // Last, so that a node that serves it serves the others, too.
+      // Applied last, so that a node that serves this Ingress also serves all earlier Ingresses.
       ingress("shop", `host: ${HOST}`, `tls: [{ hosts: [${HOST}], secretName: shop }]`),
     ].join("\n---\n"),
   );
@@ -166,7 +166,7 @@ async function ownAddress(): Promise<string> {
   return route!.prefsrc;
 }
 
-/** Returns an Ingress for a host whose Service leads to a port of this machine. */
+/** Returns manifests for an Ingress whose backend Service points at a port on this machine. */
 const leadingTo = (ip: string, port: number, name: string, annotations?: string): string =>
   [
     `{ apiVersion: v1, kind: Service, metadata: { name: ${name}, namespace: ${NS} }, spec: { ports: [{ name: http, port: 80 }] } }`,
@@ -243,7 +243,7 @@ it("gRPC passes through, with streams", async () => {
 async function killProxy(node: string): Promise<void> {
   const pids = await must("pgrep", ["-f", `haproxy .*/${CLUSTER}/.*${node}/`]);
   const processes = pids.split("\n").flatMap((pid) => processIdOf(Number(pid)) ?? []);
-  // Fails for a worker that has exited by itself.
+  // Ignore the exit code: kill fails if a worker has already exited.
   await run("kill", ["-KILL", ...processes.map(({ pid }) => String(pid))]);
   while (processes.some(isAlive)) await sleep(5);
 }
@@ -276,6 +276,6 @@ it("rolling updates, a new certificate and the kill of a proxy cause no failed r
   expect(fresh.ok, "requests through the Ingress").toBeGreaterThan(100);
   const later = fresh.failedSentAt.filter((time) => time > killedAt);
   expect(later, `requests sent after the kill: ${fresh.errors.join("; ")}`).toEqual([]);
-  // Each was the next request of a connection to the killed proxy.
+  // Each keep-alive connection to the killed proxy may fail one request.
   expect(kept.failed, kept.errors.join("; ")).toBeLessThanOrEqual(KEPT_CONNECTIONS);
 });

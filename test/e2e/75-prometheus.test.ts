@@ -122,7 +122,7 @@ describe("an unmodified Prometheus", () => {
       );
       expect(wrong.flat()).toEqual([]);
     });
-    // Only the elected server exports series about objects, so each exists once.
+    // Only the leader exports object state metrics, so no series is duplicated.
     expect(await prometheus.query("count by (__name__, namespace, pod) (kube_pod_info) > 1")).toEqual([]);
   });
 
@@ -156,8 +156,8 @@ describe("the alerts", () => {
 
   it("fire for six simultaneous faults, each with its object", async () => {
     const now = await settledStatus();
-    // A killed server also stops its NATS, so another server's NATS is frozen. The leader stays, to cause no further
-    // alert.
+    // A killed server also stops its NATS, so another server's NATS is frozen. The leader keeps running to avoid extra
+    // alerts.
     const leaders = new Set([now.servers.find(({ leader }) => leader)?.name, now.elections["controllers"]]);
     const [killed, ...others] = now.servers.filter(({ name }) => !leaders.has(name));
     const frozen = others[0] ?? now.servers.find(({ name }) => name !== killed!.name)!;
@@ -186,7 +186,7 @@ describe("the alerts", () => {
     undo.push(() => writes.stop());
     const [one, two] = followers;
     undo.push(await slowSyncs(one!.pids.store, 0.6));
-    // Requests to the apiserver of that member wait for it.
+    // Requests to that member's apiserver are delayed too, so latency alerts are allowed.
     await fires([`StoreFsyncSlow ${one!.address}:2382`], /^APILatency/);
     await undo.pop()!();
     for (const { pids } of [one!, two!]) undo.push(await slowSyncs(pids.store, 1.5));

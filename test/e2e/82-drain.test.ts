@@ -53,7 +53,7 @@ spec:
   ports: [{ name: http, port: 80, targetPort: http, nodePort: ${NODE_PORT} }]
 `;
 
-/** Returns the number of waits for the proxies by outcome. */
+/** Returns how many terminating pods waited for the proxies to drain them, by outcome. */
 async function drains(): Promise<Record<string, number>> {
   const out: Record<string, number> = {};
   const { nodes } = await cachedStatus();

@@ -73,7 +73,7 @@ interface Drains {
   seconds: number;
 }
 
-/** Returns the number of waits for the proxies, by outcome. */
+/** Returns the metrics of terminating pods that waited for the proxies to drain them, by outcome. */
 async function drains(): Promise<Record<string, Drains>> {
   const out: Record<string, Drains> = {};
   const { nodes } = await cachedStatus();
@@ -89,7 +89,7 @@ async function drains(): Promise<Record<string, Drains>> {
   return out;
 }
 
-/** Returns the difference to `before`: the number of pods by outcome, and their mean time. */
+/** Returns the number of pods drained since `before` and their mean drain time, by outcome. */
 async function drainedSince(
   before: Record<string, Drains>,
 ): Promise<Record<string, { count: number; meanMs: number }>> {
@@ -134,12 +134,10 @@ async function startLoads(rates: Rates = RATES): Promise<Load[]> {
   return [startLoad(`http://127.0.0.1:${NODE_PORT}/`, rates), startLoad(`http://${clusterIP}/`, rates, pid)];
 }
 
-/** Responses take milliseconds; failed requests are counted after this time. */
+/** Uses a short timeout to detect failures quickly. Normal responses take milliseconds. */
 const FAULT_RATES: Rates = { ...RATES, timeoutMs: 1_000 };
 
-/**
- * Runs a load, injects a fault, waits until both generators (or the `last` of them) report failures, and ends the load.
- */
+/** Starts the load, injects a fault, waits until the last `last` generators report failures, and stops the load. */
 async function sumWithFault(last: number, inject: () => Promise<unknown>): Promise<LoadReport> {
   const loads = await startLoads(FAULT_RATES);
   const each = () => Promise.all(loads.slice(-last).map(async (load) => sumOf([await load.results()])));
@@ -177,7 +175,7 @@ async function expectNoFailures(loads: readonly Load[], what: string, before: Re
   console.log(`${what}: drained ${JSON.stringify(drained)}`);
   expectNoneFailed(sumOf(reports), RATES.fresh * 10);
   for (const { fresh, kept } of reports) expect(Math.min(fresh.sent, kept.sent)).toBeGreaterThan(RATES.fresh * 10);
-  // At least sixteen pods ended. They must have waited for confirmations, not for the timeout.
+  // At least sixteen pods terminated. Their drains must have ended by acknowledgement, not by timeout.
   expect(drained["acknowledged"]?.count ?? 0).toBeGreaterThanOrEqual(14);
 }
 
@@ -248,13 +246,13 @@ describe("rolling updates and drains under load", () => {
       return done.stdout;
     };
     const rules = await nft(["list", "table", "ip", "trireme-proxy"]);
-    // The agent restores the rules after a change, or within half a minute.
+    // Restore the rules here: the agent would do so only on the next change, or after up to 30 s.
     const again = `table ip trireme-proxy\ndelete table ip trireme-proxy\n${rules}`;
     restore = async () => {
       restore = nothing;
       await nft(["-f", "-"], again);
     };
-    // Requests from outside are also routed through other nodes.
+    // Check only the in-pod generator, since external requests are also routed through other nodes.
     const total = await sumWithFault(1, () => nft(["delete", "table", "ip", "trireme-proxy"]));
     expect(() => expectNoneFailed(total, 0)).toThrow(/requests failed: .*(no response in 1000 ms|ECONN|EHOST|ENET)/);
   });

@@ -1,6 +1,6 @@
 /**
- * Goal: Jobs, DaemonSets and StatefulSets work as in Kubernetes. Method: one object of each kind, created like in a
- * first session, and checked until it is complete.
+ * Goal: Jobs, DaemonSets and StatefulSets work as in Kubernetes. Method: one object of each kind, created as a new user
+ * would, and checked until it is complete.
  */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import {

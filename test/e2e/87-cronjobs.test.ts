@@ -1,6 +1,6 @@
 /**
- * Goal: CronJobs work as in Kubernetes. Method: schedules of seconds, and a status whose last start was hours ago, so
- * that no test waits for a full minute.
+ * Goal: CronJobs work as in Kubernetes. Method: schedules with intervals of seconds, and a last schedule time that is
+ * hours in the past, so that no test waits for a full minute.
  */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { type Any, applyText, ensureCluster, freshNamespace, getJson, kubectl, tryKubectl } from "./cluster.ts";

@@ -1,8 +1,8 @@
 /**
- * Goal: the metrics of pods are accurate, and an autoscaler follows them in both directions within its limits and
- * policies, and does nothing without metrics. Method: a shell loop that is busy until a file exists, and a container
- * that uses a fixed amount of memory; results are compared with the kernel's counters; then all nats-servers are
- * frozen. The limits are small, so that a loaded machine can provide them.
+ * Goal: the metrics of pods are accurate, and an autoscaler scales up and down within its limits and policies, and does
+ * nothing without metrics. Method: a shell loop that is busy until a file exists, and a container that uses a fixed
+ * amount of memory; results are compared with the kernel's counters; then all nats-servers are frozen. The limits are
+ * small, so that a loaded machine can provide them.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { readFileSync } from "node:fs";
@@ -56,7 +56,7 @@ spec:
   metrics: [{ type: Resource, resource: { name: memory, target: { type: AverageValue, averageValue: 5Mi } } }]
   behavior: { scaleUp: { policies: [{ type: Pods, value: 1, periodSeconds: 600 }] } }
 `;
-/** The default of five minutes is too long for a test. */
+/** Disables the scale-down stabilization window, whose default of five minutes is too long for a test. */
 const EAGER = '{"spec":{"behavior":{"scaleDown":{"stabilizationWindowSeconds":0}}}}';
 
 /** Longer than the agents' measurement window, so that both readings cover the same load. */

@@ -1,6 +1,7 @@
 /**
- * Goal: pods, nodes and Services reach each other as Kubernetes' conformance tests require; ../conformance/README.md lists them. Method: two
- * pods on two nodes respond with their name over HTTP, UDP and another TCP port. Programs in the networks of pods and nodes send requests.
+ * Goal: pods, nodes and Services reach each other as Kubernetes' conformance tests require; ../conformance/README.md
+ * lists them. Method: two pods on two nodes respond with their name over HTTP, UDP and another TCP port. Programs in
+ * the networks of pods and nodes send requests.
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
@@ -52,7 +53,7 @@ const protocols = {
 })();`;
 
 let now: ClusterStatus;
-/** Files of the network namespaces of the two pods and of two nodes. */
+/** Network namespace paths of the two pods and two nodes. */
 let clients: string[] = [];
 let addresses: string[] = [];
 const servers: ChildProcess[] = [];
@@ -95,7 +96,7 @@ async function change(name: string, spec: object): Promise<Any> {
   return (await getJson("service", name, "-n", NS)).spec;
 }
 
-/** Returns the URLs of a Service's ports at its own address and at a node. */
+/** Returns the cluster IP and NodePort URLs for each port of a Service. */
 function urlsOf({ clusterIP, ports }: Any): string[] {
   const protocols = ["http", "udp", "tcp"];
   return ports.flatMap(({ port, nodePort }: Any, i: number) => [

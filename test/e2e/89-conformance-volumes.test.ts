@@ -1,7 +1,8 @@
 /**
- * Goal: the files of ConfigMaps, Secrets, pods and emptyDir volumes have the content, mode and owner that Kubernetes' conformance tests
- * require, and follow their objects. ../conformance/README.md lists these tests. Method: two pods, one as root and one as another user with an
- * fsGroup, mount volumes with all settings and print what they find.
+ * Goal: files in ConfigMap, Secret, downward API and emptyDir volumes have the content, mode and owner that Kubernetes'
+ * conformance tests require, and are updated when their source objects change. ../conformance/README.md lists these
+ * tests. Method: two pods, one as root and one as another user with an fsGroup, mount volumes with all settings and
+ * print what they find.
  */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { type Any, applyText, ensureCluster, freshNamespace, getJson, kubectl, leaveNamespace } from "./cluster.ts";
@@ -107,7 +108,7 @@ const reader = (name: string, securityContext: object): Any =>
     containers: [sh("c", READ_VOLUMES, { volumeMounts: mounts, resources }), sh("unlimited", "true")],
   });
 
-/** Returns the expected output of a reader. An fsGroup may read all files. */
+/** Returns a reader pod's expected output. With an fsGroup, all files are group-readable. */
 function expectedOf(user: number, group: number, fsGroup: number | undefined, node: Any): string[] {
   const line = (file: string, mode: number, content: string): string =>
     `${file} ${(fsGroup === undefined ? mode : mode | 0o440).toString(8)} ${fsGroup ?? 0} ${content}`;
@@ -124,7 +125,7 @@ function expectedOf(user: number, group: number, fsGroup: number | undefined, no
       FACTS.map(({ path }, i) => line(`${source}/${path}`, i === 0 ? 0o400 : 0o440, facts[i]!)),
     ),
   ].toSorted();
-  // The directory of a tmpfs is sticky, and that of an fsGroup passes its group on.
+  // A tmpfs directory has the sticky bit set. An fsGroup adds the setgid bit.
   const directoryMode = (volume: string): string =>
     (0o777 | (volume === "memory" ? 0o1000 : 0) | (fsGroup === undefined ? 0 : 0o2000)).toString(8);
   const owned = (volume: string): string[] => [

@@ -1,6 +1,7 @@
 /**
- * Goal: pods behave as Kubernetes' conformance tests require where no other file tests it; ../conformance/README.md lists these tests.
- * Method: few pods with many containers start at once. Their scripts print what they find.
+ * Goal: pods behave as Kubernetes' conformance tests require in cases that no other file covers;
+ * ../conformance/README.md lists these tests. Method: few pods with many containers start at once. Their scripts print
+ * what they find.
  */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import {
@@ -85,7 +86,7 @@ const SERVED = { httpGet: { path: "/healthz", port: 8080 } };
 const startupProbe = { ...probe(SERVED), failureThreshold: 90 };
 const volumes = [{ name: "v", emptyDir: {} }];
 const volumeMounts = [{ name: "v", mountPath: "/v" }];
-/** Fails the first time in a pod. */
+/** Script that fails on its first run in a pod and succeeds afterwards. */
 const SECOND_TIME = "test -e /v/once && exit 0; touch /v/once; exit 1";
 const stays = (name: string, more: object = {}): Any => sh(name, FOREVER, more);
 

@@ -22,7 +22,7 @@ import { eventually } from "./process.ts";
 const NS = "volumes";
 const IMAGE = "trireme.local/hello:1";
 const QUICK = "terminationGracePeriodSeconds: 0";
-/** Longer than any outage in this test, so that the pods stay on their node. */
+/** Tolerations that outlast any outage in this test, so that the pods are not evicted. */
 const STAYS = `tolerations:
     - { key: node.kubernetes.io/not-ready, operator: Exists, effect: NoExecute, tolerationSeconds: 600 }
     - { key: node.kubernetes.io/unreachable, operator: Exists, effect: NoExecute, tolerationSeconds: 600 }`;
@@ -137,7 +137,7 @@ const get = (kind: string, name: string): Promise<Any> => getJson(kind, name, "-
 const remove = (pod: string): Promise<string> => kubectl("delete", "pod", pod, "-n", NS, "--timeout=90s");
 const scheduled = (pod: Any): Any => pod.status.conditions?.find((one: Any) => one.type === "PodScheduled");
 
-/** Returns a function that reads files of a container without a process in it. */
+/** Returns a function that reads a container's files through /proc, without exec. */
 async function inContainer(pod: string): Promise<(path: string) => string> {
   const { pid } = await containerTask(await get("pod", pod));
   return (path) => readFileSync(`/proc/${pid}/${path}`, "utf8");

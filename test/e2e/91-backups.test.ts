@@ -1,6 +1,6 @@
 /**
  * Goal: a database survives the loss of its node and disk. Method: a StatefulSet whose rows are in memory until the
- * command before a backup writes them; its volume moves to another node, is backed up there, and that node is destroyed.
+ * pre-backup hook flushes them; its volume moves to another node, is backed up there, and that node is destroyed.
  */
 import { mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";

@@ -1,7 +1,8 @@
 /**
- * Goal: a node protects itself and its pods as kubelet does: it rejects pods that do not fit, restarts a container whose
- * image changed, evicts pods under pressure, and terminates them in order before it is powered off. Method: all pods are
- * created at once; then each is checked. The eviction threshold is raised above what the machine has.
+ * Goal: a node protects itself and its pods as kubelet does: it rejects pods that do not fit, restarts a container
+ * whose image changed, evicts pods under pressure, and terminates them in order before it is powered off. Method: all
+ * pods are created at once; then each is checked. The eviction threshold is raised above the machine's available
+ * resources.
  */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { apiRequest } from "./api-request.ts";
@@ -102,7 +103,7 @@ afterAll(async () => {
     "nodes.eviction-pressure-transition-seconds": null,
   });
   await patch(`/api/v1/nodes/${nodes[0]}/status`, { status: { capacity: { [DONGLE]: null } } });
-  // Evicted and terminated pods of the example stay as failed ones.
+  // The example's evicted and terminated pods remain in phase Failed.
   await kubectl("delete", "pods", "--field-selector=status.phase=Failed", "--wait=false");
   await kubectl("delete", "priorityclass", "low91", "--ignore-not-found", "--wait=false");
   await leaveNamespace(NS);

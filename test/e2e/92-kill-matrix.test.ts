@@ -120,7 +120,7 @@ function pidOf(host: string, name: string): number {
   return (JSON.parse(readFileSync(`/var/lib/trireme/${CLUSTER}/hosts/${host}/run/${name}.pid`, "utf8")) as Any).pid;
 }
 
-/** Returns the containers of all pods with fields that change at a restart. */
+/** Returns each container's fields that change on restart, for detecting restarts. */
 async function containers(): Promise<string[]> {
   const pods = (await getJson("pods", "-n", NS)).items;
   for (const pod of pods) expectThat(isReady(pod), `${pod.metadata.name} is not Ready`);

@@ -1,6 +1,7 @@
 /**
- * Goal: images get to the nodes from a developer's machine without a registry, or from a private one. Method: `tri image push` of two
- * versions that share a layer, with a node that lacks the image; and Debian's docker-registry with TLS and a password.
+ * Goal: images reach the nodes from a developer's machine without a registry, or from a private registry. Method: `tri
+ * image push` of two versions that share a layer, with a node that lacks the image; and Debian's docker-registry with
+ * TLS and a password.
  */
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -86,7 +87,7 @@ describe("tri image push", () => {
   it("sends only changed layers of the next version, which a node that lacks it copies from another one", async () => {
     expect(await triOk("image", "push", archiveOf("2"))).toContain("pushed shop (1 of 2 layers, 0.0 MB)");
     const node = nodes.at(-1)!;
-    // As on a node that was down during the push.
+    // Simulate a node that was down during the push.
     await ctr(node, "images", "rm", "--sync", IMAGE);
     await kubectl("rollout", "restart", "-n", NS, "daemonset/shop");
     await runs("2");

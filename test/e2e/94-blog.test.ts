@@ -66,7 +66,7 @@ async function expectListed(title: string): Promise<void> {
   await page.getByRole("link", { name: title }).waitFor({ timeout: 15_000 });
 }
 
-/** The Service of a database that became ready may still lack it on the backend's node. */
+/** Retries, because the backend's node may not have the database's endpoint yet when the database becomes ready. */
 function reloadUntilSeen(title: string): Promise<void> {
   return eventually(`"${title}" is listed`, () => expectListed(title));
 }

@@ -1,6 +1,7 @@
 /**
- * Goal: the example shop works as its README describes: both host names have certificates of an ACME issuer, which are renewed.
- * Method: the example's issuer with certificates that expire after 15 s, and a client that trusts only its root.
+ * Goal: the example shop works as its README describes: both host names have certificates of an ACME issuer, which are
+ * renewed. Method: the example's issuer with certificates that expire after 15 s, and a client that trusts only its
+ * root.
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";

@@ -90,7 +90,7 @@ describe("the example operator", () => {
     const holder = async () => (await getJson("lease", "operator", "-n", OPERATOR)).spec.holderIdentity;
     const leader = await holder();
     await kubectl("delete", "pod", leader, "-n", OPERATOR, "--grace-period=0", "--force");
-    // The process runs on for a moment after the deletion of its pod.
+    // The process keeps running briefly after its pod is deleted.
     await eventually("the leader loses the Lease", async () => expect(await holder()).not.toBe(leader));
     await applyText(website({ ...SPEC, pages: { index: "A new page." } }));
     await eventually("another pod updates the page", async () => {

@@ -1,7 +1,7 @@
 /**
  * Goal: `tri down --purge` leaves nothing on the machine. Method: a script without knowledge of the product describes
  * the machine before the first `up` and after the purge; both texts are equal. Before that, the logs of all test files
- * must contain no missing permissions of the cluster's components.
+ * must contain no authorization failures for the cluster's components.
  */
 import { readFileSync, readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
@@ -10,9 +10,9 @@ import { CLUSTER, ROOT, ensureCluster, snapshotBefore, status, triOk } from "./c
 import { must } from "./process.ts";
 
 /**
- * Processes of a node that a test removed are rejected until they stop. The API also stops authorizing the Secrets of a deleted
- * pod before its node receives the deletion: a watch that restarts in between is rejected once or twice. More rejections would
- * mean a missing permission.
+ * Processes of a node that a test removed are rejected until they stop. The API also stops authorizing the Secrets of a
+ * deleted pod before its node receives the deletion: a watch that restarts in between is rejected once or twice. More
+ * rejections would mean a missing permission.
  */
 function isExpected(line: string, times: number): boolean {
   if (line.includes("was removed from the cluster")) return true;

@@ -19,7 +19,7 @@ export function serverIdentity(cluster: string, server: string, part: string): I
   return { ca: read("ca.crt"), cert: read(`${part}.crt`), key: read(`${part}.key`) };
 }
 
-/** Returns the identity with the CA of the nodes, for connections to agents. */
+/** Returns a copy of the identity that trusts the node CA, for connections to agents. */
 export function towardsNodes<T extends Identity>(identity: T, cluster: string): T {
   return { ...identity, ca: readFileSync(`/var/lib/trireme/${cluster}/pki/node-ca.crt`) };
 }

@@ -30,7 +30,7 @@ export interface RunningAttack {
   stop(): void;
 }
 
-/** Objects that once took seconds of a server's event loop, or made nodes apply no Services. */
+/** Regression cases: objects that used to block a server's event loop for seconds or break Service sync on nodes. */
 function costlyObjects({ host, httpsPort, ca, token, namespace }: AttackPlan): Record<string, () => Attack> {
   const create = (group: string, resource: string, object: object | string) => (): Attack =>
     attackWithStreams(
@@ -67,7 +67,7 @@ function costlyObjects({ host, httpsPort, ca, token, namespace }: AttackPlan): R
   };
 }
 
-/** Attacks of a tenant's account and of unauthenticated clients that occupy a server's resources. */
+/** Resource exhaustion attacks by a tenant's account and by unauthenticated clients. */
 function attacksOf({ host, httpsPort, grpcPort, ca, token, namespace }: AttackPlan): Record<string, () => Attack> {
   const unauthenticated = { host, port: httpsPort, ca };
   const tenant = { ...unauthenticated, token };
@@ -76,7 +76,7 @@ function attacksOf({ host, httpsPort, grpcPort, ca, token, namespace }: AttackPl
     method: "POST",
     path: "/trireme.api.v1.ManifestService/Apply",
     contentType: "application/grpc",
-    // The header of a message of 4096 bytes, without the message.
+    // A gRPC frame header that announces 4096 bytes, which are never sent.
     body: "\0\0\0\u0010\0",
   };
   return {

@@ -86,8 +86,8 @@ export async function nodePortResponds(port: number): Promise<void> {
 }
 
 /**
- * Starts the cluster with its example unless it is already complete, which most test files preserve: this check takes a
- * third of an idempotent `up`. Saves a description of the machine from before the first start.
+ * Starts the cluster and the example app unless both are already ready. Most test files leave them ready, and the check
+ * takes a third of the time of a no-op `up`. Records the state of the machine before the first start.
  */
 export async function ensureCluster(): Promise<ClusterStatus> {
   if (!existsSync(`/var/lib/trireme/${CLUSTER}`)) {
@@ -125,7 +125,7 @@ async function isWhole(now: ClusterStatus): Promise<boolean> {
   }
 }
 
-/** Creates the namespace of a test file. One from an earlier run is deleted first. */
+/** Creates the namespace for a test file, first deleting any leftover from an earlier run. */
 export async function freshNamespace(name: string): Promise<void> {
   const { server, ...identity } = await adminCredentials();
   const create = () =>
@@ -184,11 +184,11 @@ export function kubeconfig(): Promise<string> {
 
 /**
  * Environment of all kubectl processes: they are short-lived, and garbage collection would take a quarter of their CPU
- * time. It only runs above the memory limit.
+ * time. GC therefore runs only at the memory limit.
  */
 export const KUBECTL_ENV = { GOGC: "off", GOMEMLIMIT: "200MiB" } as const;
 
-/** Runs kubectl with the cluster of the tests and a separate discovery cache. */
+/** Runs kubectl against the test cluster, with a separate discovery cache. */
 export async function tryKubectl(args: readonly string[], options: RunOptions = {}): Promise<Finished> {
   return run(await kubectlPath(), ["--cache-dir", `/tmp/trireme-${CLUSTER}-kube-cache`, ...args], {
     ...options,
@@ -254,7 +254,7 @@ export async function etcdctl(
 }
 
 let cached: ClusterStatus | undefined;
-/** The cached status, for addresses and paths. Pids and leaders change. */
+/** Returns the cached status. Use it only for addresses and paths: PIDs and leaders may be stale. */
 export async function cachedStatus(): Promise<ClusterStatus> {
   cached ??= await status();
   return cached;
@@ -285,7 +285,7 @@ export async function containerTask(pod: Any): Promise<{ id: string; pid: number
   return { id, pid: Number(line.trim().split(/\s+/)[1]), socket: node.criSocket };
 }
 
-/** Returns the directory of a process's cgroup in the hierarchy with its process and memory limits. */
+/** Returns the directory of a process's memory cgroup (v1) or unified cgroup (v2). */
 export function cgroupOf(pid: number): string {
   const groups = readFileSync(`/proc/${pid}/cgroup`, "utf8").split("\n");
   const v1 = groups.find((line) => line.split(":")[1] === "memory")?.split(":")[2];
@@ -293,7 +293,7 @@ export function cgroupOf(pid: number): string {
   return `/sys/fs/cgroup${groups.find((line) => line.startsWith("0::"))?.split(":")[2]}`;
 }
 
-/** Returns the containers in a pod's cgroup that run a program of their image. */
+/** Returns the containers in a pod's cgroup that are running a process other than runc. */
 export function runningIn(podCgroup: string): string[] {
   const containers = new Set<string>();
   for (const entry of readdirSync(podCgroup, { withFileTypes: true })) {

@@ -45,7 +45,7 @@ export const label = { metadata: { labels: { a: "b" } } };
 export const RBAC = "rbac.authorization.k8s.io/v1";
 export const AUTHORIZATION = "/apis/authorization.k8s.io/v1";
 
-/** Method, path, body, and the response of Kubernetes for a user with `edit` in TEAM. The order matters. */
+/** Requests by a user with the `edit` role in TEAM, and the status code that Kubernetes returns. Order matters. */
 export const TABLE: readonly (readonly [method: string, path: string, code: number, body?: object])[] = [
   ["POST", core(TEAM, "pods"), 201, named("p", { spec: podSpec })],
   ["GET", core(TEAM, "pods"), 200],
@@ -152,7 +152,7 @@ export const TABLE: readonly (readonly [method: string, path: string, code: numb
   ["PATCH", core(TEAM, "pods/none/ephemeralcontainers"), 403, { spec: {} }],
   ["POST", core(OTHER, "pods/none/exec?command=id&stdout=1"), 403],
   ["POST", core(OTHER, "pods/none/eviction"), 403, {}],
-  // Permissions are checked before the body.
+  // Authorization precedes validation of the body.
   ["POST", core(TEAM, "configmaps"), 400, []],
   ["POST", core(OTHER, "configmaps"), 403, []],
   // Only for administrators of the namespace or the cluster.

@@ -11,9 +11,7 @@ export interface FollowingClient {
   close(): void;
 }
 
-/**
- * Creates a client of the kubeconfig's user that knows all servers and follows changes of their list, like all components.
- */
+/** Creates a client from the kubeconfig that discovers the API servers and tracks changes, as the components do. */
 export async function followingClient(kubeconfig: string): Promise<FollowingClient> {
   const config = parse(readFileSync(kubeconfig, "utf8")) as Any;
   const decode = (text: string): Buffer => Buffer.from(text, "base64");

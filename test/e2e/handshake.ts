@@ -1,7 +1,7 @@
 import { type ConnectionOptions, connect } from "node:tls";
 
 /**
- * Starts a TLS connection, and returns how it ended within `timeoutMs`: `accepted`, `open` (a server that waits) or
+ * Starts a TLS connection, and returns how it ended within `timeoutMs`: `accepted`, `open` (no response yet) or
  * `rejected: <reason>`. The server's certificate is not verified.
  */
 export function handshake(host: string, port: number, options: ConnectionOptions, timeoutMs = 30_000): Promise<string> {

@@ -1,7 +1,7 @@
 import { Agent, request } from "node:http";
 import { Agent as SecureAgent, request as secureRequest } from "node:https";
 
-/** Time limit of a complete response. */
+/** Timeout for receiving the complete response. */
 const TIMEOUT_MS = 15_000;
 /** The test app closes idle connections after 5 s. A request that is sent at that moment would fail. */
 const MAX_IDLE_MS = 3_000;
@@ -28,14 +28,14 @@ function get(url: string, agent: Agent | false, timeoutMs: number): Promise<stri
   });
 }
 
-/** Sends one GET on a new connection without a retry. Rejects after `timeoutMs` and for other codes than 200. */
+/** Sends one GET on a new connection without a retry. Rejects after `timeoutMs` or if the status is not 200. */
 export function fetchText(url: string, timeoutMs = TIMEOUT_MS): Promise<string> {
   return get(url, false, timeoutMs);
 }
 
 /**
- * Sends GETs over this many reused connections in turn. A connection is reused until a response has `Connection:
- * close`, or it was idle for {@link MAX_IDLE_MS}. HTTP allows a client to repeat a GET when a reused
+ * Sends GETs round-robin over a pool of keep-alive connections. A connection is reused until a response has
+ * `Connection: close`, or it was idle for {@link MAX_IDLE_MS}. HTTP allows a client to repeat a GET when a reused
  * connection closes (RFC 9112, 9.3.1); this client counts it as failed instead.
  */
 export function keptConnections(
@@ -62,7 +62,7 @@ export function keptConnections(
   };
 }
 
-/** The results of a load with a constant rate. */
+/** Results of a constant-rate load test. */
 export interface LoadReport {
   sent: number;
   ok: number;
@@ -77,12 +77,12 @@ export interface LoadReport {
 
 /** Errors beyond this number are only counted. */
 const MAX_FAILED_TIMES = 10_000;
-/** Fewer than the listen backlog of the test app, which the requests that are due after a stall would exceed. */
+/** Maximum number of in-flight requests, so that a burst after a stall fits in the test app's listen backlog. */
 const MAX_OPEN = 50;
 
 /**
  * Sends requests at a constant rate without retries until it is stopped. Slow responses do not reduce the rate, so a
- * stall shows as failures, unless `maxOpen` requests are open: then it sends fewer.
+ * stall shows as failures, unless `maxOpen` requests are in flight, in which case further requests are skipped.
  */
 export function openLoop(
   ratePerSecond: number,

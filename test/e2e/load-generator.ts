@@ -8,13 +8,13 @@ import { type LoadReport, fetchText, keptConnections, openLoop } from "./http.ts
 
 /** Requests per second of one generator. */
 export interface Rates {
-  /** On new connections. */
+  /** Rate of requests that each open a new connection. */
   readonly fresh: number;
-  /** On reused connections. */
+  /** Rate of requests on keep-alive connections. */
   readonly kept: number;
-  /** Time limit of a complete response in ms; by default the generator's own. */
+  /** Overrides the timeout for a complete response, in milliseconds. */
   readonly timeoutMs?: number;
-  /** Limit for open requests of each kind. A busy machine then gets fewer requests. */
+  /** Maximum number of in-flight requests of each kind. Lowers the effective rate on a busy machine. */
   readonly maxOpen?: number;
 }
 
@@ -25,8 +25,8 @@ export interface GeneratorReport {
 }
 
 /**
- * Each connection is used every second or two. This many reach all pods, none is idle until the server closes it, and
- * requests do not wait for each other.
+ * Size of the keep-alive pool: large enough to reach all pods and avoid queueing, small enough that each connection is
+ * used every second or two and never hits the server's idle timeout.
  */
 const CONNECTIONS = 50;
 

@@ -11,20 +11,20 @@ import type { SteadyReport } from "./steady-writer.ts";
 
 /** A running generator. */
 export interface Load {
-  /** Returns the results so far. Open requests are neither ok nor failed. */
+  /** Returns the results so far. In-flight requests count as neither ok nor failed. */
   results(): Promise<GeneratorReport>;
-  /** Stops sending, waits for open requests, and returns the results. */
+  /** Stops sending, waits for in-flight requests, and returns the results. */
   stop(): Promise<GeneratorReport>;
 }
 
 const clients = new Set<ChildProcess>();
 
-// A failed test has not stopped its clients, which would slow down all later ones.
+// Kill clients left behind by a failed test, which would slow down later tests.
 afterAll(() => {
   for (const client of clients) client.kill();
 });
 
-/** Starts a generator in the network of process `netOf`, or in the network of the test. */
+/** Starts a load generator in the network namespace of PID `netOf`, or by default in that of the test. */
 export function startLoad(url: string, rates: Rates, netOf?: number): Load {
   const enter = netOf === undefined ? [] : ["nsenter", `--net=/proc/${netOf}/ns/net`];
   const child = startClient(enter, "load-generator.ts", url, JSON.stringify(rates));
@@ -61,9 +61,7 @@ export function startSteadyWriter(
   };
 }
 
-/**
- * Runs a client script of this folder with a higher priority, since a client that waits for the CPU would measure that.
- */
+/** Runs a client script from this directory at high priority, so that CPU contention does not skew its results. */
 function startClient(
   enter: readonly string[],
   script: string,

@@ -26,7 +26,7 @@ const DONE = /serves at|has joined|runs at/;
 
 /**
  * A local cluster of bare hosts that share only the network. Commands run on them as on separate machines.
- * {@link Machines.purge} stops all running ones.
+ * {@link Machines.purge} stops all running commands.
  */
 export class Machines {
   readonly addresses = new Map<string, string>();
@@ -50,8 +50,8 @@ export class Machines {
   }
 
   /**
-   * Runs one command with the addresses of these machines and the newest token. `isRejected`: a foreground command that
-   * should fail.
+   * Runs a README command, substituting the machine addresses and the latest token. Set `isRejected` for a foreground
+   * command that is expected to fail.
    */
   async type({ host, command }: ReadmeCommand, isRejected = false): Promise<Finished> {
     const words = this.inPlace(command).split(" ");
@@ -91,7 +91,7 @@ export class Machines {
     return text;
   }
 
-  /** Returns the end of a host's log files. */
+  /** Returns the tail of a host's log files. */
   private endOfLogs(host: string): string {
     const dir = `/var/lib/trireme/${this.cluster}/hosts/${host}/log`;
     const files = existsSync(dir) ? readdirSync(dir) : [];

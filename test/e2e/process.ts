@@ -49,10 +49,10 @@ export async function must(command: string, args: readonly string[], options: Ru
   return done.stdout;
 }
 
-/** Far longer than anything takes on a busy machine. */
+/** Timeout of {@link eventually}. Generous even for a busy machine. */
 const EVENTUALLY_MS = 90_000;
 
-/** Like {@link within}, for outcomes without a guaranteed time. */
+/** Like {@link within}, for conditions that have no specified deadline. */
 export function eventually<T>(what: string, probe: () => Promise<T> | T): Promise<T> {
   return within(EVENTUALLY_MS, what, probe);
 }

@@ -17,7 +17,9 @@ export interface SteadyReport {
 }
 
 const MAX_ERRORS = 10;
-/** Further writes are postponed, so that a restart interrupts no more of them on a slow machine than on a fast one. */
+/**
+ * Maximum number of in-flight writes, so that a restart interrupts no more writes on a slow machine than on a fast one.
+ */
 const MAX_OPEN = 10;
 
 const [kubeconfig = "", rate, prefix] = process.argv.slice(2);

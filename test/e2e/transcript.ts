@@ -28,18 +28,18 @@ export interface Session {
   readonly release: string;
   /** Environment of the commands. */
   readonly env: Readonly<Record<string, string>>;
-  /** Names that differ between sessions, with their names in the transcript. */
+  /** Maps session-specific names to the names used in the transcript. */
   readonly names: ReadonlyMap<string, string>;
 }
 
-/** The expected and the real output of a release, as text. */
+/** The expected and actual output of one kubectl release. */
 export interface Comparison {
   readonly release: string;
   readonly expected: string;
   readonly actual: string;
 }
 
-/** Time limit of a command. All waits in transcripts have shorter timeouts of their own. */
+/** Command timeout. All waits in transcripts have shorter timeouts of their own. */
 const COMMAND_TIMEOUT_MS = 120_000;
 
 /** Runs a transcript in all sessions in parallel, and compares the output. */
@@ -138,7 +138,9 @@ function render(
   return lines.join("\n");
 }
 
-/** Merges the output of all releases line by line. Lines that only some releases print start with their numbers. */
+/**
+ * Merges the output of all releases line by line. Lines that only some releases print are prefixed with the version.
+ */
 function merged(sessions: readonly Session[], printed: readonly (readonly string[])[]): string[] {
   const at = printed.map(() => 0);
   const out: string[] = [];

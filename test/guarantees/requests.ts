@@ -29,7 +29,7 @@ export function compareAndSetRequest(key: string, expected: string | undefined, 
   return {
     compare: [compare],
     success: [{ request: { $case: "requestPut", value: putRequest(key, value) } }],
-    // The value in the response restricts which write can have come before.
+    // Read the value on failure: it constrains the possible linearizations.
     failure: [{ request: { $case: "requestRange", value: rangeRequest(key) } }],
   };
 }

@@ -7,7 +7,7 @@ export class WatchChecker {
   private readonly eventsAt: (revision: number) => readonly string[];
   private last: number;
 
-  /** `revision`: the one before the start revision of the first watch. */
+  /** `revision` is the start revision of the first watch, minus one. */
   constructor(name: string, revision: number, eventsAt: (revision: number) => readonly string[]) {
     this.name = name;
     this.last = revision;
@@ -25,7 +25,7 @@ export class WatchChecker {
     return events.join(" ");
   }
 
-  /** A response with events, the last one of `revision`: in order, none missing or repeated, no revision split. */
+  /** Checks a response whose last event is at `revision`: ordered, no gaps or duplicates, and no split revision. */
   received(events: readonly string[], revision: number): void {
     const [text, expected] = [events.join(" "), this.expected(revision)];
     must(
@@ -35,7 +35,7 @@ export class WatchChecker {
     this.last = revision;
   }
 
-  /** A progress notification: no event up to `revision` is missing. */
+  /** Checks a progress notification: no event up to `revision` is missing. */
   progress(revision: number): void {
     must(revision >= this.last, `W6: ${this.name} received progress ${revision} after revision ${this.last}`);
     const missing = this.expected(revision);
@@ -43,7 +43,7 @@ export class WatchChecker {
     this.last = revision;
   }
 
-  /** The watch was cancelled because its start revision is compacted. */
+  /** Checks that a watch cancelled as compacted did start before the compact revision. */
   compacted(compactRevision: number): void {
     const start = this.last + 1;
     must(

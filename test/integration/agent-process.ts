@@ -1,4 +1,4 @@
-// The agent without an API, for tests: see node-harness.ts.
+// Runs the node agent without an API server, for tests. See node-harness.ts.
 import type { ChildProcess } from "node:child_process";
 import { existsSync } from "node:fs";
 import { createInterface } from "node:readline";
@@ -72,7 +72,7 @@ export class Agent {
   }
 }
 
-/** Returns a pod with one container, by default of the image that every test host has. */
+/** Returns a single-container pod. The image defaults to busybox, which is preloaded on every test host. */
 export function podOf(name: string, change: Partial<Container>, spec: Partial<Pod["spec"]> = {}): Pod {
   const container: Container = { name: "c", image: "local.test/busybox:1", imagePullPolicy: "IfNotPresent", ...change };
   return {

@@ -194,7 +194,7 @@ describe("bus identities", () => {
       servers: nats.servers,
       tls: () => nats.tls,
       credentials: () => {
-        // On a slow machine the claims may expire before the first connection.
+        // On a slow machine the JWT may expire before the first connection.
         if (changes.length === 0) expires = Math.floor(Date.now() / 1000) + 2;
         return nats.credentials(controllersPermissions(), expires);
       },
@@ -203,7 +203,8 @@ describe("bus identities", () => {
     buses.push(bus);
     bus.onStatus((status) => changes.push(status));
     await eventually("connected, then disconnected", () => changes.length >= 2);
-    // Expiry has a resolution of one second: until it has passed, the server accepts the client and disconnects it again.
+    // Expiry has a resolution of one second: until it has passed, the server accepts the client and disconnects it
+    // again.
     await sleep((expires + 1) * 1000 - Date.now() + 100);
     await eventually("disconnected", () => bus.status() === "disconnected");
     const seen: BusStatus[] = [bus.status()];

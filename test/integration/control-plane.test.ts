@@ -106,7 +106,9 @@ function startServer(name: string): void {
   servers.set(name, { controllers, scheduler, close });
 }
 
-/** Starts fake agents, which report pods as ready and delete terminating ones. The agents of silent nodes do nothing. */
+/**
+ * Starts fake agents, which report pods as ready and delete terminating ones. The agents of silent nodes do nothing.
+ */
 function startAgents(): void {
   agents = createInformerFactory({ client: admin });
   const pods = agents.informer<Pod>(PODS);
@@ -348,7 +350,7 @@ describe("the control plane", () => {
       const live = (await podsOf("many")).filter((pod) => pod.metadata.deletionTimestamp === undefined);
       return live.length === 6 && live.every((pod) => pod.spec.nodeName !== "n3" && pod.status?.phase === "Running");
     });
-    // Perhaps no pod was on the node, so also check that the node is tainted.
+    // The node may have had no pods, so also check that it is tainted.
     await eventually("the node is tainted", async () => {
       const node = await admin.resource<Node>(NODES).get("n3");
       const taints = (node.spec?.taints ?? []).map((taint) => `${taint.key}:${taint.effect}`).toSorted();

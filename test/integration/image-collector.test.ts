@@ -1,5 +1,5 @@
-// Goal: a full disk removes unused images, but none that cannot be pulled again. Method: a real containerd and registry,
-// and a disk whose usage the test determines.
+// Goal: under disk pressure, unused images are garbage collected unless they cannot be pulled again. Method: a real
+// containerd and registry, and a disk whose usage the test determines.
 import { writeFileSync } from "node:fs";
 import { ManualClock } from "@trireme/base";
 import { createCri } from "@trireme/cri";
@@ -78,7 +78,7 @@ describe.runIf(canRunPods && hasRegistry)("image garbage collection", () => {
     await collector.collect();
     expect(await names()).toContain(last);
 
-    // The registry cannot return the image.
+    // With the registry down, the image could not be pulled again, so it must be kept.
     await registry.stop();
     free = 5;
     await collector.collect();

@@ -41,7 +41,7 @@ describe.runIf(canRunPods && hasRegistry)("images of a private registry", () => 
     agent = new Agent(host, POD_CIDR);
     agent.send({ op: "listed" });
     await agent.ready();
-    // The registry's own host, and a mirror of one that does not exist.
+    // Configure the registry both under its own host name and as a mirror of a nonexistent registry.
     const registries = `${registry.address}\n${registry.ca}\nmirrored.example https://${registry.address}`;
     agent.send({ op: "setting", key: "images.registries", value: registries });
     addSecret("wrong", registry.dockerConfig("hunter2"));

@@ -228,7 +228,7 @@ describe.runIf(canRunPods)("the node's agent on a real containerd", () => {
     const status = agent.statuses.get("held")!;
     expect(status.phase).toBe("Failed");
     expect(status.containerStatuses![0]!.state).toHaveProperty("terminated");
-    // The object that the API keeps.
+    // Send the deleted pod as the API retains it, with a grace period of 0.
     const metadata = { ...deleted(held).metadata, deletionGracePeriodSeconds: 0 };
     agent.send({ op: "put", pod: { ...held, metadata, status } });
     await new Promise((resolve) => setTimeout(resolve, 500));
@@ -241,7 +241,7 @@ describe.runIf(canRunPods)("the node's agent on a real containerd", () => {
     expect(names().trim()).toBe("");
     const folders = ["pods", "volumes"].map((name) => `${host.dir}/${name}`);
     expect(folders.flatMap((dir) => readdirSync(dir)).filter((name) => name.includes("uid-web"))).toEqual([]);
-    // Also those of the other pods, which may still be terminating.
+    // Wait for the files of the other pods too, which may still be terminating.
     for (const dir of [...folders, `${host.dir}/manifests`]) {
       await agent.until(`${dir} to be empty`, () => readdirSync(dir).length === 0);
     }

@@ -204,7 +204,8 @@ function destroy(host: {
   socket: string;
   cgroupParent: string;
 }): void {
-  // All processes in the host's cgroup, and containerd and its shims, whose arguments contain the host's directory.
+  // Kill all processes in the host's cgroup, and containerd and its shims, whose arguments contain the host's
+  // directory.
   host.containerd.kill("SIGKILL");
   for (const pid of processesOf(host)) tryTo(() => process.kill(pid, "SIGKILL"));
   for (let round = 0; round < 20 && processesOf(host).length > 0; round++) sh("sleep", "0.1");

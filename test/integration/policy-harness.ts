@@ -1,6 +1,7 @@
-// The NetworkPolicies of one node, in its network namespace: `node policy-harness.ts DIR`. Each line of standard input is
-// `{policies, namespaces, pods, local}`, where `local` has the names of the node's pods, or `{start: pod}` for a pod whose
-// containers are about to start. Writes `{}` once the rules are in the kernel. Exits at the end of the input.
+// Enforces the NetworkPolicies of one node, in its network namespace: `node policy-harness.ts DIR`. Each line of
+// standard input is `{policies, namespaces, pods, local}`, where `local` has the names of the node's pods, or
+// `{start: pod}` for a pod whose containers are about to start. Writes `{}` once the rules are in the kernel. Exits at
+// the end of the input.
 import { createInterface } from "node:readline";
 import type { Namespace, NetworkPolicy, Node, Pod } from "@trireme/api";
 import { systemClock } from "@trireme/base";
@@ -14,7 +15,7 @@ interface Objects {
   readonly local: readonly string[];
 }
 
-// The rules of this pod show that an update is complete: each update starts another one.
+// Sentinel pod. Each update starts a new one and is complete once that pod's rules are programmed.
 const marker = (uid: string): Pod => ({ metadata: { name: "marker", namespace: "marker", uid }, spec: {} }) as Pod;
 const isolated: NetworkPolicy = { metadata: { name: "marker", namespace: "marker" }, spec: { podSelector: {} } };
 

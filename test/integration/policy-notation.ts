@@ -112,7 +112,7 @@ function isIn(range: string, address: string): boolean {
   return list.check(address);
 }
 
-/** `target` is `protocol:port`. */
+/** Whether the port expression `text` matches `target`, which has the form `protocol:port`. */
 function portMatches(text: string, server: TestPod, target: string): boolean {
   const [protocol, port] = text.split(":");
   const [wanted, number] = target.split(":");

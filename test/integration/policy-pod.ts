@@ -21,7 +21,7 @@ function reach(target: string, print: (event: string) => void): () => void {
     const socket = connect(Number(port), address);
     socket.once("data", () => print("reached")).on("error", () => print("ended"));
     socket.write(".");
-    // A client notices the end of a connection when it sends.
+    // Keep sending, since a broken connection is only detected on write.
     const sending = setInterval(() => socket.connecting || socket.write("."), RESEND_MS);
     socket.on("close", () => clearInterval(sending));
     return () => socket.destroy();

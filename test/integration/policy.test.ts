@@ -1,5 +1,5 @@
-// Goal: exactly the connections that NetworkPolicies allow are possible. Method: nine pods in three namespaces on two nodes,
-// each in a network namespace with real connections, and the agent's rules for each node.
+// Goal: exactly the connections that NetworkPolicies allow are possible. Method: nine pods in three namespaces on two
+// nodes, each in a network namespace with real connections, and the agent's rules for each node.
 import { type ChildProcess, execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -13,7 +13,7 @@ import { type TestPod, allows, policyOf } from "./policy-notation.ts";
 
 const PREFIX = `tp${process.pid}-`;
 const TARGETS = ["tcp:80", "tcp:81", "udp:80"];
-/** Time for connections that must not succeed, after all others have. */
+/** How long to keep waiting for connections that must be blocked, after all allowed connections have succeeded. */
 const BLOCKED_MS = 100;
 const dir = mkdtempSync(join(tmpdir(), "policy-"));
 const ip = (...args: string[]): string => execFileSync("ip", args, { encoding: "utf8" });
@@ -123,7 +123,10 @@ async function apply(policies: readonly string[]): Promise<void> {
 const addressesOf = (servers: readonly Pod[]): string[] =>
   servers.flatMap(({ address }) => TARGETS.map((target) => target.replace(":", `:${address}:`)));
 
-/** Starts connections to `protocol:address:port`, and returns a function that lists `client target` with a response. */
+/**
+ * Dials each `protocol:address:port` target from each client. Returns a function that lists the `client target` pairs
+ * that received a response.
+ */
 function connect(clients: readonly string[], targets: readonly string[]): () => string[] {
   round += 1;
   const current = round;
@@ -155,7 +158,7 @@ const PEERS = [
   ...["10.244.1.0/24", "10.244.0.0/16!10.244.1.0/28!10.244.2.20/31", "0.0.0.0/0!10.244.2.0/24", "10.244.1.21/32,z/c"],
 ];
 const PORTS = ["", " tcp:80", " tcp:http", " udp,tcp:81", " tcp:80-81"];
-/** Each peer in both directions, with changing pods and ports. */
+/** Single-policy cases: each peer for both ingress and egress, with varying pods and ports. */
 const SINGLE = PEERS.flatMap((peers, index) =>
   ["<", ">"].flatMap((direction, other) =>
     [0, 1].map((more) => [
@@ -239,7 +242,7 @@ describe("NetworkPolicies", () => {
     const capture = "add table ip seen; add chain ip seen c { type filter hook postrouting priority 300; }";
     const netns = ["netns", "exec", `${PREFIX}n1`, "nft"];
     ip(...netns, `${capture}; add rule ip seen c ip saddr ${pod.address} counter`);
-    // The agent knows the pod by its sandbox. The API has no address of it yet.
+    // The agent takes the pod IP from the sandbox, before it is reported to the API.
     await update(1, { start: objectOf(pod) });
     processes.set(pod.id, new Process(pod.id, POD));
     await expect.poll(() => processes.get(pod.id)!.messages.length, { timeout: 20_000 }).toBe(1);

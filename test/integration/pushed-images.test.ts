@@ -1,5 +1,5 @@
-// Goal: an image that was pushed to one node gets to another, and is removed after it has left the list of pushed images. Method: two real
-// containerd, with an agent's classes for images and without a control plane.
+// Goal: an image pushed to one node is copied to another node, and is deleted once it is removed from the list of
+// pushed images. Method: two real containerd instances with the agent's image components and no control plane.
 import { createHash } from "node:crypto";
 import { type Node, PUSHED_IMAGES_CONFIGMAP } from "@trireme/api";
 import { systemClock as clock } from "@trireme/base";
@@ -111,7 +111,7 @@ describe.runIf(canRunPods)("pushed images", () => {
     expect(await source.images.provide("shop")).toEqual({ id, copied: true });
     expect(await other.images.provide("shop")).toEqual({ id, copied: true });
     expect(await other.images.provide("shop")).toEqual({ id, copied: false });
-    // containerd collects garbage when a name is removed.
+    // Removing an image triggers containerd's garbage collection, which the layer must survive.
     other.host.ctr("images", "rm", "--sync", "local.test/busybox:1");
     expect(await other.store.info(digestOf(layer))).toMatchObject({ size: layer.length });
   });

@@ -1,4 +1,7 @@
-/** Goal: a volume on a file system with project quotas cannot exceed its size. Method: an ext4 image, and a user without root. */
+/**
+ * Goal: a volume on a file system with project quotas cannot exceed its size. Method: an ext4 image, and a non-root
+ * user.
+ */
 import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
@@ -28,7 +31,7 @@ it("limits a directory, also the files that it had before", async ({ skip }) => 
   await limitSize(volume, 8 * 1024 * 1024);
   expect((await write("sub/small", 2)).code).toBe(0);
   expect((await write("sub/large", 6)).stderr).toMatch(/No space left|quota exceeded/);
-  // A claim can grow.
+  // Expanding the claim raises the quota.
   await limitSize(volume, 16 * 1024 * 1024);
   expect((await write("sub/large", 6)).code).toBe(0);
 });

@@ -64,7 +64,9 @@ export class PrivateRegistry {
     return registry;
   }
 
-  /** Pushes an image of a host under a new name and removes that name from the host. `ctr` runs there. Returns the name. */
+  /**
+   * Tags and pushes a host's image with that host's `ctr`, then removes the local tag. Returns the pushed reference.
+   */
   async push(ctr: (...args: string[]) => unknown, image: string, path: string): Promise<string> {
     const name = `${this.address}/${path}`;
     await ctr("images", "tag", image, name);
@@ -91,7 +93,7 @@ export class PrivateRegistry {
     return JSON.stringify({ auths: { [`https://${this.address}`]: { auth } } });
   }
 
-  /** Idempotent. */
+  /** Stops the registry and deletes its data. Idempotent. */
   async stop(): Promise<void> {
     this.process.kill("SIGKILL");
     await this.ended;

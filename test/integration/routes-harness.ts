@@ -1,5 +1,6 @@
-// Routes of a node to the pods of other nodes: `node routes-harness.ts NAME ADDRESS DIR`, in its network namespace. Each
-// line of standard input is `{nodes, isEncrypted}`. Writes the public key of the node. Exits at the end of the input.
+// Programs a node's routes to pods on other nodes: `node routes-harness.ts NAME ADDRESS DIR`, in its network namespace.
+// Each line of standard input is `{nodes, isEncrypted}`. Writes the public key of the node. Exits at the end of the
+// input.
 import { createInterface } from "node:readline";
 import type { Node } from "@trireme/api";
 import { systemClock } from "@trireme/base";

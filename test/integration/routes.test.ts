@@ -14,7 +14,7 @@ const HARNESS = fileURLToPath(new URL("routes-harness.ts", import.meta.url));
 const NETNS = `trireme-routes-${process.pid}`;
 const DIR = mkdtempSync(join(tmpdir(), "trireme-routes-"));
 const WANTED = "10.244.202.0/24 via 192.0.2.2 dev eth0";
-/** The periodic update would take five seconds. */
+/** Shorter than the five-second periodic resync. */
 const AT_ONCE_MS = 3_000;
 const clock = startTickingClock();
 
@@ -28,7 +28,7 @@ function plugIn(): void {
   for (const end of ["eth0", "cable"]) inside("link", "set", end, "up");
 }
 
-/** Returns the milliseconds until the route exists, without stalls of the machine. */
+/** Returns the time in ms until the route appears, excluding time in which the machine was stalled. */
 async function timeToRoute(): Promise<number> {
   const start = clock.monotonic();
   await expect.poll(route, { interval: 200 }).toBe(WANTED);

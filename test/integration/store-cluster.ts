@@ -21,7 +21,7 @@ const TIMEOUT_MS = 40_000;
 /** Short, since a paused or partitioned member does not respond. */
 const STATUS_TIMEOUT_MS = 1000;
 
-/** Reconnect at once to a restarted member. */
+/** Short backoff, to reconnect quickly to a restarted member. */
 const CHANNEL_OPTIONS = {
   "grpc.max_reconnect_backoff_ms": 200,
   "grpc.initial_reconnect_backoff_ms": 50,
@@ -338,7 +338,7 @@ export class StoreCluster {
   }
 }
 
-/** Ignores errors, since the cluster may have been created only in part. */
+/** Runs `ip` and ignores errors, since cluster setup may have been incomplete. */
 function tryIp(...args: string[]): void {
   try {
     ip(...args);

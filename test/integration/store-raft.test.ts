@@ -233,7 +233,7 @@ describe("three stores", () => {
       (await away!.get("away", { serializable: true, timeoutMs: 2000 })) === "last" ? true : undefined,
     );
     expect(away!.log()).toContain("snapshot installed");
-    // The member has a vote again: it forms a quorum without the third member.
+    // The member votes again: it forms a quorum with the leader while the third member is down.
     await other!.kill();
     expect(await outcome(leader.put("away", "back", 10_000))).toMatch(/^ok/);
     other!.start();
@@ -279,7 +279,7 @@ describe("three stores", () => {
     stop = true;
     await Promise.all(all.map((member) => member.kill()));
     await Promise.all(writers);
-    // In another order.
+    // Restart the members in a different order.
     for (const member of [all[2]!, all[0]!, all[1]!]) member.start();
     await cluster.leader();
     for (const member of all) {

@@ -1,6 +1,6 @@
-// Goal: pods of nodes in different subnets reach each other, and no other machine can send packets into the pod network or read
-// them. Method: the agents' routes in two network namespaces behind a router that has no routes to pods. Pods are
-// addresses on a bridge. WireGuard runs in user space, since not all kernels have it.
+// Goal: pods of nodes in different subnets reach each other, and no other machine can send packets into the pod network
+// or read them. Method: the agents' routes in two network namespaces behind a router that has no routes to pods. Pods
+// are addresses on a bridge. WireGuard runs in user space, since not all kernels have it.
 import { type ChildProcess, execFileSync, spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -16,7 +16,7 @@ const HARNESS = fileURLToPath(new URL("routes-harness.ts", import.meta.url));
 const DIR = mkdtempSync(join(tmpdir(), "trireme-tunnels-"));
 const ROUTER = `trireme-router-${process.pid}`;
 const NODES = [1, 2];
-/** Generous, since it only limits failures. */
+/** Generous, since only a failing test waits this long. */
 const WAIT_MS = 90_000;
 const netnsOf = (node: number): string => `trireme-node${node}-${process.pid}`;
 const addressOf = (node: number): string => `192.0.${node}.2`;
@@ -88,7 +88,7 @@ beforeAll(async () => {
 afterAll(async () => {
   await stopAgents();
   for (const netns of [ROUTER, ...NODES.map(netnsOf)]) {
-    // The agents leave their encrypted tunnels, and with them wireguard-go. Other processes may be exiting.
+    // The agents leave their encrypted tunnels up, so wireguard-go still runs. Other processes may be exiting.
     spawnSync("busybox", ["kill", ...ip("netns", "pids", netns).split("\n").filter(Boolean)]);
     ip("netns", "del", netns);
   }
@@ -147,7 +147,7 @@ it("adopts the tunnel of an earlier agent, and removes it once it is unused", as
 });
 
 it("never sends packets of pods in clear text if encryption is required", async () => {
-  // Without a WireGuard device that the agent can use.
+  // In this first phase wireguard-go is not running, so WireGuard is available only if the kernel supports it.
   ip("-n", ROUTER, "route", "replace", "10.244.2.0/24", "via", addressOf(2));
   ip("-n", ROUTER, "route", "replace", "10.244.1.0/24", "via", addressOf(1));
   update(true);
@@ -160,9 +160,9 @@ it("never sends packets of pods in clear text if encryption is required", async 
   update(true);
   await expect.poll(() => ping(1, podOf(1)) && ping(2, podOf(2)), { timeout: WAIT_MS }).toBe(true);
   await expect.poll(() => ping(1, "")).toBe(true);
-  // An agent would set the device up again.
+  // A running agent would bring the device back up.
   await stopAgents();
-  // Without the device, packets must not take the route of the router.
+  // With the device down, packets must not fall back to the unencrypted route through the router.
   inside(1, "link", "set", "trireme-wg", "down");
   expect(ping(1, podOf(1))).toBe(false);
 });

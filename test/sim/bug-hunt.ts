@@ -4,18 +4,18 @@ import { profileOf } from "./scenario.ts";
 import type { SeedReport } from "./seed-report.ts";
 import { Worker, inParallel } from "./worker.ts";
 
-/** Seeds after which a bug counts as not found. */
+/** Maximum number of seeds to try per bug. */
 const MAX_SEEDS = 500;
 
 interface Hunt {
   readonly bug: Bug;
   readonly found: SeedReport | undefined;
-  /** Set when the failing seed does not prove the bug: the reason. */
+  /** Reason why the seed's failure cannot be attributed to the bug, if any. */
   readonly void?: string;
   readonly tried: number;
 }
 
-/** Returns the seeds from 1 on, those of the bug's profile first. */
+/** Returns the seeds to try, starting with those that match the bug's profile. */
 function seedsFor({ profile }: Bug): number[] {
   const all = Array.from({ length: MAX_SEEDS }, (_, at) => at + 1);
   const isFirst = (seed: number): boolean => profileOf(seed) === profile;
@@ -60,7 +60,7 @@ export async function huntBugs(quickOnly: boolean, jobs: number): Promise<boolea
   const under = new Map<string, number>();
   const hunts = new Map<Bug, Hunt>();
   await inParallel(jobs, bugs, async (bug) => {
-    // CI runs the same seeds without a bug right after.
+    // Quick mode skips the control run, because CI runs the same seeds without a bug right afterwards.
     const bounds = { most: quickOnly ? 10 : MAX_SEEDS, withControl: !quickOnly };
     const done = await hunt(bug, bounds, (tried) => {
       under.set(bug.name, tried);

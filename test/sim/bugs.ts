@@ -1,13 +1,13 @@
 import type { ProfileName } from "./scenario.ts";
 
-/** A change of the source text of one file. */
+/** A text replacement in one source file. */
 export interface Change {
   readonly file: string;
   readonly from: string;
   readonly to: string;
 }
 
-/** A known mistake, planted while modules load, to verify that the simulation finds it. */
+/** A known bug, injected at module load time to verify that the simulation finds it. */
 export interface Bug {
   readonly name: string;
   readonly changes: readonly Change[];
@@ -65,8 +65,7 @@ export const BUGS: readonly Bug[] = [
     ],
   },
   {
-    // That a pre-vote of a lower term is rejected rather than dropped is tested by the script prevote_lower_term of
-    // libs/raft.
+    // The prevote_lower_term script in libs/raft tests that a lower-term pre-vote is rejected rather than dropped.
     name: "skip the pre-vote rejection",
     quick: true,
     profile: "isolation",

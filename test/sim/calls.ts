@@ -17,7 +17,7 @@ export function call<A>(
 /** The simulated gRPC ignores metadata. */
 const NO_METADATA = {} as Metadata;
 
-/** The arguments of a unary call after its request. */
+/** Returns the metadata and call options for a unary call with the given timeout. */
 export function withTimeout(ms: number): [Metadata, { deadline: number }] {
   return [NO_METADATA, { deadline: Date.now() + ms }];
 }

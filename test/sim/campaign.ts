@@ -8,7 +8,7 @@ import { Worker, inParallel } from "./worker.ts";
 export interface CampaignOptions {
   readonly first: number;
   readonly seeds: number;
-  /** Seeds that run at the same time, each in its own process. */
+  /** Number of seeds to run in parallel, each in its own process. */
   readonly jobs: number;
   /** No further seed starts after this time. */
   readonly withinSeconds: number;
@@ -22,7 +22,7 @@ interface CampaignResult {
   readonly steps: number;
   readonly seconds: number;
   readonly cpuSeconds: number;
-  /** The first seed's reports from two processes. */
+  /** Reports from running the first seed in two processes, to check determinism. */
   readonly replay: readonly [SeedReport, SeedReport] | undefined;
 }
 
@@ -38,7 +38,7 @@ export function gitHash(): string {
   }
 }
 
-/** Runs seeds until one fails, all passed or the time is over. Returns whether the campaign passed. */
+/** Runs seeds until one fails, all have passed or the time limit is reached. Returns whether the campaign passed. */
 export async function runCampaign(options: CampaignOptions): Promise<boolean> {
   const { first, seeds, jobs, withinSeconds } = options;
   const started = real.monotonic();

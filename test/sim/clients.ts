@@ -60,7 +60,7 @@ export class Clients {
     const { prng } = this;
     const { burstRate, requestIntervalMs } = this.scenario;
     while (!this.stopped) {
-      // In bursts: most races need concurrent requests.
+      // Send in bursts: most races need concurrent requests.
       await sleep(prng.next() < burstRate ? 2 * prng.next() : requestIntervalMs * 5 * prng.next());
       const up = this.machines().filter((machine) => machine.host.up);
       const machine = up[prng.int(0, up.length - 1)];
@@ -136,7 +136,7 @@ export class Clients {
   }
 
   private async compareAndSet(kv: KVClient, key: string): Promise<void> {
-    // Usually the current value.
+    // Usually expect the current value, so that the comparison tends to succeed.
     const present = this.oracle.model.states[this.acknowledged]?.get(key)?.value;
     const expected = this.prng.next() < 0.8 ? present : undefined;
     const value = this.freshValue();
@@ -258,13 +258,13 @@ export class Clients {
     );
   }
 
-  /** S8: a response is at least as new as every response before its request. */
+  /** S8: no response has a lower revision than one returned before its request was sent. */
   private checkRevision(revision: number, floor: number, what: string): void {
     must(revision >= floor, `S8: ${what} returned revision ${revision} after revision ${floor} was acknowledged`);
     this.acknowledged = Math.max(this.acknowledged, revision);
   }
 
-  /** At the end: the history of each key is linearizable, and no rejected write happened. */
+  /** Final check: the history of each key is linearizable, and no rejected write happened. */
   check(): void {
     for (const state of this.oracle.model.states) {
       for (const [key, { value }] of state ?? []) {

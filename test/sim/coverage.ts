@@ -1,6 +1,4 @@
-/**
- * Counted events. A campaign in which one of them never happened tests nothing about it and fails.
- */
+/** Events tracked for coverage. A campaign fails if an expected event never occurred. */
 export const COUNTED = [
   "writes",
   "reads",
@@ -43,7 +41,7 @@ export const COUNTED = [
 /** The name of a counted event. */
 export type Counted = (typeof COUNTED)[number];
 
-/** Campaigns with at least this many seeds must have seen the usual events. */
+/** Minimum number of seeds at which a campaign must cover all but the rare events. */
 export const USUAL_FROM_SEEDS = 100;
 
 /** Rare events: a power loss tears a batch of records in about one of a hundred seeds. */
@@ -70,7 +68,7 @@ export class Coverage {
     for (const [what, times] of counts) this.add(what, times);
   }
 
-  /** Returns the events that a campaign of this many seeds should have seen. */
+  /** Returns the events that are expected for this number of seeds but never occurred. */
   missing(seeds: number): Counted[] {
     const due = (what: Counted): boolean => seeds >= (RARE.has(what) ? RARE_FROM_SEEDS : USUAL_FROM_SEEDS);
     return COUNTED.filter((what) => this.count(what) === 0 && due(what));

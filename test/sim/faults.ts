@@ -127,7 +127,7 @@ export class Faults {
     const leader = this.machines().find(({ isLeader }) => isLeader)?.host ?? hosts[prng.int(0, hosts.length - 1)]!;
     network.healAll();
     const kind = prng.int(0, 5);
-    // The leader with the learners, which have no votes.
+    // One kind of partition isolates the leader together with the learners, which do not count toward quorum.
     const learners = this.machines().filter(({ app }) => app?.replica.isLearner === true);
     const withLeader = new Set([leader, ...learners.map(({ host }) => host)]);
     const side = new Set(hosts.filter(() => prng.next() < 0.5));
@@ -189,7 +189,7 @@ export class Faults {
     }
   }
 
-  /** Ends all faults. With `losesMinority`, half of the seeds lose a minority permanently. */
+  /** Heals all faults. If `losesMinority` is set, destroys a minority of the members with probability 0.5. */
   heal(losesMinority: boolean): void {
     this.healed = true;
     const { network } = this.world;
@@ -206,7 +206,7 @@ export class Faults {
       this.world.schedule(10, () => machine.start());
     }
   }
-  // The rest is a majority and must not wait for the destroyed members.
+  // Permanently stops a minority of the members. The remaining quorum must make progress without them.
   private destroyMinority(): void {
     const left = [...this.machines()];
     for (let dead = Math.floor((left.length - 1) / 2); dead > 0; dead--) {

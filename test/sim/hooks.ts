@@ -16,8 +16,8 @@ const REPLACEMENTS: ReadonlyMap<string, string> = new Map([
 const UNDER_TEST = /\/(services\/state-store\/src\/|libs\/proto\/src\/gen\/|libs\/pki\/src\/tls-listener\.ts)/;
 
 /**
- * Replaces the modules below the store in all later imports and plants `bug` in the source. Throws when a change of the
- * bug does not match the source exactly once.
+ * Replaces the store's dependencies with simulated ones in all later imports and plants `bug` in the source. Throws
+ * when a change of the bug does not match the source exactly once.
  */
 export function simulateModules(bug: Bug | undefined): { readonly planted: () => number } {
   let planted = 0;

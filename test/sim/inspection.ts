@@ -57,8 +57,8 @@ function watchLog({ host, world, coverage, app }: Inspected, core: CoreInside): 
   log.append = (entries) => {
     if (entries[0] !== undefined && entries[0].index <= log.last) coverage.add("log truncations");
     if (core.role === "leader" && entries.some(isConfChange)) {
-      // One change at a time, and none before the term's first commit (B17, B18). Not thrown, since the caller would
-      // swallow it.
+      // One change at a time, and none before the term's first commit (B17, B18). The violation is not thrown, since
+      // the caller would swallow it.
       if (log.some(log.applied, log.last, isConfChange)) {
         world.fail(new Violation(`S1: ${host.name} appends a second configuration change while one is pending`));
       }
@@ -112,7 +112,7 @@ function watchStable({ host, raft }: Inspected, core: CoreInside): void {
   };
 }
 
-/** F7: records contact with leaders, and campaigns that no leadership transfer requested. */
+/** F7: records contact with leaders, and checks campaigns not triggered by a leadership transfer. */
 function watchElections({ host, world, oracle, raft, incarnationOf }: Inspected, core: CoreInside): void {
   const { id } = raft.status();
   const { incarnation } = host;

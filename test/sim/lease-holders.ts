@@ -116,7 +116,7 @@ export class LeaseHolders {
     await call((done) => clientOf(LeaseClient, machine).leaseRevoke({ ID: id }, ...withTimeout(TIMEOUT_MS), done));
   }
 
-  /** L1, T1: no lease is left some time after the last renewal. */
+  /** L1, T1: checks that all leases have expired after renewals stopped. */
   checkEnded(oracle: Oracle): void {
     must(oracle.model.leaseCount === 0, `T1: ${oracle.model.leaseCount} leases did not expire`);
   }

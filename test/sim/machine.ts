@@ -12,7 +12,9 @@ import { raftMessages } from "./world/call.ts";
 import { Host } from "./world/host.ts";
 import type { World } from "./world/world.ts";
 
-/** Production settings; the scenario overrides the log sizes so that segments and snapshots change within a minute. */
+/**
+ * Production settings; the scenario overrides the log sizes so that WAL rotation and snapshots occur within a minute.
+ */
 const SETTINGS = {
   clusterToken: "sim",
   pkiDir: "/pki",
@@ -34,7 +36,7 @@ const RESTART_MS = 500;
 /** Errors with which a process may fail to start. */
 const STARTUP_ERRORS: ReadonlySet<ErrorCode> = new Set(["ServiceUnavailable", "NotFound", "Timeout"]);
 
-/** Log messages that are counted. */
+/** Maps log messages to coverage events. */
 const COUNTED_LINES: ReadonlyMap<string, Counted> = new Map([
   ["truncated a torn record at the end of the WAL", "torn tails"],
   ["snapshot written", "snapshots written"],
@@ -117,7 +119,7 @@ export class Machine {
     return this.app !== undefined && this.host.pausedUntil <= this.world.now;
   }
 
-  /** Whether the member runs and has a vote. Joining members may still be learners or wait to be added. */
+  /** Whether the member is a running voter. A joining member may still be a learner or not yet added. */
   get isVoter(): boolean {
     return this.app !== undefined && !this.app.replica.isLearner;
   }
@@ -171,7 +173,7 @@ export class Machine {
     const { store } = app.replica;
     this.id = raft.status().id;
     oracle.recovered(this.id, raft, store);
-    // The store has no hooks for these checks.
+    // Wrap the store's methods, since it has no hooks for these checks.
     const apply = store.apply.bind(store);
     store.apply = (index, command) => {
       const outcome = apply(index, command);
@@ -211,7 +213,7 @@ export class Machine {
       return;
     }
     this.coverage.add("failed syncs");
-    // With a power loss: the kernel would otherwise serve pages that were never written as if they were durable.
+    // Simulate a power loss: the kernel would otherwise serve pages that were never written as if they were durable.
     this.crash(true);
     this.world.schedule(1000, () => this.start());
   }
@@ -246,7 +248,7 @@ export class Machine {
         const counted = COUNTED_LINES.get(message);
         if (counted !== undefined) this.coverage.add(counted);
         if (VIOLATION_MESSAGES.has(message)) world.fail(new Error(`${message}: ${describe(keys)}`));
-        // A function that the replacement of a module lacks would otherwise look like a network error.
+        // A function missing from a simulated module would otherwise look like a network error.
         const unknown = keys["err"] instanceof Error && / is not a (function|constructor)/.test(keys["err"].message);
         if (unknown) world.fail(new Error(`module replacement is incomplete: ${describe(keys)}`));
         this.onLog(`${world.now.toFixed(2)} ${host.name} ${level} ${message} ${describe(keys)}`);

@@ -7,7 +7,7 @@ import { printFailure, runCampaign } from "./campaign.ts";
 import { simulateModules } from "./hooks.ts";
 import type { SeedReport } from "./seed-report.ts";
 
-/** Seeds without arguments, after a search for the quick planted bugs. */
+/** Default number of seeds. They run after the search for the planted bugs marked `quick`. */
 const SEEDS = 200;
 
 /** Seeds and time limit in CI, where the simulation runs at idle priority beside other suites. */
@@ -40,7 +40,7 @@ const { values } = parseArgs({
 
 if (values.worker || values.seed !== undefined) {
   simulateModules(values.bug === undefined ? undefined : bugNamed(values.bug));
-  // Imported only now, so that the imports are replaced.
+  // Import dynamically, after the module hooks are registered.
   const { runSeed, serveSeeds, whenVirtual } = await import("./run-seed.ts");
   if (values.worker) serveSeeds();
   else whenVirtual(() => process.exit(runChosen(values.seed!.map(Number), runSeed) ? 0 : 1));

@@ -73,7 +73,7 @@ export class Members {
       clientOf(ClusterClient, machine).memberAdd(request, ...withTimeout(TIMEOUT_MS), done),
     );
     if (answer.error === undefined) this.coverage.add("members added");
-    // Also after an error: the member may have been added. Otherwise it waits until it is.
+    // Start even after an error, since the add may have succeeded. If it did not, the member keeps waiting.
     joiner.start();
   }
 
@@ -97,7 +97,7 @@ export class Members {
     );
     if (list.error !== undefined || list.response.members.length <= MIN_MEMBERS) return;
     const { members } = list.response;
-    // Sometimes the leader, which has to transfer leadership first.
+    // Sometimes remove the leader, which has to transfer leadership first.
     const leader = this.machines().find((each) => each.isLeader);
     const one = workload.next() < 0.3 ? members.find(({ ID }) => ID === leader?.id) : undefined;
     const ID = (one ?? members[workload.int(0, members.length - 1)]!).ID;

@@ -13,7 +13,7 @@ const FIRST_INDEX = 1;
 /** A log entry and its result, from the first member that applied it. */
 interface AppliedEntry {
   readonly term: number;
-  /** The term in which it was first applied: not before the one in which it was committed. */
+  /** The term in which the entry was first applied: an upper bound for the term in which it was committed. */
   readonly appliedIn: number;
   readonly result: string;
   readonly revision: number;
@@ -53,9 +53,7 @@ export class Oracle {
   readonly stability = new Stability();
   readonly events: (readonly string[])[] = [];
   private readonly history: AppliedEntry[] = [];
-  /**
-   * The leader of each term. The instance matters: after a restart it may write other entries in place of lost ones.
-   */
+  /** The leader of each term. The Raft instance is tracked too, since a restarted leader could replace lost entries. */
   private readonly leaders = new Map<number, { readonly id: bigint; readonly raft: Raft }>();
   /** The commit index of the leader of each term. */
   private readonly committed = new Map<number, number>();
@@ -180,7 +178,10 @@ export class Oracle {
 
   readonly leaderOf = (term: number): bigint | undefined => this.leaders.get(term)?.id;
 
-  /** S4: a leader commits what a majority of the voters has acknowledged, in both halves of a joint configuration. */
+  /**
+   * S4: a leader only commits entries that a majority of the voters has acknowledged, in both halves of a joint
+   * configuration.
+   */
   checkCommit(id: bigint, term: number, conf: ConfState, index: number, ownStable: number): void {
     for (const voters of [conf.voters, conf.votersOutgoing]) {
       const count = voters.filter((voter) =>

@@ -1,6 +1,6 @@
 import { real } from "./real-time.ts";
 
-/** Interval between progress lines on a terminal, where each replaces the last one, and elsewhere. */
+/** Progress update intervals: on a terminal, where the line is redrawn, and for other outputs. */
 const TERMINAL_MS = 250;
 const ELSEWHERE_MS = 20_000;
 

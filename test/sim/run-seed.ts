@@ -24,8 +24,8 @@ export function runSeed(seed: number, show?: (line: string) => void): SeedReport
 }
 
 /**
- * Replaces time in this process, then runs `act` outside of any promise job, because the simulation drains those
- * itself.
+ * Switches this process to virtual time, then runs `act` outside of any promise job, because the simulation drains
+ * those itself.
  */
 export function whenVirtual(act: () => void): void {
   real.setTimeout(() => {

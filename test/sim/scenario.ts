@@ -14,7 +14,7 @@ export type Fault =
   | "transfer"
   | "snapshot";
 
-/** Log settings: small sizes make segments and snapshots change often. */
+/** Log size limits. Small values force frequent snapshots and WAL segment rotation. */
 export interface LogSizes {
   readonly walSegmentBytes: number;
   readonly snapshotBytes: number;
@@ -36,7 +36,7 @@ export interface Scenario {
   /** Probability that a request follows the last one immediately. */
   readonly burstRate: number;
   readonly leaseHolders: number;
-  /** Faults to select from; a repeated one is selected more often. */
+  /** Faults to select from. Listing a fault more than once increases its weight. */
   readonly faults: readonly Fault[];
   /** Maximum interval between two faults, in milliseconds. */
   readonly faultIntervalMs: number;
@@ -124,7 +124,7 @@ const PROFILES = {
 
 export type ProfileName = keyof typeof PROFILES;
 
-/** The profile of each pair of seeds, repeated: a pair is a cluster of three and one of five. */
+/** Profiles are assigned round-robin to pairs of seeds. Each pair covers a three- and a five-member cluster. */
 const PROFILE_ORDER: readonly ProfileName[] = [
   "mixed",
   "members",
@@ -143,7 +143,7 @@ export function profileOf(seed: number): ProfileName {
 export function drawScenario(seed: number, prng: Prng): Scenario {
   const draw = <T>(from: readonly T[]): T => from[prng.int(0, from.length - 1)]!;
   const profile = profileOf(seed);
-  // A random subset, so that rare faults also occur without the others.
+  // Enable a random subset, so that rare faults are also tested in isolation.
   const known = ALL_FAULTS.filter(() => prng.next() < 0.6);
   const mixed: Omit<Scenario, "profile" | "initialSize"> = {
     heartbeatMs: draw([100, 200, 250]),

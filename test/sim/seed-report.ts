@@ -12,7 +12,7 @@ export interface SeedReport {
       }
     | undefined;
   readonly counts: readonly (readonly [Counted, number])[];
-  /** Hash of the run: equal for equal seeds and code. */
+  /** Hash of the event trace. Deterministic for a given seed and code version. */
   readonly trace: string;
   readonly steps: number;
   readonly undecided: number;

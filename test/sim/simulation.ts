@@ -27,7 +27,7 @@ export interface Result {
   readonly seed: number;
   readonly violation: Error | undefined;
   readonly coverage: Coverage;
-  /** Hash of the run: equal for equal seeds and code. */
+  /** Hash of the event trace. Deterministic for a given seed and code version. */
   readonly traceHash: number;
   readonly steps: number;
   readonly undecided: number;
@@ -62,7 +62,7 @@ export function simulate(seed: number, onLog: (line: string) => void = () => und
   watchMessages(oracle);
   world.afterStep = (host) => machines.find((machine) => machine.host === host)?.checkInvariants();
   const join = (number: number): Machine => {
-    // The current members: the initial ones may all be gone.
+    // Join through the current members, since all initial members may have been removed.
     const numbers = [...all.machines().map((machine) => machine.number), number];
     const known = new Map(numbers.map((one) => [`m${one}`, peerAddressOf(one)]));
     const machine = new Machine({ ...common, number, initialCluster: known, joins: true });
@@ -81,7 +81,7 @@ export function simulate(seed: number, onLog: (line: string) => void = () => und
     for (let i = 0; i < scenario.clients; i++) guard(clients.run());
     for (let i = 0; i < scenario.leaseHolders; i++) guard(holders.run());
     for (const watcher of watchers) guard(watcher.run());
-    // Two at a time, so that changes run concurrently.
+    // Run two loops, so that membership changes overlap.
     for (let i = 0; changesMembers && i < 2; i++) guard(members.run());
     faults.start();
   });

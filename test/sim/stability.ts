@@ -1,6 +1,6 @@
 import { must } from "../guarantees/violation.ts";
 
-/** Voters with a leader contact this recent reject candidates: an election timeout minus the clock error. */
+/** Voters reject candidates for this long after leader contact: the election timeout minus a margin for clock drift. */
 const CONTACT_MS = 700;
 
 /**

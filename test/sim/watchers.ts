@@ -36,7 +36,7 @@ export class Watcher {
   private readonly spec: WatchSpec;
   private readonly machines: () => readonly Machine[];
   private readonly checker: WatchChecker;
-  /** Counts streams; responses of earlier ones are ignored. */
+  /** Generation of the current stream. Responses from earlier streams are ignored. */
   private round = 0;
   stopped = false;
   /** Set after recovery: watch voters only, without long breaks. */

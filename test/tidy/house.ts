@@ -80,7 +80,7 @@ const TOP_LEVEL = new Set([
   "knip.json",
 ]);
 
-/** Reports additional entries at the top level: only the listed ones and files that tools require are allowed. */
+/** Reports unexpected top-level entries: only the listed ones and files that tools require are allowed. */
 export function checkTopLevel(entries: readonly string[]): Violation[] {
   return entries
     .filter((entry) => !TOP_LEVEL.has(entry))

@@ -6,7 +6,7 @@ export const LABELS_PATH = "test/guarantees/README.md";
 /** A label such as S7 or B13, but not part of a version, path, time or number. */
 const LABEL = /(?<![\w./:#-])[ABCDFLNSTW]\d{1,2}(?![\w/-]|[.:]\d)/g;
 
-/** Network layers look like labels. */
+/** OSI layer names, which would otherwise match as labels. */
 const NOT_LABELS = new Set(["L3", "L4", "L7"]);
 
 const COMMENT_OR_STRING = /\/\*[\s\S]*?\*\/|\/\/.*|"(?:[^"\\\n]|\\.)*"|`(?:[^`\\]|\\.)*`/g;

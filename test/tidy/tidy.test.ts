@@ -1,6 +1,6 @@
 /**
- * Goal: all files follow the repository's rules. Method: each rule is a pure function over file contents. It runs on the whole
- * repository, and on planted violations, because a rule that checks no file would pass as well.
+ * Goal: all files follow the repository's rules. Method: each rule is a pure function over file contents. It runs on
+ * the whole repository, and on planted violations, because a rule that checks no file would pass as well.
  */
 import { execFileSync } from "node:child_process";
 import { existsSync } from "node:fs";

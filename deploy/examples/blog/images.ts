@@ -1,8 +1,8 @@
 import type { BundleLayer, DebianLayer, FilesLayer, ImageRecipe } from "../../images/recipe.ts";
 
 /**
- * The blog's images, from Debian packages and the programs in app/. All share the base layer; the ICU layer, larger than the
- * programs themselves, is shared as well.
+ * The blog's images, from Debian packages and the programs in app/. All share the base layer; the ICU layer, larger
+ * than the programs themselves, is shared as well.
  */
 
 /** User of the programs, also set in the manifests. */
@@ -12,7 +12,7 @@ const POSTGRES = "10002:10002";
 const APPLETS =
   "sh cat chmod cp date env false grep head id kill ls mkdir mv ps rm sed sha256sum sleep tail test true wget";
 
-/** Debian's merged directories, users, and a shell with the tools that scripts need. */
+/** Base filesystem: merged-/usr layout, user accounts, and a shell with the tools that scripts need. */
 const layout: FilesLayer = {
   from: "files",
   folders: { root: 0o700, tmp: 0o1777, "usr/bin": 0o755, "usr/sbin": 0o755, "usr/lib": 0o755, "usr/lib64": 0o755 },
@@ -41,7 +41,7 @@ const base: DebianLayer = {
 
 const icu: DebianLayer = { from: "debian", packages: ["libicu72"] };
 
-/** Packages that only install and configure others. */
+/** Packages that are only needed to install and configure other packages. */
 const INSTALLERS = ["debconf", "init-system-helpers", "lsb-base", "adduser", "ucf", "perl", "dpkg", "sensible-utils"];
 
 const nginx: DebianLayer = { from: "debian", packages: ["nginx"], without: [...INSTALLERS, "iproute2"] };

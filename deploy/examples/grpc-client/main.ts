@@ -1,6 +1,6 @@
 /**
- * Applies a manifest with gRPC, watches its Deployment until it is available, reads a pod's log and scales. README.md contains
- * the commands to run it.
+ * Applies a manifest with gRPC, watches its Deployment until it is available, reads a pod's log and scales. README.md
+ * contains the commands to run it.
  */
 import { readFileSync } from "node:fs";
 import { DEPLOYMENTS, PODS } from "@trireme/api";
@@ -51,7 +51,7 @@ async function showLog(client: GrpcClient, namespace: string, name: string): Pro
   if (pod === undefined) throw new Error(`deployment ${name} has no running pod with the label app=${name}`);
   for await (const line of client.logs({ namespace, pod: pod.metadata.name!, follow: true, timeoutMs: ROLLOUT_MS })) {
     console.log(`log of ${pod.metadata.name}: ${line.text}`);
-    // Leaving the loop ends the log, which would otherwise continue.
+    // Leaving the loop closes the log stream.
     return;
   }
 }

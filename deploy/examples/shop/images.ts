@@ -8,7 +8,7 @@ const layout: FilesLayer = {
   links: { bin: "usr/bin" },
 };
 
-/** An image with the pages of a folder and the web server of busybox. */
+/** Returns the recipe for an image that serves `sites/<name>` with busybox httpd. */
 const site = (name: string): ImageRecipe => ({
   name: `trireme.local/shop-${name}:1`,
   layers: [layout, busybox, { from: "files", copy: { site: `sites/${name}`, "site/style.css": "sites/style.css" } }],

@@ -1,6 +1,6 @@
 /**
- * Runs pebble, an ACME issuer for tests, for the Ingresses of a local cluster until it is interrupted. Saves the root of its
- * certificates to a file.
+ * Runs Pebble, an ACME test server, to issue Ingress certificates for a local cluster until interrupted. Writes its
+ * root CA certificate to a file.
  */
 import { execFileSync } from "node:child_process";
 import { once } from "node:events";
@@ -22,7 +22,7 @@ function tri(args: readonly string[], input = ""): string {
   return execFileSync(program, [...args, "--cluster", values.cluster], { input, encoding: "utf8" });
 }
 
-/** Replaces the settings that an earlier call has written. */
+/** Applies `data` to the cluster settings ConfigMap, replacing the keys set by the previous call. */
 function configure(data: Readonly<Record<string, string>>): void {
   const metadata = { name: "trireme-settings", namespace: "kube-system" };
   tri(["apply", "-f", "-"], JSON.stringify({ apiVersion: "v1", kind: "ConfigMap", metadata, data }));

@@ -1,7 +1,10 @@
 import { relative } from "node:path";
 import type { DebianLayer, FilesLayer, ImageRecipe } from "../recipe.ts";
 
-/** Servers and nodes as containers, on a base image of Debian packages. Any Debian 12 image can replace the base; see README.md. */
+/**
+ * Servers and nodes as containers, on a base image of Debian packages. Any Debian 12 image can replace the base; see
+ * README.md.
+ */
 
 /** The base image, unless `docker build --build-arg BASE=` selects another. */
 export const BASE = "trireme.local/debian:12";
@@ -10,7 +13,7 @@ const APPLETS =
   "[ awk basename cat chmod chown cp cut date dd df dirname du echo env expr false find grep head hostname id kill ls mkdir " +
   "mktemp mv nc ps pwd readlink rm rmdir sed sh sleep sort stat sync tail tar test touch tr true uname vi wc which xargs";
 
-/** Debian's merged directories, root, and a shell. */
+/** Base filesystem: merged-/usr layout, the root user, and a shell. */
 const layout: FilesLayer = {
   from: "files",
   folders: {
@@ -42,7 +45,7 @@ const layout: FilesLayer = {
   },
 };
 
-/** Packages that only install and configure others. Images contain unpacked packages, which are not installed. */
+/** Packages that are only needed at install time. The image build unpacks packages without installing them. */
 const INSTALLERS = ["adduser", "debconf", "dpkg", "init-system-helpers", "lsb-base", "perl", "sensible-utils", "ucf"];
 
 const base: DebianLayer = {
@@ -104,7 +107,7 @@ const node: FilesLayer = {
   executable: ["usr/local/bin/node"],
 };
 
-/** Returns the files of the bundles with these names, and of the CLI. */
+/** Returns the `copy` entries for the named bundles and the CLI. */
 const bundlesOf = (names: readonly string[]): Readonly<Record<string, string>> =>
   Object.fromEntries(
     [...names.map((name) => `${name}.mjs`), "cli.mjs", "cli"].map((file) => [

@@ -40,7 +40,7 @@ export class Actor<S, M, E> implements Runnable, ActorRef<M> {
   private restarts: readonly number[] = [];
   private status: "running" | "paused" | "stopped" = "running";
   private queued = false;
-  /** Messages that precede the mailbox: the first message of an incarnation. */
+  /** Messages handled ahead of the mailbox: the `started` message after each start or restart. */
   private systemMessages: M[] = [];
   private cancelRestart: (() => void) | undefined;
 
@@ -75,7 +75,7 @@ export class Actor<S, M, E> implements Runnable, ActorRef<M> {
       const next = system === undefined ? this.mailbox.shift() : { message: system, from: undefined };
       if (next === undefined) break;
       if (system === undefined) this.changeDepth(-1);
-      // A reply to an earlier incarnation.
+      // Drop replies from effects that were started before the last restart.
       if (next.from !== undefined && next.from !== this.incarnation) {
         this.runtime.metrics.deadLetters.inc({ behaviour: this.spec.behaviour.name });
         continue;

@@ -9,9 +9,9 @@ interface Slot<M> {
 }
 
 /**
- * Maximum number of replies from the actor's own effects. They are accepted beyond the capacity: their number is
- * limited by the effects in flight, and the actor would wait forever for a dropped one. Only an effect that sends
- * without end reaches it.
+ * Maximum number of queued replies from the actor's own effects. Replies bypass the mailbox capacity, because the actor
+ * would wait forever for a dropped reply. They are bounded by the effects in flight, so only a runaway effect reaches
+ * this limit.
  */
 const MAX_OWN_REPLIES = 100_000;
 
@@ -70,7 +70,7 @@ export class Mailbox<M> {
     return slot;
   }
 
-  /** Removes all messages and returns their number. */
+  /** Removes all messages and returns how many were removed. */
   clear(): number {
     const count = this.depth;
     this.slots = [];

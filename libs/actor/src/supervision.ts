@@ -24,7 +24,7 @@ export function supervisionOf(policy: SupervisionPolicy = {}): Supervision {
 /** How the supervisor handles one failure. */
 export interface SupervisionOutcome {
   readonly directive: Directive;
-  /** Times of the restarts within the window, input of the next decision. */
+  /** Timestamps of the restarts within the window, to be passed to the next decision. */
   readonly restarts: readonly number[];
   /** Delay before the restart. */
   readonly delayMs: number;

@@ -21,10 +21,10 @@ export interface ActorSystemOptions {
   readonly faults?: FaultInjector;
 }
 
-/** Messages that an actor handles before the next actor runs. */
+/** Maximum number of messages that an actor handles before yielding to the next actor. */
 const MESSAGES_PER_TURN = 64;
 
-/** Messages that all actors handle before the event loop runs: at most a few milliseconds of pure code. */
+/** Maximum number of messages handled before yielding to the event loop: a few milliseconds of CPU time. */
 const MESSAGES_PER_TICK = 512;
 
 /** Maximum number of actors per system. An agent needs one per pod and a few more. */

@@ -27,9 +27,9 @@ export interface SupervisionPolicy {
   readonly decide?: (error: unknown) => Directive;
   /** Escalate after this many restarts within `windowMs`. Default 10. */
   readonly maxRestarts?: number;
-  /** Default 60,000. */
+  /** Sliding window in which restarts are counted. Default 60,000. */
   readonly windowMs?: number;
-  /** Delay before the first restart, doubled for each further one within the window. Default 100. */
+  /** Initial restart delay. Doubles with each restart within the window. Default 100. */
   readonly backoffMs?: number;
 }
 
@@ -68,8 +68,8 @@ export interface ActorSpec<S, M, E> {
   readonly id: string;
   readonly behaviour: Behaviour<S, M, E>;
   /**
-   * Executes one effect. The effects of one message start in order. An asynchronous effect runs concurrently and reports
-   * its result by sending a message to `self`. The supervisor handles thrown errors and rejections.
+   * Executes one effect. The effects of one message start in order. An asynchronous effect runs concurrently and
+   * reports its result by sending a message to `self`. The supervisor handles thrown errors and rejections.
    */
   readonly execute: (effect: E, self: ActorRef<M>) => void | Promise<void>;
   /** Default: capacity 1024, `rejectNewest`. */

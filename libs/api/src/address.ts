@@ -1,6 +1,6 @@
 /**
- * Types for addresses, ranges, ports and keys that only their parsers return. Code that renders input of system tools takes
- * these types, so that unchecked text cannot reach a tool.
+ * Branded types for addresses, CIDRs, ports and keys, which only the parsers here can produce. Code that generates
+ * input for system tools requires these types, so unvalidated strings cannot reach a tool.
  */
 
 declare const parsed: unique symbol;
@@ -43,7 +43,7 @@ export function ipv4RangeOf(text: string): Ipv4Cidr | undefined {
   return `${formatIpv4(first)}/${length}` as Ipv4Cidr;
 }
 
-/** Returns the address with this unsigned 32-bit number. */
+/** Formats an unsigned 32-bit integer as an IPv4 address. */
 export function formatIpv4(number: number): Ipv4 {
   return [24, 16, 8, 0].map((shift) => Math.floor(number / 2 ** shift) % 256).join(".") as Ipv4;
 }
@@ -81,7 +81,7 @@ export function ipv4Contains(cidr: Ipv4Cidr, address: Ipv4): boolean {
 /** Unspecified, loopback, link-local, multicast and broadcast addresses. */
 const SPECIAL = ["0.0.0.0/8", "127.0.0.0/8", "169.254.0.0/16", "224.0.0.0/4", "255.255.255.255/32"] as Ipv4Cidr[];
 
-/** Returns whether the address can belong to one machine and be reached from others. */
+/** Returns whether the address is a global unicast address. Private ranges count as global. */
 export function isUnicastIpv4(address: Ipv4): boolean {
   return !SPECIAL.some((range) => ipv4Contains(range, address));
 }

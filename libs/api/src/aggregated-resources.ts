@@ -8,7 +8,7 @@ const text = (value: unknown): string => (typeof value === "string" ? value : ""
 const texts = (value: unknown): string[] =>
   Array.isArray(value) ? value.filter((one) => typeof one === "string") : [];
 
-/** Returns the resources in an `APIResourceList` of another server. Ignores malformed entries. */
+/** Parses the `APIResourceList` of an aggregated API server. Ignores malformed entries. */
 export function resourcesInList(group: string, version: string, list: unknown): DiscoveredResource[] {
   const entries: readonly unknown[] = isObject(list) && Array.isArray(list["resources"]) ? list["resources"] : [];
   const found = new Map<string, DiscoveredResource & { subresources: DiscoveredResource["subresources"][number][] }>();
@@ -32,14 +32,14 @@ export function resourcesInList(group: string, version: string, list: unknown): 
       verbs: subresource === undefined ? verbs : [],
       subresources: known?.subresources ?? [],
     };
-    // Metrics adapters list subresources of resources that they do not have.
+    // Metrics adapters list subresources without listing the parent resource.
     if (known === undefined || subresource === undefined) found.set(resource, own);
     if (subresource !== undefined) own.subresources.push({ ...kind, name: subresource, verbs });
   }
   return [...found.values()];
 }
 
-/** Returns the groups of a catalog with versions that other servers serve. These replace built-in ones. */
+/** Merges aggregated group versions into the catalog's groups. They override local versions of the same name. */
 export function withVersions(catalog: ServedGroups, others: readonly DiscoveredVersion[]): ServedGroups {
   const groups = new Map(catalog.groups);
   for (const other of others) {

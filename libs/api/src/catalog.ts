@@ -4,12 +4,12 @@ import { type Resource, SERVED_RESOURCES, apiVersionOf, resourceFor, resourceFor
 /** Discovery information of a resource. */
 export type DiscoveredResource = Omit<Resource, "schema" | "conversion" | "custom" | "phantom">;
 
-/** One version of a group in discovery. It may belong to another server. */
+/** A group version in discovery, served locally or by an aggregated API server. */
 export interface DiscoveredVersion {
   readonly group: string;
   readonly version: string;
   readonly resources: readonly DiscoveredResource[];
-  /** Its server does not respond. */
+  /** True if the aggregated API server is unavailable. */
   readonly isStale?: boolean;
 }
 
@@ -41,7 +41,7 @@ export class ResourceCatalog {
     return resourceFor(group, version, plural) ?? this.byPlural.get(`${group}/${version}/${plural}`);
   }
 
-  /** Returns the resource of an apiVersion and kind. Computed resources have no manifests. */
+  /** Looks up a resource by apiVersion and kind. Excludes kinds that are never stored, such as metrics. */
   resourceForKind(apiVersion: string, kind: string): Resource | undefined {
     return resourceForKind(apiVersion, kind) ?? this.byKind.get(`${apiVersion}/${kind}`);
   }

@@ -25,9 +25,9 @@ export const PRIVATE_NODE_PORTS = [tcp(10_251), udp(VXLAN_PORT), udp(WIREGUARD_P
 /** TCP ports of nodes on which the ingress proxy listens. Clients use the ports of its Service, 80 and 443. */
 export const INGRESS_PORTS = { http: 10_880, https: 10_843 } as const;
 
-/** Ports for metrics and health that only servers have. */
+/** Metrics and health ports that are used only on servers. */
 const SERVER_PAGE_PORTS: readonly number[] = [2381, 2382, 6445, 7777, 8443, 10_257, 10_259];
-/** APIs, metrics and health of nodes, DNS, and the machine's SSH. */
+/** Ports for the APIs, node metrics and health, DNS, SSH and the ingress proxy. */
 const SHARED_PORTS = [...[6443, 6444, 9153, 10_250, 53, 22, ...Object.values(INGRESS_PORTS)].map(tcp), udp(53)];
 
 export const CLUSTER_PORTS: readonly ProtocolPort[] = [
@@ -37,7 +37,7 @@ export const CLUSTER_PORTS: readonly ProtocolPort[] = [
   ...SHARED_PORTS,
 ];
 
-/** Returns whether the list has the port. The case of the protocol does not matter. */
+/** Returns whether the list contains the port. The protocol is case-insensitive. */
 export function includesPort(list: readonly ProtocolPort[], protocol: string, port: number): boolean {
   const name = protocol.toLowerCase();
   return list.some((one) => one.port === port && one.protocol === name);
@@ -48,7 +48,7 @@ export function isClusterPort(protocol: string, port: number): boolean {
   return includesPort(CLUSTER_PORTS, protocol, port);
 }
 
-/** Returns whether pods cannot use the port as a host port. The metrics ports of servers are free on nodes. */
+/** Returns whether the port is reserved and cannot be a `hostPort`. Server-only metrics ports are allowed. */
 export function isReservedHostPort(protocol: string, port: number): boolean {
   return isClusterPort(protocol, port) && !SERVER_PAGE_PORTS.includes(port);
 }
@@ -56,8 +56,8 @@ export function isReservedHostPort(protocol: string, port: number): boolean {
 const PRIVATE_PORTS = [...PRIVATE_SERVER_PORTS, ...PRIVATE_NODE_PORTS];
 
 /**
- * Returns why apiservers and agents open no connection to an address for users, or undefined if it is allowed: users reach the
- * same addresses as pods. `isMachine` returns whether an address belongs to a server or node.
+ * Returns the reason why a user's request must not be proxied to this address, or undefined if it is allowed. Users may
+ * reach the same addresses as pods. `isMachine` reports whether an address belongs to a server or node.
  */
 export function proxyProblem(address: Ipv4, port: Port, isMachine: (address: string) => boolean): string | undefined {
   if (!isUnicastIpv4(address)) return `address not allowed: ${address} is local to a machine`;

@@ -26,8 +26,8 @@ import {
 } from "./index.ts";
 
 /*
- * Goal: the time of a request is linear in its size. Method: inputs at the size limits, for which linear work takes less than a second and
- * quadratic work minutes.
+ * Goal: processing time is linear in the request size. Method: inputs at the size limits, for which linear work takes
+ * less than a second and quadratic work minutes.
  */
 
 const many = <T>(count: number, make: (index: number) => T): T[] => Array.from({ length: count }, (_, i) => make(i));

@@ -9,11 +9,11 @@ import { closest } from "./suggest.ts";
 /** Handling of unknown fields (`fieldValidation`). */
 export type FieldValidation = "Strict" | "Warn" | "Ignore";
 
-/** Repeated keys in the text of a body, of which only the last value is used. */
+/** Duplicate keys found in a request body. The last value wins. */
 export interface RepeatedKeys {
   /** Paths in JSON, such as `spec.replicas`. */
   readonly fields?: ReadonlySet<string>;
-  /** Keys in YAML with their lines, in the wording of Go's YAML decoder. */
+  /** Duplicate YAML keys with line numbers, worded as by Go's YAML decoder. */
   readonly lines?: readonly string[];
 }
 
@@ -33,15 +33,13 @@ export const MAX_ELEMENTS = 100_000;
 const ELEMENTS_PER_ENTRY = 4;
 /** Maximum number of errors in one response. */
 const MAX_PROBLEMS = 20;
-/**
- * Names that reach an object's prototype. Kubernetes has no such fields; map keys with these names are rejected too.
- */
+/** Keys that could cause prototype pollution. Rejected both as field names and as map keys. */
 const FORBIDDEN_KEYS: ReadonlySet<string> = new Set(["__proto__", "constructor"]);
 
 /**
- * Checks a parsed JSON value against a declared kind. Returns a deep copy with the declared fields only; nulls become
- * absent fields. Throws BadRequest with all fields of a wrong type, and with `Strict` also all unknown and repeated fields.
- * `Apply` is the same with the wording of server-side apply.
+ * Decodes parsed JSON against a kind's schema. Returns a deep copy without unknown fields and null fields. Throws
+ * BadRequest listing all type mismatches and, in `Strict` mode, unknown and duplicate fields. `Apply` mode is `Strict`
+ * with the error messages of server-side apply.
  */
 export function decodeStrict<T extends KubeObject>(
   of: Resource<T> | Message,
@@ -97,16 +95,16 @@ function checkKind(schema: Message, value: Record<string, unknown>): void {
   }
 }
 
-/** As in Go, null in a list or map is the zero value of its type. Templates of charts produce it for unset values. */
+/** As in Go, null in a list or map decodes to the zero value. Helm templates emit null for unset values. */
 const ZERO_VALUES: Readonly<Record<string, string>> = { string: "", bytes: "", quantity: "0" };
 
 class Decoder {
   readonly wrong: { field: string; message: string }[] = [];
-  /** Unknown and repeated fields in the order of the document, in Kubernetes' wording. */
+  /** Messages for unknown and duplicate fields, in document order and in Kubernetes' wording. */
   readonly ignored: string[] = [];
   /** Paths of the unknown fields. */
   readonly undeclared: string[] = [];
-  /** Known names that are similar to unknown ones. */
+  /** Spelling suggestions for unknown fields. */
   readonly suggested = new Set<string>();
   private readonly repeated: ReadonlySet<string>;
   private elements = 0;
@@ -134,7 +132,7 @@ class Decoder {
     return result;
   }
 
-  /** Decodes an object of a custom resource: its metadata here, other fields by the schema of the definition. */
+  /** Decodes a custom object, using the built-in schema for metadata and the CRD's schema for everything else. */
   custom(resource: Resource, value: Record<string, unknown>): Record<string, unknown> {
     const { apiVersion, kind, metadata, ...content } = value;
     const head = this.message(resource.schema, { apiVersion, kind, metadata }, "", 0);

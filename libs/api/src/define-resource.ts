@@ -13,7 +13,7 @@ interface Options {
   subresources?: readonly Subresource[];
 }
 
-/** Declares the resource of a kind. `status`: has the subresource `status`. */
+/** Defines the resource for a kind. `options.status` enables the status subresource. */
 export function define<T extends KubeObject>(schema: Message, plural: string, options: Options): Resource<T> {
   const gvk = schema.kind!;
   const status = { name: "status", ...gvk, verbs: STATUS_VERBS };

@@ -1,6 +1,6 @@
 import type { Node } from "./kinds.ts";
 
-/** Kubelet's message of the Ready condition while a node terminates its pods. */
+/** Message that the kubelet sets on the Ready condition during graceful node shutdown. */
 export const NODE_SHUTTING_DOWN = "node is shutting down";
 
 export function isShuttingDown({ status }: Node): boolean {

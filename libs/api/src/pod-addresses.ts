@@ -1,8 +1,8 @@
 import type { Container, Pod } from "./kinds.ts";
 
 /**
- * Field selector with which nodes list and watch the pods of all nodes. They receive only the {@link addressView} of each
- * pod, which NetworkPolicies need.
+ * Field selector with which nodes list and watch the pods of all nodes. They receive only the {@link addressView} of
+ * each pod, which NetworkPolicies need.
  */
 export const PODS_WITH_ADDRESS = "status.podIP!=";
 
@@ -22,7 +22,7 @@ function namedPorts({ name, ports = [] }: Container): Container[] {
   return named.length === 0 ? [] : [{ name, ports: named }];
 }
 
-/** Returns the fields that are set. */
+/** Copies the given keys, skipping undefined values. */
 function pick<T extends object, K extends keyof T>(object: T, ...keys: readonly K[]): Pick<T, K> {
   const set = keys.filter((key) => object[key] !== undefined).map((key) => [key, object[key]]);
   return Object.fromEntries(set) as Pick<T, K>;

@@ -1,11 +1,11 @@
 import type { PriorityClass } from "./kinds.ts";
 
-/** Highest priority of classes that users create, as in Kubernetes. */
+/** Maximum value of a user-defined PriorityClass, as in Kubernetes. */
 export const MAX_USER_PRIORITY = 1_000_000_000;
 
 export const PREEMPT = "PreemptLowerPriority";
 
-/** The classes of every cluster. Names with the prefix `system-` are reserved for them. */
+/** Built-in PriorityClasses. The `system-` name prefix is reserved for them. */
 export const SYSTEM_PRIORITY_CLASSES: readonly PriorityClass[] = [
   {
     metadata: { name: "system-node-critical" },

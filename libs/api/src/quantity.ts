@@ -4,7 +4,7 @@
  */
 import { TriremeError } from "@trireme/base";
 
-/** The suffix family of a quantity, kept in its canonical form. */
+/** The suffix family of a quantity, which is preserved when it is serialized. */
 export type QuantityFormat = "DecimalSI" | "BinarySI" | "DecimalExponent";
 
 // Kubernetes keeps nine decimal places and rounds finer ones up, so an integer count of 10^-9 is exact.
@@ -61,7 +61,7 @@ export class Quantity {
     return new Quantity(this.nanos - other.nanos, this.nanos === 0n ? other.format : this.format);
   }
 
-  /** Compares two amounts, as for a sort. */
+  /** Returns -1, 0 or 1 if this quantity is less than, equal to or greater than `other`. */
   cmp(other: Quantity): number {
     return this.nanos < other.nanos ? -1 : this.nanos > other.nanos ? 1 : 0;
   }

@@ -2,8 +2,8 @@ import type { ClusterRole, PolicyRule } from "./kinds.ts";
 import { labelSelectorMatches } from "./selectors.ts";
 
 /**
- * Returns the rules of an aggregated role: those of all roles that match one of its selectors, by role name and without
- * duplicates. Undefined if the role has no aggregation rule.
+ * Returns the rules of an aggregated ClusterRole: the deduplicated rules of all roles that match its selectors, ordered
+ * by role name. Undefined if the role has no aggregation rule.
  */
 export function aggregatedRules(role: ClusterRole, roles: readonly ClusterRole[]): PolicyRule[] | undefined {
   const selectors = role.aggregationRule?.clusterRoleSelectors;

@@ -4,14 +4,14 @@ import type { Message } from "./schema/message.ts";
 import type { PrinterOf } from "./table/printer.ts";
 import type { FieldError } from "./validate/field-error.ts";
 
-/** Fields of all API objects. Typed kinds (Pod, Deployment, ...) are assignable to it. */
+/** Fields common to all API objects. Typed kinds (Pod, Deployment, ...) are assignable to this type. */
 export interface KubeObject {
   apiVersion?: string;
   kind?: string;
   metadata: ObjectMeta;
 }
 
-/** A path below an object, such as `status`. `kind` is the kind of its request bodies. */
+/** A subresource, such as `status`. `kind` is the kind of its request bodies. */
 export interface Subresource {
   readonly name: string;
   readonly group: string;
@@ -33,9 +33,12 @@ export interface Resource<T extends KubeObject = KubeObject> {
   readonly categories: readonly string[];
   readonly verbs: readonly string[];
   readonly subresources: readonly Subresource[];
-  /** For custom resources only apiVersion, kind and metadata. */
+  /** The object schema. For custom resources, it covers only apiVersion, kind and metadata. */
   readonly schema: Message;
-  /** Set if this version is served but not stored, and for custom resources, whose stored objects may predate the schema. */
+  /**
+   * Set if this version is served but not stored, and for custom resources, whose stored objects may predate the
+   * schema.
+   */
   readonly conversion?: Conversion;
   /** Set for resources of a CustomResourceDefinition. */
   readonly custom?: CustomKind;
@@ -43,20 +46,20 @@ export interface Resource<T extends KubeObject = KubeObject> {
   readonly phantom?: T;
 }
 
-/** Functions on the objects of a custom resource. Those of built-in resources derive from their declaration. */
+/** Behavior that a CRD defines for its objects. Built-in resources derive the equivalent from their schema. */
 export interface CustomKind {
   /** Name of the CustomResourceDefinition. */
   readonly definition: string;
   readonly listKind: string | undefined;
-  /** The resource in all served versions. */
+  /** All served versions of the resource. */
   readonly versions: readonly Resource[];
   /** Whether the definition is being deleted, and no objects can be created. */
   readonly isTerminating: boolean;
-  /** Sent with each response of a deprecated version. */
+  /** Deprecation warning sent with every response, if this version is deprecated. */
   readonly warning: string | undefined;
-  /** Returns a copy with the declared fields, and the paths of other fields. */
+  /** Returns a copy without unknown fields, and the paths of the pruned fields. */
   prune(object: KubeObject): { object: KubeObject; unknown: readonly string[] };
-  /** Returns the object with defaults. */
+  /** Returns the object with schema defaults applied. */
   withDefaults(object: KubeObject): KubeObject;
   validate(object: KubeObject, old?: KubeObject): readonly FieldError[];
   /** Merge rules of server-side apply. */
@@ -65,7 +68,7 @@ export interface CustomKind {
   /** Fields that field selectors support, by name. */
   readonly selectable: ReadonlyMap<string, (object: KubeObject) => string | undefined>;
   readonly scale: ScalePaths | undefined;
-  /** Converts objects between versions. Undefined if versions differ only in their name. */
+  /** The conversion webhook. Undefined if the conversion strategy is `None`. */
   readonly webhook: ConversionWebhook | undefined;
   /** Returns the published OpenAPI schema. */
   published(): Record<string, unknown>;
@@ -73,9 +76,8 @@ export interface CustomKind {
   readonly hash: string;
 }
 
-/** A webhook of a CustomResourceDefinition. */
 export interface ConversionWebhook {
-  /** Changes with the definition. */
+  /** Identifier that changes when the CRD changes. */
   readonly id: string;
   readonly config: {
     readonly url?: string;
@@ -89,7 +91,7 @@ export interface ConversionWebhook {
   };
 }
 
-/** Paths of the fields in a Scale. */
+/** Paths of the custom resource fields that back the scale subresource. */
 export interface ScalePaths {
   readonly specReplicas: readonly string[];
   readonly statusReplicas: readonly string[];
@@ -102,7 +104,7 @@ export interface Conversion {
   /** The result may contain unchecked values from annotations: decode it before use. */
   readonly toStored: (served: KubeObject) => KubeObject;
   readonly fromStored: (stored: KubeObject) => KubeObject;
-  /** Returns errors of new objects that only the served version has. Receives the stored version. */
+  /** Extra create validation specific to the served version. Receives the object in the storage version. */
   readonly validateNew?: (stored: KubeObject) => readonly FieldError[];
 }
 

@@ -69,7 +69,7 @@ const scale: Subresource = {
   kind: "Scale",
   verbs: STATUS_VERBS,
 };
-/** Returns the subresource that forwards requests of all methods. */
+/** Returns a `proxy` subresource, which accepts all HTTP methods. */
 const proxy = (kind: string): Subresource => ({
   name: "proxy",
   group: "",
@@ -237,7 +237,7 @@ export const SELFSUBJECTRULESREVIEWS = define(SelfSubjectRulesReview, "selfsubje
 export const SELFSUBJECTREVIEWS = define(SelfSubjectReview, "selfsubjectreviews", REVIEW);
 export const TOKENREVIEWS = define(TokenReview, "tokenreviews", REVIEW);
 
-/** Access and authentication reviews. The response to a create has the result; they are never stored. */
+/** Access and authentication reviews. They are never stored; the result is returned in the create response. */
 export const REVIEW_RESOURCES: readonly Resource[] = [
   SELFSUBJECTACCESSREVIEWS,
   SUBJECTACCESSREVIEWS,
@@ -297,7 +297,8 @@ export const RESOURCES: readonly Resource[] = [
 ];
 
 /**
- * Other versions of stored resources. The preferred version of a group is the first one here and in {@link RESOURCES}.
+ * Versions that are served by conversion from the storage version. A group's preferred version is the first that
+ * appears in {@link RESOURCES}, then in this list.
  */
 export const CONVERTED_RESOURCES: readonly Resource[] = [
   HORIZONTALPODAUTOSCALERS_V1 as Resource,
@@ -319,12 +320,12 @@ export function resourceFor(group: string, version: string, plural: string): Res
   return byPlural.get(`${group}/${version}/${plural}`);
 }
 
-/** Returns the resource of an apiVersion and kind. Computed resources have no manifests. */
+/** Looks up a resource by apiVersion and kind. Excludes kinds that are never stored, such as metrics. */
 export function resourceForKind(apiVersion: string, kind: string): Resource | undefined {
   return byKind.get(`${apiVersion}/${kind}`);
 }
 
-/** Returns the resource in whose version objects of this one are stored. */
+/** Returns the storage version of a served resource. */
 export function storedResource(served: Resource): Resource {
   return served.conversion?.stored ?? served;
 }

@@ -61,7 +61,7 @@ function readBytes(value: unknown): ScalarResult {
   if (typeof value !== "string") return expected("base64 text", value);
   const compact = /[\r\n]/.test(value) ? value.replaceAll(/[\r\n]/g, "") : value;
   if (compact.length % 4 === 0 && BASE64.test(compact)) return { value: compact };
-  // The value may be a plain-text secret: never quote it.
+  // The value may be a plain-text secret: never include it in the error.
   return { problem: "expected base64 text; use stringData for plain text, or encode the value" };
 }
 

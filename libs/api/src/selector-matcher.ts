@@ -23,12 +23,12 @@ interface KeyRequirements {
   below: number;
 }
 
-/** With more keys, a match iterates over the object's labels instead of the selector's keys. */
+/** Above this number of selector keys, matching iterates over the object's labels instead. */
 const FEW_KEYS = 8;
 
 /**
- * A compiled label selector. Combines the requirements for each key, so that the time of a match depends only on the
- * number of keys of the selector or the labels, whichever is smaller.
+ * A compiled label selector. Requirements are merged per key, so matching is linear in the number of selector keys or
+ * the number of labels, whichever is smaller.
  */
 export class SelectorMatcher {
   private readonly byKey = new Map<string, KeyRequirements>();

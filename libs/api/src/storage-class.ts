@@ -1,7 +1,7 @@
 import type { StorageClass } from "./kinds.ts";
 import type { KubeObject } from "./resource.ts";
 
-/** Annotations that mark the default class. The second one dates from before v1. */
+/** Annotations that mark a StorageClass as the default. The second is the legacy beta annotation. */
 const IS_DEFAULT = ["storageclass.kubernetes.io/is-default-class", "storageclass.beta.kubernetes.io/is-default-class"];
 
 /** Returns whether this is the default StorageClass. */
@@ -14,7 +14,7 @@ export function defaultClassOf(classes: readonly StorageClass[]): StorageClass |
   return newestOf(classes.filter(isDefaultClass));
 }
 
-/** Returns the newest object, then the first by name: Kubernetes' choice among several default classes. */
+/** Returns the newest object, breaking ties by name, as Kubernetes does when several classes are the default. */
 export function newestOf<T extends KubeObject>(objects: readonly T[]): T | undefined {
   const created = ({ metadata }: T): string => metadata.creationTimestamp ?? "";
   return objects.toSorted((a, b) => {
@@ -25,11 +25,11 @@ export function newestOf<T extends KubeObject>(objects: readonly T[]): T | undef
 
 /** Provisioner of the built-in class: volumes are directories on the node that the scheduler selected. */
 export const LOCAL_PATH_PROVISIONER = "trireme.dev/local-path";
-/** Finalizer of local-path volumes. The agent removes it after the directory. */
+/** Finalizer on local-path volumes. The agent removes it after deleting the volume's directory. */
 export const LOCAL_PATH_FINALIZER = "trireme.dev/local-path";
 /** Annotation on a Node: parent directory of its local-path volumes. */
 export const LOCAL_PATH_ROOT = "trireme.dev/local-path-root";
-/** Label on a Node and of its local-path volumes: the node's name. */
+/** Label that holds the node name. Set on a Node and on its local-path volumes. */
 export const HOSTNAME_LABEL = "kubernetes.io/hostname";
 /** Annotation on a claim: the node that the scheduler selected for its first consumer. */
 export const SELECTED_NODE = "volume.kubernetes.io/selected-node";

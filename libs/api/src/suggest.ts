@@ -1,7 +1,7 @@
 /** Returns the known name that is most similar to a mistyped one, or undefined if none is similar enough. */
 export function closest(typo: string, known: readonly string[]): string | undefined {
   const wanted = typo.toLowerCase();
-  // One edit, and one more for every four letters: more would suggest unrelated names.
+  // Allow one edit per four characters, but at least one. A higher limit would suggest unrelated names.
   const limit = Math.max(1, Math.floor(wanted.length / 4));
   let best: string | undefined;
   let bestDistance = limit + 1;

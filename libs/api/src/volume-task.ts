@@ -3,36 +3,36 @@ import { parseTime } from "./time.ts";
 
 /** Annotation on a claim: any new value requests a backup. */
 export const BACKUP_REQUEST = "backup.trireme.dev/request";
-/** Annotation on a claim: the snapshot that replaces the volume's content, or `latest`. Removed when it is restored. */
+/** Annotation on a claim that requests a restore from the given snapshot, or `latest`. Removed on completion. */
 export const RESTORE_REQUEST = "backup.trireme.dev/restore";
-/** Annotation on a claim: the node that its volume moves to. Removed when it has moved. */
+/** Annotation on a claim that requests moving its volume to the given node. Removed on completion. */
 export const MOVE_REQUEST = "trireme.dev/move-to";
 /**
- * Annotation on a claim while its volume moves, and of the new volume: the previous node, which deletes its directory
- * once the volume is restored.
+ * Annotation that names the source node of a move. Set on the claim during the move, and on the new volume. The source
+ * node deletes its directory once the new volume is restored.
  */
 export const MOVED_FROM = "trireme.dev/moved-from";
 
-/** Annotation on a volume: the task of its node's agent, written by the volume controller. */
+/** Annotation on a volume through which the volume controller assigns a task to the agent on the volume's node. */
 export const VOLUME_TASK = "trireme.dev/volume-task";
 /** Annotation on a volume: the last completed task. */
 export const VOLUME_TASK_DONE = "trireme.dev/volume-task-done";
 /** Annotation on a volume: its newest snapshots, see {@link snapshotsOf}. */
 export const SNAPSHOTS = "backup.trireme.dev/snapshots";
-/** Annotation on a volume that only administrators can write: a claim `NAMESPACE/NAME` whose snapshots it may restore. */
+/** Admin-only annotation that allows a volume to be restored from snapshots of the claim `NAMESPACE/NAME`. */
 export const RESTORE_SOURCE = "backup.trireme.dev/restore-source";
 
-/** Annotations that the agent of a volume's node writes. */
+/** Volume annotations that are written by the node agent. */
 export const AGENT_VOLUME_ANNOTATIONS: readonly string[] = [VOLUME_TASK_DONE, SNAPSHOTS];
 
-/** A task of an agent for a volume. */
+/** An operation that the node agent performs on a volume. */
 export type VolumeTask =
   | { readonly type: "backup"; readonly request: string }
   /** The last backup before the volume moves. No pod may use the volume from now on. */
   | { readonly type: "archive"; readonly request: string }
   | { readonly type: "restore"; readonly snapshot: string };
 
-/** Returns the task of a volume's agent, even if it is done. */
+/** Parses the volume's task annotation. Also returns a completed task. */
 export function volumeTaskOf({ metadata }: PersistentVolume): VolumeTask | undefined {
   const [type, ...rest] = (metadata.annotations?.[VOLUME_TASK] ?? "").split(" ");
   const argument = rest.join(" ");
@@ -44,7 +44,7 @@ export function isVolumeTaskDone({ metadata: { annotations = {} } }: PersistentV
   return annotations[VOLUME_TASK] === annotations[VOLUME_TASK_DONE];
 }
 
-/** Returns why no pod may use a volume at the moment, or undefined. */
+/** Returns the reason why pods cannot currently use the volume, or undefined if they can. */
 export function volumeBlockedReason(volume: PersistentVolume): string | undefined {
   const task = volumeTaskOf(volume);
   if (task?.type === "archive") return "the volume is moving to another node";
@@ -55,7 +55,7 @@ export function volumeBlockedReason(volume: PersistentVolume): string | undefine
 /** A backup of a volume. */
 export interface VolumeSnapshot {
   readonly id: string;
-  /** Milliseconds. */
+  /** Creation time, in milliseconds since the epoch. */
   readonly at: number;
 }
 

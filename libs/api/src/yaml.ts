@@ -1,6 +1,6 @@
 /**
- * How kubectl and the API read YAML: as version 1.1, but times and sexagesimal numbers are strings. Options and a check for the
- * package `yaml`.
+ * Parser options and a duplicate key check for the `yaml` package. Like kubectl, the API parses YAML 1.1 but treats
+ * timestamps and sexagesimal numbers as strings.
  */
 import { fromBase64 } from "./base64.ts";
 
@@ -48,7 +48,9 @@ const SCALARS: ScalarTag[] = [
   },
 ];
 
-/** Options of `parseAllDocuments`. The package checks for duplicate keys in quadratic time; use {@link repeatedKeys}. */
+/**
+ * Options of `parseAllDocuments`. The package checks for duplicate keys in quadratic time; use {@link repeatedKeys}.
+ */
 export const YAML_OPTIONS = {
   version: "1.1",
   schema: "failsafe",
@@ -64,7 +66,7 @@ interface YamlNode {
   readonly items?: readonly (YamlNode | { readonly key: YamlNode; readonly value: YamlNode | null })[];
 }
 
-/** Maximum number of reported keys. */
+/** Maximum number of duplicate keys reported. */
 const MAX_REPEATED = 100;
 
 /** A duplicate key in a map. */
@@ -74,8 +76,8 @@ export interface RepeatedYamlKey {
 }
 
 /**
- * Returns the repeated keys of a YAML document, of which the last value is used. Takes linear time; the check of the package
- * `yaml` takes quadratic time.
+ * Returns the duplicate keys in a YAML document (the last value wins). Runs in linear time, whereas the check in the
+ * `yaml` package is quadratic.
  */
 export function repeatedKeys(contents: unknown): readonly RepeatedYamlKey[] {
   const repeated: RepeatedYamlKey[] = [];

@@ -1,13 +1,13 @@
 /** Size of a block. malloc maps blocks of this size separately, and returns them to the kernel when they are freed. */
 const BLOCK_BYTES = 256 * 1024;
 
-/** Larger byte strings get memory of their own, since they would leave much of a block unused. */
+/** Larger buffers are allocated separately, since they would leave much of a block unused. */
 const MAX_SHARED_BYTES = 16 * 1024;
 
 /**
- * Allocates memory for byte strings that are released in about the order of their allocation, such as log entries: a block
- * is freed with its last byte string. Allocated one by one, they would be scattered among long-lived data, and malloc could
- * not return their memory.
+ * Arena allocator for buffers that are released in roughly FIFO order, such as log entries. A block is freed once all
+ * its buffers are released. Individual allocations would fragment the heap and prevent malloc from returning memory to
+ * the kernel.
  */
 export class BlockAllocator {
   private block = Buffer.alloc(0);

@@ -26,7 +26,7 @@ export class BoundedQueue<T> {
     const item = this.items[this.head];
     this.items[this.head] = undefined;
     this.head += 1;
-    // Compact once half of the array is consumed: shifting stays O(1) amortised and memory follows the size.
+    // Compact once half the array is consumed. This keeps shift amortized O(1) and memory proportional to the size.
     if (this.head > 32 && this.head * 2 > this.items.length) {
       this.items = this.items.slice(this.head);
       this.head = 0;

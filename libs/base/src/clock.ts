@@ -29,7 +29,10 @@ export const systemClock: Clock = {
   },
 };
 
-/** Resolves after `ms`, at most {@link MAX_TIMEOUT_MS}; rejects with the signal's reason once it aborts. The timer keeps the process alive. */
+/**
+ * Resolves after `ms`, at most {@link MAX_TIMEOUT_MS}; rejects with the signal's reason once it aborts. The timer keeps
+ * the process alive.
+ */
 export function sleep(ms: number, signal?: AbortSignal): Promise<void> {
   return new Promise((resolve, reject) => {
     if (signal?.aborted) {

@@ -16,7 +16,7 @@ export interface AcceptedSocket extends Connection {
 
 /** A connection after its TLS handshake. */
 export interface SecuredSocket extends Connection {
-  /** Whether the client has a certificate of an authority that the server trusts. */
+  /** Whether the client presented a certificate signed by a trusted CA. */
   readonly authorized: boolean;
   getPeerCertificate(): { readonly subject?: { readonly CN?: unknown } };
 }
@@ -37,21 +37,21 @@ export interface ConnectionBounds {
 }
 
 /**
- * A connection is closed after this many invalid credentials. Verifying them costs less than a TLS handshake, so a
- * client cannot load the server more with credentials than with connections.
+ * Number of failed authentication attempts after which a connection is closed. Verifying that many credentials is
+ * cheaper than a TLS handshake, so they put no more load on the server than reconnecting does.
  */
 const MAX_REFUSED_CREDENTIALS = 20;
 
 /**
  * Limits the open connections of one or more listeners. Unauthenticated connections have a separate limit, so they
- * never displace authenticated ones. At a limit, the source (address or user) with the most connections loses its least
- * recently used one. New connections are never refused. There is no limit per address, since all clients behind a load
- * balancer share one.
+ * never displace authenticated ones. When a limit is reached, the guard closes the least recently used connection of
+ * the source (address or user) with the most connections. New connections are never refused. There is no per-address
+ * limit, since all clients behind a load balancer share an address.
  */
 export class ConnectionGuard {
   private readonly unauthenticated: FairSet<AcceptedSocket>;
   private readonly authenticated: FairSet<AcceptedSocket>;
-  /** Accepted sockets. A TLS socket is another object with the same addresses. */
+  /** Accepted TCP sockets by connection key. The TLS socket is a different object but has the same key. */
   private readonly accepted = new Map<string, AcceptedSocket>();
   private readonly refusals = new WeakMap<AcceptedSocket, number>();
 
@@ -60,7 +60,7 @@ export class ConnectionGuard {
     this.authenticated = new FairSet({ members: bounds.authenticated, perGroup: bounds.perUser });
   }
 
-  /** Limits the connections of a server from now on. Connections with a valid client certificate are authenticated. */
+  /** Starts tracking a server's connections. A valid client certificate marks a connection as authenticated. */
   follow(server: TlsServer): void {
     server.on("connection", (socket) => this.accept(socket));
     server.on("secureConnection", (socket) => {
@@ -81,7 +81,7 @@ export class ConnectionGuard {
     this.unauthenticated.add(socket, socket.remoteAddress ?? "")?.destroy();
   }
 
-  /** Marks a connection as used by `user` now. */
+  /** Marks a connection as authenticated by `user` and as recently used. */
   authenticate(connection: Connection, user: string): void {
     const socket = this.accepted.get(connectionKey(connection));
     if (socket === undefined) return;
@@ -93,13 +93,13 @@ export class ConnectionGuard {
     this.authenticated.add(socket, user)?.destroy();
   }
 
-  /** Marks an unauthenticated connection as used now. The probes of a load balancer have no credentials. */
+  /** Marks an unauthenticated connection as recently used. Load balancer health checks carry no credentials. */
   touch(connection: Connection): void {
     const socket = this.accepted.get(connectionKey(connection));
     if (socket !== undefined) this.unauthenticated.touch(socket);
   }
 
-  /** Counts invalid credentials. Closes an unauthenticated connection that reaches the limit. */
+  /** Records a failed authentication attempt. Closes an unauthenticated connection that reaches the limit. */
   refuse(connection: Connection): void {
     const socket = this.accepted.get(connectionKey(connection));
     if (socket === undefined) return;

@@ -43,7 +43,7 @@ export interface ErrorDetails {
   readonly uid?: string;
   readonly causes?: readonly ErrorCause[];
   readonly retryAfterSeconds?: number;
-  /** Continues a list whose revision has expired, at the newest revision. In `metadata` of the Status. */
+  /** Continue token that resumes an expired list at the latest revision. Sent in the Status's `metadata`. */
   readonly continue?: string;
 }
 

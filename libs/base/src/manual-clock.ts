@@ -7,7 +7,7 @@ interface Pending {
   readonly callback: () => void;
 }
 
-/** A clock that only `advance` moves, for tests and simulation. Callbacks run in order of time, then of creation. */
+/** A fake clock for tests and simulation, driven by `advance`. Timers fire by deadline, then in creation order. */
 export class ManualClock implements Clock {
   private time: number;
   private order = 0;

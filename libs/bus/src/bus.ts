@@ -1,7 +1,7 @@
 /** Connection state of a {@link Bus}. */
 export type BusStatus = "connected" | "disconnected";
 
-/** Handles the messages of a subscription, in the order of their publisher. Must not throw. */
+/** Handles a subscription's messages, which arrive in order per publisher. Must not throw. */
 export type BusHandler = (payload: Uint8Array, subject: string) => void;
 
 /** A publish or subscribe that the server denied because the identity lacks permission. */
@@ -11,7 +11,7 @@ export interface PermissionViolation {
 }
 
 export interface SubscribeOptions {
-  /** Called once if the server denies the subscription. No message is delivered then. */
+  /** Called once if the server denies the subscription, in which case no messages are delivered. */
   readonly onPermissionViolation?: (refusal: PermissionViolation) => void;
 }
 
@@ -34,7 +34,9 @@ export interface Bus {
   onStatus(listener: (status: BusStatus) => void): () => void;
   /** Calls `listener` for each publish that the server denied. Returns a function that removes the listener. */
   onPermissionViolation(listener: (refusal: PermissionViolation) => void): () => void;
-  /** Resolves once the server has received all published messages. Rejects with `ServiceUnavailable` if disconnected. */
+  /**
+   * Resolves once the server has received all published messages. Rejects with `ServiceUnavailable` if disconnected.
+   */
   flush(): Promise<void>;
   /** Flushes if connected, then closes. Idempotent. Afterwards `publish` is a no-op and no handler is called. */
   close(): Promise<void>;
@@ -46,5 +48,5 @@ export interface Bus {
  */
 export const MAX_PAYLOAD_BYTES = 256 * 1024;
 
-/** Events omit larger objects; the consumer reads them from the API. */
+/** Maximum size of an object embedded in a stream event. Consumers fetch larger objects from the API. */
 export const MAX_STREAM_OBJECT_BYTES = 64 * 1024;

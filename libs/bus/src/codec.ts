@@ -1,7 +1,7 @@
 import { TriremeError } from "@trireme/base";
 import { Packr } from "msgpackr";
 
-// msgpackr's records need shared structures at both ends; another process would decode them to wrong values silently.
+// Disable msgpackr records: they require shared structures, without which a peer silently decodes wrong values.
 const packr = new Packr({ useRecords: false, moreTypes: false, int64AsType: "number" });
 
 /** Payload version of this release. */

@@ -3,11 +3,11 @@ import { createHash } from "node:crypto";
 import { createNatsKeys, publicKeyOfSeed, signWithSeed, toBase32 } from "./nkeys.ts";
 import type { BusPermissions } from "./permissions.ts";
 
-/** A key pair that signs the claims of others, with its own claims. The seed is secret. */
+/** An operator or account: a key pair that signs JWTs, and its own JWT. The seed is secret. */
 export interface NatsSigner {
   readonly publicKey: string;
   readonly seed: string;
-  /** Its claims, signed by its issuer. An operator is self-signed. */
+  /** The signer's own JWT, signed by its issuer. An operator's JWT is self-signed. */
   readonly jwt: string;
 }
 
@@ -55,7 +55,7 @@ export function createOperator(name: string, nowMs = Date.now()): NatsSigner {
   return { ...keys, jwt };
 }
 
-/** Creates the account of all identities of a cluster, without JetStream, imports or exports. */
+/** Creates the account that all cluster identities share. It has no JetStream, imports or exports. */
 export function createAccount(name: string, operator: NatsSigner, nowMs = Date.now()): NatsSigner {
   const keys = createNatsKeys("account");
   const limits = {
@@ -78,7 +78,7 @@ export function createUser(claims: NatsUserClaims, account: NatsSigner, nowMs = 
   return { jwt: signUser(claims, keys.publicKey, account, nowMs), seed: keys.seed };
 }
 
-/** Creates the seed of a user whose claims another process signs, given the {@link publicKeyOfSeed}. */
+/** Generates a user seed. Another process signs the user's JWT, given only the {@link publicKeyOfSeed}. */
 export function createUserSeed(): string {
   return createNatsKeys("user").seed;
 }

@@ -17,7 +17,9 @@ export interface Envelope {
   readonly payload: Uint8Array;
 }
 
-/** Simulates faults: returns the messages to deliver in place of a published one, e.g. none, duplicates or delayed ones. */
+/**
+ * Simulates faults: returns the messages to deliver in place of a published one, e.g. none, duplicates or delayed ones.
+ */
 export type Network = (envelope: Envelope) => readonly Envelope[];
 
 interface MemorySubscription {
@@ -30,7 +32,7 @@ interface MemorySubscription {
 export interface MemoryHub {
   /** Creates a client. Without `permissions` it may publish and subscribe to everything. */
   connect(permissions?: BusPermissions): Bus;
-  /** Simulates an outage or its end. Clients change their status immediately. */
+  /** Starts or ends a simulated outage. Client status changes immediately. */
   setUp(up: boolean): void;
   /** Injects faults between publishers and subscribers. */
   setNetwork(network: Network): void;

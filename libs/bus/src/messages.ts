@@ -20,18 +20,18 @@ export interface StreamEvent {
   readonly object?: Readonly<Record<string, unknown>>;
 }
 
-/** Published every second per stream, so that consumers detect lost messages at its end and a dead relay. */
+/** Published every second on each stream, so that consumers can detect lost trailing messages or a dead relay. */
 export interface StreamBookmark {
   readonly v: 1;
   readonly kind: "bookmark";
   readonly epoch: string;
-  /** Sequence number of the last event of this stream, 0 if there was none. Bookmarks have no numbers of their own. */
+  /** Sequence number of the stream's last event, or 0 if none. Bookmarks do not consume sequence numbers. */
   readonly seq: number;
   /** Revision of the last event of this stream, or the revision at which the relay started. */
   readonly revision: number;
   /**
-   * Number of events of this stream at `revision`. One transaction may change several objects, so an event of a revision
-   * does not imply that all of them have arrived.
+   * Number of events on this stream at `revision`. A transaction may change several objects, so receiving one event
+   * does not imply that all events at that revision have arrived.
    */
   readonly atRevision?: number;
   /** All events of this stream up to this store revision have been published. */
@@ -114,7 +114,7 @@ export const sampleCodec: Codec<Sample> = createCodec<Sample>("sample", (m) => {
   return undefined;
 });
 
-/** Reports that a node has applied objects up to these revisions, e.g. its proxy the EndpointSlices of a Service. */
+/** Reports the object revisions that a node has applied, e.g. the EndpointSlices programmed by its proxy. */
 export interface Ack {
   readonly v: 1;
   readonly node: string;

@@ -36,24 +36,24 @@ export interface NatsBusOptions {
   readonly registry?: Registry;
 }
 
-/** Delay after all servers failed, doubled for each further round up to the maximum. */
+/** Initial backoff after all servers have failed. Doubles with each round, up to the maximum. */
 const RETRY_MS = 250;
 const MAX_RETRY_MS = 2000;
 
-/** Random addition to the delay, so that a hundred nodes do not reconnect at once. */
+/** Jitter added to the backoff, so that nodes do not all reconnect at once. */
 const RETRY_JITTER_MS = 100;
 
-/** Timeout for TCP, TLS and CONNECT together; they take milliseconds on a LAN, and hundreds of them on a loaded machine. */
+/** Total timeout for TCP, TLS and CONNECT, which can take hundreds of milliseconds on a loaded machine. */
 const CONNECT_TIMEOUT_MS = 2000;
 
 /** An unresponsive server is detected within PING_MS * (MAX_PINGS_OUT + 1). */
 const PING_MS = 1000;
 const MAX_PINGS_OUT = 1;
 
-/** Messages are dropped beyond this: an unresponsive server would otherwise make the send buffer grow until pings fail. */
+/** Maximum unflushed bytes before messages are dropped. Bounds the send buffer while a server is unresponsive. */
 const MAX_UNCONFIRMED_BYTES = 8 * 1024 * 1024;
 
-/** Log the first of this many consecutive failures; the others have the same reason. */
+/** Consecutive connection failures are logged only once per this many attempts. */
 const LOG_EVERY_ATTEMPTS = 100;
 
 interface NatsBusSubscription {

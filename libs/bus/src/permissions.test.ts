@@ -1,4 +1,7 @@
-/** Goal: no credential allows more than its component needs. Method: the rules, and a real nats-server. */
+/**
+ * Goal: no credential allows more than its component needs. Method: check the permission rules directly and against a
+ * real nats-server.
+ */
 import { type NatsCluster, startNatsCluster } from "@trireme/testkit";
 import { type NatsConnection, connect } from "nats";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";

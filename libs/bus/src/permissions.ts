@@ -32,7 +32,7 @@ export function relayPermissions(): BusPermissions {
   return { pub: [ALL.events], sub: [ALL.samples] };
 }
 
-/** Scheduler: receives events of the kinds that it schedules by. */
+/** Scheduler: receives events for the resources that affect scheduling. */
 export function schedulerPermissions(): BusPermissions {
   return { pub: [], sub: [PODS, NODES, CLAIMS, VOLUMES, CLASSES].map(eventSubject) };
 }

@@ -9,20 +9,20 @@ export interface NatsTlsFiles {
   readonly caFile: string;
 }
 
-/** Settings of one nats-server. Its TLS files are those of the client port. */
+/** Settings of one nats-server. The inherited TLS files apply to the client port. */
 export interface NatsServerOptions extends NatsTlsFiles {
   /** Unique in the cluster, e.g. `server1`. */
   readonly serverName: string;
   readonly clusterName: string;
-  /** Listen address of both ports. */
+  /** Listen address for the client and route ports. */
   readonly listenHost: string;
   readonly clientPort?: number;
   readonly routePort?: number;
-  /** `host:port` of all servers of the cluster. A server skips its own. */
+  /** `host:port` of every server in the cluster. A server ignores the route to itself. */
   readonly routes: readonly string[];
   /**
-   * TLS files of the routes between servers, as server and as client; by default those of the client port. NATS authorizes a route by
-   * its certificate alone, so its authority should sign servers only.
+   * TLS files for inbound and outbound routes between servers. Defaults to the client port's files. NATS authorizes a
+   * route by its certificate alone, so this CA should issue certificates to servers only.
    */
   readonly routeTls?: NatsTlsFiles;
   readonly operator: Pick<NatsSigner, "jwt">;
@@ -33,10 +33,10 @@ export interface NatsServerOptions extends NatsTlsFiles {
   readonly logFile?: string;
 }
 
-/** A client whose socket blocks longer is disconnected; it resyncs from the API. */
+/** A client is disconnected if a write to it blocks for longer than this. It then resyncs from the API. */
 const WRITE_DEADLINE = "2s";
 
-/** Detects peers that vanished. Two missed pings disconnect a client after about six seconds. */
+/** Detects dead peers. Two missed pings disconnect a client after about six seconds. */
 const PING_INTERVAL = "2s";
 
 /** Maximum number of buffered bytes per slow consumer, after which it is disconnected. */
@@ -59,8 +59,8 @@ export const NATS_ROUTE_PORT = 6222;
 export const NATS_MONITOR_PORT = 8222;
 
 /**
- * Renders the configuration file of a server: operator mode (no identity is listed, so joining nodes need no reload), TLS
- * with client certificates for clients and routes, no JetStream.
+ * Renders the configuration file of a server: operator mode (no identity is listed, so joining nodes need no reload),
+ * TLS with client certificates for clients and routes, no JetStream.
  */
 export function natsServerConfig(options: NatsServerOptions): string {
   const { monitorPort = NATS_MONITOR_PORT } = options;

@@ -8,12 +8,13 @@ export interface StreamPosition {
 }
 
 /**
- * Relation of a message to a consumer's position. `next`: the next event. `current`: a bookmark that confirms the position.
- * `old`: duplicate, late, or sent by a former relay. `gap`: messages were lost. `epoch`: another relay has taken over.
+ * Relation of a message to a consumer's position. `next`: the next event. `current`: a bookmark that confirms the
+ * position. `old`: duplicate, late, or sent by a former relay. `gap`: messages were lost. `epoch`: another relay has
+ * taken over.
  */
 export type StreamVerdict = "next" | "current" | "old" | "gap" | "epoch";
 
-/** Epochs of the relay end in numbers that only grow, `<term>` or `<term>-<count>`. Others are not ordered. */
+/** Matches epochs that end in a monotonic `<term>` or `<term>-<count>`. Other epochs cannot be ordered. */
 const ORDERED_EPOCH = /(?:^|-)(\d+)(?:-(\d+))?$/;
 
 function isOlderEpoch(candidate: string, than: string): boolean {

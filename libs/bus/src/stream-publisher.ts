@@ -93,7 +93,7 @@ export class StreamPublisher {
     this.setGauge(subject, stream);
   }
 
-  /** Publishes a bookmark on each stream. `through`: store revision up to which all events have been passed. */
+  /** Publishes a bookmark on each stream. All events up to store revision `through` must have been published. */
   bookmarks(through?: number): void {
     for (const [subject, stream] of this.streams) this.bookmark(subject, stream, through);
   }

@@ -27,43 +27,43 @@ function nodeToken(node: string): string {
   return token(node.replaceAll(".", "_"));
 }
 
-/** Token of a resource: its plural, then `_` and its group if it has one, e.g. `endpointslices_discovery-k8s-io`. */
+/** Returns a resource's subject token, `<plural>[_<group>]`, e.g. `endpointslices_discovery-k8s-io`. */
 export function resourceToken(resource: GroupResource): string {
   const group = resource.group.replaceAll(".", "-");
   return token(group === "" ? resource.resource : `${resource.resource}_${group}`);
 }
 
-/** Event stream of one resource. */
+/** Returns the subject for a resource's event stream. */
 export function eventSubject(resource: GroupResource): string {
   return `${PREFIX}.event.${resourceToken(resource)}`;
 }
 
-/** Event stream of the pods bound to one node. */
+/** Returns the subject for events about pods bound to a node. */
 export function podsOnNodeSubject(node: string): string {
   return `${PREFIX}.event.pods.on.${nodeToken(node)}`;
 }
 
-/** Event stream of the addresses and labels of all pods. */
+/** Returns the subject that streams the addresses and labels of all pods. */
 export function podAddressesSubject(): string {
   return `${PREFIX}.event.pods.addresses`;
 }
 
-/** Heartbeats of a node, one per second. */
+/** Returns the subject for a node's heartbeats, which are sent once per second. */
 export function heartbeatSubject(node: string): string {
   return `${PREFIX}.heartbeat.${nodeToken(node)}`;
 }
 
-/** Usage samples of a node. */
+/** Returns the subject for a node's resource usage samples. */
 export function sampleSubject(node: string): string {
   return `${PREFIX}.sample.${nodeToken(node)}`;
 }
 
-/** Acknowledgements of a node for one topic, e.g. `proxy` (EndpointSlice revisions applied). */
+/** Returns the subject for a node's acknowledgements on a topic, e.g. `proxy` (applied EndpointSlice revisions). */
 export function ackSubject(topic: string, node: string): string {
   return `${PREFIX}.ack.${token(topic)}.${nodeToken(node)}`;
 }
 
-/** Supervision decisions of a component. */
+/** Returns the subject for a component's actor supervision decisions. */
 export function actorSubject(component: string): string {
   return `${PREFIX}.actor.${token(component)}`;
 }
@@ -76,12 +76,12 @@ export const ALL = {
   acks: `${PREFIX}.ack.>`,
 } as const;
 
-/** Acknowledgements of all nodes for one topic. */
+/** Returns a pattern that matches every node's acknowledgements on a topic. */
 export function acksOfTopic(topic: string): string {
   return `${PREFIX}.ack.${token(topic)}.*`;
 }
 
-/** Acknowledgements of one node for all topics. */
+/** Returns a pattern that matches a node's acknowledgements on every topic. */
 export function acksOfNode(node: string): string {
   return `${PREFIX}.ack.*.${nodeToken(node)}`;
 }
@@ -105,7 +105,7 @@ export function subjectMatches(pattern: string, subject: string): boolean {
   return want.length === have.length;
 }
 
-/** Whether `outer` matches every subject that `inner` matches, as the check of a subscription permission requires. */
+/** Returns whether `outer` matches every subject that `inner` matches. Used to check subscribe permissions. */
 export function patternCovers(outer: string, inner: string): boolean {
   const want = outer.split(".");
   const have = inner.split(".");

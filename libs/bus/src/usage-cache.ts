@@ -16,7 +16,7 @@ interface Entry {
   readonly receivedMs: number;
 }
 
-/** Latest usage sample of each node. Samples expire by the local clock. */
+/** Caches the latest usage sample of each node. Expiry is based on the local time of receipt. */
 export class UsageCache {
   private readonly clock: Clock;
   private readonly newest = new Map<string, Entry>();

@@ -1,9 +1,10 @@
 /**
- * The Common Expression Language (CEL) with the functions of Kubernetes, and regular expressions in RE2 syntax, for rules
- * that users write.
+ * The Common Expression Language (CEL) with the Kubernetes libraries, and RE2 regular expressions, for user-defined
+ * rules.
  *
- * {@link compile} checks an expression against an {@link Environment} and estimates its cost. {@link evaluate} runs it
- * within a budget. Numbers of JSON get the types that the environment declares, so objects need no conversion.
+ * {@link compile} type-checks an expression against an {@link Environment} and estimates its cost. {@link evaluate}
+ * runs it within a budget. JSON numbers are converted to their declared types on access, so objects can be passed
+ * unchanged.
  */
 export { type FunctionTable, type Overload, define, delayed, method } from "./check/functions.ts";
 export * from "./check/types.ts";

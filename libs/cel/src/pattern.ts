@@ -1,16 +1,16 @@
 import { RE2JS, RE2JSException } from "re2js";
 
-/** Limits on the length of a pattern, and on its length with all repetitions written out. Compiling takes 2 µs for each. */
+/** Maximum pattern length before and after expanding repetitions. Compiling takes about 2 µs per character. */
 const MAX_PATTERN_LENGTH = 5000;
 const MAX_EXPANDED_LENGTH = 20_000;
-/** Size of a compiled pattern up to which its states are cached. */
+/** Largest compiled program size for which the regex engine caches automaton states. */
 const CACHED_SIZE = 1000;
-/** Compiled patterns kept for reuse. One takes about 20 kB. */
+/** Maximum number of cached compiled patterns. Each takes about 20 kB. */
 const CACHED_PATTERNS = 256;
 
 /** A regular expression in RE2 syntax. Matching takes time linear in the text, for every pattern. */
 export class Pattern {
-  /** Work per character of text: about 100 ns for most patterns, and up to 800 ns for patterns that have many states. */
+  /** Relative cost per input character. A character takes about 100 ns, or up to 800 ns for complex patterns. */
   readonly weight: number;
   private readonly compiled: RE2JS;
   private readonly size: number;
@@ -21,7 +21,10 @@ export class Pattern {
     this.weight = 1 + this.size / 50;
   }
 
-  /** Returns the work of a test in units of 100 ns. The states of large patterns are not cached, so that each character may add one. */
+  /**
+   * Returns the cost of matching `text`, in units of 100 ns. Automaton states are not cached for large patterns, so
+   * each input character may create a new state.
+   */
   costOf(text: string): number {
     const states = this.size > CACHED_SIZE ? Math.min(text.length, this.size) : 0;
     return text.length * this.weight + (states * this.size) / 4;
@@ -32,7 +35,7 @@ export class Pattern {
     return this.compiled.test(text);
   }
 
-  /** Returns the matches in the text, one by one. */
+  /** Yields each match in the text. */
   *matches(text: string): Generator<string> {
     const matcher = this.compiled.matcher(text);
     while (matcher.find()) yield matcher.group() ?? "";
@@ -66,7 +69,7 @@ function parse(source: string): Pattern | string {
 
 const PART = /\\[pP]\{[^}]*\}|\\.|\[\^?\]?(?:\\.|[^\]\\])*\]|\{(\d+)(,?)(\d*)\}|[\s\S]/g;
 
-/** Returns the number of characters and classes in a pattern if repetitions such as `a{1,63}` are written out. */
+/** Returns the number of characters and classes in a pattern after expanding repetitions such as `a{1,63}`. */
 function expandedLength(source: string): number {
   // The lengths of the open groups, and of the part that a repetition applies to.
   const groups = [0];

@@ -22,7 +22,7 @@ export interface Environment {
   readonly functions: FunctionTable;
 }
 
-/** Returns the functions of CEL and Kubernetes, and additional ones. */
+/** Returns the built-in CEL and Kubernetes functions, extended with `overloads`. */
 export function functionsWith(overloads: readonly Overload[]): FunctionTable {
   return FUNCTIONS.with(overloads);
 }
@@ -31,9 +31,9 @@ export function functionsWith(overloads: readonly Overload[]): FunctionTable {
 export interface Program {
   readonly node: Node;
   readonly type: Type;
-  /** The variables of the environment that the expression uses. */
+  /** Declared variables that the expression references. */
   readonly variables: ReadonlySet<string>;
-  /** The maximum cost of an evaluation, in cel-go's units. Infinite if inputs have no limit. */
+  /** Estimated worst-case cost, in cel-go units. Infinity if the inputs are unbounded. */
   readonly maxCost: number;
 }
 
@@ -62,7 +62,7 @@ export function evaluate(program: Program, variables: ReadonlyMap<string, unknow
     const value = evaluator.evaluate(program.node);
     return { value, cost: evaluator.spent };
   } catch (error) {
-    // Values of dynamic types may have parts that a function does not support.
+    // A dyn value may contain elements of a type that the function does not support.
     if (error instanceof TypeError || error instanceof RangeError) {
       return { error: `no such overload: ${error.message}`, isExhausted: false, cost: evaluator.spent };
     }

@@ -1,7 +1,7 @@
 /** The parts of an absolute URI or an absolute path, as Go's `net/url` splits them. Absent parts are empty. */
 export interface Url {
   readonly scheme: string;
-  /** With the port, and IPv6 addresses in brackets. */
+  /** Includes the port, and the brackets around an IPv6 address. */
   readonly host: string;
   readonly hostname: string;
   readonly port: string;
@@ -14,7 +14,7 @@ export interface Url {
 const HOST = /^(?:[\w!$&'()*+,;=:[\]<>".~\u0080-\uffff-]|%[\da-fA-F]{2})*$/;
 const USER = /^[\w.:~!$&'()*+,;=%@-]*$/;
 const INVALID_ESCAPE = /%(?![\da-fA-F]{2})/;
-/** Characters of a path that Go's `EscapedPath` does not escape. */
+/** Matches path characters that Go's `EscapedPath` escapes. */
 const UNSAFE_IN_PATH = /[^\w.~$&+,/:;=@!'()*[\]%-]/gu;
 
 /** Parses an absolute URI or an absolute path. Returns undefined if the text is neither. */
@@ -52,7 +52,7 @@ function hostOf(authority: string): { host: string; hostname: string; port: stri
   const suffix = colon === -1 ? "" : host.slice(colon);
   if (!/^(?::\d*)?$/.test(suffix)) return undefined;
   const name = colon === -1 ? host : host.slice(0, colon);
-  // More than one colon is an IPv6 address without brackets.
+  // Multiple colons indicate an IPv6 address without brackets, which is invalid.
   if (bracket === -1 && name.includes(":")) return undefined;
   return { host, hostname: name.replaceAll(/^\[|\]$/g, ""), port: suffix.slice(1) };
 }

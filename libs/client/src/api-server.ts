@@ -12,7 +12,7 @@ import {
 import { type ConnectionRequest, Handshakes, LimitedAgent } from "./handshakes.ts";
 import type { ClientTiming } from "./timing.ts";
 
-/** Certificate and key of the client, and the CA of the servers; PEM. */
+/** PEM-encoded client certificate, client key and server CA. */
 export interface ClientTls {
   readonly ca: string | Buffer;
   readonly cert: string | Buffer;
@@ -32,9 +32,9 @@ export interface OpenedRequest {
   readonly response: Promise<IncomingMessage>;
   /** Cancels the request. `response` rejects with `reason`, or the body's stream fails. */
   abort(reason: Error): void;
-  /** The reason of a cancellation. */
+  /** Returns the abort reason, or undefined if the request was not aborted. */
   aborted(): Error | undefined;
-  /** Call for each chunk of the body, which shows that the server is alive. */
+  /** Records that the server is alive. Must be called for each chunk of the response body. */
   onActivity(): void;
 }
 
@@ -60,9 +60,9 @@ const MAX_FAILED_PROBES = 2;
 const TCP_KEEPALIVE_MS = 5000;
 
 /**
- * Connections to one apiserver, and its health. While requests are in flight and the server sends nothing, it is probed
- * with `/livez` on a separate connection. A server behind a broken network sends no reset, which TCP would detect only
- * after minutes.
+ * Manages the connections to one apiserver and tracks its health. If the server sends nothing while requests are in
+ * flight, it is probed with `/livez` on a separate connection. A partitioned server sends no RST, so TCP alone would
+ * take minutes to detect the failure.
  */
 export class ApiServer {
   readonly address: string;
@@ -82,10 +82,10 @@ export class ApiServer {
   private readonly onDead: () => void;
   private readonly isReplaceable: () => Promise<boolean>;
   private readonly handshakes = new Handshakes();
-  /** Doubles when a connection attempt times out, so that an overloaded server can be reached. */
+  /** Connect timeout. Doubles when an attempt times out, so that an overloaded server can still be reached. */
   private connectMs: number;
   private pooled: Agent;
-  /** Separate from other requests, so that probes do not wait for them. */
+  /** Dedicated agent for probes, so that they do not queue behind other requests. */
   private probing: Agent;
   private readonly active = new Set<(reason: Error) => void>();
   private lastActivity = 0;
@@ -94,8 +94,8 @@ export class ApiServer {
   private isProbing = false;
 
   /**
-   * `onDead` is called when the server does not respond. Its requests are cancelled only if `isReplaceable` returns true: if all
-   * servers are slow, new connections would slow them down further.
+   * `onDead` is called when the server does not respond. Its requests are cancelled only if `isReplaceable` returns
+   * true: if all servers are slow, new connections would slow them down further.
    */
   constructor(
     address: string,
@@ -147,11 +147,11 @@ export class ApiServer {
       const cause = aborted ?? err;
       reject(new ExchangeError(`${this.address}: ${cause.message}`, sent, cause));
     };
-    // Destroyed without an error, which would be uncaught after the end of the response.
+    // Destroy the request without an error: once the response has ended, the error would be uncaught.
     const abort = (reason: Error): void => {
       aborted ??= reason;
       req.destroy();
-      // Node reports the end of a request only after it got a connection.
+      // Node emits no error or close event until the request is assigned a socket, so fail it here.
       if (req.socket === null) fail(reason);
     };
     this.track(req, abort);
@@ -162,7 +162,7 @@ export class ApiServer {
       }
       const limitMs = this.connectMs;
       cancelConnect = this.clock.after(limitMs, () => {
-        // Attempts that began together count once.
+        // Double the timeout only once for concurrent attempts.
         if (limitMs === this.connectMs) this.connectMs = Math.min(2 * limitMs, this.timing.requestMs);
         abort(new Error(`no connection within ${limitMs} ms`));
       });
@@ -178,7 +178,7 @@ export class ApiServer {
     });
     req.once("response", (message) => {
       this.onActivity();
-      // The consumer of the body handles its errors. This listener remains for later ones.
+      // The body's consumer handles errors. This listener prevents an uncaught error after the consumer detaches.
       message.on("error", () => cancelConnect?.());
       resolve(message);
     });
@@ -237,8 +237,8 @@ export class ApiServer {
   }
 
   /**
-   * After a renewal of the certificate, new requests use new connections: existing ones and old session tickets belong
-   * to the old certificate. Requests in flight continue.
+   * Switches to new connections after a certificate renewal, since existing connections and session tickets are tied to
+   * the old certificate. In-flight requests continue.
    */
   private reloadIdentity(): void {
     if (this.tls.cert === this.certificate) return;
@@ -254,7 +254,7 @@ export class ApiServer {
 
   private tlsOptions(): { secureContext: SecureContext; servername: string; session?: Buffer } {
     const { secureContext, session } = this;
-    // For an IP address there is no server name. Node verifies the address.
+    // Omit SNI for IP addresses. Node verifies the certificate against the IP.
     const servername = isIP(this.host) === 0 ? this.host : "";
     return { secureContext, servername, ...(session === undefined ? {} : { session }) };
   }
@@ -265,7 +265,7 @@ export class ApiServer {
       keepAliveMsecs: TCP_KEEPALIVE_MS,
       maxSockets: MAX_CONNECTIONS,
       scheduling: "lifo",
-      // Set on the agent, since Node does not reuse connections of requests with their own check.
+      // Set on the agent, since Node does not reuse connections if this option is set per request.
       checkServerIdentity: checkServer,
     });
   }
@@ -289,7 +289,7 @@ export class ApiServer {
   }
 
   private scheduleCheck(): void {
-    // The end of a probe schedules the next check.
+    // If a probe is running, it schedules the next check when it completes.
     if (this.cancelTimer !== undefined || this.isProbing || this.active.size === 0) return;
     const dueMs = Math.max(0, this.lastActivity + this.timing.silenceMs - this.clock.monotonic());
     this.cancelTimer = this.clock.after(dueMs, () => {

@@ -33,7 +33,7 @@ const NODES = { group: "", version: "v1", resource: "nodes", namespaced: false }
 
 const clock = startTickingClock();
 
-// Detects a blocked server within a second.
+// Short timeouts, so that the client detects a blocked server within a second.
 const TIMING: Partial<ClientTiming> = {
   connectMs: 800,
   requestMs: 3000,
@@ -401,7 +401,7 @@ describe("failover", () => {
     const pods = clientOf([first, server.address], { timing }).resource(PODS, "ns");
     const results = await Promise.all(Array.from({ length: 50 }, () => pods.get("x")));
     expect(new Set(results.map(({ metadata }) => metadata.name))).toEqual(new Set([server.address]));
-    // One more connection can start when the first of them fails.
+    // Allow slack: another connection attempt can start when the first attempt fails.
     expect(accepted).toBeLessThan(20);
   });
 

@@ -25,7 +25,7 @@ export type ClientOptions = TransportOptions & {
   /** `host:port` of every apiserver, the preferred one first. */
   readonly servers: readonly string[];
   readonly userAgent: string;
-  /** Returns the fence for writes, `<election>=<revision>`, or undefined if not leading. */
+  /** Returns the fencing token for writes, `<election>=<revision>`, or undefined if not leading. */
   readonly fence?: () => string | undefined;
 };
 
@@ -88,7 +88,7 @@ function clientOn(
   return client;
 }
 
-/** Sends a request and parses the response. Throws the error of the response, if it is one. */
+/** Sends a request and parses the JSON response. Throws if the status is 400 or above. */
 async function requestJson(client: ApiClient, method: string, path: string, request?: RawOptions): Promise<unknown> {
   const response = await client.raw(method, path, request);
   if (response.status >= 400) throw errorFromResponse(response.status, response.body);
@@ -106,7 +106,7 @@ function createResourceClient<T extends ApiObject>(
   resource: ResourceRef,
   namespace: string | undefined,
 ): ResourceClient<T> {
-  /** A client without namespace takes names of the form `<namespace>/<name>`. */
+  /** Resolves an object's namespace and name. A client without a namespace accepts `<namespace>/<name>`. */
   function locate(name: string): { ns: string | undefined; name: string } {
     const slash = name.indexOf("/");
     if (namespace !== undefined || slash < 0) return { ns: namespace, name };
@@ -176,7 +176,7 @@ interface ListBody<T> {
 }
 
 function toApiList<T extends ApiObject>(list: ListBody<T>): ApiList<T> {
-  // Items of a list have no kind and apiVersion. Set them, as for objects from other requests.
+  // The server omits kind and apiVersion from list items. Fill them in for consistency with other responses.
   const kind = list.kind?.replace(/List$/, "");
   for (const item of list.items ?? []) {
     item.kind ??= kind;

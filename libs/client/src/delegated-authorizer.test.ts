@@ -19,7 +19,7 @@ function socketOf(subject?: object, authorized = true, remoteAddress = "10.0.0.1
   return socket as unknown as TLSSocket;
 }
 
-/** Requests to the API and its responses. */
+/** Review requests sent to the fake API. */
 let reviews: { kind: string; spec: Record<string, unknown> }[];
 let api: (kind: string, spec: Record<string, unknown>) => object | undefined;
 let now: number;
@@ -64,7 +64,7 @@ describe("delegatedAuthorizer", () => {
     expect(await outcomeOf(socketOf())).toBe("Unauthorized");
     expect(await outcomeOf(socketOf(), "Basic dTpw")).toBe("Unauthorized");
     expect(await outcomeOf(socketOf(ADMIN, false))).toBe("Unauthorized");
-    // A valid token does not replace an invalid certificate.
+    // An invalid certificate is rejected even with a valid token.
     expect(await outcomeOf(socketOf(SCRAPER, false), "Bearer good")).toBe("Unauthorized");
     expect(await outcomeOf(socketOf({ O: "system:masters" }))).toBe("Unauthorized");
     expect(reviews).toEqual([]);

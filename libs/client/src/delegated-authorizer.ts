@@ -4,29 +4,29 @@ import { TriremeError } from "@trireme/base";
 import type { MetricsAuthorizer } from "@trireme/telemetry";
 import type { ApiClient } from "./types.ts";
 
-/** Cache time of permissions and rejections, as in the kubelet. A removed binding takes effect within this time. */
+/** Cache TTLs for allow and deny decisions, as in the kubelet. They bound how long an RBAC change takes to apply. */
 const ALLOWED_MS = 30_000;
 const REFUSED_MS = 5_000;
 
-/**
- * Time for which a cached permission is used while no apiserver is reachable. Metrics are needed most during an outage.
- */
+/** How long a stale allow decision is used while no apiserver is reachable. Metrics matter most in an outage. */
 const STALE_MS = 600_000;
 
-/** Maximum number of cached permissions, and of cached rejections. The oldest ones are evicted. */
+/** Maximum size of each of the allow and deny caches. The oldest entries are evicted. */
 const MAX_CACHED = 256;
 
 /**
- * Maximum reviews per second and source, for callers without a cached permission. Each review costs two requests, and a
- * client can send a new token each time. A source is the user of a valid certificate, or the address of a client with a
- * token.
+ * Maximum reviews per second per source, for callers without a cached allow decision. Each review costs two requests,
+ * and a client can send a new token each time. The source is the user name for certificate authentication, or the
+ * client address for token authentication.
  */
 const MAX_UNKNOWN_PER_SECOND = 10;
 
-/** Timeout of a review, shorter than that of scrapers. */
+/** Timeout for a review. Shorter than a typical scrape timeout. */
 const REVIEW_MS = 4_000;
 
-/** Members of these groups may read everything. Apiservers forward requests that they have authorized (`nodes/proxy`). */
+/**
+ * Members of these groups may read everything. Apiservers forward requests that they have authorized (`nodes/proxy`).
+ */
 const TRUSTED = ["system:masters", "system:apiservers"];
 
 interface User {

@@ -28,7 +28,7 @@ interface DiscoveryDocument {
   }[];
 }
 
-/** Returns the resources of all named groups, custom ones included, in the preferred version of each group first. */
+/** Returns the resources of all named groups, including custom resources. Preferred versions come first per group. */
 export async function discoverResources(client: Pick<ApiClient, "raw">): Promise<DiscoveredResource[]> {
   const { status, body } = await client.raw("GET", "/apis", { headers: { accept: AGGREGATED } });
   if (status !== 200) throw new TriremeError("ServiceUnavailable", `API discovery failed with status ${status}`);

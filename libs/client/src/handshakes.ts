@@ -19,9 +19,9 @@ interface Waiting {
 }
 
 /**
- * Limits the TLS handshakes in progress with one server. Otherwise clients that time out and retry keep an overloaded server busy
- * with handshakes that they have already abandoned, and it never recovers. If one fails and none succeeded meanwhile, the waiting
- * ones fail too, so that their requests continue on another server.
+ * Limits concurrent TLS handshakes with one server. Otherwise clients that time out and retry keep an overloaded server
+ * busy with abandoned handshakes, and it never recovers. If a handshake fails and no other succeeded while it ran, all
+ * queued handshakes fail too, so that their requests fail over to another server.
  */
 export class Handshakes {
   private inProgress = 0;

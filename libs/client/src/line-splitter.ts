@@ -10,7 +10,7 @@ export class LineSplitter {
     this.maxBytes = maxBytes;
   }
 
-  /** Returns the lines that this chunk completes, without newlines and empty lines. */
+  /** Returns the lines completed by this chunk, without line terminators. Skips empty lines. */
   push(chunk: Buffer): string[] {
     const lines: string[] = [];
     let start = 0;

@@ -1,20 +1,20 @@
 /** Timeouts of a client. Tests use shorter ones. */
 export interface ClientTiming {
-  /** For TCP and TLS together. Two unreachable servers are skipped within 3 s. */
+  /** Total timeout for the TCP and TLS handshakes. Short enough to skip two unreachable servers within 3 s. */
   readonly connectMs: number;
-  /** For a request with all its retries. */
+  /** Timeout for a request, including all retries. */
   readonly requestMs: number;
   /** Delay before all servers are tried again. */
   readonly retryMs: number;
-  /** Time without data from a server with requests in flight or open watches, after which it is probed. */
+  /** A server with in-flight requests or open watches is probed after sending no data for this long. */
   readonly silenceMs: number;
-  /** Timeout of a probe. After two failed ones a server is considered dead, which takes about 3 s. */
+  /** Probe timeout. A server is considered dead after two failed probes, which takes about 3 s. */
   readonly probeMs: number;
   /** Interval between readiness probes to servers marked as down. */
   readonly recheckMs: number;
   /**
-   * Time without data after which a watch is closed even if its server is alive. Bookmarks arrive at least once a
-   * minute, as in Kubernetes, so the server has lost the watch.
+   * Idle timeout for watches, applied even if the server is alive. Bookmarks arrive at least once a minute, as in
+   * Kubernetes, so a longer silence means that the server has dropped the watch.
    */
   readonly watchSilenceMs: number;
 }

@@ -19,13 +19,13 @@ export type TransportOptions = ClientIdentity & {
   readonly timing?: Partial<ClientTiming>;
 };
 
-/** Maximum response size. A list of ten thousand pods has about 50 MB. */
+/** Maximum response size. A list of 10,000 pods is about 50 MB. */
 const MAX_RESPONSE_BYTES = 256 * 1024 * 1024;
 
-/** Time for which requests to a removed server may complete. */
+/** Grace period for in-flight requests to a server that was removed from the list. */
 const RETIRE_MS = 5000;
 
-/** Number of attempts on all servers for reads and requests that were never sent. */
+/** Maximum number of passes over the server list. Only reads and unsent requests are retried. */
 const ROUNDS = 3;
 
 const READS: ReadonlySet<string> = new Set(["GET", "HEAD"]);
@@ -59,7 +59,7 @@ export class Transport {
     for (const address of options.servers) this.server(address);
   }
 
-  /** Replaces the server list. Requests to removed servers may complete for a short time. */
+  /** Replaces the server list. In-flight requests to removed servers get a short grace period. */
   setServers(addresses: readonly string[]): void {
     if (this.closed || addresses.length === 0) return;
     this.pool.replace(addresses);
@@ -83,7 +83,7 @@ export class Transport {
     return server;
   }
 
-  /** Whether another server is ready, or there is none. */
+  /** Returns true if another server is ready, or if this is the only server. */
   private async isReplaceable(address: string): Promise<boolean> {
     const others = this.pool.addresses.filter((other) => other !== address);
     const ready = await Promise.all(others.map((other) => this.server(other).probe("/readyz")));
@@ -100,7 +100,7 @@ export class Transport {
     for (const server of this.servers.values()) server.close(new Error("client closed"));
   }
 
-  /** Sends a request, with retries, and returns the complete response of any status. */
+  /** Sends a request, with retries, and returns the full response regardless of its status code. */
   async call(outgoing: Outgoing, options: { signal?: AbortSignal; timeoutMs?: number } = {}): Promise<RawResponse> {
     const timeoutMs = options.timeoutMs ?? this.timing.requestMs;
     const started = this.clock.monotonic();
@@ -117,7 +117,7 @@ export class Transport {
     return this.withDeadline(this.timing.requestMs, signal, outgoing, (attempt) => this.open(outgoing, true, attempt));
   }
 
-  /** Runs the attempts of a request with one deadline and signal. Converts its error. */
+  /** Runs and retries a request under a single deadline and abort signal. Converts failures to TriremeErrors. */
   private async withDeadline<R>(
     timeoutMs: number,
     signal: AbortSignal | undefined,
@@ -184,7 +184,7 @@ export class Transport {
     return new TriremeError("ServiceUnavailable", `${what}: no apiserver is reachable: ${cause.message}`, { cause });
   }
 
-  /** Sends a request to one server after the other until one returns a usable response. */
+  /** Tries each server in turn until one returns a usable response. */
   private async open(outgoing: Outgoing, exclusive: boolean, attempt: Attempt): Promise<OpenResponse> {
     const isRead = READS.has(outgoing.method);
     const problems: string[] = [];
@@ -228,7 +228,7 @@ export class Transport {
     this.recheckLater();
   }
 
-  /** Probes failed servers for readiness, so that the first one is preferred again after it has recovered. */
+  /** Schedules readiness probes of failed servers, so that the client fails back once its preferred server recovers. */
   private recheckLater(): void {
     if (this.cancelRecheck !== undefined || this.closed || this.pool.addresses.length === 1) return;
     this.cancelRecheck = this.clock.after(this.timing.recheckMs, () => {
@@ -257,7 +257,7 @@ interface Attempt {
   wake: (() => void) | undefined;
 }
 
-/** Reads a body. Errors are ExchangeErrors of a sent request. */
+/** Reads a response body. Connection failures are reported as an ExchangeError with `sent` set. */
 function readBody(message: IncomingMessage, opened: OpenedRequest): Promise<Buffer> {
   return new Promise((resolve, reject) => {
     const chunks: Buffer[] = [];

@@ -44,7 +44,7 @@ export interface WatchEvent<T> {
 }
 
 export interface WatchOptions {
-  /** Events after this revision. */
+  /** The watch starts after this resource version. */
   readonly resourceVersion: string;
   readonly labelSelector?: string;
   readonly fieldSelector?: string;
@@ -73,8 +73,8 @@ export interface DeleteOptions {
 }
 
 /**
- * Client of a resource in one namespace. Without a namespace, `list` and `watch` cover all namespaces, and other
- * methods use that of the object. Rejects with TriremeErrors whose code is the reason of the Status.
+ * Client for a resource in one namespace. Without a namespace, `list` and `watch` cover all namespaces, and other
+ * methods use the object's namespace. Rejects with a TriremeError whose code is the Status reason.
  */
 export interface ResourceClient<T> {
   get(name: string): Promise<T>;
@@ -84,7 +84,7 @@ export interface ResourceClient<T> {
   update(object: T): Promise<T>;
   updateStatus(object: T): Promise<T>;
   patch(name: string, options: PatchOptions): Promise<T>;
-  /** Returns the object, or a Status after its removal. */
+  /** Returns the object, or a Status if the object was removed immediately. */
   delete(name: string, options?: DeleteOptions): Promise<unknown>;
   /** Calls a subresource, e.g. `binding` or `scale`. */
   subresource(method: "GET" | "POST" | "PUT", name: string, subresource: string, body?: unknown): Promise<unknown>;
@@ -117,11 +117,11 @@ export interface ServerSwitch {
 
 /** Client for all apiservers of a cluster. */
 export interface ApiClient {
-  /** Without `namespace`, methods use that of the object or of names in the form `ns/name`. */
+  /** If `namespace` is omitted, methods take it from the object or from a name of the form `ns/name`. */
   resource<T extends ApiObject>(resource: ResourceRef, namespace?: string): ResourceClient<T>;
   /**
-   * Sends any request and returns the response of any status. Rejects only without a response. `body` is encoded as
-   * JSON unless it is bytes or a string.
+   * Sends an arbitrary request and returns the response regardless of its status code. Rejects only if no response is
+   * received. `body` is encoded as JSON unless it is bytes or a string.
    */
   raw(method: string, path: string, options?: RawOptions): Promise<RawResponse>;
   /**

@@ -7,7 +7,7 @@ import type { WatchEvent } from "./types.ts";
 /** Maximum size of one event. The store accepts values up to 1.5 MiB, which JSON encodes in a few times that size. */
 const MAX_EVENT_BYTES = 8 * 1024 * 1024;
 
-/** Maximum body size of a rejected watch, which is a Status. */
+/** Maximum size of the Status body returned for a rejected watch. */
 const MAX_STATUS_BYTES = 1024 * 1024;
 
 const TYPES: ReadonlySet<string> = new Set(["ADDED", "MODIFIED", "DELETED", "BOOKMARK"]);

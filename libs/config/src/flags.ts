@@ -7,7 +7,7 @@ export interface Flag<T> {
   readonly placeholder: string;
   /** Whether the flag needs no value (`--verbose`) and can be negated (`--no-verbose`). */
   readonly isSwitch: boolean;
-  /** Present unless the setting is required. */
+  /** The default value. Absent if the flag is required. */
   readonly fallback?: { readonly value: T };
   /** Parses the text, or throws a {@link FlagValueError}. */
   parse(text: string): T;

@@ -16,8 +16,8 @@ interface Given {
 }
 
 /**
- * Parses settings. Precedence: command line, environment, defaults. Throws a TriremeError (`BadRequest`) that lists every
- * unknown, missing or malformed flag.
+ * Parses settings. Precedence: command line, environment, defaults. Throws a TriremeError (`BadRequest`) that lists
+ * every unknown, missing or malformed flag.
  */
 export function parseConfig<const S extends ConfigSpec>(
   spec: S,

@@ -22,7 +22,7 @@ export interface ComponentClientsOptions {
   readonly serversFile?: string | undefined;
 }
 
-/** Flags for {@link ComponentClientsOptions}, which every such component has. */
+/** Common command-line flags for {@link ComponentClientsOptions}. */
 export const componentFlags = {
   name: flag.string({ help: "Name of this server, its identity in leader elections." }),
   pkiDir: flag.string({ help: "Directory of certificates, keys and NATS credentials." }),
@@ -42,7 +42,7 @@ export interface ComponentClients {
   readonly identity: string;
   /** Creates an API client whose writes carry the fencing token. The caller closes it. */
   readonly connect: (fence: () => string | undefined) => ApiClient;
-  /** Leases of the election. They use a separate client, without token, so that renewals do not queue behind other requests. */
+  /** Lease client for leader election. Separate and unfenced, so that renewals do not queue behind other requests. */
   readonly leases: LeasePort;
   readonly bus: Bus | undefined;
   readonly clock: Clock;
@@ -54,7 +54,7 @@ export interface ComponentClients {
   disconnect(): Promise<void>;
 }
 
-/** Opens the clients of a component, which authenticates with the certificate of that name. Throws if a key is missing. */
+/** Creates a component's clients, which authenticate with `<component>.crt`. Throws if a key is missing. */
 export function openComponentClients(
   component: string,
   { name, pkiDir, apiServers, natsUrls, serversFile }: ComponentClientsOptions,
@@ -105,7 +105,7 @@ export function openComponentClients(
   };
 }
 
-/** Starts a component and stops it on SIGTERM or SIGINT, which end the process. */
+/** Starts a component. On SIGTERM or SIGINT, stops it and exits the process. */
 export function runComponent(app: { start(): void; stop(): Promise<void> }, clients: ComponentClients): void {
   const stop = async (): Promise<void> => {
     await app.stop();

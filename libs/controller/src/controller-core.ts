@@ -33,8 +33,8 @@ export interface ControllerState {
 }
 
 /**
- * Behaviour of a controller: an actor whose state is a work queue of keys. The queue is mutable and kept by reference, like
- * the Raft core; a restart begins with an empty queue and a resync.
+ * Behaviour of a controller: an actor whose state is a work queue of keys. The queue is mutable and kept by reference,
+ * like the Raft core; a restart begins with an empty queue and a resync.
  */
 export function controllerBehaviour(
   workers: number,

@@ -103,7 +103,7 @@ describe("controller", () => {
       finished += 1;
       await settle();
     }
-    // Each of four keys once, and the one that changed meanwhile again.
+    // Each of the four keys is reconciled once; the key that changed in the meantime is reconciled again.
     expect([finished, most]).toEqual([5, 2]);
   });
 

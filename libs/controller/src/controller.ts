@@ -10,7 +10,9 @@ import { type Backoff, DEFAULT_BACKOFF } from "./work-queue.ts";
 /** Source of keys to reconcile, created by {@link keysFrom}. */
 export interface KeySource {
   readonly synced: Promise<void>;
-  /** Calls `add` for the keys of all existing objects and of each further change. Returns a function that unsubscribes. */
+  /**
+   * Calls `add` for the keys of all existing objects and of each further change. Returns a function that unsubscribes.
+   */
   subscribe(add: (key: string) => void): () => void;
 }
 
@@ -22,7 +24,7 @@ export interface ReconcileResult {
 
 /** Definition of a controller. */
 export interface ControllerOptions {
-  /** e.g. `deployment`. */
+  /** Controller name, e.g. `deployment`. */
   readonly name: string;
   readonly sources: readonly KeySource[];
   /**
@@ -57,10 +59,13 @@ export class TerminalError extends Error {
 /** Interval at which all keys are reconciled, to repair missed events. */
 const RESYNC_MS = 600_000;
 
-/** Maximum number of queued keys, ten times the objects of a large cluster. Keys dropped beyond it are found by the next resync. */
+/**
+ * Maximum number of queued keys, ten times the object count of a large cluster. Excess keys are dropped and picked up
+ * by the next resync.
+ */
 const MAX_KEYS = 200_000;
 
-/** Returns the keys affected by an informer's changes, by default those of the changed objects. */
+/** Returns a source that maps an informer's changes to keys. Defaults to the key of the changed object. */
 export function keysFrom<T extends ApiObject>(
   informer: Informer<T>,
   keysOf: (change: Change<T>) => readonly string[] = (change) => [change.key],
@@ -71,7 +76,7 @@ export function keysFrom<T extends ApiObject>(
   };
 }
 
-/** Creates a controller, which runs after `start`. */
+/** Creates a controller. Call `start` to run it. */
 export function createController(options: ControllerOptions): Controller {
   return new ActorController(options);
 }
@@ -90,7 +95,7 @@ class ActorController implements Controller {
   private readonly system: ActorSystem;
   private run: Run | undefined;
   private ending: Promise<void> = Promise.resolve();
-  /** Reconciliations in flight, also those of an earlier incarnation: a key is never reconciled concurrently. */
+  /** In-flight reconciles. Kept across actor restarts, so that a key is never reconciled concurrently. */
   private readonly inFlight = new Map<string, Promise<void>>();
 
   constructor(options: ControllerOptions) {
@@ -144,7 +149,7 @@ class ActorController implements Controller {
     const execute = (effect: ControllerEffect, self: ActorRef<ControllerMessage>): void | Promise<void> => {
       switch (effect.type) {
         case "resync":
-          // Send through run.ref, which the mailbox limits; messages sent through `self` are not limited.
+          // Send through run.ref so that the mailbox limit applies. Messages sent through `self` bypass it.
           unsubscribe();
           unsubscribe = this.subscribe(run.ref ?? self);
           return;

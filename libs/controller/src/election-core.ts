@@ -8,14 +8,13 @@ export interface ObservedLease {
 
 /** Durations of an election, as in client-go. */
 export interface ElectionTiming {
-  /** Other candidates may acquire the Lease after not having seen a renewal for this long. */
+  /** Other candidates may acquire the Lease after observing no renewal for this long. */
   readonly leaseMs: number;
   readonly renewMs: number;
   /** A leader that has not renewed for this long stops leading. Shorter than `leaseMs`. */
   readonly renewDeadlineMs: number;
 }
 
-/** Default timing. */
 export const ELECTION_TIMING: ElectionTiming = { leaseMs: 6000, renewMs: 1000, renewDeadlineMs: 5000 };
 
 /** The next action of a candidate. */
@@ -37,7 +36,7 @@ export class ElectionObserver {
   /** Returns the next step after reading the Lease, which is undefined if it does not exist. */
   observe(lease: ObservedLease | undefined, now: number): ElectionStep {
     if (lease === undefined || lease.holder === "" || lease.holder === this.identity) {
-      // A Lease of our own from before a restart: its fencing token is unknown, so acquire it again.
+      // The Lease is free, or we held it before a restart and must reacquire it to get a fencing token.
       return "acquire";
     }
     const changed = this.seen === undefined || this.seen.holder !== lease.holder || this.seen.renewal !== lease.renewal;

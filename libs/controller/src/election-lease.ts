@@ -24,7 +24,7 @@ export interface LeasePort {
   update(lease: LeaseObject): Promise<LeaseObject>;
 }
 
-/** Namespace of the Leases of elections. */
+/** Namespace for leader election Leases. */
 export const ELECTION_NAMESPACE = "kube-system";
 
 /** Timeout of one call. A slow renewal is retried, probably on another server, before the renew deadline. */

@@ -4,7 +4,7 @@ import { ElectionObserver } from "./election-core.ts";
 import type { LeaseObject, LeasePort } from "./election-lease.ts";
 import { createElection } from "./election.ts";
 
-/** The Leases of a cluster. Issues a new fencing token with each change of the holder, like the apiserver. */
+/** Fake Lease storage. Like the apiserver, it issues a new fencing token whenever the holder changes. */
 class Leases {
   lease: LeaseObject | undefined;
   revision = 100;
@@ -19,7 +19,7 @@ class Leases {
     return this.lease;
   }
 
-  /** A server's access to the Leases. `broken` makes its calls fail or hang. */
+  /** Returns a Lease client for one server. `broken` makes its calls fail or hang. */
   port(): LeasePort & { broken: "no" | "fails" | "hangs" | "response lost" } {
     const port = {
       broken: "no" as "no" | "fails" | "hangs" | "response lost",

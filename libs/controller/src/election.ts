@@ -7,12 +7,12 @@ import { type ElectionMetrics, electionMetrics } from "./metrics.ts";
 export interface ElectionOptions {
   /** Name of the election, e.g. `scheduler`. Its Lease is `trireme-scheduler` in kube-system. */
   readonly name: string;
-  /** Name of the candidate: the server. */
+  /** Identity of this candidate: the server name. */
   readonly identity: string;
   readonly leases: LeasePort;
   /**
-   * Called when the Lease was acquired. `fence` is the value of the `Trireme-Fence` header for every write; `signal` aborts
-   * when the Lease is lost or released, and all work of the leader must stop then.
+   * Called when the Lease was acquired. `fence` is the value of the `Trireme-Fence` header for every write; `signal`
+   * aborts when the Lease is lost or released, and all work of the leader must stop then.
    */
   readonly onAcquired: (fence: string, signal: AbortSignal) => void;
   readonly onLost: () => void;
@@ -23,8 +23,8 @@ export interface ElectionOptions {
 }
 
 /**
- * A candidate for leader election. At most one candidate has a valid fencing token at any time, although two may consider
- * themselves leader for a moment.
+ * A candidate for leader election. At most one candidate has a valid fencing token at any time, although two may
+ * consider themselves leader for a moment.
  */
 export interface Election {
   start(): void;
@@ -40,13 +40,13 @@ export interface Election {
 /** Interval between logged errors while calls keep failing. */
 const LOG_EVERY_MS = 10_000;
 
-/** Maximum number of renewals without a response that may have taken effect: more than fit into one renew deadline. */
+/** Maximum number of unacknowledged renewals to track. More than can be sent within one renew deadline. */
 const MAX_UNCONFIRMED = 64;
 
 /** Minimum delay between reads of the Lease. */
 const MIN_DELAY_MS = 50;
 
-/** Creates a candidate for leader election, which runs after `start`. */
+/** Creates a leader election candidate. Call `start` to run it. */
 export function createElection(options: ElectionOptions): Election {
   return new LeaseElection(options);
 }
@@ -58,7 +58,7 @@ interface Term {
   readonly controller: AbortController;
   /** Monotonic time at which the last successful renewal was sent. */
   renewedAt: number;
-  /** Send times of renewals without a response, by the renewTime that they write. */
+  /** Send times of unacknowledged renewals, keyed by their `renewTime`. */
   readonly unconfirmed: Map<string, number>;
   cancelDeadline: () => void;
 }
@@ -132,7 +132,7 @@ class LeaseElection implements Election {
   private nextDelayMs(): number {
     const { renewMs } = this.timing;
     if (this.term !== undefined) {
-      // Retry a failed renewal immediately; after a successful one wait a full period from its sending.
+      // The next renewal is due one period after the last successful one was sent, so failures are retried promptly.
       return Math.max(MIN_DELAY_MS, this.term.renewedAt + renewMs - this.clock.monotonic());
     }
     return Math.max(MIN_DELAY_MS, Math.min(renewMs, this.observer.expiresInMs(this.clock.monotonic())));
@@ -152,8 +152,8 @@ class LeaseElection implements Election {
             leaseDurationMs: (current.spec.leaseDurationSeconds ?? this.timing.leaseMs / 1000) * 1000,
           };
     if (this.observer.observe(observed, this.clock.monotonic()) === "wait" || this.stopped) return;
-    // The Lease names us, but its fencing token is unknown: we restarted, or the response to an update was lost. Release it
-    // first, because the apiserver issues a token only when the holder changes.
+    // The Lease names us, but its fencing token is unknown: we restarted, or the response to an update was lost.
+    // Release it first, because the apiserver issues a token only when the holder changes.
     const base =
       current !== undefined && this.holder === this.options.identity
         ? await this.options.leases.update(this.releasedLease(current))
@@ -232,7 +232,10 @@ class LeaseElection implements Election {
     this.setDeadline(term);
   }
 
-  /** Stops leading once the renew deadline has passed, before another candidate may acquire the Lease, even if a call hangs. */
+  /**
+   * Stops leading once the renew deadline has passed, before another candidate may acquire the Lease, even if a call
+   * hangs.
+   */
   private setDeadline(term: Term): void {
     term.cancelDeadline();
     const leftMs = Math.max(0, term.renewedAt + this.timing.renewDeadlineMs - this.clock.monotonic());

@@ -29,15 +29,15 @@ export interface EventRecorderOptions {
 
 // Maximum number of queued events: enough for a burst of a few hundred pods.
 const MAX_QUEUED = 1024;
-// Concurrent writes. Few, so that events do not delay other writes.
+// Maximum concurrent event writes. Kept low so that events do not delay other writes.
 const MAX_WRITERS = 2;
 // Delay before writing, so that events do not delay the writes that they report.
 const WRITE_AFTER_MS = 100;
-// Maximum number of cached events and of rate limits.
+// Maximum size of the event cache and of the per-object rate limiter cache.
 const MAX_CACHED = 2048;
-// A repetition within this time increments the count of the first event, as in Kubernetes.
+// A duplicate event within this window increments the original event's count, as in Kubernetes.
 const REPEAT_WINDOW_MS = 10 * 60_000;
-// Rate limit per object: a burst, and one event per refill interval. A reconcile loop must not flood the store.
+// Per-object token bucket, so that a reconcile loop cannot flood the store with events.
 const BURST_PER_OBJECT = 25;
 const REFILL_MS = 10_000;
 // The API rejects longer messages.
@@ -191,7 +191,7 @@ export function objectReference(object: KubeObject): ObjectReference {
   };
 }
 
-/** Stores an entry and evicts the oldest beyond the limit. */
+/** Stores an entry, evicting the oldest entry if the cache is full. */
 function cache<V>(map: Map<string, V>, key: string, value: V): void {
   map.delete(key);
   map.set(key, value);

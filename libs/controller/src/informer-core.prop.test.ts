@@ -7,11 +7,11 @@ import type { Change } from "./informer-types.ts";
 import { keyOfObject, revisionOf } from "./object-store.ts";
 
 /*
- * Goal: whatever the bus, the relay and the API do, the informer never claims a revision beyond its cache (safety), and once
- * faults end it equals the server's state and follows the stream (liveness).
- * Method: a model server with transactions over several objects, watches, compaction and a relay. fast-check draws the steps
- * of a run: messages are lost, duplicated, delayed and reordered, requests return late or fail, relays are replaced, the bus
- * disconnects. After each step the safety invariant is checked against the history.
+ * Goal: whatever the bus, the relay and the API do, the informer never claims a revision beyond its cache (safety), and
+ * once faults end it equals the server's state and follows the stream (liveness). Method: a model server with
+ * transactions over several objects, watches, compaction and a relay. fast-check draws the steps of a run: messages are
+ * lost, duplicated, delayed and reordered, requests return late or fail, relays are replaced, the bus disconnects.
+ * After each step the safety invariant is checked against the history.
  */
 
 interface Logged {
@@ -110,7 +110,7 @@ class Model {
     else this.reported.set(change.key, change.object);
   }
 
-  /** The cache holds all changes up to `complete`, in that version or a later one. */
+  /** Asserts that the cache reflects every change up to revision `complete`. Cached objects may be newer. */
   checkSafety(): void {
     const { complete, store } = this.core;
     if (!this.core.hasSynced) return;
@@ -129,7 +129,7 @@ class Model {
     }
   }
 
-  /** Sends the next event of the open watch, or its expiry. Returns false if there is none. */
+  /** Delivers the open watch's next event, or expires the watch. Returns false if nothing is pending. */
   stepWatch(): boolean {
     const { watch } = this;
     if (watch === undefined) return false;
@@ -148,7 +148,7 @@ class Model {
     return true;
   }
 
-  /** Sends a bookmark, only after all events before it. */
+  /** Delivers all pending events, then a bookmark. */
   bookmarkWatch(): void {
     while (this.stepWatch());
     if (this.watch === undefined) return;
@@ -275,7 +275,7 @@ const step = fc.oneof(
   { weight: 1, arbitrary: fc.constant({ name: "relist", run: (w: Model) => w.take(w.core.relist()) }) },
 );
 
-/** The expected cache: the server's objects with their revisions. */
+/** Returns the objects as sorted `key@revision` strings, for comparison. */
 function versions(objects: Iterable<ApiObject>): string[] {
   return [...objects].map((o) => `${keyOfObject(o)}@${revisionOf(o)}`).toSorted();
 }
@@ -304,7 +304,7 @@ describe("InformerCore", () => {
       }),
       { numRuns: 150 },
     );
-    // The random faults must not prevent all runs from reaching the stream.
+    // Guard against a vacuous pass: enough runs must reach stream mode despite the faults.
     expect(streamed).toBeGreaterThan(1000);
     expect(fetched).toBeGreaterThan(100);
   });

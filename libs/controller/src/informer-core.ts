@@ -9,16 +9,16 @@ export type InformerCommand =
   | { readonly type: "watch"; readonly session: number; readonly delayMs: number; readonly from: number }
   /** Close the API watch: the stream replaces it. */
   | { readonly type: "closeWatch" }
-  /** Get an object whose event, at this revision, did not include it. */
+  /** Fetch an object that was omitted from its stream event at this revision. */
   | { readonly type: "fetch"; readonly session: number; readonly key: string; readonly revision: number };
 
-/** Result of one input. */
+/** Cache changes and commands that result from one input to the state machine. */
 export interface InformerOutput<T> {
   readonly changes: readonly Change<T>[];
   readonly commands: readonly InformerCommand[];
 }
 
-/** Why the informer left the stream, a metric label. */
+/** Reason why the informer stopped following the stream. Used as a metric label. */
 export type LeaveReason = "gap" | "epoch" | "silence" | "disconnected" | "fetch" | "relist";
 
 /** The relay publishes a bookmark every second; after this time without a message it counts as dead. */
@@ -28,7 +28,7 @@ const MIN_DELAY_MS = 50;
 /** Maximum delay between attempts to list or watch. */
 const MAX_DELAY_MS = 5000;
 
-/** Maximum number of concurrent GETs. Beyond it one watch is cheaper. */
+/** Maximum number of concurrent GETs. Above this, falling back to a watch is cheaper. */
 const MAX_FETCHES = 32;
 
 const NO_OUTPUT = { changes: [], commands: [] } as const;
@@ -36,26 +36,27 @@ const NO_OUTPUT = { changes: [], commands: [] } as const;
 /**
  * Decides when an informer lists, watches or follows the relay's stream.
  *
- * Invariant: the store holds every change up to `complete`. A transaction may change several objects at one revision, so an
- * event of revision r proves completeness only up to r - 1; a list, a bookmark, or the event count in a stream's bookmark
- * proves more. Whatever is uncertain is read again from `complete`; applying an event twice is harmless.
+ * Invariant: the store holds every change up to `complete`. A transaction may change several objects at one revision,
+ * so an event at revision r proves completeness only up to r - 1. A list, a watch bookmark or the event count in a
+ * stream bookmark proves that r itself is complete. If events may have been missed, the informer resumes from
+ * `complete`; applying an event twice is harmless.
  */
 export class InformerCore<T extends ApiObject> {
   readonly store = new ObjectStore<T>();
   mode: "idle" | "listing" | "watch" | "stream" = "idle";
   complete = 0;
-  /** Why the stream was left, until the runtime has logged it. */
+  /** Reason for last leaving the stream. Cleared once the runtime has logged it. */
   lastLeave: LeaveReason | undefined;
   private readonly matches: (object: T) => boolean;
   private session = 0;
   private failures = 0;
   private listed = false;
-  /** Highest revision of the current watch and the number of events at it. */
+  /** Highest revision seen on the current watch, and the number of events seen at that revision. */
   private seenRevision = 0;
   private seenCount = 0;
   private position: StreamPosition = { epoch: "", seq: 0 };
   private lastMessageAt = 0;
-  /** GETs in flight: the revision of the event, and that of the first event since the object was last known. */
+  /** In-flight GETs by key. `revision` is the triggering event's; `since` is the oldest unapplied event's. */
   private readonly fetching = new Map<string, { readonly revision: number; readonly since: number }>();
 
   constructor(matches: (object: T) => boolean = () => true) {
@@ -77,7 +78,7 @@ export class InformerCore<T extends ApiObject> {
     return { changes: [], commands: [{ type: "closeWatch" }] };
   }
 
-  /** Lists again, to repair errors that went unnoticed. */
+  /** Relists to correct any undetected cache drift. */
   relist(): InformerOutput<T> {
     if (this.mode === "stream") this.lastLeave = "relist";
     return this.toListing(0);
@@ -154,7 +155,8 @@ export class InformerCore<T extends ApiObject> {
 
   /** Handles the result of a GET. `undefined`: the object does not exist. */
   onFetched(session: number, key: string, revision: number, object: T | undefined): InformerOutput<T> {
-    // A later event has superseded the GET, or the informer left the stream: the object may be older than the stored one.
+    // A later event has superseded the GET, or the informer left the stream: the object may be older than the stored
+    // one.
     if (session !== this.session || this.fetching.get(key)?.revision !== revision) return NO_OUTPUT;
     this.fetching.delete(key);
     const gone = object === undefined || !this.matches(object);

@@ -12,8 +12,8 @@ export interface InformerScope<T extends ApiObject> {
   readonly fieldSelector?: string;
   readonly matches?: (object: T) => boolean;
   /**
-   * Subject of a stream with exactly these objects; `null` uses the API watch only. Default: the resource's stream, or none
-   * if the informer is restricted otherwise.
+   * Subject of a stream that carries exactly these objects, or `null` to use only the API watch. Defaults to the
+   * resource's stream if the informer is unfiltered, and to no stream otherwise.
    */
   readonly subject?: string | null;
   /** Caches only the metadata of the objects. */
@@ -40,7 +40,9 @@ export interface ApiReads {
 
 /** Creates and shares the informers of a process. */
 export interface InformerFactory {
-  /** Returns the informer for a resource and scope, shared between callers. Starts it if the factory has been started. */
+  /**
+   * Returns the informer for a resource and scope, shared between callers. Starts it if the factory has been started.
+   */
   informer<T extends ApiObject>(resource: ResourceRef, scope?: InformerScope<T>): Informer<T>;
   start(): void;
   /** Resolves once all informers have synced. */
@@ -53,7 +55,7 @@ export interface InformerFactory {
 /** Resources without a stream: their content must not be published. */
 const NOT_STREAMED: ReadonlySet<string> = new Set(["secrets", "configmaps"]);
 
-/** Returns the functions of an API client that an informer needs. */
+/** Returns a ListWatch for a resource, backed by an API client. */
 export function listWatchOf<T extends ApiObject>(
   client: ApiClient,
   resource: ResourceRef,

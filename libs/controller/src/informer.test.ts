@@ -7,7 +7,7 @@ import { type InformerOptions, createInformer } from "./informer.ts";
 
 const SUBJECT = "tri.v1.event.pods";
 
-/** An apiserver and a relay with a common history. */
+/** A fake apiserver and relay that share one event history. */
 class Server implements ListWatch<ApiObject> {
   revision = 1;
   compacted = 0;

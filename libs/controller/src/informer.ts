@@ -25,13 +25,13 @@ export interface InformerOptions<T extends ApiObject> {
 /** Interval at which the stream is checked for silence. */
 const TICK_MS = 1000;
 
-/** Interval between full lists, which repair errors that went unnoticed. */
+/** Interval between relists, which correct any undetected cache drift. */
 const RELIST_MS = 600_000;
 
 /** Jitter of the interval, so that informers do not all list at once. */
 const RELIST_SPREAD = 0.2;
 
-/** Creates an informer, which runs after `start`. */
+/** Creates an informer. Call `start` to run it. */
 export function createInformer<T extends ApiObject>(options: InformerOptions<T>): Informer<T> {
   return new CachingInformer(options);
 }

@@ -8,14 +8,14 @@ import type { Informer } from "./informer-types.ts";
 export interface LeadershipOptions {
   /** Name of the election, e.g. `scheduler`. */
   readonly name: string;
-  /** Name of the candidate: the server. */
+  /** Identity of this candidate: the server name. */
   readonly identity: string;
   readonly leases: LeasePort;
   /** Resolves once the caches hold all writes of earlier leaders; see {@link waitForFreshCaches}. */
   readonly catchUp: (signal: AbortSignal) => Promise<void>;
-  /** Starts the work of the leader. */
+  /** Starts the leader-only work. */
   readonly onStartedLeading: () => void;
-  /** Stops the work of the leader, synchronously. */
+  /** Stops the leader-only work synchronously. */
   readonly onStoppedLeading: () => void;
   readonly clock?: Clock;
   readonly log?: Logger;
@@ -23,8 +23,8 @@ export interface LeadershipOptions {
 }
 
 /**
- * Starts a component when this server becomes the leader and its caches hold all writes of earlier leaders, and stops it
- * before another server may lead. After a fenced write it stops the component and becomes a candidate again.
+ * Starts a component when this server becomes the leader and its caches hold all writes of earlier leaders, and stops
+ * it before another server may lead. After a fenced write it stops the component and becomes a candidate again.
  */
 export class Leadership {
   private readonly options: LeadershipOptions;
@@ -136,13 +136,13 @@ export interface CachedResource {
 
 // Poll interval; the first check usually succeeds.
 const POLL_MS = 10;
-// With a cache that stale, another server should lead.
+// If the caches take longer than this to catch up, another server should lead.
 const CATCH_UP_TIMEOUT_MS = 10_000;
 
 /**
- * Waits until every informer holds the state that a linearizable list returns now. Earlier leaders are fenced, so they cannot
- * write later. The caches may still hold deleted objects, which is harmless for level-triggered code, whereas a missing
- * object would be created twice.
+ * Waits until every informer holds the state that a linearizable list returns now. Earlier leaders are fenced, so they
+ * cannot write later. The caches may still hold deleted objects, which is harmless for level-triggered code, whereas a
+ * missing object would be created twice.
  */
 export async function waitForFreshCaches(
   client: ApiClient,

@@ -26,7 +26,7 @@ export function informerMetrics(registry: Registry | undefined): InformerMetrics
   };
 }
 
-/** Metrics of controllers. Those of the work queue have Kubernetes' names. */
+/** Controller metrics. The workqueue metrics use the same names as in Kubernetes. */
 export interface ControllerMetrics {
   readonly reconciles: Counter<"controller" | "result">;
   readonly seconds: Histogram<"controller">;

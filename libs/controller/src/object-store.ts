@@ -66,7 +66,7 @@ export class ObjectStore<T extends ApiObject> {
     return this.drop(key, old);
   }
 
-  /** Replaces all objects by those of a list. Returns the changes. */
+  /** Replaces the store's contents with `objects` and returns the changes. */
   replace(objects: readonly T[]): Change<T>[] {
     const changes: Change<T>[] = [];
     const present = new Set<string>();

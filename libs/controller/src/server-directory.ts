@@ -30,14 +30,14 @@ export interface ServerDirectoryOptions {
 }
 
 /**
- * Current list of servers: at first from the configuration or the file, then from EndpointSlice `default/kubernetes`. Passes
- * changes to the registered clients.
+ * Current list of servers: at first from the configuration or the file, then from EndpointSlice `default/kubernetes`.
+ * Passes changes to the registered clients.
  */
 export class ServerDirectory {
   private readonly options: ServerDirectoryOptions;
   private readonly clients: { readonly configured: readonly string[]; readonly client: ServerSwitch }[] = [];
   private readonly listeners: ((servers: readonly Server[]) => void)[] = [];
-  /** Addresses serve as names until the slice has been read. */
+  /** Current servers. Each server's address is used as its name until the EndpointSlice has been read. */
   private known: readonly Server[];
 
   constructor(options: ServerDirectoryOptions) {
@@ -69,12 +69,12 @@ export class ServerDirectory {
     return addressesOn(this.options.natsUrls, this.hosts);
   }
 
-  /** Returns the servers with the port and in the order of `configured`. */
+  /** Returns `host:port` for each current server, taking the port and preference order from `configured`. */
   addressesOn(configured: readonly string[]): readonly string[] {
     return addressesOn(configured, this.hosts);
   }
 
-  /** Registers a client that receives changes of the list, with the port and in the order of `configured`. */
+  /** Registers a client for server list updates. `configured` supplies the port and preference order. */
   addClient(client: ServerSwitch | undefined, configured: readonly string[]): void {
     if (client !== undefined) this.clients.push({ configured, client });
   }
@@ -133,7 +133,7 @@ export function hostsOf(slice: EndpointSlice): Server[] {
   );
 }
 
-/** Returns `host:port` for the hosts, with the port and in the order of `configured`; other hosts follow. */
+/** Returns `host:port` for each host. `configured` supplies the port and order; hosts not listed there come last. */
 export function addressesOn(configured: readonly string[], hosts: readonly string[]): string[] {
   const first = configured[0];
   if (first === undefined) return [];

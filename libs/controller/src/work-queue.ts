@@ -4,10 +4,10 @@ export interface Backoff {
   readonly maxMs: number;
 }
 
-/** Retries quickly after a conflict (10 ms), but a key that keeps failing only every 30 s. */
+/** Starts at 10 ms so that conflicts are retried quickly, and is capped at 30 s. */
 export const DEFAULT_BACKOFF: Backoff = { baseMs: 10, maxMs: 30_000 };
 
-/** Shorter backoff of a failed key that changed meanwhile. Not zero: the change may have been made by the failed attempt. */
+/** Shortened backoff for a failed key that is re-added. Nonzero, since the failed attempt may have triggered it. */
 const CHANGED_DELAY_MS = 100;
 
 interface Delayed {
@@ -16,8 +16,8 @@ interface Delayed {
 }
 
 /**
- * Queue of keys with the semantics of client-go's workqueue: a key is queued at most once, never processed concurrently, and
- * queued again if it was added while being processed. Time is an argument.
+ * Queue of keys with the semantics of client-go's workqueue: a key is queued at most once, never processed
+ * concurrently, and requeued if it was added while being processed. Callers pass in the current time.
  */
 export class WorkQueue {
   private readonly backoff: Backoff;
@@ -63,7 +63,7 @@ export class WorkQueue {
     return true;
   }
 
-  /** Adds a key after a delay. The earliest of several delays applies. */
+  /** Adds a key after a delay. If the key is already delayed, the earlier deadline wins. */
   addAfter(key: string, delayMs: number, now: number): void {
     if (delayMs <= 0) {
       this.add(key, now);

@@ -3,7 +3,10 @@ import type { CallOptions, ClientUnaryCall, ServiceError } from "@grpc/grpc-js";
 import { TriremeError } from "@trireme/base";
 import type { ErrorCode } from "@trireme/base";
 
-/** Called after each CRI call with kubelet's name of the operation (`run_podsandbox`), its duration and whether it failed. */
+/**
+ * Called after each CRI call with kubelet's name of the operation (`run_podsandbox`), its duration and whether it
+ * failed.
+ */
 export type CallObserver = (operation: string, seconds: number, failed: boolean) => void;
 
 const CODES: Readonly<Record<number, ErrorCode>> = {
@@ -36,7 +39,7 @@ type Unary<Q, A> = (
 
 export type Call = <Q, A>(operation: string, timeoutMs: number, method: Unary<Q, A>, request: Q) => Promise<A>;
 
-/** Returns a method of a client, bound to it. */
+/** Returns the named method, bound to its client. */
 export type Methods<C> = <K extends keyof C>(name: K) => C[K];
 
 export function methodsOf<C>(client: C): Methods<C> {

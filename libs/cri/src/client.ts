@@ -37,7 +37,10 @@ const PULL_TIMEOUT_MS = 900_000;
 /** Lists of several hundred containers with annotations exceed gRPC's default of 4 MiB. */
 const MAX_MESSAGE_BYTES = 16 * 1024 * 1024;
 
-/** Creates a client for the runtime's unix socket. It connects at the first call and reconnects when the runtime restarts. */
+/**
+ * Creates a client for the runtime's unix socket. It connects at the first call and reconnects when the runtime
+ * restarts.
+ */
 export function createCri(options: { readonly socket: string; readonly observe?: CallObserver }): Cri {
   const address = `unix://${options.socket}`;
   const channel = {
@@ -54,7 +57,7 @@ export function createCri(options: { readonly socket: string; readonly observe?:
     ...sandboxOperations(call, methodsOf(runtime)),
     ...containerOperations(call, methodsOf(runtime)),
     ...imageOperations(call, methodsOf(images)),
-    /** Returns the layers that are being downloaded, in bytes. */
+    /** Returns the progress, in bytes, of each layer that is being downloaded. */
     listDownloads: async () =>
       (await call("list_downloads", READ_TIMEOUT_MS, methodsOf(content)("listStatuses"), { filters: [] })).statuses,
     close: () => {

@@ -17,8 +17,8 @@ const LEASE_MS = 24 * 60 * 60 * 1000;
 const EMPTY = Buffer.alloc(0);
 
 /**
- * containerd's blobs and image names, for images that do not come from a registry: CRI can only pull. Methods reject
- * with a TriremeError.
+ * Client for containerd's content and image stores. Used to import images without a registry, since CRI can only pull.
+ * Methods reject with a TriremeError.
  */
 export class ContentStore {
   private readonly content: ContentClient;
@@ -85,7 +85,7 @@ export class ContentStore {
     }
   }
 
-  /** Creates a lease, which ends after a day. Idempotent. */
+  /** Creates a lease that expires after one day. Idempotent. */
   async createLease(id: string): Promise<void> {
     const labels = { "containerd.io/gc.expire": new Date(Date.now() + LEASE_MS).toISOString() };
     try {
@@ -106,16 +106,16 @@ export class ContentStore {
       ?.target;
   }
 
-  /** Returns the image names with a label. */
+  /** Returns the names of the images that have the given label. */
   async namesWith(label: string): Promise<readonly string[]> {
     const filters = [`labels.${JSON.stringify(label)}`];
     const { images } = await this.call("list", READ_TIMEOUT_MS, methodsOf(this.images)("list"), { filters });
     return images.map(({ name }) => name);
   }
 
-  /** Assigns a name to a manifest, and replaces the labels of the name. The runtime lists the image shortly after. */
+  /** Points an image name at a manifest and replaces its labels. The image appears in CRI shortly afterwards. */
   async tag(name: string, target: Descriptor, labels: Record<string, string>): Promise<void> {
-    // Without the runtime's own label, as after an import: it then adds the image's id.
+    // Omit the runtime's own label, as an import does, so that the runtime also registers the image under its ID.
     const image = { name, labels, target };
     try {
       await this.call("create", READ_TIMEOUT_MS, methodsOf(this.images)("create"), { image });
@@ -164,12 +164,12 @@ export class BlobWriter {
     });
   }
 
-  /** Number of bytes that containerd has. */
+  /** Number of bytes that containerd has received so far. */
   get offset(): number {
     return this.written;
   }
 
-  /** Must be called first. */
+  /** Fetches the offset to resume from. Must be called before writing. */
   async open(): Promise<void> {
     await this.send(WriteAction.STAT, EMPTY);
   }
@@ -178,7 +178,7 @@ export class BlobWriter {
     await this.send(WriteAction.WRITE, data);
   }
 
-  /** Verifies and stores the blob. Throws if its content does not match the digest; the next write then starts at the beginning. */
+  /** Verifies and commits the blob. On a digest mismatch, discards the written data and throws. */
   async commit(): Promise<void> {
     try {
       await this.send(WriteAction.COMMIT, EMPTY);

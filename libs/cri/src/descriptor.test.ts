@@ -4,8 +4,8 @@ import { fileURLToPath } from "node:url";
 import { BinaryReader } from "@bufbuild/protobuf/wire";
 import { describe, expect, it } from "vitest";
 
-// Goal: our subset of the CRI proto matches the original. Method: containerd contains the gzipped FileDescriptorProto of
-// runtime.v1; each field of the subset must have the same name, number and type there.
+// Goal: our subset of the CRI proto matches the original. Method: containerd contains the gzipped FileDescriptorProto
+// of runtime.v1; each field of the subset must have the same name, number and type there.
 
 const CONTAINERD = "/usr/bin/containerd";
 const SCALARS: Readonly<Record<number, string>> = {

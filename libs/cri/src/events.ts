@@ -14,7 +14,10 @@ export interface RuntimeEvent {
 const RETRY_MS = 100;
 const FILTER = 'namespace==k8s.io,topic~="^/tasks/"';
 
-/** Decodes an event. Returns undefined for events that do not concern a container's main process, such as the end of an exec. */
+/**
+ * Decodes an event. Returns undefined for events that do not concern a container's main process, such as the end of an
+ * exec.
+ */
 export function decodeEvent(envelope: Envelope): RuntimeEvent | undefined {
   const bytes = envelope.event?.value;
   if (bytes === undefined) return undefined;
@@ -40,8 +43,8 @@ export function decodeEvent(envelope: Envelope): RuntimeEvent | undefined {
 }
 
 /**
- * Subscribes to containerd's events on the CRI socket. Calls `onGap` at start and after each reconnect: events may have been
- * missed, and the caller must relist. Returns a function that unsubscribes.
+ * Subscribes to containerd's events on the CRI socket. Calls `onGap` at start and after each reconnect: events may have
+ * been missed, and the caller must relist. Returns a function that unsubscribes.
  */
 export function watchRuntimeEvents(options: {
   readonly socket: string;

@@ -25,7 +25,7 @@ export interface ApplyOptions extends CallSettings {
   readonly force?: boolean;
   /** Validate without writing. */
   readonly dryRun?: boolean;
-  /** Namespace of objects that have none. Default: `default`. */
+  /** Namespace for objects that do not specify one. Default: `default`. */
   readonly namespace?: string;
 }
 
@@ -68,7 +68,7 @@ export interface ResourceClient<T extends KubeObject> {
   patch(name: string, options: PatchOptions): Promise<T>;
   /** `gone`: the object has been deleted. Otherwise it is terminating. */
   delete(name: string, options?: DeleteOptions): Promise<{ readonly gone: boolean; readonly object: T }>;
-  /** Sets and returns the number of replicas. `current` is a precondition on the present number. */
+  /** Sets and returns the replica count. If `current` is set, it must match the existing count. */
   scale(name: string, replicas: number, options?: CallSettings & { readonly current?: number }): Promise<number>;
 }
 
@@ -88,7 +88,7 @@ export interface GrpcClient {
   close(): void;
 }
 
-/** Creates a client, which connects at the first call. */
+/** Creates a client that connects lazily on the first call. */
 export function createGrpcClient(options: TransportOptions): GrpcClient {
   const transport = new Transport(options);
   return {

@@ -27,13 +27,13 @@ const CHANNEL: ChannelOptions = {
   "grpc.keepalive_timeout_ms": 1000,
   "grpc.initial_reconnect_backoff_ms": 100,
   "grpc.max_reconnect_backoff_ms": 1000,
-  // The transport retries, depending on the type of call.
+  // Disable gRPC's built-in retries: Transport decides which calls are safe to retry.
   "grpc.enable_retries": 0,
 };
 
 /**
- * Server name for TLS if the address is an IP, which gRPC cannot verify; the certificate is checked against the
- * address.
+ * Placeholder TLS server name for IP addresses, which gRPC cannot verify. The certificate is still checked against the
+ * IP.
  */
 const SERVER_NAME = "kubernetes";
 

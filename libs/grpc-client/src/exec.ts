@@ -8,7 +8,7 @@ export interface ExecOptions extends CallSettings {
   /** Default: the pod's only container. */
   readonly container?: string;
   readonly command: readonly string[];
-  /** Input of the command, which is closed after the last item. Default: none. */
+  /** Data for the command's stdin, which is closed after the last chunk. Default: no stdin. */
   readonly stdin?: AsyncIterable<string | Uint8Array> | Iterable<string | Uint8Array>;
   readonly stdout?: (data: Buffer) => void;
   readonly stderr?: (data: Buffer) => void;

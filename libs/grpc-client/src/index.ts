@@ -4,8 +4,8 @@
  * Callers must:
  * - create one client per identity and `close` it;
  * - break out of a watch or log, or abort its signal, to end it;
- * - branch on `code` of a StatusError, the Kubernetes reason. After `Unknown`, read the object before repeating the write: it
- *   was sent, but no response arrived. The client retries only reads and calls that were never sent.
+ * - branch on `code` of a StatusError, the Kubernetes reason. After `Unknown`, read the object before repeating the
+ *   write: it was sent, but no response arrived. The client retries only reads and calls that were never sent.
  */
 export {
   type Applied,

@@ -32,7 +32,7 @@ describe("LogLines", () => {
     expect(texts(lines, at(1, "1234567", "a") + at(1, "1239", "b") + at(2, "0", "ha"))).toEqual(["a", "b", "ha"]);
     expect(lines.resumeFromMs()).toBe(Date.parse("2026-11-22T10:00:02.000Z"));
     lines.restart();
-    // The server resumes at the millisecond and sends its lines again.
+    // The server resumes with millisecond precision, so it resends the lines of that millisecond.
     expect(texts(lines, at(1, "1239", "b") + at(2, "", "ha") + at(2, "000000001", "new"))).toEqual(["new"]);
   });
 

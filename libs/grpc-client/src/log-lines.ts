@@ -6,8 +6,8 @@ export interface LogLine {
 }
 
 /**
- * Splits a log into lines over several connections. After a disconnect, request the log again from `resumeFromMs`; lines that
- * have been returned are skipped, even if several share one timestamp.
+ * Splits a log stream into lines and deduplicates them across reconnects. After a disconnect, request the log again
+ * from `resumeFromMs`. Lines that were already returned are skipped, even if several share a timestamp.
  */
 export class LogLines {
   private rest: Buffer = Buffer.alloc(0);
@@ -37,7 +37,9 @@ export class LogLines {
     return lines;
   }
 
-  /** Call after a disconnect, before adding data of the next connection. Drops an incomplete line, which is sent again. */
+  /**
+   * Call after a disconnect, before adding data of the next connection. Drops an incomplete line, which is sent again.
+   */
   restart(): void {
     this.rest = Buffer.alloc(0);
     this.seen = 0;

@@ -13,13 +13,13 @@ export interface LogOptions extends CallSettings {
   readonly follow?: boolean;
   readonly tailLines?: number;
   readonly sinceSeconds?: number;
-  /** Read the log of the container before its last restart. */
+  /** Read the log of the previous container instance. */
   readonly previous?: boolean;
 }
 
 /**
- * Yields the lines of a container's log. After a disconnect it resumes after the last line, on another server if necessary.
- * Ends with the log or when the signal aborts.
+ * Yields the lines of a container's log. After a disconnect it resumes after the last line, on another server if
+ * necessary. Returns when the log ends or the signal aborts.
  */
 export async function* logs(transport: Transport, options: LogOptions): AsyncGenerator<LogLine, void, undefined> {
   const { namespace, pod, container, follow, tailLines, sinceSeconds, previous, signal, timeoutMs } = options;

@@ -1,4 +1,4 @@
-/** Selects the server of the next call: the current one until it fails, then the next. */
+/** Selects the server for each call. Sticks to the current server until it fails, then moves to the next. */
 export class ServerOrder {
   private readonly count: number;
   private current = 0;

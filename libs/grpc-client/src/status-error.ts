@@ -24,7 +24,7 @@ export interface CallFailure {
   readonly metadata?: Metadata;
 }
 
-/** Reasons for gRPC codes without details: errors of the connection or a proxy, not of an apiserver. */
+/** Maps gRPC codes to reasons for errors without details, which come from the connection or a proxy. */
 const CODE_WITHOUT_REASON: Readonly<Record<number, ErrorCode>> = {
   [status.CANCELLED]: "Cancelled",
   [status.INVALID_ARGUMENT]: "BadRequest",
@@ -134,8 +134,8 @@ export function errorFromStatus({ reason, message, code }: StatusLike): StatusEr
 }
 
 /**
- * Whether the connection or the server failed, so that another server may succeed. grpc-js reports a broken connection with
- * several codes, none of which an apiserver sends without details.
+ * Whether the connection or the server failed, so that another server may succeed. grpc-js reports a broken connection
+ * with several codes, none of which an apiserver sends without details.
  */
 export function isUnavailable(error: StatusError): boolean {
   if (error.fromServer) return error.code === "ServiceUnavailable" || error.code === "NotLeader";

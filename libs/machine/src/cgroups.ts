@@ -16,9 +16,9 @@ export function cgroupRoots(mounts = readFileSync("/proc/self/mounts", "utf8")):
 }
 
 /**
- * The CPU weight of all clusters together, in processes. The kernel weighs a cgroup as one process by default, so a
- * cluster of about thirty processes would miss heartbeats while a compiler runs. With a greater weight, busy pods could
- * make the machine unusable.
+ * Combined CPU weight of all clusters, as a multiple of one process's weight. By default a cgroup has the weight of a
+ * single process, so a cluster of about thirty processes would miss heartbeats while a compiler runs. A higher weight
+ * would let busy pods make the machine unusable.
  */
 const WEIGHT_IN_PROCESSES = 8;
 /** CPU weight file and default weight, for cgroup v1 and v2. */
@@ -55,7 +55,7 @@ function setWeight(path: string): void {
   }
 }
 
-/** A version 1 cpuset accepts no process until it has CPUs and memory nodes. */
+/** Copies the parent's CPUs and memory nodes. Processes cannot join a cgroup v1 cpuset until both are set. */
 function inheritCpuset(parent: string, path: string): void {
   for (const file of ["cpuset.cpus", "cpuset.mems"]) {
     if (!existsSync(join(path, file)) || existsSync(join(path, "cgroup.controllers"))) continue;
@@ -63,7 +63,7 @@ function inheritCpuset(parent: string, path: string): void {
   }
 }
 
-/** Enables the controllers of a version 2 group for its children; limits of containers have no effect otherwise. */
+/** Enables a v2 cgroup's controllers for its children. Container limits have no effect otherwise. */
 function enableControllers(path: string): void {
   const available = readFileSync(join(path, "cgroup.controllers"), "utf8").trim().split(" ");
   for (const controller of available.filter((name) => name !== "")) {
@@ -95,7 +95,7 @@ function collect(path: string, pids: Set<number>): void {
   for (const entry of entries) if (entry.isDirectory()) collect(join(path, entry.name), pids);
 }
 
-/** A group that forks while it is being killed needs several rounds. */
+/** Several rounds may be needed, since processes can fork while the cgroup is being killed. */
 const MAX_KILL_ROUNDS = 200;
 const KILL_ROUND_MS = 10;
 

@@ -18,7 +18,7 @@ export function readHostFile(dir: string): HostFile | undefined {
   }
 }
 
-/** The servers as last seen by this machine's processes, or as returned by its join. */
+/** Returns the last known server list, falling back to the list from the join response. */
 export function knownServers(dir: string, file: HostFile): readonly ServerAddress[] {
   const path = serversFileOf({ dir });
   if (!existsSync(path)) return file.servers;
@@ -52,7 +52,6 @@ export function writeRunFiles(host: Machine, file: HostFile | undefined, program
   return writeIfChanged(specFileOf(host), `${JSON.stringify(spec, null, 2)}\n`);
 }
 
-/** Reads the spec of a machine's supervisor. */
 export function readSupervisorSpec(host: Machine): SupervisorSpec {
   return JSON.parse(readFileSync(specFileOf(host), "utf8")) as SupervisorSpec;
 }
@@ -62,7 +61,7 @@ export function specFileOf(host: Machine): string {
   return `${host.dir}/supervisor.json`;
 }
 
-/** Writes a private file unless it has this content. Returns whether it was written. */
+/** Writes a file with mode 0600 if its content differs. Returns whether the file was written. */
 export function writeIfChanged(path: string, content: string): boolean {
   if (existsSync(path) && readFileSync(path, "utf8") === content) return false;
   writePrivateFile(path, content);

@@ -8,18 +8,18 @@ export interface StoreBootstrap {
   readonly initialState: "new" | "existing";
 }
 
-/** `host.json`: the machine's identity and its cluster. A machine that has it starts without a token. */
+/** `host.json`: the machine's identity and its cluster. Once it exists, no join token is needed. */
 export interface HostFile extends ClusterFacts {
   readonly name: string;
   readonly role: HostRole;
   readonly address: string;
   /**
-   * `admitted`: it has its keys, but its store does not vote yet; joining continues at the next start.
-   * `joined`: joining is complete.
+   * `admitted`: the server received its keys but is not a voting member yet; the join resumes on the next start.
+   * `joined`: the join is complete.
    */
   readonly phase: "admitted" | "joined";
   readonly store?: StoreBootstrap;
-  /** The failed server that this one replaces; until it has joined. */
+  /** Name of the failed server being replaced. Cleared once the join completes. */
   readonly replace?: string;
 }
 

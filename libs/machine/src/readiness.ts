@@ -25,8 +25,8 @@ export async function waitReady(host: Machine): Promise<void> {
 
 async function isReady(host: Machine): Promise<boolean> {
   const read = (file: string): Buffer => readFileSync(`${host.dir}/pki/${file}`);
-  // Only the status of the agent's response matters, and another authority may have signed its certificate after an
-  // upgrade.
+  // Skip TLS verification: only the status code matters, and after an upgrade the agent's certificate may be signed by
+  // a different CA.
   if (host.role === "node")
     return respondsOk({ host: host.address, port: PORTS.agentHttps, rejectUnauthorized: false });
   const identity = { ca: read("store-ca.crt"), cert: read("store-apiserver.crt"), key: read("store-apiserver.key") };

@@ -6,7 +6,7 @@ import { TriremeError } from "@trireme/base";
 const TIMEOUT_MS = 12 * 3600_000;
 const MAX_OUTPUT_BYTES = 16 * 1024 * 1024;
 const MAX_ERROR_BYTES = 4096;
-/** The credentials that restic receives. Other variables could change what it runs, such as RESTIC_PASSWORD_COMMAND. */
+/** Allowlist of variables passed to restic. Variables such as RESTIC_PASSWORD_COMMAND would run arbitrary commands. */
 const CREDENTIALS = [
   "RESTIC_PASSWORD",
   "AWS_ACCESS_KEY_ID",
@@ -26,14 +26,14 @@ export interface RepositoryOptions {
   readonly root: string;
   /** Path below the root. */
   readonly path: string;
-  /** Data of the Secret, by the names of restic's environment variables. */
+  /** The backup Secret's data, keyed by restic environment variable name. */
   readonly credentials: ReadonlyMap<string, Uint8Array> | undefined;
   readonly cacheDir: string;
 }
 
 /**
- * A restic repository. Each claim has its own: this needs no locks between nodes, and restricts a claim to its own
- * snapshots. Credentials are passed in the environment, never as arguments.
+ * A restic repository. One repository per PVC avoids locking across nodes and restricts a claim to its own snapshots.
+ * Credentials are passed in the environment, never as arguments.
  */
 export class Repository {
   private readonly env: NodeJS.ProcessEnv;
@@ -59,7 +59,7 @@ export class Repository {
     };
   }
 
-  /** Saves the file or directory `name` of `parent`. Creates the repository if it does not exist. */
+  /** Backs up the file or directory `parent/name`. Creates the repository if it does not exist. */
   async save(parent: string, name: string): Promise<void> {
     const args = ["backup", "--quiet", "--host", "trireme", `./${name}`];
     const { code, errors } = await this.start(args, parent);
@@ -68,7 +68,7 @@ export class Repository {
     await this.run(args, parent);
   }
 
-  /** Deletes snapshots that are older than `days`, except the last one. -1: deletes none. */
+  /** Deletes snapshots older than `days`, always keeping the latest. -1 disables pruning. */
   async prune(days: number): Promise<void> {
     if (days === -1) return;
     const keep = ["--keep-last", "1", "--keep-within", `${days}d`];

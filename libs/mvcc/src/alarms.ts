@@ -16,7 +16,7 @@ export class Alarms {
     for (const alarm of alarms) this.active.set(keyOf(alarm), alarm);
   }
 
-  /** All alarms, in an order that is equal on all replicas. */
+  /** Returns all alarms in a deterministic order. */
   list(): Alarm[] {
     return [...this.active.values()].sort((a, b) => (keyOf(a) < keyOf(b) ? -1 : 1));
   }

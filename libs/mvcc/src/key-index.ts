@@ -21,7 +21,7 @@ export class KeyIndex {
   writtenBytes = 0;
   private readonly tree = new Tree<Version>();
   private readonly leases: Leases;
-  /** Memory of values since the last compaction. Most of them are replaced before the next one. */
+  /** Allocator for recently written values, most of which are overwritten before the next compaction. */
   private readonly recentValues = new BlockAllocator();
 
   constructor(leases: Leases) {
@@ -38,7 +38,7 @@ export class KeyIndex {
     return this.tree.get(key);
   }
 
-  /** The newest version of a key that exists. */
+  /** Returns the latest version of a key, or undefined if the key is missing or deleted. */
   live(key: string): Version | undefined {
     const head = this.tree.get(key);
     return head === undefined || isTombstone(head) ? undefined : head;
@@ -67,7 +67,7 @@ export class KeyIndex {
     return this.tree.scan(from, to, visit);
   }
 
-  /** Copies a value of a request, which is a view into a much larger message. */
+  /** Copies a request's value so that the store does not retain the much larger message buffer. */
   copyValue(value: Uint8Array): Uint8Array {
     return this.recentValues.copy(value);
   }
@@ -98,7 +98,7 @@ export class KeyIndex {
     this.events.fill(events);
   }
 
-  /** Frees the oldest event and the versions that it made unreadable. Returns false when nothing is left to free. */
+  /** Frees the oldest compacted event and the versions it superseded. Returns false if nothing is left to free. */
   trimOldest(compactRevision: number): boolean {
     const event = this.events.at(0);
     if (event === undefined || event.modRevision >= compactRevision) return false;

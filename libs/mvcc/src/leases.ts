@@ -1,6 +1,6 @@
 import { assert } from "@trireme/base";
 
-/** etcd's longest TTL, in seconds: clients convert it to nanoseconds without overflow. */
+/** etcd's maximum lease TTL, chosen so that conversion to nanoseconds does not overflow. */
 export const MAX_LEASE_TTL_SECONDS = 9_000_000_000;
 
 /** A replicated lease. Its expiry time is not replicated, because only the leader measures time. */

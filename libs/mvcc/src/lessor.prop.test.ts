@@ -180,7 +180,7 @@ describe("Lessor", () => {
         }
       }
       expect(expired).toBe(10_000);
-      // A new leader spreads them below the limit, to leave room for regular expiries.
+      // A new leader spreads the expiries out below the rate limit, to leave room for regular expiries.
       expect(Math.max(...perSecond.values())).toBeLessThanOrEqual(failover ? 800 : MAX_EXPIRIES_PER_SECOND);
       expect(store.leases.size).toBe(0);
     }
@@ -226,7 +226,7 @@ describe("Lessor", () => {
     clear(prompt);
     expect([prompt.takeExpired(101_000), prompt.remainingMs(1n, 0)]).toEqual([[], 900_000 + ELECTION_MS]);
 
-    // Without a quorum for longer than the checkpointed time. The revocation is not in the log and is never proposed.
+    // Quorum is lost for longer than the checkpointed TTL. The revocation is not in the log and is never proposed.
     apply({ type: "leaseCheckpoint", leases: [{ id: 1n, remaining: 100 }] });
     const late = new Lessor(store);
     late.promote(0, ELECTION_MS);

@@ -1,10 +1,12 @@
 import { assert } from "@trireme/base";
 import type { Leases } from "./leases.ts";
 
-/** Maximum leases expired per second, as in etcd: each revocation is a log entry, and a burst would delay other writes. */
+/**
+ * Maximum leases expired per second, as in etcd: each revocation is a log entry, and a burst would delay other writes.
+ */
 export const MAX_EXPIRIES_PER_SECOND = 1000;
 
-/** After a leader change, simultaneous expiries are spread to this rate, which leaves room for regular ones. */
+/** Rate at which expiries are staggered after a leader change. Leaves headroom for regular expiries. */
 const SPREAD_PER_SECOND = 750;
 
 /** Delay before an expired lease is returned again when its revocation was not applied (etcd: 3 s). */
@@ -33,11 +35,11 @@ interface QueueItem {
 }
 
 /**
- * Tracks lease expiry on the leader, like etcd's lessor. Pure: the caller passes the time (monotonic, in milliseconds) and
- * revokes the expired leases.
+ * Tracks lease expiry on the leader, like etcd's lessor. Pure: the caller passes the time (monotonic, in milliseconds)
+ * and revokes the expired leases.
  *
- * Invariant (T1): a lease expires only after its full TTL since the grant, the last renewal or a leader change. A leader change
- * adds an election timeout, during which the old leader may have renewed the lease.
+ * Invariant (T1): a lease expires only after its full TTL since the grant, the last renewal or a leader change. A
+ * leader change adds an election timeout, during which the old leader may have renewed the lease.
  */
 export class Lessor {
   private readonly store: { readonly leases: Leases };
@@ -45,13 +47,13 @@ export class Lessor {
   private timers: Map<bigint, LeaseTimer> | undefined;
   /** Leases returned by {@link takeExpired}. */
   private readonly expiring = new Set<bigint>();
-  /** One item per timer. A renewal only changes the timer; the item is queued again when it is reached too early. */
+  /** One item per timer. A renewal updates only the timer; an item popped before the new expiry is requeued. */
   private readonly queue = new ExpiryQueue();
   /** Leases with a checkpoint by this leader that is not cleared yet. */
   private readonly checkpointed = new Set<bigint>();
   private toCheckpoint: bigint[] = [];
   private nextCheckpointAt = 0;
-  /** Start of the full TTL after a leader change. */
+  /** Time from which TTLs are counted after a leader change: the promotion time plus `extendMs`. */
   private extendedFrom = 0;
   private budgetSecond = 0;
   private budget = MAX_EXPIRIES_PER_SECOND;
@@ -73,7 +75,10 @@ export class Lessor {
     return this.timers !== undefined;
   }
 
-  /** Starts tracking as the new leader. Leases are extended by their TTL plus `extendMs`; simultaneous expiries are spread. */
+  /**
+   * Starts tracking as the new leader. Leases are extended by their TTL plus `extendMs`; simultaneous expiries are
+   * spread.
+   */
   promote(now: number, extendMs: number): void {
     this.demote();
     this.timers = new Map();
@@ -123,8 +128,8 @@ export class Lessor {
   }
 
   /**
-   * Returns the remaining TTLs to write to the log now, if any. The returned leases must not be renewed before a checkpoint of 0
-   * is applied (see {@link hasCheckpoint}), or the next leader would expire them too early.
+   * Returns the remaining TTLs to write to the log now, if any. The returned leases must not be renewed before a
+   * checkpoint of 0 is applied (see {@link hasCheckpoint}), or the next leader would expire them too early.
    */
   takeCheckpoints(now: number): { id: bigint; remaining: number }[] {
     const { timers } = this;
@@ -154,8 +159,8 @@ export class Lessor {
   }
 
   /**
-   * Reports an applied checkpoint of 0. It can come from the previous leader and be applied after this member became leader with
-   * the remaining TTL. The previous leader may have renewed the lease, so it gets its full TTL.
+   * Reports an applied checkpoint of 0. It can come from the previous leader and be applied after this member became
+   * leader with the remaining TTL. The previous leader may have renewed the lease, so it gets its full TTL.
    */
   checkpointCleared(id: bigint): void {
     const timer = this.timers?.get(id);
@@ -170,8 +175,8 @@ export class Lessor {
   }
 
   /**
-   * Whether a lease from {@link takeExpired} is still expired, after everything committed before was applied. If so the caller
-   * must revoke it; otherwise the lease continues.
+   * Rechecks a lease from {@link takeExpired} once all previously committed entries are applied. If this returns true,
+   * the caller must revoke the lease; otherwise it stays active.
    */
   confirmExpired(id: bigint, now: number): boolean {
     const timer = this.timers?.get(id);
@@ -187,8 +192,8 @@ export class Lessor {
   }
 
   /**
-   * Renews a lease and returns its TTL in seconds; undefined when it does not exist or is expiring. The caller must have confirmed
-   * its leadership and applied everything committed before the request (B19).
+   * Renews a lease and returns its TTL in seconds; undefined when it does not exist or is expiring. The caller must
+   * have confirmed its leadership and applied everything committed before the request (B19).
    */
   renew(id: bigint, now: number): number | undefined {
     assert(this.timers !== undefined, "only the leader renews leases");

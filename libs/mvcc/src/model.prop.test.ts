@@ -119,7 +119,8 @@ const eventText = (event: WatchEvent): string =>
   `${event.type} ${event.kv.key} @${event.kv.modRevision} was ${event.prevKv?.modRevision ?? "-"}`;
 
 /**
- * A watcher that starts at the compacted revision receives its events, but without the previous values (as in etcd).
+ * A watcher that starts at the compacted revision receives that revision's events, but without the previous values (as
+ * in etcd).
  */
 const withoutCompactedPrev = (events: readonly string[], compactRevision: number): string[] =>
   events.map((text) => (revisionOf(text) <= compactRevision ? text.replace(/ was .*/, "") : text));
@@ -142,7 +143,7 @@ function modelEvents(before: State, after: State, revision: number): string[] {
   return events.sort();
 }
 
-/** The operations that the store executes: for a transaction those of the branch that its compare selects. */
+/** Returns the operations that the store executes. For a transaction, the compare selects the branch. */
 function executedOps(each: WriteOp, state: State): readonly Op[] {
   if (each.type !== "txn") return [each];
   const compare = each.compare[0]!;
@@ -150,7 +151,8 @@ function executedOps(each: WriteOp, state: State): readonly Op[] {
 }
 
 /**
- * Checks reads and late watches at every readable revision against the model, in the store and its restored snapshot.
+ * Checks reads and historical watches at every readable revision against the model, both in the store and in a copy
+ * restored from its snapshot.
  */
 function checkHistory(store: MvccStore, restored: MvccStore, states: readonly State[], all: string[], spec: WatchSpec) {
   const { compactRevision } = store;
@@ -253,7 +255,7 @@ describe("MvccStore against the model", () => {
         for (const each of after) run(each);
         run({ type: "compactBehind", by: one.revision - compactTo });
         expect(digest(one)).toEqual(digest(two));
-        // The key written at this revision has no older version, which only the next compaction would free.
+        // The key written at the compacted revision is new. An older version would remain until the next compaction.
         while (one.trim(10));
         expect([sizes(one), sizes(two)]).toEqual([sizes(roundTrip(one)), sizes(one)]);
       }),

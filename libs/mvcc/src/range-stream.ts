@@ -7,11 +7,11 @@ import type { KeyValue, RangeOp } from "./types.ts";
 import { isTombstone, versionAt } from "./version.ts";
 
 /**
- * Reads a range in slices while writes continue, like etcd's RangeStream. All slices are read at one revision. The
+ * Reads a range in chunks without blocking writes, like etcd's RangeStream. All chunks are read at one revision. The
  * history is pinned until the caller calls {@link release}.
  */
 export class RangeStream {
-  /** Number of keys in the range that was read so far. */
+  /** Number of keys found in the range so far. */
   count = 0;
   readonly release: () => void;
   private readonly store: MvccStore;
@@ -40,7 +40,7 @@ export class RangeStream {
     return op.rangeEnd !== "" && isUnsorted(op);
   }
 
-  /** Whether the limit cut off the result. Valid after the last slice. */
+  /** Whether the limit truncated the result. Valid after the last chunk. */
   get more(): boolean {
     return this.op.limit > 0 && !this.op.countOnly && this.count > this.op.limit;
   }
@@ -50,7 +50,7 @@ export class RangeStream {
     const { op, store, revision } = this;
     if (this.cursor === undefined) return undefined;
     if (store.restores !== this.restores) {
-      // The slices would mix two states (B15).
+      // Continuing would mix data from before and after the snapshot restore (B15).
       throw new TriremeError("Cancelled", "the leader's snapshot replaced the state during the read; retry");
     }
     const found: KeyValue[] = [];

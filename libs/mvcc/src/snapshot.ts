@@ -27,7 +27,7 @@ export interface FrameSource {
   release(): void;
 }
 
-/** A consistent snapshot of the store that is written in slices while writes continue. */
+/** A consistent snapshot of the store, serialized incrementally without blocking writes. */
 export interface StoreSnapshot extends FrameSource {
   readonly revision: number;
   readonly appliedIndex: number;
@@ -59,7 +59,7 @@ export function keyFrames(store: MvccStore, revision: number, compactRevision: n
   const next = (): Uint8Array | undefined => {
     if (cursor === undefined) return undefined;
     if (store.restores !== restores) {
-      // The frames would mix two states (B15).
+      // Continuing would mix data from before and after the snapshot restore (B15).
       throw new TriremeError("Cancelled", "the leader's snapshot replaced the state during the read; retry");
     }
     const writer = new FrameWriter();

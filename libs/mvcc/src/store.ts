@@ -24,7 +24,7 @@ import type {
 } from "./types.ts";
 import { type Version, isTombstone } from "./version.ts";
 
-/** The result of an applied command. Errors are deterministic, too: they are equal on every replica. */
+/** The result of an applied command. Errors are deterministic too: every replica returns the same error. */
 export type Outcome =
   | { readonly revision: number; readonly result: OpResult | DoneResult; readonly error?: undefined }
   | { readonly revision: number; readonly error: TriremeError; readonly result?: undefined };
@@ -45,10 +45,11 @@ export interface SystemState {
 }
 
 /**
- * The replicated state machine: keys with their history since the last compaction, leases, alarms, members, and the index of
- * the last applied entry.
+ * The replicated state machine: keys with their history since the last compaction, leases, alarms, members, and the
+ * index of the last applied entry.
  *
- * Invariants: the state depends only on the applied commands; every command that changes anything uses exactly one revision.
+ * Invariants: the state depends only on the applied commands; every command that changes anything uses exactly one
+ * revision.
  */
 export class MvccStore {
   private currentRevision = FIRST_REVISION;
@@ -115,7 +116,7 @@ export class MvccStore {
     return this.index.events;
   }
 
-  /** Number of {@link replaceWith} calls. Reads in slices use it to detect that a snapshot replaced the state. */
+  /** Number of {@link replaceWith} calls. Chunked reads use it to detect that a snapshot replaced the state. */
   get restores(): number {
     return this.restoreCount;
   }
@@ -163,7 +164,7 @@ export class MvccStore {
         return DONE;
       case "memberRemove":
         if (!this.memberState.remove(command.id)) throw storeError("memberNotFound");
-        // A removed member could not clear its alarms.
+        // Clear the member's alarms, since it can no longer do so itself.
         for (const type of ["noSpace", "corrupt"] as const) this.alarmState.set({ member: command.id, type }, false);
         return DONE;
       case "memberUpdate":
@@ -210,8 +211,8 @@ export class MvccStore {
   }
 
   /**
-   * Frees compacted history, at most `maxEvents` events, and returns whether more is left. Separate from `apply`, because freeing
-   * minutes of history at once would block everything else. Does nothing while the history is pinned.
+   * Frees compacted history, at most `maxEvents` events, and returns whether more is left. Separate from `apply`,
+   * because freeing minutes of history at once would block everything else. Does nothing while the history is pinned.
    */
   trim(maxEvents: number): boolean {
     if (this.pins > 0) return false;
@@ -224,7 +225,7 @@ export class MvccStore {
     return (this.log.at(0)?.modRevision ?? Infinity) < this.compactedRevision;
   }
 
-  /** Prevents {@link trim} until the returned function is called. For reads in slices, such as snapshots. */
+  /** Prevents {@link trim} until the returned function is called. Used by chunked reads, such as snapshots. */
   pin(): () => void {
     let pinned = true;
     this.pins += 1;
@@ -261,7 +262,7 @@ export class MvccStore {
     return store;
   }
 
-  /** Sets the members of a state from an old snapshot format without members. Otherwise does nothing. */
+  /** Backfills the member list after loading an old-format snapshot that lacks it. Otherwise a no-op. */
   setMissingMembers(members: readonly MemberInfo[]): void {
     if (this.memberState.size === 0 && this.memberState.removed().length === 0) this.memberState = new Members(members);
   }

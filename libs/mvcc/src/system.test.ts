@@ -80,7 +80,7 @@ describe("leases", () => {
       "delete c",
     ]);
     expect([keys(store), store.leases.size]).toEqual([["other"], 0]);
-    // A lease without keys changes nothing and uses no revision.
+    // Revoking a lease without keys does not increment the revision.
     run({ type: "leaseGrant", id: 8n, ttl: 10 });
     expect(run({ type: "leaseRevoke", id: 8n })).toBe("revision 6");
     expect(run(put("a", 5n))).toBe("etcdserver: requested lease not found");

@@ -26,7 +26,7 @@ type Node<V> = Leaf<V> | Branch<V>;
 
 /**
  * A B+tree from byte strings (one character per byte, so string order is byte order) to values. Scans must not be
- * interleaved with changes: read long ranges in slices, each starting at the next key.
+ * interleaved with changes: read long ranges in chunks, each starting at the next key.
  */
 export class Tree<V> {
   private root: Node<V> = { leaf: true, keys: [], values: [] };

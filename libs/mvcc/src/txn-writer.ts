@@ -5,7 +5,7 @@ import type { Version } from "./version.ts";
 
 const NO_BYTES = new Uint8Array(0);
 
-/** Executes one checked operation. All of its writes share `revision` and are numbered in order. */
+/** Executes a validated operation. Its writes share `revision` and get consecutive sub-revisions. */
 export class TxnWriter {
   private readonly index: KeyIndex;
   private readonly revision: number;

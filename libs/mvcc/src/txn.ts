@@ -2,9 +2,7 @@ import { compareBytes, inRange } from "./bytes.ts";
 import { storeError } from "./errors.ts";
 import type { Command, Compare, CompareResult, DeleteRangeOp, KeyValue, Op, TxnOp } from "./types.ts";
 
-/**
- * Maximum operations per branch, and compares, of a transaction (etcd's default). Limits the time to apply an entry.
- */
+/** Maximum number of compares, and of operations per branch, in a transaction (etcd's default). Bounds apply time. */
 export const MAX_TXN_OPS = 128;
 
 /** Maximum depth of nested transactions. Limits the recursion. */

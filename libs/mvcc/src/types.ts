@@ -17,7 +17,7 @@ export interface KeyValue {
   readonly lease: bigint;
 }
 
-/** As `rangeEnd`: all keys from `key` on. */
+/** Special `rangeEnd` that selects all keys >= `key`. */
 export const END_OF_KEYS = "\0";
 
 export type SortTarget = "key" | "version" | "create" | "mod" | "value";
@@ -25,7 +25,7 @@ export type SortTarget = "key" | "version" | "create" | "mod" | "value";
 export interface RangeOp {
   readonly type: "range";
   readonly key: string;
-  /** Empty: a single key. */
+  /** Exclusive end of the range. If empty, only `key` is read. */
   readonly rangeEnd: string;
   /** 0: no limit. */
   readonly limit: number;

@@ -2,7 +2,7 @@ import type { KeyValue } from "./types.ts";
 
 /** A write of a key. The versions of a key are linked, newest first. */
 export interface Version extends KeyValue {
-  /** {@link keepLongTerm} replaces it by a copy. */
+  /** Mutable so that {@link keepLongTerm} can replace it with a copy. */
   value: Uint8Array;
   /** Position of the write within its transaction. */
   readonly sub: number;
@@ -21,8 +21,8 @@ export function versionAt(head: Version | undefined, revision: number): Version 
 }
 
 /**
- * Moves the value out of the memory that it shares with other values of the history. Called for versions that survive a
- * compaction, so that the history's memory can be freed.
+ * Copies the value out of its shared block. Called for versions that survive a compaction, so that the block can be
+ * garbage collected.
  */
 export function keepLongTerm(version: Version): void {
   if (version.value.byteLength < version.value.buffer.byteLength) version.value = new Uint8Array(version.value);

@@ -139,7 +139,7 @@ class HubWatcher implements Watcher {
   /** Events before this revision were taken or are in `pending`. */
   private next: number;
   private pending: Version[] = [];
-  /** Reads the event log instead of `pending`. */
+  /** Whether the watcher is catching up from the event log instead of reading `pending`. */
   private unsynced: boolean;
   private notified = false;
 
@@ -162,7 +162,7 @@ class HubWatcher implements Watcher {
     this.notifyOnce();
   }
 
-  /** Switches to the event log, which also contains the pending events. All events up to `offered` were offered. */
+  /** Drops the pending events and resumes from the event log. `offered` is the last revision passed to `offer`. */
   markUnsynced(offered: number): void {
     if (!this.unsynced) this.next = Math.max(this.next, this.pending[0]?.modRevision ?? offered + 1);
     this.pending = [];
@@ -226,7 +226,7 @@ class HubWatcher implements Watcher {
 
   private toEvent(event: Version): WatchEvent {
     const { prev } = event;
-    // The previous value is returned only while its revision is readable, so that all replicas return the same.
+    // Omit the previous value once its revision is compacted, so that all replicas return the same event.
     const hasPrev = prev !== undefined && !isTombstone(prev) && event.modRevision - 1 >= this.store.compactRevision;
     return {
       type: isTombstone(event) ? "delete" : "put",

@@ -22,21 +22,21 @@ export interface CertRequest {
   readonly cn: string;
   /** Organizations, which are the user's groups. */
   readonly o?: string | readonly string[];
-  /** Organizational unit. For identities of a host, its host id. */
+  /** Organizational unit. Holds the host id in host certificates. */
   readonly ou?: string;
   /** DNS names and IP addresses of a server. */
   readonly sans?: readonly string[];
   readonly server?: boolean;
   readonly client?: boolean;
-  /** May be a fraction. */
+  /** Validity period in days. May be fractional. */
   readonly days?: number;
 }
 
 /** Ten years, since replacing a CA requires access to every machine. */
 const CA_DAYS = 3650;
-/** One year. Renewal is automatic. Limits the use of a lost key. */
+/** One year, which limits the exposure from a leaked key. Renewal is automatic. */
 const LEAF_DAYS = 365;
-/** Certificates are valid from ten minutes before their creation, since clocks differ. */
+/** Certificates are backdated to tolerate clock skew. */
 const BACKDATE_MS = 10 * 60_000;
 const DAY_MS = 24 * 60 * 60_000;
 const EC_P256 = { name: "ECDSA", namedCurve: "P-256" } as const;
@@ -92,7 +92,7 @@ export async function sign(request: CertRequest, publicKey: Uint8Array): Promise
   return certify(request, Uint8Array.from(publicKey));
 }
 
-/** Returns the validity of a certificate (PEM). */
+/** Returns the validity period of a certificate (PEM). */
 export function validityOf(pem: string | Uint8Array): Validity {
   const { validFrom, validTo } = new X509Certificate(typeof pem === "string" ? pem : Buffer.from(pem));
   return { fromMs: Date.parse(validFrom), toMs: Date.parse(validTo) };
@@ -193,8 +193,8 @@ const REQUEST_PEM = /^\s*-----BEGIN CERTIFICATE REQUEST-----([\w+/=\s]*)-----END
 const SEQUENCE = 0x30;
 
 /**
- * Parses a certificate request and verifies its signature. Throws BadRequest. Certificates of the cluster's own components have EC P-256
- * keys; users may have `any` key that the library can verify.
+ * Parses a CSR and verifies its signature. Throws BadRequest. Cluster components must use EC P-256 keys; for user
+ * certificates, `any` accepts every key type that the library can verify.
  */
 export async function parseRequest(text: string, keys: "P-256" | "any" = "P-256"): Promise<ParsedRequest> {
   const refuse = (why: string, cause?: unknown): never => {
@@ -262,7 +262,7 @@ async function generateKeys(): Promise<webcrypto.CryptoKeyPair> {
   return webcrypto.subtle.generateKey(EC_P256, true, ["sign", "verify"]);
 }
 
-/** The parsed issuer and key of a CA. Cached, since parsing takes as long as a signature. */
+/** The parsed issuer and key of a CA. Cached, since parsing takes as long as signing. */
 interface Signer {
   readonly issuer: x509.Name;
   readonly key: webcrypto.CryptoKey;
@@ -327,7 +327,8 @@ function validity(days: number): { notBefore: Date; notAfter: Date } {
 }
 
 function distinguishedName(library: typeof x509, cn: string, organisations: readonly string[], ou?: string): x509.Name {
-  // The library decodes quotes, backslashes and `#` in plain strings, so that a checked name would become another one.
+  // Use explicit ASN.1 string types: the library interprets quotes, backslashes and `#` in plain strings, which could
+  // alter a name after it was validated.
   const literal = (text: string) => [
     library.Name.isPrintableString(text) ? { printableString: text } : { utf8String: text },
   ];

@@ -1,4 +1,4 @@
-/** Validity of a certificate or claim, in ms since the epoch. */
+/** Validity period of a certificate or NATS JWT, in ms since the epoch. */
 export interface Validity {
   readonly fromMs: number;
   readonly toMs: number;
@@ -11,11 +11,11 @@ export interface Renewal {
   readonly lookInMs: number;
 }
 
-/** Share of the lifetime after which a renewal is due. The rest allows for a long outage of the control plane. */
+/** Fraction of the lifetime after which renewal is due. The remainder covers a long control plane outage. */
 const RENEW_AT = 2 / 3;
-/** Delay between retries as a share of the remaining lifetime. */
+/** Cap on the retry backoff, as a fraction of the remaining lifetime. */
 const RETRY_AT = 1 / 10;
-/** Minimum delay between retries, which limits the load on the control plane. */
+/** Lower bound of the backoff cap, which limits the load on the control plane. */
 const RETRY_MS = 10_000;
 /** Delay of the first retry. Most failures are temporary, such as a closed connection or a change of the leader. */
 const FIRST_RETRY_MS = 2000;
@@ -24,7 +24,7 @@ const RETRY_GROWTH = 4;
 const CHECK_MS = 60 * 60_000;
 
 /**
- * Decides what to renew. Certificates are valid for a year, bus claims for a day. Expired ones are due as well.
+ * Decides what to renew. Certificates are valid for a year, NATS JWTs for a day. Expired credentials are renewed too.
  * `failures` is the number of consecutive failed attempts.
  */
 export function decideRenewal(
@@ -35,7 +35,7 @@ export function decideRenewal(
 ): Renewal {
   const dueAt = ({ fromMs, toMs }: Validity): number => fromMs + (toMs - fromMs) * RENEW_AT;
   const isDue = (one: Validity): boolean => nowMs >= dueAt(one);
-  // Without a failure, what is due now became due during the last renewal.
+  // Exponential backoff. With no failures, a credential is due only if it became due during the last renewal.
   const soon = FIRST_RETRY_MS * RETRY_GROWTH ** Math.max(0, failures - 1);
   const delays = [...certificates, ...bus].map((one) =>
     isDue(one) ? Math.min(soon, Math.max(RETRY_MS, (one.toMs - nowMs) * RETRY_AT)) : dueAt(one) - nowMs,

@@ -4,9 +4,9 @@
 export const CA_PATH = "/trireme/v1/ca";
 /** Returns the certificate of the node authority (PEM), by which nodes verify each other. */
 export const NODE_CA_PATH = "/trireme/v1/node-ca";
-/** Adds a machine with a token to the cluster. */
+/** Joins a machine to the cluster, authenticated by a join token. */
 export const JOIN_PATH = "/trireme/v1/join";
-/** Renews the certificates and bus claims of a node, which authenticates with its certificate. */
+/** Renews the certificates and NATS JWTs of a node, which authenticates with its certificate. */
 export const RENEW_PATH = "/trireme/v1/renew";
 
 export type HostRole = "server" | "node";
@@ -23,9 +23,9 @@ export interface JoinRequest extends IdentityRequests {
   readonly role: HostRole;
   readonly name: string;
   readonly address: string;
-  /** A certificate request signed with the host key, which identifies the machine. Its CN is the name. */
+  /** A certificate request signed with the host key, which identifies the machine. Its CN is `name`. */
   readonly host: string;
-  /** Machine to replace. The token must name the same one; otherwise the join is rejected. */
+  /** Name of the machine to replace. The join is rejected unless the token names the same machine. */
   readonly replace?: string;
   /** Set by servers that accept certificates of the node authority. */
   readonly nodeAuthority?: boolean;
@@ -46,11 +46,11 @@ export interface ClusterFacts {
   readonly nodePortRange: string;
 }
 
-/** Signed certificates (PEM) and bus claims (JWT), by file name. */
+/** Signed certificates (PEM) and NATS user JWTs, keyed by file name. */
 export interface SignedIdentities {
   readonly certificates: Readonly<Record<string, string>>;
   readonly bus: Readonly<Record<string, string>>;
-  /** Whether the node authority signed the certificates. It does once all servers accept it. */
+  /** Whether the node CA signed the certificates. It is used once all servers trust it. */
   readonly nodeAuthority?: boolean;
 }
 
@@ -93,7 +93,7 @@ export interface TokenData {
   readonly spent?: string;
   /** Name of the machine that the joining one may replace. */
   readonly replace?: string;
-  /** Address of the joining machine, if its connection has another source address (load balancer or NAT). */
+  /** Expected address of the joining machine, if it differs from the source address (load balancer or NAT). */
   readonly address?: string;
 }
 
@@ -105,8 +105,8 @@ export interface HostData {
   readonly hostId: string;
   readonly joined: string;
   /**
-   * `true` for servers that accept certificates of the node authority, and for nodes that have one. Certificates of the
-   * cluster's CA no longer authenticate these nodes.
+   * On a server: it trusts the node CA. On a node: its certificate was issued by the node CA, so certificates from the
+   * cluster CA no longer authenticate it.
    */
   readonly nodeAuthority?: "true";
 }

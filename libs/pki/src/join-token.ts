@@ -14,7 +14,7 @@ const VERSION = "tri1";
 const ALPHABET = "abcdefghijklmnopqrstuvwxyz0123456789";
 /** As in Kubernetes' bootstrap tokens. */
 const ID_LENGTH = 6;
-/** 165 bits. */
+/** 165 bits of entropy. */
 const SECRET_LENGTH = 32;
 const TOKEN = /^tri1\.([0-9a-f]{64})\.([a-z0-9]{6})\.([a-z0-9]{32})$/;
 

@@ -94,7 +94,7 @@ export class LiveIdentity implements TlsFiles {
     this.listeners.clear();
   }
 
-  /** Required by grpc-js, which expects the first call after it has registered the listener. */
+  /** grpc-js expects the listener to be called asynchronously with the initial value. */
   addCaCertificateListener(listener: (update: CaUpdate) => void): void {
     this.caListeners.add(listener);
     process.nextTick(() => listener(this.caUpdate));

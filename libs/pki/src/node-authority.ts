@@ -9,12 +9,10 @@ import { sharedFolderOf } from "./shared-folder.ts";
 /** Common name of the authority that signs only certificates of nodes. */
 export const NODE_AUTHORITY = "trireme-node-ca";
 
-/** File name of the node authority. Servers have the `.crt` in their PKI directory and the `.key` in the shared one. */
+/** Base name of the node CA's files: `.crt` in a server's PKI directory, `.key` in its shared directory. */
 export const NODE_AUTHORITY_FILE = "node-ca";
 
-/**
- * File name of the authorities for client certificates of the API and NATS: the cluster's CA and the node authority.
- */
+/** Base name of the client CA bundle for the API and NATS, which contains the cluster CA and the node CA. */
 export const CLIENT_AUTHORITIES_FILE = "client-ca";
 
 /** Context of the key derivation. Must never change, since all servers derive the same key. */
@@ -33,7 +31,7 @@ export async function deriveNodeAuthority(ca: Ca): Promise<Ca> {
   return selfSigned(NODE_AUTHORITY, deriveKey(ca.key), { notBefore, notAfter });
 }
 
-/** HKDF-SHA-256 (RFC 5869), then a private key from its output (FIPS 186-5 A.2.1). */
+/** Derives a P-256 private key from the CA key with HKDF-SHA-256 (RFC 5869, FIPS 186-5 A.2.1). */
 function deriveKey(caKey: string): string {
   const secret = Buffer.from(createPrivateKey(caKey).export({ format: "jwk" }).d ?? "", "base64url");
   const bytes = Buffer.from(hkdfSync("sha256", secret, Buffer.alloc(0), DERIVATION, DERIVED_BYTES));
@@ -48,8 +46,8 @@ function deriveKey(caKey: string): string {
 }
 
 /**
- * Writes the node authority to the shared directory of a server, and the certificates for verifying clients.
- * Idempotent. Replaces an authority of another cluster, which exists after a restore.
+ * Writes the node CA to a server's shared directory, and writes the client CA bundle. Idempotent. Replaces a node CA
+ * left over from a different cluster after a restore.
  */
 export async function ensureNodeAuthority(pkiDir: string): Promise<Ca> {
   const shared = sharedFolderOf(pkiDir);
@@ -67,14 +65,14 @@ export async function ensureNodeAuthority(pkiDir: string): Promise<Ca> {
 }
 
 /**
- * Returns whether a server accepts certificates of the node authority. It does once `tri` of this release has
+ * Returns whether this server trusts the node CA, which is the case once a `tri` release that supports it has
  * configured the machine, including nats-server.
  */
 export function acceptsNodeAuthority(pkiDir: string): boolean {
   return existsSync(join(pkiDir, `${CLIENT_AUTHORITIES_FILE}.crt`));
 }
 
-/** Returns the file name of the authorities whose client certificates a server accepts. */
+/** Returns the base name of the CA bundle used to verify client certificates. */
 export function clientAuthoritiesOf(pkiDir: string): string {
   return acceptsNodeAuthority(pkiDir) ? CLIENT_AUTHORITIES_FILE : "ca";
 }

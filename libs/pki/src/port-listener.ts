@@ -2,14 +2,14 @@ import { once } from "node:events";
 import { type AddressInfo, Server } from "node:net";
 
 /**
- * Sockets that listen on one port. Node accepts one connection per socket and event-loop iteration. A busy process has few iterations,
- * so with a single socket its clients would time out before they are accepted.
+ * Number of listening sockets per port. Node accepts one connection per socket per event loop iteration, so with a
+ * single socket, clients of a busy process would time out in the accept queue.
  */
 const SOCKETS = 16;
 
 /**
- * Connections that wait to be accepted, per socket. When the queue is full, Linux drops further ones, and their clients retry after a
- * second. In a longer queue clients would time out before their handshake, which the server would still begin.
+ * Accept queue length per socket. When the queue is full, Linux drops new connections and clients retry after a second.
+ * With a longer queue, the server would start handshakes for clients that have already timed out.
  */
 const BACKLOG = 64;
 
@@ -22,7 +22,9 @@ export class PortListener {
     this.server = server;
   }
 
-  /** Starts listening. Returns the port, which the kernel chooses for 0. Rejects with EADDRINUSE if another process uses the port. */
+  /**
+   * Starts listening and returns the bound port (ephemeral if `port` is 0). Rejects with EADDRINUSE if it is in use.
+   */
   async listen(port: number, host: string): Promise<number> {
     // With SO_REUSEPORT another process could share the port unnoticed, so bind it exclusively first.
     const probe = new Server();

@@ -71,7 +71,7 @@ describe("a certificate request", () => {
         signingAlgorithm: algorithm,
       });
       await expect(parseRequest(request.toString("pem"))).rejects.toMatchObject({ code: "BadRequest" });
-      // Users may have such keys.
+      // This key type is allowed for user certificates.
       const { cn, publicKey } = await parseRequest(request.toString("pem"), "any");
       const cert = await sign({ ca: await createCa("ca"), cn, client: true }, publicKey);
       expect(new X509Certificate(cert).publicKey.export({ type: "spki", format: "der" })).toEqual(publicKey);

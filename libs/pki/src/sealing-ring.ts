@@ -12,7 +12,7 @@ const MAX_KEYS = 16;
 
 /** A key-encryption key, which encrypts data keys. */
 export interface SealingKey {
-  /** Sixteen hex digits derived from the key, so that a key cannot have the id of another one. */
+  /** Sixteen hex digits of the key's hash, so that different keys have different ids. */
   readonly id: string;
   /** Time of creation, RFC 3339. */
   readonly created: string;
@@ -20,19 +20,19 @@ export interface SealingKey {
 }
 
 /**
- * The key-encryption keys of a server. All of them decrypt. The first one encrypts, unless the cluster has selected
- * another.
+ * A server's key-encryption keys. Any key can decrypt. The first is the write key, unless the cluster has selected a
+ * different key.
  */
 export interface SealingRing {
   readonly keys: readonly SealingKey[];
 }
 
-/** Returns the id of a key, which does not reveal it. */
+/** Returns a key's id, a truncated hash that does not reveal the key. */
 export function sealingKeyId(secret: Uint8Array): string {
   return createHash("sha256").update("trireme sealing key\0").update(secret).digest("hex").slice(0, 16);
 }
 
-/** Creates a key with this time of creation (RFC 3339). */
+/** Generates a random key. `created` is an RFC 3339 timestamp. */
 export function createSealingKey(created: string): SealingKey {
   const secret = randomBytes(KEY_BYTES);
   return { id: sealingKeyId(secret), created, secret };

@@ -1,8 +1,8 @@
 import { type PeerCertificate, checkServerIdentity } from "node:tls";
 
 /**
- * Common name of all serving certificates of apiservers. Joins never sign this name, so a certificate with it and a
- * chain to the cluster's CA belongs to a server.
+ * Common name of all serving certificates of apiservers. The join endpoint never issues this CN, so a certificate that
+ * carries it and chains to the cluster CA belongs to a server.
  */
 export const APISERVER_NAME = "kube-apiserver";
 

@@ -4,12 +4,12 @@ import type { KeyPair } from "./ca.ts";
 
 const CERTIFICATE = /-----BEGIN CERTIFICATE-----[A-Za-z0-9+/=\s]+-----END CERTIFICATE-----/g;
 const PRIVATE_KEY = /-----BEGIN ((?:RSA |EC )?PRIVATE KEY)-----([A-Za-z0-9+/=\s]+)-----END \1-----/;
-/** Limit for a chain and its key together. Usual ones have a tenth. */
+/** Maximum combined size of a certificate chain and its key, about ten times the typical size. */
 const MAX_LENGTH = 64 * 1024;
 
 /**
- * The start of supported keys, DER in hex. Others must not reach OpenSSL: while it parses a DSA or DH key it computes the
- * public key, which takes seconds for a key of 5 KB, and grows with the cube of its size.
+ * DER prefixes (hex) of the supported key formats. Other formats must not reach OpenSSL: parsing a DSA or DH key
+ * computes the public key, which is cubic in the key size and takes seconds for a 5 KB key.
  */
 const KEY_FORMATS = [
   "02010002", // PKCS #1
@@ -21,8 +21,8 @@ const KEY_FORMATS = [
 const SUPPORTED_KEY = new RegExp(`^30(?:[0-7].|81..|82....)(?:${KEY_FORMATS.join("|")})`);
 
 /**
- * Returns a certificate chain and its key, PEM, as a TLS server can use them; undefined if it cannot. Both are encoded
- * again, so that they contain no other text.
+ * Validates a PEM certificate chain and key for use by a TLS server; returns undefined if they are unusable. Both are
+ * re-encoded to strip any surrounding text.
  */
 export function servingPair(chain: string, privateKey: string): KeyPair | undefined {
   if (chain.length + privateKey.length > MAX_LENGTH) return undefined;

@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { TriremeError } from "@trireme/base";
 import { writePrivateFile } from "./files.ts";
 
-/** Names without path separators, so that a sender cannot choose the directory. */
+/** Excludes path separators to prevent path traversal. */
 const FILE_NAME = /^[a-z0-9][a-z0-9.-]*$/;
 
 /**

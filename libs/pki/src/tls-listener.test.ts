@@ -15,7 +15,7 @@ afterEach(() => {
   }
 });
 
-/** Files that the test can renew. */
+/** Fake TLS files whose certificate the test can rotate. */
 class Files implements TlsFiles {
   private listener = (): void => {};
   ca = Buffer.alloc(0);
@@ -48,7 +48,7 @@ async function listenerOf(options: Partial<TlsListenerOptions>) {
   });
   open.push(listener);
   const port = await listener.listen(0, "0.0.0.0");
-  /** Connects with a client certificate of an authority, or without one. */
+  /** Connects with a client certificate signed by `authority`, or without a certificate. */
   const call = async (authority?: Ca, from: Partial<typeof CALLER> = {}, host = "127.0.0.1"): Promise<TLSSocket> => {
     const pair = authority && (await issue({ ca: authority, cn: "caller", client: true }));
     const socket = connect({
@@ -82,7 +82,7 @@ describe("TlsListener", () => {
     const { ca, accepted, errors, listener, call } = await listenerOf({});
     await call(ca, CALLER);
     await expect.poll(() => accepted.length).toBe(1);
-    // The same client address and port, to another address of the server.
+    // Connect from the same source address and port to a different server address.
     const second = await call(ca, CALLER, "127.0.0.2");
     await Promise.race([once(second, "error"), once(second, "close")]);
     expect([accepted.length, errors]).toEqual([1, ["connection refused"]]);

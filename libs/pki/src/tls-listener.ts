@@ -3,19 +3,17 @@ import { ConnectionGuard } from "@trireme/base";
 import type { TlsFiles } from "./live-identity.ts";
 import { PortListener } from "./port-listener.ts";
 
-/** TLS handshake timeout. */
 const HANDSHAKE_TIMEOUT_MS = 10_000;
 
 /**
- * Default limits for the connections of a process. Clients use one to a hundred each. A connection needs a descriptor
- * and about 50 KB.
+ * Default connection limits per process. A client typically opens 1 to 100 connections, each of which costs a file
+ * descriptor and about 50 KB.
  */
 export const CONNECTION_BOUNDS = { unauthenticated: 1024, authenticated: 8192, perUser: 1024 } as const;
 
-/** Minimum TLS version. */
 export const MIN_TLS_VERSION = "TLSv1.2";
 
-/** Updates a server's certificate when its files change. Existing connections keep theirs. */
+/** Reloads a server's certificate when its files change. Existing connections are unaffected. */
 export function followTls(server: Pick<Server, "setSecureContext">, files: TlsFiles): void {
   files.onChange?.(() => {
     const { ca, cert, key } = files;
@@ -34,7 +32,7 @@ export interface TlsListenerOptions {
   readonly onConnection: (socket: TLSSocket) => void;
   /** Reports failed connections and handshakes, which are normal, e.g. when a client resets a connection. */
   readonly onError: (message: string, error: Error) => void;
-  /** Connection limits shared with other listeners of the process. Default: separate ones. */
+  /** Connection limits shared with other listeners of the process. Defaults to per-listener limits. */
   readonly connections?: ConnectionGuard;
   /** Default: {@link HANDSHAKE_TIMEOUT_MS}. */
   readonly handshakeTimeoutMs?: number;
@@ -67,8 +65,8 @@ export class TlsListener {
       const peer = `${socket.remoteAddress}:${socket.remotePort}`;
       socket.on("error", (error) => onError("connection failed", error));
       if (this.sockets.has(peer)) {
-        // A client may use one port for connections to two addresses of this server. gRPC could not distinguish their
-        // calls.
+        // A client may connect from the same source port to two addresses of this server. gRPC would report the same
+        // peer for both connections.
         onError("connection refused", new Error(`${peer} is already connected`));
         socket.destroy();
         return;
@@ -91,12 +89,12 @@ export class TlsListener {
     return this.sockets.get(peer);
   }
 
-  /** Starts listening. Returns the port, which the kernel chooses for port 0. */
+  /** Starts listening and returns the bound port (ephemeral if `port` is 0). */
   async listen(port: number, address: string): Promise<number> {
     return this.listener.listen(port, address);
   }
 
-  /** Stops accepting connections. Open ones continue. */
+  /** Stops accepting connections. Existing connections stay open. */
   close(): void {
     void this.listener.close();
   }

@@ -70,12 +70,12 @@ function fileOf(bytes: Uint8Array): File {
   }
   const dependencies = (fields.get(FILE.dependency) ?? []).map(textOf);
   const name = textOf(fields.get(FILE.name)?.[0]);
-  // Omit the comments of Google's files, which clients have. They would be most of the output.
+  // Strip comments from the well-known types: clients already ship them, and they would dominate the output.
   const kept = name.startsWith("google/protobuf/") ? without(bytes, FILE.sourceInfo) : bytes;
   return { name, dependencies, symbols, services, bytes: kept };
 }
 
-/** Returns a message without one of its fields. */
+/** Returns the encoded message with the given field removed. */
 function without(bytes: Uint8Array, field: number): Uint8Array {
   const reader = new BinaryReader(bytes);
   const kept: Uint8Array[] = [];

@@ -33,7 +33,7 @@ export interface RaftConfig {
   readonly maxPendingReads?: number;
   /**
    * Send a new commit index with the next entries, heartbeat or `broadcastCommit` instead of in a separate message.
-   * Entries that another member waits for are excepted.
+   * Commits that another member is waiting for are still sent immediately.
    */
   readonly piggybackCommit?: boolean;
   /** A leader steps down, and a member does not campaign, when a write is unacknowledged for this long. */

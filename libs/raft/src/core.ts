@@ -43,11 +43,11 @@ export class Core {
   /** Whether a follower lacks the current commit index and no message with it is scheduled. */
   commitUnsent = false;
   /**
-   * The newest entry whose commit is sent immediately: forwarded proposals, configuration changes, the first entry of a
-   * term.
+   * Commits up to this index are broadcast immediately rather than piggybacked. Advanced by forwarded proposals,
+   * configuration changes and the first entry of a term.
    */
   eagerCommitIndex = 0;
-  /** Leader: reads in heartbeat rounds. */
+  /** Leader: reads awaiting confirmation by a heartbeat round. */
   readonly reads = new ReadQueue();
   /** Leader: reads that wait for the first commit of the term. */
   readsBeforeCommit: { id: bigint; from: NodeId; deadline: number }[] = [];
@@ -56,7 +56,7 @@ export class Core {
   private readIdNext: bigint;
   private proposalIdNext: bigint;
   outbox: Message[] = [];
-  /** Messages that must wait for the write of the next Ready, or for the last one in flight. */
+  /** Messages held until the next Ready's write, or else the last in-flight write, is durable. */
   messagesAfterAppend: Message[] = [];
   readStates: ReadState[] = [];
   readsDropped: bigint[] = [];

@@ -3,7 +3,7 @@ import type { Core } from "./core.ts";
 import { checked } from "./conf-change.ts";
 import type { AppMessage, HeartbeatMessage, SnapMessage, SnapshotMeta } from "./types.ts";
 
-/** Appends the leader's entries, or rejects them with a hint where the logs may match. */
+/** Appends the leader's entries, or rejects them with a hint at the last index where the logs may match. */
 export function handleApp(core: Core, message: AppMessage): void {
   const { log } = core;
   const { from: to, prevIndex, prevTerm, entries } = message;
@@ -49,7 +49,7 @@ function restore(core: Core, snapshot: SnapshotMeta): boolean {
     core.commitTo(snapshot.index);
     return false;
   }
-  // The configuration may lack this member: the change that added it can follow as an entry.
+  // The snapshot's configuration may not include this member yet: a later entry may add it.
   log.restore(snapshot);
   core.conf = checked(snapshot.conf);
   core.progress.clear();

@@ -24,8 +24,8 @@ function sendAppend(core: Core, to: NodeId, sendIfEmpty: boolean): boolean {
   const prevIndex = progress.next - 1;
   const prevTerm = log.term(prevIndex);
   if (prevTerm === undefined) return sendSnapshot(core, to, progress);
-  // An empty append passes a full window: if all messages in the window were lost, its rejection restarts the flow
-  // (B25).
+  // Send an empty append even if the in-flight window is full: if all in-flight messages were lost, its rejection
+  // restarts replication (B25).
   const open = progress.state !== "replicate" || !progress.windowFull;
   const entries = open ? log.slice(prevIndex + 1, log.last, core.config.maxMessageBytes) : [];
   if (entries.length === 0 && !sendIfEmpty) return false;
@@ -35,7 +35,7 @@ function sendAppend(core: Core, to: NodeId, sendIfEmpty: boolean): boolean {
 }
 
 function sendSnapshot(core: Core, to: NodeId, progress: Progress): boolean {
-  // A stream to an inactive member would only hold resources.
+  // Streaming a snapshot to an inactive member would only tie up resources.
   if (!progress.recentActive) return false;
   const { snapshot } = core.log;
   assert(snapshot.index >= core.log.offset, "the snapshot must cover all compacted entries");
@@ -63,7 +63,8 @@ export function handleAppResp(core: Core, message: AppRespMessage): void {
 }
 
 /**
- * Records that entries up to `index` are durable on `from`, and advances the window, the commit index and a transfer.
+ * Records that entries up to `index` are durable on `from`. Frees in-flight slots, advances the commit index, and
+ * continues a pending leadership transfer.
  */
 export function acknowledge(core: Core, from: NodeId, progress: Progress, index: number): void {
   assert(index <= core.log.last, `member ${from} acknowledged entry ${index}, which is beyond the leader's log`);
@@ -88,7 +89,7 @@ export function acknowledge(core: Core, from: NodeId, progress: Progress, index:
   if (from === core.transferTarget && progress.match === core.log.last) core.send({ type: "timeoutNow", to: from });
 }
 
-/** Handles a heartbeat response: resumes the flow to the follower and counts it for pending reads. */
+/** Handles a heartbeat response: unpauses replication and records the acknowledgement for pending reads. */
 export function handleHeartbeatResp(core: Core, message: HeartbeatRespMessage): void {
   const progress = core.progress.get(message.from);
   if (progress === undefined) return;
@@ -137,7 +138,7 @@ export function tickLeader(core: Core): void {
   }
 }
 
-/** A leader with a hung disk commits nothing of its own and must stop sending heartbeats (B26). */
+/** Steps down because the leader cannot persist entries, and its heartbeats would prevent an election (B26). */
 function stepDownOnHungStorage(core: Core): void {
   const better = (a: Progress, b: Progress): boolean =>
     a.recentActive === b.recentActive ? a.match > b.match : a.recentActive;

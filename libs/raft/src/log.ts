@@ -154,7 +154,7 @@ export class RaftLog {
     return true;
   }
 
-  /** Appends entries and truncates the log at the first of them. */
+  /** Appends entries, first truncating any existing entries at or after `entries[0].index`. */
   append(entries: readonly Entry[]): void {
     const first = entries[0];
     if (first === undefined) return;

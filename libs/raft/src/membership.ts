@@ -20,7 +20,7 @@ export function applyConfEntries(core: Core, entries: readonly Entry[]): void {
   for (const entry of entries) {
     if (entry.type !== "confChange") continue;
     const result = applyConfChange(core.conf, decodeConfChange(entry.data));
-    // All members apply the same change to the same configuration, so all of them ignore it.
+    // Skipping an invalid change is safe: validation is deterministic, so every member skips it.
     if ("refused" in result) continue;
     switchTo(core, result.conf);
   }
@@ -28,8 +28,8 @@ export function applyConfEntries(core: Core, entries: readonly Entry[]): void {
 
 function switchTo(core: Core, conf: Core["conf"]): void {
   if (core.role === "leader") {
-    // Send the commit index to the old members before any of them leaves. The remaining voter of two would otherwise
-    // wait forever for the vote of the removed one (B24).
+    // Send the commit index to the old members before any of them leaves. In a two-voter cluster, the remaining voter
+    // would otherwise wait forever for the vote of the removed one (B24).
     for (const [id, progress] of core.progress) {
       if (id !== core.id) core.scheduleAppend(id, progress.sentCommit < core.log.committed);
     }
@@ -50,7 +50,7 @@ function switchTo(core: Core, conf: Core["conf"]): void {
   if (core.transferTarget !== NONE && !isVoter(conf, core.transferTarget)) core.transferTarget = NONE;
 }
 
-/** Proposes leaving a joint configuration with `autoLeave`. Any later leader does this too. */
+/** Proposes leaving a joint configuration if `autoLeave` is set, even if an earlier leader entered it. */
 export function maybeLeaveJoint(core: Core): void {
   if (core.role !== "leader" || core.transferTarget !== NONE) return;
   if (!isJoint(core.conf) || !core.conf.autoLeave) return;

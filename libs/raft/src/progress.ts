@@ -69,7 +69,7 @@ export class Progress {
     this.inflightBytes = 0;
   }
 
-  /** Records a sent append with `count` entries. A full window pauses the flow. */
+  /** Records a sent append with `count` entries. Pauses replication if the in-flight window is full. */
   sentAppend(count: number, bytes: number, commit: number): void {
     this.sentCommit = commit;
     if (this.state === "replicate") {

@@ -5,7 +5,8 @@ import type { RaftConfig } from "./config.ts";
 import { Raft } from "./raft.ts";
 import type { AppMessage, Entry, Message } from "./types.ts";
 
-// Cases that golden scripts cannot express, because no correct member sends such messages, and single calls.
+// Unit tests of single calls, and cases that golden scripts cannot express because no correct member sends such
+// messages.
 
 const entry = (term: number, index: number): Entry => ({ term, index, type: "normal", data: new Uint8Array(1) });
 const base = bootstrapState([1n, 2n, 3n]);
@@ -123,7 +124,7 @@ describe("a local snapshot", () => {
     settle(raft);
     const { conf } = base.snapshot;
     raft.step({ type: "snap", from: 2n, to: 1n, term: 3, snapshot: { index: 9, term: 3, conf } });
-    // Taken before the leader's snapshot arrived, durable only now.
+    // A local snapshot, taken before the leader's snapshot arrived, becomes durable only now.
     raft.snapshotCreated({ index: 3, term: 3, conf });
     raft.compact(2);
     settle(raft);

@@ -197,7 +197,7 @@ export class Raft {
     return undefined;
   }
 
-  /** Handles a forwarded proposal. The proposer may propose a refused one again, since no part of it is appended. */
+  /** Handles a forwarded proposal. A rejected proposal is safe to retry, since none of it is appended. */
   private handleProp(message: PropMessage): void {
     const { core } = this;
     const { from: to, proposalId } = message;
@@ -230,7 +230,7 @@ export class Raft {
     campaign(this.core, "preVote");
   }
 
-  /** Returns the pending work, or undefined without any. Each piece of work is returned only once. */
+  /** Returns the pending work, or undefined if there is none. Each piece of work is returned only once. */
   ready(): Ready | undefined {
     const { core } = this;
     const { log } = core;
@@ -284,7 +284,7 @@ export class Raft {
     const responses = core.messagesAfterAppend;
     core.messagesAfterAppend = [];
     if (!this.needsWrite()) {
-      // Wait for the last write in flight. There is one, otherwise sendUnblockedResponses would have sent them.
+      // Attach the responses to the last in-flight write. If there were none, they would already have been sent.
       const last = core.log.writes.at(-1);
       assert(responses.length === 0 || last !== undefined, "responses must not be held without a write in flight");
       last?.messages.push(...responses);

@@ -41,14 +41,14 @@ export class ReadQueue {
     return this.unsent;
   }
 
-  /** Starts a round for all reads without one. The caller sends heartbeats with `currentSeq`. */
+  /** Starts a heartbeat round for all newly queued reads. The caller sends heartbeats with `currentSeq`. */
   startRound(): void {
     this.seq += 1;
     this.unsent = false;
     for (const read of this.queue) if (read.seq > this.seq) read.seq = this.seq;
   }
 
-  /** The newest round while a read waits for it, otherwise 0. */
+  /** Sequence number of the latest heartbeat round, or 0 if no reads are pending. */
   get currentSeq(): number {
     return this.queue.length > 0 ? this.seq : 0;
   }

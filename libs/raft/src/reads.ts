@@ -11,7 +11,7 @@ function pendingReads(core: Core): number {
   return core.reads.size + core.readsBeforeCommit.length + core.forwardedReads.size;
 }
 
-/** Starts a read of this member. */
+/** Starts a local ReadIndex request. A follower forwards it to the leader. */
 export function beginRead(core: Core): ReadIndexResult {
   if (core.leader === NONE) return { kind: "refused", reason: "noLeader" };
   if (pendingReads(core) >= core.config.maxPendingReads) return { kind: "refused", reason: "tooManyReads" };

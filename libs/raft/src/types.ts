@@ -27,8 +27,8 @@ export interface HardState {
 }
 
 /**
- * The cluster configuration at one log index. It is joint while `votersOutgoing` is not empty; both majorities then
- * count.
+ * The cluster configuration at one log index. It is joint while `votersOutgoing` is not empty; a quorum then requires
+ * both majorities.
  */
 export interface ConfState {
   readonly voters: readonly NodeId[];
@@ -36,7 +36,7 @@ export interface ConfState {
   readonly votersOutgoing: readonly NodeId[];
   /** Outgoing voters that become learners when the joint configuration is left. */
   readonly learnersNext: readonly NodeId[];
-  /** Whether the leader proposes the change that leaves the joint configuration. */
+  /** Whether the leader automatically proposes leaving the joint configuration. */
   readonly autoLeave: boolean;
 }
 
@@ -55,8 +55,8 @@ export interface ConfOperation {
 
 /**
  * A configuration change. `auto` uses a single step when only one voter changes and joint consensus otherwise. The
- * other two force joint consensus, which the leader leaves itself (`jointImplicit`) or a change without operations
- * leaves (`jointExplicit`). `context` is opaque to the core; the store keeps member names and addresses in it.
+ * other two force joint consensus, which is left automatically (`jointImplicit`) or by proposing an empty change
+ * (`jointExplicit`). `context` is opaque to the core; the store keeps member names and addresses in it.
  */
 export interface ConfChange {
   readonly transition: "auto" | "jointImplicit" | "jointExplicit";
@@ -146,7 +146,7 @@ export interface PropMessage extends Envelope {
 export interface PropRefusedMessage extends Envelope {
   readonly type: "propRefused";
   readonly proposalId: bigint;
-  /** The limit on uncommitted bytes is reached. Otherwise the receiver does not lead, or is handing over leadership. */
+  /** True if the uncommitted size limit was reached; false for other reasons, e.g. a leadership change. */
   readonly overloaded: boolean;
 }
 
@@ -219,7 +219,7 @@ export interface RefusedProposal {
   readonly overloaded: boolean;
 }
 
-/** A batch of work for the caller. `index.ts` describes the order of the duties. */
+/** A batch of work for the caller. See `index.ts` for the required processing order. */
 export interface Ready {
   /** Set when the role or the leader changed. */
   readonly softState?: SoftState;
@@ -253,8 +253,8 @@ export type RefusalReason =
   | "tooManyReads";
 
 /**
- * `proposed`: appended to this leader's log. `forwarded`: sent to the leader; its id later appears in `proposalsRefused` if
- * the leader refuses it. It may also be lost without an error.
+ * `proposed`: appended to this leader's log. `forwarded`: sent to the leader; its id later appears in
+ * `proposalsRefused` if the leader refuses it. It may also be lost without an error.
  */
 export type ProposeResult =
   | { readonly kind: "proposed"; readonly index: number; readonly term: number }
@@ -300,6 +300,6 @@ export interface Status {
   readonly transferTarget: NodeId;
   readonly uncommittedBytes: number;
   readonly pendingReads: number;
-  /** Ticks since the oldest unacknowledged write was returned by `ready()`; 0 without one. */
+  /** Ticks since the oldest unacknowledged write was returned by `ready()`; 0 if there is none. */
   readonly oldestUnackedAppendTicks: number;
 }

@@ -14,7 +14,7 @@ export interface SimOptions {
   readonly duplicate: number;
   readonly crash: number;
   readonly partition: number;
-  /** A member pauses and resumes later, as after SIGSTOP. */
+  /** Probability that a member is paused and later resumed, as with SIGSTOP. */
   readonly pause: number;
   /** Whether configuration changes are proposed. */
   readonly reconfigure: boolean;
@@ -232,7 +232,7 @@ export class Sim {
     this.drain(node);
   }
 
-  /** Performs the caller's duties except the write. */
+  /** Processes all Readys. Writes are only queued; `sync` makes them durable. */
   private drain(node: Node): void {
     for (let ready = node.raft.ready(); ready !== undefined; ready = node.raft.ready()) {
       for (const message of ready.messages) this.checkDurable(node, message);
@@ -380,7 +380,7 @@ export class Sim {
       const op = this.pick(["addVoter", "addVoter", "addLearner", "remove"] as const);
       return { op, id };
     });
-    // Keep a majority of all members as voters, so that the cluster can always recover.
+    // Keep at least two voters.
     const losing = operations.filter(({ op, id }) => op !== "addVoter" && conf.voters.includes(id)).length;
     if (losing > 0 && conf.voters.length - losing < 2) return;
     const transition = this.pick(["auto", "jointImplicit"] as const);

@@ -16,8 +16,8 @@ interface MutableNodeState extends NodeState {
 }
 
 /**
- * The scheduler's cache: nodes and pods from informers, and assumed placements whose bindings have not been observed yet.
- * Sums are updated incrementally, so a snapshot is cheap.
+ * The scheduler's cache: nodes and pods from informers, and assumed placements whose bindings have not been observed
+ * yet. Sums are updated incrementally, so a snapshot is cheap.
  *
  * Invariant: a pod counts on at most one node, and a node's sums are exactly the sums over its pods.
  */
@@ -41,7 +41,7 @@ export class ClusterState {
     this.deleteIfUnused(name, state);
   }
 
-  /** Updates a pod. The node in the API replaces an assumption. */
+  /** Adds or updates a pod. Once it is bound, `spec.nodeName` overrides the assumed node. */
   setPod(pod: Pod): void {
     const key = keyOf(pod);
     const bound = pod.spec.nodeName !== undefined && pod.spec.nodeName !== "";
@@ -58,7 +58,7 @@ export class ClusterState {
     this.removeFromNode(key);
   }
 
-  /** Counts a pod on a node before its binding is observed. */
+  /** Assumes a pod onto a node, reserving its resources before the binding is observed. */
   assume(pod: Pod, node: string): void {
     const key = keyOf(pod);
     this.removeFromNode(key);
@@ -66,7 +66,7 @@ export class ClusterState {
     this.addToNode(key, pod, node);
   }
 
-  /** Drops an assumption after its binding failed. No-op once the binding has been observed. */
+  /** Removes an assumed pod after its binding failed. No-op once the binding has been observed. */
   forget(key: string): void {
     if (this.assumed.delete(key)) this.removeFromNode(key);
   }
@@ -132,7 +132,7 @@ export class ClusterState {
   }
 }
 
-/** Sums the requests of a node's pods again: subtraction is inexact for sums beyond 2^53. */
+/** Recomputes a node's total requests from scratch, because subtraction loses precision above 2^53. */
 function sumRequests(state: MutableNodeState): void {
   state.requested = {};
   state.requestedForScoring = {};

@@ -4,7 +4,7 @@ import type { NodeState } from "./snapshot.ts";
 import { untoleratedTaint } from "./taints.ts";
 import { canHaveVolumeOn, nodeCanAccessVolume } from "./volumes.ts";
 
-/** A hard constraint on the nodes of a pod. */
+/** A hard constraint on which nodes a pod can run on. */
 export interface Filter {
   /** Name of the Kubernetes plugin. */
   readonly name: string;

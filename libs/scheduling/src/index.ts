@@ -3,7 +3,8 @@
  *
  * Callers must:
  * - keep a {@link ClusterState} up to date with all nodes and pods;
- * - `assume` each placement that {@link schedule} returns before scheduling the next pod, and `forget` it if its binding fails.
+ * - `assume` each placement that {@link schedule} returns before scheduling the next pod, and `forget` it if its
+ *   binding fails.
  *
  * The same snapshot, pod, time and seed yield the same result.
  */

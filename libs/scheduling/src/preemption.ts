@@ -6,16 +6,16 @@ import { type PodContext, podContext } from "./pod-context.ts";
 import type { Unschedulable } from "./schedule.ts";
 import type { NodeState, Snapshot } from "./snapshot.ts";
 
-/** A node that has room for a pod once its victims are gone. Without victims, pods that are terminating already suffice. */
+/** A node on which the pod fits once the victims are evicted. `victims` is empty if terminating pods free enough. */
 export interface Preemption {
   readonly node: string;
   readonly victims: readonly Pod[];
 }
 
-/** Filters that may accept a node after some of its pods are gone. */
+/** Filters whose failure preemption can resolve. */
 const RESOLVABLE: ReadonlySet<string> = new Set(["NodePorts", "NodeResourcesFit"]);
 
-/** Maximum number of nodes that one decision examines, as in Kubernetes. */
+/** Maximum number of candidate nodes per preemption attempt, as in Kubernetes. */
 const MAX_NODES = 100;
 
 /**
@@ -65,7 +65,10 @@ function isEvictable(pod: Pod, priority: number): boolean {
 
 type Budgets = ReadonlyMap<string | undefined, readonly PodDisruptionBudget[]>;
 
-/** Returns the least important victims that make room for the pod, or undefined if evicting all candidates is not enough. */
+/**
+ * Returns the least important victims that make room for the pod, or undefined if evicting all candidates is not
+ * enough.
+ */
 function victimsOn(
   node: NodeState,
   context: PodContext,
@@ -86,7 +89,7 @@ function victimsOn(
   evictable.sort(byImportance);
   const protectedPods = violatingPods(evictable, budgets);
   const all: Pod[] = [];
-  // Keeps as many pods as possible: first those with a violated budget, then the most important ones.
+  // Reprieve as many pods as possible: first those whose eviction would violate a PDB, then the rest by importance.
   for (const pod of [...protectedPods, ...evictable.filter((one) => !protectedPods.has(one))]) {
     trial.assume(pod, node.name);
     if (fits()) continue;
@@ -104,7 +107,7 @@ function startOf(pod: Pod): number {
   return Date.parse(pod.status?.startTime ?? "") || 0;
 }
 
-/** Returns the pods whose eviction after the previous ones would violate a disruption budget. */
+/** Returns the pods whose eviction would violate a PodDisruptionBudget if `pods` were evicted in order. */
 function violatingPods(pods: readonly Pod[], budgets: Budgets): Set<Pod> {
   const evicted = new Map<PodDisruptionBudget, number>();
   const violating = new Set<Pod>();
@@ -119,7 +122,7 @@ function violatingPods(pods: readonly Pod[], budgets: Budgets): Set<Pod> {
   return violating;
 }
 
-/** Costs in the order in which they are compared. */
+/** Returns the cost of evicting `victims` as a tuple that is compared lexicographically. Lower is better. */
 function costOf(victims: readonly Pod[], violating: number): number[] {
   const priorities = victims.map(priorityOf);
   const highest = Math.max(...priorities);

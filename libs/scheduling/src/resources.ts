@@ -3,7 +3,7 @@ import { type Container, type Pod, parseQuantity } from "@trireme/api";
 /** Amounts by resource name: `cpu` in millicores, all others in their base unit. */
 export type ResourceAmounts = Readonly<Record<string, number>>;
 
-// Requests assumed for scoring if a container has none, as in Kubernetes. Otherwise such pods would pile up on one node.
+// Default requests for scoring, as in Kubernetes. Otherwise pods without requests would pile up on one node.
 const ASSUMED_CPU_MILLI = 100;
 const ASSUMED_MEMORY_BYTES = 200 * 1024 * 1024;
 
@@ -18,14 +18,14 @@ export function amountsOf(quantities: Readonly<Record<string, string>> | undefin
 }
 
 /**
- * Returns the effective requests of a pod: the maximum of the sum over containers and sidecars, and of each init container
- * plus the sidecars started before it; plus overhead and one pod.
+ * Returns a pod's effective requests: max(containers + sidecars, each init container + earlier sidecars) plus pod
+ * overhead. Also requests 1 of the `pods` resource.
  */
 export function podRequests(pod: Pod): ResourceAmounts {
   return combine(pod, containerRequests);
 }
 
-/** Like {@link podRequests}, with assumed requests for containers that have none. For scoring only. */
+/** Like {@link podRequests}, but substitutes defaults for missing CPU and memory requests. For scoring only. */
 export function podRequestsForScoring(pod: Pod): ResourceAmounts {
   return combine(pod, (container) => {
     const requests = containerRequests(container);
@@ -62,7 +62,7 @@ function combine(pod: Pod, requestsOf: (container: Container) => ResourceAmounts
 }
 
 function containerRequests(container: Container): ResourceAmounts {
-  // A limit is the default request. The apiserver sets it, but older objects may lack it.
+  // Requests default to limits. The apiserver applies this default, but older objects may lack it.
   return amountsOf({ ...container.resources?.limits, ...container.resources?.requests });
 }
 

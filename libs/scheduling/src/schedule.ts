@@ -28,7 +28,7 @@ export interface Unschedulable {
   readonly message: string;
   /** Number of nodes per reason. */
   readonly reasons: ReadonlyMap<string, number>;
-  /** Filter and reasons by node. */
+  /** The filter that rejected each node and its reasons, keyed by node name. */
   readonly nodes: ReadonlyMap<string, { readonly filter: string; readonly reasons: readonly string[] }>;
 }
 
@@ -38,7 +38,7 @@ export type ScheduleResult = Placement | Unschedulable;
 export function schedule(snapshot: Snapshot, pod: Pod, _now: number, prng: Prng): ScheduleResult {
   const context = podContext(pod, snapshot);
   const { error, unbound } = context.volumes;
-  // Errors of the pod's claims apply to all nodes and are reported once.
+  // A PVC error is independent of the node, so report it only once.
   if (error !== undefined) return unschedulable(snapshot.nodes.length, new Map(), error);
   const filters = FILTERS.filter((filter) => filter.applies(context));
   const feasible: NodeState[] = [];
@@ -84,7 +84,7 @@ function scoreAll(scorers: readonly Scorer[], context: PodContext, nodes: readon
   }
   return nodes.map((node, i) => ({
     node: node.name,
-    // Round, so that rounding errors do not break ties.
+    // Round so that floating-point error does not decide ties.
     total: Math.round(Object.values(points[i]!).reduce((sum, value) => sum + value, 0)),
     points: points[i]!,
   }));

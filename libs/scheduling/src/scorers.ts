@@ -7,9 +7,11 @@ import { untoleratedTaint } from "./taints.ts";
 export interface Scorer {
   readonly name: string;
   readonly weight: number;
-  /** Returns the raw score, scaled according to `normalize`. */
+  /** Returns the raw score, which the caller scales according to `normalize`. */
   score(context: PodContext, node: NodeState): number;
-  /** `percent`: the raw score is 0 (worst) to 100 (best). `most`, `least`: the greatest or smallest raw score is best. */
+  /**
+   * `percent`: the raw score is 0 (worst) to 100 (best). `most`, `least`: the greatest or smallest raw score is best.
+   */
   readonly normalize: "percent" | "most" | "least";
 }
 

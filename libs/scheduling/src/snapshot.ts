@@ -7,7 +7,7 @@ export interface NodeState {
   readonly name: string;
   readonly allocatable: ResourceAmounts;
   readonly requested: ResourceAmounts;
-  /** Sum of requests, with assumed requests for containers that have none. */
+  /** Sum of requests, with defaults substituted for missing CPU and memory requests. */
   readonly requestedForScoring: ResourceAmounts;
   /** Pods bound or assumed to be bound to the node, except finished ones. */
   readonly pods: ReadonlyMap<string, Pod>;

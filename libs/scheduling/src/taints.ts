@@ -1,6 +1,6 @@
 import type { Taint, Toleration } from "@trireme/api";
 
-/** Whether a toleration matches a taint. `Exists` without a key matches all taints; no effect matches all effects. */
+/** Whether a toleration matches a taint. An empty key with `Exists` matches all keys; an empty effect, all effects. */
 export function tolerates(toleration: Toleration, taint: Taint): boolean {
   if (toleration.effect !== undefined && toleration.effect !== "" && toleration.effect !== taint.effect) return false;
   if (toleration.key !== undefined && toleration.key !== "" && toleration.key !== taint.key) return false;

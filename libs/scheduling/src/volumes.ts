@@ -22,7 +22,7 @@ const NO_STORAGE: StorageView = {
   storageClass: () => undefined,
 };
 
-/** Constraints that a pod's claims put on its node. */
+/** Scheduling constraints imposed by a pod's PVCs. */
 export interface VolumeNeeds {
   /** Why the pod cannot be scheduled on any node, in Kubernetes' wording. The other fields are empty then. */
   readonly error?: string;
@@ -49,7 +49,7 @@ export function claimNamesOf(pod: Pod): string[] {
   );
 }
 
-/** Returns the constraints that a pod's claims put on its node. */
+/** Returns the scheduling constraints imposed by a pod's PVCs. */
 export function volumeNeeds(pod: Pod, { storage = NO_STORAGE, nodes }: Snapshot): VolumeNeeds {
   const bound: (PersistentVolume | undefined)[] = [];
   const unbound: UnboundClaim[] = [];
@@ -103,7 +103,7 @@ export function nodeCanAccessVolume({ spec }: PersistentVolume, node: Node): boo
   return required === undefined || required.nodeSelectorTerms.some((term) => matchesTerm(term, node));
 }
 
-/** Whether an unbound claim can get an existing or a new volume on the node. */
+/** Whether an unbound claim can bind to an existing volume, or be dynamically provisioned, on the node. */
 export function canHaveVolumeOn({ claim, storageClass, candidates }: UnboundClaim, node: Node): boolean {
   const selected = claim.metadata.annotations?.[SELECTED_NODE];
   if (selected !== undefined) return selected === node.metadata.name;
@@ -121,7 +121,7 @@ export function canProvisionOn({ provisioner, allowedTopologies = [] }: StorageC
   );
 }
 
-/** Whether an unbound claim may use a volume, like Kubernetes' findMatchingVolume but without the node. */
+/** Whether a volume matches an unbound claim, like Kubernetes' findMatchingVolume but ignoring node affinity. */
 export function volumeSuits(claim: PersistentVolumeClaim, volume: PersistentVolume): boolean {
   const { spec, status, metadata } = volume;
   if (spec.claimRef !== undefined || status?.phase !== "Available" || metadata.deletionTimestamp !== undefined) {
@@ -132,14 +132,14 @@ export function volumeSuits(claim: PersistentVolumeClaim, volume: PersistentVolu
   return volumeSatisfies(claim, volume);
 }
 
-/** Whether a volume has the mode, access modes and capacity that a claim requests, even if it is bound to another. */
+/** Whether a volume satisfies a claim's volume mode, access modes and capacity, regardless of its binding. */
 export function volumeSatisfies({ spec: claim }: PersistentVolumeClaim, { spec }: PersistentVolume): boolean {
   if ((spec.volumeMode ?? "Filesystem") !== (claim.volumeMode ?? "Filesystem")) return false;
   if (!(claim.accessModes ?? []).every((mode) => spec.accessModes?.includes(mode))) return false;
   return storageOf(spec.capacity) >= storageOf(claim.resources?.requests);
 }
 
-/** Returns the storage capacity, in exact billionths of a byte. */
+/** Returns the `storage` quantity in nano-units (bytes * 1e9), for exact comparison. */
 export function storageOf(amounts: Readonly<Record<string, string>> | undefined): bigint {
   return parseQuantity(amounts?.["storage"] ?? "0").nanos;
 }

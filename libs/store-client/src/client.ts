@@ -15,10 +15,10 @@ import {
   toTxn,
 } from "./wire.ts";
 
-/** Timeout of a call: the store responds within 7 s. */
+/** Per-call timeout, slightly above the store's own 7 s request timeout. */
 const CALL_TIMEOUT_MS = 8000;
 
-/** How long a member waits for a leader before it responds that there is none (three election timeouts). */
+/** How long a member waits before it returns a "no leader" error (three election timeouts). */
 const NO_LEADER_MS = 3500;
 
 /** Delay between attempts. */
@@ -152,7 +152,7 @@ class Client implements StoreClient, Connections {
     let lastError: TriremeError | undefined;
     for (;;) {
       const connection = this.usable() ?? (await this.connect(this.callSignal(deadline)));
-      // Retry only if this member has time to determine that there is no leader.
+      // Retry only if enough time remains for the member to return a definite "no leader" error.
       if (lastError !== undefined && performance.now() + NO_LEADER_MS >= deadline) throw lastError;
       try {
         return await connection.send(request, write, deadline);

@@ -55,7 +55,7 @@ export class Connection {
       "grpc.keepalive_time_ms": KEEPALIVE_MS,
       "grpc.keepalive_timeout_ms": KEEPALIVE_MS,
       "grpc.keepalive_permit_without_calls": 1,
-      // Always open a new connection. A shared one could be the broken one.
+      // Bypass the global subchannel pool, which could return the connection that just failed.
       "grpc.use_local_subchannel_pool": 1,
       "grpc.max_receive_message_length": -1,
       "grpc.max_send_message_length": -1,

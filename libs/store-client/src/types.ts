@@ -57,7 +57,7 @@ export interface DeleteRangeRequest {
 export interface DeleteRangeResult {
   readonly revision: number;
   readonly deleted: number;
-  /** Only with `prevKv`. */
+  /** Empty unless the request set `prevKv`. */
   readonly prevKvs: readonly KeyValue[];
 }
 
@@ -111,12 +111,12 @@ export interface WatchRequest {
   readonly rangeEnd?: string;
   /** Inclusive. 0 or absent: the next revision. */
   readonly startRevision?: number;
-  /** Call `onProgress` about every second without events. */
+  /** Whether to call `onProgress` about once per second while the watch is idle. */
   readonly progressNotify?: boolean;
   readonly prevKv?: boolean;
 }
 
-/** Called in revision order, once per event, also across members. */
+/** Watch callbacks. Each event is delivered exactly once and in revision order, even across a failover. */
 export interface WatchHandlers {
   /** The watch was created, or created again on another member. All events after `revision` will be delivered. */
   onCreated?(revision: number): void;
@@ -148,7 +148,7 @@ export interface Watch {
 export interface StoreStatus {
   readonly endpoint: string;
   readonly memberId: string;
-  /** "0" without a leader. */
+  /** Member ID of the leader, or "0" if there is none. */
   readonly leader: string;
   readonly revision: number;
   readonly raftTerm: number;
@@ -182,7 +182,7 @@ export interface StoreClient {
 /** `endpoints` are HOST:PORT, the local member first. */
 export interface StoreClientOptions {
   readonly endpoints: readonly string[];
-  /** Read for each new connection, so its fields may change. */
+  /** Re-read for each new connection, so that rotated certificates are picked up. */
   readonly tls: { readonly ca: Buffer; readonly cert: Buffer; readonly key: Buffer };
 }
 

@@ -12,7 +12,7 @@ const RETRY_MS = 100;
 /** Each stream has one watch. */
 const WATCH_ID = 1n;
 
-/** A watch that resumes on another member when its stream breaks, after the last delivered revision. */
+/** A watch that fails over to another member when its stream breaks, resuming after the last delivered revision. */
 export class ResumingWatch implements Watch {
   private readonly connections: Connections;
   private readonly request: WatchRequest;
@@ -59,7 +59,7 @@ export class ResumingWatch implements Watch {
           this.end({ code: error.code, message: error.message });
           return;
         }
-        // Switch to another member, for requests as well.
+        // Fail over to another member. Other requests share the connection and fail over too.
         if (connection !== undefined) this.connections.abandon(connection);
       }
       await sleep(RETRY_MS, signal).catch(() => undefined);

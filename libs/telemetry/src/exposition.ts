@@ -5,8 +5,8 @@ export type FamilyType = "counter" | "gauge" | "histogram" | "untyped";
 export type SampleLabels = Readonly<Record<string, string | undefined>>;
 
 /**
- * Writes the Prometheus text format (version 0.0.4) at scrape time. Use it for objects that are created and deleted: a
- * registry would need a second copy of their state and cleanup. Write all samples of a family before the next family.
+ * Writes the Prometheus text format (version 0.0.4) at scrape time. Use it for per-object metrics, where a registry
+ * would duplicate object state and need stale series removed. Write all samples of a family before the next family.
  */
 export class Exposition {
   private readonly lines: string[] = [];
@@ -29,7 +29,6 @@ export class Exposition {
   }
 }
 
-/** A metric family. */
 export interface Family {
   add(labels: SampleLabels, value: number): void;
 }

@@ -1,7 +1,7 @@
 import { errorFrom } from "@trireme/base";
 import { pino } from "pino";
 
-/** Variables of a log line. Use the common names: node, pod, key, term, index, revision, err. */
+/** Structured fields of a log line. Use the common names: node, pod, key, term, index, revision, err. */
 export type LogKeys = Readonly<Record<string, unknown>>;
 
 /** Logger of one component. `info` is for state changes that an operator acts on, `debug` for everything else. */
@@ -28,7 +28,7 @@ export interface LoggerOptions {
 
 const LEVELS: ReadonlySet<string> = new Set<LogLevel>(["debug", "info", "warn", "error", "silent"]);
 
-/** Maximum number of logged causes of an error. Causes may form a cycle. */
+/** Maximum depth to which an error's cause chain is logged. Guards against cycles. */
 const MAX_CAUSES = 4;
 
 interface LoggedError {
@@ -90,7 +90,7 @@ export function createLogger(component: string, options: LoggerOptions = {}): Lo
   );
 }
 
-/** Discards all messages. Default of libraries. */
+/** Discards all messages. The default logger in libraries. */
 export const silentLogger: Logger = {
   debug() {},
   info() {},

@@ -118,7 +118,7 @@ describe("MetricsServer", () => {
     const idle = Array.from({ length: 400 }, () => connectTcp(port, ADDRESS).resume());
     for (const socket of idle) socket.on("error", () => undefined);
     await Promise.all(idle.slice(0, 300).map((socket) => once(socket, "close")));
-    // Over a new connection and over the existing one.
+    // Scrapes succeed on both a new and an existing connection.
     expect((await get("/metrics"))[0]).toBe(200);
     expect((await get("/metrics", "GET", {}, reader))[0]).toBe(200);
     for (const socket of idle) socket.destroy();

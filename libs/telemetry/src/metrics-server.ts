@@ -13,10 +13,9 @@ const REQUEST_TIMEOUT_MS = 15_000;
 /** Connection limits: enough for several Prometheus servers, the balancer and a few clients. */
 const CONNECTION_BOUNDS = { unauthenticated: 64, authenticated: 192, perUser: 64 };
 
-/** TLS handshake timeout. */
 const HANDSHAKE_TIMEOUT_MS = 10_000;
 
-/** Content type of the Prometheus text format. Unlike JSON, such a page never starts with a brace. */
+/** Content type of the Prometheus text format. Used unless the page starts with `{`, which indicates JSON. */
 const METRICS_TYPE = "text/plain; version=0.0.4; charset=utf-8";
 
 /** The parts of a request that an authorizer reads. */
@@ -55,7 +54,7 @@ export interface MetricsServerOptions {
 
 export interface PathHandler {
   readonly prefix: string;
-  /** `path`: without the prefix. */
+  /** `path` has the prefix stripped. */
   handle(path: string, request: IncomingMessage, response: ServerResponse): Promise<void>;
 }
 
@@ -147,7 +146,7 @@ export class MetricsServer {
     try {
       text = await page();
     } catch (thrown) {
-      // The page's source, another process or thread, does not respond. This server is healthy.
+      // Return 503 rather than 500 if the process or thread that renders the page is unavailable.
       if (!hasCode(thrown, "ServiceUnavailable")) throw thrown;
       return respond(503, `${(thrown as Error).message}\n`);
     }

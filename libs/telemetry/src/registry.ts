@@ -8,7 +8,7 @@ export interface Counter<L extends string = never> {
   inc(labels?: Labels<L>, by?: number): void;
 }
 
-/** A counter whose series can be looked up once, for hot paths. */
+/** A counter whose labels can be bound in advance, for hot paths. */
 export interface CounterFamily<L extends string = never> extends Counter<L> {
   series(labels: Labels<L>): { inc(by?: number): void };
 }
@@ -26,7 +26,7 @@ export interface Histogram<L extends string = never> {
   observe(value: number, labels?: Labels<L>): void;
 }
 
-/** A histogram whose series can be looked up once, for hot paths. */
+/** A histogram whose labels can be bound in advance, for hot paths. */
 export interface HistogramFamily<L extends string = never> extends Histogram<L> {
   series(labels: Labels<L>): { observe(value: number): void };
 }

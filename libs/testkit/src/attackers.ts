@@ -16,8 +16,8 @@ export interface Attacker {
 /** A running attack. */
 export interface Attack {
   /**
-   * Number of responses by status (`429`, `grpc 8`), of `open` streams or connections, and of those that the server
-   * `cut`.
+   * Counters: responses by status (`429`, `grpc 8`), currently `open` streams or connections, and those closed by the
+   * server (`cut`).
    */
   readonly counts: Readonly<Record<string, number>>;
   stop(): void;
@@ -29,10 +29,7 @@ const STREAMS_PER_CONNECTION = 200;
 /** Delay before a closed stream is opened again. */
 const RETRY_MS = 1000;
 
-/**
- * Delay before a closed connection is opened again. Longer, since the attacks exhaust limits of the server, not its
- * CPU.
- */
+/** Delay before reconnecting. Longer than {@link RETRY_MS}: the goal is to exhaust the server's limits, not its CPU. */
 const RECONNECT_MS = 5000;
 
 /** Streams or connections opened per event loop iteration, so that several attacks start at the same time. */
@@ -103,7 +100,7 @@ export function attackWithStreams(attacker: Attacker, attack: StreamAttack): Att
       const code = answer["grpc-status"];
       status = code === undefined ? String(answer[":status"]) : `grpc ${String(code)}`;
       count(status);
-      // Close rejected streams. The attack needs accepted ones.
+      // Close rejected streams so that they are retried: only accepted streams tie up server resources.
       if (status !== "200") stream.close();
     });
     stream.on("close", () => {

@@ -20,8 +20,8 @@ export interface ScriptOutcome {
 const SEPARATOR = "----";
 
 /**
- * Runs a golden script in the format of cockroachdb/datadriven, which etcd's Raft tests use, and returns the expected and
- * the actual text for the test to compare. A script is a sequence of
+ * Runs a golden script in the format of cockroachdb/datadriven, which etcd's Raft tests use, and returns the expected
+ * and the actual text for the test to compare. A script is a sequence of
  *
  *     # comment
  *     command argument key=value
@@ -29,8 +29,8 @@ const SEPARATOR = "----";
  *     ----
  *     expected output, up to the next blank line
  *
- * UPDATE=1 in the environment rewrites the file. Blank lines in an output are dropped, since a blank line ends it, and an
- * empty output is written as `ok`.
+ * UPDATE=1 in the environment rewrites the file. Blank lines in an output are dropped, since a blank line ends it, and
+ * an empty output is written as `ok`.
  */
 export function runScript(path: string, execute: (command: ScriptCommand) => string): ScriptOutcome {
   const expected = readFileSync(path, "utf8");

@@ -1,12 +1,12 @@
 import { assert } from "@trireme/base";
 
 /**
- * Limit on the processor time of one request. Linear work on the largest inputs takes less than a second, quadratic
- * work minutes.
+ * CPU time limit per request. On maximum-size inputs, linear algorithms take under a second and quadratic ones take
+ * minutes.
  */
 const LIMIT_MS = 10_000;
 
-/** Runs synchronous work on an input of maximum size and fails if its processor time exceeds the limit. */
+/** Runs synchronous work on an input of maximum size and fails if its CPU time exceeds the limit. */
 export function inLinearTime<T>(run: () => T): T {
   const start = process.threadCpuUsage();
   try {

@@ -13,17 +13,17 @@ const START_TIMEOUT_MS = 20_000;
 
 /** An ACME issuer, as a child process of a test. */
 export interface Pebble {
-  /** URL of the directory. */
+  /** ACME directory URL. */
   readonly directory: string;
-  /** Certificate of the CA of this URL, PEM. */
+  /** CA certificate (PEM) for verifying the ACME server. */
   readonly ca: string;
-  /** Returns the root of the issued certificates, PEM. */
+  /** Returns the root CA certificate (PEM) that issued certificates chain to. */
   root(): Promise<string>;
   stop(): Promise<void>;
 }
 
 export interface PebbleOptions {
-  /** Receives the HTTP-01 challenges of all hosts on port 80. Without a target, all challenges succeed. */
+  /** IP address that every host name resolves to for HTTP-01 challenges (port 80). If unset, all challenges succeed. */
   readonly target?: string;
   /** Lifetime of certificates. */
   readonly validitySeconds?: number;
@@ -77,7 +77,7 @@ export async function startPebble(address: string, options: PebbleOptions = {}):
   };
 }
 
-/** Pebble's certificate does not contain the address of its management interface. */
+/** Skips TLS verification, because Pebble's certificate does not cover its management address. */
 function download(url: string): Promise<string> {
   return new Promise((resolve, reject) => {
     const sent = get(url, { rejectUnauthorized: false, agent: false }, (response) => {

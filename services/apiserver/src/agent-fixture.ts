@@ -1,4 +1,4 @@
-/** Test fixture: the agent of node `node1`, in whose network every address is 127.0.0.1. */
+/** A fake agent for `node1` that redirects every dial to 127.0.0.1. */
 import { readFileSync } from "node:fs";
 import { connect } from "node:net";
 import { join } from "node:path";
@@ -8,14 +8,13 @@ import { type DialRequest, type DialResponse, NodeServiceService } from "@trirem
 import { AGENT_ADDRESS } from "./server-fixture.ts";
 
 export interface AgentFixture {
-  /** The requested addresses. */
+  /** The `address:port` of each dial request received. */
   readonly dialed: readonly string[];
-  /** The Node object. */
   readonly node: object;
   stop(): void;
 }
 
-/** `dir` has the certificate of the node. */
+/** Starts the fake agent. `dir` contains the node's key pair and the CA certificate. */
 export async function startAgent(dir: string): Promise<AgentFixture> {
   const dialed: string[] = [];
   const agent = new Server();
@@ -63,7 +62,10 @@ function forward(call: ServerDuplexStream<DialRequest, DialResponse>, port: numb
   call.once("cancelled", () => socket.destroy());
 }
 
-/** Returns a Service on port 443 of `default` and its EndpointSlice, by path. Its endpoint is this port of the agent's network. */
+/**
+ * Returns [API path, object] pairs for a Service in `default` and its EndpointSlice, which route port 443 to `port`
+ * through the fake agent.
+ */
 export function serviceAt(name: string, port: number): readonly (readonly [path: string, object: object])[] {
   const service = { kind: "Service", metadata: { name }, spec: { ports: [{ port: 443 }] } };
   const slice = {

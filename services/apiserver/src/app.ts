@@ -54,14 +54,14 @@ import { tokenKeyPeers, tokenKeyRoutes } from "./trust/token-keys/token-key-hand
 /** Delay between failing `/readyz` and closing connections. The balancer checks every 250 ms. */
 const DRAIN_NOTICE_MS = 600;
 
-/** Maximum time for requests in flight at shutdown. */
+/** Maximum time to drain in-flight requests at shutdown. */
 const DRAIN_MS = 5000;
 
 export interface ApiserverDeps {
   readonly store: StoreClient;
   /** Without a bus no events are published, and consumers watch the API. */
   readonly bus?: Bus;
-  /** Called with each state of the EndpointSlice that lists the servers. */
+  /** Called whenever the EndpointSlice that lists the servers changes. */
   readonly onServers?: (slice: EndpointSlice) => void;
   readonly log: Logger;
   readonly clock?: Clock;
@@ -78,7 +78,7 @@ export interface MetricsEndpoint {
   readonly page: Page;
 }
 
-/** The ports on which an apiserver listens. The system chooses those that are 0 in the configuration. */
+/** The ports that an apiserver is bound to. A port configured as 0 is assigned by the kernel. */
 export interface ListeningPorts {
   readonly rest: number;
   readonly grpc: number;
@@ -88,16 +88,16 @@ export interface ListeningPorts {
 export interface Apiserver {
   readonly pipeline: RequestPipeline;
   readonly readiness: Readiness;
-  /** Starts listening. Resolves when the cache is filled and the default objects exist. */
+  /** Starts listening. Resolves when the cache has synced and the default objects exist. */
   start(): Promise<ListeningPorts>;
   /** Fails `/readyz`, waits for requests in flight, and closes everything except store and bus. */
   stop(): Promise<void>;
 }
 
-/** CustomResourceDefinitions may exceed the message limit of the bus. */
+/** Resources relayed to the bus. CRDs are excluded because they may exceed its message size limit. */
 const RELAYED = RESOURCES.filter((resource) => resource !== CUSTOMRESOURCEDEFINITIONS);
 
-/** The parts that all servers and background tasks of an apiserver use. */
+/** Dependencies shared by the apiserver's listeners and background tasks. */
 interface Context {
   readonly config: ApiserverConfig;
   readonly deps: ApiserverDeps;
@@ -146,7 +146,7 @@ export async function createApiserver(config: ApiserverConfig, deps: ApiserverDe
   const usage = new UsageCache(clock);
   const servers = createServers(context, usage);
   const tasks = createTasks(context, usage);
-  // Watches are authorized only at their start. Those of removed nodes must end.
+  // Watches are authorized only when they start, so terminate the watches of nodes whose credentials were revoked.
   subscribeHosts(cache, () => pipeline.endWatches((user) => revocationReason(cache, user) !== undefined));
   if (deps.onServers !== undefined) subscribeServers(cache, reads, deps.onServers, log);
   const stopping = new AbortController();
@@ -279,7 +279,7 @@ function createTasks(
   ];
 }
 
-/** Wraps a function that starts a task and returns the function that stops it. */
+/** Creates a Task from a start function that returns its stop function. */
 function startable(start: () => () => void): Task {
   let stop: (() => void) | undefined;
   return {

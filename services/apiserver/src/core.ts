@@ -39,7 +39,7 @@ export interface CoreOptions {
   readonly log: Logger;
 }
 
-/** The request pipeline and everything below it. */
+/** The request pipeline and its dependencies. */
 export interface Core {
   readonly cache: WatchCache;
   readonly reads: ConsistentReads;

@@ -22,7 +22,7 @@ export interface Fixture {
   readonly store: StoreClient;
   readonly cache: WatchCache;
   readonly pipeline: RequestPipeline;
-  /** Creates an object in its own namespace. */
+  /** Creates an object in `metadata.namespace`, or in `default` if that is unset. */
   create(object: KubeObject, caller?: Caller): Promise<KubeObject>;
   stop(): Promise<void>;
 }

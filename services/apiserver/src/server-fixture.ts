@@ -21,8 +21,8 @@ import { silentLogger } from "@trireme/telemetry";
 import { type ListeningPorts, createApiserver } from "./app.ts";
 
 /**
- * Returns a loopback address of this process for a fake agent: all use the fixed agent port, and test files run in
- * parallel.
+ * Returns a per-process loopback address for a fake agent. Agents use a fixed port, so test files that run in parallel
+ * need distinct addresses.
  */
 export function agentAddress(index: number): string {
   return `127.${24 + index}.${(process.pid >> 8) & 0xff}.${process.pid & 0xff || 1}`;
@@ -31,10 +31,10 @@ export function agentAddress(index: number): string {
 export const AGENT_ADDRESS = agentAddress(0);
 
 export interface ServerFixture {
-  /** Has `ca.crt` and the certificates of admin, node, scheduler, and `foreign` from another CA. */
+  /** Directory with `ca.crt` and the admin, node, scheduler and `foreign` (untrusted CA) certificates. */
   readonly dir: string;
   readonly ports: ListeningPorts;
-  /** Issues another certificate. `foreign`: from another CA. */
+  /** Issues an additional certificate. With `foreign`, it is signed by an untrusted CA. */
   identity(file: string, name: { cn: string; san: string; foreign?: boolean }): Promise<void>;
   stop(): Promise<void>;
 }
@@ -140,7 +140,7 @@ export function sendTo(
           headers: response.headers,
           bytes,
           text,
-          // The text of a watch has several objects.
+          // Parse lazily: a watch response contains several objects and is not a single JSON document.
           get json() {
             return text.startsWith("{") ? JSON.parse(text) : {};
           },

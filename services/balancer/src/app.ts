@@ -114,8 +114,8 @@ export class Balancer {
 }
 
 /**
- * The configured servers, some of which may not have joined yet, and those that joined later. A server that is listed
- * by its address alone keeps its configured name; under another name it would count as another server.
+ * Merges the configured servers, which may not all have joined yet, with the discovered ones. A server in both lists is
+ * matched by address and keeps its configured name, so that it is not counted twice.
  */
 export function withConfigured(
   listed: readonly WatchedServer[],

@@ -18,9 +18,8 @@ const MAX_TIMEOUTS = 20;
 
 /**
  * Returns the new state after a health check. A server receives new connections only if it responds in time.
- * `resetConnections`: a server that hangs keeps its established connections open, so they are reset while their clients
- * can reconnect to another one. A server that is not ready still serves its watches; one that refuses has closed them
- * itself.
+ * `resetConnections` is set for a hung server if another server is ready, so that clients fail over. Other failures
+ * need no reset: an unready server still serves its watches, and a refusing one has closed its connections.
  */
 export function decideHealth(
   health: ServerHealth,
@@ -41,7 +40,7 @@ export function decideHealth(
   }
 }
 
-/** TCP ports of Services on the nodes: NodePorts, and the ports of load balancers that have addresses. */
+/** Returns the TCP ports to forward: NodePorts, and ports of LoadBalancer Services with an ingress address. */
 export function nodePortsOf(services: readonly Service[]): ReadonlySet<number> {
   const ports = new Set<number>();
   for (const service of services) {

@@ -17,10 +17,10 @@ export interface ForwarderOptions {
   readonly onConnectFailure?: (target: Target) => void;
 }
 
-/** Further connections are refused: each holds two sockets and their buffers. */
+/** Maximum number of concurrent connections. Each holds two sockets and their buffers. */
 const MAX_CONNECTIONS = 8_192;
 
-/** A short timeout only helps while there is another target. On a busy machine, all targets may exceed it. */
+/** Connect timeout for the last target. Longer, since there is no fallback and the machine may just be busy. */
 const LAST_CONNECT_TIMEOUT_MS = 10_000;
 
 /**

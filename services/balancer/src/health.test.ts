@@ -10,7 +10,7 @@ import { HealthChecker } from "./health.ts";
 
 const dir = mkdtempSync(join(tmpdir(), "trireme-health-"));
 const caFile = join(dir, "ca.crt");
-/** The response at the address 127.0.0.1: a status, or none. The other address is always ready. */
+/** Status code served on 127.0.0.1, or "none" to hang. The other address is always ready. */
 let mode: number | "none" = 503;
 let server: Server;
 let port = 0;
@@ -84,7 +84,7 @@ describe("withConfigured", () => {
   const configured = [1, 2, 3].map((i) => ({ name: `server${i}`, address: `10.0.0.1${i}` }));
   it("keeps the names of configured servers, and adds those that joined later", () => {
     const later = { name: "server4", address: "10.0.0.14" };
-    // A list without names, or without some servers, resets no connections.
+    // A server list that lacks names or omits configured servers must not reset connections.
     expect(withConfigured([{ name: "10.0.0.11", address: "10.0.0.11" }], configured)).toEqual(configured);
     expect(withConfigured([...configured, later], configured)).toEqual([...configured, later]);
   });

@@ -4,7 +4,7 @@ import { type CheckResult, type ServerHealth, UNKNOWN_HEALTH, decideHealth } fro
 
 /** Interval between health checks. A frozen server still accepts connections, so a connect is not enough. */
 const CHECK_INTERVAL_MS = 250;
-/** A check without a response counts as timed out after this time, and again after each further interval of this length. */
+/** A pending check reports a timeout each time this interval elapses. */
 const CHECK_TIMEOUT_MS = 500;
 /**
  * Deadline of a request. Much longer than the timeout, because a TLS handshake on a busy machine takes that long, and
@@ -12,13 +12,13 @@ const CHECK_TIMEOUT_MS = 500;
  */
 const ABORT_AFTER_MS = 3_000;
 
-/** A server under health checks. */
+/** A server that is being health-checked. */
 export interface WatchedServer {
   readonly name: string;
   readonly address: string;
 }
 
-/** Notified of changes. */
+/** Notified when a server's health changes. */
 export interface HealthListener {
   onChange(server: WatchedServer, inRotation: boolean): void;
   /** The server accepts connections and does not respond: its clients would wait forever. */
@@ -38,7 +38,7 @@ export class HealthChecker {
     readonly servers: readonly WatchedServer[];
     readonly port: number;
     readonly caFile: string;
-    /** With a client certificate, because servers close unauthenticated connections first when there are too many. */
+    /** Client certificate for health checks, since overloaded servers drop unauthenticated connections first. */
     readonly certFile?: string;
     readonly keyFile?: string;
     readonly listener: HealthListener;
@@ -95,7 +95,9 @@ export class HealthChecker {
     });
   }
 
-  /** Reports `timeout` any number of times, then another result unless the request is aborted, and calls `done`. */
+  /**
+   * Runs one check. Reports `timeout` periodically while waiting, then the result unless aborted. Calls `done` last.
+   */
   private check(server: WatchedServer, report: (result: CheckResult) => void, done: () => void): void {
     const started = performance.now();
     let ended = false;
@@ -113,7 +115,7 @@ export class HealthChecker {
       response.once("error", () => end("refused"));
     });
     const timeout = setInterval(() => {
-      // On a busy machine this timer itself may be late: process responses that have arrived first.
+      // On a busy machine this timer may fire late, so let pending responses be processed first.
       setImmediate(() => {
         if (ended) return;
         report("timeout");

@@ -1,2 +1,2 @@
-/** The command line `tri`, with the local cluster. Nothing imports this package; `src/main.ts` runs it. */
+/** The `tri` CLI, including local cluster management. Not imported by other packages; `src/main.ts` runs it. */
 export { createProgram } from "./commands/program.ts";

@@ -7,7 +7,7 @@ export interface Progress {
   note(text: string): void;
 }
 
-/** Faster steps are not printed. */
+/** Steps that finish faster than this are not printed. */
 const QUIET_MS = 150;
 /** Interval at which a running step is printed. */
 const REPEAT_MS = 3_000;

@@ -7,7 +7,7 @@ export interface CommandResult {
   readonly stderr: string;
 }
 
-/** Further output is dropped. */
+/** Output beyond this limit is discarded. */
 const MAX_OUTPUT_BYTES = 64 * 1024 * 1024;
 
 /** Runs a program with `input` as its stdin. Returns its exit code and output. */

@@ -34,8 +34,8 @@ export async function createControl(config: ControlConfig, log: Logger): Promise
   const apiserver = await connectApiserver(config, log.child({ part: "apiserver" }), metricsEndpoints);
   return {
     async start() {
-      // Workers need an apiserver, and threads that start concurrently slow each other down. If the local apiserver takes
-      // long, start them anyway: they can use another server's.
+      // Workers need an apiserver, and threads that start concurrently slow each other down. If the local apiserver
+      // takes long, start them anyway: they can use another server's.
       const started = apiserver.start();
       await Promise.race([started, sleep(WORKERS_WAIT_MS)]);
       for (const worker of workers) worker.start();

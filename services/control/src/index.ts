@@ -1,7 +1,6 @@
 /**
- * The control plane of one server: the apiserver on the main thread, scheduler and controllers in worker threads.
- *
- * Callers must `start` and `stop` what {@link createControl} returns.
+ * The control plane of one server. The apiserver runs on the main thread, the scheduler and controllers in worker
+ * threads. Callers must `start` and `stop` the instance returned by {@link createControl}.
  */
 export { type Control, createControl, workerSpec } from "./app.ts";
 export { type ControlConfig, controlFlags } from "./config.ts";

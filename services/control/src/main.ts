@@ -4,7 +4,7 @@ import { createLogger } from "@trireme/telemetry";
 import { createControl } from "./app.ts";
 import { controlFlags } from "./config.ts";
 
-/** Requests are drained within 6 s. The rest of a stop needs other servers, which may not respond. */
+/** Requests drain within 6 s. The remaining shutdown steps depend on other servers, which may be unresponsive. */
 const STOP_TIMEOUT_MS = 15_000;
 
 const config = parseConfigOrExit("trireme-control", controlFlags);

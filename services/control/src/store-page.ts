@@ -5,12 +5,13 @@ import { TriremeError } from "@trireme/base";
 import type { Page } from "@trireme/telemetry";
 import type { ControlConfig } from "./config.ts";
 
-/** The store is local, so a slower response counts as hanging. */
+/** The store is local, so it is considered hung if it takes longer than this. */
 const TIMEOUT_MS = 2000;
 
 /**
- * Returns the metrics page of the local store. The store's own endpoint accepts only certificates of the store's CA; this
- * page proxies it for clients with the RBAC permission. Rejects if the store does not respond, so that the target is down.
+ * Returns the metrics page of the local store. The store's own endpoint accepts only certificates of the store's CA;
+ * this page proxies it for clients with the RBAC permission. Rejects if the store does not respond, so that the target
+ * is down.
  */
 export function storePage(config: Pick<ControlConfig, "address" | "pkiDir" | "storeMonitorPort">): Page {
   const read = (file: string): Buffer => readFileSync(join(config.pkiDir, file));
@@ -20,7 +21,7 @@ export function storePage(config: Pick<ControlConfig, "address" | "pkiDir" | "st
       const fail = (reason: string): void => {
         reject(new TriremeError("ServiceUnavailable", `failed to read metrics of the local store: ${reason}`));
       };
-      // Read at each scrape, since they are renewed. The agent does not reuse connections of other certificates.
+      // Reload on every scrape to pick up renewed certificates. The HTTPS agent pools connections per certificate.
       const tls = { ca: read("store-ca.crt"), cert: read("store-apiserver.crt"), key: read("store-apiserver.key") };
       const options = { ...tls, host: config.address, port: config.storeMonitorPort, path: "/metrics", agent };
       const request = get(options, (response) => {

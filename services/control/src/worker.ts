@@ -6,7 +6,7 @@ import type { Logger } from "@trireme/telemetry";
 const BACKOFF_MIN_MS = 250;
 const BACKOFF_MAX_MS = 10_000;
 
-/** A worker that ran this long resets the delay. */
+/** The restart backoff resets once a worker has run this long. */
 const HEALTHY_AFTER_MS = 30_000;
 
 /** How long a worker may take to release its Leases and exit, before it is terminated. */
@@ -22,8 +22,8 @@ const YOUNG_GENERATION_MB = 6;
 const METRICS_TIMEOUT_MS = 2000;
 
 /**
- * Runs in the worker before its program. Converts the parent's stop message into SIGTERM, since threads receive no signals,
- * and renders the program's registry and pages (see libs/telemetry) on request.
+ * Runs in the worker before its program. Converts the parent's stop message into SIGTERM, since threads receive no
+ * signals, and renders the program's registry and pages (see libs/telemetry) on request.
  */
 const PRELUDE = `
 const { parentPort, workerData } = require("node:worker_threads");
@@ -46,7 +46,6 @@ parentPort.unref();
 import(workerData.program).catch((error) => { setImmediate(() => { throw error; }); });
 `;
 
-/** Program of a worker. */
 export interface WorkerSpec {
   readonly name: string;
   /** URL of the program: a bundle or a source file. */
@@ -102,15 +101,15 @@ export class SupervisedWorker {
   }
 
   /**
-   * Returns the metrics of the program's registry, or of one of its pages. Throws `ServiceUnavailable` if it does not run or
-   * respond, so that Prometheus marks the target as down.
+   * Returns the metrics of the program's registry, or of one of its pages. Throws `ServiceUnavailable` if it does not
+   * run or respond, so that Prometheus marks the target as down.
    */
   async metrics(page?: string): Promise<string> {
     const { worker } = this;
     const { name } = this.spec;
     if (worker === undefined) throw new TriremeError("ServiceUnavailable", `${name} is not running`);
     return new Promise((resolve, reject) => {
-      // Concurrent requests for one page may take each other's response: they are equivalent.
+      // Concurrent requests for the same page may share a response, which is harmless.
       const onResponse = (response: {
         readonly page?: string;
         readonly text?: string;

@@ -46,7 +46,7 @@ export interface ControllersOptions {
   readonly identity: string;
   /** Creates an API client whose writes carry the fencing token that the function returns. */
   readonly connect: (fence: () => string | undefined) => ApiClient;
-  /** Leases of the election, through a client without fencing token. */
+  /** Lease client for leader election. Its writes carry no fencing token. */
   readonly leases: LeasePort;
   readonly bus: Bus | undefined;
   readonly serviceCidr: string;
@@ -79,7 +79,7 @@ export function createControllersApp(options: ControllersOptions): ControllersAp
   addIndexes(informers);
   const events = createEventRecorder({ client, component: "trireme-controllers", host: identity, clock, log });
   const usage = new UsageCache(clock);
-  // Each controller writes as its own ServiceAccount and reports events under Kubernetes' name of the component.
+  // Each controller writes as its own ServiceAccount and records events under the upstream component name.
   const contextOf = (account: ControllerAccount, component: string = account): ControllerContext => ({
     client: client.as(controllerUser(account)),
     caches: informers,
@@ -107,7 +107,7 @@ export function createControllersApp(options: ControllersOptions): ControllersAp
     leases: options.leases,
     catchUp: async (signal) => {
       await synced;
-      // Without the definitions: their list may have tens of megabytes.
+      // Skip CRDs: listing them can return tens of megabytes.
       const sources = informers.collected.filter(({ informer }) => informer !== informers.definitions);
       await waitForFreshCaches(client, sources, signal, clock);
     },

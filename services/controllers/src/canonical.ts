@@ -1,4 +1,4 @@
-/** Returns JSON with sorted keys and without undefined, null and empty lists, to compare objects. */
+/** Serializes a value for comparison: sorts keys and omits fields that are undefined, null or empty lists. */
 export function canonical(value: unknown): string {
   return JSON.stringify(value, (_key, item: unknown) =>
     typeof item === "object" && item !== null && !Array.isArray(item)

@@ -58,18 +58,18 @@ export interface ReconcilerSpec {
   readonly name: string;
   /** Number of keys reconciled concurrently. */
   readonly workers: number;
-  /** Calls `enqueue` for the keys of all existing objects and of each further change. Returns a function that unsubscribes. */
+  /** Enqueues the keys of all existing objects and of every later change. Returns an unsubscribe function. */
   watch(enqueue: (key: string) => void): () => void;
-  /** Reconciles one object. Throws to be retried. */
+  /** Reconciles one object. If it throws, the key is retried. */
   reconcile(key: string): Promise<Outcome | void>;
 }
 
-/** Combines functions that unsubscribe. */
+/** Combines several unsubscribe functions into one. */
 export function combineSubscriptions(...unsubscribes: readonly (() => void)[]): () => void {
   return () => unsubscribes.forEach((unsubscribe) => unsubscribe());
 }
 
-/** Index of objects by their namespace and the uid of their controller, `orphan` for those without one. */
+/** Indexes objects by `<namespace>/<controller UID>`, or `<namespace>/orphan` if they have no controller. */
 const BY_CONTROLLER = "controller";
 /** Index of pods by their uid. */
 export const BY_UID = "uid";

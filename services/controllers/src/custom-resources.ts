@@ -4,7 +4,7 @@ import { type ApiClient, type DiscoveredResource, discoverResources } from "@tri
 import { type Informer, createInformer, listWatchOf } from "@trireme/controller";
 import type { Logger } from "@trireme/telemetry";
 
-/** The names of a resource that requests and owner references need. */
+/** The resource identifiers needed for requests and owner references. */
 export type ServedResource = Pick<Resource, "group" | "version" | "resource" | "kind" | "namespaced">;
 
 /** A resource whose objects may be owners or dependents. */
@@ -13,13 +13,13 @@ export interface Collected {
   readonly informer: Informer<KubeObject>;
 }
 
-/** Delay between a change of a definition and discovery, so that a chart with many definitions causes few requests. */
+/** Debounces discovery after a CRD change, so that installing a chart with many CRDs causes few requests. */
 const DISCOVER_AFTER_MS = 100;
 const RETRY_MS = 1000;
 
 /**
- * A watch has a separate connection. Clusters with more custom resources watch only those that have objects or are
- * owners. The others are checked at this interval.
+ * Each watch uses its own connection. Beyond this limit, a custom resource is watched only once it has objects or is
+ * referenced as an owner. The rest are polled every CHECK_EMPTY_MS.
  */
 const MAX_EMPTY_WATCHED = 50;
 const CHECK_EMPTY_MS = 30_000;
@@ -34,7 +34,7 @@ export async function discoverCustomResources(client: Pick<ApiClient, "raw">): P
 }
 
 export interface CustomResourcesOptions {
-  /** Lists and watches all resources. */
+  /** Client with permission to list and watch all resources. */
   readonly client: ApiClient;
   /** Metadata of the CustomResourceDefinitions. */
   readonly definitions: Informer<KubeObject>;
@@ -42,14 +42,14 @@ export interface CustomResourcesOptions {
   readonly log: Logger;
 }
 
-/** Informers with the metadata of all custom objects. They run while there are listeners. */
+/** Metadata-only informers for custom resources. They run only while there are listeners. */
 export class CustomResources {
   private readonly options: CustomResourcesOptions;
   private readonly byName = new Map<string, Collected>();
   /** Resources without an informer. */
   private readonly unwatched = new Map<string, DiscoveredResource>();
   private cancelCheck: (() => void) | undefined;
-  /** By apiVersion and kind. Deleted resources stay: their objects are known to be absent. */
+  /** Keyed by apiVersion and kind. Entries outlive their CRD, so that owners of that kind resolve as absent. */
   private readonly byKind = new Map<string, DiscoveredResource>();
   private readonly listeners = new Set<(added: Collected) => void>();
   private unsubscribe: () => void = () => {};
@@ -98,8 +98,8 @@ export class CustomResources {
   }
 
   /**
-   * Calls `onAdded` for each custom resource, for new ones before their objects are listed. Returns a function that ends the
-   * calls. The informers run while there are listeners.
+   * Calls `onAdded` for each watched custom resource. For a new resource, the call precedes the initial list. Returns
+   * an unsubscribe function.
    */
   follow(onAdded: (added: Collected) => void): () => void {
     const isFirst = this.listeners.size === 0;

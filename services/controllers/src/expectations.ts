@@ -17,18 +17,18 @@ interface Write {
 }
 
 /**
- * Tracks a controller's own writes until its informers have received them. A controller must not reconcile a key while
+ * Tracks a controller's own writes until its informers have observed them. A controller must not reconcile a key while
  * expectations are unmet, or a stale cache would make it create or delete objects twice.
  *
- * A write is met once the informer holds this or a later version of the object, or everything up to its revision; a
- * deletion once the object is gone or terminating. A relist meets both, so unlike counters of events (client-go's
- * expectations) they cannot get stuck.
+ * A write is observed once the cached object or the informer has reached the write's revision. A deletion is observed
+ * once the object is gone or terminating. A relist satisfies both, so unlike Kubernetes' counter-based expectations
+ * these cannot get stuck.
  */
 export class Expectations {
   private readonly writes = new Map<string, Map<string, Write>>();
   private readonly deletions = new Map<string, Set<string>>();
 
-  /** Expects `informer` to show an object written while reconciling `key`. */
+  /** Expects `informer` to observe an object written while reconciling `key`. */
   wrote(key: string, informer: WriteObserver, written: KubeObject): void {
     const { namespace = "", name, resourceVersion } = written.metadata;
     const revision = Number(resourceVersion);
@@ -52,7 +52,7 @@ export class Expectations {
     this.deletions.get(key)?.delete(uid);
   }
 
-  /** Whether the informers show all writes made for `key`. */
+  /** Whether the informers have observed all writes made for `key`. */
   met(key: string, isGone: (uid: string) => boolean = () => true): boolean {
     const writes = this.writes.get(key);
     for (const [identity, write] of writes ?? []) if (isObserved(write)) writes!.delete(identity);

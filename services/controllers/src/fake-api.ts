@@ -112,12 +112,12 @@ export class FakeCluster {
     return [...this.objects].filter(([key]) => key.startsWith(`${resource}/`)).map(([, object]) => object);
   }
 
-  /** Creates or replaces an object, like another client. */
+  /** Creates or replaces an object, simulating another client. */
   put(resource: Resource, object: KubeObject): KubeObject {
     return this.store(resource.resource, object);
   }
 
-  /** Deletes an object, like another client. */
+  /** Deletes an object, simulating another client. */
   remove(resource: Resource, namespace: string, name: string): void {
     const key = `${resource.resource}/${namespace}/${name}`;
     const object = this.objects.get(key);
@@ -129,7 +129,7 @@ export class FakeCluster {
   /** Delivers the next events to the informers, by default all. */
   deliver(count = this.undelivered.length): void {
     for (const entry of this.undelivered.splice(0, count)) this.informers.get(entry.resource)?.apply(entry);
-    // Like a bookmark.
+    // Advance all informers to the latest revision, as a watch bookmark would.
     if (this.undelivered.length === 0)
       for (const informer of this.informers.values()) informer.revision = this.revision;
   }

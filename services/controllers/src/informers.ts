@@ -34,7 +34,6 @@ import {
 } from "@trireme/api";
 import type { Informer, InformerFactory } from "@trireme/controller";
 
-/** The informers of all controllers. */
 export type Informers = ReturnType<typeof createInformers>;
 
 const CRDS = CUSTOMRESOURCEDEFINITIONS as Resource;
@@ -42,7 +41,7 @@ const CRDS = CUSTOMRESOURCEDEFINITIONS as Resource;
 /** Creates the informers of all controllers. */
 export function createInformers(factory: InformerFactory) {
   const informer = <T extends KubeObject>(resource: Resource<T>): Informer<T> => factory.informer<T>(resource);
-  // Their schemas have megabytes, which no controller needs.
+  // Metadata only: CRD schemas can be megabytes in size, and no controller needs them.
   const definitions = factory.informer<KubeObject>(CRDS, { metadataOnly: true });
   return {
     autoscalers: informer(HORIZONTALPODAUTOSCALERS),

@@ -1,6 +1,6 @@
 import type { Prng } from "@trireme/base";
 
-/** Kubernetes' alphabet for generated names: without vowels, so that they contain no words. */
+/** Kubernetes' alphabet for generated names. Vowels are omitted to avoid forming words. */
 export const SAFE_ALPHABET = "bcdfghjklmnpqrstvwxz2456789";
 
 /** Length of the suffix of generated names. */

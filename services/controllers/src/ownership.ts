@@ -15,7 +15,7 @@ export function controllerOf(object: KubeObject): OwnerReference | undefined {
   return object.metadata.ownerReferences?.find((owner) => owner.controller === true);
 }
 
-/** Returns an owner reference that makes `owner` the controller and blocks its deletion in the foreground. */
+/** Returns a controller reference to `owner`, with `blockOwnerDeletion` set. */
 export function controllerReference(resource: Resource, owner: KubeObject): OwnerReference {
   return {
     apiVersion: apiVersionOf(resource),
@@ -71,7 +71,7 @@ export function isActive(pod: Pod): boolean {
   return !isPodTerminal(pod) && pod.metadata.deletionTimestamp === undefined;
 }
 
-/** Whether a pod has the condition Ready. */
+/** Whether the pod's Ready condition is True. */
 export function isReady(pod: Pod): boolean {
   return pod.status?.conditions?.some((one) => one.type === "Ready" && one.status === "True") ?? false;
 }

@@ -7,8 +7,8 @@ export const MAX_PARALLEL_WRITES = 16;
 const FIRST_BATCH = 4;
 
 /**
- * Runs a task `count` times: a small batch first and, if it succeeds, the rest with at most {@link MAX_PARALLEL_WRITES} at
- * once. Starts no further task after a failure. Returns the failures.
+ * Runs a task `count` times: a small batch first and, if it succeeds, the rest with at most {@link MAX_PARALLEL_WRITES}
+ * at once. Starts no further task after a failure. Returns the failures.
  */
 export async function slowStart(count: number, task: () => Promise<void>): Promise<readonly TriremeError[]> {
   const failures: TriremeError[] = [];

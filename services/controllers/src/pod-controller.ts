@@ -44,7 +44,7 @@ interface PodAction {
   readonly pod?: Pod;
 }
 
-/** Base of the controllers whose objects control pods. Reconciles an object only if the informers show all its writes. */
+/** Base class for controllers that own pods. An object is synced only once its expectations are satisfied. */
 export abstract class PodController<T extends PodOwner> implements ReconcilerSpec {
   abstract readonly name: string;
   abstract readonly workers: number;
@@ -88,10 +88,10 @@ export abstract class PodController<T extends PodOwner> implements ReconcilerSpe
   /** Called after a changed status has been written, e.g. to report it as events. */
   protected onStatusWritten(_before: T, _after: T): void {}
 
-  /** Whether the agent of a node no longer reports. */
+  /** Whether a node's agent has stopped reporting. */
   protected readonly isNodeLost = (node: string): boolean => isLost(this.context.caches.nodes.get("", node));
 
-  /** Creates one pod per item, a few first. Returns a failure, unless the namespace is terminating. */
+  /** Creates one pod per item using slow start. Returns the first error, unless the namespace is terminating. */
   protected async createPods<I>(
     owner: T,
     items: readonly I[],
@@ -119,7 +119,7 @@ export abstract class PodController<T extends PodOwner> implements ReconcilerSpe
     return true;
   }
 
-  /** Executes the actions `delete`. Returns the first failure. */
+  /** Executes the `delete` actions. Returns the first error. */
   protected async deletePods(owner: T, actions: readonly PodAction[]): Promise<TriremeError | undefined> {
     const pods = actions.flatMap(({ type, pod }) => (type === "delete" && pod !== undefined ? [pod] : []));
     const [error] = await inParallel(pods, (pod) => this.deletePod(owner, pod));
@@ -134,14 +134,14 @@ export abstract class PodController<T extends PodOwner> implements ReconcilerSpe
       await this.context.client.resource<Pod>(PODS, namespace).delete(name, { preconditions: { uid } });
       this.recordEvent(owner, "SuccessfulDelete", `Deleted pod: ${name}`);
     } catch (thrown) {
-      // NotFound, or another pod of the same name: the pod is gone. After Unknown, wait for the informer.
+      // NotFound or a UID conflict means the pod is gone. If the outcome is unknown, wait for the informer.
       if (hasCode(thrown, "NotFound") || hasCode(thrown, "Conflict")) return;
       if (!hasCode(thrown, "Unknown")) this.expectations.deletionFailed(key, uid);
       throw thrown;
     }
   }
 
-  /** Executes the actions `adopt` and `release`. */
+  /** Executes the `adopt` and `release` actions. */
   protected async updateOwnerReferences(owner: T, actions: readonly PodAction[]): Promise<void> {
     for (const { type, pod } of actions) {
       if (pod === undefined) continue;
@@ -162,7 +162,7 @@ export abstract class PodController<T extends PodOwner> implements ReconcilerSpe
     await this.patchOwners(owner, pod, owners);
   }
 
-  /** Calls `enqueue` for the owners affected by changes of themselves, their pods or the nodes of their pods. */
+  /** Enqueues an owner when it or any of its pods changes, or when a pod's node is lost or recovers. */
   watch(enqueue: (key: string) => void): () => void {
     const { caches } = this.context;
     return combineSubscriptions(

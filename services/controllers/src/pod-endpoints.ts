@@ -16,20 +16,20 @@ export interface EndpointSources {
   readonly service: Service;
   /** Pods that the Service selects. */
   readonly pods: readonly Pod[];
-  /** Returns undefined if the informer has not received the node, which then counts as ready. */
+  /** Looks up a node in the cache. A node that is not cached yet is treated as ready. */
   readonly nodeOf: (name: string) => Node | undefined;
 }
 
 /**
- * Returns the endpoints of a Service, grouped by the numbers that its named target ports resolve to. Without endpoints there
- * is one group without ports.
+ * Returns a Service's endpoints grouped by resolved target ports. Returns a single empty group if there are no
+ * endpoints.
  */
 export function endpointGroups({ service, pods, nodeOf }: EndpointSources): EndpointGroup[] {
   const groups = new Map<string, { ports: EndpointPort[]; endpoints: Endpoint[] }>();
   for (const pod of pods) {
     const address = parseIpv4(pod.status?.podIP);
-    // Only IPv4 is supported, and the API rejects a slice with an invalid address. Finished pods have no endpoint; terminating ones
-    // still serve open connections.
+    // Only IPv4 is supported, and the API rejects a slice with an invalid address. Finished pods have no endpoint;
+    // terminating ones still serve open connections.
     if (address === undefined || !isUnicastIpv4(address) || isPodTerminal(pod)) continue;
     const ports = portsOf(service, pod);
     if (ports.length === 0 && (service.spec.ports?.length ?? 0) > 0) continue;
@@ -92,7 +92,7 @@ function endpointOf(service: Service, pod: Pod, address: string, node: Node | un
   };
 }
 
-/** Returns the node and zone from which proxies prefer the endpoint. */
+/** Returns the endpoint's topology hints for the Service's `trafficDistribution`. */
 function hintsOf({ spec }: Service, node: string | undefined, zone: string | undefined): Pick<Endpoint, "hints"> {
   const forZones = zone === undefined ? {} : { forZones: [{ name: zone }] };
   switch (spec.trafficDistribution) {

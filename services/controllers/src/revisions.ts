@@ -43,8 +43,8 @@ export function templateOf({ data }: ControllerRevision): PodTemplateSpec {
 }
 
 /**
- * Decides how to update the history: the current template must be the newest revision, and revisions beyond the limit are
- * deleted unless a pod uses them (`used` contains their names).
+ * Decides how to update the history: the current template must be the newest revision, and revisions beyond the limit
+ * are deleted unless a pod uses them (`used` contains their names).
  */
 export function decideRevisions(
   owner: Revised,
@@ -112,7 +112,7 @@ function revisionOf(
       name,
       namespace,
       labels: { ...owner.spec.template.metadata?.labels, ...own },
-      // `kubectl rollout history` shows the annotation with the cause of a change.
+      // Copy the annotations so that `kubectl rollout history` can show the change cause.
       ...(annotations === undefined ? {} : { annotations }),
       ownerReferences: [controllerReference(resource, owner)],
     },

@@ -22,7 +22,10 @@ export class ServiceEndpoints {
     this.context = context;
   }
 
-  /** Creates the Service if it is missing, otherwise its slice. `update` returns undefined if the slice is up to date. */
+  /**
+   * Ensures that the Service exists, then syncs its EndpointSlice. `update` returns undefined if the slice is up to
+   * date.
+   */
   async reconcile(
     key: string,
     desired: Service,
@@ -61,12 +64,12 @@ export function sliceUpdate(slice: EndpointSlice, present: EndpointSlice | undef
 }
 
 /**
- * Kubernetes' limit per slice. Further nodes are omitted, which does not affect pods: they use the processes of their own
- * node.
+ * Maximum endpoints per slice, Kubernetes' default. Omitting further nodes does not affect pods, which use the instance
+ * on their own node.
  */
 const MAX_ENDPOINTS = 100;
 
-/** Returns the nodes as endpoints, for Services of processes that every node runs. */
+/** Returns one endpoint per node, for Services backed by a per-node process. */
 export function nodeEndpoints(nodes: readonly Node[]): Endpoint[] {
   return nodes
     .toSorted((a, b) => (a.metadata.name < b.metadata.name ? -1 : 1))

@@ -17,7 +17,7 @@ export function podsOf(caches: Caches, service: Service): Pod[] {
   return caches.pods.list(service.metadata.namespace).filter((pod) => selects(service, pod));
 }
 
-/** Calls `enqueue` for the Services affected by changes of themselves, their pods or the nodes of their pods. */
+/** Enqueues a Service when it or a pod it selects changes, or when the readiness of such a pod's node changes. */
 export function watchServices(caches: Caches, enqueue: (key: string) => void): () => void {
   const enqueueServicesOf = (pod: Pod): void => {
     for (const service of caches.services.list(pod.metadata.namespace)) {

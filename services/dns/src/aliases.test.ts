@@ -21,7 +21,7 @@ const zone = buildZone(
   1,
 );
 
-// Name, type, data of the records, and the name outside of the zone.
+// Columns: query name, query type, expected record data, and the out-of-zone CNAME target, if any.
 it.each<[string, string, string[], string?]>([
   ["web", "A", ["10.96.0.9"]],
   ["alias", "A", [inside("web"), "10.96.0.9"]],

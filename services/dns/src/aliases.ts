@@ -1,18 +1,15 @@
 import { type Resolution, type Zone, type ZoneRecord, resolve } from "./zone.ts";
 
-/** Longest chain of ExternalName Services that refer to each other. Breaks cycles. */
+/** Maximum length of a CNAME chain of ExternalName Services. Guards against cycles. */
 const MAX_ALIASES = 8;
 
 export interface Followed {
   readonly result: Resolution;
-  /** A name outside of the zone whose addresses complete the response. */
+  /** An out-of-zone CNAME target that must be resolved upstream to complete the response. */
   readonly target?: string;
 }
 
-/**
- * Looks up a name. For addresses, the response contains those of an ExternalName Service's target as well: the resolvers of C
- * libraries do not query for it. Pure.
- */
+/** Looks up a name. A and AAAA queries follow ExternalName CNAMEs, because libc resolvers do not follow them. */
 export function resolveWithAliases(zone: Zone, question: { readonly name: string; readonly type: string }): Followed {
   const first = resolve(zone, question);
   if (question.type !== "A" && question.type !== "AAAA") return { result: first };

@@ -35,7 +35,7 @@ export class ClusterDns {
   private readonly slices: Informer<EndpointSlice>;
   private readonly metricsServer: MetricsServer;
   private readonly server: DnsServer;
-  /** Undefined after a change. Rebuilt by the next query, so that a burst of changes causes one build. */
+  /** Cleared on every change and rebuilt lazily by the next query, so that a burst of changes causes one rebuild. */
   private zone: Zone | undefined;
 
   constructor(config: DnsConfig, log: Logger, registry: Registry) {

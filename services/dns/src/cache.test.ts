@@ -35,7 +35,7 @@ function get(cache: ResponseCache, nowMs: number, query = queryFor("example.org"
 }
 
 describe("ResponseCache", () => {
-  // Response, and its TTL in seconds.
+  // Columns: description, response, expected cache TTL in seconds.
   it.each<[string, Response, number]>([
     ["the shortest lifetime of its records", { answers: [address(60), address(30)] }, 30],
     ["at most an hour", { answers: [address(86_400)] }, 3600],

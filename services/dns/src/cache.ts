@@ -27,11 +27,11 @@ interface Entry {
 
 /** Caches responses of upstream servers, negative ones included (RFC 2308), for the TTL of their records. */
 export class ResponseCache {
-  /** In the order of their last use. */
+  /** Ordered from least to most recently used. */
   private readonly entries = new Map<string, Entry>();
   private bytes = 0;
 
-  /** Returns the response with the query's id and letter case, and with the remaining TTLs. */
+  /** Returns the cached response, rewritten with the query's ID and name casing and the remaining TTLs. */
   get(query: Query, bytes: Buffer, nowMs: number): Buffer | undefined {
     const key = keyOf(query, bytes);
     const entry = this.entries.get(key);
@@ -73,9 +73,9 @@ export class ResponseCache {
   }
 }
 
-/** Returns everything in a query that changes its response. */
+/** Builds the cache key from all query fields that affect the response. */
 function keyOf({ packet, question }: Query, bytes: Buffer): string {
-  // The decoded name is ambiguous: a label may contain dots. Only ASCII letters have a case (RFC 4343).
+  // Use the wire format, since a label may contain dots. Only ASCII letters are case-folded (RFC 4343).
   const name = bytes
     .toString("latin1", HEADER_BYTES, endOfName(bytes, HEADER_BYTES))
     .replaceAll(/[A-Z]/g, (letter) => letter.toLowerCase());
@@ -85,7 +85,9 @@ function keyOf({ packet, question }: Query, bytes: Buffer): string {
   return [name, question.type, question.class, flags, edns].join(" ");
 }
 
-/** Returns the minimum TTL of a response and the offsets of all TTL fields. Returns undefined if it must not be cached. */
+/**
+ * Returns the minimum TTL of a response and the offsets of all TTL fields. Returns undefined if it must not be cached.
+ */
 function lifetimeOf(query: Buffer, response: Buffer): { seconds: number; offsets: number[] } | undefined {
   try {
     const flags = response.readUInt16BE(2);
@@ -107,7 +109,7 @@ function lifetimeOf(query: Buffer, response: Buffer): { seconds: number; offsets
         offsets.push(at + 4);
         seconds = Math.min(seconds, response.readUInt32BE(at + 4));
       }
-      // The last field of the SOA record limits the TTL of negative responses.
+      // The SOA MINIMUM field caps the TTL of negative responses.
       if (type === SOA) seconds = Math.min(seconds, response.readUInt32BE(end - 4));
       hasSoa ||= type === SOA;
       at = end;
@@ -115,7 +117,7 @@ function lifetimeOf(query: Buffer, response: Buffer): { seconds: number; offsets
     const isNegative = answers === 0 || code === NXDOMAIN;
     return at > response.length || (isNegative && !hasSoa) ? undefined : { seconds, offsets };
   } catch {
-    return undefined; // The message ends within a record.
+    return undefined; // Truncated or malformed message.
   }
 }
 
@@ -123,7 +125,7 @@ function endOfQuestion(message: Buffer): number {
   return endOfName(message, HEADER_BYTES) + 4;
 }
 
-/** Returns the position after a name: labels that end with an empty one or a pointer (RFC 1035, section 4.1.4). */
+/** Returns the offset after a name, which ends in a zero-length label or a compression pointer (RFC 1035, 4.1.4). */
 function endOfName(message: Buffer, start: number): number {
   let at = start;
   for (;;) {

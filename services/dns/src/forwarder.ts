@@ -6,9 +6,12 @@ import { FairSet, TriremeError } from "@trireme/base";
 import { ResponseCache } from "./cache.ts";
 import type { Query } from "./message.ts";
 
-/** Maximum number of concurrent forwarded queries. Beyond it the oldest query of the client with the most fails with SERVFAIL. */
+/**
+ * Maximum number of in-flight forwarded queries. When it is exceeded, the busiest client's oldest query fails with
+ * SERVFAIL.
+ */
 const MAX_IN_FLIGHT = 512;
-/** Timeout per server and number of attempts. Together less than the usual timeout of resolvers, 5 s. */
+/** Per-server timeout and number of attempts. The total stays below the usual resolver timeout of 5 s. */
 const TIMEOUT_MS = 1500;
 const MAX_ATTEMPTS = 2;
 const DNS_PORT = parsePort(53)!;
@@ -41,7 +44,10 @@ export class Forwarder {
   private stubDomains: readonly StubDomain[] = [];
   private cache = new ResponseCache();
 
-  /** `servers`: in order of preference. `now`: milliseconds. Queries to addresses of the cluster DNS would cause a loop. */
+  /**
+   * `servers` are in order of preference and `now` returns milliseconds. Servers that match `isClusterDns` are skipped
+   * to avoid forwarding loops.
+   */
   constructor(servers: readonly Upstream[], now: () => number, isClusterDns = (_address: string): boolean => false) {
     this.servers = servers;
     this.now = now;
@@ -61,8 +67,8 @@ export class Forwarder {
   }
 
   /**
-   * Forwards an unmodified query of the client at `source` and returns the response. Throws if no server responds in time,
-   * or if the client has too many queries.
+   * Forwards a query upstream and returns the response. `source` is the client's address. Throws if no server responds
+   * in time or if the client has too many queries in flight.
    */
   async forward(query: Query, bytes: Buffer, protocol: "udp" | "tcp", source: string): Promise<Buffer> {
     const { cache } = this;
@@ -86,11 +92,11 @@ export class Forwarder {
   }
 }
 
-/** Returns the response, or undefined after an error, a timeout or the abort of `signal`. */
+/** Returns the response, or undefined on error, timeout or abort. */
 function queryUdp(query: Buffer, { address, port }: Upstream, signal: AbortSignal): Promise<Buffer | undefined> {
   return new Promise((resolve) => {
     const socket = createSocket("udp4");
-    // A random id prevents spoofed responses. The response gets the client's id.
+    // Randomize the query ID to guard against spoofing. The client's ID is restored in the response.
     const id = randomInt(0x10000);
     const sent = Buffer.from(query);
     sent.writeUInt16BE(id, 0);

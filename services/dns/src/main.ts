@@ -4,7 +4,7 @@ import { createLogger, createRegistry } from "@trireme/telemetry";
 import { ClusterDns } from "./app.ts";
 import { dnsFlags } from "./config.ts";
 
-/** After this time the process exits without a clean stop. Clients retry pending queries. */
+/** Graceful shutdown timeout. Clients retry any queries that are dropped. */
 const STOP_MS = 2000;
 
 const config = parseConfigOrExit("dns", dnsFlags);

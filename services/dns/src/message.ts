@@ -20,7 +20,7 @@ export interface Query {
 /** DNS response codes. */
 export const RCODE = { NOERROR: 0, FORMERR: 1, SERVFAIL: 2, NXDOMAIN: 3, NOTIMP: 4, REFUSED: 5 } as const;
 const RCODE_MASK = 0xf;
-/** Maximum UDP size without EDNS, and with EDNS if the response must not be fragmented. */
+/** Maximum UDP payload without and with EDNS. The EDNS limit avoids IP fragmentation. */
 const PLAIN_BYTES = 512;
 const EDNS_BYTES = 1232;
 
@@ -44,7 +44,7 @@ export function queryOf(question: Question): Buffer {
   return encode({ type: "query", flags: RECURSION_DESIRED, questions: [question] });
 }
 
-/** Adds the addresses in a response of an upstream server, and its code. Returns undefined if it is invalid. */
+/** Merges an upstream response's answers and RCODE into `packet`. Returns undefined if the response is malformed. */
 export function withAnswers(packet: Packet, response: Buffer): Packet | undefined {
   try {
     const { answers = [], flags = 0 } = decode(response);
@@ -56,11 +56,11 @@ export function withAnswers(packet: Packet, response: Buffer): Packet | undefine
   }
 }
 
-/** Returns the response for a result of the zone. `rotation` rotates the records to balance load. */
+/** Builds the response for a zone lookup. `rotation` is the round-robin offset of the records. */
 export function responseOf(query: Query, result: Exclude<Resolution, { type: "notzone" }>, rotation: number): Packet {
   const code = result.type === "nxdomain" ? RCODE.NXDOMAIN : RCODE.NOERROR;
   const records = result.type === "records" ? result.records : [];
-  // Resolvers expect an alias before the records that it refers to.
+  // Resolvers expect a CNAME to precede the records of its target.
   const aliases = records.filter(({ type }) => type === "CNAME");
   const answers = [...aliases, ...rotate(records.slice(aliases.length), rotation)];
   return {

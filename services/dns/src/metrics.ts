@@ -2,11 +2,11 @@ import type { Registry } from "@trireme/telemetry";
 import type { Query } from "./message.ts";
 
 const RCODES = ["NOERROR", "FORMERR", "SERVFAIL", "NXDOMAIN", "NOTIMP", "REFUSED"];
-/** Query types with a separate label. Others share one, so that clients cannot create any number of series. */
+/** Query types with their own label value. The rest are reported as "other" to bound cardinality. */
 const TYPES = new Set(["A", "AAAA", "SRV", "PTR", "SOA", "NS", "TXT", "CNAME", "MX", "HTTPS"]);
 const SIZES = [64, 128, 256, 512, 1024, 2048, 4096, 16_384, 65_536];
 
-/** Metrics with the names of CoreDNS, so that its dashboards work. */
+/** DNS metrics, named as in CoreDNS so that existing dashboards work. */
 export class DnsMetrics {
   private readonly server: string;
   private readonly domain: string;
@@ -19,7 +19,7 @@ export class DnsMetrics {
   private readonly cacheHits;
   private readonly cacheMisses;
 
-  /** `server`: label of all series, such as `dns://10.0.0.1:53`. `domain`: DNS domain of the cluster. */
+  /** `server` is the value of the `server` label, e.g. `dns://10.0.0.1:53`. `domain` is the cluster domain. */
   constructor(registry: Registry, server: string, domain: string) {
     this.server = server;
     this.domain = domain;
@@ -60,14 +60,14 @@ export class DnsMetrics {
     this.responseSize.observe(bytes, { server, zone, proto: protocol });
   }
 
-  /** Counts a lookup in the cache of forwarded responses. `rcode`: undefined if there is none. */
+  /** Records a response cache lookup. `rcode` is undefined on a miss. */
   cache(rcode: number | undefined): void {
     const labels = { server: this.server, zones: "." };
     if (rcode === undefined) this.cacheMisses.inc(labels);
     else this.cacheHits.inc({ ...labels, type: rcode === 0 ? "success" : "denial" });
   }
 
-  /** `rcode`: undefined if no upstream server responded. */
+  /** Records the latency of a forwarded query. `rcode` is undefined if no upstream server responded. */
   forwarded(milliseconds: number, rcode: number | undefined): void {
     const label = rcode === undefined ? "none" : (RCODES[rcode] ?? "other");
     this.forwardDuration.observe(milliseconds / 1000, { proxy_name: "forward", rcode: label });

@@ -63,7 +63,7 @@ function queryTcp(...messages: Buffer[]): Promise<Buffer> {
       }
     });
     socket.on("error", reject);
-    // In two chunks, as a network may deliver them.
+    // Send the data in two chunks, since TCP may split a message.
     const all = Buffer.concat(messages);
     socket.write(all.subarray(0, 5));
     setTimeout(() => socket.write(all.subarray(5)), 10);

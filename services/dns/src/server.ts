@@ -20,16 +20,16 @@ import {
 import type { DnsMetrics } from "./metrics.ts";
 import type { Zone } from "./zone.ts";
 
-/** Maximum number of TCP clients. The set evicts connections of the client with the most. */
+/** Maximum number of TCP connections. When it is exceeded, the client with the most connections loses one. */
 const MAX_TCP_CLIENTS = 256;
 const TCP_IDLE_MS = 10_000;
-/** The length prefix of a message over TCP has two bytes. */
+/** Maximum message size over TCP, limited by the two-byte length prefix. */
 const MAX_TCP_BYTES = 65_535;
 
 export interface DnsServerOptions {
   readonly address: string;
   readonly port: number;
-  /** Undefined before the first lists. The response is then SERVFAIL, so that clients query the next server. */
+  /** Returns undefined until the informers have synced. Queries then get SERVFAIL, so clients try the next server. */
   readonly zone: () => Zone | undefined;
   readonly forwarder: Forwarder;
   readonly metrics: DnsMetrics;
@@ -96,7 +96,7 @@ export class DnsServer {
           return;
         }
         const hasRoom = socket.write(withLength(await this.respond(query, bytes, "tcp", source)));
-        // One response in each event loop iteration, and no further query before the client reads the response.
+        // Yield to the event loop after each response, and apply backpressure if the client is not reading.
         await (hasRoom ? nextTurn() : Promise.race([once(socket, "drain"), once(socket, "close")]));
       }
     };
@@ -127,7 +127,10 @@ export class DnsServer {
     return response;
   }
 
-  /** Returns no packet for names outside of the zone. `target` is such a name whose addresses the packet lacks. */
+  /**
+   * Answers from the cluster zone. `packet` is unset if the query must be forwarded. `target` is an external CNAME
+   * target that still needs resolving.
+   */
   private localResponse(query: Query): { readonly packet?: Packet; readonly target?: string } {
     const opcode = ((query.packet.flags ?? 0) >> 11) & 0xf;
     if (opcode !== 0) return { packet: responseWithCode(query, RCODE.NOTIMP) };
@@ -137,7 +140,7 @@ export class DnsServer {
     return result.type === "notzone" ? {} : { packet: responseOf(query, result, this.rotation++), ...target };
   }
 
-  /** Adds the addresses of a name outside of the zone to a response. */
+  /** Resolves an external CNAME target upstream and appends its addresses to the response. */
   private async withAddresses(
     query: Query,
     packet: Packet,

@@ -57,7 +57,7 @@ export interface Zone {
   readonly serial: number;
   readonly entries: ReadonlyMap<string, Entry>;
   readonly namespaces: ReadonlySet<string>;
-  /** Names by reversed address. */
+  /** PTR names by IP address. */
   readonly reverse: ReadonlyMap<string, readonly string[]>;
 }
 
@@ -125,7 +125,7 @@ function backendOf(ip: Ipv4, { hostname = "", conditions }: Endpoint, slice: End
 
 const isIPv4 = (text: string): boolean => parseIpv4(text) !== undefined;
 
-/** Looks up a name, ignoring case. The records have the name as in the question. Pure. */
+/** Looks up a name case-insensitively. The returned records preserve the question's casing. */
 export function resolve(zone: Zone, question: { readonly name: string; readonly type: string }): Resolution {
   const name = question.name.toLowerCase().replace(/\.$/, "");
   if (name.endsWith(".in-addr.arpa")) return resolveReverse(zone, question, name);

@@ -1,8 +1,8 @@
 /**
- * The agent of a node: runs the pods that are bound to the node, and carries the traffic of Services.
+ * The node agent: runs the pods bound to a node and proxies Service traffic.
  *
- * Callers must run it as root in the node's network namespace, with a container runtime that keeps running when the
- * agent stops. Tests use the classes with objects of their own.
+ * Must run as root in the node's network namespace, with a container runtime that keeps running when the agent stops.
+ * Tests construct the exported classes with fake dependencies.
  */
 export { BlobUploads } from "./images/blob-uploads.ts";
 export { ImageCollector } from "./images/image-collector.ts";

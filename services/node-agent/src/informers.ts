@@ -35,7 +35,7 @@ export interface AgentInformers {
   readonly namespaces: Informer<Namespace>;
   readonly ingresses: Informer<Ingress>;
   readonly ingressClasses: Informer<IngressClass>;
-  /** Returns the cluster's pods that have an address. They have only the fields that NetworkPolicies need. */
+  /** Returns an informer for all pods with an IP, trimmed to the fields that NetworkPolicies need. */
   readonly peers: () => Informer<Pod>;
 }
 

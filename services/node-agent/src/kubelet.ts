@@ -64,7 +64,7 @@ import { Volumes } from "./volumes/volumes.ts";
 const STARTS_PER_CPU = 2;
 const MAX_STARTS = 8;
 
-/** The objects that the kubelet reads and writes: the API, or the objects of a test. */
+/** The kubelet's API dependencies. Tests substitute fakes. */
 export interface KubeletApi {
   /** The pods that are bound to this node. */
   readonly pods: Pick<Informer<Pod>, "synced" | "get" | "list" | "onChange">;
@@ -176,7 +176,7 @@ export class Kubelet {
     });
   }
 
-  /** The health of the node, apart from its runtime. */
+  /** Node pressure and shutdown state. Excludes container runtime health. */
   get health(): Pick<NodeHealth, "pressures" | "isShuttingDown"> {
     return { pressures: this.evictions.pressures, isShuttingDown: this.shutdown.isActive };
   }
@@ -206,7 +206,7 @@ export class Kubelet {
     });
   }
 
-  /** Adopts the running pods, then follows the API. Resolves once the API has been listed. */
+  /** Adopts running pods, then watches the API. Resolves after the initial list. */
   async start(): Promise<void> {
     const { api, config, log } = this.options;
     mkdirSync(this.logRoot, { recursive: true });
@@ -233,7 +233,7 @@ export class Kubelet {
     await removeLeftovers({ volumes: this.volumes, cgroups: this.cgroups, logRoot: this.logRoot, isKnown, log });
   }
 
-  /** Keeps the pods running. */
+  /** Stops the kubelet and leaves pods running. */
   stop(): void {
     this.unwatch?.();
     this.rotation.stop();

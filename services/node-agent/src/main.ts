@@ -4,7 +4,7 @@ import { createLogger, createRegistry } from "@trireme/telemetry";
 import { Agent } from "./app.ts";
 import { agentFlags } from "./config.ts";
 
-/** After this time the process exits without a clean stop. Pods do not depend on it. */
+/** Graceful shutdown timeout, after which the process exits anyway. Running pods are unaffected. */
 const STOP_MS = 5000;
 
 const config = parseConfigOrExit("node-agent", agentFlags);

@@ -54,7 +54,7 @@ export class AgentMetrics {
     this.syncSeconds.observe(seconds);
   }
 
-  /** Observes the start time of a pod whose status changes to Running. `pod` has the previous status. */
+  /** Records startup latency when a pod transitions to Running. `pod` still holds the previous status. */
   podStatus(pod: Pod, status: PodStatus): void {
     const acceptedAt = Date.parse(status.startTime ?? "");
     if (status.phase !== "Running" || pod.status?.phase === "Running" || Number.isNaN(acceptedAt)) return;
@@ -65,7 +65,7 @@ export class AgentMetrics {
     this.stepSeconds.observe(seconds, { operation_type: type });
   }
 
-  /** `signal`: the resource that the node or the pod is short of. */
+  /** Counts an eviction, labeled with the eviction signal that triggered it. */
   podEvicted(signal: string): void {
     this.evictions.inc({ eviction_signal: signal });
   }

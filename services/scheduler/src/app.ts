@@ -28,9 +28,9 @@ import { SCHEDULER_NAME, Scheduler } from "./scheduler.ts";
 
 export interface SchedulerAppOptions {
   readonly identity: string;
-  /** Creates an API client whose writes carry the fencing token that the function returns. */
+  /** Creates an API client whose writes carry the fencing token returned by `fence`. */
   readonly connect: (fence: () => string | undefined) => ApiClient;
-  /** Leases of the election, through a client without fencing token. */
+  /** Access to the leader election Lease, through a client that sends no fencing token. */
   readonly leases: LeasePort;
   readonly bus: Bus | undefined;
   readonly clock: Clock;

@@ -3,7 +3,7 @@ import type { Counter, Histogram, Registry } from "@trireme/telemetry";
 /** The only scheduling profile. */
 const PROFILE = "default-scheduler";
 
-/** Higher attempt counts share one series. */
+/** Cap on the `attempts` label. Higher counts share one series. */
 const MAX_ATTEMPTS_LABEL = 16;
 
 /** Number of pending pods per queue. */

@@ -20,10 +20,9 @@ interface Entry {
 }
 
 /**
- * The pending pods: *active* ones are ready to be scheduled, those in *backoff* after a delay, *unschedulable* ones after a
- * cluster event or a minute. Time is an argument.
- *
- * Invariant: a pod is in one queue at a time. A pod in flight returns by `failed` or leaves by `remove`.
+ * Queue of pending pods. Active pods are ready to be scheduled, pods in backoff wait for a delay, and unschedulable
+ * pods wait for a cluster event or at most a minute. The caller supplies the current time. Each pod is in exactly one
+ * queue; an in-flight pod must be requeued with `failed` or dropped with `remove`.
  */
 export class SchedulingQueue {
   private readonly entries = new Map<string, Entry>();
@@ -33,7 +32,7 @@ export class SchedulingQueue {
     return this.entries.size;
   }
 
-  /** Number of failed attempts of a pending pod, otherwise 0. */
+  /** Returns a pod's number of scheduling attempts, including any in flight, or 0 if it is not queued. */
   attempts(key: string): number {
     return this.entries.get(key)?.attempts ?? 0;
   }
@@ -80,7 +79,7 @@ export class SchedulingQueue {
     return best.pod;
   }
 
-  /** Requeues a pod after a failed attempt. `unschedulable`: no node was feasible; otherwise the error may be temporary. */
+  /** Requeues a pod after a failed attempt. `unschedulable` means that no node fit, rather than a transient error. */
   failed(key: string, unschedulable: boolean, now: number): void {
     const entry = this.entries.get(key);
     if (entry === undefined || entry.queue !== "inFlight") return;

@@ -207,7 +207,7 @@ describe("the scheduler", () => {
     await fixture.settle();
     expect([fixture.deletions, fixture.bindings]).toEqual([["a"], []]);
     expect(fixture.events).toContain("a Preempted: Preempted by pod important on node n1");
-    // The replacement of the evicted pod must not take its place.
+    // The victim's replacement must not take the capacity freed for the preemptor.
     fixture.pod("a2", { priority: 1 });
     fixture.remove("a");
     await fixture.settle(200);

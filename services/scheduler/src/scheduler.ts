@@ -34,9 +34,9 @@ export const SCHEDULER_NAME = "default-scheduler";
 
 // Maximum number of concurrent bindings: enough to hide the latency of a commit without overloading the API.
 const MAX_BINDINGS = 16;
-// Pods scheduled in a row before the event loop runs.
+// Maximum number of pods to schedule before yielding to the event loop.
 const MAX_PODS_PER_TURN = 64;
-// How long a pod stays assumed after a binding without a response; the informer has received the result by then.
+// How long a pod stays assumed when its binding's outcome is unknown. Long enough for the informer to catch up.
 const UNKNOWN_RESULT_MS = 5_000;
 
 export interface SchedulerOptions {
@@ -91,13 +91,13 @@ export class Scheduler {
     this.stops.push(pods.onChange((change) => this.onPod(change)));
   }
 
-  /** Starts scheduling. The caches must hold all writes of earlier leaders. */
+  /** Starts scheduling. The caches must already reflect all writes by previous leaders. */
   startLeading(): void {
     this.leading = true;
     this.scheduleSoon();
   }
 
-  /** Stops scheduling immediately. Drops assumptions: the next term starts from the state of the API. */
+  /** Stops scheduling immediately and drops assumed pods, so that the next term starts from the API state. */
   stopLeading(): void {
     this.leading = false;
     this.cancelTimer?.();
@@ -150,7 +150,7 @@ export class Scheduler {
     this.scheduleSoon();
   }
 
-  /** Schedules pods in the next event loop iteration, after events that arrive together. */
+  /** Defers scheduling to the next event loop iteration, to batch events that arrive together. */
   private scheduleSoon(): void {
     if (!this.leading || this.cancelTurn !== undefined) return;
     this.cancelTurn = this.options.clock.after(0, () => {
@@ -194,7 +194,7 @@ export class Scheduler {
     if (result.kind === "unschedulable") {
       metrics.attempt("unschedulable", (clock.monotonic() - started) / 1000);
       const preemption = preempt(snapshot, pod, result, this.options.budgets.list(), prng);
-      // The assumption reserves the room for this pod until its next attempt.
+      // Assume the pod on the nominated node, to reserve the freed capacity until its next attempt.
       if (preemption !== undefined) this.state.assume(pod, preemption.node);
       this.queue.failed(key, true, clock.monotonic());
       void this.report(pod, result, preemption?.node);
@@ -234,9 +234,9 @@ export class Scheduler {
   }
 
   /**
-   * Annotates the pod's claims with the chosen node and requeues the pod, which stays assumed. Once the volume controller has
-   * bound the claims, the pod is scheduled again, and their volumes select the same node. The only state is in the claims, so
-   * another scheduler can continue.
+   * Sets the selected-node annotation on the pod's claims and requeues the pod, which stays assumed. Once the claims
+   * are bound, the pod is scheduled again and volume node affinity selects the same node. All state lives in the
+   * claims, so another scheduler can take over.
    */
   private async selectNode(pod: Pod, { node, claims }: Placement): Promise<void> {
     const { client, clock } = this.options;
@@ -266,7 +266,7 @@ export class Scheduler {
       return;
     }
     if (error.code === "Unknown") {
-      // The pod may be bound. Keep the assumption until the informer has received the result, then retry if it is unbound.
+      // The binding may have succeeded. Keep the pod assumed until the informer catches up, then retry if unbound.
       clock.after(UNKNOWN_RESULT_MS, () => {
         if (!this.state.isAssumed(key)) return;
         this.state.forget(key);
@@ -277,13 +277,13 @@ export class Scheduler {
     }
     this.state.forget(key);
     this.queue.failed(key, false, clock.monotonic());
-    // The pod was bound or deleted meanwhile; the informer will receive it.
+    // The pod was bound or deleted concurrently. The informer will deliver that change.
     if (error.code === "Conflict" || error.code === "NotFound") return;
     log.warn("failed to bind pod", { pod: key, node, err: error });
     events.warning(podObject(pod), "FailedScheduling", `binding rejected: ${error.message}`);
   }
 
-  /** Deletes a pod to make room for one of higher priority. */
+  /** Preempts `victim` to make room for a higher-priority pod. */
   private async evict(victim: Pod, { metadata }: Pod, { node }: Preemption): Promise<void> {
     const { client, clock, events, log, onFenced } = this.options;
     const { name, namespace, uid } = victim.metadata;
@@ -308,8 +308,8 @@ export class Scheduler {
   }
 
   /**
-   * Reports an unschedulable pod in its PodScheduled condition and an event. `nominatedNodeName` is the node on which other pods are evicted
-   * for it.
+   * Reports an unschedulable pod through its PodScheduled condition and an event. `nominatedNodeName` is the node on
+   * which victims are being preempted.
    */
   private async report(pod: Pod, { message }: Unschedulable, nominatedNodeName?: string): Promise<void> {
     const { client, clock, events, log, onFenced } = this.options;

@@ -128,7 +128,7 @@ describe("a cluster that grows and shrinks", () => {
     expect(await details(remove(fourth))).toBe("ok");
     expect(await details(remove(fourth))).toBe("5 etcdserver: member not found");
     expect((await list()).map(({ ID }) => ID).sort()).toEqual([one, two, id].sort());
-    // The third member's first snapshot was older than the second member, which must not be reported as removed.
+    // The third member's first snapshot predates the second member, which must not be reported as removed.
     expect(harness.removed).toEqual([]);
   });
 
@@ -250,7 +250,7 @@ describe("a cluster that grows and shrinks", () => {
       "9 etcdserver: re-configuration failed due to not enough started members",
     );
     const name = configs[leading]!.name;
-    // When it restarts, its peers report the removal again.
+    // When the member restarts, its peers report the removal again.
     await harness.stop(name);
     await harness.start(configs[leading]!);
     await expect.poll(() => harness.removed.length).toBe(3);

@@ -18,7 +18,7 @@ export function call<A>(run: (done: (error: ServiceError | null, response: A) =>
   });
 }
 
-/** etcd's clients for one member. */
+/** etcd API clients connected to one member. */
 export interface Clients {
   readonly kv: KVClient;
   readonly lease: LeaseClient;
@@ -27,14 +27,14 @@ export interface Clients {
   readonly watch: WatchClient;
 }
 
-/** Members with a common CA and directory. */
+/** Runs test members that share a CA and a parent directory. */
 export class StoreHarness {
   readonly dir: string;
   readonly ca: Ca;
   readonly apps = new Map<string, StoreApp>();
-  /** Members whose removal was reported to them. */
+  /** Names of the members whose `onRemoved` callback has fired. */
   readonly removed: string[] = [];
-  /** The member counts on the other members when a member was removed. */
+  /** For each removed member, the cluster size that each other member saw at the time of removal. */
   readonly memberCountsAtRemoval = new Map<string, readonly number[]>();
   private readonly clock: Clock;
   private readonly operator: KeyPair;

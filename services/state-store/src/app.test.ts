@@ -26,7 +26,7 @@ import type { StoreConfig } from "./config.ts";
 import { SnapshotParser } from "./snapshot/snapshot-file.ts";
 
 /*
- * Goal: a single member implements its API over real sockets, TLS and files, also after a restart. Method: etcd's
+ * Goal: a single member implements its API over real sockets, TLS and files, including after a restart. Method: etcd's
  * semantics are expected. Tests with three members are in app-cluster.test.ts and test/integration.
  */
 
@@ -185,7 +185,7 @@ describe("a single member", () => {
     await expect(grant(7n, 60n)).rejects.toMatchObject({ code: 9, details: "etcdserver: lease already exists" });
     await expect(grant(0n, 9_000_000_001n)).rejects.toMatchObject({ code: 11 });
     await expect(attach("/l/a", 8n)).rejects.toMatchObject({ code: 5, details: /requested lease not found/ });
-    // TTLs below 1.5 election timeouts are raised.
+    // TTLs below 1.5 election timeouts are raised to that minimum.
     const raised = await grant(0n, 0n);
     expect(raised.ID).toBeGreaterThan(0n);
     expect(raised.TTL).toBe(1n);

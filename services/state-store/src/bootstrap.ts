@@ -39,8 +39,9 @@ export interface BootstrapOptions {
 }
 
 /**
- * Recovers a member from its disk. Without a log this is the first start, and the flags define whether the member creates a cluster
- * or joins one. On later starts the log is authoritative, and outdated --initial-cluster flags are ignored.
+ * Recovers a member from its disk. Without a log this is the first start, and the flags define whether the member
+ * creates a cluster or joins one. On later starts the log is authoritative, and outdated --initial-cluster flags are
+ * ignored.
  */
 export async function bootstrap(options: BootstrapOptions): Promise<Bootstrapped> {
   const { config, log, clock, onSync, onFatal } = options;
@@ -57,7 +58,7 @@ export async function bootstrap(options: BootstrapOptions): Promise<Bootstrapped
   const loaded = await loadNewest(snapshotDir, contents.snapshots, log);
   const recovered: Recovered = loaded ?? stateWithoutSnapshot(config, identity, contents);
   const { store } = recovered;
-  // Snapshots of the first format have no members. Such a cluster still had its founding members.
+  // The original snapshot format omits membership. Clusters that wrote it still had their initial members.
   if (loaded !== undefined && store.members.size === 0) store.setMissingMembers(deriveInitialCluster(config).members);
   const initial = initialState(recovered, contents, config.trailingEntries);
   const isNew = loaded === undefined && recovered.founding !== undefined && contents.hardState === undefined;

@@ -46,7 +46,7 @@ export const storeFlags = {
 
 export type StoreConfig = ConfigOf<typeof storeFlags>;
 
-/** Flags of the program: those of a member and those of a restore. */
+/** All command line flags: the member flags plus the restore flags. */
 export const programFlags = {
   ...storeFlags,
   restoreFrom: flag.string({

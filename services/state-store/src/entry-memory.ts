@@ -1,7 +1,7 @@
 import { BlockAllocator } from "@trireme/base";
 
 /**
- * Memory for the data of log entries, which are kept until some time after the next snapshot. Entries of messages and files must
- * be copied to it: they are views into much larger buffers.
+ * Allocator for log entry payloads, which are retained past the next snapshot. Payloads decoded from messages or files
+ * must be copied here, since they would otherwise pin much larger buffers.
  */
 export const entryMemory = new BlockAllocator();

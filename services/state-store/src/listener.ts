@@ -2,7 +2,7 @@ import { type Server, ServerCredentials } from "@grpc/grpc-js";
 import { type TlsFiles, TlsListener } from "@trireme/pki";
 import type { Logger } from "@trireme/telemetry";
 
-/** Time for calls to complete when the member stops. */
+/** Grace period for in-flight calls on shutdown. */
 const DRAIN_MS = 500;
 
 /** A gRPC server behind mutual TLS: clients need a certificate of the store's CA. */

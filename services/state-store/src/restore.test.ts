@@ -1,6 +1,6 @@
 /**
- * Goal: a backup becomes a new cluster with everything that was acknowledged before it, and without the members,
- * revisions and fences of the lost cluster. Method: real members with sockets and files, and damaged backups.
+ * Goal: restoring a backup creates a new cluster with every write acknowledged before the backup, and without the
+ * members, revisions and fences of the lost cluster. Method: real members with sockets and files, and damaged backups.
  */
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import path from "node:path";

@@ -4,7 +4,7 @@ export interface RestartState {
   readonly failures: number;
 }
 
-/** Short enough for a single crash to go unnoticed, long enough for a child that cannot start to cost little. */
+/** Restart backoff bounds: recover quickly from a single crash, but keep a crash loop cheap. */
 const FIRST_BACKOFF_MS = 100;
 const MAX_BACKOFF_MS = 5_000;
 /** The backoff resets after this uptime. */
@@ -13,8 +13,8 @@ const STABLE_MS = 10_000;
 export const INITIAL_RESTART_STATE: RestartState = { failures: 0 };
 
 /**
- * Whether a child must not be restarted, by its exit code. The code of an adopted child is unknown: it is restarted
- * once and exits with the same code.
+ * Whether the exit code means that the child must not be restarted. The exit code of an adopted child is unknown, so it
+ * is restarted once and then exits with the same code.
  */
 export function isFinal(code: number | null | undefined, finalCode: number | undefined): boolean {
   return finalCode !== undefined && code === finalCode;

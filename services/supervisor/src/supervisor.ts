@@ -23,9 +23,9 @@ import { INITIAL_RESTART_STATE, type RestartState, decideRestart, isFinal } from
 
 /** Adopted children are not children of this process, so their exit has to be polled. */
 const ADOPTED_POLL_MS = 100;
-/** Interval between checks of held children, reloads and log sizes. */
+/** Interval for starting children that were on hold, checking for reloads and rotating logs. */
 const HOUSEKEEPING_MS = 1_000;
-/** A log is copied to `.1` and truncated at this size: a few days of a busy process. */
+/** Size at which a log is rotated (copied to `.1` and truncated). A busy process reaches it in a few days. */
 const MAX_LOG_BYTES = 32 * 1024 * 1024;
 
 /** Writes one JSON line. The supervisor has no logging library, to stay small. */
@@ -104,7 +104,7 @@ export class Supervisor {
   private start(child: Child): void {
     delete child.timer;
     const { spec } = child;
-    // Checked again by housekeeping.
+    // Do not start yet. Housekeeping checks these files again.
     if ([spec.holdFile, spec.final?.file].some((file) => file !== undefined && existsSync(file))) return;
     if (spec.needsFile !== undefined && !existsSync(spec.needsFile)) return;
     const [program, ...argv] = spec.command;
@@ -189,7 +189,7 @@ export class Supervisor {
     }
   }
 
-  /** Sends SIGHUP if the file has changed. An adopted child gets one in any case. */
+  /** Sends SIGHUP if the `reloads` file has changed. An adopted child is always signalled once. */
   private reload(child: Child): void {
     const { running, spec } = child;
     if (spec.reloads === undefined || running === undefined || !isAlive(running)) return;
@@ -204,7 +204,7 @@ export class Supervisor {
     try {
       if (statSync(path).size < MAX_LOG_BYTES) return;
       copyFileSync(path, `${path}.1`);
-      // Children append, so their next line is written at the new end.
+      // The log is open in append mode, so the child's next write goes to the new end of the file.
       truncateSync(path, 0);
     } catch (thrown) {
       this.log("failed to truncate log", { path, err: String(thrown) });
@@ -212,7 +212,7 @@ export class Supervisor {
   }
 }
 
-/** Time of the last change of a file, ms; -1 if it does not exist. */
+/** Returns the ctime of a file in milliseconds, or -1 if it does not exist. */
 function changedAt(path: string): number {
   return statSync(path, { throwIfNoEntry: false })?.ctimeMs ?? -1;
 }

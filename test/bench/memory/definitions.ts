@@ -5,7 +5,7 @@ import { type ClusterStatus, adminCredentials, kubectl, status, triOk } from "..
 import { type Memory, medians, memoryOf, sumOf } from "./readings.ts";
 
 const DEFINITIONS = Number(process.env["TRIREME_BENCH_DEFINITIONS"] ?? 500);
-/** Fields of each schema, which makes a definition 22 kB long. */
+/** Number of fields per schema, which yields a 22 kB CRD. */
 const FIELDS = 90;
 const CONCURRENCY = 4;
 /** Idle processes collect garbage every 30 s and return its memory within another 30 s. */
@@ -13,12 +13,12 @@ const SETTLE_MS = 90_000;
 const STARTS = 2;
 const POLL_MS = 50;
 const MB = 1024 * 1024;
-/** The goals: growth of control and store together, and of the time until a restarted server is ready. */
+/** Maximum allowed increase in the combined memory of the control and store processes, and in startup time. */
 const GOALS = { pss: 60 * MB, startMs: 1_000 };
 
 type Figures = Map<string, Memory>;
 
-/** The average memory of control and store over all servers. */
+/** Returns the memory usage of the control and store processes, averaged over all servers. */
 function reading({ servers }: ClusterStatus): Figures {
   const average = (name: "control" | "store"): Memory => {
     const { rss, pss } = sumOf(servers.map(({ pids }) => memoryOf(pids[name])));

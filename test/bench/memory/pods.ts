@@ -12,7 +12,7 @@ const SETTLE_MS = 15_000;
 const PODS_TIMEOUT_MS = 240_000;
 const POLL_MS = 2_000;
 const MB = 1024 * 1024;
-/** Targets of the design for resident memory. */
+/** Design targets for resident memory. */
 const GOALS: Readonly<Record<string, number>> = { server: 300 * MB, agent: 120 * MB };
 
 /** Reads the memory of all processes of the server and of the first node, and the server's total. */

@@ -26,7 +26,7 @@ export function sumOf(parts: readonly Memory[]): Memory {
   };
 }
 
-/** Returns the median of several readings, by figure. */
+/** Takes several readings and returns the median of each measurement. */
 export async function medians(read: (cluster: ClusterStatus) => Map<string, Memory>): Promise<Map<string, Memory>> {
   const readings: Map<string, Memory>[] = [];
   for (let i = 0; i < READINGS; i++) {

@@ -1,4 +1,4 @@
-// Memory of a whole local cluster before and after minutes of ordinary writes, and after a quiet time.
+// Memory of a whole local cluster before and after minutes of ordinary writes, and after an idle period.
 import { CONFIGMAPS, type ConfigMap } from "@trireme/api";
 import { sleep } from "@trireme/base";
 import { type ClusterStatus, HELLO, kubeconfig, triOk } from "../../e2e/cluster.ts";
@@ -7,20 +7,20 @@ import { type Memory, medians, memoryOf, sumOf } from "./readings.ts";
 
 const MINUTES = Number(process.env["TRIREME_BENCH_MINUTES"] ?? 10);
 const QUIET_MINUTES = Number(process.env["TRIREME_BENCH_QUIET_MINUTES"] ?? 5);
-/** Lets a new cluster finish its start. */
+/** Time for a new cluster to finish starting up. */
 const SETTLE_MS = 30_000;
 const MINUTE_MS = 60_000;
 
-/** ConfigMaps that are replaced once per second, and the size of their data. */
+/** Number of ConfigMaps that are updated every second, and the size of each. */
 const OBJECTS = 25;
 const OBJECT_BYTES = 2_000;
 
-/** The goal: memory after the quiet time, as a multiple of memory before the writes. */
+/** Maximum allowed ratio of memory usage after the idle period to memory usage before the writes. */
 const GOAL = 1.5;
 
 const ALL = "all processes";
 
-/** Sums the memory of the processes with the same program. */
+/** Returns the total memory usage of each component across all hosts. */
 function reading({ servers, nodes, balancer }: ClusterStatus): Map<string, Memory> {
   const parts: (readonly [name: string, pid: number])[] = [["balancer", balancer.pid]];
   for (const { pids } of [...servers, ...nodes]) parts.push(...Object.entries(pids));

@@ -1,5 +1,5 @@
-// The ingress proxy of a node, in its network namespace: `node ingress.ts DIR NODE SERVER PORT`. All requests lead to
-// the server. Writes `ready` once haproxy runs.
+// The ingress proxy of a node, in its network namespace: `node ingress.ts DIR NODE SERVER PORT`. All requests are
+// routed to the server. Writes `ready` once haproxy runs.
 import { spawn } from "node:child_process";
 import { existsSync } from "node:fs";
 import { join } from "node:path";

@@ -8,7 +8,7 @@ import { type ClosedLoopJob, type Job, type Sample, type WatchersJob, quantile }
 const WARM_UP_MS = 1_000;
 const WATCH_CONNECTIONS = 10;
 const WATCHED = Buffer.from("/registry/bench-watched");
-/** Maximum delay of events after the last put. */
+/** Time to wait for outstanding events after the last put. */
 const DELIVERY_MS = 10_000;
 
 async function closedLoop({ target, library, operation, clients, seconds }: ClosedLoopJob): Promise<Sample> {

@@ -37,7 +37,7 @@ export interface Sample {
   readonly perSecond: number;
   readonly p50: number;
   readonly p99: number;
-  /** All requests or events, including those before the measurement. */
+  /** Total number of requests or events, including the warm-up. */
   readonly all: number;
   /** CPUs used by the client process. At 1 the client is the bottleneck. */
   readonly clientCpu: number;

@@ -5,7 +5,7 @@ import { KVClient, PutRequest, RangeRequest } from "@trireme/proto/etcdserverpb/
 import { type ClientLibrary, type Operation, type Target, VALUE, keyOf } from "./jobs.ts";
 
 const MAX_CONNECTIONS = 4;
-/** A name in the servers' certificates, since SNI does not support addresses. */
+/** A name in the servers' certificates, since SNI does not support IP addresses. */
 const SERVER_NAME = "localhost";
 export const CHANNEL_OPTIONS = { "grpc.use_local_subchannel_pool": 1, "grpc.ssl_target_name_override": SERVER_NAME };
 /** The number of keys that requests use. */

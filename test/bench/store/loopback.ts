@@ -17,14 +17,14 @@ const ROOT = fileURLToPath(new URL("../../..", import.meta.url));
 const HOST = "127.0.0.1";
 const NAMES = ["server1", "server2", "server3"] as const;
 
-/** The bundle that clusters run. Running the sources takes another 45 MB. */
+/** The production bundle. Running from source uses 45 MB more memory. */
 const BUNDLE = join(ROOT, ".build", "state-store.mjs");
 
 /** Generous, since the machine may be busy. */
 const START_TIMEOUT_MS = 60_000;
 const STATUS_TIMEOUT_MS = 1000;
 
-/** Reconnect at once to a restarted member. */
+/** Short backoff, to reconnect quickly to a restarted member. */
 const CHANNEL_OPTIONS = {
   "grpc.max_reconnect_backoff_ms": 200,
   "grpc.initial_reconnect_backoff_ms": 50,

@@ -1,4 +1,4 @@
-// Memory with many keys, and the time until a restarted member has recovered them.
+// Measures memory usage and restart recovery time with a large key space.
 import { Metadata } from "@grpc/grpc-js";
 import { sleep } from "@trireme/base";
 import { KVClient, TxnRequest } from "@trireme/proto/etcdserverpb/rpc";
@@ -41,7 +41,7 @@ export function resident(stores: LoopbackStores): number {
   return Math.max(...stores.members.map((member) => residentBytes(stores.pid(member)).now));
 }
 
-/** Kills a follower and returns the seconds from its restart until it has all earlier writes. */
+/** Kills a follower and returns the seconds from its restart until it has caught up. */
 export async function recovery(stores: LoopbackStores): Promise<number> {
   const { member: leader } = await stores.leader();
   const follower = stores.members.find((member) => member !== leader)!;

@@ -6,7 +6,7 @@ import { Member } from "./member.ts";
 import type { Network } from "./network.ts";
 import { until } from "./waiting.ts";
 
-/** Small sizes make segments and snapshots change often. */
+/** Small limits force frequent snapshots and WAL segment rotation. */
 const FLAGS = ["--snapshot-bytes=1048576", "--trailing-entries=500", "--wal-segment-bytes=4194304"];
 
 /** A cluster whose members can be added, removed and replaced. */

@@ -2,7 +2,7 @@ import { type ChannelCredentials, Metadata, type ServiceError, credentials } fro
 import * as rpc from "@trireme/proto/etcdserverpb/rpc";
 import { putRequest, rangeRequest } from "../../guarantees/requests.ts";
 
-/** Reconnect at once to a restarted member. */
+/** Short backoff, to reconnect quickly to a restarted member. */
 const CHANNEL_OPTIONS = {
   "grpc.max_reconnect_backoff_ms": 200,
   "grpc.initial_reconnect_backoff_ms": 50,

@@ -16,7 +16,7 @@ import type { Member } from "./member.ts";
 
 const SECTOR_BYTES = 512;
 
-/** Larger than a member's files, and quickly filled. */
+/** Large enough for a member's files, but small enough to fill quickly. */
 const SMALL_DISK_BYTES = 48 * 1024 * 1024;
 
 /** Returns the WAL segments of a member, oldest first. */
@@ -73,7 +73,7 @@ export function moveToSmallDisk(member: Member): void {
   renameSync(member.dataDir, old);
   mkdirSync(member.dataDir);
   execFileSync("mount", ["-o", "loop", image, member.dataDir]);
-  // Keep holes: preallocated blocks would let the log continue on a full disk.
+  // Keep files sparse: preallocated blocks would let the log continue on a full disk.
   execFileSync("cp", ["-a", "--sparse=always", `${old}/.`, member.dataDir]);
   rmSync(old, { recursive: true });
 }

@@ -51,7 +51,7 @@ export class History {
   private readonly byKey = new Map<string, Change[]>();
   private readonly byRevision = new Map<number, Change[]>();
 
-  /** Adds changes in order. Known ones are ignored. */
+  /** Appends changes in order, skipping revisions that are already recorded. */
   add(changes: readonly Change[]): void {
     const known = this.changes.at(-1)?.revision ?? 0;
     for (const change of changes.filter(({ revision }) => revision > known)) {
@@ -112,7 +112,7 @@ export function checkHistory(ops: readonly Op[], history: History): HistoryResul
   return { violations, lost, acknowledged, rejected, unknown, operations, undecided };
 }
 
-/** A response is at least as new as every response before its request. */
+/** Checks real-time order: no response has a lower revision than one returned before its request was sent. */
 function checkRealTime(ops: readonly Op[]): string[] {
   const answered = ops.flatMap(({ kind, key, called, outcome }) =>
     outcome.kind === "ok" ? [{ ...outcome, kind, key, called }] : [],
@@ -154,7 +154,7 @@ function toRegisterOp({ kind, value, expected, called, outcome }: Op): RegisterO
     return outcome.kind === "ok" ? [{ kind, found: outcome.found, called, returned: outcome.returned }] : [];
   }
   const returned = outcome.kind === "ok" ? outcome.returned : Infinity;
-  // A request without effect is a read.
+  // Treat a request that changed nothing as a read.
   if (outcome.kind === "ok" && !outcome.changed) return [{ kind: "read", found: outcome.found, called, returned }];
   if (kind !== "compareAndSet") return [{ kind: "write", value, called, returned }];
   const succeeded = outcome.kind === "ok" ? { succeeded: true as const } : {};

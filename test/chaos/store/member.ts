@@ -14,7 +14,7 @@ export const BUNDLES = fileURLToPath(new URL("../../../.build", import.meta.url)
 export interface LogLine {
   readonly level: string;
   readonly msg: string;
-  /** Milliseconds since 1970, by this machine's clock. */
+  /** Timestamp in milliseconds since the epoch, according to the member's clock. */
   readonly at: number;
   readonly text: string;
   readonly [key: string]: unknown;
@@ -38,11 +38,11 @@ export interface Start {
   readonly bundles?: string;
   readonly env?: Readonly<Record<string, string>>;
   readonly flags?: readonly string[];
-  /** Another cluster token. */
+  /** Overrides the cluster token. */
   readonly token?: string;
 }
 
-/** A member: a real process with the command line of the server's supervisor. */
+/** A store member that runs as a real process, with the command line that the supervisor would use. */
 export class Member {
   readonly host: Host;
   /** The folder for the machine's files. */
@@ -139,7 +139,7 @@ export class Member {
     return this.ended();
   }
 
-  /** Stops the process as its supervisor does. */
+  /** Stops the process gracefully with SIGTERM. */
   async stop(): Promise<End> {
     if (this.isUp) process.kill(this.pid, "SIGTERM");
     return this.ended();
@@ -190,7 +190,7 @@ export class Member {
     return this.lines;
   }
 
-  /** Returns the first message after the first `from` lines that starts with `message`. */
+  /** Returns the first log line that starts with `message`, skipping the first `from` lines. */
   logged(message: string, from = 0): LogLine | undefined {
     return this.log()
       .slice(from)

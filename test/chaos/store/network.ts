@@ -66,7 +66,7 @@ export class Network {
     );
   }
 
-  /** Drops everything that `host` receives from the others. */
+  /** Drops all packets from `others` to `host`. */
   cutIncoming(host: Host, others: readonly Host[]): void {
     this.drop(
       host,
@@ -74,7 +74,7 @@ export class Network {
     );
   }
 
-  /** Drops a share of what `host` receives from the others. */
+  /** Drops the given percentage of packets from `others` to `host`. */
   lose(host: Host, others: readonly Host[], percent: number): void {
     this.drop(
       host,

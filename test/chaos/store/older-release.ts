@@ -5,7 +5,7 @@ import { BUNDLES } from "./member.ts";
 
 const ROOT = resolve(BUNDLES, "..");
 
-/** The age of the release in commits. */
+/** Number of commits by which the older release is behind HEAD. */
 const BACK = 60;
 
 /** Bundles of an earlier commit. */

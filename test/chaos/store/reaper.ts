@@ -6,7 +6,9 @@ import { fileURLToPath } from "node:url";
 
 const SCRIPT = fileURLToPath(new URL("reaper.sh", import.meta.url));
 
-/** Removes what a run created. A separate process waits until this one exits, so this also works after `kill -9`. */
+/**
+ * Cleans up the resources of a run. A separate process waits until this one exits, so this also works after `kill -9`.
+ */
 export class Reaper {
   /** Name prefix of all namespaces and links of the run. */
   readonly prefix = `tf${process.pid}`;
@@ -19,7 +21,7 @@ export class Reaper {
     this.child = spawn("bash", [SCRIPT, this.prefix, this.dir], { stdio: [...stdio], detached: true });
   }
 
-  /** Removes everything. Returns what could not be removed. */
+  /** Runs the cleanup. Returns the resources that could not be removed. */
   async finish(): Promise<string[]> {
     const gone = new Promise((resolve) => this.child.once("exit", resolve));
     this.child.stdin?.end();

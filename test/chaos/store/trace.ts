@@ -4,16 +4,16 @@ import { must } from "../../guarantees/violation.ts";
 import type { Member } from "./member.ts";
 import { until } from "./waiting.ts";
 
-/** A thread in tracing stop for this long is suspended by an injected delay. */
+/** A thread in tracing stop for this long is assumed to be suspended by an injected delay. */
 const SUSPENDED_MS = 150;
 
 /** Longer than any scenario. */
 const FOREVER = "600s";
 
-/** When a system call is suspended: before the kernel runs it, or after, but before it returns. */
+/** Whether a system call is suspended on entry or on exit. */
 export type Moment = "before" | "after";
 
-/** Changes the system calls of a member with strace. */
+/** Injects faults into a member's system calls with strace. */
 export class Trace {
   private readonly member: Member;
   private readonly strace: ChildProcess;
@@ -25,7 +25,7 @@ export class Trace {
     strace.stderr?.on("data", (data: Buffer) => (this.output += data.toString()));
   }
 
-  /** Changes all calls of one kind; `what` in strace's syntax. */
+  /** Injects a fault into the system call `call`. `what` uses the syntax of strace's `-e inject`. */
   static async inject(member: Member, call: string, what: string): Promise<Trace> {
     const args = ["-f", "-e", `trace=${call}`, "-e", `inject=${call}:${what}`, "-p", String(member.pid)];
     const strace = spawn("strace", args, { stdio: ["ignore", "ignore", "pipe"] });
@@ -34,7 +34,7 @@ export class Trace {
     return trace;
   }
 
-  /** Suspends the next call of one kind. */
+  /** Suspends the next invocation of the system call `call`. */
   static suspend(member: Member, call: string, moment: Moment): Promise<Trace> {
     const delay = moment === "before" ? "delay_enter" : "delay_exit";
     return Trace.inject(member, call, `${delay}=${FOREVER}:when=1`);

@@ -7,16 +7,16 @@ import { until } from "./waiting.ts";
 import { Watcher, readChanges } from "./watchers.ts";
 import { Workload } from "./workload.ts";
 
-/** Acknowledged writes before a fault. */
+/** Number of acknowledged writes to wait for before injecting a fault. */
 const WARM_WRITES = 40;
 
-/** Longer than the store's own request timeout, to receive its error. */
+/** Longer than the store's request timeout, so that the client receives the store's error. */
 const WRITE_TIMEOUT_MS = 8000;
 
-/** All processes use the same clock; allows for rounding. */
+/** Maximum clock rate when no clock is skewed. The 1% margin allows for rounding. */
 const SAME_CLOCKS = 1.01;
 
-/** Log messages that are violations. */
+/** Matches log messages that indicate a violation. */
 const NEVER = /assert|unhandled|uncaught|TypeError|members have different data|members differ|corrupt/i;
 
 /** The result of a scenario. */
@@ -104,7 +104,7 @@ export class Trial {
     return member.log().slice(this.logStart.get(member) ?? 0);
   }
 
-  /** Waits for a log message; `after` in milliseconds since 1970. */
+  /** Waits for a log message with a timestamp of at least `after` (milliseconds since the epoch). */
   logged(member: Member, message: string, options: { after?: number; timeoutMs?: number } = {}): Promise<LogLine> {
     const { after = 0, timeoutMs } = options;
     return until(

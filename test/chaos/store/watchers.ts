@@ -32,14 +32,15 @@ export function changesOf({ events }: rpc.WatchResponse): Change[] {
   }));
 }
 
-/** What a watcher received, in order. */
+/** A watch response, as recorded by a watcher. */
 type Received =
   | { readonly changes: readonly Change[]; readonly at: number }
   | { readonly progress: number }
   | { readonly compactRevision: number };
 
 /**
- * A watcher that resumes at its last revision, at a random one of its members. Checked when the history is complete.
+ * A watcher that repeatedly resumes from its last revision on a random member. Its events are checked once the history
+ * is complete.
  */
 export class Watcher {
   readonly received: Received[] = [];
@@ -52,7 +53,7 @@ export class Watcher {
   private end: () => void = () => undefined;
   private readonly running: Promise<void>;
   resumed = 0;
-  /** Cancellations because of a compacted revision. */
+  /** Number of watches cancelled because their revision was compacted. */
   compacted = 0;
 
   constructor(options: { name: string; prefix: string; from: number; members: () => readonly Member[] }) {

@@ -105,7 +105,7 @@ export class Workload {
     });
   }
 
-  /** `padding`: bytes appended to the value. */
+  /** Writes a unique value, extended by `padding` bytes. */
   put(member: Member, key: string, options: { padding?: number; timeoutMs?: number } = {}): Promise<Outcome> {
     const value = this.freshValue() + "-".repeat(options.padding ?? 0);
     return this.record({ kind: "put", key, value }, async () => {

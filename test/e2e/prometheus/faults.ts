@@ -4,7 +4,7 @@ import { statfsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { must, run } from "../process.ts";
 
-/** Small, so that it is full quickly. */
+/** Size of the tmpfs, small enough to fill quickly. */
 const TINY = "256k";
 
 /** Mounts a small, full file system over a directory. Returns a function that unmounts it. */
@@ -17,7 +17,7 @@ export async function fillVolume(path: string): Promise<() => Promise<void>> {
   };
 }
 
-/** Delays all syncs of a process by `seconds` with strace. Returns a function that ends this. */
+/** Delays all syncs of a process by `seconds` with strace. Returns a function that removes the delay. */
 export async function slowSyncs(pid: number, seconds: number): Promise<() => Promise<void>> {
   const inject = `inject=fsync,fdatasync:delay_enter=${Math.round(seconds * 1e6)}`;
   const strace: ChildProcess = spawn(

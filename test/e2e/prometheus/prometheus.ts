@@ -9,7 +9,7 @@ import { expectThat, must, eventually } from "../process.ts";
 
 const RULES = join(ROOT, "deploy/prometheus/rules");
 
-/** Alerts wait a sixtieth of their real durations, and rates use a fortieth of their real ranges. */
+/** Scale factors that shorten the `for` durations and range selectors of the alerting rules. */
 const WAITS = 1 / 60;
 const RANGES = 1 / 40;
 
@@ -22,7 +22,7 @@ export interface Sample {
   readonly value: readonly [number, string];
 }
 
-/** Returns the rules with all `for` durations and `[range]`s scaled. Thresholds stay. */
+/** Returns the rules with all `for` durations and `[range]`s scaled. Thresholds are unchanged. */
 export function scaleDurations(rules: string): string {
   const seconds = (text: string): number => Number(text.slice(0, -1)) * { s: 1, m: 60, h: 3600 }[text.at(-1)!]!;
   const scaled = (text: string, by: number): string => `${Math.max(1, Math.ceil(seconds(text) * by))}s`;
@@ -43,8 +43,8 @@ export class Prometheus {
   private child: ChildProcess | undefined;
 
   /**
-   * Writes the configuration, checks it with promtool, and starts in the network of a node, from which pods can be
-   * reached.
+   * Writes the configuration, checks it with promtool, and starts Prometheus in a node's network namespace, where pods
+   * are reachable.
    */
   async start({ netns, address }: { netns: string; address: string }): Promise<void> {
     this.url = `http://${address}:${PORT}`;

@@ -120,11 +120,11 @@ export class CallStream extends EventEmitter {
   }
 
   pause(): void {
-    // The simulation's clients stay below the store's flow control limits.
+    // No-op: simulated clients stay below the store's flow control limits.
   }
 
   resume(): void {
-    // See pause.
+    // No-op, like pause().
   }
 
   isPaused(): boolean {
@@ -140,7 +140,7 @@ export class CallStream extends EventEmitter {
     }
   }
 
-  /** Receives the end of the other side's messages. */
+  /** Handles a half-close by the other side. */
   receiveEnd(): void {
     if (this.closed) return;
     this.ended = true;
@@ -262,11 +262,11 @@ export class Call implements Connection {
     });
   }
 
-  /** Ends the call with an error of the server. */
+  /** Ends the call with a server error. */
   sendError(error: StatusObject): void {
     const { network } = world;
     if (!network.reaches(this.to, this.from)) {
-      // As in sendRequest. Otherwise the client would use a stream forever that the server has closed.
+      // Break the stream, as in sendRequest. Otherwise the client would never detect that the server closed it.
       if (this.isStream) world.schedule(1000, () => this.broken());
       return;
     }

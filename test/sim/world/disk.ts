@@ -33,7 +33,7 @@ export class Inode {
   }
 
   truncate(size: number): void {
-    // The disk must have zeros behind the new end before the file grows again.
+    // Mark the truncated range dirty, so that it reads as zeros from disk if the file grows again.
     this.touch(size, this.size);
     if (size > this.data.length) this.grow(size);
     else this.data.fill(0, size);
@@ -76,7 +76,7 @@ export class Inode {
     this.data.copy(this.durable, start, start, Math.min(start + SECTOR_BYTES, this.data.length));
   }
 
-  /** Loses power. Each unsynced sector is on the disk with probability `keep`. */
+  /** Simulates a power loss. Each unsynced sector survives with probability `keep`. */
   crash(prng: Prng, keep: number): void {
     this.reserve();
     let kept = 0;
@@ -97,7 +97,7 @@ interface NameChange {
   readonly dir: string;
   readonly name: string;
   readonly inode: Inode | undefined;
-  /** The old name of a rename, which removes it atomically. */
+  /** For a rename, the old path, which is removed atomically. */
   readonly from?: string;
 }
 
@@ -172,7 +172,7 @@ export class SimDisk {
     else this.durableNames.set(name, inode);
   }
 
-  /** Loses power. */
+  /** Simulates a power loss. */
   crash(prng: Prng): void {
     const survive = prng.int(0, this.pending.length);
     for (const change of this.pending.slice(0, survive)) this.settle(change);

@@ -8,7 +8,7 @@ export interface SimEvent {
   readonly host: Host | undefined;
   readonly incarnation: number;
   readonly act: () => void;
-  /** Also runs while the process is paused. */
+  /** Whether the event fires even while the process is paused. */
   readonly kernel: boolean;
   /** False when it has run or was cancelled. */
   live: boolean;

@@ -44,7 +44,7 @@ function operate<T>(ms: number, act: () => T): Promise<T> {
 }
 
 function syncMs(machine: Host): number {
-  // 2 % take ten times the median.
+  // 2% of syncs take ten times as long.
   const { disk } = world.random;
   return machine.disk.syncMs * (0.5 + disk.next()) * (disk.next() < 0.02 ? 10 : 1);
 }

@@ -10,7 +10,7 @@ export { Metadata, status } from "./call.ts";
 export const credentials = { createSsl: (): object => ({}) };
 export const ServerCredentials = { createInsecure: (): object => ({}) };
 
-/** Only the name is used: {@link makeGenericClientConstructor} creates the clients. */
+/** Placeholder to satisfy imports. {@link makeGenericClientConstructor} creates the actual clients. */
 export class Client {}
 
 type Definition = Readonly<Record<string, Method>>;
@@ -51,7 +51,7 @@ export function makeGenericClientConstructor(definition: Definition): unknown {
     }
 
     close(): void {
-      // Each call has its own connection.
+      // Nothing to close: each call has its own connection.
     }
 
     /** Starts a call. The callback among `args` runs once. */

@@ -16,7 +16,7 @@ export class Host {
   rate = 1;
   private clockBase = 0;
   private clockAt = 0;
-  /** Error of the wall clock, milliseconds. */
+  /** Wall clock skew in milliseconds. */
   wallOffset = 0;
 
   constructor(name: string, address: string) {

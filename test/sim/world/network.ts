@@ -1,7 +1,7 @@
 import type { Prng } from "@trireme/base";
 import type { Host } from "./host.ts";
 
-/** Random faults of messages between peers: probabilities, and the delay in milliseconds. */
+/** Fault probabilities and latency for messages between peers. */
 export interface NetworkConditions {
   readonly loss: number;
   readonly duplication: number;
@@ -108,8 +108,8 @@ export class SimNetwork {
   }
 
   /**
-   * Breaks the connections of a process that exited: at once, or by keepalive pings, as if its machine had failed as
-   * well.
+   * Breaks the connections of a process that exited: either immediately or after a keepalive timeout, as if its machine
+   * had failed as well.
    */
   hostDown(host: Host): void {
     const delay = this.prng.next() < 0.3 ? KEEPALIVE_MS * this.prng.next() : this.delay();
@@ -126,8 +126,8 @@ export class SimNetwork {
   }
 
   /**
-   * Returns when copies of a message between peers arrive: none if it is lost, two if it is duplicated. With `once` it
-   * may be lost or late, but is never duplicated.
+   * Returns the delivery delays for a peer message: none if it is lost, two if it is duplicated. With `once` it may be
+   * lost or late, but is never duplicated.
    */
   deliveries(once: boolean): { readonly ms: number; readonly ordered: boolean }[] {
     const { loss, duplication, reordering } = this.conditions;

@@ -15,7 +15,7 @@ export class ListenerSocket extends EventEmitter {
   }
 
   setNoDelay(): void {
-    // Messages are not buffered.
+    // No-op: messages are not buffered.
   }
 
   getPeerCertificate(): object {
@@ -23,7 +23,7 @@ export class ListenerSocket extends EventEmitter {
   }
 
   destroy(): void {
-    // The process exits right after.
+    // No-op: the process is about to exit.
   }
 }
 
@@ -41,13 +41,13 @@ class Server extends EventEmitter {
   }
 
   close(): void {
-    // The process exits right after.
+    // No-op: the process is about to exit.
   }
 }
 
 export const createServer = (): Server => new Server();
 
-/** Listens once: only real servers share a port among several sockets. */
+/** Simulated PortListener with a single socket. The real one shares a port among several sockets. */
 export class PortListener {
   private readonly server: Server;
 

@@ -7,7 +7,7 @@ import type { SimNetwork } from "./network.ts";
 /** Runs all pending promise jobs and tick callbacks, so that a step is synchronous. */
 const drainJobs = (process as unknown as { _tickCallback: () => void })._tickCallback;
 
-/** Random streams of a seed, separate so that a new kind of fault does not change the others. */
+/** Independent PRNG streams derived from the seed, so that adding a kind of fault does not perturb other streams. */
 export interface RandomStreams {
   readonly net: Prng;
   readonly disk: Prng;
@@ -100,7 +100,7 @@ export class World {
     this.violation = text;
   }
 
-  /** Runs events until a time or the first violation. */
+  /** Runs events until virtual time `until` or the first violation. */
   runUntil(until: number): void {
     for (;;) {
       const event = this.queue.peek();

@@ -14,7 +14,7 @@ import {
 import { API_VERSION, FINALIZER, GROUP, WEBSITE_LABEL, type Website, objectsOf, statusOf } from "./website.ts";
 
 const MANAGER = "website-operator";
-/** A ConfigMap in the operator's namespace with the address of each website by path. */
+/** Name of the ConfigMap in the operator's namespace that maps each website's path to its address. */
 const CATALOG = "catalog";
 const RETRY_MS = 2_000;
 const MERGE_PATCH = setHeaderOptions("Content-Type", PatchStrategy.MergePatch);
@@ -84,7 +84,7 @@ export class WebsiteController {
     this.working = false;
   }
 
-  /** Every step may be repeated. */
+  /** Reconciles a Website. Every step is idempotent. */
   private async reconcile(website: Website): Promise<void> {
     const { name, namespace, deletionTimestamp, finalizers = [] } = website.metadata;
     if (deletionTimestamp !== undefined) {
@@ -111,7 +111,7 @@ export class WebsiteController {
   }
 
   private async setFinalizers(website: Website, finalizers: string[]): Promise<void> {
-    // The resourceVersion rejects the patch if another controller changed the finalizers.
+    // resourceVersion is a precondition, so concurrent changes to the finalizers are not overwritten.
     const metadata = { finalizers, resourceVersion: website.metadata.resourceVersion };
     await this.custom.patchNamespacedCustomObject({ ...pathOf(website), body: { metadata } }, MERGE_PATCH);
   }

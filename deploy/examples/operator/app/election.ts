@@ -4,8 +4,8 @@ const LEASE_SECONDS = 15;
 const RENEW_MS = 5_000;
 
 /**
- * Waits until this process holds the Lease, then renews it. Calls `onLost` if another process could have taken it: the caller must
- * stop working at once.
+ * Waits until this process holds the Lease, then renews it. Calls `onLost` if another process could have taken it: the
+ * caller must stop working at once.
  */
 export async function lead(
   config: KubeConfig,
@@ -15,10 +15,10 @@ export async function lead(
 ): Promise<() => Promise<void>> {
   const api = config.makeApiClient(CoordinationV1Api);
   const { name, namespace, holder } = lease;
-  /** The last change of the Lease that this process saw, and when: clocks of machines may differ. */
+  /** Last observed resourceVersion of the Lease and when it was observed. Uses local time to tolerate clock skew. */
   let seen = { version: "", at: 0 };
 
-  /** Takes or renews the Lease. Returns whether this process holds it. */
+  /** Acquires or renews the Lease. Returns whether this process holds it. */
   async function acquire(): Promise<boolean> {
     const spec = { holderIdentity: holder, leaseDurationSeconds: LEASE_SECONDS, renewTime: new V1MicroTime() };
     const current = await api.readNamespacedLease({ name, namespace }).catch(unlessStatus(404));
@@ -33,7 +33,7 @@ export async function lead(
     const other = current.spec?.holderIdentity;
     const expired = Date.now() - seen.at > LEASE_SECONDS * 1000;
     if (other !== undefined && other !== "" && other !== holder && !expired) return false;
-    // The resourceVersion of the body rejects the write if another process took the Lease.
+    // The update fails with a resourceVersion conflict if another process acquired the Lease first.
     const body = { metadata: current.metadata!, spec };
     return (await api.replaceNamespacedLease({ name, namespace, body }).catch(unlessStatus(409))) !== undefined;
   }
@@ -62,7 +62,7 @@ export async function lead(
     clearInterval(timer);
     const current = await api.readNamespacedLease({ name, namespace });
     if (current.spec?.holderIdentity !== holder) return;
-    // An empty holder lets the next process start without waiting.
+    // Clear holderIdentity so that the next leader need not wait for the Lease to expire.
     await api.replaceNamespacedLease({
       name,
       namespace,
@@ -71,7 +71,7 @@ export async function lead(
   };
 }
 
-/** Turns an error of the API with this status into undefined. */
+/** Returns a `catch` handler that ignores API errors with the given HTTP status. */
 export function unlessStatus(status: number): (error: unknown) => undefined {
   return (error) => {
     if (error instanceof ApiException && error.code === status) return undefined;

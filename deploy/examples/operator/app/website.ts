@@ -11,7 +11,7 @@ export const GROUP = "example.com";
 export const API_VERSION = `${GROUP}/v1`;
 /** Label of the objects that the operator creates. Its value is the website's name. */
 export const WEBSITE_LABEL = `${GROUP}/website`;
-/** Keeps a deleted website until it is removed from the catalog. */
+/** Finalizer that blocks deletion of a Website until its catalog entry is removed. */
 export const FINALIZER = `${GROUP}/catalog`;
 
 export interface Website extends KubernetesObject {
@@ -98,7 +98,7 @@ function escape(text: string): string {
   return text.replaceAll("&", "&amp;").replaceAll("<", "&lt;");
 }
 
-/** Returns the status of a website. `now` is the time of a changed condition. */
+/** Computes a Website's status. `now` is used as `lastTransitionTime` if the Ready condition changes. */
 export function statusOf(website: Website, deployment: V1Deployment | undefined, now: Date): WebsiteStatus {
   const { name, namespace, generation } = website.metadata;
   const available = deployment?.status?.availableReplicas ?? 0;

@@ -44,10 +44,10 @@ const UNOWNED_METADATA: ReadonlySet<string> = new Set([
 ]);
 
 /**
- * Server-side apply (kubernetes.io `server-side-apply`): merges the applied configuration into the live object, removes
- * fields that the manager applied before and now omits, unless others own them, and updates managedFields. Throws
- * Conflict with a cause for each changed field that others own, unless forced. Returns the merged object without
- * defaults. If nothing changes, the result equals `live`, including managedFields.
+ * Server-side apply (kubernetes.io `server-side-apply`): merges the applied configuration into the live object and
+ * updates managedFields. Removes fields that the manager previously applied and now omits, unless another manager owns
+ * them. Unless forced, throws Conflict with a cause for each changed field owned by another manager. The result is not
+ * defaulted. If nothing changes, it equals `live`, including managedFields.
  */
 export function serverSideApply<T extends KubeObject>(request: ApplyRequest<T>): T {
   const { resource, live, manager, subresource = "" } = request;
@@ -130,7 +130,7 @@ function hasStatus(resource: Resource): boolean {
   return resource.subresources.some(({ name }) => name === "status");
 }
 
-/** Returns the object without fields that have no owner. */
+/** Strips the fields that managedFields does not track. */
 function ownable(object: KubeObject): object {
   const { apiVersion: _a, kind: _k, metadata, ...rest } = object;
   const owned = Object.entries(metadata).filter(([key]) => !UNOWNED_METADATA.has(key));

@@ -16,15 +16,15 @@ export function compare(shape: Shape, before: unknown, after: unknown): Differen
   return { changed, removed };
 }
 
-/** Nodes of the two trees. Undefined if no field below changed or was removed. */
+/** Subtrees of the `changed` and `removed` field sets. Each is undefined if it would be empty. */
 interface NodePair {
   readonly changed?: FieldTree | undefined;
   readonly removed?: FieldTree | undefined;
 }
 
 /**
- * `isElement`: the value is a map entry or list element, which is a member of the tree itself, not only through its
- * fields.
+ * Diffs two values. `isElement` is true for map entries and list elements, which are recorded in the field set along
+ * with their nested fields.
  */
 function valuesDiffer(shape: Shape, before: unknown, after: unknown, isElement: boolean): NodePair | undefined {
   if (before === after) return undefined;
@@ -74,7 +74,7 @@ function keyedDiffer(shape: Shape & { type: "keyed" }, before: JsonObject[], aft
   return pairs.nodes();
 }
 
-/** Collects child nodes of both trees. */
+/** Accumulates the child nodes of the `changed` and `removed` trees. */
 class Pairs {
   private readonly changed: JsonObject = {};
   private readonly removed: JsonObject = {};

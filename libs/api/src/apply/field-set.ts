@@ -60,7 +60,7 @@ export function fieldsOf(shape: Shape, value: unknown): FieldTree {
   return nodeOf(true, fieldsBelow(shape, value)) ?? LEAF;
 }
 
-/** Like {@link fieldsOf}, for a root object or a message, which are not members themselves. */
+/** Like {@link fieldsOf}, but only includes nested fields, not the value itself. Used for roots and structs. */
 export function fieldsWithin(shape: Shape, value: unknown): FieldTree {
   return nodeOf(false, fieldsBelow(shape, value)) ?? LEAF;
 }
@@ -70,7 +70,7 @@ function fieldsBelow(shape: Shape, value: unknown): JsonObject {
   if (shape.type === "object" && isObject(value)) {
     for (const key of Object.keys(value)) {
       const child = shape.child(key);
-      // Map entries are members themselves, messages only through their fields.
+      // A map entry is itself added to the field set. For a struct, only its fields are added.
       children[fieldElement(key)] = (shape.isMap ? fieldsOf : fieldsWithin)(child, value[key]);
     }
   } else if (shape.type === "set" && Array.isArray(value)) {

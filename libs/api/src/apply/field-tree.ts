@@ -28,7 +28,7 @@ export function childOf(node: FieldTree, element: string): FieldTree | undefined
   return isObject(child) ? child : undefined;
 }
 
-/** Returns the children of a node, without its member mark. */
+/** Returns the path elements of a node's children, excluding the `.` marker. */
 export function elementsOf(node: FieldTree): string[] {
   return Object.keys(node).filter((element) => element !== SELF && isObject(node[element]));
 }

@@ -2,7 +2,7 @@ import { type JsonObject, isObject } from "../patch/value.ts";
 import { type Shape, fieldElement, keyElement, valueElement } from "./field-set.ts";
 import { type FieldTree, childOf, elementsOf } from "./field-tree.ts";
 
-/** Merges an applied configuration into a live value. Applied fields replace live ones; others are kept. */
+/** Merges an applied configuration into a live value. Fields absent from the configuration are preserved. */
 export function mergeApplied(shape: Shape, live: unknown, applied: unknown): unknown {
   if (live === undefined) return applied;
   switch (shape.type) {
@@ -31,8 +31,8 @@ function elementsIn(shape: Shape & { type: "set" | "keyed" }): { nameOf: (item: 
 }
 
 /**
- * Returns the applied elements in their order. Live elements that are not applied keep their position relative to the
- * live list, before new elements.
+ * Merges two lists, following the order of the applied list. Elements found only in the live list keep their relative
+ * position and precede newly added elements.
  */
 function mergeList(
   live: unknown,
@@ -61,8 +61,8 @@ function mergeList(
 }
 
 /**
- * Removes the fields in `applied` for which neither the field nor a parent is in `kept`. Empty objects are kept, empty
- * lists are removed. Does not modify its inputs.
+ * Removes the previously `applied` fields, unless a set in `kept` contains the field or one of its descendants. Empty
+ * objects are kept, empty lists are removed. Does not modify its inputs.
  */
 export function prune(shape: Shape, value: unknown, applied: FieldTree, kept: readonly FieldTree[]): unknown {
   if (elementsOf(applied).length === 0) return value;
@@ -83,7 +83,7 @@ export function prune(shape: Shape, value: unknown, applied: FieldTree, kept: re
   return left.length === 0 ? undefined : left;
 }
 
-/** Groups the children of several trees by element, since an object can have hundreds of managers. */
+/** Indexes the trees' children by path element. Avoids repeated scans when an object has hundreds of managers. */
 function childrenOf(trees: readonly FieldTree[]): Map<string, FieldTree[]> {
   const children = new Map<string, FieldTree[]>();
   for (const tree of trees) {

@@ -1,7 +1,7 @@
 import type { ManagedFieldsEntry } from "../kinds.ts";
 import { type FieldTree, LEAF, isEmpty, treeOf, union } from "./field-tree.ts";
 
-/** An entry of managedFields: the fields that one manager owns by one kind of write. */
+/** A parsed managedFields entry: the fields that a manager owns for one operation and subresource. */
 export interface Manager {
   readonly manager: string;
   readonly operation: "Apply" | "Update";
@@ -57,7 +57,7 @@ function capUpdates(managers: readonly Manager[]): readonly Manager[] {
   return [...managers.filter((manager) => !surplus.includes(manager)), ancient];
 }
 
-/** Returns whether two entries have the same manager and kind of write. An apply may use another version of the object. */
+/** Returns whether two entries identify the same field manager. apiVersion is ignored for Apply entries. */
 export function sameManager(a: Manager, b: Omit<Manager, "fields" | "time">): boolean {
   return (
     a.manager === b.manager &&

@@ -30,7 +30,7 @@ const OWN_ANNOTATIONS: readonly string[] = [METRICS, CURRENT_METRICS, CONDITIONS
 
 const autoscalingV1 = packageOf("io.k8s.api.autoscaling.v1", "autoscaling", "v1");
 
-/** Fields of all metric sources and their status in v1. Each source uses some of them. */
+/** Union of the fields of all v1 metric source and metric status types. */
 const Source = autoscalingV1("MetricSource", {
   name: str(1),
   container: str(2),

@@ -3,7 +3,7 @@ import type { Event, EventsV1Event } from "../kinds.ts";
 import { type FieldError, Problems } from "../validate/field-error.ts";
 import { qualifiedNameProblems } from "../validate/names.ts";
 
-/** Fields of the core group and their names in events.k8s.io. Other fields have the same names. */
+/** Maps core/v1 field names to their events.k8s.io names. Unlisted fields have the same name in both. */
 const NAMES: readonly (readonly [core: keyof Event, events: keyof EventsV1Event])[] = [
   ["involvedObject", "regarding"],
   ["message", "note"],
@@ -32,7 +32,7 @@ const NAME_LENGTH = 128;
 const NOTE_LENGTH = 1024;
 const TYPES = ["Normal", "Warning"];
 
-/** Returns the errors of a new Event that events.k8s.io/v1 rejects and the core group accepts. */
+/** Runs the additional validation that events.k8s.io/v1 applies on create, beyond that of core/v1. */
 export function validateNewEventsV1Event(event: Event): FieldError[] {
   const problems = new Problems();
   const { eventTime, reportingComponent = "", message = "", source, type = "" } = event;

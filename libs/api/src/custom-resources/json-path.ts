@@ -25,7 +25,7 @@ const SLICE = /\[(-?\d{1,9})?:(-?\d{1,9})?\]/y;
 const ALL = /\[\*\]|\.\*/y;
 const FILTER = /\[\?\(\s*@((?:\.[\w-]+)*)\s*(==|!=)\s*(?:'([^']*)'|"([^"]*)"|(true|false|-?\d+))\s*\)\]/y;
 
-/** Parses a path. Returns undefined if it is malformed or uses other features of JSONPath. */
+/** Parses a JSONPath. Returns undefined if it is malformed or uses unsupported syntax. */
 export function parseJsonPath(text: string): JsonPath | undefined {
   const steps: Step[] = [];
   let at = 0;
@@ -58,7 +58,7 @@ function unescaped(name: string): string {
   return name.replaceAll(/\\(.)/g, "$1");
 }
 
-/** Returns the names of a path that consists of fields only, or undefined. */
+/** Returns the field names in a path, or undefined if it contains an index, slice, wildcard or filter. */
 export function fieldsOfPath(path: JsonPath | undefined): readonly string[] | undefined {
   const names = path?.flatMap((step) => (step.type === "field" ? [step.name] : []));
   return names?.length === path?.length ? names : undefined;

@@ -6,7 +6,7 @@ import { firstAt, parseJsonPath } from "./json-path.ts";
 
 const NAME = { name: "Name", type: "string", format: "name", description: "Name of the object.", priority: 0 };
 
-/** The column of definitions without `additionalPrinterColumns`. */
+/** Default column for CRDs without `additionalPrinterColumns`. */
 const AGE: CustomResourceColumnDefinition = {
   name: "Age",
   type: "date",
@@ -35,7 +35,7 @@ export function printerOf(definitions: readonly CustomResourceColumnDefinition[]
   };
 }
 
-/** Returns null for a value of another type, as in Kubernetes. */
+/** Converts a value to a table cell. Returns null if it does not match the column type, as in Kubernetes. */
 function cellOf(type: string, value: unknown, now: number): Cell {
   if (value === undefined) return null;
   switch (type) {

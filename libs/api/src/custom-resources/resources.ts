@@ -26,16 +26,16 @@ import { conditionOf } from "./status.ts";
 const VERBS = ["delete", "deletecollection", "get", "list", "patch", "create", "update", "watch"];
 const SUBRESOURCE_VERBS = ["get", "patch", "update"];
 
-/** The part of a definition that is in memory as long as the definition exists. The schemas are read when they are used. */
+/** The part of a CRD that is always kept in memory. Schemas are loaded on demand. */
 type Definition = Pick<CustomResourceDefinition, "metadata" | "spec" | "status">;
 type Version = CustomResourceDefinitionVersion;
 
-/** Returns an object that a webhook has converted. */
+/** Returns the conversion webhook's result for an object and target apiVersion. */
 type Convert = (webhook: ConversionWebhook, object: KubeObject, apiVersion: string) => KubeObject;
 
 /**
- * Returns the resources of an established definition, one per served version. `schemaOf` returns
- * the schema of a version as in the definition. It is called on first use.
+ * Returns one resource per served version of an established CRD. `schemaOf` returns a version's raw schema and is
+ * called lazily.
  */
 export function customResourcesOf(
   definition: Definition,
@@ -63,7 +63,7 @@ function resourceOf(
   context: {
     readonly schemaOf: (version: string) => unknown;
     readonly convert: Convert;
-    /** Contains the resource in all served versions once all are created. */
+    /** All served versions of the resource. Still being populated during this call. */
     readonly resources: readonly Resource[];
     /** The resource in the storage version, if that differs from this version. */
     readonly storedResource?: Resource;
@@ -121,8 +121,8 @@ function subresourcesOf(group: string, kind: string, { name, subresources }: Ver
 }
 
 /**
- * Returns a function that converts stored objects: they have the version and schema of the time at which they were
- * written. An object that needs no change is returned unchanged.
+ * Returns a function that converts, prunes and defaults stored objects, which may have been written with an older
+ * version or schema. It returns the same instance if nothing changes.
  */
 function currentForm(custom: CustomKind, apiVersion: string, convert: Convert): (stored: KubeObject) => KubeObject {
   const known = new WeakMap<KubeObject, KubeObject>();
@@ -138,7 +138,10 @@ function currentForm(custom: CustomKind, apiVersion: string, convert: Convert): 
   };
 }
 
-/** Prunes and defaults a stored object. Returns it unchanged if the result would exceed a limit, so that it stays readable. */
+/**
+ * Prunes and defaults a stored object. Returns it unchanged if the result would exceed a limit, so that it stays
+ * readable.
+ */
 function complete(custom: CustomKind, stored: KubeObject): KubeObject {
   try {
     return custom.withDefaults(custom.prune(stored).object);
@@ -189,7 +192,7 @@ function customKindOf(definition: Definition, version: Version, schemaOf: () => 
       strategy === "Webhook" && webhook?.clientConfig !== undefined
         ? { id: `${uid}-${generation}`, config: webhook.clientConfig }
         : undefined,
-    // Not kept in memory, unlike the compact schema: clients read the schemas of all resources, and most of these are not used.
+    // Not cached, unlike the compact schema: clients fetch the schemas of all CRDs, most of which are unused.
     published: () => publishedSchema(compileSchema(schemaOf(), "").schema) as Record<string, unknown>,
     hash: `${uid}-${generation}`,
   };
@@ -208,7 +211,7 @@ function rootShape(schema: SchemaNode): Shape {
   return { type: "object", child, isMap: false };
 }
 
-/** Merge rules of values without a schema: objects by field, lists as a whole. */
+/** Merge strategy for schemaless values: objects merge by field, lists are atomic. */
 const UNTYPED: Shape = { type: "object", child: () => UNTYPED, isMap: true };
 
 function shapeOf(node: SchemaNode): Shape {

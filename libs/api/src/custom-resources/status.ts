@@ -1,7 +1,7 @@
 import type { CustomResourceDefinition, CustomResourceDefinitionNames } from "../schema/apiextensions.ts";
 import type { CustomResourceDefinitionCondition, CustomResourceDefinitionStatus } from "../schema/apiextensions.ts";
 
-/** Deletes the objects of a definition before the definition itself. */
+/** Finalizer that blocks deletion of a CRD until all of its custom resources are deleted. */
 export const CLEANUP_FINALIZER = "customresourcecleanup.apiextensions.k8s.io";
 
 const TERMINATING = {
@@ -19,8 +19,8 @@ export function conditionOf(
 }
 
 /**
- * Returns a definition with its status, conditions of other writers included: the accepted names, and whether its resource is served. Names are rejected if
- * another definition of the group has them. `now` is RFC 3339.
+ * Returns the CRD with updated accepted names and conditions, preserving conditions set by other writers. Rejects names
+ * already in use by another CRD in the group. `now` is an RFC 3339 timestamp.
  */
 export function withDefinitionStatus(
   definition: CustomResourceDefinition,
@@ -59,7 +59,7 @@ export function withDefinitionStatus(
   };
 }
 
-/** Returns the names that no other definition has accepted, and the first conflict. */
+/** Returns the names to accept and the first naming conflict with another CRD in the group. */
 function acceptNames(
   { metadata, spec, status }: CustomResourceDefinition,
   others: Iterable<CustomResourceDefinition>,
@@ -99,7 +99,7 @@ function defined<K extends string, V>(key: K, value: V | undefined): { [key in K
   return (value === undefined ? {} : { [key]: value }) as { [key in K]?: V };
 }
 
-/** Returns a definition that is being deleted with the condition Terminating. */
+/** Returns a copy of the CRD with the Terminating condition set. */
 export function withTerminating(definition: CustomResourceDefinition, now: string): CustomResourceDefinition {
   const { status } = definition;
   const others = (status?.conditions ?? []).filter(({ type }) => type !== "Terminating");

@@ -1,5 +1,5 @@
 type Shared = readonly [value: unknown, key: string];
-/** The kind of values in an object: parts of a schema, schemas by name, or data such as a default. */
+/** How to interpret a JSON object: as a schema, a map of named schemas, or literal data such as a default. */
 type Context = "schema" | "schemas" | "data";
 
 const TEXTS: ReadonlySet<string> = new Set(["description", "title", "example", "externalDocs"]);
@@ -10,14 +10,14 @@ const CONTEXTS: ReadonlyMap<string, Context> = new Map([
 ]);
 
 /**
- * Returns a schema that accepts the same objects in a fraction of the memory: without descriptions, and with one object for
- * all equal parts. Schemas repeat large parts such as pod templates.
+ * Returns an equivalent schema that uses far less memory, by stripping descriptions and deduplicating identical
+ * subtrees. CRDs often repeat large subschemas such as pod templates.
  */
 export function compactSchema(schema: unknown): unknown {
   return share(schema, "schema", new Map())[0];
 }
 
-/** Keys of objects and lists consist of the short keys of their parts, so the time is linear. */
+/** Interns a value. Lookup keys are built from the children's short IDs, which keeps the run time linear. */
 function share(value: unknown, context: Context, known: Map<string, Shared>): Shared {
   if (typeof value === "string") return remember(`s${value}`, () => value, known);
   if (typeof value !== "object" || value === null) return [value, `p${String(value)}`];

@@ -6,15 +6,15 @@ import { SchemaNode, valueSchemaOf } from "./schema-node.ts";
 import { checkStructural } from "./structure.ts";
 import { validateCustom } from "./validate.ts";
 
-/** A schema and its errors. The errors are computed on first access: stored definitions need no second check. */
+/** A schema and its validation errors. Errors are computed lazily, since stored CRDs were already validated. */
 export interface CompiledSchema {
   readonly schema: SchemaNode;
   readonly problems: FieldError[];
 }
 
 /**
- * Compiles the schema of one version of a CustomResourceDefinition. `path` is its field. The schema refers to
- * `openAPIV3Schema`, which must not change. If there are errors, the schema must not be used.
+ * Compiles the schema of one CRD version. `path` is the field path used in errors. The result references
+ * `openAPIV3Schema`, which must not be mutated. A schema with errors must not be used.
  */
 export function compileSchema(openAPIV3Schema: unknown, path: string): CompiledSchema {
   const source = openAPIV3Schema as JsonSchema;
@@ -36,7 +36,7 @@ function problemsOf(source: JsonSchema, path: string): FieldError[] {
   }
 }
 
-/** Computes the errors of a schema in steps. Returns those of the first step that finds any. */
+/** Validates a schema, yielding between checks. Returns the errors of the first check that fails. */
 export function* schemaProblems(openAPIV3Schema: unknown, path: string): Generator<void, FieldError[]> {
   const source = openAPIV3Schema as JsonSchema;
   const problems = new Problems();

@@ -3,13 +3,13 @@ import { isObject } from "../patch/value.ts";
 import type { JsonSchema } from "./json-schema.ts";
 
 /**
- * Finds the previous values of an object's parts. Fields correspond by name, items of map lists by their keys. Items of
- * other lists have no previous value, as in Kubernetes.
+ * Correlates the values in an updated object with their old values. Fields are matched by name and map-list items by
+ * key. Items of other lists cannot be correlated, as in Kubernetes.
  */
 export class Correlation {
   private readonly results = new WeakMap<object, { readonly old: unknown; readonly equal: boolean }>();
 
-  /** Returns whether a value equals its previous value. Each pair is compared once, so all comparisons are linear. */
+  /** Returns whether a value equals its old value. Memoized, so the total cost is linear in the object size. */
   isUnchanged(value: unknown, old: unknown): boolean {
     if (value === old) return true;
     if (typeof value !== "object" || value === null || typeof old !== "object" || old === null) return false;

@@ -16,7 +16,7 @@ function specSchema(spec: object): SchemaNode {
   return schema;
 }
 
-/** Returns the errors of a value for `spec.x`, as `field: message`. */
+/** Validates `value` as `spec.x` against the schema `x`. Returns the errors as `field: message`. */
 function errorsOf(x: object, value: unknown, old?: unknown): string[] {
   const schema = specSchema({ type: "object", properties: { x } });
   const errors = validateCustom(schema, { spec: { x: value } }, old === undefined ? undefined : { spec: { x: old } });
@@ -114,7 +114,7 @@ describe("validation of custom objects", () => {
     const map = { ...items, "x-kubernetes-list-type": "map", "x-kubernetes-list-map-keys": ["name"] };
     const old = { name: "old", a: "long" };
     expect(errorsOf(map, [{ name: "new" }, old], [old])).toEqual([]);
-    // Items of atomic lists have no identity.
+    // Items of an atomic list cannot be correlated with old items, so ratcheting does not apply.
     expect(errorsOf(items, [{ name: "new" }, old], [old])).toHaveLength(1);
   });
 });

@@ -7,8 +7,8 @@ import { type SchemaNode, fieldSchemaOf } from "./schema-node.ts";
 const MAX_DEFAULTED = 1_500_000;
 
 /**
- * Returns a custom object with the defaults of its schema. Removes nulls of fields that are not nullable, as in Kubernetes.
- * Idempotent. The result shares unchanged parts with the object, and defaults with the schema.
+ * Applies schema defaults to a custom object and drops nulls in non-nullable fields, as in Kubernetes. Idempotent. The
+ * result is not a deep copy: it may alias the input and the schema's default values.
  */
 export function applySchemaDefaults(schema: SchemaNode, object: unknown): unknown {
   return new Defaulter().apply(schema.source, object);
@@ -26,7 +26,7 @@ class Defaulter {
     if (!items) return list;
     let changed = false;
     const result = list.map((item) => {
-      // A list keeps its length: a null without a default stays.
+      // Keep a null item that has no default, so that the list length does not change.
       const next = item === null && !items.nullable ? this.defaultOf(items, null) : this.apply(items, item);
       changed ||= next !== item;
       return next;
@@ -51,7 +51,7 @@ class Defaulter {
     return result;
   }
 
-  /** Returns the default of a field with the defaults of its own fields, or `otherwise`. */
+  /** Returns the field's default with nested defaults applied, or `otherwise` if there is no default. */
   private defaultOf(schema: JsonSchema, otherwise: unknown): unknown {
     if (!isSet(schema.default)) return otherwise;
     this.inserted += sizeOf(schema.default);
@@ -66,7 +66,7 @@ function isSet(value: unknown): boolean {
   return value !== undefined && value !== null;
 }
 
-/** Sizes of defaults that are objects or lists, which take time to compute. */
+/** Caches the JSON size of object and list defaults. */
 const sizes = new WeakMap<object, number>();
 
 function sizeOf(value: unknown): number {

@@ -5,8 +5,8 @@ import { valueSchemaOf } from "./schema-node.ts";
 const ESCAPES: Readonly<Record<string, string>> = { a: "\x07", b: "\b", f: "\f", n: "\n", r: "\r", t: "\t", v: "\v" };
 
 /**
- * Returns the field that a rule's `fieldPath` refers to, such as `.spec.containers` or `.data['a.b']`, in the form of
- * error messages. Returns undefined if the schema has no such field.
+ * Resolves a rule's `fieldPath`, such as `.spec.containers` or `.data['a.b']`, to the path notation used in errors.
+ * Returns undefined if the schema has no such field.
  */
 export function resolveFieldPath(root: JsonSchema, path: string): string | undefined {
   const part = /\.([^.[\]]+)|\['((?:[^'\\]|\\.)*)'\]/y;

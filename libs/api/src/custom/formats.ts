@@ -47,7 +47,7 @@ const isIsbn13: Check = (text) => {
   );
 };
 
-/** The ranges of known issuers, and the Luhn checksum. */
+/** Checks for a known issuer prefix and a valid Luhn checksum. */
 const isCreditCard: Check = (text) => {
   const code = text.replaceAll(/\D/g, "");
   const issuer =
@@ -94,7 +94,7 @@ const isMac: Check = (text) => {
 const isName = (text: string, limit: number): boolean =>
   text.length <= limit && text.split(".").every((part) => /^[a-z\d](?:[a-z\d-]*[a-z\d])?$/.test(part));
 
-/** The formats of strings that Kubernetes checks, without hyphens. Others are ignored. */
+/** Validators for the string formats that Kubernetes supports, keyed by format name with hyphens removed. */
 const FORMATS: ReadonlyMap<string, Check> = new Map(
   Object.entries({
     bsonobjectid: (text) => /^[\da-f]{24}$/i.test(text),

@@ -1,7 +1,7 @@
 /**
- * Goal: no schema and no custom object occupies the server for long. Method: extreme schemas and objects of the maximum
- * size of a request must be processed or rejected quickly. The bound is generous for busy machines; without the limits,
- * these cases take minutes.
+ * Goal: no schema or custom object can block the server for long. Method: pathological schemas and objects at the
+ * request size limit must be processed or rejected quickly. The time limit is generous to allow for busy machines;
+ * without the server's limits, these cases take minutes.
  */
 import { inLinearTime } from "@trireme/testkit";
 import { describe, expect, it } from "vitest";

@@ -108,7 +108,7 @@ const SHAPES: ReadonlyMap<string, Shape> = new Map(
   } satisfies Record<string, Shape>),
 );
 
-/** Fields of JSON Schema that Kubernetes rejects, with its reason. */
+/** JSON Schema keywords that Kubernetes rejects, mapped to the error message. */
 const UNSUPPORTED: ReadonlyMap<string, string> = new Map(
   ["id", "$schema", "$ref", "patternProperties", "dependencies", "additionalItems", "definitions"].map((name) => [
     name,
@@ -168,8 +168,8 @@ function partsOf(schema: JsonSchema): Part[] {
 }
 
 /**
- * Returns the paths of fields that no schema has, such as misspelled ones, for strict field validation. The schema must have
- * no errors.
+ * Returns the paths of unknown keywords in a schema, such as typos, for strict field validation. The schema must
+ * otherwise be valid.
  */
 export function unknownSchemaFields(schema: unknown, path: string): string[] {
   const unknown = Object.keys(schema as JsonSchema).filter((field) => !SHAPES.has(field));
@@ -181,12 +181,12 @@ export function unknownSchemaFields(schema: unknown, path: string): string[] {
 }
 
 /**
- * Maximum total weight of all distinct patterns. Compiling them takes up to 100 ms, in which no other request is
- * served. The schemas of widely used operators have weights below 50.
+ * Maximum total weight of a schema's distinct regular expressions. At this limit, compilation blocks the event loop for
+ * up to 100 ms. The schemas of widely used operators stay below 50.
  */
 const MAX_PATTERN_WEIGHT = 500;
 
-/** Reports invalid patterns, and too many large ones. */
+/** Validates the schema's regular expressions and enforces the limit on their total weight. */
 export function checkPatterns(root: JsonSchema, path: string, problems: Problems): void {
   let weight = 0;
   const valid = new Set<string>();

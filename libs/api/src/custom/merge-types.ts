@@ -6,7 +6,7 @@ const LIST_TYPE = "x-kubernetes-list-type";
 const MAP_TYPE = "x-kubernetes-map-type";
 const MAP_KEYS = "x-kubernetes-list-map-keys";
 
-/** Reports errors of `x-kubernetes-map-type`. */
+/** Validates `x-kubernetes-map-type`. */
 export function checkMapType(schema: JsonSchema, path: string, problems: Problems): void {
   const mapType = schema[MAP_TYPE];
   if (typeof mapType !== "string") return;
@@ -15,7 +15,7 @@ export function checkMapType(schema: JsonSchema, path: string, problems: Problem
   if (!types.includes(mapType)) problems.notSupported(`${path}.${MAP_TYPE}`, mapType, types);
 }
 
-/** Reports errors of `x-kubernetes-list-type` and `x-kubernetes-list-map-keys`. */
+/** Validates `x-kubernetes-list-type` and `x-kubernetes-list-map-keys`. */
 export function checkListType(schema: JsonSchema, path: string, problems: Problems): void {
   const listType = schema[LIST_TYPE] ?? undefined;
   const keys = schema[MAP_KEYS] ?? [];

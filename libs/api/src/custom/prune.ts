@@ -8,13 +8,13 @@ import { META_FIELDS, type SchemaNode } from "./schema-node.ts";
 
 /** Maximum nesting depth, which bounds recursion. */
 const MAX_DEPTH = 100;
-/** Maximum number of reported fields. */
+/** Maximum number of unknown fields to report. */
 const MAX_UNKNOWN = 100;
 
 /**
- * Returns a copy of a custom object without the fields that its schema does not declare, and their paths. Keeps
- * apiVersion, kind and metadata. Throws BadRequest if the object is nested too deeply, and RequestEntityTooLarge if it has
- * too many elements.
+ * Prunes unknown fields from a custom object. Returns the pruned copy and the removed paths. Preserves apiVersion, kind
+ * and metadata. Throws BadRequest if the object is nested too deeply, and RequestEntityTooLarge if it has too many
+ * elements.
  */
 export function pruneUnknown(schema: SchemaNode, object: unknown): { value: unknown; unknown: string[] } {
   const pruner = new Pruner();
@@ -23,7 +23,7 @@ export function pruneUnknown(schema: SchemaNode, object: unknown): { value: unkn
   return { value, unknown: pruner.unknown.toSorted() };
 }
 
-/** Returns the paths of undeclared fields in a part of an object. */
+/** Returns the paths of the fields in `value` that the schema does not declare. */
 export function unknownFields(schema: JsonSchema, value: unknown): readonly string[] {
   const pruner = new Pruner();
   pruner.prune(schema, value, "", 0);
@@ -34,7 +34,7 @@ class Pruner {
   readonly unknown: string[] = [];
   private elements = 0;
 
-  /** `keep` keeps undeclared fields, in addition to those that the schema preserves. */
+  /** Returns a pruned copy. `keep` preserves unknown fields even without `x-kubernetes-preserve-unknown-fields`. */
   prune(schema: JsonSchema | undefined, value: unknown, path: string, depth: number, keep = false): unknown {
     if (typeof value !== "object" || value === null) return value;
     if (++this.elements > MAX_ELEMENTS) throw tooManyElements();

@@ -10,8 +10,8 @@ const RESOURCE_FIELDS = {
 };
 
 /**
- * Returns the schema for the OpenAPI v3 document, with the fields that all objects have. The result shares parts with the
- * schema and must not be changed.
+ * Returns the schema to publish in OpenAPI v3, with apiVersion, kind and metadata added. The result aliases the source
+ * schema and must not be mutated.
  */
 export function publishedSchema(schema: SchemaNode): object {
   return publish(schema.source, true);

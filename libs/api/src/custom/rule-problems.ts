@@ -72,7 +72,7 @@ class RuleChecker {
     }
   }
 
-  /** Reports the most expensive rules if all together exceed the limit. */
+  /** Enforces the schema-wide size and cost limits. If the cost is too high, reports the most expensive rules. */
   checkTotal(path: string): void {
     if (this.isTooLarge) {
       const limits = `at most ${MAX_RULES} rules with ${MAX_RULES_LENGTH} characters`;
@@ -111,7 +111,7 @@ class RuleChecker {
   }
 
   private checkCost(schema: JsonSchema, { program, message }: CompiledRule, path: string, { count }: Position): void {
-    // Below a list without a limit, the size of a request limits the number of values.
+    // Inside an unbounded list or map, estimate the cardinality from the maximum request size.
     const times = Number.isFinite(count) ? count : Math.floor(MAX_REQUEST_BYTES / (minSize(schema) + 1));
     const expressions = [
       { expression: program, name: "rule", cost: typeof program === "string" ? 0 : program.maxCost * times || 0 },

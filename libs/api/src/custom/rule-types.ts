@@ -18,8 +18,8 @@ const META_TYPES = new Map([
 ]);
 
 /**
- * Returns the type of a value in expressions, or undefined if they cannot use it. Resources have apiVersion, kind and the
- * names in their metadata, without a declaration.
+ * Returns the CEL type for a schema, or undefined if it is not accessible from CEL. Resources implicitly expose
+ * apiVersion, kind, metadata.name and metadata.generateName.
  */
 export function ruleType(schema: JsonSchema, isResource: boolean): Type | undefined {
   if (schema["x-kubernetes-int-or-string"]) return { ...DYN, maxSize: textSize(schema) };
@@ -54,7 +54,7 @@ export function ruleType(schema: JsonSchema, isResource: boolean): Type | undefi
 const partType = (schema: JsonSchema): Type | undefined =>
   ruleType(schema, schema["x-kubernetes-embedded-resource"] ?? false);
 
-/** The number of parts of this size that fit into a request. */
+/** Returns how many elements of `size` bytes fit in a maximum-size request. */
 const fitting = (size: number): number => Math.floor((MAX_REQUEST_BYTES - 2) / size);
 
 const limitOf = (limit: number | undefined): number | undefined =>
@@ -96,7 +96,7 @@ function textSize(schema: JsonSchema): number {
 
 const minSizes = new WeakMap<JsonSchema, number>();
 
-/** The length of the shortest JSON of a valid value. */
+/** Returns the minimum serialized JSON size of a valid value. */
 export function minSize(schema: JsonSchema): number {
   if (schema["x-kubernetes-int-or-string"]) return 1;
   switch (schema.type) {
@@ -117,7 +117,7 @@ export function minSize(schema: JsonSchema): number {
   let size = 2;
   for (const name of new Set(schema.required)) {
     const field = ownValue(schema.properties, name);
-    // The server adds fields with a default.
+    // A required field with a default can be omitted from the request, so it does not count.
     if (field !== undefined && (field.default ?? undefined) === undefined) size += name.length + minSize(field) + 4;
   }
   minSizes.set(schema, size);

@@ -19,7 +19,7 @@ export class RuleValidator {
     this.problems = problems;
   }
 
-  /** `old` is the previous value, if there is a corresponding one. In an unchanged value only transition rules run. */
+  /** Evaluates rules recursively. `old` is the correlated old value. Only transition rules run on unchanged values. */
   check(tree: RuleTree, value: unknown, old: unknown, path: string, isInUnchanged = false): void {
     if (value === null || value === undefined) return;
     const isUnchanged = isInUnchanged || (old !== undefined && this.correlation.isUnchanged(value, old));
@@ -106,7 +106,7 @@ export class RuleValidator {
     this.problems.violation(errorField(schema, rule, path), rule.reason, detail, ...quoted);
   }
 
-  /** Evaluates a message. Returns undefined if it fails or is unusable, so that the static one is used. */
+  /** Evaluates a `messageExpression`. Returns undefined on an error or invalid result, to fall back to `message`. */
   private messageOf(program: Program, variables: ReadonlyMap<string, unknown>): string | undefined {
     const result = this.budget.evaluate(program, variables);
     const text = "value" in result && typeof result.value === "string" ? result.value.trim() : "";

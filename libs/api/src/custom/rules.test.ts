@@ -9,7 +9,7 @@ const rule = (source: string, more: object = {}): object => ({
 });
 const object = (properties: object, more: object = {}): object => ({ type: "object", properties, ...more });
 
-/** Returns the errors of `spec.x`. */
+/** Validates `value` as `spec.x` against the schema `x` and returns the errors. */
 function errorsOf(x: object, value: unknown, old?: unknown): string[] {
   const { schema, problems } = compileSchema(object({ spec: object({ x }) }), "schema");
   expect(problems).toEqual([]);

@@ -5,7 +5,7 @@ import type { JsonSchema, ValidationRule } from "./json-schema.ts";
 import { ruleType } from "./rule-types.ts";
 import { valueSchemaOf } from "./schema-node.ts";
 
-/** A rule whose expressions are compiled, or the reasons why they are invalid. */
+/** A compiled validation rule. `program` and `message` hold an error string if compilation failed. */
 export interface CompiledRule {
   readonly rule: ValidationRule;
   readonly program: Program | string;
@@ -15,10 +15,10 @@ export interface CompiledRule {
 
 /** Number of schemas whose compiled rules are cached. A rule takes about 10 kB. */
 const CACHED_SCHEMAS = 500;
-/** Least recently used first. */
+/** LRU cache of compiled rules, oldest entry first. */
 const cache = new Map<JsonSchema, readonly CompiledRule[]>();
 
-/** Compiles the rules of a schema, without those of its parts. Recently used ones are cached. */
+/** Compiles the rules of one schema node, excluding its subschemas. Results are cached. */
 export function compileRules(schema: JsonSchema, isResource: boolean): readonly CompiledRule[] {
   const known = cache.get(schema);
   if (known !== undefined) cache.delete(schema);
@@ -64,7 +64,7 @@ function expectType(program: Program | string, prefix: string, kind: Type["kind"
   return program.type.kind === kind ? program : problem;
 }
 
-/** The rules of a schema and its parts. Parts without rules are absent. */
+/** Tree of the schema nodes that carry validation rules. Subtrees without rules are omitted. */
 export interface RuleTree {
   readonly schema: JsonSchema;
   readonly isResource: boolean;
@@ -100,7 +100,7 @@ function buildTree(schema: JsonSchema, isRoot: boolean): RuleTree | undefined {
   return { schema, isResource, hasRules, fields, ...(items ? { items } : {}), ...(values ? { values } : {}) };
 }
 
-/** Returns the field path for a rule's errors, relative to the rule's schema. */
+/** Returns the path at which to report a rule's failure: `path` followed by the rule's `fieldPath`, if any. */
 export function errorField(schema: JsonSchema, { fieldPath }: ValidationRule, path: string): string {
   const below = fieldPath ? resolveFieldPath(schema, fieldPath) : undefined;
   if (!below) return path;

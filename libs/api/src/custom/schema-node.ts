@@ -71,13 +71,13 @@ export class SchemaNode {
   }
 }
 
-/** Returns the schema in `additionalProperties`, if it is one. */
+/** Returns `additionalProperties` if it is a schema rather than a boolean. */
 export function valueSchemaOf(schema: JsonSchema): JsonSchema | undefined {
   const values = schema.additionalProperties;
   return typeof values === "object" && values !== null ? values : undefined;
 }
 
-/** Returns the schema of an object's field: the declared one, otherwise the one for additional properties. */
+/** Returns a field's schema from `properties`, falling back to `additionalProperties`. */
 export function fieldSchemaOf(schema: JsonSchema, key: string): JsonSchema | undefined {
   return ownValue(schema.properties, key) ?? valueSchemaOf(schema);
 }

@@ -9,7 +9,7 @@ type Level = "root" | "item" | "field";
 
 interface Position {
   readonly level: Level;
-  /** Inside of apiVersion, kind or metadata of the object or an embedded one. */
+  /** Whether the node is under apiVersion, kind or metadata of the root or of an embedded resource. */
   readonly inMetadata: boolean;
   /** Why defaults are not allowed here. */
   readonly noDefaults?: string;
@@ -30,7 +30,7 @@ function checkNode(schema: JsonSchema, path: string, position: Position, problem
   checkResourceFields(schema, path, position, problems);
   checkMapType(schema, path, problems);
   checkListType(schema, path, problems);
-  // Kubernetes requires a declaration only for the fields that the root restricts.
+  // Only at the root does Kubernetes require fields used in allOf, anyOf, oneOf and not to be declared outside them.
   checkJunctors(schema, position.level === "root" ? schema : "any", path, path, problems);
   const { items, properties, additionalProperties } = schema;
   const next: Position = { ...position, level: "field" };
@@ -131,7 +131,7 @@ function checkResourceFields(schema: JsonSchema, path: string, position: Positio
   }
 }
 
-/** Checks the schemas in allOf, anyOf, oneOf and not. `spine` declares the fields that they restrict. */
+/** Validates allOf, anyOf, oneOf and not. `spine` is the structural schema that must declare the fields they use. */
 function checkJunctors(
   schema: JsonSchema,
   spine: JsonSchema | "any",
@@ -165,7 +165,7 @@ const FORBIDDEN = new Map<keyof JsonSchema, string>([
   ["x-kubernetes-validations", "empty"],
 ]);
 
-/** Checks a schema that restricts values whose structure is declared elsewhere, in `spine`. */
+/** Validates a subschema of allOf, anyOf, oneOf or not. It may only constrain fields declared in `spine`. */
 function checkRestriction(
   schema: JsonSchema,
   spine: JsonSchema | "any" | undefined,
@@ -191,7 +191,7 @@ function checkRestriction(
   }
 }
 
-/** Whether a value differs from Go's zero value, which is the same as absence. */
+/** Whether a value differs from Go's zero value. Zero values are treated as unset. */
 function isNonZero(value: unknown): boolean {
   return Boolean(value) && !(Array.isArray(value) && value.length === 0);
 }

@@ -7,8 +7,8 @@ import type { SchemaNode } from "./schema-node.ts";
 import { ValueValidator } from "./value-validator.ts";
 
 /**
- * Returns the errors of a custom object, for an update in comparison to the stored object. Values that are invalid but
- * unchanged cause no errors, as in Kubernetes. `path` is the field of the object in errors.
+ * Validates a custom object. On update, errors in values unchanged from `old` are ignored (validation ratcheting, as in
+ * Kubernetes). `path` is the prefix for field paths in errors.
  */
 export function validateCustom(schema: SchemaNode, object: unknown, old?: unknown, path = ""): FieldError[] {
   const problems = new Problems();
@@ -27,7 +27,7 @@ export function validateCustom(schema: SchemaNode, object: unknown, old?: unknow
   return problems.list;
 }
 
-/** Errors that make the results of rules meaningless. */
+/** Error reasons that cause CEL rules to be skipped, since their results would be meaningless. */
 const BLOCKING: ReadonlySet<FieldError["reason"]> = new Set([
   "FieldValueNotSupported",
   "FieldValueRequired",

@@ -7,8 +7,8 @@ import type { JsonSchema } from "./json-schema.ts";
 import { fieldSchemaOf } from "./schema-node.ts";
 
 /**
- * Limit on the steps of one validation: visited values, compared alternatives and characters that patterns read. They
- * take up to 100 ms, in which no other request is served. Most objects of the maximum size need less.
+ * Work limit for one validation, counting values visited, alternatives tried and characters scanned by patterns. At
+ * this limit, validation blocks the event loop for up to 100 ms. Most maximum-size objects stay below it.
  */
 const MAX_STEPS = 1_000_000;
 
@@ -26,7 +26,7 @@ export class ValueValidator {
     return this.steps > MAX_STEPS;
   }
 
-  /** Reports the errors of a value, unless it is unchanged: new rules do not make stored objects read-only. */
+  /** Validates a value unless it is unchanged (ratcheting), so that a stricter schema does not block updates. */
   check(schema: JsonSchema, value: unknown, old: unknown, path: string, problems: Problems): void {
     if (old === undefined || !this.correlation.isUnchanged(value, old)) {
       this.checkChanged(schema, value, old, path, problems);
@@ -160,7 +160,7 @@ function typeName(value: unknown): string {
   return typeof value === "number" ? (Number.isInteger(value) ? "integer" : "number") : typeof value;
 }
 
-/** Reports a value of a wrong type. Returns whether the type is right. */
+/** Returns whether the value matches the schema's type, and reports an error if not. */
 function checkType(schema: JsonSchema, value: unknown, path: string, problems: Problems): boolean {
   const expected = schema["x-kubernetes-int-or-string"] ? "integer,string" : schema.type;
   const given = typeName(value);

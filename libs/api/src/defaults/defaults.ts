@@ -35,8 +35,8 @@ import { defaultCsiDriver } from "./storage-drivers.ts";
 import { defaultPersistentVolume, defaultPersistentVolumeClaim, defaultStorageClass } from "./storage.ts";
 
 /**
- * Sets Kubernetes' defaults, in place for built-in kinds, and returns the object. Idempotent. Runs before validation, so required fields may
- * be missing.
+ * Sets Kubernetes' defaults, in place for built-in kinds, and returns the object. Idempotent. Runs before validation,
+ * so required fields may be missing.
  */
 export function applyDefaults<T extends KubeObject>(resource: Resource<T>, object: T): T {
   object.metadata ??= { name: "" };
@@ -122,7 +122,7 @@ function defaultReplicaSet({ spec }: ReplicaSet): void {
   if (spec.template?.spec) defaultPodSpec(spec.template.spec);
 }
 
-/** The labels of the template are the default selector, and the default labels of the object. */
+/** The selector and the object's labels default to the pod template's labels. */
 function defaultReplicationController({ metadata, spec }: ReplicationController): void {
   if (!spec) return;
   const labels = spec.template?.metadata?.labels;

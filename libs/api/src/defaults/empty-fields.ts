@@ -12,7 +12,7 @@ export function withEmptyFields<T extends KubeObject>(resource: Pick<Resource, "
 type Value = Readonly<Record<string, unknown>>;
 type AnyField = Field<unknown, Presence>;
 
-/** Copies only what it changes, since parts of the object may be shared. */
+/** Adds missing empty fields recursively. Copy-on-write, since parts of the object may be shared. */
 function complete(message: Message, value: Value, isStatus: boolean): Value {
   const added: Record<string, unknown> = {};
   for (const [name, field] of fieldsToComplete(message)) {
@@ -24,10 +24,10 @@ function complete(message: Message, value: Value, isStatus: boolean): Value {
   return Object.keys(added).length === 0 ? value : { ...value, ...added };
 }
 
-/** Returns the value of a missing field, or undefined if it is omitted. */
+/** Returns the zero value to emit for a missing field, or undefined to omit the field. */
 function emptyValue(message: Message, name: string, field: AnyField, isStatus: boolean): unknown {
   const { of, shape } = field.definition;
-  // Elsewhere required fields are missing only in objects that validation rejects.
+  // Fill in required fields only in status. Elsewhere, validation rejects the object if they are missing.
   const isKept = isNeverOmitted(message, name, field) || (isStatus && field.presence === "required");
   if (!isKept) return undefined;
   if (shape === "list") return [];
@@ -44,18 +44,18 @@ function completed({ definition: { of, shape } }: AnyField, given: unknown, isSt
   return next.some((item, i) => item !== list[i]) ? next : given;
 }
 
-/** `spec` and `status` of all kinds are structs in Go. */
+/** Whether Go always serializes the field. This includes `spec` and `status`, which are non-pointer structs. */
 function isNeverOmitted(message: Message, name: string, { definition }: AnyField): boolean {
   return definition.neverOmitted || (message.kind !== undefined && (name === "spec" || name === "status"));
 }
 
 const known = new WeakMap<Message, readonly (readonly [string, AnyField])[]>();
 
-/** Returns the fields of a message that may have to be completed, at any depth. */
+/** Returns the fields that may need a zero value filled in, either directly or in a nested field. */
 function fieldsToComplete(message: Message): readonly (readonly [string, AnyField])[] {
   const found = known.get(message);
   if (found !== undefined) return found;
-  // Ends the recursion of messages that contain themselves.
+  // This placeholder prevents infinite recursion on self-referential messages.
   known.set(message, []);
   const fields = Object.entries(message.fields).filter(([name, field]) => {
     const { of } = field.definition;

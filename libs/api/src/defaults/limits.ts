@@ -1,6 +1,9 @@
 import type { LimitRange, LimitRangeItem } from "../kinds.ts";
 
-/** Kubernetes' SetDefaults_LimitRangeItem: containers get the maximum as limit, and their limit or the minimum as request. */
+/**
+ * Kubernetes' SetDefaults_LimitRangeItem: for containers, `default` falls back to `max`, and `defaultRequest` falls
+ * back to `default`, then `min`.
+ */
 export function defaultLimitRange({ spec }: LimitRange): void {
   for (const item of spec?.limits ?? []) {
     if (item.type !== "Container") continue;

@@ -1,6 +1,6 @@
 import type { Container, EphemeralContainer, LifecycleHandler, Probe, PodSpec, Pod, Volume } from "../kinds.ts";
 
-/** Kubernetes' SetDefaults_Pod: defaults of Pods, but not of templates. */
+/** Kubernetes' SetDefaults_Pod. Applies to Pods only, not to pod templates. */
 export function defaultPod(pod: Pod): void {
   defaultPodSpec(pod.spec);
   const { spec } = pod;

@@ -30,7 +30,7 @@ export function defaultClaimSpec(spec: PersistentVolumeClaimSpec): void {
   }
 }
 
-/** The sources that Kubernetes allows in the older field `dataSource`: a claim or a snapshot. */
+/** Whether the reference is allowed in the legacy `dataSource` field: a PVC or a VolumeSnapshot. */
 function isVolumeSource({ apiGroup = "", kind }: TypedObjectReference): boolean {
   return (
     (apiGroup === "" && kind === "PersistentVolumeClaim") ||

@@ -1,7 +1,7 @@
 const NAME =
   /^(?:[A-Za-z0-9.-]+(?::\d+)?\/)?[a-z0-9]+(?:[._/-]+[a-z0-9]+)*(?::[\w][\w.-]{0,127})?(?:@sha256:[0-9a-f]{64})?$/;
 
-/** Registry of names without a host. */
+/** Registry used for image names that do not specify a host. */
 const DEFAULT_REGISTRY = "docker.io";
 
 export function isImageName(image: string): boolean {
@@ -19,7 +19,7 @@ export function repositoryOf(image: string): string {
   return host === DEFAULT_REGISTRY && !path.includes("/") ? `${host}/library/${path}` : `${host}/${path}`;
 }
 
-/** Returns the name under which the runtime lists the image: with digest if it has one, else with tag. */
+/** Returns the normalized image reference that the runtime lists. A digest takes precedence over a tag. */
 export function referenceOf(image: string): string {
   const digest = /@.*/s.exec(image)?.[0];
   return repositoryOf(image) + (digest ?? /:[^:/]*$/.exec(image)?.[0] ?? ":latest");
@@ -31,7 +31,7 @@ export function registryOf(image: string): string {
   return repository.slice(0, repository.indexOf("/"));
 }
 
-/** Docker's configuration files name the default registry `index.docker.io`. */
+/** Normalizes `index.docker.io`, which Docker's configuration files use, to `docker.io`. */
 export function registryHost(host: string): string {
   return host === "index.docker.io" ? DEFAULT_REGISTRY : host;
 }

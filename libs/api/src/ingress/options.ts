@@ -15,7 +15,7 @@ const PREFIX = "nginx.ingress.kubernetes.io/";
 /** Target of a rewritten path. */
 export interface Rewrite {
   readonly path: PlainPath;
-  /** The group of the path's expression that follows: 2 for `/v2/$2`. */
+  /** Regex capture group to append to `path`: 2 for `/v2/$2`. */
   readonly group?: 1 | 2;
 }
 
@@ -32,21 +32,21 @@ export interface IngressOptions {
   readonly sendSeconds?: number;
   /** Maximum `Content-Length`. */
   readonly maxBodyBytes?: number;
-  /** The clients that may send requests. */
+  /** Allowlist of client source ranges. */
   readonly sources?: readonly Ipv4Cidr[];
-  /** Whether a cookie selects the endpoint. */
+  /** Whether cookie-based session affinity is enabled. */
   readonly isSticky?: boolean;
   readonly cookieName?: CookieName;
   readonly cookieSeconds?: number;
   readonly deniedSources?: readonly Ipv4Cidr[];
-  /** Redirects all requests. With `keepsPath`, their path and query follow the URL. */
+  /** Redirects all requests. With `keepsPath`, the request's path and query are appended to the URL. */
   readonly redirect?: { readonly url: HeaderValue; readonly code: 301 | 302; readonly keepsPath: boolean };
   /** Redirects requests for `/`. */
   readonly appRoot?: HeaderValue;
   readonly upstreamHost?: HeaderValue;
   readonly forwardedPrefix?: HeaderValue;
   readonly hasCors?: boolean;
-  /** Default: all. */
+  /** Allowed CORS origins. Default: any origin. */
   readonly corsOrigins?: readonly Origin[];
   readonly corsCredentials?: boolean;
   readonly corsMethods?: HeaderValue;
@@ -59,9 +59,9 @@ type Parser = (text: string) => IngressOptions | undefined;
 
 const UNITS: Readonly<Record<string, number>> = { "": 1, k: 1024, m: 1024 ** 2, g: 1024 ** 3 };
 const MAX_SECONDS = 86_400;
-/** The configuration repeats the source ranges for each backend. */
+/** Maximum number of source ranges, since the proxy configuration repeats them for each backend. */
 const MAX_SOURCES = 250;
-/** Each origin is a rule that haproxy evaluates for each request. */
+/** Maximum length of the CORS origin list. Each origin adds a rule that haproxy evaluates on every request. */
 const MAX_ORIGINS_LENGTH = 2048;
 const BACKEND_PROTOCOLS = ["HTTP", "HTTPS", "GRPC", "GRPCS"] as const;
 
@@ -145,7 +145,7 @@ const PARSERS: Readonly<Record<string, Parser>> = {
   "cors-allow-headers": header("corsHeaders"),
   "cors-expose-headers": header("corsExposedHeaders"),
   "cors-max-age": seconds("corsSeconds", Infinity),
-  // Expressions that the proxy does not support are reported for their paths.
+  // No-op: unsupported regular expressions are reported when the paths are parsed.
   "use-regex": () => ({}),
 };
 
@@ -154,13 +154,13 @@ const RESTRICTS = /^(?:auth-|enable-global-auth$|whitelist-|allowlist-|denylist-
 
 export interface ParsedOptions {
   readonly options: IngressOptions;
-  /** Annotations without effect, with the reason. */
+  /** One message per ignored annotation, stating the reason. */
   readonly ignored: readonly string[];
-  /** Whether one of them restricts access, so that the Ingress must not be served. */
+  /** Whether an ignored annotation restricts access, in which case the Ingress must not be served. */
   readonly isUnsafe: boolean;
 }
 
-/** Returns whether an Ingress is meant for only a part of the requests of another one. */
+/** Returns whether the Ingress is a canary, meant to receive a share of another Ingress's traffic. */
 export function isCanary(annotations: Readonly<Record<string, string>> = {}): boolean {
   return annotations[`${PREFIX}canary`] === "true";
 }
@@ -179,13 +179,13 @@ export function parseIngressOptions(annotations: Readonly<Record<string, string>
     if (found !== undefined) continue;
     ignored.push(parse === undefined ? `${key} is not supported` : `${key} has an invalid or unsupported value`);
     isUnsafe ||= RESTRICTS.test(name);
-    // The default would allow all origins.
+    // Fail closed: the default would allow all origins.
     if (name === "cors-allow-origin") options = { ...options, corsOrigins: [] };
   }
   return { options, ignored, isUnsafe };
 }
 
-/** IPv6 ranges are valid, but match no client. */
+/** Parses comma-separated source ranges. IPv6 ranges are accepted but never match a client. */
 function parseSources(text: string): IngressOptions | undefined {
   const parts = text.split(",").map((part) => part.trim());
   if (parts.length > MAX_SOURCES) return undefined;

@@ -5,7 +5,7 @@ import { type PlainPath, ROOT, type UrlPath, parsePlainPath, parseUrlPath } from
 export interface MatchedPath {
   readonly path: UrlPath;
   readonly isExact: boolean;
-  /** The group of the expression with the rest of the path: 2 for `/api(/|$)(.*)`, 1 for `/api/(.*)`. */
+  /** Literal prefix, and the capture group for the rest of the path: 2 for `/api(/|$)(.*)`, 1 for `/api/(.*)`. */
   readonly rest?: { readonly prefix: PlainPath; readonly group: 1 | 2 };
 }
 

@@ -22,9 +22,12 @@ export interface IngressRoute {
   readonly target: string;
 }
 
-/** A Service port with Ingress options. Ingresses with equal options share a target, which reduces the number of backends. */
+/**
+ * A Service port with Ingress options. Ingresses with equal options share a target, which reduces the number of
+ * backends.
+ */
 export interface IngressTarget {
-  /** Unique, with letters, digits and `.:-_`. Contains the name of the oldest Ingress. */
+  /** Unique name made of letters, digits and `.:-_`. Includes the name of the oldest Ingress that uses the target. */
   readonly name: string;
   /** Undefined if the Service or port does not exist, or if the Ingress must not be served. */
   readonly backend?: { readonly service: Service; readonly port: ServicePort };
@@ -38,7 +41,7 @@ export interface IngressCertificate {
   readonly host: HostPattern;
   readonly namespace: string;
   readonly secret: string;
-  /** Whether the cluster's ACME account orders it. */
+  /** Whether the certificate is issued automatically through ACME. */
   readonly isAutomatic: boolean;
 }
 
@@ -48,26 +51,26 @@ export interface IngressProblem {
   readonly message: string;
 }
 
-/** Annotations of Ingresses whose certificates are ordered automatically. */
+/** Annotations that enable automatic ACME certificates for an Ingress. */
 const TLS_ACME = ["kubernetes.io/tls-acme", "trireme.dev/tls-acme"];
 
-/** Limit for the Secrets of one namespace. Every node watches each, and the watches of a node are limited. */
+/** Maximum number of TLS Secrets per namespace. Each needs a watch on every node, and watches per node are limited. */
 const MAX_SECRETS = 250;
 
-/** What the proxies serve. */
+/** Desired routing and TLS configuration of the ingress proxies. */
 export interface IngressPlan {
   /** All hosts with routes, and whether each has TLS. */
   readonly hosts: ReadonlyMap<HostPattern, boolean>;
   readonly routes: readonly IngressRoute[];
   readonly targets: readonly IngressTarget[];
   readonly certificates: readonly IngressCertificate[];
-  /** Parts of Ingresses that are ignored. All others are served. */
+  /** Problems found in the Ingresses. The unaffected parts are still served. */
   readonly problems: readonly IngressProblem[];
 }
 
 /**
- * Returns the routes of all Ingresses. If two have the same host and path, or certificates for the same host, the older
- * one is used, and a canary last. `serviceOf` returns a Service by namespace and name.
+ * Computes the routes for all Ingresses. If two conflict on a host and path, or on a host's certificate, the older
+ * Ingress wins. Canaries have the lowest precedence. `serviceOf` looks up a Service by namespace and name.
  */
 export function planIngresses(
   ingresses: readonly Ingress[],
@@ -83,10 +86,10 @@ export function planIngresses(
 class Planner {
   private readonly serviceOf: (namespace: string, name: string) => Service | undefined;
   private readonly routes = new Map<string, IngressRoute & { readonly owner: string }>();
-  /** Routes to default backends, which yield to the rules of all Ingresses. */
+  /** Routes to default backends. Added last, so that explicit rules of any Ingress take precedence. */
   private readonly defaults: (IngressRoute & { readonly owner: string })[] = [];
   private readonly targets = new Map<string, IngressTarget>();
-  /** The same targets by their content. */
+  /** Targets keyed by content, for deduplication. */
   private readonly shared = new Map<string, IngressTarget>();
   private readonly certificates = new Map<HostPattern, IngressCertificate>();
   private readonly tlsHosts = new Set<string>();
@@ -163,7 +166,7 @@ class Planner {
     this.report(ingress, "PathIgnored", `path ${path} of host ${host} is ignored: the older Ingress ${older} has it`);
   }
 
-  /** Adds a route and returns the key of the Ingress that has it. */
+  /** Adds a route unless its host and path are already taken. Returns the key of the owning Ingress. */
   private route(route: IngressRoute & { readonly owner: string }): string {
     const key = `${route.host} ${route.isExact} ${route.isExact ? route.path : route.path.replace(/\/$/, "")}`;
     const present = this.routes.get(key);
@@ -218,7 +221,7 @@ class Planner {
     return shared;
   }
 
-  /** An entry without hosts applies to all hosts of the Ingress. */
+  /** Registers an Ingress's TLS hosts and certificates. A `spec.tls` entry without hosts covers all of its hosts. */
   private addTls(ingress: Ingress, all: readonly HostPattern[]): void {
     const { annotations = {}, namespace = "" } = ingress.metadata;
     const isAutomatic = TLS_ACME.some((key) => annotations[key] === "true");
@@ -232,7 +235,7 @@ class Planner {
     }
   }
 
-  /** Returns false if the namespace has too many other Secrets. */
+  /** Records a TLS Secret as in use. Returns false if that would exceed the per-namespace limit. */
   private addSecret(ingress: Ingress, secret: string): boolean {
     const { namespace = "" } = ingress.metadata;
     const names = this.secrets.get(namespace) ?? new Set();

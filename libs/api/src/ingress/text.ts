@@ -1,4 +1,4 @@
-/** Types for strings in the proxy's configuration. Only their parsers return them, so that no other text reaches it. */
+/** Branded string types for the proxy configuration. Only the parsers produce them, which prevents injection. */
 
 declare const parsed: unique symbol;
 type Parsed<Name extends string> = string & { readonly [parsed]: { readonly [N in Name]: true } };
@@ -7,24 +7,23 @@ type Parsed<Name extends string> = string & { readonly [parsed]: { readonly [N i
 export type HostPattern = Parsed<"HostPattern">;
 /** The path of a URL: printable ASCII without spaces. */
 export type UrlPath = Parsed<"UrlPath">;
-/** A path without characters that have a meaning in the proxy's configuration. */
+/** A path without characters that are special in the proxy configuration. */
 export type PlainPath = UrlPath & Parsed<"PlainPath">;
-/** The name of a cookie. */
 export type CookieName = Parsed<"CookieName">;
 /** The value of a header, without quotes, backslashes, variables and brackets. */
 export type HeaderValue = Parsed<"HeaderValue">;
-/** Scheme, host or wildcard, and port. */
+/** A CORS origin: scheme, host or wildcard host, and optional port. */
 export type Origin = Parsed<"Origin">;
 
 export const ANY_HOST = "*" as HostPattern;
-/** The hosts that no rule names. */
+/** Catch-all for hosts that match no rule. */
 export const OTHER_HOSTS = "_" as HostPattern;
 export const ROOT = "/" as PlainPath;
 
 const HOST = /^(?:\*\.)?[a-z0-9](?:[-a-z0-9]*[a-z0-9])?(?:\.[a-z0-9](?:[-a-z0-9]*[a-z0-9])?)*$/;
 /** Maximum length of a DNS name. */
 const MAX_HOST = 253;
-/** Longer keys would not fit into one line of the proxy's files. */
+/** Maximum path length. A longer path would exceed the line length limit of the proxy's files. */
 const MAX_PATH = 1024;
 const URL_PATH = /^\/[!-~]*$/;
 const PLAIN_PATH = /^\/[A-Za-z0-9/._-]*$/;
@@ -56,7 +55,7 @@ export function parseOrigin(text: string): Origin | undefined {
   return ORIGIN.test(text) ? (text as Origin) : undefined;
 }
 
-/** Returns the wildcard that includes a host. It stands for one label. */
+/** Returns the wildcard pattern that matches a host, by replacing its first DNS label with `*`. */
 export function wildcardOf(host: string): string {
   return `*${host.slice(Math.max(0, host.indexOf(".")))}`;
 }

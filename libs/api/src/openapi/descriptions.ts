@@ -48,7 +48,7 @@ const texts: ReadonlyMap<Message, Text> = new Map(
     .map((text) => [text.message, text]),
 );
 
-/** Fields of all kinds. */
+/** Descriptions of the fields common to all kinds. */
 const OBJECT: Readonly<Record<string, string>> = {
   apiVersion: "API version of the object's schema.",
   kind: "Kind of the object.",
@@ -57,7 +57,7 @@ const OBJECT: Readonly<Record<string, string>> = {
   status: "Observed state of the object. Set by the cluster.",
 };
 
-/** Fields of all condition types. */
+/** Descriptions of the fields common to all condition types. */
 const CONDITION: Readonly<Record<string, string>> = {
   type: "Type of the condition.",
   status: "True, False or Unknown.",
@@ -66,7 +66,7 @@ const CONDITION: Readonly<Record<string, string>> = {
   lastTransitionTime: "Time at which the status last changed.",
 };
 
-/** Fields of all status types. */
+/** Descriptions of the fields common to all status types. */
 const STATUS: Readonly<Record<string, string>> = {
   conditions: "Current conditions.",
   observedGeneration: "Generation of the object to which this status applies.",

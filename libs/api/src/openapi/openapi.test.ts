@@ -102,7 +102,7 @@ it("describes all served kinds and their supported fields", () => {
     for (const [name, { definition }] of Object.entries(message.fields)) {
       const id = `${message.name}.${name}`;
       if (UNSUPPORTED.test(name) || UNUSED.has(id)) continue;
-      // A message without a description is unsupported as a whole, or its field names explain it.
+      // A message without a description is either entirely unsupported or has self-explanatory field names.
       const isPart = message.kind === undefined && describeMessage(message) === undefined;
       if (!isPart && describeField(message, name) === undefined) missing.push(id);
       if (typeof definition.of !== "string") visit(definition.of);

@@ -46,14 +46,14 @@ interface Document {
 const builtIn = new Map<string, Document>();
 
 /**
- * Returns the index `/openapi/v3`: the path of each group-version's document with a hash for client caches. `served` may have versions of
- * other servers.
+ * Returns the `/openapi/v3` index: the URL of each group version's document, with a cache-busting hash. `served` may
+ * include aggregated APIs.
  */
 export function openApiV3Index(catalog: ResourceCatalog, served: ServedGroups = catalog): OpenApiObject {
   const own = new Set([...catalog.groups.values()].flat());
   const paths = [...served.groups.values()].flat().map((gv) => {
     const path = rootPath(gv).slice(1);
-    // The documents of other servers may change at any time.
+    // Omit the hash for aggregated APIs, whose documents may change at any time.
     const hash = own.has(gv as GroupVersion) ? `?hash=${hashOf(gv as GroupVersion)}` : "";
     return [path, { serverRelativeURL: `/openapi/v3/${path}${hash}` }];
   });
@@ -61,8 +61,8 @@ export function openApiV3Index(catalog: ResourceCatalog, served: ServedGroups = 
 }
 
 /**
- * Encodes the document of `api/v1` or `apis/<group>/<version>` in parts: one per custom resource, since their schemas can
- * have megabytes. Returns undefined if it is not served.
+ * Streams the OpenAPI v3 document for `api/v1` or `apis/<group>/<version>`, one chunk per custom resource, since a
+ * schema can be several megabytes. Returns undefined if the group version is not served.
  */
 export function openApiV3(catalog: ResourceCatalog, path: string): Iterable<string> | undefined {
   const [root, ...names] = path.split("/");
@@ -80,10 +80,7 @@ function* encode(gv: GroupVersion, catalog: ResourceCatalog): Generator<string> 
   yield "}}}";
 }
 
-/**
- * Encodes `/openapi/v2`, in parts. It has the definitions only, for clients that look up schemas. Clients that generate
- * code use v3.
- */
+/** Streams `/openapi/v2` in chunks. Contains only definitions, for schema lookups. Code generators use v3. */
 export function* openApiV2(catalog: ResourceCatalog): Generator<string> {
   yield `{"swagger":"2.0","info":{"title":"Trireme","version":"v1"},"paths":{},"definitions":{`;
   const known = new Set<string>();

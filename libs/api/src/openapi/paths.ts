@@ -10,7 +10,7 @@ export interface PathContext {
 }
 
 const PATCH_TYPES = ["application/apply-patch+yaml", "application/json-patch+json", "application/merge-patch+json"];
-/** For built-in resources only. kubectl uses it for the kinds that list it. */
+/** Advertised for built-in resources only. kubectl sends strategic merge patches if a kind advertises this type. */
 const STRATEGIC_PATCH = "application/strategic-merge-patch+json";
 
 const query = (name: string, type = "string"): OpenApiObject => ({

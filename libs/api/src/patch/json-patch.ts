@@ -5,7 +5,7 @@ import { MAX_DEPTH, checkDepth, isObject, jsonEqual } from "./value.ts";
 const MAX_OPERATIONS = 10_000;
 /** Maximum number of bytes added by `copy` operations, as in Kubernetes. Copying a copy doubles the size each time. */
 const MAX_COPIED = 3 * 1024 * 1024;
-/** Minimum memory of a value in bytes. */
+/** Estimated memory overhead per value, in bytes. */
 const VALUE_BYTES = 20;
 /** Maximum number of list elements shifted by insertions and removals. */
 const MAX_SHIFTED = 10_000_000;
@@ -126,7 +126,10 @@ class Pointer {
     return this.child(this.container, this.key);
   }
 
-  /** Returns null for a missing field of an object. Kubernetes deviates from the RFC in this way, and clients rely on it. */
+  /**
+   * Returns null for a missing field of an object. Kubernetes deviates from the RFC in this way, and clients rely on
+   * it.
+   */
   getOrNull(): unknown {
     return isObject(this.container) && !Object.hasOwn(this.container, this.key) ? null : this.get();
   }
@@ -185,7 +188,7 @@ class Pointer {
   }
 }
 
-/** Returns the approximate memory of a value in bytes. Throws BadRequest if moves have nested it too deeply. */
+/** Estimates a value's memory usage in bytes. Throws BadRequest if `move` operations have nested it too deeply. */
 function sizeOf(value: unknown, depth = 0): number {
   if (typeof value === "string") return value.length + VALUE_BYTES;
   if (typeof value !== "object" || value === null) return VALUE_BYTES;

@@ -5,22 +5,22 @@ export interface ListChange {
   /** Identity of the element by its merge key. */
   readonly key: unknown;
   readonly isDeletion: boolean;
-  /** The element without a directive for its deletion. */
+  /** The element with any `$patch: delete` directive removed. */
   readonly value: JsonObject;
 }
 
-/** Functions on single elements. */
+/** Callbacks that merge, create and identify list elements. */
 interface ElementFunctions {
   merge(item: unknown, change: JsonObject): unknown;
-  /** Returns the element for a change that matches no existing one. */
+  /** Creates a new element from a change that matches no existing element. */
   add(change: JsonObject): unknown;
   /** Returns the values of all list map keys, or undefined if the merge key is the only one. */
   mapKeyOf(item: unknown): string | undefined;
 }
 
 /**
- * Merges changes into a list whose elements may repeat a merge key, such as a Service with port 53 for UDP and TCP.
- * `order` has the keys of the whole wanted list (directive `$setElementOrder`), and thus their number.
+ * Merges changes into a list that may contain duplicate merge keys, such as a Service with port 53 for UDP and TCP.
+ * `order` lists the keys from `$setElementOrder`, which gives the desired number of elements per key.
  */
 export function mergeRepeated(
   original: readonly unknown[],
@@ -60,10 +60,10 @@ function mergeFirst(
 }
 
 /**
- * Merges changes that kubectl or Helm computed for `count` elements with the same key. These clients compare the
- * elements in pairs from the last to the first (apimachinery `patch.go` sorts them in reverse) and send the changed
- * fields without a position. Elements without a counterpart follow, or are deleted. A change applies to the next element
- * that it modifies. If that was another one, applying the same manifest again corrects both.
+ * Merges a diff that kubectl or Helm computed for `count` elements with the same merge key. These clients diff the
+ * elements pairwise from last to first (apimachinery `patch.go` sorts them in reverse) and send the changed fields
+ * without an index. Unpaired elements are appended to the patch or deleted. Each change is applied to the next element
+ * that it would modify. If that picks the wrong element, reapplying the manifest corrects both elements.
  */
 function mergeCompared(
   before: readonly unknown[],
@@ -73,7 +73,7 @@ function mergeCompared(
 ): unknown[] {
   const deletes = changes.some(({ isDeletion }) => isDeletion);
   const after = before.slice(deletes ? Math.max(0, before.length - count) : 0).toReversed();
-  // Clients merge the changes of a kept element into the deletion of another one with the same key.
+  // Clients fold the changes to a retained element into the delete directive for its duplicate.
   const isEdit = ({ isDeletion, value }: ListChange): boolean => !isDeletion || Object.keys(value).length > 1;
   const values = changes.filter(isEdit).map(({ value }) => value);
   const edits = values.length - Math.min(values.length, Math.max(0, count - after.length));

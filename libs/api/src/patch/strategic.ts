@@ -93,7 +93,7 @@ function mergeValue(schema: Schema, original: unknown, patch: unknown, order?: r
   const mergeKey = patchKeyOf(schema);
   if (Array.isArray(patch) && Array.isArray(original) && mergeKey !== undefined) {
     const merged = mergeKey === "" ? union(original, patch) : mergeList(schema, original, patch, mergeKey, order);
-    // Without the directive the order is that of the patch, which puts new elements first.
+    // Without `$setElementOrder`, follow the order of the patch, which puts new elements first.
     return order === undefined ? inOrder(merged, patch, original, mergeKey) : merged;
   }
   return clean(patch);
@@ -112,7 +112,7 @@ function mergeList(
   order: readonly unknown[] = [],
 ): unknown[] {
   const isReplace = (item: unknown): boolean => isObject(item) && item[PATCH] === "replace";
-  // An element with the directive `replace` replaces the whole list, alone or among others.
+  // If any element carries `$patch: replace`, the patch replaces the whole list.
   if (patch.some(isReplace)) {
     const rest = patch.map((item) => (isReplace(item) ? withoutDirective(item as JsonObject) : item));
     return clean(rest.filter((item) => !isObject(item) || Object.keys(item).length > 0)) as unknown[];
@@ -156,8 +156,8 @@ function namesOf(list: readonly unknown[], mergeKey: string): string[] {
 }
 
 /**
- * Sorts the elements in `order`, and inserts each of the others before the first element that it preceded in `before`
- * (apimachinery `patch.go` mergeSortedSlice).
+ * Sorts `merged` according to `order`. An element not listed in `order` is inserted before the first element that it
+ * preceded in `before` (apimachinery `patch.go` mergeSortedSlice).
  */
 function inOrder(merged: unknown[], order: unknown[], before: unknown[], mergeKey = ""): unknown[] {
   const indexes = (list: unknown[]) => new Map(namesOf(list, mergeKey).map((name, index) => [name, index]));
@@ -186,7 +186,7 @@ function withoutDirective({ [PATCH]: _directive, ...rest }: JsonObject): JsonObj
   return rest;
 }
 
-/** Returns a value of the patch without nulls and directives. */
+/** Recursively strips null fields and directives from a patch value. */
 function clean(value: unknown): unknown {
   if (Array.isArray(value)) {
     return value.filter((item) => !isObject(item) || item[PATCH] !== "delete").map(clean);

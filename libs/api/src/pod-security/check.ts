@@ -40,7 +40,7 @@ export function quoted(items: readonly string[]): string {
   return items.map((item) => `"${item}"`).join(", ");
 }
 
-/** Returns distinct values sorted like strings in Go. */
+/** Deduplicates and sorts the values, like Go's `sets.List`. */
 export function distinct(values: Iterable<string>): string[] {
   return [...new Set(values)].toSorted((a, b) => (a < b ? -1 : a > b ? 1 : 0));
 }
@@ -54,7 +54,7 @@ export function containerList(names: readonly string[]): string {
   return `${plural(names.length, "container")} ${quoted(names)}`;
 }
 
-/** Formats the owners of forbidden values, such as `pod and containers "a", "b"`. Undefined if there are none. */
+/** Formats where forbidden values are set, such as `pod and containers "a", "b"`. Undefined if none are set. */
 export function setters(podIsBad: boolean, containers: readonly string[]): string | undefined {
   const all = [...(podIsBad ? ["pod"] : []), ...(containers.length > 0 ? [containerList(containers)] : [])];
   return all.length === 0 ? undefined : all.join(" and ");

@@ -3,12 +3,12 @@ import type { Check, CheckPod, PodLike, Violation } from "./check.ts";
 import type { LevelVersion, PodSecurityLevel } from "./policy.ts";
 import { RESTRICTED } from "./restricted.ts";
 
-/** The version that `latest` and all later versions use. */
+/** Newest supported policy minor version. `latest` and any newer version resolve to it. */
 const LATEST_MINOR = 35;
 
 const cache = new Map<string, readonly CheckPod[]>();
 
-/** Returns the violations of a level by a pod or pod template. */
+/** Evaluates a pod or pod template against a Pod Security level and returns the violations. */
 export function podSecurityViolations(wanted: LevelVersion, pod: PodLike): Violation[] {
   return checksOf(wanted).flatMap((check) => check(pod) ?? []);
 }

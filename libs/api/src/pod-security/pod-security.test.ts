@@ -10,7 +10,7 @@ const HARDENED = {
   seccompProfile: { type: "RuntimeDefault" },
 };
 
-/** Returns a pod that passes all levels, with changes to its spec and its container. */
+/** Returns a pod that satisfies every Pod Security level, with the given overrides applied. */
 function pod(spec: object = {}, container: object = {}, annotations: Record<string, string> = {}): PodLike {
   const containers = [{ name: "c", image: "x:1", securityContext: HARDENED, ...container }];
   return { annotations, spec: { containers, ...spec } } as PodLike;

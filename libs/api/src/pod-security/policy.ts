@@ -66,7 +66,7 @@ export function podSecurityPolicy(
   };
   const [enforce, audit] = [of("enforce"), of("audit")];
   let warn = of("warn");
-  // As in Kubernetes, a level that is enforced by label also warns, so that clients get warnings for workload
+  // As in Kubernetes, `warn` defaults to the level of the `enforce` label, so that clients get warnings for workload
   // templates.
   const isExplicit = isPodSecurityLevel(read(`${PREFIX}enforce`) ?? "");
   if (isExplicit && read(`${PREFIX}warn`) === undefined && isStricter(enforce.level, warn.level)) {

@@ -12,7 +12,7 @@ import {
   protobufWatchEvent,
 } from "../index.ts";
 
-// Request bodies of kubectl 1.35.2 for the command in the test's name.
+// Request bodies that kubectl 1.35.2 sends for the command in each test's name.
 const DEPLOYMENT =
   "azhzAAoVCgdhcHBzL3YxEgpEZXBsb3ltZW50Er0BCh8KA3dlYhIAGgAiACoAMgA4AEIAWgoKA2FwcBIDd2ViEosBCA" +
   "ASDAoKCgNhcHASA3dlYhpxChwKABIAGgAiACoAMgA4AEIAWgoKA2FwcBIDd2ViElESMwoFbmdpbngSCm5naW54OjEu" +

@@ -65,7 +65,7 @@ function decodeMessage(message: Message, bytes: Uint8Array, above: Nesting): Rec
     const { shape, of } = field.definition;
     if (shape === "list") {
       const list = (result[name] ??= []) as unknown[];
-      // Not spread into one call: the engine limits the number of arguments.
+      // Avoid `push(...elements)`: the engine limits the number of arguments.
       for (const element of decodeElements(of, wire, within)) list.push(element);
     } else if (shape === "map") {
       const map = (result[name] ??= {}) as Record<string, unknown>;

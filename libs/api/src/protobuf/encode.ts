@@ -20,8 +20,8 @@ const PartialObjectMetadata = packageOf("", "meta.k8s.io", "v1").kind("PartialOb
 });
 
 /**
- * Encodes an object as `application/vnd.kubernetes.protobuf`, the inverse of `decodeProtobuf`. Throws NotAcceptable for kinds
- * without declared protobuf numbers.
+ * Encodes an object as `application/vnd.kubernetes.protobuf`, the inverse of `decodeProtobuf`. Throws NotAcceptable for
+ * kinds without declared protobuf numbers.
  */
 export function encodeProtobuf(object: Typed): Uint8Array {
   const writer = new BackwardWriter();
@@ -30,14 +30,14 @@ export function encodeProtobuf(object: Typed): Uint8Array {
   return writer.finish();
 }
 
-/** Encodes an object as an element of its list. The parts of a list are {@link protobufListHead} and its elements. */
+/** Encodes an object as a list item. An encoded list is {@link protobufListHead} followed by its items. */
 export function protobufListItem(object: Typed): Uint8Array {
   const writer = new BackwardWriter();
   writer.nested(2, () => writeMessage(writer, messageOf(object), object as Record<string, unknown>));
   return writer.finish();
 }
 
-/** Returns the start of a list whose elements have `itemBytes` in total. */
+/** Encodes the envelope and metadata of a list. `itemBytes` is the total size of the encoded items that follow. */
 export function protobufListHead(list: Typed & { readonly metadata: object }, itemBytes: number): Uint8Array {
   const writer = new BackwardWriter();
   writer.nested(1, () => writeMessage(writer, ListMeta, list.metadata as Record<string, unknown>));
@@ -58,7 +58,7 @@ export function protobufWatchEvent(type: string, object: Uint8Array): Uint8Array
   return writer.finish();
 }
 
-/** Writes the magic bytes and the type of `runtime.Unknown`. */
+/** Writes the magic bytes and the TypeMeta of the `runtime.Unknown` envelope. */
 function writeHead(writer: BackwardWriter, { apiVersion = "", kind = "" }: Typed): void {
   writer.nested(1, () => {
     writer.bytesField(2, kind);
@@ -138,7 +138,7 @@ function writeValue(writer: BackwardWriter, number: number, of: Scalar | Message
 }
 
 function writeTime(writer: BackwardWriter, text: string): void {
-  // `parseTime` has milliseconds, the text may have microseconds.
+  // Parse the fraction separately: `parseTime` has millisecond precision, but MicroTime needs microseconds.
   const fraction = /\.(\d{1,9})/.exec(text)?.[1] ?? "";
   writer.integerField(2, Number(fraction.padEnd(9, "0")));
   writer.integerField(1, Math.floor((parseTime(text) ?? 0) / 1000));

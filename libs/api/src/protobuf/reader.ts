@@ -27,13 +27,13 @@ export function* readFields(bytes: Uint8Array): Generator<WireField> {
         reader.skip(4);
         break;
       default:
-        // No Kubernetes type has groups.
+        // Kubernetes does not use protobuf's deprecated group wire types.
         malformed();
     }
   }
 }
 
-/** Returns the integers of a packed list. Throws BadRequest if one would be rounded. */
+/** Decodes a packed repeated integer field. Throws BadRequest for values outside the safe integer range. */
 export function readPacked(bytes: Uint8Array): number[] {
   const reader = new Reader(bytes);
   const values: number[] = [];
@@ -41,7 +41,7 @@ export function readPacked(bytes: Uint8Array): number[] {
   return values;
 }
 
-/** Converts an integer to a number. Throws BadRequest if it would be rounded. */
+/** Converts a bigint to a number. Throws BadRequest if it is outside the safe integer range. */
 export function toNumber(value: bigint): number {
   const number = Number(value);
   if (Number.isSafeInteger(number)) return number;
@@ -64,7 +64,7 @@ class Reader {
     return this.at >= this.input.length;
   }
 
-  /** Reads a varint as a number. Fast for single bytes, since packed lists may have millions. */
+  /** Reads a varint as a number, with a single-byte fast path since packed fields can hold millions of values. */
   integer(): number {
     const byte = this.input[this.at];
     if (byte === undefined || byte >= 0x80) return toNumber(this.varint());

@@ -1,6 +1,6 @@
 import type { Field, Message, Presence } from "../schema/message.ts";
 
-/** A field, or an embedded message that has one number for all its fields. */
+/** Target of a protobuf field number: a regular field, or an embedded message that is inlined in JSON. */
 type Slot = { readonly name: string; readonly field: Field<unknown, Presence> } | { readonly embedded: Message };
 
 const slotsByMessage = new WeakMap<Message, ReadonlyMap<number, Slot>>();

@@ -1,7 +1,7 @@
 const FIRST_BYTES = 4096;
 const ENCODER = new TextEncoder();
 
-/** Writes protobuf from its end to its start: the length of a nested message is known when its header is written. */
+/** Writes protobuf back to front, so that a nested message's length is known when its header is written. */
 export class BackwardWriter {
   private buffer = new Uint8Array(FIRST_BYTES);
   private start = FIRST_BYTES;
@@ -21,7 +21,7 @@ export class BackwardWriter {
     this.buffer.set(bytes, this.start);
   }
 
-  /** Writes an integer. Negative ones have 64 bits, as in Go. */
+  /** Writes a varint. Negative values are encoded as 64-bit two's complement, as in Go. */
   varint(value: number): void {
     const bytes: number[] = [];
     let rest = value < 0 ? BigInt.asUintN(64, BigInt(value)) : BigInt(value);
@@ -46,7 +46,7 @@ export class BackwardWriter {
     this.nested(number, () => this.raw(typeof value === "string" ? ENCODER.encode(value) : value));
   }
 
-  /** Writes a field whose content is written by `content`. */
+  /** Writes a length-delimited field. The `content` callback writes its payload. */
   nested(number: number, content: () => void): void {
     const end = this.length;
     content();

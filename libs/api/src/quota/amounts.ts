@@ -1,27 +1,27 @@
 import type { Container, Pod } from "../kinds.ts";
 import { type Quantity, parseQuantity } from "../quantity.ts";
 
-/** Quantities by resource name. A map, since the names come from users. */
+/** Quantities by resource name. A Map rather than an object, since the keys are user-controlled. */
 export type Amounts = ReadonlyMap<string, Quantity>;
 
 export function parseAmounts(quantities: Readonly<Record<string, string>> | undefined): Map<string, Quantity> {
   return new Map(Object.entries(quantities ?? {}).map(([name, text]) => [name, parseQuantity(text)]));
 }
 
-/** Formats amounts as in an object, in order of their names. */
+/** Converts amounts to a ResourceList, sorted by resource name. */
 export function formatAmounts(amounts: Amounts): Record<string, string> {
   const entries = [...amounts].toSorted(([a], [b]) => (a < b ? -1 : 1));
   return Object.fromEntries(entries.map(([name, amount]) => [name, String(amount)]));
 }
 
-/** Returns the sum, by name. */
+/** Returns the per-resource sum of `a` and `b`. */
 export function addAmounts(a: Amounts, b: Amounts): Map<string, Quantity> {
   const total = new Map(a);
   for (const [name, amount] of b) total.set(name, total.get(name)?.add(amount) ?? amount);
   return total;
 }
 
-/** Returns the amounts with these names. */
+/** Filters amounts to the given resource names. */
 export function maskAmounts(amounts: Amounts, names: { has(name: string): boolean }): Map<string, Quantity> {
   return new Map([...amounts].filter(([name]) => names.has(name)));
 }
@@ -33,8 +33,8 @@ function larger(a: Amounts, b: Amounts): Map<string, Quantity> {
 }
 
 /**
- * Returns the effective requests or limits of a pod, as in Kubernetes: the sum over containers and sidecars, or an init
- * container with the sidecars started before it if that is more; plus overhead.
+ * Returns a pod's effective requests or limits, as in Kubernetes: pod overhead plus the larger of (a) the sum of all
+ * containers and sidecars and (b) the peak of any init container plus the sidecars started before it.
  */
 export function podAmounts({ spec }: Pod, part: "requests" | "limits"): Map<string, Quantity> {
   const of = ({ resources }: Container): Amounts => parseAmounts(resources?.[part]);

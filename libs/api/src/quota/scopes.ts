@@ -7,7 +7,7 @@ import type {
 } from "../kinds.ts";
 import type { KubeObject, Resource } from "../resource.ts";
 
-/** Scopes of quotas. The last one selects claims, the others pods. */
+/** ResourceQuota scopes. VolumeAttributesClass matches PVCs; all other scopes match pods. */
 export const QUOTA_SCOPES = [
   "BestEffort",
   "CrossNamespacePodAffinity",
@@ -64,7 +64,7 @@ function matches(scope: ScopedResourceSelectorRequirement, pod: Pod): boolean {
   }
 }
 
-/** Computed from the spec, since the pod's creator does not set the status. */
+/** Whether the pod's QoS class is BestEffort. Computed from the spec, since a submitted pod has no status yet. */
 function isBestEffort({ spec }: Pod): boolean {
   return [...spec.containers, ...(spec.initContainers ?? [])].every(({ resources }) =>
     ["cpu", "memory"].every(

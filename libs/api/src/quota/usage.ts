@@ -1,4 +1,4 @@
-/** Usage of objects under ResourceQuotas, as in Kubernetes' quota evaluators. The apiserver and the controller use it. */
+/** Computes ResourceQuota usage like Kubernetes' quota evaluators. Shared by the apiserver and the controller. */
 import { isPodTerminal } from "../pod-phase.ts";
 import type { PersistentVolumeClaim, Pod, Service } from "../kinds.ts";
 import { Quantity } from "../quantity.ts";
@@ -9,13 +9,13 @@ import { type Amounts, addAmounts, parseAmounts, podAmounts } from "./amounts.ts
 
 const ONE = Quantity.of(1);
 
-/** Resources whose limits have a quota. */
+/** Resources that support a `limits.<name>` quota. */
 const LIMITED = new Set(["cpu", "memory", "ephemeral-storage"]);
 
-/** Kinds that quotas may also name without `count/`. Pods, Services and claims have more names. */
+/** Resources whose object count quota may omit the `count/` prefix. Pods, Services and PVCs are handled separately. */
 const PLAIN_NAMES = new Set(["configmaps", "secrets", "replicationcontrollers", "resourcequotas"]);
 
-/** Returns the usage of an object by the names of a quota's `hard`. */
+/** Returns an object's quota usage, keyed by the resource names used in `spec.hard`. */
 export function quotaUsage(resource: Pick<Resource, "group" | "resource">, object: KubeObject): Amounts {
   const name = groupResource(resource);
   const usage = new Map([[`count/${name}`, ONE]]);
@@ -27,8 +27,8 @@ export function quotaUsage(resource: Pick<Resource, "group" | "resource">, objec
 }
 
 /**
- * Returns the time at which a terminating pod stops counting against quotas, in milliseconds. Its node has then not
- * reported its end for another grace period.
+ * Returns when a pod stuck in termination stops counting against quota, in epoch milliseconds: one grace period after
+ * its deletionTimestamp.
  */
 export function endOfQuotaUsage({ metadata }: Pod): number | undefined {
   const end = metadata.deletionTimestamp === undefined ? undefined : parseTime(metadata.deletionTimestamp);
@@ -70,10 +70,10 @@ function claimUsage({ spec }: PersistentVolumeClaim): Amounts {
   return new Map([...usage, ...ofClass]);
 }
 
-/** Names that each container of a pod must specify if a quota limits them. */
+/** Resources that every container must specify if a quota constrains them. */
 const MANDATORY = ["cpu", "limits.cpu", "limits.memory", "memory", "requests.cpu", "requests.memory"];
 
-/** Returns Kubernetes' error if containers lack a request or limit that a quota with these names requires. */
+/** Returns an error message if a container omits a request or limit that `hard` constrains. */
 export function missingQuotaAmounts(pod: Pod, hard: Amounts): string | undefined {
   const missing = MANDATORY.filter((name) => hard.has(name)).flatMap((name) => {
     const [part, key] = name.startsWith("limits.")

@@ -10,7 +10,7 @@ import {
 
 const CLUSTER = { namespaced: false };
 
-/** Kinds of CSI drivers. */
+/** Resources used by CSI drivers. */
 export const DRIVER_RESOURCES: readonly Resource[] = [
   define<CSIDriver>(CSIDriver, "csidrivers", CLUSTER),
   define<CSINode>(CSINode, "csinodes", CLUSTER),

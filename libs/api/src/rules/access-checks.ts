@@ -1,6 +1,6 @@
 import { BOOL, Opaque, type Overload, STRING, type Type, delayed, method, opaque } from "@trireme/cel";
 
-/** A request whose permission an expression checks: a `path`, or a verb on a resource. */
+/** Attributes of an authorization check made from CEL: a verb on a resource or on a non-resource `path`. */
 export interface CheckedAccess {
   readonly verb: string;
   readonly path?: string;
@@ -9,7 +9,7 @@ export interface CheckedAccess {
   readonly subresource?: string;
   readonly namespace?: string;
   readonly name?: string;
-  /** The ServiceAccount that would send the request. By default the user of the admitted request. */
+  /** The ServiceAccount to authorize. Defaults to the user that sent the request being admitted. */
   readonly accountNamespace?: string;
   readonly accountName?: string;
 }
@@ -37,7 +37,7 @@ const DECISION = typeOf("Decision");
 const queryOf = (type: Type, query: Query): Opaque<Query> =>
   new Opaque(type.name!, JSON.stringify(query.access), query);
 
-/** The variables of an expression that may check permissions. */
+/** CEL variables that expose the authorizer. */
 export const ACCESS_VARIABLES: readonly (readonly [string, Type])[] = [
   ["authorizer", AUTHORIZER],
   ["authorizer.requestResource", RESOURCE_CHECK],
@@ -51,7 +51,7 @@ export function accessValues(check: CheckAccess, requested: Query["access"]): re
   ];
 }
 
-/** Declares a method that adds its arguments to the request. */
+/** Declares a CEL builder method that sets the given authorization attributes from its arguments. */
 function adding(name: string, from: Type, to: Type, ...fields: readonly (keyof Query["access"])[]): Overload {
   const parameters = [from, ...fields.map(() => STRING)];
   return method(name, parameters, to, ([{ content }, ...values]: [Opaque<Query>, ...string[]]) => {
@@ -65,7 +65,7 @@ const check = ([{ content }, verb]: [Opaque<Query>, string]): Opaque<AccessDecis
   return new Opaque(DECISION.name!, JSON.stringify(decision), decision);
 };
 
-/** Cost of a check, which evaluates all roles of a user. */
+/** CEL cost of an authorization check, which evaluates all of the user's roles. */
 const CHECK_COST = 2000;
 
 export const ACCESS_FUNCTIONS: readonly Overload[] = [

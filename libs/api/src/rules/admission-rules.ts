@@ -8,14 +8,14 @@ import { objectType } from "./object-type.ts";
 
 /** An expression of a webhook or an admission policy. */
 export interface CompiledExpression {
-  /** The field that contains it. */
+  /** Field path of the expression. */
   readonly path: string;
   readonly source: string;
   /** The compiled program, or an error message. */
   readonly program: Program | string;
 }
 
-/** The expressions of a ValidatingAdmissionPolicy, in its order. */
+/** The compiled expressions of a ValidatingAdmissionPolicy, in spec order. */
 export interface CompiledPolicy {
   readonly variables: readonly (CompiledExpression & { readonly name: string })[];
   readonly conditions: readonly CompiledExpression[];
@@ -27,7 +27,7 @@ const record = (fields: Readonly<Record<string, Type>>): Type => objectType((key
 
 const KIND = record({ group: STRING, version: STRING, kind: STRING });
 const RESOURCE = record({ group: STRING, version: STRING, resource: STRING });
-/** The `request` of an AdmissionReview without the objects, which are variables of their own. */
+/** CEL type of `request`: an AdmissionRequest without `object` and `oldObject`, which are separate variables. */
 const REQUEST = record({
   kind: KIND,
   resource: RESOURCE,
@@ -52,14 +52,14 @@ const VARIABLES: readonly (readonly [string, Type])[] = [
 const PARAMS: readonly (readonly [string, Type])[] = [["params", DYN]];
 const FUNCTIONS = RULE_FUNCTIONS.with(ACCESS_FUNCTIONS);
 
-/** Later variables replace earlier ones with the same name. */
+/** Builds a CEL environment with additional variables. For duplicate names, the last declaration wins. */
 function environmentOf(...variables: readonly (readonly (readonly [string, Type])[])[]): Environment {
   return { variables: new Map([...VARIABLES, ...variables.flat()]), functions: FUNCTIONS };
 }
 
 const CONDITION_ENVIRONMENT = environmentOf(ACCESS_VARIABLES);
 
-/** Compiles the match conditions of a webhook. `path`: the field that contains them. */
+/** Compiles `matchConditions`. `path` is their field path, used in errors. */
 export function compileConditions(
   conditions: readonly MatchCondition[] = [],
   path: string,
@@ -70,7 +70,7 @@ export function compileConditions(
   });
 }
 
-/** Compiles the expressions of a policy, which may refer to its variables. `object`: the type of the objects, if it is known. */
+/** Compiles all expressions of a policy. `object` is the CEL type of `object` and `oldObject`, if known. */
 export function compilePolicy(spec: ValidatingAdmissionPolicySpec, object: Type = DYN): CompiledPolicy {
   const objects = ["object", "oldObject"].map((name) => [name, object] as const);
   const params = [...objects, ...(spec.paramKind === undefined ? [] : PARAMS)];
@@ -80,7 +80,7 @@ export function compilePolicy(spec: ValidatingAdmissionPolicySpec, object: Type 
   const messageEnvironment = environmentOf(params, declared);
   const variables = (spec.variables ?? []).map(({ name, expression }, i) => {
     const compiled = compileTo([], expression, `spec.variables[${i}].expression`, environment);
-    // A variable can only refer to previous ones.
+    // Declare the variable after compiling it, so that it can only reference earlier variables.
     types.set(name, typeof compiled.program === "string" ? DYN : compiled.program.type);
     return { ...compiled, name };
   });
@@ -114,7 +114,7 @@ export function expressionsOf({
   return [...variables, ...conditions, ...validations, ...messages, ...annotations];
 }
 
-/** `kinds`: the allowed types of the result, or none to allow all. */
+/** Compiles an expression and checks that its result type is in `kinds`. An empty list allows any type. */
 function compileTo(
   kinds: readonly Type["kind"][],
   source: string,

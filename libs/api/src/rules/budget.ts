@@ -12,7 +12,7 @@ export class RuleBudget {
   private remaining: number;
   private readonly whole: RuleBudget | undefined;
 
-  /** `whole`: the parent budget. */
+  /** Costs are also charged to the parent budget `whole`, if given. */
   constructor(limit = OBJECT_BUDGET, whole?: RuleBudget) {
     this.remaining = limit;
     this.whole = whole;
@@ -29,7 +29,7 @@ export class RuleBudget {
     return result;
   }
 
-  /** Prevents further rules. */
+  /** Exhausts the budget so that no further rules are evaluated. */
   end(): void {
     this.remaining = -1;
   }

@@ -1,4 +1,4 @@
-/** Goal: admission policies have Kubernetes' results and messages, within a budget. */
+/** Goal: admission policies produce the same results and messages as in Kubernetes, within a cost budget. */
 import { describe, expect, it } from "vitest";
 import type { ValidatingAdmissionPolicySpec } from "../kinds.ts";
 import { accessValues } from "./access-checks.ts";

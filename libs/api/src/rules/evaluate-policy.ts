@@ -3,14 +3,14 @@ import type { ValidatingAdmissionPolicySpec } from "../kinds.ts";
 import type { CompiledExpression, CompiledPolicy } from "./admission-rules.ts";
 import { RuleBudget } from "./budget.ts";
 
-/** The values of the variables of expressions, by name. */
+/** CEL variable bindings, by name. */
 export type RuleValues = ReadonlyMap<string, unknown>;
 
 /** Maximum cost of one policy for one request, about 25 ms. */
 const POLICY_BUDGET = 500_000;
 const MAX_MESSAGE_LENGTH = 5 * 1024;
 
-/** A validation that is false or has failed. */
+/** A validation that evaluated to false or resulted in an error. */
 export interface PolicyViolation {
   readonly message: string;
   /** The reason of the Status, by default Invalid. */
@@ -23,7 +23,10 @@ export interface PolicyResult {
   readonly annotations: Readonly<Record<string, string>>;
 }
 
-/** Whether all conditions are true, or the first error. A condition that is false wins over errors of others, as in Kubernetes. */
+/**
+ * Returns whether all match conditions are true, or the first evaluation error. As in Kubernetes, a false condition
+ * takes precedence over errors.
+ */
 export function conditionsHold(
   conditions: readonly CompiledExpression[],
   values: RuleValues,
@@ -38,7 +41,7 @@ export function conditionsHold(
   return error === undefined ? true : { error };
 }
 
-/** Evaluates a policy for one request and one parameter. `whole`: the budget of the request. */
+/** Evaluates a policy against one request and one param object. `whole` is the request's overall cost budget. */
 export function evaluatePolicy(
   spec: ValidatingAdmissionPolicySpec,
   compiled: CompiledPolicy,
@@ -74,13 +77,13 @@ function evaluateExpression(
   values: RuleValues,
   budget: RuleBudget,
 ): { readonly value: unknown } | { readonly error: string } {
-  // Older releases have stored objects whose expressions do not compile.
+  // Objects stored by older releases may contain expressions that do not compile.
   if (typeof program === "string") return { error: `expression '${source}': ${program}` };
   const result = budget.evaluate(program, values);
   return "value" in result ? result : { error: `expression '${source}' resulted in error: ${result.error}` };
 }
 
-/** Adds the variables of a policy. They are evaluated when an expression reads them, within its budget. */
+/** Binds a policy's variables. Each is evaluated lazily and charged to the expression that reads it. */
 function withVariables({ variables }: CompiledPolicy, values: RuleValues): RuleValues {
   const fields: Record<string, Lazy> = {};
   const all = new Map([...values, ["variables", fields]]);
@@ -94,7 +97,7 @@ function withVariables({ variables }: CompiledPolicy, values: RuleValues): RuleV
   return all;
 }
 
-/** Returns undefined if the message fails or is unusable, so that the static one is used. */
+/** Evaluates a `messageExpression`. Returns undefined on an error or invalid result, to fall back to `message`. */
 function messageOf(
   expression: CompiledExpression | undefined,
   values: RuleValues,

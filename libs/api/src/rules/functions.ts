@@ -68,7 +68,7 @@ const QUANTITIES: readonly Overload[] = [
 type Check = (text: string) => readonly string[];
 
 const FORMAT = opaque("kubernetes.NamedFormat");
-/** A prefix of a name may end in a hyphen, since a suffix follows. */
+/** Adapts a name validator for name prefixes, which may end in a hyphen. */
 const asPrefix =
   (check: Check): Check =>
   (text) =>

@@ -18,7 +18,7 @@ const SCALARS: Readonly<Record<Scalar, Type>> = {
   any: DYN,
 };
 
-/** Returns the type of a built-in kind or a part of one. */
+/** Returns the CEL type of a built-in kind or nested message. */
 export function messageType(message: Message): Type {
   return objectType((key) => {
     const field = ownValue(message.fields, key);

@@ -11,7 +11,7 @@ const ESCAPES = new Map([
   ["/", "__slash__"],
 ]);
 
-/** Declares an object with the fields for which `typeOf` returns a type. */
+/** Returns a CEL object type whose field types are resolved by `typeOf`. */
 export function objectType(typeOf: (key: string) => Type | undefined): Type {
   const field = (name: string): Field | undefined => {
     const key = unescapeFieldName(name);
@@ -22,14 +22,14 @@ export function objectType(typeOf: (key: string) => Type | undefined): Type {
   return { kind: "object", name: "object", field, maxSize: 0 };
 }
 
-/** Returns the key of a field that an expression refers to, e.g. `namespace` for `__namespace__`. */
+/** Converts an escaped CEL field name to its JSON key, e.g. `__namespace__` to `namespace`. */
 function unescapeFieldName(name: string): string {
   const word = /^__(\w+)__$/.exec(name)?.[1];
   if (word !== undefined && IS_RESERVED.has(word)) return word;
   return [...ESCAPES].reduce((key, [part, escaped]) => key.replaceAll(escaped, part), name);
 }
 
-/** Whether expressions can refer to a name without an escape. */
+/** Whether the name is a valid CEL identifier and not a reserved word. */
 export function isIdentifier(name: string): boolean {
   return /^[A-Za-z_][A-Za-z0-9_]*$/.test(name) && !IS_RESERVED.has(name);
 }

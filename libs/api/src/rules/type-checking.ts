@@ -6,7 +6,10 @@ import { compilePolicy, expressionsOf } from "./admission-rules.ts";
 import { messageType } from "./message-type.ts";
 import { objectType } from "./object-type.ts";
 
-/** Kubernetes' limit on the number of checked kinds, and a limit on the total length of compiled expressions (about 20 ms). */
+/**
+ * Kubernetes' limit on the number of checked kinds, and a limit on the total length of compiled expressions (about 20
+ * ms).
+ */
 const MAX_KINDS = 10;
 const MAX_LENGTH = 100_000;
 
@@ -15,7 +18,10 @@ interface ExpressionWarning {
   readonly warning: string;
 }
 
-/** Returns the policy with the status of its current generation: the errors of its expressions for the types that it names. */
+/**
+ * Type-checks the policy's expressions against the kinds that it matches, and returns the policy with the warnings in
+ * `status.typeChecking`. No-op if the current generation was already checked.
+ */
 export function withTypeChecking(policy: ValidatingAdmissionPolicy): ValidatingAdmissionPolicy {
   const { metadata, spec, status } = policy;
   const { generation = 0 } = metadata;

@@ -5,7 +5,7 @@ import { formatTimeIn, timeZoneOffsets } from "./time-zone.ts";
 
 const at = (text: string): number => Date.parse(text);
 
-/** Returns the next starts in local time. */
+/** Returns the next `count` scheduled times, in the zone's local time. */
 function starts(schedule: string, from: string, count: number, zone = "UTC"): string[] {
   const parsed = parseCronSchedule(schedule);
   if (typeof parsed === "string") throw new Error(parsed);

@@ -1,6 +1,6 @@
 /** Parses the schedules of CronJobs like Kubernetes (robfig/cron, standard parser). */
 
-/** Starts when the local time of a zone matches all fields. */
+/** A schedule that fires when the local time matches all fields. */
 export interface CalendarSchedule {
   readonly type: "calendar";
   readonly minutes: ReadonlySet<number>;
@@ -14,10 +14,10 @@ export interface CalendarSchedule {
   readonly eitherDay: boolean;
 }
 
-/** Starts at a fixed interval. */
+/** A schedule that fires at a fixed interval (`@every`). */
 export interface IntervalSchedule {
   readonly type: "interval";
-  /** Whole seconds, at least one second. */
+  /** Interval in milliseconds. Always a positive multiple of 1000. */
   readonly everyMs: number;
 }
 
@@ -26,7 +26,7 @@ export type CronSchedule = CalendarSchedule | IntervalSchedule;
 interface Range {
   readonly min: number;
   readonly max: number;
-  /** Names for numbers, starting at `min`. */
+  /** Symbolic names of the values, such as month names. The first name corresponds to `min`. */
   readonly names: readonly string[];
 }
 
@@ -50,7 +50,7 @@ const DESCRIPTORS: Readonly<Record<string, string>> = {
   "@hourly": "0 * * * *",
 };
 
-/** Maximum length of a schedule. One that lists all values of all fields has 400 characters. */
+/** Maximum length of a schedule. Listing every value of every field takes about 400 characters. */
 const MAX_LENGTH = 1000;
 
 /** Parses a schedule. Returns an error message if it is invalid. Time zones in the text are not supported. */
@@ -155,7 +155,7 @@ const MAX_DURATION_MS = 2 ** 63 / 1e6;
 function parseInterval(text: string): IntervalSchedule | string {
   const duration = text.slice("@every ".length);
   const problem = `failed to parse duration ${text}: time: invalid duration ${JSON.stringify(duration)}`;
-  // Unambiguous, so that backtracking does not take quadratic time.
+  // The regular expression is unambiguous, which avoids quadratic backtracking.
   const [, sign, parts] = /^([+-]?)((?:(?:\d+(?:\.\d*)?|\.\d+)(?:ns|us|µs|μs|ms|s|m|h))+|0)$/.exec(duration) ?? [];
   if (parts === undefined) return problem;
   let ms = 0;

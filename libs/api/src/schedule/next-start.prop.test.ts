@@ -5,14 +5,14 @@ import { nextStart, passedStarts } from "./next-start.ts";
 import { type OffsetAt, timeZoneOffsets } from "./time-zone.ts";
 
 /*
- * Goal: nextStart skips no start and returns only valid ones. Method: fast-check generates schedules, zones and times, most of them near a clock
- * change. A reference implementation checks each minute with JavaScript's Date.
+ * Goal: nextStart returns every scheduled time and no other. Method: fast-check generates schedules, zones and times,
+ * most of them near a clock change. A reference implementation checks each minute with JavaScript's Date.
  */
 
 const MINUTE_MS = 60_000;
 const WINDOW_MS = 24 * 60 * MINUTE_MS;
 
-/** Caches offsets by quarter of an hour, since clocks change only on these. */
+/** Caches UTC offsets per quarter hour, since offsets change only at quarter-hour boundaries. */
 function byQuarter(offsetAt: OffsetAt): OffsetAt {
   const known = new Map<number, number>();
   return (instant) => {
@@ -56,7 +56,7 @@ const schedules = fc
   )
   .map((fields) => parseCronSchedule(fields.join(" ")) as CalendarSchedule);
 
-// Zones with changes at night, at midnight, by half an hour, and twice within a month.
+// Zones whose UTC offset changes at night, at midnight, by half an hour, or twice within a month.
 const zones = fc.constantFrom(
   "UTC",
   "Europe/Vienna",

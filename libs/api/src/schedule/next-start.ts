@@ -5,16 +5,16 @@ import type { OffsetAt } from "./time-zone.ts";
 const MINUTE_MS = 60_000;
 const HOUR_MS = 60 * MINUTE_MS;
 const DAY_MS = 24 * HOUR_MS;
-/** A schedule without a start within five years (such as 31 February) has none, as in Kubernetes. */
+/** Search limit. As in Kubernetes, a schedule with no match in five years (such as 31 February) never fires. */
 const HORIZON_MS = 5 * 366 * DAY_MS;
 
 /**
- * Returns the first start after an instant, or undefined if there is none within five years. As in Kubernetes, starts
- * in the hour that is skipped in spring are skipped, and starts in the hour that is repeated in autumn happen twice.
+ * Returns the first scheduled time after `after`, or undefined if there is none within five years. As in Kubernetes,
+ * times skipped by a daylight saving transition do not fire, and repeated times fire twice.
  */
 export function nextStart(schedule: CronSchedule, offsetAt: OffsetAt, after: number): number | undefined {
   if (schedule.type === "interval") return Math.floor(after / 1000) * 1000 + schedule.everyMs;
-  // A field such as `,` has no values. The search would check each minute of five years.
+  // An empty field such as `,` never matches. Return early instead of scanning five years.
   if ([schedule.minutes, schedule.hours, schedule.months].some((values) => values.size === 0)) return undefined;
   let instant = (Math.floor(after / MINUTE_MS) + 1) * MINUTE_MS;
   const horizon = after + HORIZON_MS;
@@ -22,13 +22,13 @@ export function nextStart(schedule: CronSchedule, offsetAt: OffsetAt, after: num
     const offset = offsetAt(instant);
     const skips = skipsFrom(schedule, instant + offset);
     if (skips.length === 0) return instant;
-    // If the clocks change within a skip, use a smaller one: a repeated hour must not be missed.
+    // Take a smaller step if the UTC offset would change, so that an hour repeated by DST is not missed.
     instant += skips.find((skip) => offsetAt(instant + skip) === offset) ?? MINUTE_MS;
   }
   return undefined;
 }
 
-/** Returns intervals without a match from a local time on, longest first. Empty if the time itself matches. */
+/** Returns the durations that can safely be skipped from local time `wall`, longest first. Empty if `wall` matches. */
 function skipsFrom(schedule: CalendarSchedule, wall: number): number[] {
   const days = Math.floor(wall / DAY_MS);
   const [year, month, day] = civilFromDays(days);
@@ -55,13 +55,13 @@ function matchesDay({ daysOfMonth, daysOfWeek, eitherDay }: CalendarSchedule, da
 }
 
 export interface PassedStarts {
-  /** The latest start up to `now`. */
+  /** The most recent scheduled time at or before `now`. */
   readonly latest: number | undefined;
-  /** Whether there were more than `limit` starts. */
+  /** Whether more than `limit` scheduled times have passed. */
   readonly isMore: boolean;
 }
 
-/** Returns the starts after one instant and up to another. */
+/** Returns the most recent scheduled time in (`after`, `now`], and whether that range contains more than `limit`. */
 export function passedStarts(
   schedule: CronSchedule,
   offsetAt: OffsetAt,
@@ -76,10 +76,10 @@ export function passedStarts(
   return { latest: latestStart(schedule, offsetAt, latest!, now), isMore: true };
 }
 
-/** Returns the latest start up to `now`, given an earlier one. */
+/** Returns the most recent scheduled time at or before `now`, searching from the earlier scheduled time `start`. */
 function latestStart(schedule: CronSchedule, offsetAt: OffsetAt, start: number, now: number): number {
   if (schedule.type === "interval") return start + Math.floor((now - start) / schedule.everyMs) * schedule.everyMs;
-  // Binary search. Invariant: `latest` is a start, and there is none between `end` and `now`.
+  // Binary search. Invariant: `latest` is a scheduled time, and there is none between `end` and `now`.
   let latest = start;
   let end = now;
   while (end - latest >= MINUTE_MS) {

@@ -11,7 +11,7 @@ const IN_UTC: OffsetAt = () => 0;
  */
 export function timeZoneOffsets(name: string): OffsetAt | undefined {
   if (name === "UTC") return IN_UTC;
-  // The engine also accepts offsets such as `+01:00`.
+  // Reject numeric offsets such as `+01:00`, which Intl would accept.
   if (!/^[A-Za-z]/.test(name)) return undefined;
   let format: Intl.DateTimeFormat;
   try {

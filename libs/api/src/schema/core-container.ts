@@ -213,7 +213,7 @@ export const VolumeMount = core("VolumeMount", {
 });
 export interface VolumeMount extends Infer<typeof VolumeMount> {}
 
-/** Fields of containers and ephemeral containers. Protobuf nests those of ephemeral containers. */
+/** Fields shared by containers and ephemeral containers. In protobuf, the latter nest them in an embedded message. */
 const CONTAINER_FIELDS = {
   name: str(1).required(),
   image: str(2),

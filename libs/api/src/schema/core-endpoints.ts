@@ -1,4 +1,4 @@
-/** Endpoints, which EndpointSlices replace. */
+/** The legacy Endpoints API, superseded by EndpointSlices. */
 import { type Infer, int32, list, packageOf, ref, str } from "./message.ts";
 import { ObjectReference } from "./core-reference.ts";
 import { ObjectMeta } from "./meta.ts";
@@ -13,7 +13,7 @@ export const EndpointAddress = core.atomic("EndpointAddress", {
 });
 export interface EndpointAddress extends Infer<typeof EndpointAddress> {}
 
-/** Kubernetes' core/v1 EndpointPort. The one of EndpointSlices has the same name. */
+/** Kubernetes' core/v1 EndpointPort, renamed to avoid a clash with the discovery/v1 type. */
 export const EndpointSubsetPort = core.atomic("EndpointPort", {
   name: str(1),
   port: int32(2).required(),

@@ -1,6 +1,6 @@
 /**
- * Options of `exec`, `attach` and `portforward`, which clients send in the query of the upgrade request, and of `proxy`, whose
- * path follows the name of the subresource.
+ * Options for `exec`, `attach` and `portforward`, sent as query parameters of the upgrade request, and for `proxy`,
+ * taken from the URL path after the subresource name.
  */
 import { type Infer, bool, list, packageOf, str } from "./message.ts";
 

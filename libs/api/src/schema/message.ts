@@ -93,7 +93,7 @@ export class Field<T, N extends Presence = "optional"> {
     return new Field<T, "required">(this.definition, "required");
   }
 
-  /** Manifests may omit the field; stored objects have it. */
+  /** Marks the field as optional in manifests but always present in stored objects. */
   always(): Field<T, "always"> {
     return new Field<T, "always">(this.definition, "always");
   }
@@ -108,12 +108,12 @@ export class Field<T, N extends Presence = "optional"> {
     return this.with({ explicit: true });
   }
 
-  /** Objects have the field even if it is empty, since Go's encoder does not omit it: a struct, or a field without `omitempty`. */
+  /** Serializes the field even when empty, as Go does for structs and for fields without `omitempty`. */
   neverOmitted(): Field<T, N> {
     return this.with({ neverOmitted: true });
   }
 
-  /** A list of objects identified by these fields. Strategic merge patches use the first one. */
+  /** Marks a map list keyed by these fields. The first key is also the strategic merge patch key. */
   by(...keys: string[]): Field<T, N> {
     return this.with({ rule: { type: "map", keys, patchKey: keys[0]! } });
   }
@@ -143,12 +143,12 @@ export class Field<T, N extends Presence = "optional"> {
     return this.with({ retainKeys: true });
   }
 
-  /** Returns the field for use through {@link inline}. */
+  /** Marks the field as part of an embedded protobuf message. Used by {@link inline}. */
   within(number: number, message: Message): Field<T, N> {
     return this.with({ embedded: { number, message } });
   }
 
-  /** Whether a scalar is the same as an absent field, so that Go's JSON encoding omits it. */
+  /** Whether `value` is a zero value that Go's JSON encoder would omit (`omitempty`). */
   omits(value: unknown): boolean {
     const { explicit, of } = this.definition;
     if (explicit || of === "intOrString" || this.presence === "required") return false;
@@ -216,11 +216,11 @@ export const int32 = (number: number): Field<number> => field(number, "one", "in
 export const int64 = (number: number): Field<number> => field(number, "one", "int64");
 /** A quantity such as `500m` or `1Gi`. Numbers are decoded to strings. */
 export const quantity = (number: number): Field<string> => field(number, "one", "quantity");
-/** A number, or a name or percentage. */
+/** An integer or a string, such as a port name or a percentage. */
 export const intOrString = (number: number): Field<number | string> => field(number, "one", "intOrString");
-/** An RFC 3339 time in seconds. */
+/** An RFC 3339 timestamp with second precision. */
 export const time = (number: number): Field<string> => field(number, "one", "time");
-/** An RFC 3339 time in microseconds. */
+/** An RFC 3339 timestamp with microsecond precision. */
 export const microTime = (number: number): Field<string> => field(number, "one", "microTime");
 /** Bytes as base64 text. */
 export const bytes = (number: number): Field<string> => field(number, "one", "bytes");

@@ -1,4 +1,4 @@
-/** Metadata, label selectors, Status and options of requests. */
+/** Object metadata, label selectors, Status and request options. */
 import { type Infer, anything, bool, int32, int64, list, map, packageOf, ref, str, time } from "./message.ts";
 
 const meta = packageOf("io.k8s.apimachinery.pkg.apis.meta.v1", "", "v1");

@@ -1,6 +1,6 @@
 /**
  * Goal: the declarations match Kubernetes. Method: compare each message with the published OpenAPI definitions and
- * protobuf numbers, if the folder `shared/openapi` exists beside the repository or above it, and check that the
+ * protobuf field numbers, if the folder `shared/openapi` exists beside the repository or above it, and check that the
  * declarations are consistent.
  */
 import { existsSync, readFileSync } from "node:fs";
@@ -141,7 +141,7 @@ if (folder !== undefined) {
   const protobuf = read("kubernetes-protobuf-fields.json") as Record<string, ProtobufFields>;
   // The metrics API is published separately.
   const core = messages.filter((m) => !m.package.startsWith("io.k8s.metrics."));
-  // The numbers of the aggregator and of apiextensions are not published.
+  // Protobuf field numbers are not published for kube-aggregator and apiextensions.
   const numbered = core.filter((m) => !/^io\.k8s\.(?:kube-aggregator|apiextensions-apiserver)\./.test(m.package));
   const published = core.filter((m) => definitions[`${m.package}.${m.name}`] !== undefined);
 

@@ -48,7 +48,7 @@ function generateField({ definition }: Field<unknown, Presence>, prng: Prng, dep
   if (shape === "map") return Object.fromEntries(values.map((value, index) => [`k${index}`, value]));
   if (rule.type === "set" || rule.patchKey === "") return [...new Set(values)];
   const keys = rule.keys.length > 0 ? rule.keys : rule.patchKey ? [rule.patchKey] : [];
-  // Elements are distinct by each key, since strategic merge patches use only the first one.
+  // Make every key field unique, since strategic merge patch uses only the first key.
   for (const [index, item] of values.entries()) {
     for (const key of keys) (item as Json)[key] = key.endsWith("ort") ? index + 1 : `key${index}`;
   }
@@ -109,7 +109,7 @@ describe("random objects", () => {
   });
 });
 
-/** Expects all nodes of one tree to be in the other. */
+/** Asserts that `part` is a subset of `whole`. */
 function isWithin(part: FieldTree, whole: FieldTree): void {
   for (const element of elementsOf(part)) {
     const child = childOf(whole, element);
@@ -136,7 +136,7 @@ describe("random applies", () => {
           const first = apply(undefined, one, "one");
           expectSame(apply(first, one, "one"), first, "applied twice");
           const both = apply(first, two, "two");
-          // An applied empty object may have fields of the other manager in the result.
+          // An object that was applied empty may end up containing the other manager's fields.
           isWithin(fieldsWithin(shape, two), fieldsWithin(shape, both));
           expectSame(
             trackUpdate({ resource, live: both, updated: structuredClone(both), manager: "x", now }),

@@ -1,4 +1,4 @@
-/** Address ranges of Services, and their allocated addresses. */
+/** ServiceCIDRs and IPAddresses. */
 import { type Infer, list, packageOf, ref, str } from "./message.ts";
 import { Condition, ObjectMeta } from "./meta.ts";
 

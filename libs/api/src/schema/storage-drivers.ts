@@ -1,4 +1,4 @@
-/** Kinds of CSI drivers: their properties, capacity and attachments. */
+/** API kinds for CSI: drivers, storage capacity and volume attachments. */
 import { type Infer, bool, int32, int64, list, map, packageOf, quantity, ref, str, time } from "./message.ts";
 import { PersistentVolumeSpec } from "./core-storage.ts";
 import { LabelSelector, ObjectMeta } from "./meta.ts";

@@ -1,4 +1,4 @@
-/** Configurations of admission webhooks, and rules that select requests. */
+/** Admission webhook configurations and their request matching rules. */
 import { type Infer, bytes, inline, int32, list, packageOf, ref, str } from "./message.ts";
 import { LabelSelector, ObjectMeta } from "./meta.ts";
 

@@ -1,7 +1,7 @@
 import { parseCronSchedule } from "../schedule/cron.ts";
 import { limit, pattern } from "./setting.ts";
 
-/** Secret with restic's password and the credentials of S3, under the names of restic's environment variables. */
+/** Secret that holds the restic password and S3 credentials. Its keys are restic environment variable names. */
 export const BACKUP_SECRET = { namespace: "kube-system", name: "trireme-backup" } as const;
 
 const DIRECTORY = /^(?:\/[\w.-]+)+$/;

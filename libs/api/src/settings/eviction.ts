@@ -1,7 +1,7 @@
 import { parseQuantity } from "../quantity.ts";
 import { type Setting, pattern } from "./setting.ts";
 
-/** Resources of a node whose shortage evicts pods. Names are kubelet's. */
+/** Signals for node-pressure eviction, named as in the kubelet. */
 export type EvictionSignal = "memory.available" | "nodefs.available" | "nodefs.inodesFree" | "pid.available";
 
 const SIGNALS: readonly EvictionSignal[] = [
@@ -11,7 +11,7 @@ const SIGNALS: readonly EvictionSignal[] = [
   "pid.available",
 ];
 
-/** The minimum available amount of a resource: an amount, or a share of the capacity from 0 to 1. */
+/** Minimum that must remain available: an absolute quantity, or a fraction of capacity from 0 to 1. */
 export interface EvictionThreshold {
   readonly signal: EvictionSignal;
   readonly least: { readonly amount: number } | { readonly share: number };

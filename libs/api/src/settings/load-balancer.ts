@@ -2,7 +2,7 @@ import { type Ipv4, formatIpv4, ipv4Bounds, ipv4Number, parseIpv4, parseIpv4Cidr
 import type { Service } from "../kinds.ts";
 import { pattern } from "./setting.ts";
 
-/** Addresses as numbers, from `first` to `last`, inclusive. */
+/** An inclusive range of IPv4 addresses, stored as integers. */
 interface AddressRange {
   readonly first: number;
   readonly last: number;
@@ -20,7 +20,7 @@ export function addressPool(text: string): readonly AddressRange[] | undefined {
   return ranges.length === text.split(",").length ? ranges : undefined;
 }
 
-/** Returns the first address of the pool that is not taken. Takes at most one step for each taken address. */
+/** Returns the first unallocated address in the pool. Linear in the number of allocated addresses. */
 export function firstFree(pool: readonly AddressRange[], taken: ReadonlySet<string>): Ipv4 | undefined {
   for (const { first, last } of pool) {
     for (let number = first; number <= last; number++) if (!taken.has(formatIpv4(number))) return formatIpv4(number);

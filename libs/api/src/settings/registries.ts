@@ -7,7 +7,7 @@ export interface RegistrySetting {
   readonly scheme: "https" | "http";
   /** URLs of mirrors, in the order in which they are tried before the registry itself. */
   readonly mirrors: readonly string[];
-  /** PEM certificates of the CAs of this host, in addition to those of the system. May be empty. */
+  /** PEM-encoded CA certificates to trust for this host, in addition to the system roots. May be empty. */
   readonly ca: string;
 }
 
@@ -16,7 +16,7 @@ const MIRROR = /^https?:\/\/[a-z0-9](?:[a-z0-9.-]*[a-z0-9])?(?::\d{1,5})?(?:\/[\
 const BEGIN = "-----BEGIN CERTIFICATE-----";
 const END = "-----END CERTIFICATE-----";
 
-/** One registry per line, with its mirrors, and followed by the certificates of its CAs. */
+/** Defines a setting that lists one registry and its mirrors per line, each followed by its CA certificates. */
 export function registries(help: string): Setting<readonly RegistrySetting[]> {
   return {
     default: [],

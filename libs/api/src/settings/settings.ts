@@ -1,6 +1,6 @@
 /**
- * Settings of the whole cluster, which are keys of a ConfigMap. Servers and agents read it from their caches. An absent
- * key has its default.
+ * Cluster-wide settings, stored as keys of a ConfigMap that servers and agents read from their caches. A missing key
+ * takes its default value.
  */
 import { ownValue } from "@trireme/base";
 import type { ConfigMap } from "../kinds.ts";
@@ -18,16 +18,16 @@ import { stubDomains } from "./stub-domains.ts";
 
 export const SETTINGS_CONFIGMAP = { namespace: "kube-system", name: "trireme-settings" } as const;
 
-/** Enough for the runtime of a container and a shell. */
+/** Lowest allowed PID limit: enough for the container runtime and a shell. */
 const MIN_PIDS = 64;
-/** Linux' limit for process ids. */
+/** The Linux kernel's PID_MAX_LIMIT. */
 const MAX_PIDS = 4_194_304;
 /** Enough for JVMs and databases with thousands of threads; one eighth of a small node's 32,768 process ids. */
 const DEFAULT_PIDS = 4096;
 
 const MAX_TRANSITION_SECONDS = 86_400;
 
-/** Sysctls of the node itself must not be changed by pods. */
+/** Matches namespaced sysctls. Pods must not change node-level sysctls. */
 const NAMESPACED_SYSCTL = /^(?:kernel\.(?:shm|msg|sem)[\w.]*|(?:fs\.mqueue|net)\.[\w.-]*)\*?$/;
 
 const isVersion = (help: string): Setting<string> =>
@@ -154,7 +154,7 @@ export function validateClusterSettings(next: ConfigMap, old: ConfigMap | undefi
   return problems.list;
 }
 
-/** Returns the Pod Security policy of namespaces without labels. */
+/** Returns the default policy for namespaces that have no Pod Security labels. */
 export function defaultPodSecurity(settings: ClusterSettings): PodSecurityPolicy {
   return {
     enforce: { level: settings["pod-security.enforce"], version: settings["pod-security.enforce-version"] },

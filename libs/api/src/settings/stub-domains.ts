@@ -9,7 +9,7 @@ export interface StubDomain {
   readonly servers: readonly { readonly address: Ipv4; readonly port: Port }[];
 }
 
-/** One domain per line, with its servers. */
+/** Defines a setting that lists one stub domain and its name servers per line. */
 export function stubDomains(help: string): Setting<readonly StubDomain[]> {
   return {
     default: [],

@@ -4,7 +4,7 @@ import type { Cell, Column, PrinterOf } from "./printer.ts";
 
 export type { Column } from "./printer.ts";
 
-/** A column with a function that returns its cell for a value. */
+/** A column definition with a function that computes its cell for each row. */
 export interface ColumnOf<V> extends Column {
   readonly cell: (of: V, now: number) => Cell;
 }
@@ -20,7 +20,7 @@ export function count<V>(name: string, description: string, cell: ColumnOf<V>["c
   return { name, type: "integer", format: "", description, priority: 0, cell };
 }
 
-/** Returns the column for `-o wide` only. */
+/** Returns a copy of the column that is shown only with `-o wide`. */
 export function wide<V>(column: ColumnOf<V>): ColumnOf<V> {
   return { ...column, priority: 1 };
 }
@@ -35,13 +35,13 @@ export const AGE: ColumnOf<KubeObject> = text("Age", "Time since creation.", (ob
   humanAge(object.metadata.creationTimestamp, now),
 );
 
-/** Column for the time of creation, in kinds that kubectl prints without age. */
+/** Creation timestamp column, for kinds that kubectl prints without an Age column. */
 export const CREATED_AT: ColumnOf<KubeObject> = {
   ...text("Created At", "Time of creation.", ({ metadata }: KubeObject) => metadata.creationTimestamp ?? ""),
   format: "date-time",
 };
 
-/** Returns a printer whose columns take the object itself. */
+/** Returns a printer whose cells are computed directly from the object. */
 export function printer<T extends KubeObject>(columns: readonly ColumnOf<T>[]): Printer {
   return {
     columns: columns.map(headerOf),
@@ -49,7 +49,7 @@ export function printer<T extends KubeObject>(columns: readonly ColumnOf<T>[]): 
   };
 }
 
-/** Returns the column without its cell function, as in responses. */
+/** Returns the column definition that is sent to clients, without the cell function. */
 export function headerOf<V>({ name, type, format, description, priority }: ColumnOf<V>): Column {
   return { name, type, format, description, priority };
 }

@@ -2,7 +2,6 @@ import type { ConfigMap, Event, Lease, Namespace, Node, RuntimeClass, Secret, Se
 import { humanAge } from "./age.ts";
 import { AGE, NAME, count, orNone, printer, text, wide } from "./column.ts";
 
-/** Default printer. */
 export const runtimeClassPrinter = printer<RuntimeClass>([
   NAME,
   text("Handler", "Handler of the container runtime.", ({ handler }: RuntimeClass) => handler),
@@ -23,7 +22,7 @@ export const configMapPrinter = printer<ConfigMap>([
   AGE,
 ]);
 
-/** Shows no values and no lengths of values. */
+/** Prints Secrets without revealing their values or value sizes. */
 export const secretPrinter = printer<Secret>([
   NAME,
   text("Type", "Type of the Secret.", ({ type }: Secret) => type ?? "Opaque"),

@@ -10,7 +10,7 @@ export interface PodSummary {
   /** The STATUS column: the phase, or a more specific reason. */
   readonly status: string;
   readonly restarts: number;
-  /** Milliseconds since the epoch of the last container exit before a restart. */
+  /** Time of the most recent container termination that led to a restart, in milliseconds since the epoch. */
   readonly lastRestart: number | undefined;
 }
 

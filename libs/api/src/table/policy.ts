@@ -6,7 +6,7 @@ const amount = (value: number | string | undefined): string => (value === undefi
 
 export const limitRangePrinter = printer([NAME, CREATED_AT]);
 
-/** Returns `name: used/hard` for requests and counts, or for limits. */
+/** Formats `name: used/hard` for the `limits.*` resources if `ofLimits` is set, otherwise for all other resources. */
 const quotaCell =
   (ofLimits: boolean) =>
   ({ status }: ResourceQuota): string =>

@@ -130,7 +130,7 @@ const PRINTERS: Readonly<Record<string, Printer>> = {
   "certificates.k8s.io/CertificateSigningRequest": certificateSigningRequestPrinter,
 };
 
-/** Returns a table of objects. The kind may also be one of a subresource. */
+/** Converts objects to a Table. Also supports subresource kinds such as Scale. */
 export function tableFor<T extends KubeObject>(
   resource: Pick<Resource<T>, "group" | "kind" | "phantom" | "custom">,
   objects: readonly T[],

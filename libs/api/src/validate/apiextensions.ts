@@ -11,7 +11,7 @@ import type { FieldError, Problems } from "./field-error.ts";
 import { immutable } from "./metadata.ts";
 import { dns1035LabelProblems, dnsSubdomainProblems } from "./names.ts";
 
-/** Required fields may be missing, which the check of the structure reports. */
+/** Partial because required fields may be missing; structural validation reports those. */
 type Version = Partial<CustomResourceDefinitionVersion>;
 
 const COLUMN_TYPES = ["boolean", "date", "integer", "number", "string"];
@@ -138,7 +138,7 @@ function validateScalePath(jsonPath: string, root: string | undefined, at: strin
   problems.invalid(at, jsonPath, `should be a json path under .${root ?? "spec or .status"}`);
 }
 
-/** Errors by schema: updates of the status check the same schema again. */
+/** Caches validation errors per schema, since status updates would otherwise revalidate the same schema. */
 const knownErrors = new WeakMap<object, readonly FieldError[]>();
 
 function schemaErrors(schema: object, path: string): readonly FieldError[] {
@@ -150,7 +150,7 @@ function* checkSchema(schema: object, path: string): Generator<void> {
   if (!knownErrors.has(schema)) knownErrors.set(schema, yield* schemaProblems(schema, path));
 }
 
-/** Checks the schemas of a definition in steps. {@link validateDefinition} uses the results. */
+/** Validates a CRD's schemas incrementally and caches the results for {@link validateDefinition}. */
 export function* checkSchemas({ spec }: CustomResourceDefinition): Generator<void> {
   if (!Array.isArray(spec?.versions)) return;
   for (const [index, { schema }] of spec.versions.entries()) {

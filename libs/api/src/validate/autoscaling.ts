@@ -5,7 +5,7 @@ import type { Problems } from "./field-error.ts";
 const MAX_PERIOD_SECONDS = 1800;
 const MAX_WINDOW_SECONDS = 3600;
 
-/** Field of a MetricSpec by its type. */
+/** Maps each metric source type to its MetricSpec field. */
 const SOURCES = {
   Resource: "resource",
   ContainerResource: "containerResource",

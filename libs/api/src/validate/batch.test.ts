@@ -116,7 +116,7 @@ describe("a CronJob", () => {
       failedJobsHistoryLimit: 1,
       jobTemplate: { spec: { template: { spec: { dnsPolicy: "ClusterFirst" } } } },
     });
-    // Jobs get their defaults when they are created.
+    // The template is not defaulted: Job defaults are applied when the Job is created.
     expect(spec.jobTemplate.spec).not.toHaveProperty("backoffLimit");
     expect(cronProblems(cronJob({ timeZone: "Europe/Vienna", schedule: "@hourly" }))).toEqual([]);
   });

@@ -8,9 +8,9 @@ import { validateTemplate } from "./pod.ts";
 import { notNegative, validateSelectorAndTemplate } from "./workloads.ts";
 
 const RESTART_POLICIES = ["OnFailure", "Never"];
-// As in Kubernetes. The status lists completed indexes.
+// Size limit for Indexed Jobs, as in Kubernetes. It bounds the list of completed indexes in the status.
 const MAX_INDEXED = 100_000;
-// Names of Jobs add `-` and ten digits, and must still fit into a label of their pods.
+// Job names append `-` and ten digits to the CronJob name, and must still fit in a pod label value.
 const MAX_CRON_JOB_NAME = 52;
 
 /** Validates a Job after the server has generated its selector. */

@@ -13,7 +13,7 @@ const USAGES = [
 const MIN_EXPIRATION_SECONDS = 600;
 const LEGACY = "kubernetes.io/legacy-unknown";
 
-/** Validates a request without its PKCS #10 content, which the apiserver parses. */
+/** Validates a CSR, except for the PKCS #10 request, which the apiserver parses separately. */
 export function validateCertificateSigningRequest({ spec }: CertificateSigningRequest, problems: Problems): void {
   if (spec === undefined) return;
   const { usages = [], signerName, expirationSeconds } = spec;

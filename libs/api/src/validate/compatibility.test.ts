@@ -2,7 +2,7 @@
 import { describe, expect, it } from "vitest";
 import { RESOURCES, applyDefaults, decodeStrict, validateCreate, validateUpdate, withEmptyFields } from "../index.ts";
 
-/** Returns the fields with errors of a create, or of an update if there is an old object. */
+/** Validates a create, or an update if `old` is given. Returns the paths of the invalid fields. */
 function rejected(kind: string, body: object, old?: object): string[] {
   const resource = RESOURCES.find((one) => one.kind === kind)!;
   const metadata = { name: "a", ...(resource.namespaced && { namespace: "default" }) };

@@ -155,7 +155,7 @@ function validateMounts(c: Container, path: string, context: ContainerContext, p
 /** Maximum path length on Linux, in bytes. */
 const PATH_MAX = 4096;
 
-/** Validates a path below a mount point. */
+/** Validates that a path is relative and cannot escape its mount point. */
 export function validateRelativePath(value: string, path: string, problems: Problems): void {
   if (value.length >= PATH_MAX) problems.tooLong(path, PATH_MAX - 1);
   if (value.startsWith("/")) problems.invalid(path, value, "must be a relative path");

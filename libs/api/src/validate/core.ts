@@ -72,7 +72,7 @@ function isJson(base64: string): boolean {
   }
 }
 
-/** Rejects changes of immutable ConfigMaps and Secrets. */
+/** Rejects changes to immutable ConfigMaps and Secrets. */
 export function validateConfigUpdate(object: ConfigMap | Secret, old: ConfigMap | Secret, problems: Problems): void {
   if (old.immutable !== true) return;
   if (object.immutable !== true) problems.forbidden("immutable", "field is immutable when `immutable` is set");
@@ -110,7 +110,7 @@ export function validateNode({ spec, status }: Node, problems: Problems): void {
   validateNodeAddresses(status, problems);
 }
 
-/** Validates addresses to which other machines connect. */
+/** Validates a Node's `status.addresses`, which other machines connect to. */
 function validateNodeAddresses(status: Node["status"], problems: Problems): void {
   const seen = new Set<string>();
   for (const [index, { type, address }] of (status?.addresses ?? []).entries()) {
@@ -127,7 +127,7 @@ function validateNodeAddresses(status: Node["status"], problems: Problems): void
   }
 }
 
-/** Rejects changes of the pod CIDR, since pods have addresses in it. */
+/** Rejects changes to `podCIDR` and `providerID` once set. Existing pod IPs were allocated from that CIDR. */
 export function validateNodeUpdate({ spec }: Node, { spec: old }: Node, problems: Problems): void {
   if (old?.podCIDR) immutable("spec.podCIDR", spec?.podCIDR, old.podCIDR, problems);
   if (old?.providerID) immutable("spec.providerID", spec?.providerID, old.providerID, problems);
@@ -143,13 +143,13 @@ export function validateLease({ spec }: Lease, problems: Problems): void {
   }
 }
 
-/** Validates an Event, which must be in the namespace of its object. */
+/** Validates an Event, which must be in the same namespace as its involved object. */
 export function validateEvent({ metadata, involvedObject, eventTime, message = "" }: Event, problems: Problems): void {
   const about = involvedObject?.namespace;
   if (about && about !== metadata.namespace) {
     problems.invalid("involvedObject.namespace", about, "does not match event.namespace");
   }
-  // Events of cluster-scoped objects are in one of these namespaces.
+  // Events about cluster-scoped objects must be in `default` or `kube-system`.
   if (!about && metadata.namespace !== "default" && metadata.namespace !== "kube-system") {
     problems.invalid("involvedObject.namespace", "", "does not match event.namespace");
   }

@@ -4,7 +4,7 @@ import { isIp, validateEndpointIp } from "./ip.ts";
 import { dnsLabelProblems, dnsSubdomainProblems, portNumberProblems } from "./names.ts";
 
 export function validateEndpoints({ metadata, subsets = [] }: Endpoints, problems: Problems): void {
-  // A single server may listen only on loopback.
+  // Allow loopback addresses for the `kubernetes` Service: a single-server cluster may listen only on loopback.
   const isApi = metadata.namespace === "default" && metadata.name === "kubernetes";
   for (const [index, { addresses = [], notReadyAddresses = [], ports = [] }] of subsets.entries()) {
     const at = `subsets[${index}]`;

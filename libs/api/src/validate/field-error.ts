@@ -1,6 +1,6 @@
 import { shorten } from "../shorten.ts";
 
-/** An error of one field. `reason` is a Kubernetes cause type. `message` follows the field's path. */
+/** A field validation error. `reason` is a Kubernetes cause type. `message` is printed after the field path. */
 export interface FieldError {
   readonly field: string;
   readonly reason:
@@ -68,7 +68,7 @@ export class Problems {
     for (const detail of details) this.invalid(field, value, detail);
   }
 
-  /** Adds the error of a rule in a CustomResourceDefinition, which may define its reason. */
+  /** Adds an error for a failed CRD validation rule, using the rule's `reason` if set. */
   violation(field: string, reason: string | undefined, detail: string, ...quoted: unknown[]): void {
     if (reason === "FieldValueRequired") this.required(field, detail);
     else if (reason === "FieldValueForbidden") this.forbidden(field, detail);
@@ -76,7 +76,7 @@ export class Problems {
     else this.add(field, "FieldValueInvalid", "Invalid value", detail, ...quoted);
   }
 
-  /** Adds errors of another list. */
+  /** Appends `errors`, up to the per-object limit. */
   merge(errors: readonly FieldError[]): void {
     this.list.push(...errors.slice(0, MAX_ERRORS - this.list.length));
   }

@@ -38,7 +38,7 @@ const SPECIAL: Readonly<Record<string, string>> = {
   broadcast: "may not be the broadcast address (255.255.255.255)",
 };
 
-/** Validates an address that all machines must be able to reach. */
+/** Validates an endpoint IP. Rejects special-purpose addresses such as loopback and link-local. */
 export function validateEndpointIp(ip: string, path: string, problems: Problems): void {
   if (!isIp(ip)) {
     problems.invalid(path, ip, NOT_AN_IP);

@@ -7,7 +7,7 @@ import { qualifiedNameProblems } from "./names.ts";
 const AMOUNTS = ["max", "min", "default", "defaultRequest", "maxLimitRequestRatio"] as const;
 type Amounts = { readonly [K in (typeof AMOUNTS)[number]]?: Quantity | undefined };
 
-/** Pairs of amounts that must not decrease, with Kubernetes' words for them. The error is reported at the third one. */
+/** Ordering constraints: `lower` must not exceed `upper`. A violation is reported on field `at` with `text`. */
 const ORDERED: readonly (readonly [lower: keyof Amounts, upper: keyof Amounts, at: keyof Amounts, text: string])[] = [
   ["min", "max", "min", "min value % is greater than max value %"],
   ["min", "defaultRequest", "defaultRequest", "min value % is greater than default request value %"],
@@ -73,7 +73,7 @@ function validateRatio({ maxLimitRequestRatio: ratio, min, max }: Amounts, at: s
 
 const CONTAINER_RESOURCES = new Set(["cpu", "memory", "ephemeral-storage"]);
 
-/** Returns the errors of a resource name. Names without a domain are reserved for Kubernetes' own resources. */
+/** Validates a resource name. Names without a domain prefix are reserved for standard Kubernetes resources. */
 function resourceNameProblems(name: string, isContainer: boolean): string[] {
   const problems = qualifiedNameProblems(name);
   if (problems.length > 0 || !isContainer || name.includes("/")) return problems;

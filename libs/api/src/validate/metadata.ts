@@ -37,10 +37,10 @@ export function validateMetadata(resource: Resource, { metadata }: KubeObject, p
 function nameCheckOf({ group, kind }: Resource): (name: string) => string[] {
   // Names of roles may contain colons, as in `system:node`.
   if (group === "rbac.authorization.k8s.io" || group === "certificates.k8s.io") return pathSegmentProblems;
-  // Their rules require an address, or `<version>.<group>`.
+  // Kind-specific validation checks that these names are an IP address or `<version>.<group>`.
   if (kind === "IPAddress" || kind === "APIService") return pathSegmentProblems;
   if (group !== "") return dnsSubdomainProblems;
-  // Events are named after their object, which may be a role.
+  // Events are named after their involved object, which may be a role with colons in its name.
   if (kind === "Event") return pathSegmentProblems;
   if (kind === "Namespace") return dnsLabelProblems;
   return kind === "Service" ? dns1035LabelProblems : dnsSubdomainProblems;
@@ -95,7 +95,7 @@ export function validateSelector(selector: LabelSelector, path: string, problems
   }
 }
 
-/** Reports a change of an immutable field. */
+/** Reports an error if an immutable field has changed. */
 export function immutable(path: string, value: unknown, old: unknown, problems: Problems): void {
   if (!jsonEqual(value ?? null, old ?? null)) problems.invalid(path, value ?? null, "field is immutable");
 }

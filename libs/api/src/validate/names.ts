@@ -24,7 +24,7 @@ const regexNote = (examples: string, pattern: string): string =>
   `(e.g. ${examples}, regex used for validation is '${pattern}')`;
 const tooLong = (limit: number): string => `must be no more than ${limit} characters`;
 
-/** DNS labels: names of containers, volumes and namespaces. */
+/** Validates an RFC 1123 label, as used for container, volume and namespace names. */
 export function dnsLabelProblems(value: string): string[] {
   const problems: string[] = [];
   if (value.length > LABEL_LENGTH) problems.push(tooLong(LABEL_LENGTH));
@@ -37,7 +37,7 @@ export function dnsLabelProblems(value: string): string[] {
   return problems;
 }
 
-/** DNS subdomains: names of most objects. */
+/** Validates an RFC 1123 subdomain, as used for most object names. */
 export function dnsSubdomainProblems(value: string): string[] {
   const problems: string[] = [];
   if (value.length > SUBDOMAIN_LENGTH) problems.push(tooLong(SUBDOMAIN_LENGTH));
@@ -50,7 +50,7 @@ export function dnsSubdomainProblems(value: string): string[] {
   return problems;
 }
 
-/** DNS subdomains whose first label is `*`: hosts of Ingresses. */
+/** Validates a wildcard subdomain such as `*.example.com`, as used for Ingress hosts. */
 export function wildcardSubdomainProblems(value: string): string[] {
   const problems: string[] = [];
   if (value.length > SUBDOMAIN_LENGTH) problems.push(tooLong(SUBDOMAIN_LENGTH));
@@ -64,7 +64,7 @@ export function wildcardSubdomainProblems(value: string): string[] {
   return problems;
 }
 
-/** DNS labels that start with a letter: names of Services. */
+/** Validates an RFC 1035 label, which must start with a letter, as used for Service names. */
 export function dns1035LabelProblems(value: string): string[] {
   const problems: string[] = [];
   if (value.length > LABEL_LENGTH) problems.push(tooLong(LABEL_LENGTH));
@@ -77,7 +77,7 @@ export function dns1035LabelProblems(value: string): string[] {
   return problems;
 }
 
-/** `prefix/name`: keys of labels and annotations, resource names, conditions. */
+/** Validates a qualified name, `[prefix/]name`: a label or annotation key, resource name or condition type. */
 export function qualifiedNameProblems(value: string): string[] {
   const slash = value.indexOf("/");
   const name = value.slice(slash + 1);
@@ -108,7 +108,7 @@ export function labelValueProblems(value: string): string[] {
   return problems;
 }
 
-/** Port names, which are IANA service names. */
+/** Validates a port name, which must be an IANA service name. */
 export function portNameProblems(value: string): string[] {
   const problems: string[] = [];
   if (value.length > PORT_NAME_LENGTH) problems.push(tooLong(PORT_NAME_LENGTH));
@@ -125,7 +125,7 @@ export function portNumberProblems(value: number): string[] {
   return value >= 1 && value <= 65_535 ? [] : ["must be between 1 and 65535, inclusive"];
 }
 
-/** Keys of ConfigMaps and Secrets, which become file names. */
+/** Validates a ConfigMap or Secret key, which must be usable as a file name. */
 export function configKeyProblems(value: string): string[] {
   const problems: string[] = [];
   if (value.length > SUBDOMAIN_LENGTH) problems.push(tooLong(SUBDOMAIN_LENGTH));
@@ -140,7 +140,7 @@ export function configKeyProblems(value: string): string[] {
   return problems;
 }
 
-/** Names of environment variables: printable ASCII without `=`. */
+/** Validates an environment variable name: any printable ASCII except `=`. */
 export function envNameProblems(value: string): string[] {
   if (value === "") return ["environment variable name must not be empty"];
   return /^[ -<>-~]+$/.test(value)
@@ -148,7 +148,7 @@ export function envNameProblems(value: string): string[] {
     : ["a valid environment variable name must consist only of printable ASCII characters other than '='"];
 }
 
-/** Names that may contain all characters of a path segment. */
+/** Validates that a name can be used as a URL path segment. */
 export function pathSegmentProblems(value: string): string[] {
   if (value === "." || value === "..") return [`may not be '${value}'`];
   return ["/", "%"].filter((part) => value.includes(part)).map((part) => `may not contain '${part}'`);

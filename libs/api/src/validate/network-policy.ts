@@ -6,7 +6,7 @@ import { validateSelector } from "./metadata.ts";
 import { portNameProblems, portNumberProblems } from "./names.ts";
 
 const TYPES = ["Egress", "Ingress"];
-/** Limit for the rules, peers and ports of one direction. A node applies all policies in one run of nft. */
+/** Maximum number of rules, peers and ports per direction. Nodes apply all policies in a single nft invocation. */
 const ITEMS_MAX = 2000;
 
 export function validateNetworkPolicy({ spec }: NetworkPolicy, problems: Problems): void {

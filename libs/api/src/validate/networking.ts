@@ -31,7 +31,7 @@ const CONTROLLER_LENGTH = 250;
 const CONTROLLER_PATH = "[A-Za-z0-9/\\-._~%!$&'()*+,;=:]+";
 const IS_CONTROLLER_PATH = new RegExp(`^${CONTROLLER_PATH}$`);
 
-/** Limit for the paths of an Ingress, and for its hosts with TLS: the proxy of every node loads each. */
+/** Maximum number of paths, and of TLS hosts, per Ingress. The proxy on every node has to load them all. */
 const ENTRIES_MAX = 1000;
 
 export function validateIngress({ spec, status }: Ingress, problems: Problems): void {
@@ -40,7 +40,7 @@ export function validateIngress({ spec, status }: Ingress, problems: Problems): 
   const { defaultBackend, rules = [], tls = [], ingressClassName } = spec;
   const paths = rules.reduce((sum, { http }) => sum + (http?.paths?.length || 1), 0);
   if (paths > ENTRIES_MAX) problems.forbidden("spec.rules", `may not have more than ${ENTRIES_MAX} paths in total`);
-  // An entry without hosts applies to those of all rules.
+  // A TLS entry without hosts applies to the hosts of all rules.
   const secured = tls.reduce((sum, { hosts = [] }) => sum + (hosts.length || rules.length), 0);
   if (secured > ENTRIES_MAX) problems.forbidden("spec.tls", `may not have more than ${ENTRIES_MAX} hosts in total`);
   if (rules.length === 0 && defaultBackend === undefined) {
@@ -65,7 +65,7 @@ export function validateIngress({ spec, status }: Ingress, problems: Problems): 
   }
 }
 
-/** Rejects a new Ingress with two classes. */
+/** Rejects a new Ingress whose class annotation conflicts with `spec.ingressClassName`. */
 export function validateIngressCreate({ metadata, spec }: Ingress, problems: Problems): void {
   const annotation = metadata.annotations?.[INGRESS_CLASS_ANNOTATION];
   if (annotation === undefined || (spec?.ingressClassName ?? annotation) === annotation) return;

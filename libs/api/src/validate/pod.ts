@@ -24,7 +24,7 @@ export function validatePodCreate(pod: Pod, problems: Problems): void {
   }
 }
 
-/** Validates addresses from which endpoints, traffic rules and DNS records are generated. */
+/** Validates the pod and host IPs in the status, which are used for endpoints, traffic rules and DNS records. */
 function validateStatusAddresses({ status }: Pod, problems: Problems): void {
   for (const key of ["podIP", "hostIP"] as const) {
     if (status?.[key]) validateIp(status[key], `status.${key}`, problems);
@@ -235,7 +235,7 @@ export function validatePodUpdate(pod: Pod, old: Pod, problems: Problems): void 
       `only deletion is allowed, but found new scheduling gate '${name}'`,
     );
   }
-  // The node selector of a gated pod may get more labels.
+  // Entries may be added to `nodeSelector` while the pod has scheduling gates.
   const { nodeSelector } = pod.spec;
   const added = gates.size > 0 && nodeSelector && { nodeSelector: { ...nodeSelector, ...old.spec.nodeSelector } };
   const changed = firstDifference(comparable(pod.spec), comparable({ ...old.spec, ...added }), "spec");
@@ -289,7 +289,7 @@ function validateEphemeral(spec: PodSpec, old: PodSpec, problems: Problems): voi
   }
 }
 
-/** Returns the identity of a toleration, without its duration. */
+/** Returns a key that identifies a toleration, ignoring `tolerationSeconds`. */
 function tolerationKey({ key, operator, value, effect }: Toleration): string {
   return JSON.stringify([key, operator, value, effect]);
 }

@@ -72,7 +72,7 @@ function isQuotaResource(name: string): boolean {
   return COMPUTE.has(name) || COUNTS.has(name) || STORAGE.has(name) || /^(requests\.)?hugepages-/.test(name);
 }
 
-/** Only standard names are restricted, as in Kubernetes. */
+/** Returns whether a quota with this scope may track the resource. Only standard resources are restricted. */
 function isInScope(name: string, scope: string): boolean {
   if (name.includes("/")) return true;
   if (scope === "VolumeAttributesClass") return name === "persistentvolumeclaims" || name === "requests.storage";

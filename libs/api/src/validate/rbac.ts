@@ -64,7 +64,7 @@ function validateSubject(
     case "ServiceAccount":
       if (name) problems.each(`${path}.name`, name, dnsSubdomainProblems(name));
       if (apiGroup !== "") problems.notSupported(`${path}.apiGroup`, apiGroup, [""]);
-      // In a RoleBinding the default is its own namespace.
+      // In a RoleBinding, the subject's namespace defaults to the binding's namespace.
       if (!namespace && !isNamespaced) problems.required(`${path}.namespace`);
       return;
     case "User":
@@ -76,7 +76,7 @@ function validateSubject(
   }
 }
 
-/** Rejects changes of the role. Otherwise the right to edit a binding would allow granting another role. */
+/** Rejects changes to `roleRef`. Otherwise permission to update a binding would allow granting a different role. */
 export function validateBindingUpdate(
   { roleRef }: RoleBinding | ClusterRoleBinding,
   { roleRef: old }: RoleBinding | ClusterRoleBinding,

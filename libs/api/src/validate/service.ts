@@ -8,12 +8,12 @@ import { dnsLabelProblems, dnsSubdomainProblems, portNameProblems, portNumberPro
 const AFFINITY_SECONDS_MAX = 86_400;
 /** Maximum number of endpoints per slice, as in Kubernetes. */
 const ENDPOINTS_MAX = 1000;
-/** Limits for addresses of an endpoint and ports of a slice, as in Kubernetes. */
+/** Maximum addresses per endpoint and ports per slice, as in Kubernetes. */
 const ADDRESSES_MAX = 100;
 const PORTS_MAX = 20_000;
 /** Limit on the ports of a Service, since each node has rules for each port and endpoint. */
 const SERVICE_PORTS_MAX = 500;
-/** Limit for source ranges times ports, since each node has a rule for each pair. */
+/** Maximum number of (source range, port) pairs, since every node installs a rule for each pair. */
 const SOURCE_RULES_MAX = 5000;
 
 /** Validates a Service. The allocator checks whether addresses and ports are free. */
@@ -57,7 +57,10 @@ export function validateService({ spec, status }: Service, problems: Problems): 
   }
 }
 
-/** Validates the load balancer addresses of a Service or Ingress. Each node forwards the traffic of a Service's addresses. */
+/**
+ * Validates the load balancer status of a Service or Ingress. Every node forwards traffic sent to a Service's load
+ * balancer IPs.
+ */
 export function validateLoadBalancer(status: Service["status"], problems: Problems): void {
   for (const [index, { ip, hostname }] of (status?.loadBalancer?.ingress ?? []).entries()) {
     const at = `status.loadBalancer.ingress[${index}]`;
@@ -100,7 +103,7 @@ function validatePorts({ ports = [], type }: Service["spec"], problems: Problems
   }
 }
 
-/** Rejects changes of the cluster IP, except when the type changes from or to ExternalName. */
+/** Rejects changes to the cluster IP, except when the type changes to or from ExternalName. */
 export function validateServiceUpdate({ spec }: Service, { spec: old }: Service, problems: Problems): void {
   const hasAddress = (type: string | undefined): boolean => type !== "ExternalName";
   if (!hasAddress(spec.type) || !hasAddress(old.type) || !old.clusterIP) return;
@@ -111,7 +114,7 @@ export function validateEndpointSlice(slice: EndpointSlice, problems: Problems):
   const endpoints = slice.endpoints ?? [];
   const ports = slice.ports ?? [];
   const { namespace, name: own } = slice.metadata;
-  // A single server may listen only on loopback, and lists this address as its endpoint.
+  // Allow loopback addresses for the `kubernetes` Service: a single-server cluster may listen only on loopback.
   const isApi = namespace === "default" && own === "kubernetes";
   if (endpoints.length > ENDPOINTS_MAX) problems.tooMany("endpoints", endpoints.length, ENDPOINTS_MAX);
   if (ports.length > PORTS_MAX) problems.tooMany("ports", ports.length, PORTS_MAX);

@@ -40,7 +40,7 @@ export function validateStatefulSet({ spec }: StatefulSet, problems: Problems): 
   }
 }
 
-/** Returns the pod template with a volume for each claim, as the StatefulSet's pods have it. */
+/** Returns the pod template with a volume added for each volume claim template, as in the StatefulSet's pods. */
 function withClaims({ template, volumeClaimTemplates = [] }: StatefulSetSpec): PodTemplateSpec | undefined {
   if (template?.spec === undefined || volumeClaimTemplates.length === 0) return template;
   const names = new Set(volumeClaimTemplates.map(({ metadata }) => metadata?.name ?? ""));
@@ -61,7 +61,7 @@ const MUTABLE: ReadonlySet<string> = new Set([
   "minReadySeconds",
 ]);
 
-/** Rejects changes of fields that determine the identity of Pods. */
+/** Rejects changes to fields that determine pod identity. */
 export function validateStatefulSetUpdate({ spec }: StatefulSet, { spec: old }: StatefulSet, problems: Problems): void {
   const keep = (of: object | undefined): object =>
     Object.fromEntries(Object.entries(of ?? {}).filter(([key]) => !MUTABLE.has(key)));

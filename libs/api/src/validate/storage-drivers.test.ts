@@ -1,4 +1,4 @@
-/** Goal: objects of CSI drivers and address ranges are validated and printed as in Kubernetes. */
+/** Goal: CSI and IP address range objects are validated and printed as in Kubernetes. */
 import { describe, expect, it } from "vitest";
 import { type KubeObject, applyDefaults, resourceForKind, tableFor, validateCreate, validateUpdate } from "../index.ts";
 

@@ -54,7 +54,7 @@ export function validateCsiNode({ spec }: CSINode, problems: Problems): void {
   }
 }
 
-/** Rejects changes of a driver. It can only be removed and added. */
+/** Rejects changes to an existing driver entry. Entries can only be added or removed. */
 export function validateCsiNodeUpdate({ spec }: CSINode, { spec: old }: CSINode, problems: Problems): void {
   const before = new Map((old.drivers ?? []).map((driver) => [driver.name, driver]));
   for (const [index, driver] of (spec.drivers ?? []).entries()) {

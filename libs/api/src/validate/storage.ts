@@ -42,7 +42,7 @@ export function validatePersistentVolume({ spec }: PersistentVolume, problems: P
   validateClassAndMode(spec, problems);
 }
 
-/** Rejects changes of the source and node affinity. */
+/** Rejects changes to the volume source, the volume mode and, once set, the node affinity. */
 export function validatePersistentVolumeUpdate(
   { spec }: PersistentVolume,
   { spec: old }: PersistentVolume,
@@ -74,7 +74,7 @@ export function validateClaimSpec(spec: PersistentVolumeClaimSpec, path: string,
   validateDataSource(spec, path, problems);
 }
 
-/** Validates the content of a new volume. Provisioners report sources that they do not support. */
+/** Validates a claim's `dataSource` and `dataSourceRef`. Unsupported sources are reported by the provisioner. */
 function validateDataSource(
   { dataSource, dataSourceRef }: PersistentVolumeClaimSpec,
   path: string,
@@ -99,7 +99,7 @@ function validateDataSource(
   }
 }
 
-/** Rejects changes of a claim, except for its volume and class while they are unset. */
+/** Rejects changes to a claim's spec, except for setting `volumeName` or `storageClassName` for the first time. */
 export function validatePersistentVolumeClaimUpdate(
   { spec }: PersistentVolumeClaim,
   { spec: old }: PersistentVolumeClaim,

@@ -1,7 +1,7 @@
 import type { Field, Message, Presence } from "../schema/message.ts";
 import type { Problems } from "./field-error.ts";
 
-/** The fields of a message that have rules. */
+/** The fields of a message that need structural validation. */
 interface Checks {
   readonly required: readonly string[];
   readonly fields: ReadonlyMap<string, Field<unknown, Presence>>;
@@ -26,8 +26,8 @@ function checksOf(message: Message): Checks {
 }
 
 /**
- * Checks the declared rules: required fields and allowed values. Empty lists count as present, since the rules of each
- * kind check them. Ignores the root field `skip`.
+ * Validates required fields and allowed values against the schema. Empty lists count as present and are left to
+ * kind-specific validation. Does not descend into the top-level field named by `skip`.
  */
 export function checkStructure(schema: Message, value: object, path: string, problems: Problems, skip?: string): void {
   const object = value as Record<string, unknown>;

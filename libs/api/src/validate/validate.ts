@@ -166,14 +166,14 @@ const RULES: ReadonlyMap<string, Rules> = new Map([
 ]);
 
 /**
- * Computes the slow parts of a validation in steps, so that a server can handle other requests in between. {@link validateCreate} and
- * {@link validateUpdate} use the results.
+ * Runs the expensive parts of validation incrementally, so that the server can handle other requests between steps.
+ * {@link validateCreate} and {@link validateUpdate} reuse the results.
  */
 export function validationSteps(resource: Resource, object: KubeObject): Iterable<void> {
   return rulesOf(resource)?.steps?.(object) ?? [];
 }
 
-/** Returns the errors of a new object after defaulting. */
+/** Validates a new object. Defaults must already be applied. */
 export function validateCreate<T extends KubeObject>(resource: Resource<T>, object: T): FieldError[] {
   const problems = new Problems();
   if (resource.custom !== undefined) {
@@ -186,9 +186,9 @@ export function validateCreate<T extends KubeObject>(resource: Resource<T>, obje
 }
 
 /**
- * Returns the errors of an update from `old` to `object`, both complete and defaulted: errors of a new object and
- * changes of immutable fields. Errors that `old` already has are ignored, so that a new rule does not make stored
- * objects read-only (Kubernetes' ratcheting validation).
+ * Validates an update from `old` to `object`, both complete and defaulted: checks the updated object and rejects
+ * changes to immutable fields. Errors already present in `old` are ignored, so that a new rule does not make stored
+ * objects read-only (validation ratcheting).
  */
 export function validateUpdate<T extends KubeObject>(resource: Resource<T>, object: T, old: T): FieldError[] {
   if (resource.custom !== undefined) {
@@ -208,11 +208,11 @@ export function validateUpdate<T extends KubeObject>(resource: Resource<T>, obje
   return [...newErrors(object, state.list, old, before.list), ...problems.list];
 }
 
-/** Checks immutable fields. Go clients add and omit zero values in the objects that they update, which is no change. */
+/** Checks immutable fields. Treats zero values as unset, since Go clients add or drop them on a round trip. */
 function validateChanges(resource: Resource, object: KubeObject, old: KubeObject, problems: Problems): void {
   const update = rulesOf(resource)?.update;
   if (update === undefined) return;
-  // Most updates pass without the copies below.
+  // Fast path: most updates pass without normalization, which copies both objects.
   const literal = new Problems();
   update(object, old, literal);
   if (literal.list.length === 0) return;
@@ -232,7 +232,7 @@ function validateState<T extends KubeObject>(resource: Resource<T>, object: T, p
 }
 
 /**
- * Checks the structure without status. Components write status, and newer versions may use values that this one does
+ * Validates the structure of everything except `status`, where newer components may write values that this version does
  * not support.
  */
 function validateBody(schema: Message, object: KubeObject, problems: Problems): void {

@@ -81,7 +81,7 @@ export function validateExpressions(expressions: readonly CompiledExpression[], 
   }
 }
 
-/** Validates match conditions without their expressions. */
+/** Validates the number and names of match conditions. Their expressions are validated separately. */
 export function validateConditions(
   conditions: readonly MatchCondition[] | undefined,
   path: string,

@@ -52,13 +52,13 @@ export function validateReplicationController({ spec }: ReplicationController, p
   validateTemplate(template, "spec.template", problems);
 }
 
-/** Validates a PodTemplate, which may be one for Jobs. */
+/** Validates a PodTemplate. Any restart policy is allowed, since the template may be used for Jobs. */
 export function validatePodTemplate({ template }: PodTemplate, problems: Problems): void {
   if (template === undefined) problems.required("template.spec.containers");
   else validateTemplate(template, "template", problems, ["Always", "OnFailure", "Never"]);
 }
 
-/** Rejects changes of the selector, which would orphan pods. */
+/** Rejects changes to the selector, which would orphan pods. */
 export function validateWorkloadUpdate(
   { spec }: Deployment | ReplicaSet | DaemonSet,
   { spec: old }: Deployment | ReplicaSet | DaemonSet,
@@ -105,7 +105,7 @@ function validateStrategy({ strategy }: DeploymentSpec, problems: Problems): voi
   }
 }
 
-/** Validates the limits of a rolling update. */
+/** Validates `maxUnavailable` and `maxSurge` of a rolling update. */
 export function validateSteps(
   rolling: { maxUnavailable?: number | string; maxSurge?: number | string } | undefined,
   path: string,
@@ -118,12 +118,11 @@ export function validateSteps(
   }
 }
 
-/** Returns whether a limit is zero. */
 export function isZero(value: number | string | undefined): boolean {
   return value === 0 || value === "0%";
 }
 
-/** Validates a number or a percentage. `isShare`: the percentage cannot exceed 100%. */
+/** Validates an integer or a percentage. If `isShare` is set, the percentage must not exceed 100%. */
 export function validateIntOrPercent(value: number | string, path: string, problems: Problems, isShare = true): void {
   if (typeof value === "number") notNegative(value, path, problems);
   else if (!/^\d+%$/.test(value)) {

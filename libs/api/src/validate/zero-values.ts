@@ -1,7 +1,10 @@
 import { ownValue } from "@trireme/base";
 import type { Message } from "../schema/message.ts";
 
-/** Returns a copy without the values that Go's types cannot distinguish from absent fields, such as `args: []` and `hostNetwork: false`. */
+/**
+ * Returns a copy without the values that Go's types cannot distinguish from absent fields, such as `args: []` and
+ * `hostNetwork: false`.
+ */
 export function withoutZeroValues<T extends object>(message: Message, object: T): T {
   const result = { ...object } as Record<string, unknown>;
   for (const [name, value] of Object.entries(result)) {

@@ -26,7 +26,7 @@ import {
   resolve,
 } from "./types.ts";
 
-/** The names of types, which are values: `type(x) == int`. */
+/** Type names that can be used as values, as in `type(x) == int`. */
 const TYPE_VALUES: ReadonlyMap<string, string> = new Map(
   ["bool", "int", "uint", "double", "string", "bytes", "list", "map", "null_type", "type"]
     .concat("google.protobuf.Timestamp", "google.protobuf.Duration", "optional_type", "net.IP", "net.CIDR")
@@ -44,9 +44,9 @@ const LITERAL_TYPES: ReadonlyMap<string, Type> = new Map([
   ["null_type", NULL],
 ]);
 
-/** Determines the types of an expression. Throws a {@link SourceError}. */
+/** Type-checks an expression. Throws a {@link SourceError}. */
 export class Checker implements ExpressionChecker {
-  /** The variables of the environment that the expression uses. */
+  /** Declared variables that the expression references. */
   readonly used = new Set<string>();
   private readonly functions: FunctionTable;
   /** Whether literals may have items of different types, as in the arguments of `format`. */
@@ -77,7 +77,7 @@ export class Checker implements ExpressionChecker {
     }
   }
 
-  /** Checks an expression in which additional variables are defined. */
+  /** Type-checks an expression with additional variables in scope. */
   within(variables: readonly { readonly name: string; readonly type: Type }[], expression: Expression): Node {
     this.scopes.push(new Map(variables.map(({ name, type }) => [name, type])));
     const node = this.check(expression);
@@ -85,7 +85,7 @@ export class Checker implements ExpressionChecker {
     return node;
   }
 
-  /** Checks an expression that must be a condition. */
+  /** Throws unless the node's type is assignable to bool. */
   expectBool(node: Node, { at }: Expression): Node {
     if (isAssignable(node.type, BOOL, new Map())) return node;
     throw new SourceError(`expected type 'bool' but found '${formatType(node.type)}'`, at);
@@ -129,7 +129,7 @@ export class Checker implements ExpressionChecker {
     return { op: "field", mode: isAbsentable ? "optional" : "get", operand, key, type: result };
   }
 
-  /** Returns the common type of the items of a literal. Kubernetes requires equal types. */
+  /** Returns the common element type of a list or map literal. Kubernetes requires homogeneous literals. */
   private common(nodes: readonly (readonly [Node, Expression])[]): Type {
     let common: Type | undefined;
     for (const [{ type }, { at }] of nodes) {
@@ -153,7 +153,7 @@ export class Checker implements ExpressionChecker {
     const values = entries.map((entry) => ({ value: this.entry(entry), isOptional: entry.isOptional }));
     const type = listOf(this.common(values.map((item, index) => [unwrapped(item), entries[index]!.value])));
     const constants = values.flatMap(({ value }) => (value.op === "constant" ? [value.value] : []));
-    // A list of constants is created once.
+    // Constant-fold a list whose elements are all constants.
     if (constants.length === values.length) return { op: "constant", value: constants, type };
     return { op: "list", entries: values, type };
   }
@@ -185,7 +185,7 @@ export class Checker implements ExpressionChecker {
     }
     const overloads = this.functions.find(name, target !== undefined);
     if (overloads.length === 0) {
-      // An error in the target is the likely cause.
+      // Check the receiver first: an error there is the more likely cause.
       if (target !== undefined) this.check(target);
       throw new SourceError(`undeclared reference to '${name}' (in container '')`, at);
     }
@@ -267,7 +267,7 @@ function fieldOf(type: Type, name: string, at: number): { readonly key: string; 
   return field;
 }
 
-/** Returns the name that an expression such as `a.b.c` may be, or undefined. */
+/** Returns the qualified name for a select chain such as `a.b.c`, or undefined for any other expression. */
 function qualifiedName(expression: Expression): string | undefined {
   if (expression.kind === "identifier") return expression.name;
   if (expression.kind !== "select" || expression.isOptional) return undefined;

@@ -1,7 +1,7 @@
 import type { Node } from "./node.ts";
 import type { Type } from "./types.ts";
 
-/** The maximum cost of an expression, and the maximum size of its result. Infinite if there is no limit. */
+/** Worst-case cost and result size of an expression. Infinity if unbounded. */
 interface Estimate {
   readonly cost: number;
   readonly size: number;
@@ -12,7 +12,7 @@ interface Estimate {
 const LIST_COST = 10;
 const MAP_COST = 30;
 
-/** Costs of a macro for each element, besides its expressions, as in cel-go, which expands macros to loops. */
+/** Per-element overhead of each macro, excluding its arguments. Matches cel-go, which expands macros to loops. */
 const STEP_COSTS = {
   all: 3,
   exists: 4,
@@ -31,7 +31,7 @@ export function estimateCost(node: Node): number {
   return estimate(node, new Map()).cost;
 }
 
-/** Infinite sizes of absent values cost nothing. */
+/** Multiplies two numbers, treating 0 * Infinity as 0. */
 const times = (a: number, b: number): number => (a === 0 || b === 0 ? 0 : a * b);
 
 function typeSize({ kind, maxSize, of }: Type): number {

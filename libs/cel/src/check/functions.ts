@@ -1,14 +1,15 @@
 import type { Value } from "../run/values.ts";
 import type { Type } from "./types.ts";
 
-/** Counts the work of an evaluation. Throws once the budget is spent. */
+/** Charges `cost` against the evaluation's budget. Throws once the budget is exceeded. */
 export type Spend = (cost: number) => void;
 
 /**
- * A function with certain argument types. The first argument of a method is its target.
+ * One signature of a function. For a method, the first argument is the receiver.
  *
- * `cost` is the cost of a call for arguments of these sizes, in units of about 50 ns as in cel-go, and 1 by default. It
- * serves for both the estimate and the evaluation. `size` is the largest size of the result. `run` receives the sizes only if there is a `cost`.
+ * `cost` computes the cost of a call from its argument sizes, in cel-go units (about 50 ns), and defaults to 1. It is
+ * used both for static estimation and at runtime. `size` computes the maximum result size. `run` receives the argument
+ * sizes only if `cost` is set.
  */
 export interface Overload {
   readonly name: string;
@@ -42,7 +43,7 @@ export function define(
   return { name, isMethod: false, parameters, result, run, ...costs };
 }
 
-/** Declares a method. The first parameter is its target. */
+/** Declares a method. The first parameter is the receiver. */
 export function method(
   name: string,
   parameters: readonly Type[],
@@ -56,7 +57,7 @@ export function method(
 /** Cost of reading a string of this size once. */
 export const readText = (size: number): number => Math.ceil(size * 0.1);
 
-/** Reads the first argument once and returns a string of at most its size. */
+/** Costs for a function that scans its first argument once and returns a string no longer than that argument. */
 export const READS_TEXT: Costs = { cost: ([size = 0]) => readText(size), size: ([size = 0]) => size };
 
 /** Cost of a regex match: proportional to the product of input and pattern length. */
@@ -73,7 +74,7 @@ export class FunctionTable {
     this.byName = Map.groupBy(overloads, ({ name }) => name);
   }
 
-  /** Returns the functions or the methods with a name. */
+  /** Returns the function or method overloads with the given name. */
   find(name: string, isMethod: boolean): readonly Overload[] {
     return (this.byName.get(name) ?? []).filter((overload) => overload.isMethod === isMethod);
   }

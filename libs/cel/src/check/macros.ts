@@ -13,7 +13,7 @@ export interface ExpressionChecker {
 
 type Call = Expression & { readonly kind: "call" };
 
-/** A macro with a range. After the variables it may have a filter. */
+/** Signature of a comprehension macro: its iteration variables, optionally followed by a filter. */
 interface Shape {
   readonly macro: Macro;
   readonly variables: 1 | 2;

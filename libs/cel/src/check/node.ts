@@ -26,7 +26,7 @@ export type Node = { readonly type: Type } & (
   | { readonly op: "variable"; readonly name: string }
   /** Reads a field. `mode` "test" is `has(x.y)`, and "optional" is `x.?y`. */
   | { readonly op: "field"; readonly mode: "get" | "test" | "optional"; readonly operand: Node; readonly key: string }
-  /** If it is dynamic, the types of the values determine the overload. */
+  /** A function call. If `isDynamic` is set, the overload is resolved at runtime from the argument types. */
   | {
       readonly op: "call";
       readonly name: string;

@@ -2,8 +2,8 @@ import { Duration, Timestamp, type Value } from "../run/values.ts";
 import { parseDuration, parseTimestamp } from "../run/time.ts";
 
 /**
- * A CEL type. `maxSize` is the maximum size of its values, for the estimate of costs: characters of a string, items of
- * a list, entries of a map.
+ * A CEL type. `maxSize` bounds the size of its values for cost estimation: characters in a string, items in a list or
+ * entries in a map.
  */
 export interface Type {
   readonly kind:
@@ -23,21 +23,21 @@ export interface Type {
     | "object"
     | "optional"
     | "opaque"
-    /** A type of a generic function, determined by the arguments. */
+    /** A type parameter of a generic function, inferred from the arguments. */
     | "parameter";
   /** Name of an object, opaque type or parameter. */
   readonly name?: string;
-  /** The types of items, of keys and values, or of an optional value. */
+  /** Type arguments: a list's element type, a map's key and value types, or an optional's value type. */
   readonly of?: readonly Type[];
   readonly maxSize?: number;
-  /** For lists whose items have an identity: the fields that are their keys, or none if whole items are compared. */
+  /** Key fields for `x-kubernetes-list-type: map`. Empty for `set`, where whole items are compared. */
   readonly identity?: readonly string[];
-  /** Returns a field of an object. Computed on demand, since an expression uses few of them. */
+  /** Looks up an object field. Resolved lazily, since an expression uses few fields. */
   readonly field?: (name: string) => Field | undefined;
 }
 
 export interface Field {
-  /** The key in the value, which may differ from the name in expressions. */
+  /** The JSON property name, which may differ from the field name used in expressions. */
   readonly key: string;
   readonly type: Type;
 }
@@ -82,10 +82,10 @@ export function formatType({ kind, name, of }: Type): string {
   return of === undefined ? base : `${base}(${of.map(formatType).join(", ")})`;
 }
 
-/** Type parameters with the types that the arguments of a call gave them. */
+/** Maps type parameters to the types inferred from a call's arguments. */
 export type Bindings = Map<string, Type>;
 
-/** Returns whether a value of type `given` is allowed where `expected` is. Binds type parameters of `expected`. */
+/** Returns whether `given` is assignable to `expected`. Binds the type parameters of `expected`. */
 export function isAssignable(given: Type, expected: Type, bindings: Bindings): boolean {
   if (expected.kind === "parameter") {
     const bound = bindings.get(expected.name!);
@@ -110,14 +110,14 @@ function isUnknown(type: Type): boolean {
   return type.kind === "null" || (type.of?.some((inner) => inner.kind === "parameter" || isUnknown(inner)) ?? false);
 }
 
-/** Replaces type parameters. Those without a type become dyn. */
+/** Substitutes bound types for type parameters. Unbound parameters become dyn. */
 export function resolve(type: Type, bindings: Bindings): Type {
   if (type.kind === "parameter") return bindings.get(type.name!) ?? DYN;
   if (type.of === undefined) return type;
   return { ...type, of: type.of.map((inner) => resolve(inner, bindings)) };
 }
 
-/** Returns whether a value belongs to a type, for calls that are resolved during the evaluation. */
+/** Returns whether a value has the given type. Used for runtime overload resolution. */
 export function hasType(value: unknown, { kind, name }: Type, typeName: (value: unknown) => string): boolean {
   switch (kind) {
     case "dyn":

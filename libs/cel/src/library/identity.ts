@@ -17,7 +17,7 @@ function keyOf(value: unknown, spend: Spend): string {
   return String(value);
 }
 
-/** Returns the items by their identity: the fields that are keys, or the whole item. */
+/** Indexes list items by their key fields, or by the whole item if `keys` is empty. */
 function indexed(list: List, keys: readonly string[], spend: Spend): Map<string, unknown> {
   const identityOf = (item: unknown): unknown => (keys.length === 0 ? item : keys.map((key) => lookUp(item, key)));
   return new Map(list.map((item) => [keyOf(identityOf(item), spend), item]));
@@ -30,8 +30,8 @@ function isEqual(a: List, b: List, keys: readonly string[], spend: Spend): boole
 }
 
 /**
- * Returns the operator for lists whose items have an identity, or undefined for other operators. Their order is irrelevant
- * for equality, and a sum has each item once: the last one, at the first position.
+ * Returns the `==`, `!=` or `+` overload for lists of type `set` or `map`, or undefined for other operators. Equality
+ * ignores order. Concatenation merges duplicates: the last value wins and keeps the position of the first.
  */
 export function identityOperator(name: string, type: Type): Overload | undefined {
   const keys = type.identity!;

@@ -25,7 +25,7 @@ type List = readonly unknown[];
 const A = parameter("A");
 const LIST = listOf(A);
 const COMPARABLE: readonly Type[] = [INT, UINT, DOUBLE, BOOL, DURATION, TIMESTAMP, STRING, BYTES];
-/** Reads each item of the list once. */
+/** Costs for a function that traverses a list once. */
 const READS_LIST = { cost: ([size = 0]: readonly number[]) => size, size: ([size = 0]: readonly number[]) => size };
 
 /** Returns the minimum or maximum item. */
@@ -111,7 +111,7 @@ const ITEM_POSITION: readonly Overload[] = [
 const optional = (list: List, at: number): Optional =>
   list.length === 0 ? Optional.none : new Optional(list.at(at) as Value);
 
-/** Kubernetes' functions on lists, and those of the extensions `lists` (version 3) and `sets`. */
+/** The Kubernetes list library, and the `lists` (version 3) and `sets` extensions. */
 export const LISTS: readonly Overload[] = [
   ...COMPARABLE.flatMap((type) => [
     method("isSorted", [listOf(type)], BOOL, ([list]) => isSorted(list), READS_LIST),

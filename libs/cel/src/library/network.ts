@@ -12,7 +12,7 @@ const URL = opaque("kubernetes.URL");
 const IP = opaque("net.IP");
 const CIDR = opaque("net.CIDR");
 
-/** Parses an address in strict form: without zones, leading zeros and IPv4 addresses in IPv6. */
+/** Parses an IP address strictly: rejects zones, leading zeros and IPv4-mapped IPv6 addresses. */
 function addressOf(text: string): Address | undefined {
   if (/^(?:(?:0|[1-9]\d{0,2})(?:\.|$)){4}$/.test(text) && ipaddr.IPv4.isValid(text)) return ipaddr.IPv4.parse(text);
   if (!text.includes(":") || text.includes("%") || !ipaddr.IPv6.isValid(text)) return undefined;
@@ -106,11 +106,11 @@ const URL_PARTS = {
   getEscapedPath: "escapedPath",
 } as const;
 
-/** Kubernetes' functions on addresses and URLs. */
+/** The Kubernetes IP, CIDR and URL libraries. */
 export const NETWORK: readonly Overload[] = [
   ...delayed(30, ADDRESSES),
   define("url", [STRING], URL, ([text]) => urlOf(text), READS_TEXT),
-  // Kubernetes' estimate has no cost for the length of the text, and published definitions depend on that.
+  // Charge for the string length only at runtime. Kubernetes' estimate ignores it, and published CRDs rely on that.
   define("isURL", [STRING], BOOL, ([text]: [string], spend) => {
     spend(readText(text.length));
     return parseUrl(text) !== undefined;

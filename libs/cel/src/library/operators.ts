@@ -31,7 +31,7 @@ import {
 const A = parameter("A");
 const B = parameter("B");
 
-/** Returns an int. Throws if it exceeds 64 bits. */
+/** Returns `value`, or throws if it overflows int64. */
 export function int(value: bigint): bigint {
   if (BigInt.asIntN(64, value) !== value) throw new EvaluationError("integer overflow");
   return value;

@@ -23,7 +23,7 @@ function versionOf(text: string, normalize: boolean): Semver | undefined {
   return new Opaque("kubernetes.Semver", `${numbers.join(".")}-${prerelease.join(".")}`, content);
 }
 
-/** Removes `v` and leading zeros, and adds missing numbers. */
+/** Strips the `v` prefix and leading zeros, and defaults a missing minor or patch version to 0. */
 function normalized(text: string): string {
   const [numbers = "", suffix = ""] = text.replace(/^v/, "").split(/(?=[-+])(.*)/s);
   const parts = numbers.split(".").map((part) => part.replace(/^0+(?=\d)/, ""));
@@ -38,7 +38,7 @@ function parse(text: string, normalize: boolean): Semver {
 
 function compareIdentifiers(a: string | undefined, b: string | undefined): number {
   if (a === b) return 0;
-  // A version with fewer identifiers is older.
+  // The version with fewer prerelease identifiers has lower precedence.
   if (a === undefined || b === undefined) return a === undefined ? -1 : 1;
   const [isNumber, isOtherNumber] = [/^\d+$/.test(a), /^\d+$/.test(b)];
   if (isNumber && isOtherNumber) return BigInt(a) < BigInt(b) ? -1 : 1;
@@ -62,7 +62,7 @@ function compareVersions({ content: a }: Semver, { content: b }: Semver): number
 
 const COSTS = { cost: READS_TEXT.cost! };
 
-/** Kubernetes' functions on semantic versions. */
+/** The Kubernetes semver library. */
 export const SEMVERS: readonly Overload[] = delayed(10, [
   define("semver", [STRING], SEMVER, ([text]) => parse(text, false), COSTS),
   define("semver", [STRING, BOOL], SEMVER, ([text, normalize]) => parse(text, normalize), COSTS),

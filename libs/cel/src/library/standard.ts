@@ -92,7 +92,7 @@ function realToInt(value: number): bigint {
   return BigInt(Math.trunc(value));
 }
 
-/** Maximum length of numbers as text. Converting longer ones takes quadratic time. */
+/** Maximum length of a numeric string, since parsing takes quadratic time. */
 const MAX_DIGITS = 100;
 const wholeOf = (text: string): bigint | undefined =>
   text.length <= MAX_DIGITS && /^[+-]?\d+$/.test(text) ? BigInt(text.replace(/^\+/, "")) : undefined;
@@ -228,5 +228,5 @@ const OPTIONALS: readonly Overload[] = [
   method("orValue", [optionalOf(A), A], A, ([{ value }, other]) => (value === undefined ? other : value)),
 ];
 
-/** The functions that the language defines, and optional values. */
+/** The CEL standard library and the optional types extension. */
 export const STANDARD: readonly Overload[] = [...SIZES, ...TEXTS, ...delayed(3, CONVERSIONS), ...TIMES, ...OPTIONALS];

@@ -6,7 +6,7 @@ import { formatDouble, patternOf } from "./standard.ts";
 
 type Spend = (cost: number) => void;
 
-/** Positions in strings count characters. Most strings have no surrogates, and then these are UTF-16 units. */
+/** CEL indexes strings by code point. Without surrogates, the common case, these equal UTF-16 indexes. */
 const hasSurrogates = (text: string): boolean => /[\ud800-\udfff]/.test(text);
 
 function slice(text: string, start: bigint, end: bigint | undefined, spend: Spend): string {

@@ -30,7 +30,7 @@ export class Evaluator {
   spent = 0;
   private readonly budget: number;
   private readonly variables: Map<string, unknown>;
-  /** Converted lists, and entries of maps. Both take time in proportion to their size. */
+  /** Caches of converted lists and map entries, which take linear time to compute. */
   private readonly lists = new WeakMap<object, readonly Value[]>();
   private readonly entries = new WeakMap<object, readonly (readonly [unknown, unknown])[]>();
 
@@ -79,7 +79,7 @@ export class Evaluator {
     return value;
   }
 
-  /** Evaluates `||` (`decisive` is true) or `&&`. A decisive operand wins over errors of others. */
+  /** Evaluates `||` (`decisive` is true) or `&&`. If any operand equals `decisive`, operand errors are ignored. */
   private logical(args: readonly Node[], decisive: boolean): boolean {
     let error: unknown;
     for (const arg of args) {
@@ -106,7 +106,7 @@ export class Evaluator {
     const target = this.evaluate(operand);
     const object = target instanceof Optional ? target.value : target;
     const found = typeNameOf(object ?? null) === "map" ? this.read(lookUp(object, key)) : undefined;
-    // In Kubernetes, a field that is null is absent. Values in maps may be null.
+    // Kubernetes treats a null object field as absent. Map values may be null.
     const isField = operand.type.kind === "object" || operand.type.of?.[0]?.kind === "object";
     const value = found === null && isField ? undefined : found;
     if (mode === "test") return value !== undefined;
@@ -245,7 +245,7 @@ export class Evaluator {
     return isObject(value) ? this.entriesOf(value).length : sizeOf(value);
   }
 
-  /** Calls a function for each element with the variables of the macro. It stops the iteration by returning true. */
+  /** Binds the macro's variables to each element in turn and calls `visit`. Stops when `visit` returns true. */
   private iterate({ variables }: Fold, range: Value, visit: (element: unknown) => boolean): void {
     const [first, second] = variables;
     const isMap = !Array.isArray(range);
@@ -269,7 +269,7 @@ export class Evaluator {
     }
   }
 
-  /** Returns what `visit` adds for the elements that pass the filter. */
+  /** Calls `visit` for each element that passes the filter, and returns the items passed to `add`. */
   private collect<T>(node: Fold, range: Value, visit: (element: unknown, add: (item: T) => void) => unknown): T[] {
     const result: T[] = [];
     const add = (item: T): void => void result.push(item);
@@ -297,7 +297,7 @@ export class Evaluator {
   }
 }
 
-/** Whether a value is a JSON object. Counting its keys takes time, unlike for other values. */
+/** Returns whether a value is a plain JSON object, whose size takes linear time to compute. */
 function isObject(value: unknown): value is object {
   return typeof value === "object" && value !== null && Object.getPrototypeOf(value) === Object.prototype;
 }
@@ -309,7 +309,7 @@ function addEntry(map: Map<unknown, unknown>, key: unknown, value: unknown): voi
   map.set(plain, value);
 }
 
-/** Returns items in the order of their keys. */
+/** Returns the items sorted by key. */
 export function sorted<T>(items: readonly T[], keyOf: (item: T) => unknown, spend: (cost: number) => void): T[] {
   spend(items.length * Math.log2(items.length + 1));
   return items.toSorted((a, b) => {

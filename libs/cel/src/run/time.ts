@@ -8,7 +8,7 @@ export function parseTimestamp(text: string): bigint | undefined {
   if (match === null) return undefined;
   const [, date = "", time = "00:00:00", fraction = "", zone = "Z"] = match;
   const ms = Date.parse(`${date}T${time}${zone.toUpperCase()}`);
-  // JavaScript accepts February 30th as March.
+  // Reject dates such as February 30, which JavaScript rolls over into the next month.
   if (Number.isNaN(ms) || !new Date(Date.parse(date)).toISOString().startsWith(date)) return undefined;
   return BigInt(ms) * 1_000_000n + BigInt(fraction.padEnd(9, "0"));
 }
@@ -78,7 +78,7 @@ export function floorDivide(value: bigint, by: bigint): bigint {
   return value % by < 0n ? quotient - 1n : quotient;
 }
 
-/** Returns a time as if the zone were UTC. `zone` is an offset such as `+02:00` or a name of the time zone database. */
+/** Returns a Date whose UTC fields hold the local time in `zone`, an offset such as `+02:00` or an IANA name. */
 export function inZone({ nanos }: Timestamp, zone: string): Date {
   const ms = Number(floorDivide(nanos, 1_000_000n));
   const offset = /^([+-])?(\d\d):(\d\d)$/.exec(zone);
@@ -89,7 +89,7 @@ export function inZone({ nanos }: Timestamp, zone: string): Date {
   if (zone === "UTC") return new Date(ms);
   try {
     const options = { timeZone: zone, hourCycle: "h23", dateStyle: "short", timeStyle: "medium" } as const;
-    // Swedish dates have the format of ISO 8601.
+    // The Swedish locale formats dates as ISO 8601.
     const local = new Intl.DateTimeFormat("sv-SE", options).format(new Date(ms));
     const milliseconds = ((ms % 1000) + 1000) % 1000;
     return new Date(Date.parse(`${local.replace(" ", "T")}Z`) + milliseconds);

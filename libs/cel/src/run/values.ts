@@ -55,7 +55,7 @@ export class Optional {
   }
 }
 
-/** A field whose value is computed when an expression reads it for the first time. `compute` receives the budget for it. */
+/** A field that is computed on first access. `compute` receives the remaining cost budget. */
 export class Lazy {
   private readonly compute: (budget: number) => Computed;
   private known: Computed | undefined;
@@ -84,7 +84,7 @@ export class TypeValue {
   }
 }
 
-/** A value of a function library, such as a URL. `key` is equal for equal values. */
+/** A value of a library-defined type, such as a URL. Equal values have the same `key`. */
 export class Opaque<T = unknown> {
   readonly type: string;
   readonly key: string;
@@ -97,7 +97,7 @@ export class Opaque<T = unknown> {
   }
 }
 
-/** An error of an evaluation. Not a subclass of Error, which would record a stack for each. */
+/** An evaluation error. Does not extend Error, to avoid the cost of capturing a stack trace. */
 export class EvaluationError {
   readonly message: string;
 
@@ -135,7 +135,7 @@ export function entriesOf(map: unknown): [unknown, unknown][] {
   return map instanceof Map ? [...(map as ReadonlyMap<unknown, unknown>)] : Object.entries(map as object);
 }
 
-/** Returns a value of a map or an object, or undefined. */
+/** Looks up `key` in a map or object. Returns undefined if it is absent. */
 export function lookUp(map: unknown, key: unknown): unknown {
   const plain = key instanceof Uint ? key.value : Number.isInteger(key) ? BigInt(key as number) : key;
   if (map instanceof Map) return (map as ReadonlyMap<unknown, unknown>).get(plain);
@@ -193,7 +193,7 @@ export function equal(a: unknown, b: unknown, spend: (cost: number) => void): bo
   return (a as Timestamp).nanos === (b as Timestamp).nanos;
 }
 
-/** Orders two values of comparable types: negative, 0 or positive. Returns undefined if they have no order. */
+/** Compares two values and returns a negative, zero or positive number, or undefined if they are not comparable. */
 export function compare(a: unknown, b: unknown): number | undefined {
   const order = <T>(x: T, y: T): number => (x < y ? -1 : x > y ? 1 : 0);
   const [x, y] = [numberOf(a), numberOf(b)];

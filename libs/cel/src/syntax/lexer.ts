@@ -68,7 +68,7 @@ function numberOf(text: string, at: number): bigint | number | Uint {
   const digits = isUint ? text.slice(0, -1) : text;
   if (!/^0[xX]/.test(text) && /[.eE]/.test(digits)) return Number(digits);
   const value = BigInt(digits);
-  // The largest magnitude is that of the smallest int. The parser checks the sign.
+  // Allow 2^63, the magnitude of the minimum int64. The parser checks the sign.
   if (value > (isUint ? 2n * MAX_INT - 1n : MAX_INT)) throw new SourceError("invalid int literal", at);
   return isUint ? new Uint(value) : value;
 }
@@ -88,7 +88,7 @@ function stringAt(source: string, at: number): Token {
   const body = source.slice(at + start.length, end);
   const text = source.slice(at, end + quote.length);
   const content = isRaw ? body : unescape(body, at, isBytes);
-  // In bytes, octal and hexadecimal escapes are bytes. They were moved to a private range, which strings hardly use.
+  // In bytes literals, octal and hex escapes denote raw bytes. `unescape` maps them to private-use code points.
   return { type: "literal", text, value: isBytes ? bytesOf(content) : content, at };
 }
 
@@ -102,7 +102,7 @@ const ESCAPES: Readonly<Record<string, string>> = {
   v: "\v",
 };
 const ESCAPE = /\\(?:([xX][0-9a-fA-F]{2}|[0-3][0-7]{2})|(u[0-9a-fA-F]{4}|U[0-9a-fA-F]{8})|([\s\S]?))/g;
-/** Start of the private characters that represent escaped bytes. */
+/** First of the Unicode private-use code points that represent escaped bytes. */
 const BYTE = 0xf700;
 
 function unescape(body: string, at: number, isBytes: boolean): string {

@@ -2,7 +2,7 @@ import type { Entry, Expression } from "./expression.ts";
 import { RESERVED, type Token, tokenize } from "./lexer.ts";
 import { SourceError } from "./problem.ts";
 
-/** Limits that bound the time and stack of all later steps. */
+/** Limits that bound the time and stack depth of parsing, type checking and evaluation. */
 const MAX_SOURCE = 100_000;
 const MAX_DEPTH = 250;
 

@@ -1,4 +1,4 @@
-/** An error in the source of an expression. `at` is the offset of the part that causes it. */
+/** A compile error. `at` is its offset in the expression source. */
 export class SourceError extends Error {
   readonly at: number;
 
@@ -8,7 +8,7 @@ export class SourceError extends Error {
   }
 }
 
-/** Maximum length of a source line in a description. */
+/** Maximum length of a source line quoted in an error message. */
 const MAX_LINE = 500;
 
 /** Describes an error with its position and source line, in the form of cel-go, which Kubernetes prints. */

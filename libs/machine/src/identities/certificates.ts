@@ -1,10 +1,10 @@
 import { APISERVER_NAME, NODE_AUTHORITY_FILE, nodeIdentities } from "@trireme/pki";
 import { API_SERVICE_ADDRESS, type Machine } from "../machine.ts";
 
-/** The root authorities of a cluster. A store or peer certificate gives no access to the API, nor the reverse. */
+/** The cluster's root CAs. Store and peer certificates grant no access to the API, and vice versa. */
 export type RootCaName = "ca" | "store-ca" | "peer-ca";
 
-/** Root authorities, and the intermediate one for nodes, so that no node's certificate is accepted as a server's. */
+/** The root CAs plus the node CA, which is separate so that a node certificate cannot impersonate a server. */
 export type CaName = RootCaName | typeof NODE_AUTHORITY_FILE;
 
 /** Common names of the root authorities. */
@@ -36,7 +36,7 @@ export interface BusIdentityPlan {
   readonly node?: string;
 }
 
-/** Every nats-server's certificate has this name, because clients connect by address. */
+/** SAN shared by all nats-server certificates. Clients connect by IP address and verify this name. */
 const NATS_NAME = "nats.trireme";
 
 /** The certificates of a host, each with the least privilege that its process needs. */
@@ -82,7 +82,7 @@ export function certificatesOf(host: Machine): CertificatePlan[] {
   ];
 }
 
-/** The authorities whose certificates a host needs. */
+/** Returns the CAs that a host must trust. */
 export function authoritiesOf(host: Pick<Machine, "role">): RootCaName[] {
   return host.role === "node" ? ["ca"] : ["ca", "store-ca", "peer-ca"];
 }

@@ -25,7 +25,7 @@ export interface JoinOptions {
   /** `https://HOST:6443` of any server. */
   readonly join: string;
   readonly token: string;
-  /** The machine that this one replaces; the token has to allow it. */
+  /** Name of the machine to replace. The token must permit the replacement. */
   readonly replace?: string;
 }
 
@@ -56,7 +56,7 @@ export async function joinCluster(host: Machine, { join, token, replace }: JoinO
     throw new TriremeError(code, `${server.host} rejected the join of ${role} "${name}": ${message}`);
   }
   const answer = JSON.parse(body) as JoinAnswer;
-  // Servers of older releases do not return it.
+  // Older servers omit `replace` from the response.
   const file = admittedFile(host, answer, answer.replace ?? replace);
   if (role === "node") writeNodeIdentities(host.dir, ca, answer);
   else {

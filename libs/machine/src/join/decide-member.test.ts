@@ -26,7 +26,7 @@ describe("decideMember", () => {
     expect(decideMember([one, two], four, false)).toMatchObject({ step: "remove", id: 2n });
     expect(decideMember([one], four, false)).toEqual({ step: "add" });
     expect(decideMember([one, two], { ...self, replace: "server2" }, false)).toMatchObject({ step: "remove", id: 2n });
-    // Once restarted, it is no longer the failed member.
+    // After a restart, the replacement must not mistake itself for the failed member.
     const restarted = { ...self, replace: "server2", hasLog: true };
     expect(decideMember([one, two], restarted, true)).toEqual({ step: "done" });
   });

@@ -32,7 +32,7 @@ export type MemberStep =
  */
 export function decideMember(members: readonly Member[], self: JoiningMember, isRunning: boolean): MemberStep {
   const own = members.find((member) => member.peerUrl === self.peerUrl);
-  // The failed member to replace has that name and a different address.
+  // Find the member being replaced. A member at our own peer URL is handled below.
   const failed = members.find((member) => self.replace !== undefined && member.name === self.replace && member !== own);
   if (failed !== undefined) return { step: "remove", id: failed.id, why: `replaced server "${failed.name}"` };
   if (own === undefined) {

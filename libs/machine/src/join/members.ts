@@ -4,7 +4,7 @@ import { TriremeError } from "@trireme/base";
 import { ClusterClient, type Member as WireMember } from "@trireme/proto/etcdserverpb/rpc";
 import type { Member } from "./decide-member.ts";
 
-/** The store responds within 7 s in any case; one more for the network. */
+/** The store's 7 s request timeout plus 1 s for network latency. */
 const CALL_TIMEOUT_MS = 8_000;
 
 /** Prefix of errors that a member returned, as in etcd. */
@@ -17,7 +17,7 @@ export class Members {
   constructor(endpoints: readonly string[], pkiDir: string) {
     const read = (file: string): Buffer => readFileSync(`${pkiDir}/${file}`);
     const tls = credentials.createSsl(read("store-ca.crt"), read("store-apiserver.key"), read("store-apiserver.crt"));
-    // Clients connect by address, so TLS needs a server name; every store's certificate has this one.
+    // Clients connect by IP address, so override the TLS server name with a SAN that every store certificate includes.
     const options = { "grpc.ssl_target_name_override": "localhost", "grpc.enable_http_proxy": 0 };
     this.clients = endpoints.map((endpoint) => new ClusterClient(endpoint, tls, options));
   }
@@ -53,8 +53,8 @@ export class Members {
   }
 
   /**
-   * Calls one member after the other until one succeeds. Throws the first error of a member, or else the last
-   * connection error.
+   * Tries each member in turn until a call succeeds. If all fail, throws the first error returned by a member, or else
+   * the last connection error.
    */
   private async call<T = unknown>(
     call: (client: ClusterClient, metadata: Metadata, options: { deadline: number }, done: Done<T>) => unknown,
@@ -70,7 +70,7 @@ export class Members {
         });
       } catch (thrown) {
         const { details, message } = thrown as ServiceError;
-        // An error from a member is more specific than a failed connection to another.
+        // Keep an error returned by a member: it is more informative than a connection error.
         if (failure.message.startsWith(MEMBER_ERROR_PREFIX)) continue;
         failure = new TriremeError("ServiceUnavailable", details ?? message, { cause: thrown });
       }

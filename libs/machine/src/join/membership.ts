@@ -7,7 +7,7 @@ import { type Machine, PORTS } from "../machine.ts";
 import { type JoiningMember, decideMember } from "./decide-member.ts";
 import type { Members } from "./members.ts";
 
-/** Servers join one at a time, each within seconds, and a new member may receive a snapshot of 1 GiB. */
+/** Long enough to wait for other joining servers (one at a time) and to receive a 1 GiB snapshot. */
 const TIMEOUT_MS = 300_000;
 const RETRY_MS = 250;
 

@@ -27,7 +27,7 @@ export function serverUrl(text: string): URL {
 
 /**
  * Fetches the CA's certificate over an unverified connection and compares it with the hash in the token. Throws "CA
- * hash mismatch" if they differ. Nothing secret is sent before (attack A26).
+ * hash mismatch" if they differ. No secret is sent before this check (attack A26).
  */
 export async function pinCa(server: URL, caHash: string): Promise<string> {
   const { status, body } = await send(server, { method: "GET", path: CA_PATH, rejectUnauthorized: false });
@@ -42,8 +42,8 @@ export async function pinCa(server: URL, caHash: string): Promise<string> {
 }
 
 /**
- * Sends a join request over a new connection that trusts only the pinned CA. Connects from `address` if this machine
- * has it, because the server checks the joining machine's address.
+ * Sends a join request over a new connection that trusts only the pinned CA. Uses `address` as the source address if it
+ * is local, because the server checks the joining machine's address.
  */
 export async function postPinned(
   server: URL,
@@ -83,7 +83,7 @@ function send(server: URL, options: SendOptions, body = ""): Promise<JoinRespons
       port: server.port,
       agent: false,
       headers: { "content-type": "application/json", "content-length": Buffer.byteLength(body) },
-      // A server may be reached at an address that its certificate does not have, e.g. a load balancer's.
+      // Verify only the common name: the address, e.g. of a load balancer, may not be among the certificate's SANs.
       checkServerIdentity: (_, certificate) => checkApiserverName(certificate),
       ...options,
     });

@@ -11,6 +11,6 @@ export interface BalancerConfig {
   readonly keyFile: string;
   /** File for the current list of servers. */
   readonly serversFile: string;
-  /** File for the local port of each NodePort. */
+  /** File that maps each NodePort to its local port. */
   readonly nodePortsFile: string;
 }

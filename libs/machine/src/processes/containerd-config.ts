@@ -5,9 +5,9 @@ import { criSocketOf } from "./processes.ts";
 export const PAUSE_IMAGE = "trireme.local/pause:1";
 
 /**
- * Renders a node's containerd configuration. Root, state, socket and CNI configuration are its own, because several
- * nodes may share a machine. `restrict_oom_score_adj` removes the need for CAP_SYS_RESOURCE. Network namespaces are
- * mounted below its state, so that nodes do not see each other's.
+ * Renders a node's containerd configuration. Root, state, socket and CNI paths are per node, because several nodes may
+ * share a machine. `restrict_oom_score_adj` removes the need for CAP_SYS_RESOURCE. Network namespaces are mounted under
+ * the state directory to keep nodes separate.
  */
 export function containerdConfig(host: Machine): string {
   const dir = `${host.dir}/containerd`;

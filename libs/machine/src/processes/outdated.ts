@@ -6,7 +6,7 @@ import type { ChildSpec, SupervisorSpec } from "./supervisor-spec.ts";
 
 /** A store transfers its leadership and an apiserver drains its requests before they exit. */
 const RESTART_TIMEOUT_MS = 60_000;
-/** A process that has not exited by then is killed, as by systemd. */
+/** Grace period between SIGTERM and SIGKILL. */
 const STOP_TIMEOUT_MS = 20_000;
 const POLL_MS = 50;
 
@@ -19,7 +19,7 @@ export function isOutdated(child: ChildSpec): boolean {
   if (running === undefined) return false;
   if (child.addsArguments)
     return running.slice(1 - child.command.length).join("\0") !== child.command.slice(1).join("\0");
-  // A wrapper such as `nsenter` replaces itself with the rest of its command.
+  // Compare only the suffix: a wrapper such as `nsenter` execs the rest of its command line.
   if (running.join("\0") !== child.command.slice(-running.length).join("\0")) return true;
   const startedAt = statSync(child.pidFile).mtimeMs;
   return child.command.some((part) => part.endsWith(".mjs") && statSync(part).mtimeMs > startedAt);
@@ -36,8 +36,8 @@ function commandOf(pid: number | undefined): string[] | undefined {
 }
 
 /**
- * Restarts the outdated processes of a supervisor one after the other, and waits for `ready` after each. The supervisor must have
- * been sent SIGHUP after the last change of the spec. Returns the names of the restarted processes.
+ * Restarts the outdated processes of a supervisor one at a time, and waits for `ready` after each. The supervisor must
+ * have been sent SIGHUP after the last change of the spec. Returns the names of the restarted processes.
  */
 export async function restartOutdated(
   { children }: SupervisorSpec,

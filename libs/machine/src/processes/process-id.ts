@@ -20,7 +20,7 @@ export function parseStat(stat: string): ProcessId | undefined {
   return startTime === undefined || hasExited ? undefined : { pid: Number.parseInt(stat, 10), startTime };
 }
 
-/** Whether the process runs, as opposed to a later one with the same pid. */
+/** Whether the process is still running. Compares start times to detect pid reuse. */
 export function isAlive(id: ProcessId): boolean {
   return processIdOf(id.pid)?.startTime === id.startTime;
 }
@@ -36,7 +36,7 @@ export function readPidFile(path: string): ProcessId | undefined {
   }
 }
 
-/** Returns the process of a pid file if it runs. */
+/** Returns the process recorded in a pid file if it is still running. */
 export function readLivePid(path: string): ProcessId | undefined {
   const id = readPidFile(path);
   return id !== undefined && isAlive(id) ? id : undefined;

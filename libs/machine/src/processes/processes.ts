@@ -13,15 +13,15 @@ export interface Programs {
   readonly bundles: string;
 }
 
-/** High priority, so that other processes do not delay heartbeats. Ignored without the privilege. */
+/** High priority, so that other processes do not delay heartbeats. Ignored without CAP_SYS_NICE. */
 const STORE_NICE = -10;
 
-/** `collectWhenIdle` uses a function that Node calls experimental. */
+/** Suppresses the warning for the experimental Node API that `collectWhenIdle` uses. */
 export const NODE_FLAGS = ["--disable-warning=ExperimentalWarning"];
 
 /**
- * malloc returns free memory to the kernel. Without fixed thresholds it raises them to 32 MiB at the first large block. Node
- * allocates small buffers in blocks of 64 KiB, which are mapped one by one.
+ * Makes malloc return freed memory to the kernel. Unless the thresholds are fixed, glibc raises them up to 32 MiB after
+ * a large allocation. The mmap threshold matches the 64 KiB pools from which Node allocates small buffers.
  */
 export const NODE_ENVIRONMENT = {
   MALLOC_TRIM_THRESHOLD_: "131072",
@@ -78,7 +78,7 @@ function serverChildren(file: HostFile, host: Machine, programs: Programs): Chil
       nice: STORE_NICE,
       final: { code: EXIT_REMOVED, file: removedFileOf(host) },
     },
-    // Before its member votes, the control plane would depend on other servers' stores.
+    // Start the control plane only once the local store is a voting member, or it would depend on remote stores.
     ...(file.phase === "joined" ? [bundle(host, programs, "control", "control", control)] : []),
   ];
 }
@@ -108,7 +108,7 @@ function nodeChildren(file: HostFile, host: Machine, programs: Programs): ChildS
   ];
 }
 
-/** The ingress proxy. The agent writes its configuration once there are any. */
+/** The ingress proxy. It starts once the agent writes its configuration, i.e. when the first Ingress exists. */
 function ingress(host: Machine): ChildSpec {
   const dir = `${host.dir}/ingress`;
   const config = `${dir}/current/haproxy.cfg`;
@@ -128,7 +128,10 @@ export function serversFileOf(host: Pick<Machine, "dir">): string {
   return `${host.dir}/servers.json`;
 }
 
-/** While this file exists, the node terminates its pods and starts no others. It contains their grace period in seconds. */
+/**
+ * Returns the path of the shutdown marker file, which contains the grace period in seconds. While it exists, the node
+ * terminates its pods and starts no new ones.
+ */
 export function shutdownFileOf(host: Pick<Machine, "dir">): string {
   return `${host.dir}/run/shutdown`;
 }
@@ -137,10 +140,13 @@ export function criSocketOf(host: Machine): string {
   return `${host.dir}/containerd/containerd.sock`;
 }
 
-/** A supervisor has a few timers and children: limit its heap. */
+/** The supervisor holds little state, so keep its heap small. */
 export const SUPERVISOR_NODE_FLAGS = ["--max-old-space-size=48", "--max-semi-space-size=1", "--v8-pool-size=0"];
 
-/** All servers' addresses: on a server its own first; on a node rotated by its number, to spread nodes over servers. */
+/**
+ * Returns all server endpoints, comma-separated. A server lists itself first. A node rotates the list by the numeric
+ * suffix of its name, to spread load across servers.
+ */
 export function endpointsFor(servers: readonly ServerAddress[], host: Machine, port: number): string {
   const own = servers.findIndex((server) => server.name === host.name);
   const number = Number(/[0-9]{1,6}$/.exec(host.name)?.[0] ?? 1);

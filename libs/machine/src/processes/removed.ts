@@ -1,6 +1,6 @@
 import { existsSync } from "node:fs";
 
-/** The marker file of a removed server. It is beside the member's log, so that both are deleted together. */
+/** Returns the path of the file that marks a server as removed. It is deleted along with the store's data. */
 export function removedFileOf(host: { readonly dir: string }): string {
   return `${host.dir}/store/removed.json`;
 }

@@ -4,19 +4,19 @@ export interface ChildSpec {
   readonly command: readonly string[];
   readonly env?: Readonly<Record<string, string>>;
   readonly logFile: string;
-  /** Contains `{pid, startTime}`, by which the next supervisor adopts the child. */
+  /** Contains `{pid, startTime}`, so that a restarted supervisor can adopt the child. */
   readonly pidFile: string;
   /** While this file exists the child is not started. */
   readonly holdFile?: string;
   /** The child is started only while this file exists. */
   readonly needsFile?: string;
-  /** Whether the program adds arguments in front of its own when it reloads its configuration. */
+  /** Whether the program re-executes itself with extra leading arguments on a configuration reload. */
   readonly addsArguments?: true;
-  /** After an exit with `code`, `file` is written, and while it exists the child is not started. */
+  /** If the child exits with `code`, the supervisor writes `file` and does not restart the child while it exists. */
   readonly final?: { readonly code: number; readonly file: string };
   /** The child gets SIGHUP when this file changes. */
   readonly reloads?: string;
-  /** Scheduling priority, -20 (highest) to 19; ignored without the privilege. */
+  /** Scheduling priority, -20 (highest) to 19; ignored without CAP_SYS_NICE. */
   readonly nice?: number;
 }
 
@@ -26,7 +26,7 @@ export interface SupervisorSpec {
   readonly children: readonly ChildSpec[];
 }
 
-/** Identifies a process beyond pid reuse: `startTime` is field 22 of /proc/PID/stat. */
+/** Identifies a process even if its pid is reused. `startTime` is field 22 of /proc/PID/stat. */
 export interface ProcessId {
   readonly pid: number;
   readonly startTime: string;

@@ -5,7 +5,7 @@ import { type AdmissionPlugin, isCore } from "./plugin.ts";
 /** The deprecated annotation for AppArmor profiles. */
 const PREFIX = "container.apparmor.security.beta.kubernetes.io/";
 
-/** Copies AppArmor annotations into the fields that agents read. Annotations of a pod are mutable, the fields are not. */
+/** Copies AppArmor annotations into the `appArmorProfile` fields, which agents read and which are immutable. */
 export const appArmorAnnotations: AdmissionPlugin = {
   name: "AppArmorAnnotations",
   appliesTo: ({ resource, object, old }) =>

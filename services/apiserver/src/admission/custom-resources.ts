@@ -8,8 +8,8 @@ import { TriremeError } from "@trireme/base";
 import type { AdmissionPlugin } from "./plugin.ts";
 
 /**
- * Rejects new objects of a definition that is being deleted. The create compares the revision of the definition, so no
- * object remains after it.
+ * Rejects creating custom resources while their CRD is terminating. The write is conditional on the CRD's revision, so
+ * no object can outlive the CRD.
  */
 export const customResources: AdmissionPlugin = {
   name: "CustomResources",
@@ -22,7 +22,7 @@ export const customResources: AdmissionPlugin = {
   },
 };
 
-/** Warns about misspelled fields in schemas, which have no effect. */
+/** Warns about unknown fields in CRD schemas, which would otherwise be silently ignored. */
 export const schemaFields: AdmissionPlugin = {
   name: "SchemaFields",
   appliesTo: ({ resource, subresource }) => resource === CUSTOMRESOURCEDEFINITIONS && subresource === undefined,

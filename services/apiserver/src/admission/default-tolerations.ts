@@ -6,7 +6,7 @@ const DEFAULT_TOLERATION_SECONDS = 5;
 
 const TAINTS = ["node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable"];
 
-/** Limits how long a pod stays on a node that is not ready or not reachable, unless the pod has its own toleration. */
+/** Adds default not-ready and unreachable tolerations to pods that do not already tolerate these taints. */
 export const defaultTolerationSeconds: AdmissionPlugin = {
   name: "DefaultTolerationSeconds",
   appliesTo: isCreateOf("pods"),

@@ -10,7 +10,7 @@ import {
 } from "@trireme/api";
 import type { AdmissionPlugin } from "./plugin.ts";
 
-/** Sets the default IngressClass of an Ingress that names none. */
+/** Assigns the default IngressClass to an Ingress that does not specify a class. */
 export const defaultIngressClass: AdmissionPlugin = {
   name: "DefaultIngressClass",
   appliesTo: ({ resource, subresource, old }) =>

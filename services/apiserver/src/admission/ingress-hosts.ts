@@ -14,8 +14,9 @@ import { forbidden } from "../registry/errors.ts";
 import type { AdmissionPlugin } from "./plugin.ts";
 
 /**
- * Rejects a host that is new to a namespace and in use by another one, unless the user may create Ingresses there as well. The
- * proxies merge all Ingresses of a host, so the user would receive its requests, and its certificate from the ACME issuer.
+ * Rejects an Ingress that newly claims a host used in another namespace, unless the user may also create Ingresses
+ * there. The proxies merge all Ingresses for a host, so the user could otherwise hijack its traffic and obtain an ACME
+ * certificate for it.
  */
 export function ingressHosts(authorizer: Authorizer): AdmissionPlugin {
   return {
@@ -57,7 +58,7 @@ export function ingressHosts(authorizer: Authorizer): AdmissionPlugin {
   };
 }
 
-/** Returns the hosts of rules and certificates. A default backend without rules has all hosts. */
+/** Returns the hosts in `rules` and `tls`. An Ingress with only a default backend matches every host. */
 function hostsOf({ spec }: Ingress): string[] {
   const { rules = [], tls = [] } = spec ?? {};
   const routed = rules.length === 0 ? [ANY_HOST] : rules.map(({ host }) => host || ANY_HOST);

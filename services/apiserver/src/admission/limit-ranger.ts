@@ -45,7 +45,7 @@ export const limitRanger: AdmissionPlugin = {
 
 function limitRangesOf({ object, cluster }: AdmissionRequest): LimitRange[] {
   const { namespace } = object.metadata;
-  // Read by name, so that the transaction verifies them.
+  // Get each LimitRange by name, so that its revision becomes a precondition of the transaction.
   return [...cluster.list(LIMITRANGES as Resource, namespace)].flatMap(({ metadata }) => {
     const found = cluster.get(LIMITRANGES as Resource, namespace, metadata.name) as LimitRange | undefined;
     return found === undefined ? [] : [found];

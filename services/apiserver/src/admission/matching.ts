@@ -12,7 +12,7 @@ export type Operation = "CREATE" | "UPDATE" | "DELETE" | "CONNECT";
 /** The attributes of a request that rules match. */
 export interface Matched {
   readonly operation: Operation;
-  /** In the stored version. */
+  /** The resource in its storage version. */
   readonly resource: Resource;
   readonly subresource: string | undefined;
   readonly object: KubeObject | undefined;
@@ -70,6 +70,6 @@ export function selectorsMatch(
   namespace: KubeObject | undefined,
 ): boolean {
   if (namespace !== undefined && !labelSelectorMatches(namespaceSelector, namespace.metadata.labels)) return false;
-  // As in Kubernetes, an update that removes the label matches as well.
+  // Match either the old or the new object's labels, as in Kubernetes.
   return [object, old].some((one) => one !== undefined && labelSelectorMatches(objectSelector, one.metadata.labels));
 }

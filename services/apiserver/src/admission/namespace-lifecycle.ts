@@ -4,7 +4,7 @@ import type { AdmissionRequest } from "../registry/admission.ts";
 import { forbidden } from "../registry/errors.ts";
 import { type AdmissionPlugin, isCore } from "./plugin.ts";
 
-/** As in Kubernetes, `kube-node-lease` can be deleted; it is created again. */
+/** Namespaces that cannot be deleted. Unlike in Kubernetes, this includes `kube-node-lease`. */
 const SYSTEM_NAMESPACES = new Set(["default", "kube-system", "kube-public", "kube-node-lease"]);
 
 /** Rejects creates in missing and terminating namespaces, and the deletion of system namespaces. */

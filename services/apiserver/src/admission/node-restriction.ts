@@ -15,7 +15,7 @@ import { forbidden } from "../registry/errors.ts";
 import { type User, nodeOf } from "../request/user.ts";
 import type { AdmissionPlugin } from "./plugin.ts";
 
-/** Labels of Kubernetes' own domains that a node may set on itself. */
+/** Labels under kubernetes.io that a node may set on itself. */
 const OWN_LABELS: ReadonlySet<string> = new Set([
   "beta.kubernetes.io/arch",
   "beta.kubernetes.io/instance-type",
@@ -31,11 +31,11 @@ const OWN_LABELS: ReadonlySet<string> = new Set([
 ]);
 const OWN_DOMAINS = ["kubelet.kubernetes.io", "node.kubernetes.io"];
 
-/** Labels that isolate workloads. A node that could set them could attract workloads. */
+/** Label prefix reserved for workload isolation. A node that could set these labels could steer pods to itself. */
 const RESTRICTED_DOMAIN = "node-restriction.kubernetes.io";
 
 /**
- * Limits what an agent may write to its own node, pods, volumes and Lease. Other users cannot change a node's WireGuard
+ * Restricts an agent to modifying its own Node, pods, volumes and Lease. Other users cannot change a node's WireGuard
  * key, which would let them read the traffic of its pods.
  */
 export const nodeRestriction: AdmissionPlugin = {
@@ -148,7 +148,7 @@ function isUnreachable(address: string): boolean {
   return /^(127\.|169\.254\.|0\.0\.0\.0$)/.test(address) || ["::", "::1"].includes(address) || /^fe80:/i.test(address);
 }
 
-/** A node may remove its finalizer, after it has deleted the volume's directory, and set the annotations of backups. */
+/** On its own volumes, a node may only remove the local-path finalizer and set the backup annotations. */
 function mayUpdateVolume(
   node: string,
   next: PersistentVolume | undefined,

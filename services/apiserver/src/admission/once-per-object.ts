@@ -1,4 +1,4 @@
-/** Returns a function that computes a value once for each object. Objects in the cache are immutable. */
+/** Memoizes `compute` by object identity, which is safe because cached objects are immutable. */
 export function oncePerObject<T extends object, R>(compute: (object: T) => R): (object: T) => R {
   const known = new WeakMap<T, R>();
   return (object) => {

@@ -7,7 +7,7 @@ export interface AdmissionPlugin {
   readonly name: string;
   /** Whether the plugin handles a create or update. */
   readonly appliesTo: (request: AdmissionRequest) => boolean;
-  /** Objects that the plugin needs even if the cache lacks them. */
+  /** Objects that the plugin depends on, which must be fetched from the store on a cache miss. */
   readonly reads?: (request: AdmissionRequest) => readonly Location[];
   /** Returns the changed object. Throws to reject. */
   readonly mutate?: (request: AdmissionRequest) => KubeObject;
@@ -19,7 +19,7 @@ export interface AdmissionPlugin {
   readonly validateSubresource?: (request: SubresourceRequest) => readonly string[];
 }
 
-/** Runs plugins in order. Each mutation receives the result of the previous ones, all validations receive the final object. */
+/** Chains plugins in order. Each mutating plugin sees earlier mutations; validating plugins see the final object. */
 export function admissionChain(plugins: readonly AdmissionPlugin[]): Admission {
   return {
     reads: (request) =>
@@ -45,8 +45,8 @@ export function admissionChain(plugins: readonly AdmissionPlugin[]): Admission {
 }
 
 /**
- * Warnings are sent in headers, and some clients accept only 16 KiB of them. As in Kubernetes, each warning is
- * truncated if all together exceed 4 KiB.
+ * Warnings are sent in headers, and some clients accept only 16 KiB of headers. As in Kubernetes, each warning is
+ * truncated if the total exceeds 4 KiB.
  */
 const MAX_WARNINGS_LENGTH = 4096;
 const TRUNCATED_WARNING_LENGTH = 256;
@@ -58,12 +58,12 @@ export function truncateWarnings(warnings: readonly string[]): readonly string[]
   return kept.map((text) => text.slice(0, TRUNCATED_WARNING_LENGTH));
 }
 
-/** Whether a resource is the one with this name in the core group. */
+/** Whether this is the core group resource called `name`. */
 export function isCore({ group, resource }: Resource, name: string): boolean {
   return group === "" && resource === name;
 }
 
-/** Returns a condition for creates of a core resource. */
+/** Returns a predicate that matches create requests for the given core resource. */
 export function isCreateOf(name: string): AdmissionPlugin["appliesTo"] {
   return ({ resource, subresource, old }) => isCore(resource, name) && subresource === undefined && old === undefined;
 }

@@ -54,7 +54,7 @@ export function createAdmission(parts: AdmissionParts): Admission {
     podSecurity(auditPodSecurity),
     unenforced,
     validatingPolicies(parts),
-    // Runs last, since only admitted objects count.
+    // Runs last, so that quota is charged only for objects that all other plugins admit.
     resourceQuota,
   ]);
 }

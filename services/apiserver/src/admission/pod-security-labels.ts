@@ -1,4 +1,6 @@
-/** Pod Security admission for namespaces: validates their labels and warns of existing pods that violate a new level. */
+/**
+ * Pod Security admission for namespaces: validates their labels and warns of existing pods that violate a new level.
+ */
 import {
   type ClusterSettings,
   type KubeObject,
@@ -17,7 +19,10 @@ import { type AdmissionPlugin, isCore } from "./plugin.ts";
 import { policyOf } from "./pod-security.ts";
 import { settingsOf } from "./settings.ts";
 
-/** Existing pods checked when a level is tightened, which takes about 20 ms. Kubernetes' limits are 3000 pods or one second. */
+/**
+ * Maximum number of existing pods checked when the enforce level is tightened (about 20 ms). Kubernetes stops at 3000
+ * pods or one second.
+ */
 const MAX_CHECKED_PODS = 1000;
 
 export const podSecurityLabels: AdmissionPlugin = {
@@ -46,7 +51,7 @@ function isTightened(now: LevelVersion, before: LevelVersion): boolean {
   return now.version === before.version ? isStricter(now.level, before.level) : true;
 }
 
-/** Formats warnings as Kubernetes does: pods with the same violations share one. */
+/** Returns warnings for existing pods that violate `level`, grouped by violation as in Kubernetes. */
 function warningsOf(
   namespace: string,
   level: LevelVersion,
@@ -81,7 +86,7 @@ function summaryOf(names: readonly string[]): string {
   return `${first} (and ${others} other ${others === 1 ? "pod" : "pods"})`;
 }
 
-/** Checks one pod of each workload before its replicas. */
+/** Orders pods so that one pod per controller comes first, followed by the remaining replicas. */
 function onePerOwnerFirst(pods: readonly Pod[]): Pod[] {
   const seen = new Set<string>();
   const [first, more]: [Pod[], Pod[]] = [[], []];

@@ -33,7 +33,10 @@ const SUBRESOURCES_WITHOUT_SPEC = new Set([
   "proxy",
 ]);
 
-/** Namespaces of system components, which need privileged pods. The cluster's default level does not apply to them, labels do. */
+/**
+ * Namespaces whose system components need privileged pods. They ignore the cluster default level, but explicit Pod
+ * Security labels still apply.
+ */
 const SYSTEM_NAMESPACES = new Set(["kube-system", "kube-public", "kube-node-lease"]);
 const PRIVILEGED: LevelVersion = { level: "privileged", version: "latest" };
 const UNRESTRICTED: PodSecurityPolicy = { enforce: PRIVILEGED, audit: PRIVILEGED, warn: PRIVILEGED };
@@ -87,7 +90,7 @@ export function podSecurity(audit: (violation: AuditedViolation) => void): Admis
         const violation = `would violate ${audited}`;
         audit({ user: user.name, namespace, resource: resource.resource, name: name!, violation });
       }
-      // Workloads are not rejected. Their pods are, which is reported in the workload's events.
+      // Enforce only on pods. A workload is admitted, and the rejection of its pods shows up in its events.
       const refused = isCore(resource, "pods") ? violationOf(policy.enforce) : undefined;
       if (refused !== undefined) throw forbidden(resource, name!, `violates ${refused}`);
       const warning = violationOf(policy.warn);

@@ -7,7 +7,7 @@ const CLASSES = PRIORITYCLASSES as Resource;
 
 const isPodCreate = isCreateOf("pods");
 
-/** Sets a pod's priority from its PriorityClass, and allows one default class. */
+/** Resolves a pod's priority from its PriorityClass, and permits at most one `globalDefault` class. */
 export const priority: AdmissionPlugin = {
   name: "Priority",
   appliesTo: ({ resource, subresource }) =>

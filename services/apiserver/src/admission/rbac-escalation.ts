@@ -18,15 +18,15 @@ import type { User } from "../request/user.ts";
 
 const GROUP = "rbac.authorization.k8s.io";
 
-/** An aggregation rule also grants rules that are written later, so it needs all permissions. */
+/** Required to set an aggregationRule, which can pull in arbitrary rules added later. */
 const FULL_AUTHORITY: readonly PolicyRule[] = [
   { verbs: [ALL], apiGroups: [ALL], resources: [ALL] },
   { verbs: [ALL], nonResourceURLs: [ALL] },
 ];
 
 /**
- * Prevents users from granting permissions that they do not have (Kubernetes' `pkg/registry/rbac`). A role needs all of its rules or the
- * verb `escalate`, a binding all rules of its role or the verb `bind`.
+ * Prevents privilege escalation (Kubernetes' `pkg/registry/rbac`). To write a role, a user must hold all its
+ * permissions or the `escalate` verb; to write a binding, all permissions of the referenced role or the `bind` verb.
  */
 export function rbacEscalation(authorizer: Authorizer): AdmissionPlugin {
   return {

@@ -1,4 +1,4 @@
-/** Goal: writes never exceed a quota, also at several servers. Method: pipelines over one in-memory store. */
+/** Goal: writes never exceed a quota, even across multiple apiservers. Method: pipelines over one in-memory store. */
 import {
   type KubeObject,
   type Pod,

@@ -19,17 +19,17 @@ import { forbidden } from "../registry/errors.ts";
 import { type AdmissionPlugin, isCore } from "./plugin.ts";
 
 /**
- * Charges the quotas of the namespace in the transaction that writes the object, so concurrent writes cannot exceed them. The
- * controller computes the initial usage and releases that of deleted objects.
+ * Charges the quotas of the namespace in the transaction that writes the object, so concurrent writes cannot exceed
+ * them. The controller computes the initial usage and releases quota when objects are deleted.
  */
 export const resourceQuota: AdmissionPlugin = {
   name: "ResourceQuota",
   appliesTo: ({ resource, subresource, old }) =>
     resource.namespaced &&
-    // Not counted, as in Kubernetes.
+    // Events do not count against quota, as in Kubernetes.
     resource !== EVENTS &&
     subresource === undefined &&
-    // Updates of other kinds do not change their usage.
+    // Only Services and PVCs can change their quota usage on update.
     (old === undefined || isCore(resource, "services") || isCore(resource, "persistentvolumeclaims")),
   validate(request) {
     const { cluster, object } = request;
@@ -59,7 +59,7 @@ function requestedUsage({ resource, object, old }: AdmissionRequest): Amounts {
   return new Map(changes.filter(([, amount]) => !amount.isZero));
 }
 
-/** Returns the quota with the added usage, or undefined if it does not count the object. */
+/** Returns the quota with updated usage, or undefined if it does not apply to the object. Throws if it is exceeded. */
 function charge(request: AdmissionRequest, quota: ResourceQuota, requested: Amounts): ResourceQuota | undefined {
   const { resource, object } = request;
   const { name } = quota.metadata;

@@ -5,7 +5,7 @@ import type { Matched } from "./matching.ts";
 /** A request as evaluated by webhooks and admission policies. */
 export type ReviewedRequest = Omit<AdmissionRequest, "newUid" | "object"> & Matched;
 
-/** Exempt from webhooks and policies: a faulty one could otherwise prevent its own removal. */
+/** Exempt from webhooks and policies, so that a broken webhook or policy cannot block its own removal. */
 const EXEMPT_GROUP = "admissionregistration.k8s.io";
 
 export function isExempt({ resource }: ReviewedRequest): boolean {
@@ -39,7 +39,7 @@ export interface ReviewBody {
   readonly [field: string]: unknown;
 }
 
-/** Returns the `request` of an AdmissionReview with the objects in a version. */
+/** Returns the `request` of an AdmissionReview, with the objects converted to `version`. */
 export function reviewBody(
   version: Resource,
   { dryRun, object, old, operation, resource, subresource, user }: ReviewedRequest,
@@ -68,7 +68,7 @@ export function reviewBody(
   };
 }
 
-/** Returns the kind of the object in a version. Objects of subresources, such as an Eviction, have a kind of their own. */
+/** Returns the object's GroupVersionKind. Subresource bodies, such as an Eviction, keep their own kind. */
 function kindOf({ group, version, kind }: Resource, object: KubeObject | undefined): object {
   if (object?.kind === undefined || object.kind === kind) return { group, version, kind };
   const [ownVersion, ownGroup = ""] = object.apiVersion!.split("/").toReversed();

@@ -3,7 +3,7 @@ import { deepEqual } from "../registry/equality.ts";
 import { forbidden } from "../registry/errors.ts";
 import { type AdmissionPlugin, isCreateOf } from "./plugin.ts";
 
-/** Sets the overhead, node selector and tolerations of a pod's RuntimeClass. */
+/** Applies the overhead, node selector and tolerations of a pod's RuntimeClass to the pod. */
 export const runtimeClass: AdmissionPlugin = {
   name: "RuntimeClass",
   appliesTo: isCreateOf("pods"),

@@ -15,7 +15,7 @@ import { type AdmissionPlugin, isCreateOf } from "./plugin.ts";
 /** Clients in pods read the token, the API's CA and their namespace from this path. */
 const MOUNT_PATH = "/var/run/secrets/kubernetes.io/serviceaccount";
 const VOLUME_PREFIX = "kube-api-access-";
-/** Kubernetes' value, by which tools distinguish the default from an explicit expiration. */
+/** Kubernetes' sentinel value, which distinguishes the default token from one with an explicit expiration. */
 const TOKEN_SECONDS = 3607;
 
 /** Sets a pod's ServiceAccount, its image pull secrets and, unless disabled, a token volume. */
@@ -61,7 +61,7 @@ function withServiceAccount(pod: Pod, account: ServiceAccount, suffix: string): 
   const mount: VolumeMount = { name, mountPath: MOUNT_PATH, readOnly: true };
   let isUsed = false;
   const mounted = <T extends Pick<Container, "volumeMounts">>(container: T): T => {
-    // A manifest may mount a volume of its own at this path.
+    // Skip containers that already mount a volume at this path.
     if ((container.volumeMounts ?? []).some((one) => one.mountPath === MOUNT_PATH)) return container;
     isUsed = true;
     return { ...container, volumeMounts: [...(container.volumeMounts ?? []), mount] };

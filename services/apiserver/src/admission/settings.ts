@@ -13,7 +13,7 @@ import {
 import type { ClusterReads } from "../registry/admission.ts";
 import { type AdmissionPlugin, isCore } from "./plugin.ts";
 
-/** Keyed by the stored ConfigMap, which is immutable. */
+/** Cache of parsed settings, keyed by the identity of the cached ConfigMap object. */
 const parsed = new WeakMap<KubeObject, ClusterSettings>();
 const DEFAULTS = clusterSettings(undefined);
 

@@ -8,7 +8,7 @@ import {
 } from "@trireme/api";
 import { type AdmissionPlugin, isCreateOf } from "./plugin.ts";
 
-/** Keeps a claim while a pod uses it, and a volume while it is bound. */
+/** Adds the finalizers that block deletion of a PVC that is in use and of a PV that is bound. */
 export const storageObjectInUseProtection: AdmissionPlugin = {
   name: "StorageObjectInUseProtection",
   appliesTo: (request) => isCreateOf("persistentvolumeclaims")(request) || isCreateOf("persistentvolumes")(request),
@@ -19,7 +19,7 @@ export const storageObjectInUseProtection: AdmissionPlugin = {
   },
 };
 
-/** Sets the default StorageClass of a claim that names none. An empty name requests no class. */
+/** Assigns the default StorageClass to a PVC without `storageClassName`. An empty string means no class. */
 export const defaultStorageClass: AdmissionPlugin = {
   name: "DefaultStorageClass",
   appliesTo: isCreateOf("persistentvolumeclaims"),

@@ -1,4 +1,4 @@
-/** Goal: each write that Kubernetes would act on and Trireme does not returns a warning. */
+/** Goal: a write returns a warning if it uses a feature that Kubernetes enforces and Trireme does not. */
 import type { KubeObject } from "@trireme/api";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { ADMIN, type Fixture, startPipeline } from "../fixture.ts";

@@ -13,12 +13,12 @@ import { templatePath } from "./pod-templates.ts";
 const STORED = "stored, not enforced by this release";
 const NO_START = "nodes do not support it, and the pod will not start";
 
-/** A field that is accepted but not implemented. Paths include all elements of lists. */
+/** A field that is accepted but not implemented. A path through a list matches every element. */
 interface UnenforcedField {
   readonly path: string;
-  /** The consequence, if it is more than that the field is ignored. */
+  /** Extra warning text, if setting the field has consequences beyond being ignored. */
   readonly effect: string | undefined;
-  /** By default each value except an empty one. */
+  /** Whether a value triggers the warning. By default, any non-empty value does. */
   readonly applies: (value: unknown) => boolean;
 }
 
@@ -44,7 +44,7 @@ const isNot =
 const ofContainers = (path: string, applies = isSet): UnenforcedField[] =>
   ["containers", "initContainers"].map((list) => field(`${list}.${path}`, undefined, applies));
 
-/** Volumes that nodes can mount. */
+/** Volume types that nodes can mount. */
 const POD_VOLUMES = new Set([
   ...["emptyDir", "hostPath", "configMap", "secret", "downwardAPI", "projected", "persistentVolumeClaim"],
 ]);
@@ -52,7 +52,7 @@ const PERSISTENT_VOLUMES = new Set(["hostPath", "local"]);
 
 /** Kinds that no component acts on. */
 const KINDS: ReadonlySet<string> = new Set([
-  // The ServiceCIDR `kubernetes` and the IPAddresses of Services are implemented.
+  // Only user-created objects are ignored: the `kubernetes` ServiceCIDR and Service IPAddresses are maintained.
   "servicecidrs.networking.k8s.io",
   "ipaddresses.networking.k8s.io",
   "csidrivers.storage.k8s.io",
@@ -102,7 +102,7 @@ const POD_FIELDS: readonly UnenforcedField[] = [
 const claimFields = (spec: string): UnenforcedField[] => [
   field(`${spec}.volumeAttributesClassName`),
   field(`${spec}.volumeMode`, undefined, is("Block")),
-  // Defaults to `dataSource`.
+  // Also covers `dataSource`, from which this field is defaulted.
   field(`${spec}.dataSourceRef`, "the built-in provisioner creates no volume"),
 ];
 
@@ -149,7 +149,7 @@ const FIELDS: Readonly<Record<string, readonly UnenforcedField[]>> = {
   "leases.coordination.k8s.io": [field("spec.preferredHolder"), field("spec.strategy")],
 };
 
-/** Fields by path, so that a check reads only the parts of an object that exist. */
+/** A trie of field paths, so that a check visits only the fields that are present in an object. */
 interface FieldTree {
   field?: UnenforcedField;
   readonly children: Map<string, FieldTree>;
@@ -175,8 +175,8 @@ const TREES: ReadonlyMap<string, FieldTree> = new Map(
 );
 
 /**
- * Warns of kinds and fields that are accepted, stored and served, but that no component acts on. A release that implements one removes it
- * from the tables above.
+ * Warns about kinds and fields that are stored and served but not implemented. Remove an entry from the tables above
+ * once it is implemented.
  */
 export const unenforced: AdmissionPlugin = {
   name: "Unenforced",
@@ -208,7 +208,7 @@ function warningsOf(tree: FieldTree, prefix: readonly string[], object: KubeObje
     .map(([{ path, effect }]) => `${[...prefix, path].join(".")}: ${STORED}${effect ? ` (${effect})` : ""}`);
 }
 
-/** Returns the values of all fields that the object has. */
+/** Collects the values of the unenforced fields that are present in `value`. */
 function valuesIn(
   tree: FieldTree,
   value: unknown,

@@ -29,8 +29,8 @@ export class Authenticator {
   }
 
   /**
-   * Returns the user of a request, or {@link ANONYMOUS} without credentials. Throws Unauthorized for invalid ones, and closes a
-   * connection that repeats them.
+   * Returns the authenticated user, or {@link ANONYMOUS} if the request carries no credentials. Throws Unauthorized for
+   * invalid credentials, and closes the connection after repeated failures.
    */
   async userOf(socket: TLSSocket, authorization: string | undefined): Promise<User> {
     try {

@@ -30,7 +30,7 @@ const ann = callerNamed("ann").user;
 
 const GROUP = "rbac.authorization.k8s.io";
 
-/** `<verb> <resource>[.<group>][/<subresource>] [<name>]`, in the namespace `default`. */
+/** Parses `<verb> <resource>[.<group>][/<subresource>] [<name>]` into attributes in the `default` namespace. */
 function want(text: string, more: Partial<Attributes> = {}): Attributes {
   const [verb = "", path = "", name] = text.split(" ");
   const [full = "", subresource] = path.split("/");

@@ -10,9 +10,7 @@ import { revocationReason } from "./node/host-records.ts";
 import { ALL, ruleAllows, ruleAllowsPath } from "./rbac/rules.ts";
 import { type User, nodeOf } from "../request/user.ts";
 
-/**
- * Members of this group have all permissions. It does not depend on bindings, so that administrators cannot lock themselves out.
- */
+/** Superuser group. It bypasses RBAC, so that administrators cannot lock themselves out. */
 export const MASTERS = "system:masters";
 
 const EVERYTHING: readonly PolicyRule[] = [
@@ -26,8 +24,8 @@ export interface RulesOfUser extends Resolved {
 }
 
 /**
- * Authorizes by the cached policies: members of {@link MASTERS}, then the node authorizer, then RBAC. A request is
- * allowed if any of them allows it.
+ * Union authorizer backed by the watch cache. Checks {@link MASTERS} membership, the node authorizer, then RBAC, and
+ * allows a request if any of them does.
  */
 export class Authorizer {
   private readonly cache: WatchCache;
@@ -45,12 +43,12 @@ export class Authorizer {
     return this.policies;
   }
 
-  /** Enables denials. Called once the default roles exist. */
+  /** Marks the default roles as bootstrapped. Until then, denials are reported as ServiceUnavailable. */
   begin(): void {
     this.bootstrapped = true;
   }
 
-  /** Throws ServiceUnavailable instead of refusing before {@link begin}. */
+  /** Authorizes a resource request. Before {@link begin}, throws ServiceUnavailable instead of denying. */
   authorize(user: User, attributes: Attributes): Decision {
     if (user.groups.includes(MASTERS)) return { allowed: true };
     const removed = revocationReason(this.cache, user);
@@ -63,7 +61,7 @@ export class Authorizer {
     return this.refusal([asNode?.reason ?? "", ...rbacReason(errors)]);
   }
 
-  /** Authorizes a path outside of the resource API. */
+  /** Authorizes a request for a non-resource URL. */
   authorizePath(user: User, verb: string, path: string): Decision {
     if (user.groups.includes(MASTERS)) return { allowed: true };
     const removed = revocationReason(this.cache, user);

@@ -13,8 +13,8 @@ export function expiryOf(socket: TLSSocket): number | undefined {
 }
 
 /**
- * Returns the user of a TLS connection. Throws Unauthorized for an invalid certificate instead of ignoring it, so that the error
- * explains a wrong kubeconfig.
+ * Returns the user of a TLS connection. Throws Unauthorized for an invalid certificate instead of ignoring it, so that
+ * a misconfigured kubeconfig produces a clear error.
  */
 export function userOfConnection(socket: TLSSocket): User {
   const cached = users.get(socket);
@@ -34,7 +34,7 @@ export function userOfConnection(socket: TLSSocket): User {
   return user;
 }
 
-/** Users and groups that the node authority may sign. */
+/** Users and groups for which the node CA may issue certificates. */
 const NODE_USERS: readonly { readonly name: RegExp; readonly group: string }[] = [
   { name: /^system:node:./, group: "system:nodes" },
   { name: /^system:dns:./, group: "system:dns" },

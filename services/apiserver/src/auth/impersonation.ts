@@ -35,7 +35,7 @@ export function impersonationRights(user: User): Attributes[] {
   ];
 }
 
-/** Adds the groups that the user would have if it had authenticated. */
+/** Adds the implicit groups, such as `system:authenticated`, to an impersonated user. */
 export function impersonated(user: User): User {
   if (user.name === ANONYMOUS.name) return { ...user, groups: [...new Set([...user.groups, ...ANONYMOUS.groups])] };
   const account = SERVICE_ACCOUNT.exec(user.name);

@@ -6,14 +6,14 @@ import type { WatchCache } from "../storage/watch-cache.ts";
 
 const RESOURCE = APISERVICES as Resource;
 const MANAGED = "kube-aggregator.kubernetes.io/automanaged";
-/** Kubernetes' priorities. Lower ones are for other servers' groups. */
+/** `groupPriorityMinimum` of built-in groups, as in Kubernetes. Aggregated APIs use lower values. */
 const CORE_PRIORITY = 18_000;
 const GROUP_PRIORITY = 17_000;
 
-/** Has no APIService, as in Kubernetes, so that metrics-server can create it. */
+/** No APIService is created for this group, as in Kubernetes, so that metrics-server can register its own. */
 const REPLACEABLE = "metrics.k8s.io";
 
-/** Creates an APIService per built-in group and version, and deletes those of removed ones. Idempotent. */
+/** Creates an APIService per built-in group and version, and deletes stale auto-managed APIServices. Idempotent. */
 export async function ensureApiServices(pipeline: RequestPipeline, cache: WatchCache, caller: Caller): Promise<void> {
   const versions = [...BUILT_IN.groups.values()].flat().filter(({ group }) => group !== REPLACEABLE);
   const wanted = new Map(versions.map((one) => [`${one.version}.${one.group}`, one]));
@@ -25,7 +25,7 @@ export async function ensureApiServices(pipeline: RequestPipeline, cache: WatchC
       const groupPriorityMinimum = group === "" ? CORE_PRIORITY : GROUP_PRIORITY;
       const spec = { group, version, groupPriorityMinimum, versionPriority: 1 };
       const object: APIService = { metadata: { name, labels: { [MANAGED]: "onstart" } }, spec };
-      // Created by another server.
+      // Another server may have created it concurrently.
       await pipeline.create(caller, { resource: RESOURCE }, object, {}).catch(ignore("AlreadyExists"));
     }),
   );

@@ -37,7 +37,7 @@ import type { WatchCache } from "../storage/watch-cache.ts";
 
 const SYSTEM_NAMESPACES = ["default", "kube-system", "kube-public", "kube-node-lease"];
 
-/** ConfigMap with the authority of the nodes' serving certificates, for Prometheus and other clients of agents. */
+/** ConfigMap that publishes the node CA, so that clients such as Prometheus can verify the agents' certificates. */
 const NODE_CA_CONFIGMAP = "trireme-node-ca";
 
 const RETRY_MIN_MS = 200;
@@ -85,13 +85,14 @@ async function ensureAll(options: BootstrapOptions): Promise<void> {
   for (const name of SYSTEM_NAMESPACES) {
     await createOnce(pipeline, NAMESPACES as Resource, undefined, { metadata: { name } });
   }
-  // Created first, since machines may want to join immediately. Only the first server creates its own record; joins create all others.
+  // Create the host record early, since machines may join immediately. Only the first server creates its own record;
+  // all other records are created on join.
   const hosts = await freshHosts(cache, reads);
   if (!hosts.some((host) => host.role === "server")) {
     await ensureEndpoints(pipeline, apiServers);
     if (self !== undefined) await recordFirstServer(pipeline, self.record, Date.now());
   }
-  // After an update: the node authority signs certificates once all servers accept it.
+  // After an upgrade, record that this server trusts the node CA. It is used for signing once all servers do.
   const own = hosts.find((host) => host.name === self?.record.name && host.hostId === self.record.hostId);
   if (own !== undefined && self?.nodeCa !== undefined && own.nodeAuthority !== true) {
     await markNodeAuthority(pipeline, own.name);
@@ -104,7 +105,7 @@ async function ensureAll(options: BootstrapOptions): Promise<void> {
     const object = extensionAuthentication(options.rootCa);
     await createOnce(pipeline, CONFIGMAPS as Resource, "kube-system", object);
   }
-  // Created before the default roles, without which requests are rejected: all pods need these classes.
+  // Create the system PriorityClasses before the default roles, so that they exist before clients can create pods.
   for (const priorityClass of SYSTEM_PRIORITY_CLASSES) {
     await createOnce(pipeline, PRIORITYCLASSES as Resource, undefined, priorityClass);
   }
@@ -132,7 +133,7 @@ function extensionAuthentication(ca: string): KubeObject {
   return { metadata: { name: "extension-apiserver-authentication" }, data } as KubeObject;
 }
 
-/** Creates an empty ConfigMap for cluster settings, with their description. */
+/** Ensures that the cluster settings ConfigMap exists and that its description annotation is up to date. */
 async function ensureSettings(pipeline: RequestPipeline): Promise<void> {
   const { namespace, name } = SETTINGS_CONFIGMAP;
   const resource = CONFIGMAPS as Resource;
@@ -143,7 +144,7 @@ async function ensureSettings(pipeline: RequestPipeline): Promise<void> {
   await pipeline.patch(CALLER, { resource, namespace, name }, { type: "merge", body: { metadata: { annotations } } });
 }
 
-/** The built-in StorageClass: a directory on the node of the claim's first pod. */
+/** The built-in StorageClass. Provisions a directory on the node where the claim's first consumer is scheduled. */
 const LOCAL_PATH: StorageClass = {
   metadata: { name: "local-path", annotations: { "storageclass.kubernetes.io/is-default-class": "true" } },
   provisioner: LOCAL_PATH_PROVISIONER,
@@ -151,7 +152,7 @@ const LOCAL_PATH: StorageClass = {
   volumeBindingMode: "WaitForFirstConsumer",
 };
 
-/** The class of the proxy that every node runs. A newer default class replaces it for new Ingresses. */
+/** The IngressClass of the built-in proxy. A default class created later takes precedence for new Ingresses. */
 const INGRESS_CLASS: IngressClass = {
   metadata: { name: "trireme", annotations: { [IS_DEFAULT_INGRESS_CLASS]: "true" } },
   spec: { controller: INGRESS_CONTROLLER },
@@ -164,7 +165,7 @@ async function createOnce(
   object: KubeObject,
 ): Promise<void> {
   try {
-    // Usually the object exists, and nothing is written.
+    // Read first to avoid a write, since the object usually exists.
     await pipeline.get(CALLER, { resource, namespace, name: object.metadata.name! });
     return;
   } catch (thrown) {
@@ -173,7 +174,7 @@ async function createOnce(
   try {
     await pipeline.create(CALLER, { resource, namespace }, object, {});
   } catch (thrown) {
-    // Created by another server.
+    // Another server may have created it concurrently.
     if (!hasCode(thrown, "AlreadyExists")) throw thrown;
   }
 }

@@ -1,6 +1,6 @@
 /**
- * Goal: each controller has the permissions that it needs and no others (A34). Method: a list of requests, authorized for each
- * ServiceAccount with the default roles.
+ * Goal: each controller has the permissions that it needs and no others (A34). Method: a list of requests, authorized
+ * for each ServiceAccount with the default roles.
  */
 import { CONFIGMAPS, CONTROLLER_ACCOUNTS, type ControllerAccount, type Resource, controllerUser } from "@trireme/api";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
@@ -103,7 +103,7 @@ const WORK: Readonly<Record<ControllerAccount, readonly string[]>> = {
   "tokens-controller": ["create serviceaccounts/token", "update secrets", "get secrets", "delete secrets"],
 };
 
-/** Requests that no controller may make. */
+/** Sensitive requests that must be denied unless `WORK` lists them for the controller. */
 const NEVER = [
   "create secrets",
   "create pods/exec",
@@ -168,7 +168,7 @@ describe("the ServiceAccount of each controller", () => {
     const process = { ...callerNamed("system:kube-controller-manager"), fence };
     const account = { name: controllerUser("root-ca-cert-publisher"), groups: [] };
     const acting = await fixture.pipeline.access.impersonate(process, account);
-    // The fence of the process is stale.
+    // The process's fencing token is stale.
     await expect(fixture.pipeline.create(acting, target, map, {})).rejects.toMatchObject({ code: "Fenced" });
     const direct = { user: impersonated(account), fence };
     await expect(fixture.pipeline.create(direct, target, map, {})).rejects.toThrow("may not use the fence");

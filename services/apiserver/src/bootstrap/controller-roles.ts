@@ -1,6 +1,7 @@
 /**
- * Permissions of each controller's ServiceAccount: Kubernetes' roles of the same names (`bootstrappolicy/controller_policy.go`)
- * with the verbs that our controllers use. Lists are missing: they come from shared informers with the identity of the process.
+ * Permissions of each controller's ServiceAccount: Kubernetes' roles of the same names
+ * (`bootstrappolicy/controller_policy.go`) with the verbs that our controllers use. `list` and `watch` are mostly
+ * omitted, because the shared informers run as the controller manager.
  */
 import { type ControllerAccount, INGRESS_SERVICE, type PolicyRule } from "@trireme/api";
 import { ruleFor } from "../auth/rbac/rules.ts";
@@ -11,11 +12,11 @@ const CORE = "";
 const PODS_OF_OWNER = ruleFor("create delete get patch", CORE, "pods");
 const REVISIONS = ruleFor("create delete get patch update", "apps", "controllerrevisions");
 
-/** In kube-system: Services of cluster components, and their endpoints. */
+/** Permissions in kube-system to manage the Services and EndpointSlices of cluster components. */
 export const OWN_SERVICES_RULES: readonly PolicyRule[] = [
   ruleFor("create", CORE, "services"),
   ruleFor("create update", "discovery.k8s.io", "endpointslices"),
-  // Exists only while there are Ingresses.
+  // The ingress Service is deleted when the last Ingress is removed.
   { ...ruleFor("delete patch", CORE, "services"), resourceNames: [INGRESS_SERVICE.name] },
 ];
 
@@ -25,7 +26,7 @@ export const OWN_SERVICES_ACCOUNTS = ["cluster-dns-controller", "ingress-control
 type ClusterWide = Exclude<ControllerAccount, "cluster-dns-controller" | "monitoring-controller">;
 
 const RULES: Readonly<Record<ClusterWide, readonly PolicyRule[]>> = {
-  // For Secrets with certificates.
+  // To store issued certificates in Secrets.
   "acme-controller": [ruleFor("create get update", CORE, "secrets")],
   // Needed to aggregate permissions that the controller does not hold.
   "clusterrole-aggregation-controller": [
@@ -101,7 +102,7 @@ const RULES: Readonly<Record<ClusterWide, readonly PolicyRule[]>> = {
     REVISIONS,
     ruleFor("create get patch", CORE, "persistentvolumeclaims"),
   ],
-  // For Secrets that contain a token.
+  // To populate ServiceAccount token Secrets.
   "tokens-controller": [
     ruleFor("get", CORE, "serviceaccounts"),
     ruleFor("create", CORE, "serviceaccounts/token"),

@@ -1,6 +1,6 @@
 /**
- * Default roles and bindings: Kubernetes' own (`plugin/pkg/auth/authorizer/rbac/bootstrappolicy`) for the supported kinds, and
- * minimal roles for each component.
+ * Default roles and bindings: Kubernetes' own (`plugin/pkg/auth/authorizer/rbac/bootstrappolicy`) for the supported
+ * kinds, and minimal roles for each component.
  */
 import {
   type ClusterRole,
@@ -19,7 +19,7 @@ import { CONTROLLER_RULES, OWN_SERVICES_ACCOUNTS, OWN_SERVICES_RULES, controller
 
 const GROUP = "rbac.authorization.k8s.io";
 const LABELS = { "kubernetes.io/bootstrapping": "rbac-defaults" };
-/** With the value "false", a default role or binding is not updated. */
+/** Annotation that, when "false", opts a default role or binding out of reconciliation. */
 export const AUTOUPDATE = "rbac.authorization.kubernetes.io/autoupdate";
 
 const WRITE = "create delete deletecollection patch update";
@@ -49,7 +49,7 @@ function aggregateTo(role: string): Record<string, string> {
   return { [`${GROUP}/aggregate-to-${role}`]: "true" };
 }
 
-/** An aggregated role for users. Roles with the label `aggregate-to-<name>` are part of it. */
+/** Returns a user-facing ClusterRole that aggregates the roles labeled `aggregate-to-<name>`. */
 function aggregated(name: string, labels: Record<string, string>): ClusterRole {
   const { metadata } = clusterRole(name, [], labels);
   return { metadata, aggregationRule: { clusterRoleSelectors: [{ matchLabels: aggregateTo(name) }] } };
@@ -253,7 +253,7 @@ const BINDINGS: readonly ClusterRoleBinding[] = [
   bindingOf("system:trireme-balancer", user("system:trireme-balancer"), user("system:dns:balancer")),
 ];
 
-/** Elections and the user that may hold each. `lease` is the name without `trireme-`. */
+/** Leader election Leases and the user allowed to hold each. `lease` omits the `trireme-` prefix. */
 const ELECTIONS: readonly (readonly [lease: string, user: string])[] = [
   ["scheduler", "system:kube-scheduler"],
   ["controllers", "system:kube-controller-manager"],
@@ -270,7 +270,7 @@ function electionRole([lease]: readonly [string, string]): Role {
     },
     rules: [
       ruleFor(READ_VERBS, LEASES, "leases"),
-      // RBAC cannot restrict `create` by resource name. The apiserver checks the user of each election.
+      // RBAC cannot restrict `create` by resource name. The apiserver itself restricts each Lease to its user.
       ruleFor("create", LEASES, "leases"),
       { ...ruleFor("delete patch update", LEASES, "leases"), resourceNames: [`trireme-${lease}`] },
     ],

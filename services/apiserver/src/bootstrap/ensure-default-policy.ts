@@ -15,8 +15,8 @@ import { defaultPolicy } from "./default-roles.ts";
 import { type Reconciliation, reconcileBinding, reconcileRole } from "./reconcile-policy.ts";
 
 /**
- * Creates the default roles and bindings, and adds what a new release requires to existing ones. Idempotent. Throws after a
- * conflict with another server; call it again.
+ * Creates or reconciles the default roles and bindings. Idempotent. Throws on a write conflict with another server; the
+ * caller should retry.
  */
 export async function ensureDefaultPolicy(pipeline: RequestPipeline, caller: Caller): Promise<void> {
   const { clusterRoles, clusterRoleBindings, roles, roleBindings } = defaultPolicy();
@@ -44,7 +44,7 @@ async function ensure<T extends KubeObject>(
     try {
       await pipeline.create(caller, { resource, namespace }, wanted, {});
     } catch (thrown) {
-      // Created by another server.
+      // Another server may have created it concurrently.
       if (!hasCode(thrown, "AlreadyExists")) throw thrown;
     }
   };

@@ -1,4 +1,4 @@
-/** Updates of existing default roles (Kubernetes' `pkg/registry/rbac/reconciliation`). */
+/** Reconciliation of existing default roles (Kubernetes' `pkg/registry/rbac/reconciliation`). */
 import type { ClusterRole, ClusterRoleBinding, Role, RoleBinding, Subject } from "@trireme/api";
 import { deepEqual } from "../registry/equality.ts";
 import { uncovered } from "../auth/rbac/cover.ts";
@@ -18,13 +18,13 @@ export function reconcileRole<T extends Role | ClusterRole>(wanted: T, present: 
   const missing = uncovered(present.rules ?? [], wanted.rules ?? []);
   const metadata = withMetadata(wanted, present);
   if (missing.length === 0 && metadata === undefined) return KEEP;
-  // Adds whole rules, which are easier to read than the missing parts.
+  // Append whole rules rather than only the uncovered permissions, to keep the role readable.
   const added = (wanted.rules ?? []).filter((rule) => uncovered(present.rules ?? [], [rule]).length > 0);
   const rules = [...(present.rules ?? []), ...added];
   return { kind: "update", object: { ...present, rules, ...(metadata === undefined ? {} : { metadata }) } };
 }
 
-/** Adds missing subjects. A binding to another role is replaced. */
+/** Adds missing subjects. Recreates the binding if its `roleRef` differs. */
 export function reconcileBinding<T extends RoleBinding | ClusterRoleBinding>(wanted: T, present: T): Reconciliation<T> {
   if (isProtected(present)) return KEEP;
   if (!deepEqual(wanted.roleRef, present.roleRef)) return { kind: "replace" };

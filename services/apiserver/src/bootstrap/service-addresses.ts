@@ -39,8 +39,8 @@ export async function ensureServiceCidr(
 }
 
 /**
- * Creates missing IPAddresses and deletes those without a Service. Writes of Services maintain them, except those of servers with an older
- * release.
+ * Creates missing IPAddresses and deletes orphaned ones. Service writes normally keep them in sync, but servers running
+ * an older release do not.
  */
 export async function ensureIpAddresses(pipeline: RequestPipeline, cache: WatchCache, caller: Caller): Promise<void> {
   const resource = IPADDRESSES as Resource;
@@ -66,7 +66,7 @@ async function createOnce(
   resource: Resource,
   object: KubeObject,
 ): Promise<void> {
-  // Created by another server.
+  // Another server may have created it concurrently.
   await pipeline.create(caller, { resource }, object, {}).catch(ignore("AlreadyExists"));
 }
 

@@ -6,7 +6,6 @@ import { type ManifestObject, readManifest } from "./manifest.ts";
 import { encodeServed, errorStatusOf } from "./rendering.ts";
 import type { CallContext } from "./call-handler.ts";
 
-/** The default field manager. */
 const DEFAULT_MANAGER = "trireme";
 
 /** Applies the objects of a manifest in order, until the call is cancelled. */

@@ -28,7 +28,7 @@ export interface GrpcParts {
   readonly clock: Clock;
 }
 
-/** The parts of a call that authenticate it. */
+/** The parts of a call needed for authentication. */
 export interface CallMetadata {
   readonly metadata: Metadata;
   getPeer(): string;
@@ -44,13 +44,16 @@ export class CallAuthenticator {
     this.listener = listener;
   }
 
-  /** Throws Unauthorized for missing or invalid credentials, and Forbidden if the caller must not impersonate the user. */
+  /**
+   * Throws Unauthorized for missing or invalid credentials, and Forbidden if the caller is not allowed to impersonate
+   * the user.
+   */
   async authenticate(call: CallMetadata): Promise<Caller> {
     const text = (key: string): string | undefined => call.metadata.get(key)[0]?.toString();
     const socket = this.listener.socketOf(call.getPeer());
     if (socket === undefined) throw new TriremeError("Cancelled", "the connection is closed");
     const user = await this.parts.authenticator.userOf(socket, text("authorization"));
-    // grpc-js does not expose the session, which a GOAWAY requires.
+    // Destroy the socket instead of sending GOAWAY, because grpc-js does not expose the HTTP/2 session.
     await this.parts.pacer.start(user, () => socket.destroy());
     if (user === ANONYMOUS) throw unauthenticated();
     const caller = { user, fence: parseFence(text("trireme-fence")), userAgent: text("user-agent") };

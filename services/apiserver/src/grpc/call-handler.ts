@@ -27,7 +27,10 @@ export interface CallContext {
   readonly caller: Caller;
   /** Reserves memory for the response until the client has read it. Throws TooManyRequests. */
   buffer(bytes: number): void;
-  /** Waits until fair queuing admits the caller's next step, such as sending a message. Returns undefined if it need not wait. */
+  /**
+   * Waits until fair queuing admits the caller's next step, such as sending a message. Returns undefined if it need not
+   * wait.
+   */
   turn(): Promise<void> | undefined;
   /** Aborted when the client disconnects, the deadline expires, or the server stops. */
   readonly signal: AbortSignal;
@@ -49,7 +52,7 @@ export const MANIFESTS = {
   dry_run: "",
 };
 
-/** Runs authenticated calls: takes a seat, runs the handler, and returns errors as a status. */
+/** Runs authenticated calls: acquires an in-flight seat, runs the handler, and converts errors to a gRPC status. */
 export class CallHandler {
   private readonly parts: GrpcParts;
   private readonly receiver: CallReceiver;
@@ -60,7 +63,7 @@ export class CallHandler {
     this.receiver = receiver;
   }
 
-  /** Returns a unary handler. Calls without a deadline have the timeout of REST requests. */
+  /** Returns a unary handler. Calls are subject to the same timeout as REST requests. */
   unary<Q, A>(
     method: string,
     seat: CallSeat,
@@ -143,7 +146,7 @@ export class CallHandler {
     }
   }
 
-  /** Rejects long-running calls when the server stops. Others complete. */
+  /** Aborts long-running calls at shutdown. Other calls run to completion. */
   private async untilStopped<T>(seat: CallSeat, work: Promise<T>): Promise<T> {
     if (seat !== "longRunning") return work;
     const { signal } = this.stopping;

@@ -25,8 +25,8 @@ const MAX_HEALTH_MESSAGE_BYTES = 4096;
 const HEALTH_SERVICE = "/grpc.health.v1.Health/";
 
 /**
- * Maximum number of concurrent health calls, including watches. At the limit, the address with the most calls loses its
- * oldest one.
+ * Maximum number of concurrent health calls, including watches. At the limit, the oldest call from the client address
+ * with the most open calls is reset.
  */
 const MAX_HEALTH_CALLS = 256;
 
@@ -45,7 +45,7 @@ export interface ReceiverParts {
   readonly onRejected: (code: number) => void;
 }
 
-/** Authenticates calls before their messages are read, and limits memory and time of incoming messages. */
+/** Authenticates calls before reading their messages, and bounds the memory and time spent receiving them. */
 export class CallReceiver {
   private readonly parts: ReceiverParts;
   private readonly received = new WeakMap<Metadata, ReceivedCall>();
@@ -66,7 +66,7 @@ export class CallReceiver {
     return new ServerInterceptingCall(call, { start: (next) => next(listener) });
   };
 
-  /** Returns the authenticated call of a handler. */
+  /** Returns the state that the interceptor recorded for a call. */
   of(call: { readonly metadata: Metadata }): ReceivedCall {
     const received = this.received.get(call.metadata);
     assert(received !== undefined, "call bypassed the interceptor");
@@ -112,7 +112,7 @@ export class CallReceiver {
     };
   }
 
-  /** Counts an incoming message against its caller's limits. Returns a function that releases it. */
+  /** Charges an incoming message to the caller's in-flight limits. Returns a function to call once it has arrived. */
   private expectMessage(
     stream: ServerHttp2Stream,
     { user, actor = user }: Caller,
@@ -153,7 +153,8 @@ export class CallReceiver {
 }
 
 /**
- * Returns the HTTP/2 stream of a call. grpc-js has no API for resetting one, and would wait forever for an incomplete message.
+ * Returns the HTTP/2 stream of a call. grpc-js has no API for resetting one, and would wait forever for an incomplete
+ * message.
  */
 function streamOf(call: ServerInterceptingCallInterface): ServerHttp2Stream {
   const { stream } = call as unknown as { readonly stream?: ServerHttp2Stream };
@@ -161,7 +162,7 @@ function streamOf(call: ServerInterceptingCallInterface): ServerHttp2Stream {
   return stream;
 }
 
-/** Without an error code the stream would stay open until the client has read everything. */
+/** Resets the stream with CANCEL. A graceful close would wait until the client has read all buffered data. */
 function reset(stream: ServerHttp2Stream): void {
   stream.close(constants.NGHTTP2_CANCEL);
 }

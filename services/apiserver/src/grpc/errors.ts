@@ -8,13 +8,16 @@ import { Status } from "@trireme/proto/google/rpc/status";
 /** Domain of the reasons in ErrorInfo. */
 const DOMAIN = "trireme.dev";
 
-/** Errors are sent in trailers, of which clients accept 8 KiB, encoded in base64. REST returns errors without these limits. */
+/**
+ * Size limits for errors, which are sent base64-encoded in trailers. Clients accept only 8 KiB of trailers. REST errors
+ * are not truncated.
+ */
 const MAX_MESSAGE = 1024;
 const MAX_VIOLATIONS = 8;
 const MAX_DESCRIPTION = 256;
 const MAX_STATUS_BYTES = 2048;
 
-/** Retry delay of transient errors that have none. */
+/** Default retry delay for transient errors without `retryAfterSeconds`. */
 const RETRY_SECONDS = 1;
 
 const GRPC_CODE: Readonly<Record<ErrorCode, number>> = {
@@ -43,8 +46,8 @@ const GRPC_CODE: Readonly<Record<ErrorCode, number>> = {
 };
 
 /**
- * Converts an error to a gRPC status: google.rpc details in `grpc-status-details-bin`, the reason in `trireme-reason`, and the
- * Kubernetes Status in `trireme-status-bin` unless it is too large for a trailer.
+ * Converts an error to a gRPC status: google.rpc details in `grpc-status-details-bin`, the reason in `trireme-reason`,
+ * and the Kubernetes Status in `trireme-status-bin` unless it is too large for a trailer.
  */
 export function toGrpcError(thrown: unknown): ServerErrorResponse & Partial<StatusObject> {
   const error = errorFrom(thrown);

@@ -39,7 +39,7 @@ afterAll(async () => {
   await server.stop();
 });
 
-/** Credentials from files, or none. */
+/** Returns TLS credentials with the client certificate `as`, or without a client certificate. */
 function secure(as?: string) {
   if (as === undefined) return credentials.createSsl(ca);
   const { cert, key } = readKeyPair(server.dir, as);
@@ -237,7 +237,7 @@ describe("deadlines", () => {
   it("prevent late writes", async () => {
     const name = "too-late";
     const manifest = `apiVersion: v1\nkind: ConfigMap\nmetadata: { name: ${name} }\n`;
-    // Only the header has the deadline: the client would otherwise time out before it sends the message.
+    // Set the deadline only in the header; otherwise the client would time out before sending the message.
     const metadata = metadataOf({ "grpc-timeout": "1n" });
     const request = ApplyRequest.fromPartial({ manifest: Buffer.from(manifest) });
     const error = await failure(call((done) => clientOf("admin").apply(request, metadata, done)));
@@ -330,7 +330,7 @@ describe("reflection", () => {
       "trireme.api.v1.ManifestService",
     ]);
     const expected = [base64Of("trireme/api/v1/manifest.proto"), base64Of("google/protobuf/struct.proto")];
-    // With all dependencies, so that one request returns the complete schema.
+    // The response includes all dependencies, so one request returns the complete schema.
     expect(files(bySymbol)).toEqual(expected);
     expect(files(byMethod)).toEqual(expected);
     expect(files(byName)).toEqual([base64Of("google/protobuf/struct.proto")]);

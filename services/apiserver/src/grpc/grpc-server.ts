@@ -12,7 +12,7 @@ import { reflectionHandler, servicesOf } from "./reflection.ts";
 import { CallReceiver } from "./call-receiver.ts";
 import { CallHandler, MANIFESTS } from "./call-handler.ts";
 
-/** Allowance for the other fields of a message with a maximum-size body. */
+/** Maximum request size: the body limit plus headroom for the other fields. */
 const MAX_MESSAGE_BYTES = MAX_BODY_BYTES + 64 * 1024;
 
 /** Maximum response size. The default of 4 MiB is too small for lists of a thousand pods. */
@@ -43,7 +43,7 @@ export class GrpcServer {
     this.listener = new TlsListener({
       files,
       connections,
-      // Client certificates are optional, and the error of the authenticator explains an invalid one.
+      // Client certificates are optional. The authenticator rejects invalid certificates with a descriptive error.
       rejectUnauthorized: false,
       onConnection: (socket) => injector.injectConnection(socket),
       onError: (message, err) => log.debug(message, { err }),

@@ -190,7 +190,7 @@ describe("ManifestService", () => {
         clientOf("admin").get({ object, subresource, resourceVersion: "", readable: false }, done),
       );
     for (const subresource of ["proxy", "unknown", "constructor"]) {
-      // A role for the proxy would otherwise allow changes of the Service.
+      // Otherwise, permission on the proxy subresource would allow modifying the Service.
       await expect(patch(subresource)).rejects.toMatchObject({ code: status.NOT_FOUND });
       await expect(get(subresource)).rejects.toMatchObject({ code: status.NOT_FOUND });
     }

@@ -18,8 +18,8 @@ interface HealthParts {
 }
 
 /**
- * gRPC health service. SERVING equals a successful `/readyz`, for the whole server (service "") and for each service. Needs no
- * authentication.
+ * gRPC health service. Reports SERVING when `/readyz` would succeed, for the whole server (service "") and for each
+ * service. Needs no authentication.
  */
 export class HealthService {
   private readonly parts: HealthParts;

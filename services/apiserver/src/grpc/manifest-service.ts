@@ -10,7 +10,7 @@ import { type CallHandler, send } from "./call-handler.ts";
 import { streamMethods } from "./stream-service.ts";
 import { objectTargetOf, patchTypeOf, required, targetOf, withSubresource } from "./targets.ts";
 
-/** Attempts to scale an object under concurrent changes. */
+/** Maximum number of attempts when a scale update conflicts. */
 const SCALE_TRIES = 5;
 
 type ScaleDocument = KubeObject & { spec: { replicas: number } };
@@ -36,7 +36,7 @@ function readMethods(pipeline: RequestPipeline, calls: CallHandler): ReadMethods
       const of = await targetOf(catalog, request.resource, request.namespace);
       const options = { labelSelector, fieldSelector, resourceVersion, continueToken, limit: Number(request.limit) };
       const result = await pipeline.list(caller, of, options);
-      // The response is one message in memory.
+      // The whole list is buffered as one message, so charge it to the caller's memory limit.
       buffer(result.items.reduce((bytes, { json }) => bytes + json.length, 0));
       const items = result.items.map((item) => encodeStored(of, item, readable));
       return {
@@ -72,7 +72,7 @@ function readMethods(pipeline: RequestPipeline, calls: CallHandler): ReadMethods
       if (request.pod === "") throw required("pod");
       const of = { resource: PODS as Resource, namespace: request.namespace, name: request.pod };
       const pieces = await pipeline.logs(caller, of, logQueryOf(request), signal);
-      // Chunks may split a character.
+      // A multi-byte character may span two chunks.
       const decoder = new StringDecoder("utf8");
       for await (const data of pieces) {
         await send(call, request.readable ? { data: NOTHING, text: decoder.write(data) } : { data, text: "" });

@@ -14,17 +14,17 @@ import { parseYaml } from "../yaml/yaml-thread.ts";
 const MAX_OBJECTS = 1000;
 
 export interface ManifestObject {
-  /** Returns the resource, which another object of the manifest may define. Throws BadRequest. */
+  /** Resolves the resource lazily, since a CRD in the same manifest may define it. Throws BadRequest. */
   resource(): Promise<Resource>;
-  /** The namespace if the resource has namespaces. */
+  /** Ignored for cluster-scoped resources. */
   readonly namespace: string;
   readonly name: string;
   readonly body: object;
 }
 
 /**
- * Parses a YAML or JSON manifest. Items of a `List` are separate objects. All objects are validated first, so an error in the
- * last one prevents all writes.
+ * Parses a YAML or JSON manifest. Items of a `List` are separate objects. All objects are validated first, so an error
+ * in the last one prevents all writes.
  */
 export async function readManifest(
   text: string,

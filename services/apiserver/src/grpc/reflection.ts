@@ -54,13 +54,13 @@ function refusal(errorCode: number, errorMessage: string): Response {
   return { $case: "errorResponse", value: { errorCode, errorMessage } };
 }
 
-/** Returns the handler for both versions of the protocol, whose messages are equal. */
+/** Returns the handler for reflection v1 and v1alpha, which use identical messages. */
 export function reflectionHandler(
   services: readonly string[],
   calls: CallHandler,
 ): handleBidiStreamingCall<ServerReflectionRequest, ServerReflectionResponse> {
   return calls.stream("reflection", async (_context, call) => {
-    // The end of the request stream must not destroy the stream before its status is sent.
+    // Keep the stream open after the client half-closes, so that the status can still be sent.
     for await (const request of call.iterator({ destroyOnReturn: false }) as AsyncIterable<ServerReflectionRequest>) {
       const messageResponse = reflect(services, request);
       await send(call, { validHost: request.host, originalRequest: request, messageResponse });

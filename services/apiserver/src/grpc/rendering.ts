@@ -14,7 +14,7 @@ const NOTHING = Buffer.alloc(0);
 
 export function encode(value: unknown, readable: boolean): Encoded {
   const text = JSON.stringify(value);
-  // JSON removes undefined fields, which a Struct cannot contain.
+  // The JSON round trip drops undefined fields, which a Struct cannot contain.
   if (readable) return { json: NOTHING, object: JSON.parse(text) as Encoded["object"] };
   return { json: Buffer.from(text), object: undefined };
 }
@@ -24,7 +24,7 @@ export function encodeServed(of: Target, object: KubeObject, readable: boolean):
   return encode(servedForm(of.served ?? of.resource, object), readable);
 }
 
-/** Encodes a stored object, if possible with its shared JSON. */
+/** Encodes a stored object, reusing its cached JSON if no conversion is needed. */
 export function encodeStored({ served }: Target, state: StoredObject, readable: boolean): Encoded {
   if (served !== undefined) return encode(servedForm(served, state.object), readable);
   if (!readable) return { json: state.json, object: undefined };

@@ -36,7 +36,7 @@ export function streamMethods(pipeline: RequestPipeline, calls: CallHandler): St
       const requests = requestsOf(call);
       const open = await openOf(requests);
       const channels = await connect(pipeline, context, "attach", { ...open, query: new URLSearchParams() });
-      // The exit code is in the pod's status.
+      // Attach returns no exit code; clients read it from the pod's status.
       await forwardCommand(channels, open, requests, call);
     }),
     portForward: calls.stream<ServerDuplexStream<PortForwardRequest, PortForwardResponse>>(
@@ -54,7 +54,7 @@ export function streamMethods(pipeline: RequestPipeline, calls: CallHandler): St
   };
 }
 
-/** Returns the requests of a call. Their end must not destroy the stream before its status is sent. */
+/** Iterates over a call's requests. The stream stays open afterwards, so that the status can still be sent. */
 function requestsOf<Q, A>(call: ServerDuplexStream<Q, A>): AsyncIterator<Q> {
   return (call.iterator({ destroyOnReturn: false }) as AsyncIterable<Q>)[Symbol.asyncIterator]();
 }
@@ -110,7 +110,7 @@ function connect(
   return openChannels(pipeline, context, kind, open, query);
 }
 
-/** Forwards input and output until the runtime has sent the final Status, and returns that. */
+/** Forwards input and output until the command ends. Returns the runtime's final Status. */
 async function forwardCommand<Q extends ExecRequest | AttachRequest, A extends ExecResponse | AttachResponse>(
   channels: PodChannels,
   { stdin, tty }: { readonly stdin: boolean; readonly tty: boolean },

@@ -3,7 +3,7 @@ import type { ObjectRef, ResourceRef } from "@trireme/proto/trireme/api/v1/manif
 import type { LiveCatalog } from "../storage/catalog.ts";
 import { type NamedTarget, type PatchType, type Target, versionsOf } from "../request/request.ts";
 
-/** Returns the resource of a request. Throws NotFound. */
+/** Resolves a resource reference to a request target. Throws NotFound. */
 export async function targetOf(catalog: LiveCatalog, ref: ResourceRef | undefined, namespace: string): Promise<Target> {
   const { group = "", version = "", resource = "" } = ref ?? {};
   const found = await catalog.find((served) => served.resourceFor(group, version, resource));
@@ -13,7 +13,7 @@ export async function targetOf(catalog: LiveCatalog, ref: ResourceRef | undefine
   throw new TriremeError("NotFound", `no resource "${resource}" in group "${group}", version "${version}"`);
 }
 
-/** Returns the object of a request. Throws BadRequest if a field is missing. */
+/** Resolves an object reference to a request target. Throws BadRequest if a required field is missing. */
 export async function objectTargetOf(catalog: LiveCatalog, ref: ObjectRef | undefined): Promise<NamedTarget> {
   if (ref === undefined || ref.name === "") throw required("object.name");
   const of = await targetOf(catalog, ref.resource, ref.namespace);
@@ -22,8 +22,8 @@ export async function objectTargetOf(catalog: LiveCatalog, ref: ObjectRef | unde
 }
 
 /**
- * Returns the target of a subresource that contains the object, or its scale. Throws NotFound for others: their permissions, such as
- * those for `exec` and `proxy`, must not allow access to the object.
+ * Adds a subresource to the target. Only subresources that serve the object itself or its Scale are allowed, so that
+ * permissions on `exec` or `proxy` do not grant access to the object. Throws NotFound otherwise.
  */
 export function withSubresource(target: NamedTarget, name: string): NamedTarget {
   if (name === "") return target;

@@ -26,8 +26,8 @@ export interface BodyLimits {
 const FIRST_BYTES = 16 * 1024;
 
 /**
- * Reads a request body. Copies the data out of its chunks, since a 1-byte chunk keeps a buffer a hundred times its size. Throws
- * RequestEntityTooLarge, Timeout, or Cancelled if the client disconnects.
+ * Reads a request body. Copies the data out of its chunks, since a 1-byte chunk can retain a buffer a hundred times its
+ * size. Throws RequestEntityTooLarge, Timeout, or Cancelled if the client disconnects.
  */
 export async function readBody(
   stream: Readable,
@@ -75,7 +75,7 @@ export async function readBody(
     stream.on("data", onData);
     stream.on("end", onEnd);
     stream.on("close", onClose);
-    // Not removed: the stream may fail after its body was rejected.
+    // This listener is never removed: the stream may still fail after its body was rejected.
     stream.on("error", onClose);
   });
 }

@@ -1,6 +1,6 @@
 /**
- * Goal: a compromised node that answers exec, attach, port-forward and logs with other data (A28) obtains nothing, and the client
- * receives a 502. Method: fake agents with certificates of nodes.
+ * Goal: a compromised node that sends bogus responses to exec, attach, port-forward and log requests (A28) gains
+ * nothing, and the client receives a 502. Method: fake agents with node certificates.
  */
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
@@ -71,7 +71,7 @@ interface Answer {
   readonly text: string;
 }
 
-/** Sends a request and reads the connection until its end. */
+/** Sends a request and reads until the connection closes. */
 async function send(
   method: string,
   path: string,

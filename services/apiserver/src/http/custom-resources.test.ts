@@ -207,7 +207,7 @@ it("applies, patches and shows objects by the schema of the definition", async (
   const strategic = "application/strategic-merge-patch+json";
   expect(await send("PATCH", `${path}/one`, {}, strategic)).toMatchObject({ code: 415 });
 
-  // The status is written through its subresource only, and does not count as a generation.
+  // Status is writable only through its subresource, and status updates do not increment the generation.
   const status = { status: { size: 2, selector: "app=x" } };
   expect((await send("PATCH", `${path}/one`, status, MERGE)).body).not.toHaveProperty("status");
   const reported = await send("PATCH", `${path}/one/status`, { ...status, spec: { size: 9 } }, MERGE);
@@ -273,7 +273,7 @@ it("keeps conditions of other writers in the status of a definition", async () =
   expect((await send("GET", "/apis/g.example.com/v1/backups")).code).toBe(200);
 });
 
-/** Starts the Service `webhook`, which moves the field `host` of v1 to `hosts` of v2, and back. */
+/** Starts a conversion webhook behind the Service `webhook`. It converts between v1 `host` and v2 `hosts`. */
 async function startWebhook(): Promise<{ readonly reviews: unknown[]; stop(): Promise<void> }> {
   const reviews: unknown[] = [];
   await server.identity("webhook", { cn: "webhook", san: "webhook.default.svc" });

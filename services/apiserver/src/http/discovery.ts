@@ -43,7 +43,7 @@ const OPENAPI_V2_PROTOBUF = Buffer.concat([
 ]);
 const OPENAPI_V2_PROTOBUF_TYPE = "application/com.github.proto-openapi.spec.v2";
 
-/** A length-delimited field of fewer than 128 bytes. */
+/** Encodes a length-delimited protobuf field of fewer than 128 bytes. */
 function field(number: number, value: string | Buffer): Buffer {
   const bytes = Buffer.from(value);
   return Buffer.concat([Buffer.from([(number << 3) | 2, bytes.length]), bytes]);
@@ -56,14 +56,14 @@ export class Discovery {
   private readonly withOthers: (catalog: ServedGroups) => ServedGroups;
   private encoded: { readonly catalog: ServedGroups; readonly documents: Map<string, Buffer> } | undefined;
 
-  /** `withOthers` adds the APIs of other servers. */
+  /** `withOthers` merges the aggregated APIs into a catalog. */
   constructor(authorize: Authorize, live: LiveCatalog, withOthers: (catalog: ServedGroups) => ServedGroups) {
     this.withOthers = withOthers;
     this.authorize = authorize;
     this.live = live;
   }
 
-  /** The routes that exist independent of the catalog. */
+  /** Returns the static routes, whose paths do not depend on the catalog. */
   routes(): Route[] {
     const { authorize } = this;
     const plain = (path: string, document: object): Route =>
@@ -84,7 +84,7 @@ export class Discovery {
     ];
   }
 
-  /** Returns the route of a group or version. It may be one that another server has just defined. */
+  /** Returns the discovery route for a group or version, even if it was just created through another server. */
   readonly find = (path: string): Route | undefined => {
     const openApi = /^\/openapi\/v3\/(api\/[^/]+|apis\/[^/]+\/[^/]+)$/.exec(path);
     if (openApi !== null) return get(path, this.authorize, (exchange) => this.sendOpenApi(exchange, openApi[1]!));
@@ -112,7 +112,7 @@ export class Discovery {
     });
   }
 
-  /** Returns an encoded document of a catalog. */
+  /** Returns an encoded discovery document, cached until the catalog changes. */
   private document(
     key: string,
     make: (catalog: ServedGroups) => object | undefined,

@@ -15,20 +15,20 @@ export function encode(value: object, encoding: Encoding): Buffer {
   }
 }
 
-/** A list in parts. `head` has all fields except the items. */
+/** A list split up for streaming. `head` holds all fields except the items. */
 export interface ListParts<T> {
   readonly head: { readonly kind: string; readonly apiVersion: string; readonly metadata: object };
   /** The name of the field with the items. */
   readonly field: "items" | "rows";
   readonly items: readonly T[];
-  /** Returns an item. For the encoding `json` it may return its JSON as a Buffer. */
+  /** Renders an item. For the `json` encoding it may return a Buffer of already serialized JSON. */
   readonly render: (item: T) => object;
 }
 
 /** Number of items encoded between yields to the event loop. */
 const ITEMS_PER_TURN = 100;
 
-/** Returns the body of a list in pieces, which are rendered as the client reads. `pause` lets other requests run. */
+/** Returns a list body as chunks that are rendered as the client reads. `pause` yields to other requests. */
 export async function encodeList<T>(
   list: ListParts<T>,
   encoding: Encoding,
@@ -36,7 +36,7 @@ export async function encodeList<T>(
 ): Promise<Iterable<Buffer>> {
   if (encoding === "json") return jsonPieces(list);
   if (encoding === "yaml") return yamlPieces(list);
-  // The length of the list precedes its items, so that they are encoded twice instead of kept.
+  // Protobuf needs the total length before the items. Encode them twice to avoid buffering the whole list.
   let bytes = 0;
   for (const [i, item] of list.items.entries()) {
     bytes += protobufListItem(list.render(item)).length;
@@ -68,7 +68,7 @@ function* protobufPieces<T>({ head, items, render }: ListParts<T>, bytes: number
   for (const item of items) yield Buffer.from(protobufListItem(render(item)));
 }
 
-/** Encodes a watch event with its frame: a line of JSON, or protobuf after its length. */
+/** Encodes and frames a watch event: newline-delimited JSON or length-prefixed protobuf. */
 export function encodeEvent(type: string, object: object, encoding: Encoding): Buffer {
   if (encoding === "protobuf") return Buffer.from(protobufWatchEvent(type, encodeProtobuf(object)));
   return Buffer.from(`${JSON.stringify({ type, object })}\n`);

@@ -12,7 +12,7 @@ import { MEDIA_TYPES, errorEncodingOf } from "./negotiation.ts";
 export type Request = IncomingMessage | Http2ServerRequest;
 export type Response = ServerResponse | Http2ServerResponse;
 
-/** A connection whose client has requested another protocol. */
+/** A connection whose client has requested a protocol upgrade. */
 export interface Upgrade {
   readonly socket: TLSSocket;
   /** Bytes that arrived after the request's head. */
@@ -38,8 +38,8 @@ export interface Exchange {
 }
 
 /**
- * Size of a write to a connection. The next slice waits until the client has read this one, so a slow client takes no more
- * memory.
+ * Maximum size of a single write. The next write waits for the connection to drain, which bounds the memory held for a
+ * slow client.
  */
 const SLICE_BYTES = 64 * 1024;
 
@@ -109,13 +109,13 @@ export function sendError(response: Response, thrown: unknown): void {
   }
   const status = statusOf(thrown);
   const encoding = errorEncodingOf(headerOf(response.req as Request, "accept"));
-  // Only if the error has a retry delay: clients retry silently on this header, which hides the error from the user.
+  // Set Retry-After only if the error specifies a delay: clients retry silently on it, which hides the error.
   const retry = status.details?.retryAfterSeconds;
   const headers: Record<string, string> = retry === undefined ? {} : { "retry-after": String(retry) };
   sendBytes(response, status.code ?? 500, encode(status, encoding), MEDIA_TYPES[encoding], headers);
 }
 
-/** Streams a response. Pieces are created as the client reads. */
+/** Streams a response. Chunks are generated lazily as the client reads. */
 export async function sendPieces(
   response: Response,
   pieces: Iterable<Buffer>,
@@ -142,7 +142,7 @@ function acceptsGzip(response: Response): boolean {
   return accepted.split(",").some((token) => token.trim() === "gzip");
 }
 
-/** Renders the first pieces. Returns all pieces, and whether they are more than {@link COMPRESSED_FROM_BYTES}. */
+/** Reads ahead to check whether the body exceeds {@link COMPRESSED_FROM_BYTES}. Also returns the full body. */
 function begin(pieces: Iterator<Buffer>): [Iterable<Buffer>, boolean] {
   const first: Buffer[] = [];
   let bytes = 0;
@@ -168,7 +168,7 @@ async function sendCompressed(response: Response, pieces: Iterable<Buffer>): Pro
       yield slice;
     }
   };
-  // Level 1 takes a fraction of the time of others, at nearly the same size.
+  // Level 1 is several times faster than higher levels and compresses nearly as well.
   const gzip = Readable.from(paced(), { highWaterMark: 1 }).compose(createGzip({ level: 1 }));
   for await (const piece of gzip) await write(response, piece as Buffer);
   response.end();
@@ -179,7 +179,7 @@ async function sendAll(response: Response, pieces: Iterable<Buffer>): Promise<vo
   response.end();
 }
 
-/** Writes pieces in slices of {@link SLICE_BYTES}. Each waits until the client has read the previous one. */
+/** Writes chunks in slices of {@link SLICE_BYTES}, respecting backpressure. */
 export async function writeAll(
   response: Response,
   pieces: Iterable<Buffer>,
@@ -194,7 +194,7 @@ export async function writeAll(
   }
 }
 
-/** Combines small pieces and splits large ones. */
+/** Coalesces small chunks and splits large ones into slices of {@link SLICE_BYTES}. */
 function* slicesOf(pieces: Iterable<Buffer>): Generator<Buffer> {
   let slice: Buffer[] = [];
   let size = 0;
@@ -246,7 +246,7 @@ export function warningHeaders(warnings: readonly string[]): Readonly<Record<str
   };
 }
 
-/** Sends status and headers. The HTTP/2 types omit the method. */
+/** Flushes the status and headers. The cast is needed because the HTTP/2 typings omit `flushHeaders`. */
 export function flushHead(response: Response): void {
   (response as ServerResponse).flushHeaders();
 }

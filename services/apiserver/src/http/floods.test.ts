@@ -1,6 +1,6 @@
 /**
- * Goal: floods that cost the sender nothing close the connection. Method: frames written by hand (RFC 9113, section 4.1).
- * Node has the limits for frames; this test detects a release without them.
+ * Goal: the server closes the connection on an HTTP/2 frame flood. Method: hand-crafted frames (RFC 9113, section 4.1).
+ * Node.js enforces the frame limits; this test detects a Node.js release that lacks them.
  */
 import { once } from "node:events";
 import { connect as connectHttp2, constants } from "node:http2";
@@ -14,7 +14,7 @@ beforeAll(async () => {
 });
 afterAll(() => server.stop());
 
-/** Frames per write. More of them arrive in one read than the server queues responses for. */
+/** Frames per write. Large enough that a single read overflows the server's response queue. */
 const BATCH = 5000;
 
 const TYPE = { data: 0, headers: 1, priority: 2, reset: 3, settings: 4, ping: 6, continuation: 9 } as const;

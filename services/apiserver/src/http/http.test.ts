@@ -97,7 +97,7 @@ describe("access reviews", () => {
       verbs: ["get"],
       nonResourceURLs: expect.arrayContaining(["/openapi/*"]) as unknown,
     });
-    // Rules of a node are incomplete, since they depend on its pods.
+    // A node's rule list is incomplete, since its permissions depend on its pods.
     expect(incomplete).toBe(true);
   });
 

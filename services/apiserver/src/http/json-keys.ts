@@ -1,22 +1,22 @@
 import { TriremeError } from "@trireme/base";
 
-/** Deeper nesting than any object has, and far from exhausting the stack in recursive functions. */
+/** Maximum nesting depth: more than any real object needs, but too little to overflow the stack. */
 const MAX_NESTING = 1000;
 
-/** Maximum number of reported keys, as in Kubernetes. */
+/** Maximum number of duplicate keys reported, as in Kubernetes. */
 const MAX_REPEATED = 100;
 
-/** An open object or array. */
+/** An object or array that is currently being scanned. */
 interface Frame {
-  /** Keys of an object so far. Undefined for arrays. */
+  /** Keys seen so far in this object. Undefined for arrays. */
   readonly keys: Set<string> | undefined;
   /** The current key or index. */
   at: string | number;
 }
 
 /**
- * Returns the paths of repeated keys in valid JSON, such as `spec.containers[0].name`: `JSON.parse` keeps only the last value. Throws
- * BadRequest if the text is nested deeper than {@link MAX_NESTING}.
+ * Returns the paths of duplicate keys in valid JSON, such as `spec.containers[0].name`: `JSON.parse` keeps only the
+ * last value. Throws BadRequest if the text is nested deeper than {@link MAX_NESTING}.
  */
 export function repeatedJsonKeys(text: string): ReadonlySet<string> {
   const open: Frame[] = [];

@@ -1,6 +1,7 @@
 /**
- * Goal: every kind can be created, read, listed, watched, changed and deleted, alone and as a collection, as Kubernetes' conformance tests
- * require. Method: one valid object of each served kind goes through all verbs and subresources of its resource.
+ * Goal: every kind can be created, read, listed, watched, changed and deleted, alone and as a collection, as
+ * Kubernetes' conformance tests require. Method: one valid object of each served kind goes through all verbs and
+ * subresources of its resource.
  */
 import { readFileSync } from "node:fs";
 import { once } from "node:events";
@@ -67,7 +68,7 @@ const definition = {
   },
 };
 
-/** A valid object of each kind, and a valid status if it has no conditions. */
+/** A valid object of each kind, plus a valid status for kinds without status conditions. */
 const OBJECTS: readonly [string, string, object, object?][] = [
   ["v1", "Namespace", {}],
   [
@@ -227,7 +228,7 @@ async function send(code: number, method: string, path: string, body?: unknown):
   return JSON.parse(answer) as KubeObject;
 }
 
-/** Returns the types of a watch's events up to a number of deletions. */
+/** Watches until `deletions` DELETED events have arrived, and returns the event types. */
 async function eventsOf(path: string, deletions: number): Promise<string> {
   const stream = open("GET", `${path}&watch=true&timeoutSeconds=10`).end();
   const types: string[] = [];
@@ -257,11 +258,11 @@ async function finish(path: string, deleted: KubeObject): Promise<void> {
   } else if (metadata.finalizers && kind !== "CustomResourceDefinition") {
     await send(200, "PATCH", path, { metadata: { finalizers: null } });
   }
-  // The apiserver itself completes the deletion of a definition.
+  // The apiserver itself completes the deletion of a CRD.
   await vi.waitFor(() => send(404, "GET", path), 10_000);
 }
 
-/** As in Kubernetes, the status of these kinds changes no metadata. */
+/** Kinds whose status updates ignore metadata changes, as in Kubernetes. */
 const ONLY_STATUS = [
   "CustomResourceDefinition",
   "APIService",
@@ -325,7 +326,7 @@ it.concurrent.for(OBJECTS)("%s %s", async ([apiVersion, kind, content, status = 
     expect(await send(200, "GET", path)).toMatchObject({ spec: { replicas: 4 } });
   }
 
-  // As in Kubernetes, namespaces are only deleted one by one.
+  // As in Kubernetes, namespaces do not support deletecollection.
   if (kind === "Namespace") await send(405, "DELETE", `${collection}?${mine}`);
   else {
     const { items: deleted } = (await send(200, "DELETE", `${collection}?${mine}`)) as unknown as List;

@@ -7,8 +7,8 @@ import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { type ServerFixture, startServer } from "../server-fixture.ts";
 
 /**
- * Goal: any malformed request is rejected with a Status that names the error, and the server keeps running. Method: bodies and
- * parameters of all wrong types.
+ * Goal: any malformed request is rejected with a Status that names the error, and the server keeps running. Method:
+ * bodies and parameters of all wrong types.
  */
 
 /** Reuses connections: handshakes would take most of the time. */

@@ -7,7 +7,7 @@ import type { WatchCache } from "../storage/watch-cache.ts";
 import { sendBytes } from "./exchange.ts";
 import { type Authorize, type Route, get } from "./routes.ts";
 
-/** Labels of a request. All have a bounded set of values. */
+/** Metric labels for a request. All have bounded cardinality. */
 export interface RequestLabels {
   readonly verb: string;
   readonly group: string;
@@ -22,7 +22,7 @@ export interface RequestLabels {
 
 const LABELS = ["verb", "group", "version", "resource", "subresource", "scope"] as const;
 
-/** Kubernetes' buckets in seconds. Stock rules select `le` 1, 5 and 30. */
+/** Kubernetes' buckets in seconds. The standard Prometheus rules depend on `le` 1, 5 and 30. */
 const REQUEST_BUCKETS = [0.005, 0.025, 0.05, 0.1, 0.2, 0.4, 0.6, 0.8, 1, 2, 5, 10, 20, 30, 60];
 
 /** Kubernetes' buckets in seconds, up to one year. */
@@ -48,12 +48,12 @@ const VERBS: Readonly<Record<string, string>> = {
 const TERMINATIONS = new Set([429, 504]);
 
 const DURATION = "apiserver_request_duration_seconds";
-/** Kubernetes' SLI duration, which excludes webhook latency there. Here it equals {@link DURATION}. */
+/** Kubernetes excludes webhook latency from this metric. Here it equals {@link DURATION}. */
 const SLI_DURATION = "apiserver_request_sli_duration_seconds";
 
 /** The apiserver's metrics, with Kubernetes' names. */
 export interface ApiMetrics {
-  /** `isLong`: a long-running request such as a watch, whose latency is not recorded. */
+  /** Records a request. `lasts` marks a long-running request such as a watch, whose latency is not recorded. */
   request(labels: RequestLabels, code: number, seconds: number, lasts?: boolean): void;
   /** Counts events sent to a watch. */
   watched(resource: Resource, events: number): void;

@@ -41,7 +41,7 @@ export function watchFormatOf(accept: string | undefined): Format {
   throw notAcceptable([MEDIA_TYPES.json, MEDIA_TYPES.protobuf].map((type) => `${type};stream=watch`));
 }
 
-/** Returns the encoding of an error, which is JSON if the client accepts nothing else that is supported. */
+/** Returns the encoding for an error response. Prefers JSON and also falls back to it. */
 export function errorEncodingOf(accept: string | undefined): Encoding {
   const encodings = formatsIn(accept).map(({ encoding }) => encoding);
   return encodings.includes("json") ? "json" : (encodings[0] ?? "json");
@@ -92,5 +92,5 @@ export function wantsAggregatedDiscovery(accept: string | undefined): boolean {
     );
 }
 
-/** Clients compare this media type as text. */
+/** Clients compare this media type verbatim. */
 export const DISCOVERY_MEDIA_TYPE = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList";

@@ -54,7 +54,7 @@ export class OpenConnections {
     if (this.isDraining) session.close();
   }
 
-  /** Counts a request until it closes. Returns the number of requests in flight on its connection. */
+  /** Tracks a request until it closes. Returns the number of requests in flight on its connection. */
   use(socket: TLSSocket, request: Closing): number {
     const connection = this.open.get(connectionKey(socket));
     if (connection === undefined) return 0;
@@ -67,7 +67,7 @@ export class OpenConnections {
     return connection.requests;
   }
 
-  /** Closes connections without requests, now or when their last request ends. HTTP/2 clients receive a GOAWAY. */
+  /** Closes idle connections now, and busy ones after their last request. HTTP/2 clients receive a GOAWAY. */
   drain(): void {
     this.isDraining = true;
     for (const connection of this.open.values()) {

@@ -1,4 +1,7 @@
-/** Goal: other services can verify the tokens of ServiceAccounts. Method: a client that only has the published documents. */
+/**
+ * Goal: other services can verify the tokens of ServiceAccounts. Method: a client that only has the published
+ * documents.
+ */
 import { type JsonWebKey, createPublicKey, verify } from "node:crypto";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { type ServerFixture, sendTo, startServer } from "../server-fixture.ts";

@@ -6,7 +6,7 @@ import { type Authorize, type Route, get } from "./routes.ts";
 
 const KEYS_PATH = "/openid/v1/jwks";
 
-/** Routes of OpenID Connect discovery, with which other services verify ServiceAccount tokens. */
+/** Returns the OIDC discovery routes, which external services use to verify ServiceAccount tokens. */
 export function openIdRoutes(authorize: Authorize, keys: SigningKeys): Route[] {
   const document = {
     issuer: ISSUER,

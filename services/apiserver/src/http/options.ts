@@ -35,7 +35,7 @@ export function listOptions(query: URLSearchParams): ListOptions {
   };
 }
 
-/** Returns the options of a watch. With `name` it is restricted to this object. */
+/** Parses watch options. If `name` is set, the watch is restricted to that object. */
 export function watchOptions(query: URLSearchParams, name: string | undefined): WatchOptions {
   integerOf(query, "timeoutSeconds");
   integerOf(query, "limit");
@@ -71,7 +71,7 @@ export function watchOptions(query: URLSearchParams, name: string | undefined): 
 /** Maximum length of a field manager's name, as in Kubernetes. */
 const MAX_MANAGER_BYTES = 128;
 
-/** Returns the options of a create, update or patch. `kind` is the name of the options in errors. */
+/** Parses the options of a create, update or patch. `kind` names the options type in error messages. */
 export function writeOptions(
   query: URLSearchParams,
   kind: "CreateOptions" | "UpdateOptions" | "PatchOptions",
@@ -108,7 +108,7 @@ function isFieldValidation(text: string): boolean {
   return text === "Strict" || text === "Warn" || text === "Ignore";
 }
 
-/** Reads DeleteOptions from the body. Query parameters set the fields that it omits. */
+/** Reads DeleteOptions from the body, falling back to query parameters for omitted fields. */
 export function deletionOptions(body: unknown, query: URLSearchParams): DeletionOptions {
   const given = body === undefined ? {} : (decodeStrict(DeleteOptions, body, "Ignore").object as DeleteOptions);
   const options: Record<string, unknown> = {

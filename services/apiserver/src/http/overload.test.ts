@@ -1,6 +1,6 @@
 /**
- * Attacks on a server by a tenant's ServiceAccount and by unauthenticated clients. Requests of an administrator must succeed
- * meanwhile.
+ * Attacks on a server by a tenant's ServiceAccount and by unauthenticated clients. Requests of an administrator must
+ * succeed meanwhile.
  */
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
@@ -33,7 +33,7 @@ interface Answer {
   readonly body: string;
 }
 
-/** A request on its own connection. */
+/** Sends a request on a new connection. */
 function send(
   method: string,
   path: string,
@@ -112,7 +112,7 @@ describe("one ServiceAccount", () => {
     await expect.poll(() => attack.counts["200"]).toBe(seats.readOnly * share);
     expect((await send("GET", "/api/v1/namespaces")).status).toBe(200);
     const used = process.memoryUsage();
-    // 100 lists of 4.5 MB, each with one slice in memory.
+    // 100 lists of 4.5 MB, each buffering only one chunk at a time.
     expect(used.external + used.arrayBuffers - before.external - before.arrayBuffers).toBeLessThan(200e6);
   });
 
@@ -147,7 +147,7 @@ describe("one ServiceAccount", () => {
       attackWithStreams({ host: HOST, port: server.ports.grpc, ca }, { ...grpc, path: `${service}/Apply`, body }),
     );
     await expect.poll(() => unauthenticated.counts["grpc 16"]).toBeGreaterThanOrEqual(200);
-    // Health checks need no authentication but have small messages.
+    // Health checks need no authentication, but their message size limit is small.
     const large = `\0\0\u0010\0\0${"x".repeat(8000)}`;
     const health = begin(
       attackWithStreams(

@@ -20,8 +20,8 @@ import { CONNECTION_LOST } from "../pipeline/pod-channels.ts";
 import { SpdyClient } from "../pipeline/spdy-client.ts";
 import { responseHead } from "./tunnel.ts";
 
-// Goal: a client's connection is upgraded to a stream into a pod, or rejected with the reason. Method: a fake agent that echoes, or
-// acts as the runtime of a command.
+// Goal: a client's connection is upgraded to a stream into a pod, or rejected with the reason. Method: a fake agent
+// that echoes, or acts as the runtime of a command.
 
 const NOTHING = Buffer.alloc(0);
 
@@ -38,8 +38,8 @@ const HEADERS = [
 const EXIT = { status: "Failure", reason: "NonZeroExitCode" };
 
 /**
- * Copies the first input to the first output, and ends with a status once the input has ended. `streams` are the numbers of the
- * status, the input and the output in the order in which the client opens them.
+ * Echoes the first stdin chunk to stdout, and sends an exit status once stdin closes. `streams` gives the positions of
+ * the status, stdin and stdout streams in the order in which the client opens them.
  */
 function copy(call: ServerDuplexStream<TunnelRequest, TunnelResponse>, streams: readonly number[]): void {
   const [status, input, output] = streams.map((number) => 2 * number - 1) as [number, number, number];
@@ -237,7 +237,7 @@ describe("a WebSocket into a pod", () => {
     return new WebSocket(url, protocol, { ca, cert, key, servername: "" } as ClientOptions);
   };
 
-  /** Sends messages and returns the protocol, all responses, and the code with which the server closes. */
+  /** Sends messages and returns the negotiated subprotocol, all responses, and the server's close code. */
   async function exchange(path: string, protocol: string[], messages: readonly (Buffer | string)[]): Promise<string[]> {
     const socket = connect(path, protocol);
     const received: string[] = [];
@@ -248,7 +248,7 @@ describe("a WebSocket into a pod", () => {
   }
 
   it("ends the input of a command by a message of v5, and reads its output and status", async () => {
-    // Python's client sends text.
+    // The Python client sends text frames.
     const messages = ["\0hello", Buffer.from([255, 0])];
     const status = `\x03${JSON.stringify(EXIT)}`;
     const offered = ["v5.channel.k8s.io", "v4.channel.k8s.io"];

@@ -17,7 +17,7 @@ interface ChannelProtocol {
   readonly name: string;
   /** Messages are text: the channel as a digit, and the data in base64. */
   readonly isBase64?: boolean;
-  /** The runtime's protocol with the same errors. Before version 4 they are text instead of a Status. */
+  /** The runtime protocol with the matching error format: plain text before v4, a Status since. */
   readonly command: string;
 }
 
@@ -32,12 +32,12 @@ const CHANNEL_PROTOCOLS: readonly ChannelProtocol[] = [
   { name: "base64.channel.k8s.io", command: TEXT_ERRORS, isBase64: true },
 ];
 
-/** Since version 5 the client ends a channel with a message on this one, which contains the channel's number. */
+/** Close signal channel (since v5). The payload is the number of the channel that the client half-closes. */
 const CLOSE = 255;
 
 /**
- * Serves exec, attach or port-forward. `open` opens the stream with one of the runtime's protocols. Without any it rejects the
- * request.
+ * Serves exec, attach or port-forward. `open` opens the stream, offering the given protocols to the runtime. Called
+ * without protocols, it rejects the request.
  */
 export async function servePodStream(
   { request, upgrade, query }: Exchange,
@@ -68,7 +68,7 @@ export async function servePodStream(
   return forwardChannels(client, tunnel, protocol);
 }
 
-/** Throws BadRequest if none is supported. */
+/** Negotiates the channel protocol. Throws BadRequest if no offered protocol is supported. */
 function channelProtocolOf(offered: readonly string[]): ChannelProtocol {
   const names = offered.length === 0 ? ["channel.k8s.io"] : offered;
   const protocol = CHANNEL_PROTOCOLS.find(({ name }) => names.includes(name));
@@ -91,7 +91,7 @@ async function forwardChannels(client: Duplex, tunnel: Tunnel, protocol: Channel
   try {
     for await (const { channel, data } of channels.output()) await send(channel, data);
   } catch (thrown) {
-    // A client of port-forward detects the incomplete output by the missing close message.
+    // Omit the close frame, so that a port-forward client can detect the truncated output.
     if (client.destroyed || portForward !== undefined) return void client.destroy();
     const status = statusOf(thrown);
     const isText = protocol.command === TEXT_ERRORS;
@@ -115,7 +115,7 @@ function encodeMessage({ isBase64 = false }: ChannelProtocol, channel: number, d
   return Buffer.concat([Buffer.from([channel]), data]);
 }
 
-/** As in Kubernetes, the type of the message does not matter: Python's client sends text in a binary protocol. */
+/** Accepts both text and binary frames, as Kubernetes does: the Python client sends text on binary protocols. */
 function decodeMessage(
   { isBase64 = false }: ChannelProtocol,
   message: Buffer | string,

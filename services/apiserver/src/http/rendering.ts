@@ -17,7 +17,7 @@ export function includeOf(query: URLSearchParams): Include {
 
 const SCALE = { group: "autoscaling", kind: "Scale" };
 
-/** The versions of a target's resource. */
+/** The storage and served versions of a target's resource. */
 export type Versions = Pick<Target, "resource" | "served">;
 
 export function tableOf(

@@ -34,13 +34,16 @@ export const REQUEST_TIMEOUT_MS = 60_000;
 /** Timeout of unauthenticated requests: health probes take milliseconds. */
 const UNAUTHENTICATED_TIMEOUT_MS = 10_000;
 
-/** Maximum body size of an unauthenticated request. A join with the certificate requests of a machine has 4 KiB. */
+/** Maximum body size of an unauthenticated request. A join request with its CSRs is about 4 KiB. */
 const MAX_UNAUTHENTICATED_BODY_BYTES = 64 * 1024;
 
-/** Maximum number of concurrent unauthenticated bodies. At the limit, the address with the most bodies loses its oldest one. */
+/**
+ * Maximum number of unauthenticated request bodies read concurrently. At the limit, the oldest request from the busiest
+ * client address is aborted.
+ */
 const MAX_UNAUTHENTICATED_BODIES = 64;
 
-/** The reason of every request's signal. The default would capture a stack trace per request. */
+/** Abort reason shared by all requests. The default reason would capture a stack trace per request. */
 const CLOSED = new DOMException("the response is closed", "AbortError");
 
 export interface RequestHandlerParts {
@@ -81,7 +84,7 @@ export class RequestHandler {
       const exchange = await this.authenticate(request, response, closed.signal, resources, upgrade);
       const route = this.parts.routes.find(exchange.method, exchange.path);
       if ("stream" in request) {
-        // After a GOAWAY, open streams continue, and further ones are refused unparsed. Clients retry these (RFC 9113, 8.7).
+        // After a GOAWAY, open streams continue and new ones are refused, which clients retry (RFC 9113, 8.7).
         await pacer.start(exchange.caller.user, () => request.stream.session?.close());
       } else if (route?.authorize !== "public") {
         await pacer.turn(exchange.caller.user);
@@ -153,7 +156,10 @@ export class RequestHandler {
     }
   }
 
-  /** An error, such as a wrong join token, counts as a failed authentication of the connection. */
+  /**
+   * Serves a public route. An anonymous caller's error, such as a bad join token, counts as an authentication failure
+   * on the connection.
+   */
   private async servePublic(route: Route, exchange: Exchange): Promise<void> {
     try {
       await route.handle(exchange);
@@ -223,7 +229,7 @@ export class RequestHandler {
     const user = exchange.caller.actor ?? exchange.caller.user;
     const takeSeat = (): void => resources.add(limits.admit(user, seat));
     if (hasBody(verb, info)) {
-      // Only once the body has arrived: slow clients must not occupy seats.
+      // Take the seat only after the body has arrived, so that slow clients cannot occupy seats.
       await handler.receive(exchange, info, verb);
       takeSeat();
     } else {
@@ -241,8 +247,8 @@ export class RequestHandler {
       return;
     }
     if (error.code === "InternalError") this.parts.log.error("request failed", { err: thrown });
-    // An HTTP/1.1 client that still sends a body is disconnected after the response. An HTTP/2 client stops when the response ends;
-    // after a reset of its stream Go's client would lose the response.
+    // Disconnect an HTTP/1.1 client that is still sending its body. An HTTP/2 client stops when the response ends;
+    // resetting its stream would make the Go client discard the response.
     if (!request.complete && !("stream" in request) && !response.headersSent) response.setHeader("connection", "close");
     sendError(response, error);
   }
@@ -255,7 +261,7 @@ function socketOf(request: Request): TLSSocket {
   return socket as TLSSocket;
 }
 
-/** Seats, memory and time of one request, held until its response is complete. */
+/** The seats, memory reservations and timeout of a request, held until its response is complete. */
 class RequestResources {
   private readonly clock: Clock;
   private readonly onTimeout: () => void;
@@ -273,7 +279,7 @@ class RequestResources {
     else this.releases.push(release);
   }
 
-  /** Replaces the remaining time. `undefined`: no limit. */
+  /** Resets the timeout to `ms` from now. `undefined` disables it. */
   limitTime(ms: number | undefined): void {
     this.cancelTimeout?.();
     this.cancelTimeout = ms === undefined || this.isReleased ? undefined : this.clock.after(ms, this.onTimeout);
@@ -289,12 +295,12 @@ class RequestResources {
 function labelsOf({ query }: Exchange, info: RequestInfo, verb: string): RequestLabels {
   const { group, version, resource, subresources } = info.resource;
   const scope = info.name !== undefined ? "resource" : info.namespace !== undefined ? "namespace" : "cluster";
-  // Only known subresources: clients choose the path, and each label value takes memory until the process ends.
+  // Label only known subresources: the path is client-controlled, so cardinality would otherwise be unbounded.
   const subresource = subresources.find(({ name }) => name === info.subresource)?.name ?? "";
   return { verb, group, version, resource, subresource, scope, dry_run: query.get("dryRun") === "All" ? "All" : "" };
 }
 
-/** Reads headers with several values. HTTP/2 joins them, HTTP/1.1 has a list. */
+/** Returns a getter for multi-value headers, which arrive either comma-joined or as an array. */
 function headersOf(request: Request): Headers {
   return (name) => {
     const value = request.headers[name];

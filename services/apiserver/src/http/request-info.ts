@@ -18,7 +18,7 @@ export interface RequestTarget {
   readonly query: URLSearchParams;
 }
 
-/** Methods that some path supports. OPTIONS is only for proxies. */
+/** Supported HTTP methods. OPTIONS is also allowed, but only on proxy paths. */
 const METHODS: ReadonlySet<string> = new Set(["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE"]);
 
 /** Splits a path into the proxy prefix and the upstream path. */
@@ -27,7 +27,7 @@ const PROXY = /^(\/api\/v1\/(?:namespaces\/[^/]+\/(?:pods|services)|nodes)\/[^/]
 /** Kubernetes' deprecated paths of watches, such as `/api/v1/watch/namespaces/default/pods`. */
 const WATCH = /^(\/api\/[^/]+|\/apis\/[^/]+\/[^/]+)\/watch(?=\/)/;
 
-/** Parses a request's target (RFC 9112, section 3.2). Throws BadRequest unless it is a path, and MethodNotAllowed. */
+/** Parses a request target (RFC 9112, section 3.2). Throws BadRequest if it is not a path, or MethodNotAllowed. */
 export function targetOfRequest(method: string, target: string): RequestTarget {
   if (!METHODS.has(method) && !(method === "OPTIONS" && PROXY.test(target.split("?")[0]!)))
     throw new TriremeError("MethodNotAllowed", `the server does not allow the method ${method}`);
@@ -42,7 +42,7 @@ export function targetOfRequest(method: string, target: string): RequestTarget {
   return { path: path.replace(WATCH, "$1"), query: parameters };
 }
 
-/** Subresources of a namespace. Other parts after its name are resources in it. */
+/** Subresources of a Namespace. Any other segment after the namespace name is a namespaced resource. */
 const NAMESPACE_SUBRESOURCES = new Set(["status", "finalize"]);
 
 /**
@@ -56,7 +56,7 @@ export async function resolveRequest(path: string, catalog: LiveCatalog): Promis
 }
 
 async function resourceInfoOf(path: string, catalog: LiveCatalog): Promise<Omit<RequestInfo, "proxyPath"> | undefined> {
-  // A trailing slash is common. An empty part elsewhere is a missing name.
+  // Tolerate a trailing slash. Any other empty segment means that a name is missing.
   const parts = withoutSlash(path).slice(1).split("/");
   if (parts.length > 1 && parts.includes("")) throw noSuchPath();
   const isCore = parts[0] === "api";
@@ -85,7 +85,7 @@ export function withoutSlash(path: string): string {
   return path.replace(/(?<=[^/])\/$/, "");
 }
 
-/** The error of an unknown path, in Kubernetes' wording. */
+/** The error for an unknown path, in Kubernetes' wording. */
 export function noSuchPath(): TriremeError {
   return new TriremeError("NotFound", "the server could not find the requested resource", {
     details: { causes: [{ reason: "UnexpectedServerResponse", message: "404 page not found" }] },
@@ -96,7 +96,7 @@ export function noSuchPath(): TriremeError {
 // oxlint-disable-next-line no-control-regex
 const NOT_IN_NAMES = /^\.{1,2}$|[/%\u0000-\u001f\u007f]/;
 
-/** Decodes a part of a path. Throws BadRequest unless it is a valid name. */
+/** Decodes a path segment. Throws BadRequest unless it is a valid name. */
 export function decodePart(part: string): string {
   let name: string;
   try {

@@ -37,7 +37,7 @@ export function verbOf(method: string, info: RequestInfo, query: URLSearchParams
     case "DELETE":
       return info.name === undefined ? "deletecollection" : "delete";
     case "OPTIONS":
-      // Only for proxies. As in Kubernetes, roles allow it only by `*`.
+      // Only used for proxy requests. As in Kubernetes, roles grant it through the `*` verb.
       return "options";
     default:
       throw methodNotAllowed(method, info);
@@ -118,7 +118,7 @@ export class ResourceHandler {
     }
     const deprecation = info.resource.custom?.warning;
     if (deprecation !== undefined) exchange.response.setHeader("warning", warningHeaders([deprecation])["warning"]!);
-    // Before any write, since a client that accepts no supported format would take it for failed.
+    // Negotiate the format before writing: a 406 afterwards would make a successful write look like a failure.
     const accept = headerOf(exchange.request, "accept");
     const format = verb === "watch" ? watchFormatOf(accept) : formatOf(accept, hasTable(target));
     if (this.resourceMetrics.serves(target.resource)) {

@@ -26,7 +26,7 @@ export class RouteTable {
   private readonly byPath = new Map<string, Map<string, Route>>();
   private readonly discovery: (path: string) => Route | undefined;
 
-  /** `discovery` returns the route of a group or version, which custom resources may add. */
+  /** `discovery` resolves group and version routes dynamically, since CRDs can add them at runtime. */
   constructor(routes: readonly Route[], discovery: (path: string) => Route | undefined = () => undefined) {
     this.discovery = discovery;
     for (const route of routes) {

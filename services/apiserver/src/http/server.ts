@@ -14,8 +14,8 @@ const HEADERS_TIMEOUT_MS = 15_000;
 const TIMEOUT_CHECK_MS = 5000;
 
 /**
- * Our components send requests in bursts with pauses of seconds. With Node's default of 5 s each burst would start with a dozen
- * TLS handshakes.
+ * Keep-alive timeout. Components send requests in bursts several seconds apart, so with Node's default of 5 s each
+ * burst would start with a dozen TLS handshakes.
  */
 const KEEP_ALIVE_MS = 120_000;
 
@@ -28,12 +28,12 @@ const MAX_STREAMS_PER_CONNECTION = 250;
 /** Concurrent requests per HTTP/1.1 connection. Kubernetes clients do not pipeline. */
 const MAX_PIPELINED = 16;
 
-/** `upgrade` is set if the client requests another protocol. */
+/** `upgrade` is set if the client requests a protocol upgrade. */
 type Handler = (request: Request, response: Response, upgrade?: Upgrade) => Promise<void>;
 
 /**
- * HTTPS server for HTTP/2 and HTTP/1.1. Client certificates are optional; the handler authenticates. nghttp2 ends floods of
- * resets, pings and settings (1000 at once, 33 resets per second).
+ * HTTPS server for HTTP/2 and HTTP/1.1. Client certificates are optional; the handler authenticates. nghttp2 mitigates
+ * RST_STREAM, PING and SETTINGS floods (burst of 1000, 33 resets per second).
  */
 export class HttpsServer {
   private readonly server: Http2SecureServer;
@@ -49,7 +49,7 @@ export class HttpsServer {
       key,
       allowHTTP1: true,
       requestCert: true,
-      // Health checks need no certificate, and the handler's error explains an invalid one.
+      // Health checks send no certificate, and the handler rejects invalid ones with a descriptive error.
       rejectUnauthorized: false,
       minVersion: MIN_TLS_VERSION,
       handshakeTimeout: HANDSHAKE_TIMEOUT_MS,
@@ -95,20 +95,20 @@ export class HttpsServer {
     this.follow(log);
   }
 
-  /** Returns the port, which the system chooses for 0. */
+  /** Starts listening and returns the bound port. Port 0 selects an ephemeral port. */
   async listen(port: number, address: string): Promise<number> {
     return this.listener.listen(port, address);
   }
 
   /**
-   * Announces {@link close}: HTTP/1.1 clients open another connection for their next request. Otherwise, a request that is sent
-   * while the server closes its connection gets no response.
+   * Disables HTTP/1.1 keep-alive ahead of {@link close}. Otherwise, a request that races with the server closing its
+   * connection gets no response.
    */
   announceClose(): void {
     this.isClosing = true;
   }
 
-  /** Stops listening, closes idle connections, and closes the others after `graceMs`. */
+  /** Stops listening, closes idle connections, and closes the remaining connections after `graceMs`. */
   async close(graceMs: number): Promise<void> {
     const closed = this.listener.close();
     this.connections.drain();

@@ -41,7 +41,7 @@ export class SpdyStatus {
     this.usesStatus = version >= STATUS_SINCE;
   }
 
-  /** Parses data from the client until its first stream is known. */
+  /** Parses data from the client until it opens its first stream, the error stream. */
   client(data: Buffer): void {
     if (this.errorStream !== undefined || this.isDisabled) return;
     const bytes = Buffer.concat([this.clientRest, data]);
@@ -58,7 +58,7 @@ export class SpdyStatus {
     if (at > bytes.length || this.clientRest.length > MAX_HELD_BYTES) this.isDisabled = true;
   }
 
-  /** Parses data from the runtime. Returns the complete frames, so that a status can follow them. */
+  /** Parses data from the runtime. Returns only complete frames, so that a status frame can always be appended. */
   runtime(data: Buffer): Buffer {
     const bytes = this.runtimeRest.length === 0 ? data : Buffer.concat([this.runtimeRest, data]);
     this.runtimeRest = Buffer.alloc(0);
@@ -107,7 +107,7 @@ function frameAt(bytes: Buffer, at: number): Frame | undefined {
   const length = bytes.readUIntBE(at + 5, 3);
   const flags = bytes.readUInt8(at + 4);
   if (!control) return { control, type: 0, flags, length, streamId: bytes.readUInt32BE(at) };
-  // Control frames of a stream start with its id.
+  // The payload of a per-stream control frame starts with the stream ID.
   if (length >= 4 && bytes.length < at + HEADER_BYTES + 4) return undefined;
   const streamId = length >= 4 ? bytes.readUInt32BE(at + HEADER_BYTES) & 0x7f_ff_ff_ff : 0;
   return { control, type: bytes.readUInt16BE(at + 2), flags, length, streamId };

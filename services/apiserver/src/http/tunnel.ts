@@ -11,7 +11,7 @@ const CLOSE_TIMEOUT_MS = 5000;
 /** Headers of the runtime's response that are forwarded to the client. */
 const FORWARDED = new Set(["connection", "upgrade", "x-stream-protocol-version"]);
 
-/** Accepts an SPDY client with the headers of the runtime. */
+/** Completes a client's SPDY upgrade, using the runtime's response headers. */
 export function acceptSpdy({ socket, head, detach }: Upgrade, opened: TunnelOpened): Duplex {
   detach();
   // The client may end its input and still read output.
@@ -52,7 +52,7 @@ export async function forwardStream(socket: Duplex, { call }: Tunnel, status?: S
     socket.removeListener("data", forwardInput);
     socket.resume();
     socket.end();
-    // A reset would discard data that the client has not read.
+    // Delay the destroy: a TCP reset would discard data that the client has not read yet.
     setTimeout(() => socket.destroy(), CLOSE_TIMEOUT_MS).unref();
   };
   call.once("end", end);

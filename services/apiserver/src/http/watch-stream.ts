@@ -15,7 +15,7 @@ const MAX_WATCH_SECONDS = 3600;
 /** Annotation on the bookmark after the last initial event (`sendInitialEvents`). */
 const INITIAL_END = { "k8s.io/initial-events-end": "true" };
 
-/** Streams a watch, over a WebSocket if the client requests it, until it disconnects, the timeout ends, or the session ends. */
+/** Streams a watch until the client disconnects, the timeout expires or the session ends. Supports WebSockets. */
 export async function streamWatch(
   exchange: Exchange,
   of: Versions,
@@ -131,7 +131,7 @@ function rendererFor(of: Versions, format: Format, query: URLSearchParams, now: 
   let isFirst = true;
   const table = (objects: KubeObject[], revision: string): Table => {
     const out = tableOf(of, objects, query, now());
-    // Only the first event has columns, as kubectl expects.
+    // Only the first event includes column definitions, as kubectl expects.
     const columnDefinitions = isFirst ? out.columnDefinitions : [];
     isFirst = false;
     return { ...out, apiVersion: format.apiVersion, columnDefinitions, metadata: { resourceVersion: revision } };

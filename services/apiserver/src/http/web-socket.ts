@@ -8,14 +8,14 @@ import { STREAM_STALL_TIMEOUT_MS, type Upgrade, write } from "./exchange.ts";
 const BINARY = "binary.k8s.io";
 const BASE64 = "base64.binary.k8s.io";
 
-/** Kubernetes' protocol that contains a bearer token, since browsers cannot set other headers of a WebSocket. */
+/** Prefix of the subprotocol that carries a bearer token, since browsers cannot set WebSocket headers. */
 const TOKEN_PROTOCOL = "base64url.bearer.authorization.k8s.io.";
 
-/** Maximum size of a client message. Python's client sends the whole input of a command in one. */
+/** Maximum size of a client message. The Python client sends a command's entire stdin as a single message. */
 const MAX_MESSAGE_BYTES = 16 * 1024 * 1024;
 
 /**
- * Interval between unsolicited pongs. While a command does not read its input, the pings of the client wait behind it,
+ * Interval between unsolicited pongs. If a command is not reading stdin, client pings queue behind the unread input,
  * and kubectl disconnects after 60 s without a pong.
  */
 const PONG_INTERVAL_MS = 20_000;
@@ -24,8 +24,8 @@ class ClientSocket extends WebSocket {
   connection: Duplex | undefined;
 
   /**
-   * Closes with code 1000 by default: non-browser clients treat a close without code as an error. Some clients do not
-   * confirm it, but wait for the end of the connection.
+   * Closes with code 1000 by default: non-browser clients treat a close without code as an error. Also ends the
+   * connection, since some clients wait for that instead of replying to the close frame.
    */
   override close(code = 1000, reason?: Buffer): void {
     super.close(code, reason);
@@ -50,7 +50,7 @@ export function authorizationIn(headers: IncomingHttpHeaders): string | undefine
   return token === undefined ? undefined : `Bearer ${Buffer.from(token, "base64url").toString()}`;
 }
 
-/** Returns the protocol for a log, or undefined if the client offers none. Throws BadRequest for others. */
+/** Negotiates the log subprotocol. Returns undefined if none is offered; throws BadRequest if none is supported. */
 export function logProtocolOf(headers: IncomingHttpHeaders): string | undefined {
   const offered = offeredProtocols(headers);
   const protocol = offered.find((name) => name === BINARY || name === BASE64);
@@ -102,7 +102,7 @@ export function sendLog(client: Duplex, protocol: string | undefined, pieces: As
   return sendMessages(client, pieces, (piece) => (protocol === BASE64 ? piece.toString("base64") : piece));
 }
 
-/** Sends a message for each piece and closes the connection. Messages from the client are ignored. */
+/** Sends a message for each chunk and closes the connection. Messages from the client are ignored. */
 export async function sendMessages(
   client: Duplex,
   pieces: AsyncIterable<Buffer>,

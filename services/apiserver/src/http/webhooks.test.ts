@@ -162,7 +162,7 @@ describe("a mutating webhook", () => {
     await configure("mutating", { path: "/pods.x", ...rule("pods") });
     const created = await send("POST", "/api/v1/namespaces/default/pods", podNamed("defaulted"));
     expect(created.body.spec).toMatchObject({ initContainers: [{ name, terminationMessagePolicy: "File" }] });
-    // The webhook's request has no values that change when the decision is repeated.
+    // The webhook is called only once, because its request is identical when admission is re-run.
     expect(calls).toHaveLength(1);
     name = "Invalid!";
     const refused = await send("POST", "/api/v1/namespaces/default/pods", podNamed("invalid"));

@@ -30,7 +30,7 @@ export class AccessControl {
     }
     const check = await this.prepare(caller.user, verb, target, fieldSelector);
     check();
-    // WebSocket clients open streams with GET. A role that allows reading pods must not allow commands in them.
+    // WebSocket clients open streams with GET. Also require `create`, so that read access does not grant exec.
     if (isStreamKind(target.subresource) && verb !== "create") await this.authorize(caller, "create", target);
   }
 
@@ -71,7 +71,7 @@ export class AccessControl {
   private async onFreshState(decide: () => Decision): Promise<Decision> {
     const decision = decide();
     if (decision.allowed) return decision;
-    // If the store is unavailable, deny by the cached state.
+    // If the store is unavailable, keep the denial based on the cached state.
     const isFresh = await this.reads.fresh().catch(() => false);
     return isFresh ? decide() : decision;
   }
@@ -90,7 +90,7 @@ function attributesOf(
   const fields = selectedFields(fieldSelector);
   return {
     verb,
-    // Events are in two groups.
+    // Authorize against the requested group: Events are served in two API groups.
     group: served.group,
     resource: resource.resource,
     subresource,
@@ -102,7 +102,7 @@ function attributesOf(
   };
 }
 
-/** Fields for which a selector admits one value. A malformed selector has none; it is rejected later. */
+/** Returns the selector's exact-match requirements. Empty for a malformed selector, which is rejected later. */
 function selectedFields(fieldSelector: string | undefined): ReadonlyMap<string, string> {
   if (fieldSelector === undefined || fieldSelector === "") return new Map();
   try {

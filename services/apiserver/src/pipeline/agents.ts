@@ -31,7 +31,7 @@ export class Agents {
   private readonly objects: ObjectStore;
   private readonly pkiDir: string;
   private readonly log: Logger;
-  /** The client certificate for agents, loaded on first use. New connections use the renewed one. */
+  /** The client certificate for agents, loaded on first use. New connections pick up renewals. */
   private identity: LiveIdentity | undefined;
   private readonly connections = new Map<string, NodeServiceClient>();
 
@@ -71,7 +71,7 @@ export class Agents {
     );
   }
 
-  /** Returns the options for TLS connections to another server of a node's agent. */
+  /** Returns TLS options for connecting to a node's agent outside of gRPC, such as to its HTTPS port. */
   tlsOf(node: string, address: string): ConnectionOptions {
     const { ca, cert, key } = this.tls();
     return {
@@ -120,8 +120,8 @@ export class Agents {
 }
 
 /**
- * Returns the error of the certificate at an address, or undefined if it is valid or the address is unreachable. Sends
- * no client certificate.
+ * Returns why the certificate served at an address is invalid, or undefined if it is valid or the address is
+ * unreachable. Sends no client certificate.
  */
 function certificateProblemAt(node: string, host: string, ca: Buffer): Promise<string | undefined> {
   return new Promise((resolve) => {
@@ -147,7 +147,7 @@ function unreachable(node: string, cause: Error): TriremeError {
   });
 }
 
-/** grpc-js reports data in another protocol as a message that is too large. */
+/** grpc-js reports a non-gRPC response as an oversized message. */
 const MESSAGE_TOO_LARGE = /^Received message larger than max/;
 
 /** Whether an error shows that the server is not an agent. */
@@ -163,7 +163,7 @@ function notAgentError(node: string, cause: Error): TriremeError {
   });
 }
 
-/** Converts an error of a call to an agent. `action` names the call in messages. */
+/** Converts a gRPC error from an agent to an API error. `action` describes the call in the message. */
 export function fromAgent(node: string, error: ServiceError, action: string): TriremeError {
   const cause = { cause: error };
   if (isNotAgent(error)) return notAgentError(node, error);

@@ -4,7 +4,7 @@ import { TriremeError, errorFrom } from "@trireme/base";
 import type { Convert } from "../storage/conversions.ts";
 import { type WebhookTransport, webhookUrl } from "./webhook-transport.ts";
 
-/** As in Kubernetes. */
+/** Conversion webhook timeout, as in Kubernetes. */
 const TIMEOUT_MS = 30_000;
 
 interface Review {
@@ -15,7 +15,7 @@ interface Review {
   };
 }
 
-/** Returns a function that converts objects with the webhook of their definition. Throws ServiceUnavailable. */
+/** Returns a function that converts objects through their CRD's webhook. Throws ServiceUnavailable. */
 export function convertWith(transport: Pick<WebhookTransport, "post">): Convert {
   return async ({ config }, objects, apiVersion) => {
     const uid = randomUUID();

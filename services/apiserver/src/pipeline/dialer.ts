@@ -12,7 +12,7 @@ export interface DialTarget {
   readonly port: number;
 }
 
-/** Maximum time for an agent to connect. Its own timeout is shorter, and its error more precise. */
+/** Maximum time for an agent to connect. The agent normally times out first, with a more specific error. */
 const OPEN_TIMEOUT_MS = 8000;
 
 const HANDSHAKE_TIMEOUT_MS = 10_000;
@@ -23,8 +23,9 @@ const SLICE_BYTES = 64 * 1024;
 const EMPTY = Buffer.alloc(0);
 
 /**
- * Opens TCP connections to pods and Services. Servers have no route to the pod network, so a node's agent connects. To send an HTTP
- * request, pass the connection to `http.request` as `createConnection: () => connection`, and destroy it afterwards.
+ * Opens TCP connections to pods and Services. Servers have no route to the pod network, so connections are tunneled
+ * through a node's agent. To send an HTTP request, pass the connection to `http.request` as `createConnection: () =>
+ * connection`, and destroy it afterwards.
  */
 export class Dialer {
   private readonly agents: Pick<Agents, "of">;
@@ -36,8 +37,8 @@ export class Dialer {
   }
 
   /**
-   * Connects to the first target that accepts. Throws ServiceUnavailable with the reason of the last one, or TooManyRequests.
-   * `signal` closes the connection.
+   * Connects to the first target that accepts. Throws ServiceUnavailable with the last target's error, or
+   * TooManyRequests. `signal` closes the connection.
    */
   async dial(targets: readonly DialTarget[], signal: AbortSignal): Promise<Duplex> {
     let failure: unknown = new TriremeError("ServiceUnavailable", "no endpoints available");
@@ -110,7 +111,7 @@ class DialedConnection extends Duplex {
   constructor(call: ClientDuplexStream<DialRequest, DialResponse>, target: DialTarget) {
     super();
     this.call = call;
-    // An upgraded connection may fail while nothing else listens. An uncaught exception would end the process.
+    // An upgraded connection may fail with no other error listener attached, which would crash the process.
     this.on("error", () => undefined);
     let isEnded = false;
     call.on("data", ({ data, end }: DialResponse) => {

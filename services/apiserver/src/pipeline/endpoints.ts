@@ -16,7 +16,7 @@ import { machineAddresses } from "../registry/external-addresses.ts";
 import type { WatchCache } from "../storage/watch-cache.ts";
 import type { DialTarget } from "./dialer.ts";
 
-/** Attempts to reach an endpoint of a Service. */
+/** Maximum number of Service endpoints to try. */
 const MAX_TARGETS = 3;
 
 /** Resolves pods, Services and nodes to addresses that a node can connect to. */
@@ -30,8 +30,8 @@ export class Endpoints {
   }
 
   /**
-   * Returns the address of a pod. `port` is a number or the name of a container port. Without one it is the first container port, or
-   * else `standard`. Throws BadRequest.
+   * Returns the address of a pod. `port` is a number or the name of a container port. If empty, it defaults to the
+   * first container port, then to `standard`. Throws BadRequest.
    */
   ofPod(pod: Pod, port: string, standard: number): DialTarget[] {
     const { spec, status, metadata } = pod;
@@ -49,8 +49,8 @@ export class Endpoints {
   }
 
   /**
-   * Returns some ready endpoints of a Service's port in random order. `port` is the number or name of a port, and may be empty if there is
-   * only one. Throws ServiceUnavailable.
+   * Returns up to {@link MAX_TARGETS} ready endpoints of a Service port, in random order. `port` is a number or name,
+   * and may be empty for a single-port Service. Throws ServiceUnavailable.
    */
   ofService(service: Service, port: string): DialTarget[] {
     const { name, namespace } = service.metadata;
@@ -80,14 +80,14 @@ export class Endpoints {
     return [...new Map(targets.map((target) => [`${target.node} ${target.address}`, target])).values()];
   }
 
-  /** Returns a port of a node. Throws BadRequest, or ServiceUnavailable if the node has no address. */
+  /** Returns the dial target for a port on a node. Throws BadRequest, or ServiceUnavailable without a node IP. */
   ofNode(node: Node, port: number): DialTarget[] {
     const address = node.status?.addresses?.find(({ type }) => type === "InternalIP")?.address;
     if (address !== undefined) return [this.checked({ node: node.metadata.name, address, port })];
     throw new TriremeError("ServiceUnavailable", `node "${node.metadata.name}" has no InternalIP address`);
   }
 
-  /** A pod is reached from its own node. Other endpoints, such as those of a Service without selector, from any Ready node. */
+  /** Picks the node to dial from: the endpoint's own node if known, otherwise a random Ready node. */
   private targetOf({ addresses, nodeName = "" }: Endpoint, port: number): DialTarget {
     const address = addresses?.[0] ?? "";
     const nodes = this.cache.of(NODES);
@@ -124,7 +124,7 @@ function readyEndpoints(
   return endpoints.filter(({ conditions }) => conditions?.ready ?? true).map((endpoint) => ({ endpoint, port }));
 }
 
-/** Returns the number of a port, or undefined for a name. */
+/** Parses a numeric port. Returns undefined for a named port. */
 function numberOf(port: string): number | undefined {
   return /^[0-9]{1,5}$/.test(port) ? Number(port) : undefined;
 }

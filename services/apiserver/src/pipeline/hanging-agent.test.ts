@@ -1,4 +1,6 @@
-/** Goal: an agent that accepts a request without responding does not block its client (A28). Method: a fake gRPC server. */
+/**
+ * Goal: an agent that accepts a request without responding does not block its client (A28). Method: a fake gRPC server.
+ */
 import { Server, ServerCredentials, credentials } from "@grpc/grpc-js";
 import { NodeServiceClient, NodeServiceService } from "@trireme/proto/trireme/node/v1/node";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";

@@ -68,7 +68,7 @@ export interface OperationParts {
   readonly clock: Clock;
 }
 
-/** Every verb on every resource. The caller must have authorized the request. */
+/** Implements the API verbs for all resources. The caller must have authorized the request. */
 export class ResourceOperations {
   private readonly parts: OperationParts;
   private readonly access: AccessControl;
@@ -95,12 +95,12 @@ export class ResourceOperations {
     return found;
   }
 
-  /** Like {@link get}, for the response to a caller. */
+  /** Like {@link get}, but returns only the fields that the caller may see. */
   async read(caller: Caller, target: NamedTarget, resourceVersion?: string): Promise<StoredObject> {
     return visibleTo(caller.user, target.resource, await this.get(target, resourceVersion));
   }
 
-  /** Converts objects to the served version, if that needs a webhook. Responses are rendered synchronously. */
+  /** Runs any webhook conversion to the served version up front, because responses are rendered synchronously. */
   private async prepare(
     { resource, served = resource }: Target,
     of: readonly { readonly object: KubeObject }[],
@@ -111,7 +111,7 @@ export class ResourceOperations {
     await this.parts.catalog.conversions.prepare(webhook, own, api.apiVersionOf(served));
   }
 
-  /** Runs a write, for which webhooks may have to convert the object, or parameters of admission policies. */
+  /** Runs a write, calling conversion webhooks as needed for the object and for admission policy parameters. */
   private async write(target: Target, work: () => Promise<Written>): Promise<Written> {
     const written = await this.parts.catalog.conversions.run(work);
     await this.prepare(target, [written]);
@@ -216,7 +216,7 @@ export class ResourceOperations {
     return catalog.conversions.run(() => registry.delete(caller, target, options));
   }
 
-  /** Deletes all objects of a list and returns the list. */
+  /** Deletes all objects that match the list options and returns them. */
   async deleteCollection(
     caller: Caller,
     target: Target,
@@ -241,7 +241,7 @@ export class ResourceOperations {
     return found;
   }
 
-  /** Binds the pods whose bindings admission accepts. */
+  /** Runs admission on each binding and applies those that are admitted. */
   async bindAll(caller: Caller, bindings: readonly PodBinding[]): Promise<BindingOutcome[]> {
     const refusals = await Promise.all(
       bindings.map((binding) => this.reviewBinding(caller, binding, false).then(() => undefined, errorFrom)),
@@ -296,7 +296,7 @@ export class ResourceOperations {
     return pod;
   }
 
-  /** Returns a linearizable read of single objects. All its reads share one request for the store's revision. */
+  /** Returns a function for linearizable object reads. All its calls share one request for the store's revision. */
   private reader(): (at: NamedTarget) => Promise<KubeObject | undefined> {
     const { reads, objects } = this.parts;
     let isFresh: Promise<boolean> | undefined;
@@ -361,7 +361,7 @@ export class ResourceOperations {
     return { object: SUCCESS, created: true, warnings: [...decoded.warnings, ...warnings] };
   }
 
-  /** Waits until the cache has the resourceVersion of a body, so that the precondition is not checked on older state. */
+  /** Waits for the cache to reach the body's resourceVersion, so that it is not compared against stale state. */
   private async catchUp(body: unknown): Promise<void> {
     const version = (body as { metadata?: { resourceVersion?: unknown } } | null)?.metadata?.resourceVersion;
     if (typeof version !== "string" || !/^[1-9][0-9]{0,15}$/.test(version)) return;
@@ -379,7 +379,7 @@ const SUCCESS = {
   code: 201,
 } as unknown as KubeObject;
 
-/** An update with preconditions refers to an object that was deleted, and does not create it again. */
+/** Whether an update may create a missing object. With a uid or resourceVersion, it must not recreate one. */
 function createsOnUpdate({ resource, subresource }: Target, body: unknown): boolean {
   const { uid, resourceVersion } = (body as Partial<KubeObject>).metadata ?? {};
   return subresource === undefined && !uid && !resourceVersion && CREATED_ON_UPDATE.has(api.groupResource(resource));

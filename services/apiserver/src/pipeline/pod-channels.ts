@@ -19,7 +19,7 @@ const NOTHING = Buffer.alloc(0);
 /** Agents accept messages of up to 4 MiB. */
 const MAX_WRITE_BYTES = 1024 * 1024;
 
-/** The error of a stream that breaks before its end. */
+/** Error message for a stream that is cut off prematurely. */
 export const CONNECTION_LOST = "the connection to the container was lost: its node's agent or its runtime has ended";
 
 /** Runtimes report an error of a forwarded connection up to this long after its data has ended. */
@@ -46,7 +46,7 @@ export class PodChannels {
     }
   }
 
-  /** Sends data on a channel. Resolves when the runtime can receive more. Data for other channels is discarded. */
+  /** Sends data on a channel. Resolves when the runtime can receive more. Data for unknown channels is discarded. */
   async write(channel: number, data: Buffer): Promise<void> {
     const stream = this.streams.get(channel);
     if (stream === undefined) return;
@@ -56,7 +56,7 @@ export class PodChannels {
     }
   }
 
-  /** Ends the input of a channel. */
+  /** Half-closes a channel for writing. */
   end(channel: number): void {
     const stream = this.streams.get(channel);
     if (stream !== undefined) this.call.write({ data: this.spdy.data(stream, NOTHING, true) });

@@ -15,7 +15,7 @@ export class PodLogs {
     this.responseTimeoutMs = responseTimeoutMs;
   }
 
-  /** Opens the log of a request to `pods/<name>/log`. Rejects before the first byte if there is none. */
+  /** Opens the log for a `pods/<name>/log` request. Rejects before any data is sent if the log is unavailable. */
   async open(object: KubeObject, query: URLSearchParams, signal: AbortSignal): Promise<AsyncIterable<Buffer>> {
     const pod = object as Pod;
     const container = containerOf(pod, query.get("container") ?? "");
@@ -27,7 +27,7 @@ export class PodLogs {
     const call = client.logs(request);
     signal.addEventListener("abort", () => call.cancel(), { once: true });
     const pieces = call[Symbol.asyncIterator]() as AsyncIterator<{ data: Buffer }>;
-    // The first chunk or error arrives before the response starts, so that an error can still set the status code.
+    // Wait for the first chunk before starting the response, so that an error can still set the status code.
     const timer = setTimeout(() => call.cancel(), this.responseTimeoutMs);
     const first = await firstOf(pieces, isTrue(query, "follow"))
       .catch((thrown: unknown) => {
@@ -38,12 +38,12 @@ export class PodLogs {
   }
 }
 
-/** Maximum time until the first line of a log that is not followed. */
+/** Timeout for the first chunk of a log without `follow`. */
 const RESPONSE_TIMEOUT_MS = 15_000;
 
 type Pending = { readonly piece: Promise<IteratorResult<{ data: Buffer }>> };
 
-/** Maximum time until the first line of a followed log. Then the response starts without it. */
+/** With `follow`, how long to wait for the first chunk before starting the response anyway. */
 const FIRST_CHUNK_MS = 250;
 
 async function firstOf(pieces: AsyncIterator<{ data: Buffer }>, follow: boolean): Promise<Pending> {

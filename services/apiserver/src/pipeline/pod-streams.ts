@@ -85,7 +85,7 @@ export class PodStreams {
 const NOTHING = Buffer.alloc(0);
 const SWITCHING_PROTOCOLS = 101;
 
-/** Returns the first message to the agent. Throws BadRequest. */
+/** Builds the initial message that opens a tunnel on the agent. Throws BadRequest. */
 export function tunnelOpenOf(
   pod: Pod,
   kind: StreamKind,

@@ -30,7 +30,7 @@ export interface ReviewParts {
   readonly tokens: TokenAuthority;
 }
 
-/** Returns a review with its status. */
+/** Evaluates an access or token review and returns it with its status filled in. */
 export async function answerReview(
   parts: ReviewParts,
   caller: Caller,
@@ -133,7 +133,7 @@ function rulesStatus({ rules, errors, incomplete }: RulesOfUser): SubjectRulesRe
 }
 
 function selfSubjectStatus({ name, groups, uid, extra }: User): SelfSubjectReview["status"] & object {
-  // Users of client certificates are in this group as well.
+  // Users authenticated by client certificate also belong to `system:authenticated`.
   const all = groups.includes(AUTHENTICATED) || name === "system:anonymous" ? groups : [...groups, AUTHENTICATED];
   const userInfo = {
     username: name,

@@ -2,7 +2,7 @@ import { constants, createInflate } from "node:zlib";
 import { describe, expect, it } from "vitest";
 import { SpdyClient, type SpdyEvent } from "./spdy-client.ts";
 
-/** Decompresses block by block, as runtimes do: each block must be complete with its frame. */
+/** Decompresses block by block, as runtimes do: each block must be decodable without later frames. */
 function inflate(blocks: readonly Buffer[]): Promise<Buffer[]> {
   const out: Buffer[] = [];
   const stream = createInflate({ finishFlush: constants.Z_SYNC_FLUSH });

@@ -1,6 +1,6 @@
 /**
- * SPDY/3.1 client with the features that streaming servers of container runtimes use. Without flow control. Headers are sent in
- * uncompressed blocks of the deflate format.
+ * Minimal SPDY/3.1 client for the streaming servers of container runtimes. Flow control is not implemented. Headers are
+ * sent as stored (uncompressed) deflate blocks.
  */
 
 const HEADER_BYTES = 8;

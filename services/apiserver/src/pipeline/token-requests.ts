@@ -24,7 +24,7 @@ import type { NamedTarget, WriteOptions, Written } from "../request/request.ts";
 
 const KIND = { group: "authentication.k8s.io", version: "v1", kind: "TokenRequest", namespaced: true };
 
-/** Kubernetes' limits and default. */
+/** Bounds and default for a token's `expirationSeconds`, as in Kubernetes. */
 const MIN_SECONDS = 10 * 60;
 const MAX_SECONDS = 2 ** 32;
 const DEFAULT_SECONDS = 3600;

@@ -26,7 +26,7 @@ afterAll(() => {
   server.close();
 });
 
-/** Posts from a cluster with the Service `hook` in the namespace `team`. */
+/** Calls the webhook from a cluster that contains the Service `team/hook`. */
 function post(config: WebhookConfig, timeoutMs = 30_000): Promise<string> {
   const service = { metadata: { name: "hook", namespace: "team" } } as KubeObject;
   const transport = new WebhookTransport({

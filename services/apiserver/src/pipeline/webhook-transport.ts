@@ -41,7 +41,9 @@ export class WebhookTransport {
     this.parts = parts;
   }
 
-  /** Posts JSON and returns the body of the response. `url` is that of {@link webhookUrl}, with any query parameters. */
+  /**
+   * Posts JSON and returns the body of the response. `url` comes from {@link webhookUrl}, plus any query parameters.
+   */
   async post({ caBundle, service }: WebhookConfig, url: URL, body: string, signal: AbortSignal): Promise<string> {
     const ca = caBundle === undefined || caBundle === "" ? undefined : Buffer.from(caBundle, "base64");
     const headers = {
@@ -64,7 +66,7 @@ export class WebhookTransport {
     }
   }
 
-  /** Opens a TLS connection to a Service, whose certificate must have its DNS name. */
+  /** Opens a TLS connection to a Service. The certificate must be valid for the Service's DNS name. */
   async connect(
     { namespace, name, port = 443 }: NonNullable<WebhookConfig["service"]>,
     tls: ConnectionOptions,
@@ -81,7 +83,7 @@ export class WebhookTransport {
 
 /** Sends a request and returns the response body. Redirects are errors. */
 async function exchange(request: ClientRequest, body: string): Promise<string> {
-  // A timeout while the response arrives is an error of the request as well.
+  // A timeout while reading the response also emits an error on the request, which must not go unhandled.
   request.on("error", () => undefined);
   request.end(body);
   const [response] = (await once(request, "response")) as [IncomingMessage];
@@ -99,7 +101,7 @@ async function exchange(request: ClientRequest, body: string): Promise<string> {
   return Buffer.concat(pieces).toString();
 }
 
-/** Throws for addresses that only this server reaches, such as its metadata service. */
+/** Rejects addresses that are local to this server, such as the cloud metadata service, to prevent SSRF. */
 function checkAddress(address: string): void {
   const ipv4 = parseIpv4(address);
   if (ipv4 === undefined || !isUnicastIpv4(ipv4))

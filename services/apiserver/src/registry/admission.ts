@@ -20,7 +20,7 @@ export interface AdmissionRequest extends Attributes {
   readonly object: KubeObject;
   /** The stored object; undefined for a create. */
   readonly old: KubeObject | undefined;
-  /** The uid of a new object. Names that admission generates derive from it, so that a repeated decision has the same result. */
+  /** The uid for a new object. Admission derives generated names from it, so that retries are deterministic. */
   readonly newUid: string;
 }
 
@@ -31,8 +31,8 @@ export interface DeletionRequest extends Attributes {
 }
 
 /**
- * A request to a subresource that stores no object of its own: a stream into a pod, a request to a proxy, a binding or an eviction.
- * `object` is its body or has its options.
+ * A request to a subresource that stores no object of its own: a stream into a pod, a request to a proxy, a binding or
+ * an eviction. `object` is the request body or the connect options.
  */
 export interface SubresourceRequest extends Attributes {
   readonly operation: "CONNECT" | "CREATE";
@@ -45,7 +45,7 @@ export interface SubresourceRequest extends Attributes {
  * webhook ({@link ExternalResults}).
  */
 export interface Admission {
-  /** Objects that the decision needs. Those that the cache lacks are read from the store first. */
+  /** Returns the objects that admission depends on. Any that are not cached are read from the store first. */
   reads(request: AdmissionRequest): readonly Location[];
   /** Sets fields before validation. Throws to reject. */
   mutate(request: AdmissionRequest): KubeObject;
@@ -58,8 +58,8 @@ export interface Admission {
 }
 
 /**
- * Objects that a decision depends on or changes. The write's transaction compares their revisions, so a policy is in force at every server as
- * soon as one server has acknowledged it.
+ * Tracks the objects that admission reads or updates. Their revisions become preconditions of the write's transaction,
+ * so a policy is enforced on every server as soon as one server has acknowledged it.
  */
 export class ClusterReads {
   private readonly objects: ObjectStore;
@@ -82,12 +82,12 @@ export class ClusterReads {
     return object;
   }
 
-  /** Returns a cached object. Its revision is not compared. */
+  /** Returns a cached object without adding a precondition on its revision. */
   peek(resource: Resource, namespace: string | undefined, name: string): KubeObject | undefined {
     return this.objects.cached({ resource, namespace, name })?.object;
   }
 
-  /** Lists cached objects, of all namespaces without `namespace`. Their revisions are not compared. */
+  /** Lists cached objects without adding preconditions. Omit `namespace` to list all namespaces. */
   list(resource: Resource, namespace?: string): Iterable<KubeObject> {
     return this.objects.cachedIn(resource, namespace);
   }
@@ -97,7 +97,7 @@ export class ClusterReads {
     this.updates.set(keyOfObject(resource, object.metadata.namespace, object.metadata.name), object);
   }
 
-  /** Returns the operations of all updates. */
+  /** Returns the transaction operations for the staged updates. */
   operations(): TxnOp[] {
     return [...this.updates].map(([key, object]) => ({ put: { key, value: encodeObject(object) } }));
   }

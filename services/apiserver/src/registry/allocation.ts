@@ -70,7 +70,7 @@ class Claims {
   private readonly ranges: AllocationRanges;
   private readonly observed: Observed;
   private readonly owner: Uint8Array;
-  /** Derived from the uid, so that a repeated decision chooses the same values. */
+  /** Seeded from the uid, so that a retry allocates the same values. */
   readonly random: Prng;
 
   constructor(ranges: AllocationRanges, observed: Observed, owner: string, uid = "") {
@@ -98,7 +98,7 @@ class Claims {
     this.also.push({ put: { key, value: this.owner } });
   }
 
-  /** Releases a claim of the owner. Objects created before this kind of claim existed hold none. */
+  /** Releases a claim if this owner holds it. Objects that predate this kind of claim have nothing to release. */
   release({ kind, value }: Claim): void {
     const key = rangeKey(kind, value);
     const found = this.observed.get(key);
@@ -224,7 +224,7 @@ function keepAllocated(next: Service, current: Service | undefined): Service {
   return { ...next, spec };
 }
 
-/** Removes unchanged fields that the new type of a Service does not have, as in Kubernetes. */
+/** Clears fields that do not apply to the Service's new type, unless the update changed them. As in Kubernetes. */
 function dropTypeDependent(spec: Service["spec"], old: Service["spec"]): void {
   const isExternal = spec.type !== "ClusterIP" || (spec.externalIPs ?? []).length > 0;
   const drop = (fields: readonly (keyof Service["spec"])[]): void => {
@@ -299,7 +299,7 @@ function externalErrors(
   }
   const errors: FieldError[] = [];
   let hostPorts: ReadonlyMap<string, string> | undefined;
-  /** Whether a pod of another namespace uses the port. Pods may serve the address that a load balancer reports. */
+  /** Whether a pod in another namespace uses this host port. Load balancer ingress addresses are exempt. */
   const isHostPort = ({ field, address }: ExternalPort, key: string): boolean => {
     if (!field.startsWith("spec.") || !ranges.machines().has(address)) return false;
     hostPorts ??= ranges.hostPorts();
@@ -387,7 +387,7 @@ function portFor(
   throw new TriremeError("InternalError", "failed to allocate a nodePort: range is full");
 }
 
-/** Allocates the first free pod CIDR to a new Node, and releases it with the Node. */
+/** Allocates the first free pod CIDR to a new Node, and releases it when the Node is deleted. */
 export function allocateNode(
   next: Node | undefined,
   current: Node | undefined,

@@ -15,7 +15,7 @@ const BINDINGS_PER_TXN = 64;
 export interface PodBinding {
   readonly namespace: string;
   readonly pod: string;
-  /** Empty: any pod of this name. */
+  /** UID precondition. If empty, any pod with this name matches. */
   readonly uid: string;
   readonly node: string;
 }
@@ -34,7 +34,7 @@ export class Bindings {
     this.clock = clock;
   }
 
-  /** Binds one pod. Throws Conflict if the pod is bound, terminating or has another uid. */
+  /** Binds one pod. Throws Conflict if the pod is bound, terminating or has a different uid. */
   async bind(caller: Caller, binding: PodBinding, dryRun = false): Promise<KubeObject> {
     const at = locationOf(binding);
     const outcome = await this.objects.write(at, { fence: caller.fence, dryRun }, (current) => ({

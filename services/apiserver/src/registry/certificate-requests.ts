@@ -12,8 +12,8 @@ import { deepEqual } from "./equality.ts";
 const DECISIONS = ["Approved", "Denied"];
 
 /**
- * Returns the request with the fields that an update may change: metadata, conditions in the subresource `approval`, and in `status` the
- * certificate and other conditions.
+ * Restricts a CSR update to the fields that it may change: metadata on the main resource, conditions through
+ * `approval`, and the certificate and non-approval conditions through `status`.
  */
 export function withRequestScope(
   incoming: CertificateSigningRequest,
@@ -59,7 +59,7 @@ function checkStatus(
   }
 }
 
-/** Sets the requesting user of a new request, and the times of changed conditions. */
+/** Records the requesting user on a new CSR, and sets the timestamps of changed conditions. */
 export function stampRequest(
   next: CertificateSigningRequest,
   current: CertificateSigningRequest | undefined,

@@ -20,7 +20,7 @@ export type Deletion =
   | { readonly kind: "mark"; readonly next: KubeObject }
   | { readonly kind: "nothing" };
 
-/** Maximum grace period, 68 years. The result of a longer one may not be a valid date. */
+/** Maximum grace period, 68 years. A longer one could produce an invalid deletionTimestamp. */
 const MAX_GRACE_SECONDS = 2 ** 31 - 1;
 
 const FOREGROUND = "foregroundDeletion";
@@ -46,7 +46,7 @@ export function decideDeletion(
   return { kind: "mark", next };
 }
 
-/** Whether a marked object has no finalizers and no grace period left, so that the current write removes it. */
+/** Whether a terminating object has no finalizers and no grace period left, so that the current write removes it. */
 export function isReadyToRemove(resource: Resource, object: KubeObject): boolean {
   const { deletionTimestamp, deletionGracePeriodSeconds, finalizers } = object.metadata;
   if (deletionTimestamp === undefined || (finalizers ?? []).length > 0) return false;

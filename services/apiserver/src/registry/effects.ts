@@ -35,7 +35,9 @@ import { addressOps } from "./service-addresses.ts";
 /** The ConfigMap with the API's CA in every namespace. */
 export const ROOT_CA_CONFIGMAP = "kube-root-ca.crt";
 
-/** Returns the other operations of a write: allocations, fences, default objects of a namespace. Pure except for new uids. */
+/**
+ * Returns the side effects of a write: allocations, fences, default objects of a namespace. Pure except for new uids.
+ */
 export function effectsOf(
   at: Location,
   next: KubeObject | undefined,
@@ -91,7 +93,7 @@ export function effectsOf(
   }
 }
 
-/** Accepts the names of a definition, so that its resource is served as soon as it is written. */
+/** Sets a CRD's accepted names and conditions, so that its resource is served as soon as it is written. */
 function establish(definition: CustomResourceDefinition, ranges: AllocationRanges, nowMs: number): KubeObject {
   return withDefinitionStatus(definition, ranges.definitions(), rfc3339(nowMs)) as KubeObject;
 }
@@ -125,7 +127,7 @@ function fenceEffects(at: Location, next: Lease | undefined, current: Lease | un
   return { next, preconditions: [], also: [{ put: { key, value: Buffer.from(holder) } }] };
 }
 
-/** A restarted holder has the same name and a new acquireTime, so it starts a new term. */
+/** Identifies a leadership term. Includes acquireTime, so that a restarted holder starts a new term. */
 function termOf(lease: Lease): string {
   return `${lease.spec?.holderIdentity ?? ""} ${lease.spec?.acquireTime ?? ""}`;
 }

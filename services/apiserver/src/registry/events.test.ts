@@ -1,4 +1,4 @@
-/** Goal: Events of both groups are the same objects. Method: write in one group, read in the other. */
+/** Goal: the core and events.k8s.io groups serve the same Events. Method: write in one group, read in the other. */
 import { EVENTS, EVENTS_V1_EVENTS, type KubeObject, type Resource, servedForm } from "@trireme/api";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { ADMIN, type Fixture, callerNamed, startPipeline } from "../fixture.ts";

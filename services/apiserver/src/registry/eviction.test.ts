@@ -90,7 +90,7 @@ describe("evictions", () => {
         ],
       },
     });
-    // A terminating pod is not a further disruption.
+    // Evicting a pod that is already terminating uses no disruption budget.
     await expect(evict("a")).resolves.toMatchObject({ created: true });
   });
 

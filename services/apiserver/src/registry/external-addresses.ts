@@ -34,7 +34,7 @@ export interface ClusterAddresses {
   readonly pods: Block;
   readonly nodePorts: { readonly from: number; readonly to: number };
   machines(): ReadonlySet<string>;
-  /** In the format of {@link hostPortsOf}. */
+  /** Returns the host ports in use; see {@link hostPortsOf}. */
   hostPorts(): ReadonlyMap<string, string>;
 }
 

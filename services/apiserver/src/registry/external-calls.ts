@@ -20,8 +20,9 @@ class ResultsMissing extends Error {
 }
 
 /**
- * Results of the external calls of one write. Decisions do not wait for them and may be repeated. A decision that lacks a result ends with
- * an exception, and {@link withResults} repeats it once the call has completed. So a call is repeated only if its request has changed.
+ * Caches the results of external calls for one write. A decision function never awaits a call: if a result is missing
+ * it throws, and {@link withResults} reruns it once the call completes. A call is repeated only if its request has
+ * changed.
  */
 export class ExternalResults {
   private readonly results = new Map<string, unknown>();
@@ -33,7 +34,7 @@ export class ExternalResults {
     this.deadline = clock.monotonic() + MAX_WAIT_MS;
   }
 
-  /** Returns the results in the order of the calls. Missing ones are fetched at the same time. */
+  /** Returns the results in call order. If any are missing, throws so that they are fetched concurrently. */
   of<T>(calls: readonly ExternalCall<T>[]): T[] {
     const missing = calls.filter(({ key }) => !this.results.has(key));
     if (missing.length === 0) return calls.map(({ key }) => this.results.get(key) as T);
@@ -59,7 +60,7 @@ export function isDecidedElsewhere(thrown: unknown): boolean {
   return thrown instanceof Error && external.has(thrown);
 }
 
-/** Runs a decision, and again after the external calls that it needs. */
+/** Runs `decide`, fetching missing external results and rerunning it until it completes. */
 export async function withResults<T>(decide: () => T | Promise<T>): Promise<T> {
   for (;;) {
     try {

@@ -31,7 +31,7 @@ export function fenceCompare(fence: Fence): Compare {
   return { key: fenceKey(fence.election), target: "mod", result: "=", value: fence.revision };
 }
 
-/** The error of a write whose fence is stale. */
+/** The error for a write whose fence is stale. */
 export function fencedError(fence: Fence, present: number): TriremeError {
   const now = present === 0 ? "the election has no holder" : `the current fence is ${present}`;
   return new TriremeError(

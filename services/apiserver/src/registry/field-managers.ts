@@ -2,10 +2,10 @@ import { type KubeObject, type Resource, trackUpdate } from "@trireme/api";
 import type { Caller, WriteOptions } from "../request/request.ts";
 import { rfc3339 } from "./metadata.ts";
 
-/** Kubernetes' limit. */
+/** Maximum length of a field manager name, as in Kubernetes. */
 const MAX_MANAGER_LENGTH = 128;
 
-/** Frequently updated kinds that are never applied: tracking their fields would cost more than the objects. */
+/** Resources without managedFields: they change often, are never applied, and tracking would dominate their cost. */
 const UNTRACKED = new Set(["leases", "events", "endpoints", "endpointslices"]);
 
 /** Returns the field manager: the requested one, else the first word of the User-Agent. */

@@ -119,12 +119,15 @@ export class Lists {
   }
 }
 
-/** Whether a list must have exactly the requested revision. Without a match this depends on the limit, as in Kubernetes. */
+/**
+ * Whether a list must be served at exactly the requested revision. As in Kubernetes, a limit implies this if
+ * `resourceVersionMatch` is unset.
+ */
 function isExact({ resourceVersion = "", resourceVersionMatch: match, limit = 0 }: ListOptions): boolean {
   return match === "Exact" || (match === undefined && limit > 0 && resourceVersion !== "" && resourceVersion !== "0");
 }
 
-/** The 410 of a list whose revision was compacted. `after`: the last path of the previous page. */
+/** Returns the 410 error for a list at a compacted revision. `after` is the last path of the previous page. */
 function expired(cause: unknown, after: string | undefined): TriremeError {
   if (after === undefined) {
     return new TriremeError("Expired", "The resourceVersion for the provided list is too old.", { cause });

@@ -20,7 +20,7 @@ const SUFFIX_LENGTH = 5;
 /** Kubernetes' limit for `generateName`. */
 const MAX_GENERATED_PREFIX = 63 - SUFFIX_LENGTH;
 
-/** Formats a time as in metadata, in whole seconds. */
+/** Formats a time as RFC 3339 with second precision. */
 export function rfc3339(nowMs: number): string {
   return `${new Date(nowMs).toISOString().slice(0, 19)}Z`;
 }
@@ -29,7 +29,7 @@ export function generateName(prefix: string): string {
   return prefix.slice(0, MAX_GENERATED_PREFIX) + nameSuffix();
 }
 
-/** `random`: unused random bytes. */
+/** Returns a 5-character suffix for a generated name, derived from `random`. */
 export function nameSuffix(random: Uint8Array = randomBytes(SUFFIX_LENGTH)): string {
   let suffix = "";
   for (const byte of random.subarray(0, SUFFIX_LENGTH)) suffix += SUFFIX_LETTERS[byte % SUFFIX_LETTERS.length];
@@ -180,13 +180,13 @@ export function stampUpdate<T extends KubeObject>(
   return result;
 }
 
-/** Returns the fields that a generation covers: all except metadata and the status of the subresource. */
+/** Returns the fields whose changes bump the generation: all except metadata and, if it is a subresource, status. */
 function specOf(resource: Resource, object: KubeObject): unknown {
   const { metadata: _m, status, apiVersion: _a, kind: _k, ...rest } = object as KubeObject & { status?: unknown };
   return hasStatus(resource) ? rest : { ...rest, status };
 }
 
-/** Updates of the `status` subresource change only the status and metadata; others keep the status. */
+/** Updates of the `status` subresource change only the status and metadata; all other updates preserve the status. */
 function withScope<T extends KubeObject>(
   resource: Resource,
   incoming: T,
@@ -214,7 +214,7 @@ function withScope<T extends KubeObject>(
   return (status === undefined ? rest : { ...rest, status }) as T;
 }
 
-/** Returns the metadata of an update of the status. Labels and annotations may change, with Kubernetes' exceptions. */
+/** Returns the metadata to store for a status update, resetting the same fields as Kubernetes. */
 function statusMetadata(resource: Resource, incoming: Metadata, current: Metadata): Metadata {
   const name = groupResource(resource);
   if (resource.custom !== undefined || STATUS_WITHOUT_METADATA.has(name)) {
@@ -229,7 +229,7 @@ function statusMetadata(resource: Resource, incoming: Metadata, current: Metadat
 
 type Metadata = KubeObject["metadata"];
 
-/** The `ephemeralcontainers` subresource changes only these containers; others keep them. */
+/** Ephemeral containers can be changed only through their subresource, which preserves the rest of the pod. */
 function withPodScope(incoming: Pod, current: Pod, subresource: string | undefined): Pod {
   const [base, source] = subresource === "ephemeralcontainers" ? [current, incoming] : [incoming, current];
   const { ephemeralContainers: _, ...spec } = base.spec;

@@ -9,7 +9,7 @@ const at = (name: string) => ({ resource: CONFIGMAPS as Resource, namespace: "de
 const map = (name: string, data: Record<string, string> = {}) =>
   ({ apiVersion: "v1", kind: "ConfigMap", metadata: { name }, data }) as never;
 
-/** A store whose next write succeeds or fails, and then returns an unknown outcome. */
+/** Returns a store that can report an unknown outcome for its next write, with or without applying the write. */
 function unsureStore(): { store: StoreClient; failNext(happens: boolean): void } {
   const inner = createMemoryStore();
   let next: boolean | undefined;

@@ -10,8 +10,9 @@ import { StoredObject } from "../request/stored-object.ts";
 import type { WatchCache } from "../storage/watch-cache.ts";
 
 /**
- * Attempts per write under contention. Each failed attempt means that another write has succeeded. Three servers that create
- * objects under the same quota lose two of three attempts: 32 in a row have a probability of 1 in 400,000.
+ * Attempts per write under contention. Each failed attempt means that another write has succeeded. Three servers that
+ * create objects under the same quota conflict on two out of three attempts, so 32 consecutive conflicts have a
+ * probability of 1 in 400,000.
  */
 const MAX_ATTEMPTS = 32;
 
@@ -25,14 +26,14 @@ export interface Location {
 /** Keys whose revisions differed from the preconditions of the previous attempt, with their current values. */
 export type Observed = ReadonlyMap<string, KeyValue | undefined>;
 
-/** The result of a decision. */
+/** The write that a {@link Decide} function computes. */
 export type Change =
   | {
       /** The new state; undefined deletes the object. */
       readonly next: KubeObject | undefined;
-      /** Further preconditions. If one fails, the write is computed again with the observed values. */
+      /** Additional preconditions. If one fails, the write is recomputed with the observed values. */
       readonly preconditions?: readonly Compare[];
-      /** Further operations of the transaction. */
+      /** Additional operations to commit in the same transaction. */
       readonly also?: readonly TxnOp[];
     }
   | "unchanged";
@@ -46,7 +47,7 @@ export type Decide = (current: StoredObject | undefined, observed: Observed) => 
 export interface WriteGuard {
   readonly fence?: Fence | undefined;
   readonly dryRun?: boolean | undefined;
-  /** Objects that were read from the store for the first decision. */
+  /** Objects prefetched from the store for the first attempt. */
   readonly observed?: Observed;
 }
 
@@ -113,7 +114,7 @@ export class ObjectStore {
       try {
         change = await decided(decide, current, observed);
       } catch (thrown) {
-        // Stale state may cause a rejection. Any other error is a bug.
+        // A rejection may be due to a stale cache, so retry it on fresh state. Any other error is a bug.
         if (isFresh || !(thrown instanceof Error) || thrown.name !== "TriremeError") throw thrown;
       }
       const writes = change !== undefined && change !== "unchanged" && guard.dryRun !== true;
@@ -179,8 +180,8 @@ export class ObjectStore {
   }
 
   /**
-   * Checks whether a put without a response has succeeded: the key then has its bytes at a later revision. Otherwise the outcome
-   * is unknown, since the put may still be in flight.
+   * Checks whether a put whose response was lost has committed: if so, the key holds the written value at a later
+   * revision. Otherwise the outcome is unknown, since the put may still be in flight.
    */
   private async revisionOfPut(
     key: string,

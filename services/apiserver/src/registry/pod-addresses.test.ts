@@ -69,7 +69,7 @@ it("a get returns the whole pod only to its own node", async () => {
   const at = { ...target, namespace: "default", name: "other" };
   const { json, object } = await fixture.pipeline.get(node, at);
   expect(json.toString()).not.toContain("hush");
-  // Agents compare it to detect a replaced pod.
+  // Agents compare the UID to detect a replaced pod.
   expect(object.metadata.uid).toBeDefined();
   const own = await fixture.pipeline.get(callerNamed("system:node:n2", "system:nodes"), at);
   expect(own.json.toString()).toContain("hush");

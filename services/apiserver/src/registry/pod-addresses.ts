@@ -7,7 +7,7 @@ export type View = (state: StoredObject) => StoredObject;
 
 const views = new WeakMap<StoredObject, StoredObject>();
 
-/** Returns a pod's address view. Cached, since all nodes read the same ones. */
+/** Reduces a pod to its address fields. Cached, since every node reads the same pods. */
 export const addressesOnly: View = (state) => {
   let view = views.get(state);
   if (view === undefined) {

@@ -2,12 +2,12 @@ import { EVENTS, RESOURCEQUOTAS, type Resource } from "@trireme/api";
 import type { Location, ObjectStore } from "./object-store.ts";
 
 /**
- * Runs creates in a namespace with quotas one after another. All of them change the same quota, so concurrent ones would conflict
- * and use up their attempts. Other servers still run concurrently.
+ * Serializes creates in each namespace that has a ResourceQuota. They all update the same quota, so concurrent creates
+ * would conflict and exhaust their retries. Does not serialize across servers.
  */
 export class QuotaQueue {
   private readonly objects: ObjectStore;
-  /** The last create per namespace. The requests in flight are limited, and so is this map. */
+  /** The last queued create per namespace. Bounded by the in-flight request limit. */
   private readonly last = new Map<string, Promise<unknown>>();
 
   constructor(objects: ObjectStore) {

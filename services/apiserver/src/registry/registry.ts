@@ -130,7 +130,7 @@ export class Registry {
     return { object: result, created: false, warnings: [...warnings, ...write.admissionWarnings] };
   }
 
-  /** `mayCreate` throws unless the caller may create the object, which an apply does if it is missing. */
+  /** Patches an object. An apply that would create it calls `mayCreate`, which throws if the caller may not. */
   async patch(
     caller: Caller,
     target: NamedTarget,
@@ -174,7 +174,7 @@ export class Registry {
       );
     }
     const at = locate(target, target.name);
-    // Converted to the stored version first, in which field ownership is tracked.
+    // Convert to the storage version first, since field ownership is tracked in that version.
     const { fieldValidation = "Strict" } = options;
     const mode = fieldValidation === "Strict" ? "Apply" : fieldValidation;
     const write = contextOf(this.clock, caller, at, options.dryRun, subresource);
@@ -209,7 +209,7 @@ export class Registry {
     return this.end(caller, target, options, (next) => ({ next, preconditions: [], also: [] }));
   }
 
-  /** Admits a stream into a pod, or a request to a proxy. `options` are those of the subresource. Throws to reject it. */
+  /** Runs admission for a CONNECT request (exec, attach, port-forward or proxy). Throws if it is rejected. */
   async connect(caller: Caller, target: NamedTarget, options: object): Promise<void> {
     const { resource, namespace, name, subresource } = target;
     const kind = resource.subresources.find((one) => one.name === subresource)?.kind;
@@ -244,7 +244,7 @@ export class Registry {
     );
   }
 
-  /** `permit` returns the object to delete and the other operations of the transaction, or throws. */
+  /** Deletes or evicts an object. `permit` returns the object and additional transaction operations, or throws. */
   private async end(
     caller: Caller,
     target: NamedTarget,
@@ -326,7 +326,7 @@ export class Registry {
     return this.validated(write, effects, undefined, observed);
   }
 
-  /** Runs the validating admission plugins. Adds the preconditions of their decision and the objects that they change. */
+  /** Runs validating admission, and adds the plugins' preconditions and object updates to the transaction. */
   private validated(write: WriteContext, effects: Effects, old: KubeObject | undefined, observed: Observed): Effects {
     const { next, preconditions, also } = effects;
     const cluster = new ClusterReads(this.objects, observed);
@@ -338,7 +338,7 @@ export class Registry {
     };
   }
 
-  /** Returns the change from `current` to `incoming`. Without `options` the managed fields are up to date. */
+  /** Computes the update from `current` to `incoming`. Omit `options` if managedFields is already up to date. */
   private async replacement(
     write: WriteContext,
     incoming: KubeObject,

@@ -1,7 +1,7 @@
 /**
- * Goal: every watcher converges to the current state, wherever it starts, stops and resumes. Method: seeded random writers at two
- * servers with one store; watchers stop at random and resume at either server; at the end watchers, caches and store must be
- * equal.
+ * Goal: every watcher converges to the current state, wherever it starts, stops and resumes. Method: seeded random
+ * writers at two servers with one store; watchers stop at random and resume at either server; at the end watchers,
+ * caches and store must be equal.
  */
 import { createPrng, hasCode } from "@trireme/base";
 import { CONFIGMAPS, type Resource } from "@trireme/api";
@@ -71,7 +71,7 @@ it.each([1, 2, 3])("resumed watches see every event exactly once (seed %i)", asy
       let left = 1 + pick(10);
       await picture.follow(servers[pick(2)]!, () => !writing || left-- <= 0);
     }
-    // Counts reads instead of time, which passes during a stall.
+    // Count reads instead of elapsed time, so that a stalled machine does not shorten the run.
     let left = 50;
     await picture.follow(servers[pick(2)]!, () => left-- <= 0);
     return picture;

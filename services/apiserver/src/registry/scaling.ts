@@ -92,7 +92,7 @@ export async function patchScale(
   options: PatchOptions,
 ): Promise<Scale> {
   if (current === undefined) throw notFound(target.resource, target.name);
-  // A Scale has one writable field, which an apply takes over like a merge patch.
+  // A Scale has only one writable field, so treat an apply as a merge patch.
   const type = options.type === "apply" ? "merge" : options.type;
   const view = scaleOf(target.resource, current);
   const { resourceVersion: _, ...metadata } = view.metadata;

@@ -34,7 +34,7 @@ const META: Readonly<Record<string, Getter>> = {
   "metadata.namespace": at("metadata", "namespace"),
 };
 
-/** Events of the group events.k8s.io have the second name. */
+/** Field selectors for an Event's `involvedObject`, which events.k8s.io calls `regarding`. */
 const INVOLVED_OBJECT: Readonly<Record<string, Getter>> = Object.fromEntries(
   ["involvedObject", "regarding"].flatMap((name) =>
     ["kind", "namespace", "name", "uid", "apiVersion", "resourceVersion", "fieldPath"].map((key) => [

@@ -34,7 +34,7 @@ describe("IPAddresses", () => {
     } as unknown as KubeObject)) as Service;
     const address = service.spec.clusterIP!;
     expect(await addresses()).toEqual({ "10.96.0.1": "kubernetes", [address]: "web" });
-    // A server with an older release does not write them.
+    // Simulate a server of an older release, which does not write IPAddress objects.
     await store.txn({
       compare: [],
       success: [{ deleteRange: { key: keyOfObject(RESOURCE, undefined, address) } }],

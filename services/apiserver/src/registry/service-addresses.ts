@@ -19,7 +19,7 @@ export function addressOf({ metadata, spec }: Service): IPAddress | undefined {
   return { metadata: { name: address, labels }, spec: { parentRef } };
 }
 
-/** Returns operations that keep the IPAddress objects equal to the allocated cluster IPs. */
+/** Returns operations that keep the IPAddress objects in sync with the allocated cluster IPs. */
 export function addressOps(next: Service | undefined, current: Service | undefined, nowMs: number): TxnOp[] {
   const [after, before] = [next, current].map((service) => service && addressOf(service));
   if (after?.metadata.name === before?.metadata.name) return [];

@@ -51,7 +51,7 @@ describe.each(KINDS)("%s %s", (apiVersion, kind, spec, status) => {
     const conditions = [{ type: "Test", status: "True", reason: "A", message: "m" }];
     const changed = await change({ metadata, spec: { paused: true }, status: { conditions } }, "status");
     expect(changed).toMatchObject({ metadata: { annotations: { note: "kept" } }, spec: before.spec });
-    // As in Kubernetes, the status of a Deployment cannot change its labels.
+    // As in Kubernetes, a status update cannot change a Deployment's labels.
     expect(changed.metadata.labels?.["l"]).toBe(kind === "Deployment" ? undefined : "kept");
     expect(await change({ status: { conditions: null } })).toMatchObject({
       status: (changed as { status?: unknown }).status,

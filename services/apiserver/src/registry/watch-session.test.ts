@@ -108,7 +108,7 @@ describe("a watch", () => {
   });
 
   it("rejects a version before the history", async () => {
-    // The history of another server starts at its snapshot.
+    // A second server's watch history starts at its initial snapshot.
     const store = createMemoryStore();
     const one = await startPipeline(store);
     const { resourceVersion } = (await one.create(podNamed("a"))).metadata;

@@ -8,7 +8,7 @@ import type { ConsistentReads } from "../storage/consistent-reads.ts";
 import { type EventType, type StoredEvent, type StoredObject } from "../request/stored-object.ts";
 import type { WatchCache } from "../storage/watch-cache.ts";
 
-/** Bytes of events per batch, which a slow client keeps in memory. */
+/** Approximate size of a batch of events. Bounds the memory held for a slow client. */
 const BATCH_BYTES = 64 * 1024;
 
 /** Objects per batch of the initial state. */
@@ -26,15 +26,15 @@ export interface WatchScope {
   readonly resource: Resource;
   readonly namespace: string | undefined;
   readonly selection: Selection;
-  /** Applied to all objects that are sent. Selectors apply to the whole objects. */
+  /** Transforms each object before it is sent. Selectors are evaluated on the original object. */
   readonly view?: View;
   /** Called with objects before they are returned. */
   readonly prepare?: (states: readonly StoredObject[]) => Promise<void>;
 }
 
 /**
- * A client's watch: a position in the shared history of the watch cache. It has no queue, so a slow client takes no memory. Once
- * the history no longer has its position, the watch ends and the client must list again.
+ * A client's watch, implemented as a cursor into the watch cache's shared history. There is no per-client queue to
+ * grow. If the cursor falls out of the history, the watch ends and the client must relist.
  */
 export class WatchSession {
   private readonly cache: WatchCache;
@@ -44,7 +44,7 @@ export class WatchSession {
   /** Objects of the initial state that are not sent yet, in reverse order. */
   private initial: StoredObject[] = [];
   private marksInitialEnd = false;
-  /** All matching events up to this revision were taken. */
+  /** The cursor: all matching events up to this revision have been consumed. */
   private after = 0;
   /** Whether the history may have matching events after {@link after}. */
   private hasEvents = false;
@@ -126,7 +126,7 @@ export class WatchSession {
   private resume(revision: number): void {
     const history = this.cache.of(this.scope.resource);
     if (revision < history.floor) throw expired(`too old resource version: ${revision} (${history.floor})`);
-    // One revision may change several objects, of which the client may have received only some. They are sent again.
+    // A revision may contain several events, and the client may have missed some, so resend all of them.
     const [first, second] = history.eventsAfter(revision - 1, 0);
     this.after = first?.revision === revision && second !== undefined ? revision - 1 : revision;
     this.hasEvents = true;
@@ -172,7 +172,7 @@ export class WatchSession {
     }
     if (!this.isBookmarkDue || !this.cache.synced) return [];
     this.isBookmarkDue = false;
-    // Invariant: all events up to the cache's revision were taken, so a bookmark skips none.
+    // Invariant: all events up to the cache's revision were consumed, so a bookmark skips none.
     this.after = Math.max(this.after, this.cache.revision);
     return [{ type: "BOOKMARK", revision: this.after, endsInitial: false }];
   }

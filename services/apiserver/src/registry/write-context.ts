@@ -17,7 +17,7 @@ import { ExternalResults } from "./external-calls.ts";
 import { adoptPath } from "./metadata.ts";
 import type { Location } from "./object-store.ts";
 
-/** A write request. `admissionWarnings` are those of the last attempt. */
+/** Per-request state of a write. `admissionWarnings` holds the warnings from the latest attempt. */
 export interface WriteContext {
   readonly caller: Caller;
   readonly at: Location;
@@ -25,7 +25,7 @@ export interface WriteContext {
   admissionWarnings: readonly string[];
   readonly dryRun: boolean;
   readonly calls: ExternalResults;
-  /** Uid and creation time of a new object. Chosen once, since the write may be decided several times. */
+  /** UID and creation time for a new object. Chosen once, so that they are stable across retries. */
   readonly newUid: string;
   readonly nowMs: number;
   readonly slice: TimeSlice;
@@ -82,7 +82,7 @@ export function readBody(target: Target, body: unknown, options: BodyOptions): D
   return { object: served.conversion?.toStored(placed) ?? placed, warnings };
 }
 
-/** Like {@link readBody} for the result of a patch. Its errors are those of the patch, as in Kubernetes. */
+/** Like {@link readBody}, for a patched object. Reports decoding errors as an invalid patch, as in Kubernetes. */
 export function readPatched(target: Target, patched: unknown, options: WriteOptions): Decoded<KubeObject> {
   try {
     return readBody(target, patched, options);

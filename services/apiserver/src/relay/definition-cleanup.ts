@@ -15,15 +15,15 @@ import type { WatchCache } from "../storage/watch-cache.ts";
 
 const CRDS = CUSTOMRESOURCEDEFINITIONS as Resource;
 
-/** Poll interval for definitions whose objects have finalizers. */
+/** Poll interval for a terminating CRD whose custom resources still have finalizers. */
 const RETRY_MS = 1000;
 
-/** Concurrent deletions of the objects of a definition. */
+/** Maximum number of custom resources deleted concurrently per CRD. */
 const CONCURRENCY = 16;
 
 /**
- * Deletes the objects of CustomResourceDefinitions that are being deleted, and accepts names that another definition
- * has released. Runs on every server. Each deletes in a different order, so they share the work.
+ * Deletes the custom resources of terminating CRDs, and accepts a CRD's names once a naming conflict is resolved. Runs
+ * on every server; each deletes in random order to spread the work.
  */
 export class DefinitionCleanup {
   private readonly pipeline: RequestPipeline;
@@ -81,7 +81,7 @@ export class DefinitionCleanup {
     }
   }
 
-  /** Deletes all objects, then the definition. Returns whether none are left. */
+  /** Deletes a CRD's custom resources, then the CRD itself. Returns whether the cleanup is complete. */
   private async remove({ metadata, spec }: CustomResourceDefinition): Promise<boolean> {
     const caller = { user: APISERVER };
     const { group, names, scope, versions } = spec;
@@ -127,14 +127,14 @@ export class DefinitionCleanup {
     }
   }
 
-  /** Writes a definition, which computes its status again. */
+  /** Sends an empty patch to a CRD so that its status is recomputed. */
   private async touch(name: string): Promise<boolean> {
     await this.pipeline.patch({ user: APISERVER }, { resource: CRDS, name }, { type: "merge", body: {} });
     return true;
   }
 }
 
-/** Whether the names of a definition were rejected, and are free now. */
+/** Whether a CRD's names were rejected because of a conflict that no longer exists. */
 function hasReleasedNames(definition: CustomResourceDefinition, all: Iterable<CustomResourceDefinition>): boolean {
   if (conditionOf(definition.status, "NamesAccepted")?.status === "True") return false;
   return conditionOf(withDefinitionStatus(definition, all, "").status, "NamesAccepted")?.status === "True";

@@ -22,7 +22,7 @@ it("deletes Events one hour after their last write, whatever times they contain"
   const pass = async (minutes: number): Promise<void> => {
     for (let i = 0; i < minutes; i++) {
       clock.advance(MINUTE);
-      // The sweep schedules the next one after its deletions.
+      // The next sweep is scheduled only after the deletions complete.
       await sleep(5);
     }
   };

@@ -21,7 +21,8 @@ interface Sample {
 
 /**
  * Deletes expired Events. Runs on every server. Age is measured by revision, since an Event's timestamps come from its
- * author's clock and updates keep its creation time. A server therefore deletes none in its first hour.
+ * author's clock and updates keep its creation time. A server therefore deletes no Events during its first hour of
+ * uptime.
  */
 export class EventExpiry {
   private readonly pipeline: RequestPipeline;

@@ -7,7 +7,7 @@ import type { Caller, NamedTarget } from "../request/request.ts";
 
 const CALLER: Caller = { user: RELAY, userAgent: "trireme-relay" };
 
-/** Accesses election Leases inside the process. */
+/** Returns an in-process client for leader election Leases. */
 export function pipelineLeases(pipeline: RequestPipeline): LeasePort {
   const at = (name: string): NamedTarget => ({ resource: LEASES as Resource, namespace: ELECTION_NAMESPACE, name });
   return {

@@ -25,8 +25,9 @@ export interface RelayOptions {
 }
 
 /**
- * Publishes the events of the watch cache on the bus: one stream per resource, and one per node for its pods. One server is
- * elected. Streams are hints: events are lost while the bus is down, which consumers detect by a gap in the sequence.
+ * Publishes the events of the watch cache on the bus: one stream per resource, and one per node for its pods. Only the
+ * elected leader publishes. Delivery is best-effort: events are lost while the bus is down, which consumers detect by a
+ * gap in the sequence.
  */
 export class Relay {
   private readonly options: RelayOptions;
@@ -94,7 +95,7 @@ export class Relay {
 
   private openStreams(): void {
     const { bus, cache, log, metrics, resources } = this.options;
-    // The fence grows faster than the number of restarts, since each Lease renewal increments the revision.
+    // Epochs increase across terms: every Lease renewal bumps the revision, so fences outpace restarts.
     const epoch = String(this.term + this.restarts);
     this.publisher = new StreamPublisher({
       epoch,
@@ -129,7 +130,7 @@ export class Relay {
     if (resource.group !== "") return;
     if (resource.resource === NODES.resource) this.followNode(event);
     if (resource.resource !== PODS.resource) return;
-    // The same events as in a watch of the pods with an address.
+    // Publish the same events that a watch on pods with an IP address would deliver.
     if (hasAddress(event.previous) || hasAddress(event.current)) {
       const { object: view } = addressesOnly(event.stateFor(type));
       publisher.event(podAddressesSubject(), { ...change, object: fieldsOf(view) });

@@ -2,8 +2,8 @@ import { TriremeError } from "@trireme/base";
 import { type User, accountNamespace, flowOf } from "./user.ts";
 
 /**
- * Resources with a limit. `receiving`: requests whose body is arriving. `bufferedBytes`: memory of request bodies until the
- * response is complete. `longRunning`: watches, logs and streams into pods.
+ * The kinds of capacity that are limited. `receiving`: requests whose body is arriving. `bufferedBytes`: memory of
+ * request bodies until the response is complete. `longRunning`: watches, logs and streams into pods.
  */
 export type Seat = "readOnly" | "mutating" | "longRunning" | "receiving" | "bufferedBytes";
 
@@ -56,7 +56,7 @@ export class InFlightLimits {
     this.onRejected = onRejected;
   }
 
-  /** Returns the number of taken seats of all levels. */
+  /** Returns the number of seats in use across all priority levels. */
   inFlight(seat: Seat): number {
     return Object.keys(LEVELS).reduce((sum, level) => sum + (this.held.get(`${level} ${seat}`) ?? 0), 0);
   }
@@ -71,7 +71,7 @@ export class InFlightLimits {
     const ofLevel = `${level} ${seat}`;
     const ofUser = `${ofLevel} ${flowOf(user)}`;
     const perUser = Math.floor(seats[seat] * share);
-    // A request that exceeds the user's share takes all of it, so that it can run alone.
+    // Cap an oversized request at the user's full share, so that it can still run on its own.
     const amount = Math.min(wanted, perUser);
     if (this.exceeds(ofUser, amount, perUser) || this.exceeds(ofLevel, amount, seats[seat])) {
       this.onRejected(level, seat);

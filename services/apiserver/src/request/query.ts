@@ -1,7 +1,10 @@
 /** Query parameters, read as Kubernetes does: the first value of a repeated parameter wins, and unknown ones are ignored. */
 import { TriremeError } from "@trireme/base";
 
-/** Returns a boolean, or undefined without the parameter. `0` and `false` in any case are false, all other values are true, also "". */
+/**
+ * Parses a boolean parameter; undefined if absent. `0` and `false` (case-insensitive) are false. Any other value,
+ * including "", is true.
+ */
 export function booleanOf(query: URLSearchParams, name: string): boolean | undefined {
   const value = query.get(name);
   return value === null ? undefined : value !== "0" && value.toLowerCase() !== "false";
@@ -11,7 +14,7 @@ export function isTrue(query: URLSearchParams, name: string): boolean {
   return booleanOf(query, name) === true;
 }
 
-/** Returns an integer, or undefined without the parameter. Throws BadRequest. */
+/** Parses an integer parameter; undefined if absent. Throws BadRequest. */
 export function integerOf(query: URLSearchParams, name: string): number | undefined {
   const text = query.get(name);
   if (text === null) return undefined;

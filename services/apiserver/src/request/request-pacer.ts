@@ -8,8 +8,8 @@ import { type User, flowOf } from "./user.ts";
 const STEPS_PER_TURN = 16;
 
 /**
- * Requests of a user that wait for their first step. One HTTP/2 connection cannot exceed it. Parsing and authentication precede
- * the first step, and take seconds for 10,000 requests that arrive together.
+ * Maximum number of requests per user that are waiting to start. A single HTTP/2 connection cannot exceed it. Parsing
+ * and authentication precede the first step, and take seconds for 10,000 requests that arrive together.
  */
 const MAX_STARTING = 250;
 
@@ -28,8 +28,8 @@ export class RequestPacer {
   }
 
   /**
-   * Like {@link turn}, for the first step of a request. Calls `shed` if too many requests of the user wait for theirs; it must stop
-   * further requests on that connection. Administrators are exempt.
+   * Like {@link turn}, for the first step of a request. Calls `shed` if the user has too many requests waiting to
+   * start; `shed` must stop further requests on that connection. Administrators are exempt.
    */
   start(user: User, shed: () => void): Promise<void> | undefined {
     const turn = this.turn(user);

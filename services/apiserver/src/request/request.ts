@@ -10,16 +10,16 @@ export interface Fence {
 
 export interface Caller {
   readonly user: User;
-  /** The authenticated user, if `user` is impersonated. Only its own fence is valid. */
+  /** The authenticated user, if `user` is impersonated. The fence is authorized against this identity. */
   readonly actor?: User | undefined;
   readonly fence?: Fence | undefined;
-  /** Determines the field manager of writes that set none. */
+  /** Used to derive the field manager if the request does not specify one. */
   readonly userAgent?: string | undefined;
 }
 
 /** The resource or object of a request. */
 export interface Target {
-  /** In the stored version. */
+  /** The resource in its storage version. */
   readonly resource: Resource;
   /** The version of request and response bodies, if it is not the stored one. */
   readonly served?: Resource | undefined;
@@ -41,7 +41,7 @@ export interface WriteOptions {
   readonly dryRun?: boolean;
   readonly fieldManager?: string | undefined;
   readonly fieldValidation?: FieldValidation;
-  /** Repeated keys in the body. */
+  /** Duplicate keys found in the request body. */
   readonly repeated?: RepeatedKeys | undefined;
 }
 
@@ -51,7 +51,7 @@ export type PatchType = "json" | "merge" | "strategic" | "apply";
 export interface PatchOptions extends WriteOptions {
   readonly type: PatchType;
   readonly body: unknown;
-  /** For apply: takes over fields of other managers. */
+  /** For server-side apply: takes ownership of conflicting fields from other managers. */
   readonly force?: boolean;
 }
 

@@ -14,7 +14,7 @@ export class StoredObject {
   private decoded: WeakRef<KubeObject> | undefined;
   private bytes: Buffer | undefined;
 
-  /** A function decodes an object on each use, for large objects that are rarely read. */
+  /** Pass a function as `object` to decode it on demand, which suits large objects that are rarely read. */
   constructor(path: string, object: KubeObject | (() => KubeObject), revision: number) {
     this.path = path;
     this.source = object;
@@ -88,7 +88,7 @@ export class StoredEvent {
     return this.deleted;
   }
 
-  /** Frees the JSON of the states that this event replaced. */
+  /** Frees the cached JSON of the object versions that this event superseded. */
   releaseJson(): void {
     this.previous?.releaseJson();
     this.deleted = undefined;

@@ -5,7 +5,7 @@ import { expect, it } from "vitest";
 import { ADMIN, startPipeline } from "../fixture.ts";
 import { TimeSlice } from "./time-slice.ts";
 
-/** A clock that advances with each reading. Its timers end in the next event loop iteration. */
+/** A clock that advances on every read. Its timers fire in the next event loop iteration. */
 class SteppingClock implements Clock {
   step = 0;
   /** Durations of all timers. */

@@ -62,7 +62,7 @@ export class TimeSlice {
       if (resume === undefined) return void queues.delete(flow);
       const started = clock.monotonic();
       resume();
-      // A tick that a microtask schedules runs after all microtasks, and thus at the end of the slice.
+      // A nextTick scheduled from a microtask runs once the microtask queue has drained, i.e. after the slice.
       queueMicrotask(() => process.nextTick(() => this.resumeAfter(flow, clock.monotonic() - started)));
     });
   }

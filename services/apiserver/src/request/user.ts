@@ -26,7 +26,7 @@ export const RELAY: User = { name: "system:trireme-relay", groups: [AUTHENTICATE
 /** The apiserver's identity for objects that it manages itself, such as the Service `kubernetes`. */
 export const APISERVER: User = { name: "system:apiserver", groups: ["system:masters", AUTHENTICATED] };
 
-/** The common name by which the servers of aggregated APIs recognize an apiserver. Users cannot get certificates with it. */
+/** Common name of the front-proxy client certificate. Reserved: users cannot obtain a certificate for it. */
 export const PROXY_USER = "system:trireme-aggregator";
 
 /** Returns the node name of an agent's user. */
@@ -44,8 +44,8 @@ export function accountNamespace(name: string): string | undefined {
 }
 
 /**
- * Returns the key by which limits are shared. All ServiceAccounts of a namespace share one, since a user with write access to the
- * namespace can create any number of them.
+ * Returns the flow key that per-user limits are tracked by. All ServiceAccounts of a namespace share one, since a user
+ * with write access to the namespace can create any number of them.
  */
 export function flowOf({ name }: User): string {
   const namespace = accountNamespace(name);

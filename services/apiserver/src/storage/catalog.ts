@@ -12,20 +12,20 @@ import type { ConsistentReads } from "./consistent-reads.ts";
 import type { Conversions } from "./conversions.ts";
 import type { WatchCache } from "./watch-cache.ts";
 
-/** A definition without its schemas, and its resources. */
+/** A CRD stripped of its schemas, and the resources that it defines. */
 interface Entry {
   readonly revision: number;
   readonly definition: CustomResourceDefinition;
   readonly resources: readonly Resource[];
 }
 
-/** The history of a deleted resource stays until its watches have sent their last events. */
+/** How long to keep a deleted CRD's event history, so that open watches can send their final events. */
 const FORGET_AFTER_MS = 60_000;
 
 /** How long discovery waits for the store. */
 const NEWEST_WAIT_MS = 500;
 
-/** Called when requests for a resource must use another schema, or its definition is gone. */
+/** Called when a CRD's schema changes or the CRD is deleted. */
 export type OnChange = (definition: string) => void;
 
 /** The resources that this server serves. Follows the CustomResourceDefinitions in the watch cache. */
@@ -66,8 +66,8 @@ export class LiveCatalog {
   }
 
   /**
-   * Looks up an entry in the catalog. If it is missing, the cache catches up first: another server may have
-   * acknowledged its definition.
+   * Looks up a catalog entry. On a miss, retries once the cache has caught up, since the CRD may have just been created
+   * through another server.
    */
   async find<T>(look: (catalog: ResourceCatalog) => T | undefined): Promise<T | undefined> {
     const found = look(this.current);

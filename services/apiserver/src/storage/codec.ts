@@ -9,7 +9,7 @@ export const FORMAT_MSGPACK = 1;
 const OPEN = 0;
 export const SEALED = 1;
 
-/** Without records each value is self-contained: any release can decode it. */
+/** msgpackr's record extension is disabled, so each value is self-contained and any release can decode it. */
 const packr = new Packr({ useRecords: false });
 const unpackr = new Unpackr({ useRecords: false });
 

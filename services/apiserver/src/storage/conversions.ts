@@ -8,17 +8,17 @@ const BATCH = 500;
 /** Maximum JSON size of converted objects that are not in the watch cache, such as request bodies. */
 const RECENT_BYTES = 8 * 1024 * 1024;
 
-/** Conversions of one request: a write converts the body, the current object and the result. */
+/** Maximum number of conversions per request. A write converts the body, the current object and the result. */
 const MAX_ROUNDS = 12;
 
-/** Sends objects to a webhook and returns them in the other version, in the same order. */
+/** Sends objects to a webhook and returns them in `apiVersion`, in the same order. */
 export type Convert = (
   webhook: ConversionWebhook,
   objects: readonly KubeObject[],
   apiVersion: string,
 ) => Promise<readonly KubeObject[]>;
 
-/** A synchronous function needs an object in another version, which only a webhook can convert. */
+/** Thrown by synchronous code that needs a webhook conversion that is not cached yet. */
 class ConversionNeeded extends TriremeError {
   readonly webhook: ConversionWebhook;
   readonly object: KubeObject;
@@ -33,12 +33,12 @@ class ConversionNeeded extends TriremeError {
 }
 
 /**
- * Objects that webhooks have converted. Writes are decided and responses are rendered synchronously, so objects are
- * converted beforehand: by `prepare`, or by `run`, which repeats a function after each missing conversion.
+ * Cache of webhook conversion results. Writes are computed and responses are rendered synchronously, so objects must be
+ * converted ahead of time: by `prepare`, or by `run`, which retries a function after each cache miss.
  */
 export class Conversions {
   private readonly convert: Convert;
-  /** By object, then by webhook and apiVersion. Lasts as long as the object. */
+  /** Results keyed by source object, then by webhook and apiVersion. Entries live as long as the source object. */
   private known = new WeakMap<KubeObject, Map<string, KubeObject>>();
   /** Keyed by content, since reading an object from the store again creates a new instance. */
   private readonly recent = new Map<string, { readonly object: KubeObject; readonly bytes: number }>();
@@ -48,7 +48,7 @@ export class Conversions {
     this.convert = convert;
   }
 
-  /** Returns the converted object. Throws an error that `run` handles. */
+  /** Returns the cached conversion. On a miss, throws {@link ConversionNeeded}, which `run` handles. */
   readonly lookup = (webhook: ConversionWebhook, object: KubeObject, apiVersion: string): KubeObject => {
     if (object.apiVersion === apiVersion) return object;
     const found = this.find(webhook, object, apiVersion);
@@ -68,7 +68,7 @@ export class Conversions {
     }
   }
 
-  /** Runs a function, and repeats it after each conversion that it needs. It must have no effect before it fails. */
+  /** Runs `work`, retrying after each missing conversion. `work` must have no side effects before it throws. */
   async run<T>(work: () => Promise<T>): Promise<T> {
     for (let left = MAX_ROUNDS; ; left--) {
       try {

@@ -63,7 +63,7 @@ export function rangePrefix(kind: RangeKind): string {
   return `${REGISTRY_PREFIX}ranges/${kind}/`;
 }
 
-/** Returns the key that allocates one address, port or block. The slash of a block is replaced by a dash. */
+/** Returns the allocation key for an address, port or CIDR. The slash in a CIDR is replaced by a dash. */
 export function rangeKey(kind: RangeKind, value: string): string {
   return `${rangePrefix(kind)}${value.replace("/", "-")}`;
 }

@@ -84,8 +84,8 @@ export class ResourceCache {
   }
 
   /**
-   * Returns the first events after `revision` in order, in whole revisions up to about `maxBytes` and at least one. Requires
-   * `revision >= floor`.
+   * Returns the events after `revision` in order, up to about `maxBytes`. Never splits a revision, and returns at least
+   * one revision if there is any. Requires `revision >= floor`.
    */
   eventsAfter(revision: number, maxBytes: number): readonly StoredEvent[] {
     let low = 0;
@@ -117,7 +117,7 @@ export class ResourceCache {
     }
   }
 
-  /** Removes the oldest events beyond the limits or up to revision `expired`, in whole revisions. */
+  /** Drops the oldest events that exceed the limits or are at or before `expired`. Never splits a revision. */
   private trim(expired = 0): void {
     const { history } = this;
     let cut = 0;

@@ -1,7 +1,7 @@
 import { type ErrorCode, TriremeError, errorFrom } from "@trireme/base";
 import type { StoreClient } from "@trireme/store-client";
 
-/** Error messages by whether the write may have taken effect. */
+/** User-facing messages for store errors, which explain whether a write may have taken effect. */
 const MESSAGES: Partial<Readonly<Record<ErrorCode, string>>> = {
   ServiceUnavailable:
     "the store is unavailable: a majority of the servers is unreachable, or a leader election is in progress; nothing was changed, try again",

@@ -18,13 +18,13 @@ const START_BEHIND_REVISIONS = 1000;
 /** Interval at which old events are removed. */
 const EXPIRY_MS = 30_000;
 
-/** Intervals for which events are kept: four minutes, longer than a client should need to resume a watch. */
+/** Number of expiry intervals for which events are kept: four minutes, ample time to resume a watch. */
 const EXPIRY_INTERVALS = 8;
 
 const RETRY_MIN_MS = 100;
 const RETRY_MAX_MS = 2000;
 
-/** Delay before a waiter requests the watch's progress. The event usually arrives earlier. */
+/** Delay before a waiter requests a watch progress notification. The awaited event usually arrives first. */
 const PROGRESS_DELAY_MS = 20;
 
 /** Receives the events of one resource in order. `onReset` reports that events may have been lost. */
@@ -59,7 +59,7 @@ export class WatchCache {
   private claimed = new Map<string, Set<string>>();
   private readonly listeners = new Map<string, Set<CacheListener>>();
   private waiters: Waiter[] = [];
-  /** The history of custom resources without a cache is complete after this revision. */
+  /** The history floor that newly created custom resource caches start with. */
   private customFloor = 0;
   private applied = 0;
   private isSynced = false;
@@ -99,7 +99,7 @@ export class WatchCache {
     this.customFloor = this.applied;
   }
 
-  /** Returns the cache of a resource. Custom resources get theirs on first use. */
+  /** Returns a resource's cache. Caches for custom resources are created on first use. */
   private cacheOf(id: string): ResourceCache | undefined {
     const known = this.caches.get(id);
     if (known !== undefined || !isCustomId(id)) return known;
@@ -280,7 +280,7 @@ export class WatchCache {
     for (const waiter of reached) waiter.resolve(true);
   }
 
-  /** Requests the watch's progress until all revisions up to `newest` are applied. */
+  /** Requests watch progress notifications until all revisions up to `newest` are applied. */
   private async catchUp(newest: number): Promise<void> {
     while (this.applied < newest) {
       this.watch?.requestProgress();
@@ -297,10 +297,10 @@ export class WatchCache {
 
 const DEFINITIONS = resourceId(CUSTOMRESOURCEDEFINITIONS);
 
-/** CustomResourceDefinitions stay encoded: decoded, the schemas of a few hundred take more memory than all other objects. */
+/** CRDs are cached in encoded form: a few hundred decoded schemas would use more memory than all other objects. */
 function stored({ resourceId: id, path }: ParsedKey, value: Uint8Array, revision: number): StoredObject {
   if (id !== DEFINITIONS) return new StoredObject(path, decodeObject(value, revision), revision);
-  // A copy, since the value may be a part of a larger message.
+  // Copy the value, so that it does not retain the larger message that it may be a view into.
   const own = new Uint8Array(value);
   return new StoredObject(path, () => decodeObject(own, revision), revision);
 }

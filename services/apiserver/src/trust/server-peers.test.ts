@@ -26,7 +26,7 @@ afterEach(() => {
   rmSync(dir, { recursive: true });
 });
 
-/** Calls a server with this certificate. */
+/** Starts a server that presents the given certificate, and calls it. */
 async function call(signer: Ca, cn: string, address = HOST): Promise<string> {
   const { cert, key } = await issue({ ca: signer, cn, sans: [address], server: true });
   const server = createServer({ cert, key }, (_, response) => {

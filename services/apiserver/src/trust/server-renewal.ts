@@ -18,7 +18,7 @@ const ROUTE_CERTIFICATE = "peer";
 export function startCertificateRenewal(pkiDir: string, clock: Clock, log: Logger): () => void {
   let stopped = false;
   let cancel: (() => void) | undefined;
-  /** Consecutive checks after which a certificate was still due. */
+  /** Number of consecutive checks that left a certificate still due for renewal. */
   let failures = 0;
   const renewAll = async (): Promise<void> => {
     for (const name of certificatesOf(pkiDir)) {
@@ -45,14 +45,14 @@ export function startCertificateRenewal(pkiDir: string, clock: Clock, log: Logge
   };
 }
 
-/** A change of this file makes the supervisor reload nats-server. */
+/** Touches `nats.crt`, which makes the supervisor reload nats-server. */
 function reloadNats(pkiDir: string): void {
   const path = join(pkiDir, "nats.crt");
   const now = new Date();
   if (existsSync(path)) utimesSync(path, now, now);
 }
 
-/** Returns the names of certificates with a key: those of this server, not of authorities. */
+/** Returns the names of this server's leaf certificates: those with a private key next to them. */
 function certificatesOf(pkiDir: string): string[] {
   return readdirSync(pkiDir)
     .filter((file) => file.endsWith(".crt"))

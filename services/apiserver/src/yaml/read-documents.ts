@@ -7,7 +7,7 @@ const MAX_ALIASES = 100;
 
 export interface YamlDocument {
   readonly value: unknown;
-  /** Repeated keys, of which the last value is used, in the wording of Go's YAML decoder. */
+  /** Duplicate key messages, worded like those of Go's YAML decoder. The last value of a duplicate key wins. */
   readonly repeated: readonly string[];
 }
 

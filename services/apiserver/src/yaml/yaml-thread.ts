@@ -8,7 +8,7 @@ const TIMEOUT_MS = 30_000;
 /** Heap limit of the thread. The syntax tree of the largest request takes about 200 MB. */
 const MAX_HEAP_MB = 512;
 const MAX_WAITING_PER_USER = 4;
-/** The thread ends after this time without work: it takes 20 MB, and nearly all clients send JSON. */
+/** Idle timeout of the worker thread. It uses 20 MB and is rarely needed, since nearly all clients send JSON. */
 const IDLE_MS = 10_000;
 
 type Result = { readonly json: string } | { readonly problem: string };
@@ -94,7 +94,7 @@ export class YamlThread {
 function start(): Worker {
   const program = new URL(import.meta.url.endsWith(".ts") ? "./main.ts" : "./yaml.mjs", import.meta.url);
   const worker = new Worker(program, { execArgv: [], resourceLimits: { maxOldGenerationSizeMb: MAX_HEAP_MB } });
-  // An error after the timeout must not end the server.
+  // An error after the timeout must not crash the server.
   worker.on("error", () => undefined);
   worker.unref();
   return worker;

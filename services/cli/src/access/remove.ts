@@ -20,11 +20,11 @@ import { type Access, ignoreNotFound } from "./access.ts";
 import { listTokens } from "./tokens.ts";
 
 const NAMESPACE = "kube-system";
-/** Servers update the list every few seconds. */
+/** Timeout for a removed server to disappear from the server list, which is reconciled every few seconds. */
 const UNLISTED_TIMEOUT_MS = 60_000;
-/** Clients follow the list within two seconds; a removed server should respond until then. */
+/** How long a removed server keeps serving so that clients can fail over, which takes up to two seconds. */
 const CLIENT_FAILOVER_MS = 4_000;
-/** The store rejects changes until its members have been connected long enough. */
+/** The store rejects membership changes until its members have been connected long enough. */
 const MEMBER_REMOVAL_TIMEOUT_MS = 60_000;
 const RETRY_MS = 500;
 /** kubectl drain waits forever by default; this command does not. */

@@ -9,7 +9,7 @@ beforeAll(async () => {
   ca = (await createCa("tokens")).cert;
 });
 
-/** An API client whose Secret creations return the given results, and which records them. */
+/** Returns a fake API client that records Secret creations and responds with `results` in order. */
 function clusterOf(results: readonly (TriremeError | undefined)[]): { access: Access; created: string[] } {
   const created: string[] = [];
   const create = async (secret: { metadata: { name: string } }): Promise<unknown> => {

@@ -29,7 +29,7 @@ export interface TokenRow {
 /** Further permissions of a token: see {@link TokenData}. */
 export type TokenGrants = Pick<TokenData, "replace" | "address">;
 
-/** Attempts, because a busy server or one without a leader recovers soon. */
+/** Maximum attempts to create a token. Overload and leader elections are usually transient. */
 const TRIES = 3;
 
 /**
@@ -75,7 +75,7 @@ export async function checkReplaced({ client }: Access, name: string, role: Host
   }
 }
 
-/** Lists join tokens by expiry. */
+/** Lists join tokens, sorted by expiration time. */
 export async function listTokens({ client }: Access): Promise<TokenRow[]> {
   const { items } = await secretsOf(client).list();
   return items

@@ -6,10 +6,10 @@ import { TriremeError } from "@trireme/base";
  */
 const TYPE = { manifest: 1, file: 2, data: 3, end: 4 } as const;
 
-/** Content is split into several records. */
+/** Maximum record size. Larger files are split across records. */
 const MAX_RECORD_BYTES = 1024 * 1024;
 
-/** One or two plain path segments, so that a backup cannot choose where it is restored. */
+/** Valid file names: one or two plain path segments, which prevents path traversal on restore. */
 const NAME = /^([a-z]+\/)?[a-z0-9][a-z0-9.-]*$/;
 
 const FORMAT = 1;
@@ -26,7 +26,7 @@ export interface Manifest {
   readonly facts: Readonly<Record<string, unknown>>;
 }
 
-/** Returns the first record. */
+/** Encodes the manifest record, which starts the archive. */
 export function manifestRecord(manifest: Manifest): Buffer {
   return record(TYPE.manifest, Buffer.from(JSON.stringify(manifest)));
 }
@@ -42,7 +42,7 @@ export function dataRecord(bytes: Uint8Array): Buffer {
   return record(TYPE.data, bytes);
 }
 
-/** Returns the last record. */
+/** Encodes the end-of-archive record. */
 export function endRecord(): Buffer {
   return record(TYPE.end, new Uint8Array());
 }

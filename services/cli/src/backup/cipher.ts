@@ -31,7 +31,7 @@ const SEALED_BYTES = CHUNK_BYTES + TAG_BYTES;
 
 /** Encrypts a backup incrementally. `push` and `finish` return the bytes to write next. */
 export class BackupEncryptor {
-  /** The start of the file. */
+  /** The file header. */
   readonly head: Buffer;
   private readonly key: Buffer;
   private buffered: Buffer = Buffer.alloc(0);
@@ -79,12 +79,12 @@ export class BackupDecryptor {
     this.secret = secret;
   }
 
-  /** Throws Invalid for a damaged file or an unsupported format, Forbidden for another recovery key. */
+  /** Throws Invalid for a damaged file or an unsupported format, Forbidden for the wrong recovery key. */
   push(bytes: Uint8Array): Buffer {
     this.buffered = Buffer.concat([this.buffered, bytes]);
     if (this.head === undefined && !this.readHead()) return Buffer.alloc(0);
     const opened: Buffer[] = [];
-    // The buffered bytes may be the last chunk until more follow.
+    // Hold back a full chunk until more data arrives, since it may be the final chunk.
     while (this.buffered.length > SEALED_BYTES) {
       const sealed = this.buffered.subarray(0, SEALED_BYTES);
       const plain = this.open(sealed, false);

@@ -12,7 +12,7 @@ export const STORE_FILE = "store.snapshot";
 /** Prefix of the keys that all servers share, in a backup. */
 export const SHARED_PREFIX = "shared/";
 
-/** A key rotation during the backup invalidates it. A rotation takes about a second. */
+/** Maximum attempts per server. A concurrent key rotation, which takes about a second, forces a retry. */
 const MAX_ATTEMPTS = 3;
 
 /** A server to back up. */
@@ -29,8 +29,8 @@ export interface BackupReport {
 }
 
 /**
- * Writes a backup with every write acknowledged before the call, encrypted to the recovery key. Tries one server after
- * the other. The file is written atomically and never replaces another.
+ * Writes a backup with every write acknowledged before the call, encrypted to the recovery key. Tries each server in
+ * turn. Writes the file atomically, and fails if it already exists.
  */
 export async function createBackup(
   file: string,

@@ -24,7 +24,6 @@ export const RECOVERY_FILE = "recovery.pub";
 const PRIVATE_DER = Buffer.from("302e020100300506032b656e04220420", "hex");
 const PUBLIC_DER = Buffer.from("302a300506032b656e032100", "hex");
 
-/** A public recovery key. */
 export interface RecoveryPublic {
   /** Sixteen hex digits of the key's hash. */
   readonly id: string;
@@ -33,7 +32,6 @@ export interface RecoveryPublic {
   readonly raw: Buffer;
 }
 
-/** A private recovery key. */
 export interface RecoveryPrivate {
   readonly key: KeyObject;
   readonly public: RecoveryPublic;
@@ -136,7 +134,7 @@ function toDigits(bytes: Uint8Array): string {
   return bits === 0 ? digits : digits + ALPHABET[(held << (5 - bits)) & 31];
 }
 
-/** Returns undefined if the padding is not zero, so that each key has exactly one text. */
+/** Decodes base 32. Returns undefined for non-zero padding, so that each key has exactly one encoding. */
 function fromDigits(digits: string): Buffer | undefined {
   const bytes: number[] = [];
   let bits = 0;

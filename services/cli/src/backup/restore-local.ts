@@ -13,7 +13,7 @@ import type { Unpacked } from "./unpack.ts";
 /** Names of a server's pid files. */
 const SERVER_PROCESSES = ["supervisor", "store", "control", "nats"];
 
-/** Throws Conflict if servers run, because a restore deletes their data. */
+/** Throws Conflict if any server is still running, because a restore deletes their data. */
 export function checkServersStopped(plan: ClusterPlan): void {
   const running = plan.servers.filter((host) => SERVER_PROCESSES.some((name) => hostPid(host, name) !== undefined));
   if (running.length === 0) return;

@@ -3,7 +3,7 @@ import { type ServiceError, credentials } from "@grpc/grpc-js";
 import { TriremeError } from "@trireme/base";
 import { KVClient, MaintenanceClient, RangeRequest, type SnapshotResponse } from "@trireme/proto/etcdserverpb/rpc";
 
-/** The store responds within 7 s in any case; one more for the network. */
+/** The store's own timeout of 7 s, plus 1 s for the network. */
 const CONNECT_TIMEOUT_MS = 8_000;
 
 /** A snapshot that is being received from a store member. */
@@ -23,7 +23,7 @@ export async function withSnapshot<T>(
 ): Promise<T> {
   const read = (file: string): Buffer => readFileSync(`${pkiDir}/${file}`);
   const tls = credentials.createSsl(read("store-ca.crt"), read("store-apiserver.key"), read("store-apiserver.crt"));
-  // Clients connect by address, so TLS needs a server name; every store's certificate has this one.
+  // Clients connect by IP address, so override the TLS server name. All store certificates include `localhost`.
   const options = { "grpc.ssl_target_name_override": "localhost", "grpc.enable_http_proxy": 0 };
   const kv = new KVClient(endpoint, tls, options);
   const maintenance = new MaintenanceClient(endpoint, tls, { ...options, "grpc.max_receive_message_length": -1 });

@@ -18,7 +18,7 @@ import { ignoreNotFound } from "../access/access.ts";
 const FILE = "cluster.backup";
 
 /**
- * Saves a backup of the cluster in the repository of its volumes, below `cluster`, and deletes expired ones. `create`
+ * Saves a cluster backup under the path `cluster` in the volume backup repository, and prunes expired backups. `create`
  * writes the backup to a new file and reports its location.
  */
 export async function backUpToRepository(

@@ -49,7 +49,7 @@ export function backupCommand(): Command {
     const pkiDirs = servers.hosts.map((host) => `${host.dir}/pki`);
     const known = readRecoveryPublic(pkiDirs);
     if (known === undefined && to === undefined) {
-      // A scheduled backup would write the new key to a log.
+      // Do not generate a key here: a scheduled backup would leak the private key into its log.
       throw new TriremeError("NotFound", "there is no recovery key yet: run tri backup recovery-key --new");
     }
     const key = known ?? showNewKey(pkiDirs);

@@ -2,7 +2,7 @@ import { Command } from "commander";
 import { parseResponse } from "../local/api.ts";
 import { type AccessOptions, withAccess, withClient } from "./access-options.ts";
 
-/** Every server is called several times, and responds within seconds. */
+/** Timeout for a key rotation, which makes several calls of up to a few seconds to each server. */
 const ROTATE_WITHIN_MS = 60_000;
 
 interface Rotated {

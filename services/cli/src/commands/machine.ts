@@ -98,7 +98,7 @@ export function shutdownCommand(): Command {
     });
 }
 
-/** Returns the machine by its options or its host file. */
+/** Builds the machine description from the options, falling back to the host file. */
 function machineOf(options: MachineOptions, role: HostRole): Machine {
   const { cgroup, dataDir: dir } = options;
   const file = readHostFile(dir);

@@ -2,7 +2,7 @@ import { Command } from "commander";
 
 /** Commands of one module. */
 interface Family {
-  /** Their names, known without loading the module. */
+  /** Command names, available without loading the module. */
   readonly names: readonly string[];
   readonly load: () => Promise<readonly Command[]>;
 }
@@ -49,7 +49,7 @@ async function machineCommands(): Promise<readonly Command[]> {
   ];
 }
 
-/** Returns the program with the command `word`, or with all commands if `word` is not one, as for help. */
+/** Builds the CLI with only the module for command `word`, or with all commands if `word` matches none. */
 export async function createProgram(word = ""): Promise<Command> {
   const program = new Command("tri")
     .description("Trireme: a container orchestrator with the Kubernetes API")

@@ -45,7 +45,7 @@ export function upCommand(): Command {
   );
 }
 
-/** Adds loaded images to the list of pushed ones, so that nodes that join later copy them. */
+/** Registers loaded images as pushed, so that nodes that join later also fetch them. */
 async function listAsPushed(plan: ClusterPlan, archives: readonly ImageArchive[], progress: Progress): Promise<void> {
   if (archives.length === 0) return;
   await withAdminClient(plan, async (client) => {

@@ -40,7 +40,7 @@ export function upgradeCommand(): Command {
   });
 }
 
-/** Upgrades the machine of a data directory whose `tri server` or `tri agent` runs. */
+/** Upgrades the machine that uses this data directory. Its `tri server` or `tri agent` must be running. */
 async function upgradeMachine(dir: string, cgroup: string): Promise<readonly string[]> {
   const file = readHostFile(dir)!;
   const supervisor = readLivePid(`${dir}/run/supervisor.pid`);

@@ -4,7 +4,7 @@ export interface CheckResult {
   readonly level: Level;
   readonly check: string;
   readonly message: string;
-  /** For warnings and failures. */
+  /** Suggested fix for a warning or failure. */
   readonly remedy?: string;
 }
 
@@ -32,7 +32,7 @@ export interface ServerFact {
 export interface Facts {
   readonly kernel: string;
   readonly isRoot: boolean;
-  /** Available controllers of both versions. */
+  /** Available cgroup controllers, v1 and v2 combined. */
   readonly cgroupControllers: ReadonlySet<string>;
   readonly programs: readonly ProgramFact[];
   /** Required ports that other programs hold. */
@@ -60,7 +60,7 @@ const FREE_WARN_BYTES = 5 * 1024 ** 3;
 const FREE_FAIL_BYTES = 512 * 1024 ** 2;
 /** Leases do not depend on synchronized clocks; logs and certificates do. */
 const SKEW_WARN_MS = 1_000;
-/** Certificates are valid from ten minutes before they are issued. */
+/** Clock skew at which the check fails. Certificates are backdated by only ten minutes. */
 const SKEW_FAIL_MS = 5 * 60_000;
 const EXPIRY_WARN_DAYS = 30;
 

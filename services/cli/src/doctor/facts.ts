@@ -98,7 +98,7 @@ async function programFact([name, debianPackage, command]: (typeof PROGRAMS)[num
   }
 }
 
-/** Returns the required ports that neither are free nor belong to this machine's own processes. */
+/** Returns the required ports that are in use by processes other than Trireme's. */
 async function takenPorts(
   dataDir: string,
   ports: typeof SERVER_PORTS,
@@ -120,7 +120,7 @@ function isFree(port: number, address = "0.0.0.0"): Promise<boolean> {
   });
 }
 
-/** Returns the data directory or, before the machine has joined, the directory in which it will be created. */
+/** Returns the data directory, or its nearest existing ancestor if it has not been created yet. */
 function existingDir(dataDir: string): string {
   let dir = path.resolve(dataDir);
   while (!existsSync(dir)) dir = path.dirname(dir);

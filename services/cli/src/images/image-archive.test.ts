@@ -7,7 +7,7 @@ import { type ArchivedImage, ImageArchive } from "./image-archive.ts";
 
 const digestOf = (content: string): string => `sha256:${createHash("sha256").update(content).digest("hex")}`;
 
-/** Files that Docker names by their digest, which makes their paths too long for a tar header. */
+/** Docker names files by digest, which makes their paths too long for a tar header. */
 const LONG = "0123456789abcdef".repeat(7);
 
 describe("ImageArchive", () => {

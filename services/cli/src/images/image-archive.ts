@@ -18,7 +18,7 @@ export interface Blob {
 }
 
 export interface ArchivedImage {
-  /** Names in the archive. */
+  /** The image's references (name and tag) as recorded in the archive. */
   readonly names: readonly string[];
   readonly architecture: string;
   readonly manifest: Blob;
@@ -111,7 +111,7 @@ export class ImageArchive {
     return { names: [], architecture, manifest, config: blobOf(content.config), layers: content.layers.map(blobOf) };
   }
 
-  /** Docker's format has no manifest with digests. The result is the same for each archive of an image. */
+  /** Reads a `docker save` image. That format has no OCI manifest, so one is generated deterministically. */
   private async dockerImage(
     { Config, Layers, RepoTags }: DockerImage,
     architectures: readonly string[],
@@ -131,7 +131,7 @@ export class ImageArchive {
     return { names: RepoTags ?? [], architecture, manifest, config, layers };
   }
 
-  /** Reads the architecture from an image's configuration. Throws if no node has it: its containers would fail to start. */
+  /** Reads the architecture from an image config. Throws if it matches no node, since the image could not run. */
   private async architectureOf(config: string, architectures: readonly string[]): Promise<string> {
     const { architecture = "" } = (await this.json(config)) as { architecture?: string };
     if (architecture !== "" && !architectures.includes(architecture))
@@ -188,7 +188,7 @@ function pathOf(digest: string): string {
   return `blobs/${digest.replace(":", "/")}`;
 }
 
-/** Docker and containerd write the full name. Other tools write what the user has given, which may be only a tag. */
+/** Returns an image's names. Docker and containerd record the full name; bare tags from other tools are ignored. */
 function namesOf({ annotations }: Descriptor): readonly string[] {
   const full = annotations?.["io.containerd.image.name"];
   const reference = annotations?.["org.opencontainers.image.ref.name"] ?? "";

@@ -2,7 +2,10 @@ import { TriremeError } from "@trireme/base";
 import { type ArchivedImage, ImageArchive } from "./image-archive.ts";
 import { type PushOptions, type PushResult, pushImage } from "./push.ts";
 
-/** Pushes the images of an uncompressed archive, and reports each. `name` replaces the name of a single image. */
+/**
+ * Pushes the images in an uncompressed archive and reports each result. `name` renames the image and requires a
+ * single-image archive.
+ */
 export async function pushArchive(
   path: string,
   name: string | undefined,

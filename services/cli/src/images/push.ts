@@ -5,20 +5,20 @@ import type { Progress } from "../progress.ts";
 import type { ArchivedImage, Blob } from "./image-archive.ts";
 import { addPushedImage } from "./pushed-list.ts";
 
-/** Time for a node to copy an image from other nodes. */
+/** Timeout for a node to copy an image from its peers. */
 const COPY_MS = 900_000;
 
-/** Nodes that copy an image at once. Later ones have more nodes to copy from. */
+/** Number of nodes that copy an image concurrently. Each node that finishes becomes a source for the rest. */
 const PARALLEL_COPIES = 4;
 
-/** Attempts to send a part of a blob: an apiserver or the agent may restart meanwhile. */
+/** Maximum attempts to upload a blob chunk. An apiserver or the agent may restart during the upload. */
 const ATTEMPTS = 10;
 const RETRY_MS = 500;
 
 /** Interval between progress reports. */
 const REPORT_MS = 3_000;
 
-/** A node without the image. It copies the image when a pod needs it. */
+/** A node that did not receive the image. It copies the image on demand when a pod needs it. */
 interface NodeFailure {
   readonly node: string;
   readonly reason: string;
@@ -35,7 +35,7 @@ export interface PushResult {
 
 interface NodeContent {
   readonly node: string;
-  /** Number of received bytes of each blob that the node lacks. */
+  /** Blobs missing on the node: maps each digest to the number of bytes received so far. */
   readonly lacks: Readonly<Record<string, number>>;
 }
 
@@ -53,8 +53,8 @@ export async function readNodes(client: ApiClient): Promise<readonly Node[]> {
 }
 
 /**
- * Sends the blobs that no node has to one of them, adds the image to the list of pushed images, and lets all other nodes copy it.
- * Idempotent: a repeated push continues where the last one was interrupted.
+ * Uploads the blobs that are missing cluster-wide to one node, registers the image as pushed, and replicates it to the
+ * remaining nodes. Idempotent: pushing again resumes an interrupted push.
  */
 export async function pushImage(image: ArchivedImage, name: string, options: PushOptions): Promise<PushResult> {
   if (!isImageName(name) || name.includes("@")) {
@@ -119,7 +119,7 @@ async function findMissing(
   return { found, failures };
 }
 
-/** Returns the number of sent bytes. */
+/** Uploads blobs to a node in chunks. Returns the number of bytes sent. */
 async function sendBlobs(
   blobs: readonly Blob[],
   { node, lacks }: NodeContent,

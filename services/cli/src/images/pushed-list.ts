@@ -12,7 +12,7 @@ export async function listPushedImages(client: ApiClient): Promise<ReadonlyMap<s
   return pushedImages(list?.data);
 }
 
-/** Adds an image to the list by which nodes find pushed images. `name`: its full name. */
+/** Registers an image in the ConfigMap that nodes use to resolve pushed images. `name` must be fully qualified. */
 export async function addPushedImage(client: ApiClient, name: string, digest: string): Promise<void> {
   const data = { [keyOf(name)]: `${name}@${digest}` };
   const resource = client.resource<ConfigMap>(CONFIGMAPS, namespace);
@@ -36,7 +36,7 @@ export async function removePushedImage(client: ApiClient, image: string): Promi
   await client.resource<ConfigMap>(CONFIGMAPS, namespace).patch(LIST, { type: "merge", body });
 }
 
-/** Names of images contain characters that keys of ConfigMaps must not have. */
+/** Hashes the image name, which may contain characters that are invalid in a ConfigMap key. */
 function keyOf(name: string): string {
   return createHash("sha256").update(name).digest("hex").slice(0, 32);
 }

@@ -14,16 +14,16 @@ import { readAt } from "./tar-index.ts";
 /** Programs that can save an image as an archive. */
 const ENGINES = ["docker", "podman"] as const;
 
-/** Archives of an image, each as an uncompressed file. */
+/** An uncompressed image archive on disk. */
 export interface Source {
   readonly path: string;
-  /** Set if the source is an image of an engine, and not an archive. */
+  /** Image name. Set only if the image was exported from docker or podman. */
   readonly name?: string;
 }
 
 /**
- * Calls `work` with the archive of a source: `-` for stdin, the path of an archive, or the name of an image in docker or podman.
- * Copies of archives are in a temporary file until `work` ends.
+ * Resolves `source` to an archive and passes it to `work`. `source` is `-` for stdin, an archive path, or a docker or
+ * podman image name. Temporary files are deleted when `work` completes.
  */
 export async function withSource<T>(source: string, work: (source: Source) => Promise<T>): Promise<T> {
   const dir = await mkdtemp(join(tmpdir(), "tri-image-"));
@@ -44,7 +44,7 @@ export async function withSource<T>(source: string, work: (source: Source) => Pr
   }
 }
 
-/** Saves an image of the first engine that has it. */
+/** Exports an image to `path` from the first container engine that has the image. */
 async function save(name: string, path: string): Promise<void> {
   const failures: string[] = [];
   for (const engine of ENGINES) {

@@ -20,7 +20,9 @@ interface Extension {
   readonly size?: string;
 }
 
-/** Returns the position of each file in an uncompressed tar archive, by normalized path. Links resolve to their target. */
+/**
+ * Returns the position of each file in an uncompressed tar archive, by normalized path. Links resolve to their target.
+ */
 export async function indexTar(archive: FileHandle): Promise<ReadonlyMap<string, TarFile>> {
   const files = new Map<string, TarFile>();
   const links = new Map<string, string>();
@@ -41,7 +43,7 @@ export async function indexTar(archive: FileHandle): Promise<ReadonlyMap<string,
     const prefix = textOf(header, 345, 155);
     const path = normalize(extension.path ?? join(prefix, textOf(header, 0, 100)));
     const target = extension.linkpath ?? textOf(header, 157, 100);
-    // Hard links contain a path of the archive, symbolic links one relative to their directory.
+    // Hard link targets are relative to the archive root, symlink targets to the link's directory.
     if (type === "1") links.set(path, normalize(target));
     else if (type === "2") links.set(path, join(path, "..", target));
     else if (type === "0" || type === "") files.set(path, { offset, size });
@@ -66,7 +68,7 @@ export async function readAt(file: FileHandle, offset: number, size: number): Pr
   return buffer.subarray(0, done);
 }
 
-/** Parses the attributes of POSIX (`x`) and the long names of GNU tar (`L`, `K`). */
+/** Parses a PAX extended header (`x`) or a GNU long name (`L`, `K`). */
 function parseExtension(type: string, data: Buffer): Extension {
   if (type !== "x") return { [type === "L" ? "path" : "linkpath"]: textOf(data, 0, data.length) };
   const entries: [string, string][] = [];
@@ -87,7 +89,7 @@ function textOf(data: Buffer, offset: number, length: number): string {
   return field.toString("utf8", 0, end === -1 ? length : end);
 }
 
-/** Sizes from 8 GiB are binary, with the highest bit set. */
+/** Parses the size field. Sizes of 8 GiB or more use base-256 encoding, marked by the high bit. */
 function sizeOf(header: Buffer): number {
   if ((header[124]! & 0x80) !== 0) return Number(header.readBigUInt64BE(128));
   return Number.parseInt(textOf(header, 124, 12).trim() || "0", 8);

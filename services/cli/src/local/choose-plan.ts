@@ -6,7 +6,7 @@ import { createNetwork } from "./network.ts";
 import { recordSharedFolders } from "./shared-folders.ts";
 import { STATE_ROOT, createShape, findCluster, tryLock, writeShape } from "./state.ts";
 
-/** Options of `tri up`. Defaults: the existing numbers of hosts, or three for a new cluster. */
+/** Options of `tri up`. Server and node counts default to the current counts, or to three for a new cluster. */
 export interface UpOptions {
   readonly cluster: string;
   readonly servers?: number;
@@ -15,7 +15,7 @@ export interface UpOptions {
 
 const DEFAULT_HOSTS = 3;
 
-/** Returns the plan of an existing cluster, grown if requested, or of a new one. Stores its shape. */
+/** Returns the cluster's plan. Creates it or adds hosts as requested, and saves any change to `cluster.json`. */
 export async function choosePlan(options: UpOptions): Promise<ClusterPlan> {
   const found = findCluster(options.cluster);
   if (found === undefined) return createPlan(options);

@@ -89,8 +89,7 @@ function checkCount(name: string, count: number, min: number, max: number): void
 }
 
 /**
- * Derives the plan of a cluster from its shape. `roleOf` returns the role of a bare host that has joined, by its data
- * directory.
+ * Derives a cluster's plan from its parameters. `roleOf` reads the role of a joined bare host from its data directory.
  */
 export function planCluster(
   shape: ClusterShape,
@@ -147,7 +146,7 @@ function hex(byte: number): string {
   return byte.toString(16).padStart(2, "0");
 }
 
-/** Returns a host by name. Throws NotFound with the existing names. */
+/** Returns a host by name. Throws a NotFound error that lists the valid names. */
 export function hostOf(plan: ClusterPlan, name: string): HostPlan {
   const found = plan.hosts.find((host) => host.name === name);
   if (found !== undefined) return found;

@@ -12,7 +12,7 @@ import { removeSharedFolders } from "./shared-folders.ts";
 const GRACE_MS = 1_000;
 const POLL_MS = 20;
 
-/** Stops a local cluster and its containers. Its data stays for the next `up`. */
+/** Stops a local cluster and its containers. Data is preserved for the next `up`. */
 export async function down(plan: ClusterPlan, progress: Progress): Promise<void> {
   await progress.step("processes and containers", () => stopAll(plan));
   await progress.step("mounts and network", async () => {
@@ -36,7 +36,7 @@ export async function purge(plan: ClusterPlan, progress: Progress): Promise<void
 async function stopAll(plan: ClusterPlan): Promise<void> {
   await stopKeeper(plan);
   await killGroup(localCgroup(plan));
-  // First the processes that would restart others.
+  // Kill supervisors and agents first, so that they cannot restart anything.
   for (const host of plan.hosts) killSupervisors(host);
   for (const node of plan.hosts) signalGroup(`${node.cgroup}/pods`, "SIGTERM");
   const deadline = performance.now() + GRACE_MS;

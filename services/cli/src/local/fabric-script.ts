@@ -43,7 +43,7 @@ export function fabricScript(plan: ClusterPlan, existing: ExistingNetwork): stri
   return lines.length === 0 ? "" : `${lines.join("\n")}\n`;
 }
 
-/** Renders the script that creates a host's namespace and link, also when a killed host is started again. */
+/** Renders the script that creates a host's network namespace and link. Used to restart a killed host. */
 export function hostScript(plan: ClusterPlan, host: HostPlan): string {
   return `${hostLines(plan, host).join("\n")}\n`;
 }
@@ -77,7 +77,10 @@ export function teardownScript(plan: ClusterPlan): string {
   ].join("\n");
 }
 
-/** Renders the script that sets a host's link at the bridge, so that the host keeps its addresses and routes. */
+/**
+ * Renders the script that sets a host's link up or down on the bridge side, which preserves the host's addresses and
+ * routes.
+ */
 export function linkScript(plan: ClusterPlan, host: HostPlan, state: "up" | "down"): string {
   return `ip -n ${plan.fabric.netns} link set ${host.name} ${state}\n`;
 }

@@ -23,7 +23,7 @@ export async function buildImages(folders: readonly string[], progress: Progress
   return archives;
 }
 
-/** Loads archives onto every node that lacks one of their images. */
+/** Loads each archive onto every node that is missing any of its images. */
 export async function loadEverywhere(
   plan: ClusterPlan,
   archives: readonly ImageArchive[],
@@ -59,7 +59,7 @@ function cacheOf(folder: string): string {
   return join(repoRoot(), ".tools/images", `${basename(path)}-${hash}`);
 }
 
-/** Runs a program whose stderr is shown. */
+/** Runs a program with inherited stderr and returns its exit code. */
 function runVisibly([program = "", ...argv]: readonly string[]): Promise<number> {
   return new Promise((done, reject) => {
     const child = spawn(program, argv, { stdio: ["ignore", "ignore", "inherit"] });

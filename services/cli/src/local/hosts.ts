@@ -14,7 +14,7 @@ import { holdFileOf } from "./processes.ts";
 const START_MS = 30_000;
 const POLL_MS = 20;
 
-/** Marker files in a host's `run` directory, by which `up` can revert `host cut` and `host freeze`. */
+/** Marker files in a host's `run` directory. `up` uses them to revert `host cut` and `host freeze`. */
 const CUT = "cut";
 const FROZEN = "frozen";
 
@@ -62,7 +62,7 @@ export async function startHost(plan: ClusterPlan, host: HostPlan): Promise<void
   await run(["ip", "-n", plan.fabric.netns, "link", "del", host.name]);
   await runScript(hostScript(plan, host));
   clearMarks(host);
-  // The processes of a bare host are started by their own commands, as on a machine without systemd.
+  // Processes on a bare host are started manually, as on a machine without systemd.
   if (host.isBare === true || !hasProcesses(host)) return;
   const keeper = keeperPid(plan);
   if (keeper === undefined)

@@ -14,8 +14,8 @@ import { type Ca, NODE_AUTHORITY_FILE, readCa, sharedFolderOf, writePrivateFile 
 import { type ClusterPlan, type HostPlan, kubeconfigPath } from "./cluster-plan.ts";
 
 /**
- * Creates the cluster on its first server unless a server has its keys already, and the missing certificates of the
- * administrator and the load balancer. All other hosts get theirs when they join.
+ * Bootstraps the cluster on the first server unless a server already holds the cluster's keys, then issues any missing
+ * admin and load balancer certificates. The other hosts receive their certificates when they join.
  */
 export async function createIdentities(plan: ClusterPlan): Promise<void> {
   const holder = serverWithKeys(plan) ?? (await createNew(plan));
@@ -35,7 +35,7 @@ export function isLegacy(plan: ClusterPlan): boolean {
   return existsSync(`${plan.dir}/pki/ca.key`);
 }
 
-/** Throws Conflict for a cluster of an old release, with the remedy. */
+/** Throws Conflict, with migration instructions, if an old release created the cluster. */
 export function rejectLegacy(plan: ClusterPlan): void {
   if (!isLegacy(plan)) return;
   const of = `--cluster ${plan.name}`;
@@ -69,7 +69,7 @@ async function createNew(plan: ClusterPlan): Promise<HostPlan> {
   return first;
 }
 
-/** Issues the certificates in the cluster's own directory. Replaces those of another CA, as after a restore. */
+/** Issues the certificates in the cluster directory. Reissues them if the CA has changed, e.g. after a restore. */
 async function createClusterIdentities(plan: ClusterPlan, shared: string): Promise<void> {
   const dir = `${plan.dir}/pki`;
   const authorities = new Map<CaName, Ca>();

@@ -16,7 +16,7 @@ import { adminAccess } from "./api.ts";
 import type { ClusterPlan, HostPlan } from "./cluster-plan.ts";
 import { hostPid, startProcesses } from "./keeper.ts";
 
-/** `up` uses a token at once and then revokes it. */
+/** Join token lifetime. `up` uses each token immediately and then revokes it. */
 const TOKEN_MS = 10 * 60_000;
 
 /** A server that is still starting may take a few seconds. */
@@ -33,9 +33,9 @@ function joiningHosts(plan: ClusterPlan, recorded: ReadonlySet<string>): HostPla
 }
 
 /**
- * Joins hosts over the network, concurrently, the way real machines join. `recorded`: names of hosts that the cluster
- * has. The store accepts one learner at a time, so servers wait for each other. An interrupted join continues at the
- * next `up`.
+ * Joins hosts concurrently over the network, as real machines do. `recorded` names the hosts that are already
+ * registered. The store accepts one learner at a time, so servers wait for each other. The next `up` resumes an
+ * interrupted join.
  */
 export async function joinHosts(
   plan: ClusterPlan,

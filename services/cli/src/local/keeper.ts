@@ -28,8 +28,8 @@ export function localCgroup(plan: ClusterPlan): string {
 }
 
 /**
- * The pid of the keeper, the supervisor of the load balancer and of the hosts' supervisors; undefined if it does not
- * run.
+ * Returns the keeper's pid, or undefined if it is not running. The keeper supervises the load balancer and the per-host
+ * supervisors.
  */
 export function keeperPid(plan: ClusterPlan): ProcessId | undefined {
   return readLivePid(keeperPidFile(plan));
@@ -68,7 +68,7 @@ export function prepareHosts(plan: ClusterPlan, programs: Programs): void {
   writeIfChanged(keeperSpecFile(plan), `${JSON.stringify(keeper, null, 2)}\n`);
 }
 
-/** Whether a host runs any processes: a server does once it has its keys, a node always. */
+/** Whether a host has processes to run. Always true for a node, and true for a server once it has its keys. */
 export function hasProcesses(host: HostPlan): boolean {
   return host.role === "node" || readHostFile(host.dir) !== undefined;
 }
@@ -93,7 +93,7 @@ export function environmentOf(env: Readonly<Record<string, string | undefined>>)
   return kept;
 }
 
-/** Starts the keeper, or makes the running one read its spec again. */
+/** Starts the keeper or, if it is already running, signals it to reload its spec. */
 async function startKeeper(plan: ClusterPlan, programs: Programs): Promise<void> {
   const running = keeperPid(plan);
   if (running !== undefined) {
@@ -139,7 +139,7 @@ export async function stopKeeper(plan: ClusterPlan): Promise<void> {
   rmSync(keeperPidFile(plan), { force: true });
 }
 
-/** Returns the pid of a host's process by the name of its pid file; undefined if it does not run. */
+/** Reads the named pid file on a host. Returns undefined if the process is not running. */
 export function hostPid(host: HostPlan, name: string): number | undefined {
   return readLivePid(`${host.dir}/run/${name}.pid`)?.pid;
 }

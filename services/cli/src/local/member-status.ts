@@ -18,7 +18,7 @@ export interface MemberStatus {
 export async function memberStatus(plan: ClusterPlan, host: HostPlan): Promise<MemberStatus | undefined> {
   const read = (file: string): Buffer => readFileSync(`${plan.dir}/pki/${file}`);
   const tls = credentials.createSsl(read("store-ca.crt"), read("operator.key"), read("operator.crt"));
-  // Clients connect by address, so TLS needs a server name; every store's certificate has this one.
+  // The client dials an IP address, so override the TLS server name. All store certificates include "localhost".
   const options = { "grpc.ssl_target_name_override": "localhost" };
   const client = new MaintenanceClient(`${host.address}:${PORTS.storeClient}`, tls, options);
   try {

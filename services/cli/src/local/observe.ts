@@ -8,7 +8,7 @@ import type { ObservedState } from "./status.ts";
 const LEASES = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases";
 const ELECTION_PREFIX = "trireme-";
 
-/** Requests the store's leader and the elections' holders. */
+/** Queries the current store leader and the holders of the leader election Leases. */
 export async function observe(plan: ClusterPlan): Promise<ObservedState> {
   const [leaders, elections] = await Promise.all([findLeaders(plan), findElections(plan)]);
   return { leaders, elections };

@@ -12,8 +12,8 @@ const READY_TIMEOUT_MS = 120_000;
 const POLL_MS = 100;
 
 /**
- * Waits until a server that accepts joins responds through the load balancer. Returns the names of hosts that have
- * joined.
+ * Waits until a server is reachable through the load balancer and ready to accept joins. Returns the names of the hosts
+ * that have already joined.
  */
 export async function waitForApi(plan: ClusterPlan, progress: Progress): Promise<ReadonlySet<string>> {
   return withAdminClient(plan, (client) => progress.step("API ready", () => waitForServerRecord(plan, client)));

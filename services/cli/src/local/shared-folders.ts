@@ -4,13 +4,13 @@ import { writePrivateFile } from "@trireme/pki";
 import { run } from "../shell.ts";
 import { STATE_ROOT, clusterNames } from "./state.ts";
 
-/** Directories that other programs create at first use, outside of a cluster's own. */
+/** Machine-wide directories that external tools create on first use. */
 const SHARED = ["/run/netns", "/run/containerd", "/var/lib/cni"] as const;
 const RECORD = join(STATE_ROOT, "shared-folders.json");
 
 /**
- * Records which shared directories do not exist before the machine's first cluster, so that the last `purge` removes
- * them.
+ * Before the first cluster is created, records which shared directories are absent, so that purging the last cluster
+ * can remove them.
  */
 export function recordSharedFolders(): void {
   if (existsSync(RECORD) || clusterNames().length > 0) return;

@@ -27,7 +27,7 @@ export interface ServerStatus {
   readonly netns: string;
   readonly leader: boolean;
   readonly pids: Readonly<Record<"supervisor" | "store" | "control" | "nats", number | null>>;
-  /** Why its store is not started, with the remedy; only if the server was removed from the cluster. */
+  /** Set if the server was removed from the cluster. Explains why its store is not running and how to fix it. */
   readonly removed?: string;
   readonly endpoints: Readonly<Record<"etcd" | "https" | "grpc" | "metrics", string>>;
 }
@@ -41,7 +41,7 @@ export interface NodeStatus {
   readonly criSocket: string;
 }
 
-/** State that only running processes have: the store's leader and the holders of elections. */
+/** State queried from the running cluster: the store leader and the holders of the leader election Leases. */
 export interface ObservedState {
   readonly leaders: ReadonlySet<string>;
   readonly elections: Readonly<Record<string, string>>;

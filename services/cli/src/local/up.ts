@@ -37,8 +37,8 @@ export async function up(options: UpOptions, progress: Progress): Promise<Cluste
 }
 
 /**
- * Moves this process into the cluster's cgroup. It creates keys and joins hosts on their behalf; outside, it would get
- * a ninth of the starting cluster's CPU share and delay everything.
+ * Moves this process into the cluster's cgroup. It generates keys and performs joins for the hosts; outside the cgroup
+ * it would get only a ninth of the cluster's CPU share and slow down startup.
  */
 function enterClusterCgroup(plan: ClusterPlan): void {
   createCgroup(localCgroup(plan));
@@ -52,7 +52,7 @@ async function joinAndWait(plan: ClusterPlan, programs: Programs, progress: Prog
   await waitForNodes(plan, progress);
 }
 
-/** Removes state that was left by a stop or a crash of the machine. */
+/** Removes state left behind by a machine shutdown or crash. */
 async function clearStaleState(plan: ClusterPlan): Promise<void> {
   for (const host of plan.hosts) {
     clearMarks(host);

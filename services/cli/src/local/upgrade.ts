@@ -10,8 +10,8 @@ import { observe } from "./observe.ts";
 import { waitForNodes } from "./readiness.ts";
 
 /**
- * Replaces the programs of a running cluster by those of this checkout: one server at a time, the store's leader last, then one
- * node at a time. Containers keep running. Idempotent: an interrupted upgrade continues.
+ * Performs a rolling upgrade to this checkout's build: servers first, ending with the store leader, then nodes.
+ * Containers keep running. Idempotent: running it again resumes an interrupted upgrade.
  */
 export async function upgrade(plan: ClusterPlan, progress: Progress): Promise<void> {
   rejectLegacy(plan);
@@ -21,7 +21,7 @@ export async function upgrade(plan: ClusterPlan, progress: Progress): Promise<vo
   const programs = findPrograms();
   await createIdentities(plan);
   await startProcesses(plan, programs);
-  // With another server down, a restart would cost the store its majority.
+  // Restarting a server while another is down could lose quorum.
   await progress.step("all servers ready", () => Promise.all(plan.servers.map((host) => waitReady(host))));
   const { leaders } = await observe(plan);
   const servers = plan.servers.toSorted((a, b) => Number(leaders.has(a.name)) - Number(leaders.has(b.name)));
@@ -33,13 +33,16 @@ export async function upgrade(plan: ClusterPlan, progress: Progress): Promise<vo
     await stopKeeper(plan);
     await startProcesses(plan, programs);
     const { children } = JSON.parse(readFileSync(keeperSpecFile(plan), "utf8")) as SupervisorSpec;
-    // A restart of the load balancer would break its connections, so it keeps its program until the cluster restarts.
+    // Restarting the load balancer would drop connections, so it runs the old version until the cluster restarts.
     const supervisors = children.filter(({ name }) => name !== "balancer");
     await restartOutdated({ name: "keeper", children: supervisors }, async () => undefined);
   });
 }
 
-/** Restarts the outdated processes of one host whose supervisor has the new spec, waiting for readiness after each. */
+/**
+ * Restarts a host's outdated processes, waiting for readiness after each. The supervisor must already have the new
+ * spec.
+ */
 export async function upgradeHost(host: Machine): Promise<readonly string[]> {
   await waitReady(host);
   return restartOutdated(readSupervisorSpec(host), () => waitReady(host));

@@ -3,7 +3,7 @@ import { type Machine, type Programs, SUPERVISOR_NODE_FLAGS, specFileOf } from "
 
 /** A supervisor that runs as a child of this command. */
 export interface Foreground {
-  /** Makes the supervisor read its spec again. */
+  /** Signals the supervisor to reload its spec. */
   reload(): void;
   /** Resolves with the exit code. */
   readonly ended: Promise<number>;
@@ -11,8 +11,8 @@ export interface Foreground {
 }
 
 /**
- * Starts a machine's supervisor and forwards signals to it. Its own children survive, and the next supervisor adopts
- * them.
+ * Starts a machine's supervisor and forwards signals to it. The supervisor's children outlive it and are adopted by the
+ * next supervisor.
  */
 export function startForeground(host: Machine, programs: Programs): Foreground {
   const args = [...SUPERVISOR_NODE_FLAGS, `${programs.bundles}/supervisor.mjs`];

@@ -16,7 +16,7 @@ import { repoRoot } from "./programs.ts";
 import { checkIdentity } from "./run-server.ts";
 import { cancelShutdown } from "./shutdown.ts";
 
-/** Runs a node in the foreground, after joining a cluster if it has not yet. Returns the supervisor's exit code. */
+/** Runs a node in the foreground, joining a cluster first if necessary. Returns the supervisor's exit code. */
 export async function runAgent(
   host: Machine,
   joinOptions: JoinOptions | undefined,

@@ -10,8 +10,8 @@ const SLACK_MS = 15_000;
 const POLL_MS = 100;
 
 /**
- * Terminates the pods of a node in the order of their priorities. Resolves when none of their processes is left. The node
- * starts no pods until {@link cancelShutdown}.
+ * Terminates a node's pods in priority order and resolves once all their processes have exited. The node starts no pods
+ * until {@link cancelShutdown} is called.
  */
 export async function shutDownPods(host: Machine, seconds: number): Promise<void> {
   writeFileSync(shutdownFileOf(host), `${seconds}\n`);

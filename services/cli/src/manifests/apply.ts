@@ -26,7 +26,7 @@ const DEFAULT_NAMESPACE = "default";
 
 const MANIFEST = /\.(ya?ml|json)$/;
 
-/** Returns the manifests in a folder by name, as kubectl does, or the path itself if it is not a folder. */
+/** Returns a folder's manifest files sorted by name, as kubectl does, or the path itself if it is not a folder. */
 export function manifestFiles(path: string): string[] {
   if (statSync(path, { throwIfNoEntry: false })?.isDirectory() !== true) return [path];
   const files = readdirSync(path).filter((name) => MANIFEST.test(name));
@@ -35,7 +35,7 @@ export function manifestFiles(path: string): string[] {
   return files.toSorted().map((name) => join(path, name));
 }
 
-/** Reads manifest files and folders. Throws one BadRequest with the problems of all files. */
+/** Reads manifest files and folders. Aggregates all errors into a single BadRequest. */
 export function readManifests(paths: readonly string[]): ManifestObject[] {
   const problems: string[] = [];
   const found: ManifestObject[] = [];
@@ -53,8 +53,8 @@ export function readManifests(paths: readonly string[]): ManifestObject[] {
 }
 
 /**
- * Applies objects in order, after a dry run of all of them, so that an invalid object prevents a partial apply. Objects
- * in a namespace or of a kind that is among the manifests skip the dry run.
+ * Dry-runs the objects and then applies them in order, so that an invalid object does not cause a partial apply. The
+ * dry run skips objects whose Namespace or CRD is defined in the same manifests.
  */
 export async function applyManifests(client: ApiClient, given: readonly ManifestObject[]): Promise<Applied[]> {
   const defined = resourcesDefinedBy(given);
@@ -101,7 +101,7 @@ function resourcesDefinedBy(manifests: readonly ManifestObject[]): ManifestResou
   });
 }
 
-/** Looks up the resources of custom kinds. Throws NotFound with all unknown ones. */
+/** Maps custom kinds to their resources. Throws a NotFound error that lists all unknown kinds. */
 async function resolve(
   client: ApiClient,
   manifests: readonly ManifestObject[],

@@ -5,7 +5,7 @@ import { tryGet } from "../local/api.ts";
 import type { Progress } from "../progress.ts";
 import { type Applied, displayNameOf, namespaceOf, pathOf } from "./apply.ts";
 
-/** Three pods take about two seconds, longer if images have to be pulled. */
+/** Starting three pods takes about two seconds, longer if images must be pulled. */
 const AVAILABLE_TIMEOUT_MS = 150_000;
 const POLL_MS = 50;
 

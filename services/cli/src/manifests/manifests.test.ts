@@ -14,7 +14,7 @@ import { missingOf, missingOfSet, problemsOfPod } from "./availability.ts";
 import { parseManifests } from "./parse.ts";
 import { urlsOf } from "./urls.ts";
 
-/** Manifests of built-in kinds only. */
+/** Casts manifests that contain only built-in kinds, which need no resolution. */
 const builtIn = (found: readonly ManifestObject[]): ResolvedManifest[] => found as ResolvedManifest[];
 
 function problemsOf(text: string): string[] {

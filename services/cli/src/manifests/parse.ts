@@ -12,12 +12,12 @@ import {
 import { TriremeError, errorFrom } from "@trireme/base";
 import { LineCounter, parseAllDocuments } from "yaml";
 
-/** The names of a resource that requests need. */
+/** The resource identifiers needed to build requests. */
 export type ManifestResource = Pick<Resource, "group" | "version" | "resource" | "kind" | "namespaced" | "singular">;
 
 /** An object of a manifest file, valid for its kind. */
 export interface ManifestObject {
-  /** Undefined for a kind that is not built in. The server serves it, or another manifest defines it. */
+  /** Undefined for a custom kind, which is resolved later through discovery or a CRD in the manifests. */
   readonly resource: ManifestResource | undefined;
   /** As written, without defaults. */
   readonly object: KubeObject;

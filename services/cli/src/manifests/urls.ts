@@ -8,7 +8,7 @@ import type { Applied } from "./apply.ts";
 
 const LOCALHOST = "127.0.0.1";
 const POLL_MS = 50;
-/** Timeout for a URL after the pods are available. */
+/** How long to wait for a URL to respond once the pods are available. */
 const URL_TIMEOUT_MS = 20_000;
 const REQUEST_TIMEOUT_MS = 2_000;
 
@@ -42,7 +42,10 @@ function ingressUrls({ spec }: Ingress): PublishedUrl[] {
   );
 }
 
-/** Returns the local URLs of the applied objects, each once it responds, or with the reason why a browser cannot open it. */
+/**
+ * Waits for the local URLs of the applied objects to respond and returns them. Appends a hint to any URL that a browser
+ * cannot open.
+ */
 export async function localUrls(plan: ClusterPlan, applied: readonly Applied[]): Promise<string[]> {
   const urls = applied.flatMap(({ object }) => urlsOf(object as KubeObject));
   return Promise.all(urls.map((url) => waitForUrl(plan, url)));
@@ -61,7 +64,7 @@ async function waitForUrl(plan: ClusterPlan, { host, port, scheme }: PublishedUr
   }
 }
 
-/** Browsers resolve names below `localhost` to this machine. */
+/** Returns an /etc/hosts hint if needed. Browsers already resolve `*.localhost` to loopback. */
 function hintOf(host: string): string {
   const isLocal = host === LOCALHOST || host === "localhost" || host.endsWith(".localhost");
   return isLocal ? "" : ` (add "${LOCALHOST} ${host}" to /etc/hosts)`;
@@ -79,7 +82,7 @@ function localPorts(plan: ClusterPlan): Readonly<Record<string, number>> {
 function responds(scheme: PublishedUrl["scheme"], host: string, port: number): Promise<boolean> {
   return new Promise((resolve) => {
     const options = { host: LOCALHOST, port, headers: { host }, timeout: REQUEST_TIMEOUT_MS, agent: false as const };
-    // Without an issuer, the proxy's own certificate is in use.
+    // Skip verification: without an issuer, the proxy serves its default certificate.
     const tls = { ...options, servername: host, rejectUnauthorized: false };
     const request = scheme === "https" ? getHttps(tls) : getHttp(options);
     request.on("response", (response) => {

@@ -11,7 +11,7 @@ export interface OutsideOptions {
   readonly nodeCaFile: string;
   /** File with a token of ServiceAccount monitoring/prometheus. */
   readonly tokenFile: string;
-  /** If set, these targets are listed instead of discovered. */
+  /** If set, targets are written as `static_configs` instead of using service discovery. */
   readonly found?: Discovered;
 }
 

@@ -33,7 +33,7 @@ export interface VitestReport {
   }[];
 }
 
-/** Counts the results of a vitest report. A failure without a failed test (a load error, no tests) counts as one. */
+/** Tallies a vitest report. A run that fails without a failed test (load error, no tests) counts as one failure. */
 export function countReport(suite: string, report: VitestReport | undefined, seconds: number): SuiteResult {
   if (report === undefined) return { suite, passed: 0, failed: 1, skipped: 0, seconds, failures: [] };
   const { numPassedTests: passed, numFailedTests, numPendingTests, numTodoTests } = report;
@@ -58,7 +58,7 @@ function shorten(text: string): string {
   return lines.join("\n").slice(0, MAX_FAILURE_LENGTH);
 }
 
-/** Counts the lines `ok NAME` and `not ok NAME`. A failure without such a line counts as one. */
+/** Counts `ok NAME` and `not ok NAME` lines. A run that fails without a `not ok` line counts as one failure. */
 export function countLines(suite: string, output: string, code: number, seconds: number): SuiteResult {
   const passed = output.match(/^ok /gm)?.length ?? 0;
   const failures = [...output.matchAll(/^not ok (.*(?:\n +# .*)*)/gm)].map(([, text]) => shorten(text!));

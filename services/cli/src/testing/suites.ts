@@ -10,11 +10,11 @@ import { type SuiteResult, type VitestReport, countLines, countReport } from "./
 export interface Suite {
   readonly name: string;
   readonly help: string;
-  /** Arguments when all suites run. */
+  /** Arguments passed to this suite in a full run. */
   readonly ci?: readonly string[];
   /**
-   * The name of an earlier suite. When all suites run, this one starts together with it, because it mostly waits for
-   * the network or only computes. Its output is printed in suite order.
+   * Name of an earlier suite to run concurrently with in a full run. For suites that are network-bound or pure
+   * computation. Output is still printed in suite order.
    */
   readonly beside?: string;
   run(root: string, extra: readonly string[], show?: Show): Promise<SuiteResult>;
@@ -77,7 +77,7 @@ export const SUITES: readonly Suite[] = [
   },
 ];
 
-/** Returns a suite by name. Throws NotFound with the existing names. */
+/** Returns a suite by name. Throws a NotFound error that lists the valid names. */
 export function suiteOf(name: string): Suite {
   const found = SUITES.find((suite) => suite.name === name);
   if (found !== undefined) return found;
@@ -85,7 +85,7 @@ export function suiteOf(name: string): Suite {
   throw new TriremeError("NotFound", `no suite "${name}"; suites: ${names}`);
 }
 
-/** Runs suites in order, and each `beside` suite together with the one that it names. Prints their output in order. */
+/** Runs suites in order, starting each `beside` suite concurrently with the suite it names. Output stays in order. */
 export async function runSuites(
   root: string,
   suites: readonly Suite[],

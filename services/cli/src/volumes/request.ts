@@ -19,17 +19,17 @@ import { TriremeError, hasCode, sleep } from "@trireme/base";
 import type { ApiClient, ResourceClient } from "@trireme/client";
 
 const REQUESTS = [BACKUP_REQUEST, RESTORE_REQUEST, MOVE_REQUEST];
-/** Reasons of events after which a request is withdrawn. */
+/** Event reasons that indicate failure and cancel the request. */
 const FAILURES = ["VolumeRequestFailed", "VolumeBackupFailed"];
 const POLL_MS = 500;
-/** Maximum wait of the command. The request itself continues after it. */
+/** How long the command waits. Timing out does not cancel the request. */
 const TIMEOUT_MS = 6 * 3600_000;
-/** Time for the last event, which the agent sends separately. */
+/** How long to wait after completion for the final event, which the agent sends separately. */
 const LAST_EVENT_MS = 10_000;
 
 /**
- * Annotates a claim with a request, prints the claim's events, and resolves once the request is completed. Withdraws it
- * if it fails, so that stopped pods start again. A restore is retried instead, because its volume may have no content.
+ * Sets a request annotation on a PVC and prints the PVC's events until the request completes. A failed request is
+ * cancelled so that stopped pods can restart. A failed restore is retried instead, because the volume may be empty.
  */
 export async function requestVolumeTask(
   client: ApiClient,
@@ -71,7 +71,7 @@ export async function requestVolumeTask(
   }
 }
 
-/** Removes the requests of a claim. Returns false if the claim has changed, or if its volume is being restored. */
+/** Removes a PVC's request annotations. Returns false on a conflict or if a restore is pending. */
 async function withdraw(claims: ResourceClient<PersistentVolumeClaim>, claim: PersistentVolumeClaim): Promise<boolean> {
   const { name, resourceVersion, annotations } = claim.metadata;
   if (annotations?.[RESTORE_REQUEST] !== undefined) return false;
@@ -89,7 +89,7 @@ async function withdraw(claims: ResourceClient<PersistentVolumeClaim>, claim: Pe
 async function checkRequest(client: ApiClient, claim: PersistentVolumeClaim, annotations: object): Promise<void> {
   const { name, namespace = "" } = claim.metadata;
   const target = (annotations as Record<string, string>)[MOVE_REQUEST];
-  // A restore on another node does not need the previous one.
+  // Restoring to a different node does not require the source node.
   const needsSource = target === undefined || !(RESTORE_REQUEST in annotations);
   const needed = [needsSource ? await nodeOf(client, claim) : undefined, target].filter((node) => node !== undefined);
   const ready = (await client.resource<Node>(NODES).list()).items
@@ -133,7 +133,7 @@ async function eventsOf(client: ApiClient, { metadata }: PersistentVolumeClaim):
   return (await client.resource<Event>(EVENTS, metadata.namespace ?? "").list({ fieldSelector })).items;
 }
 
-/** Identifies an event. A repeated one has a higher count. */
+/** Returns a deduplication key for an event. Includes the count, so that recurrences are printed too. */
 function describe({ metadata, count, message }: Event): string {
   return `${metadata.name} ${count} ${message}`;
 }

@@ -5,19 +5,19 @@ import { TriremeError } from "@trireme/base";
 
 /** Request timeout. */
 const TIMEOUT_MS = 15_000;
-/** Certificate chains have a few kilobytes. */
+/** Maximum response size. A certificate chain is only a few kilobytes. */
 const MAX_RESPONSE = 256 * 1024;
 const POLL_MS = 1_000;
 /** Validations and issuance take seconds. A certificate that takes longer is ordered again later. */
 const MAX_POLLS = 60;
 
-/** Servers reject some nonces. */
+/** Maximum attempts per request when the server returns `badNonce`. */
 const MAX_ATTEMPTS = 5;
 
 export interface AcmeOptions {
   /** URL of the issuer's directory. */
   readonly directory: string;
-  /** PEM certificates of the CAs of this URL, in addition to the well-known ones. */
+  /** PEM CA bundle trusted for the directory URL, in addition to the default roots. */
   readonly ca: string;
   readonly email: string;
   /** The account's key, PEM, EC P-256. */
@@ -54,8 +54,8 @@ interface Progress {
 }
 
 /**
- * Returns the thumbprint of an account's key (RFC 7638). The response to each HTTP-01 challenge is its token, a dot and
- * this text, so that servers need no other data about a challenge (RFC 8555, 8.1).
+ * Returns the account key's thumbprint (RFC 7638). An HTTP-01 response is `<token>.<thumbprint>` (RFC 8555, 8.1), so
+ * the proxies need no per-challenge state.
  */
 export function thumbprintOf(key: string): string {
   const { crv, kty, x, y } = createPublicKey(key).export({ format: "jwk" });
@@ -72,7 +72,7 @@ export class AcmeClient {
     this.options = options;
   }
 
-  /** Returns the certificate chain, PEM, for a certificate request (PEM). The hosts must respond to challenges already. */
+  /** Orders a certificate for a PEM CSR and returns the PEM chain. The hosts must already be serving challenges. */
   async issue(hosts: readonly string[], csr: string): Promise<string> {
     const directory = JSON.parse((await this.send("GET", this.options.directory)).body) as Directory;
     await this.ensureAccount(directory);
@@ -88,7 +88,7 @@ export class AcmeClient {
     return (await this.post(directory, certificate)).body;
   }
 
-  /** Registers the account's key, or finds its account. */
+  /** Registers an account for the key, or looks up the existing account. */
   private async ensureAccount(directory: Directory): Promise<void> {
     if (this.account !== undefined) return;
     const { email } = this.options;
@@ -120,7 +120,7 @@ export class AcmeClient {
     throw new TriremeError("Timeout", "the issuer did not complete the request in time");
   }
 
-  /** Sends a signed request, without `payload` to read an object. Repeats it if the nonce has expired. */
+  /** Sends a signed request, or a POST-as-GET if `payload` is omitted. Retries on `badNonce`. */
   private async post(directory: Directory, url: string, payload?: object): Promise<Response> {
     for (let attempt = 1; ; attempt++) {
       this.nonce ??= String((await this.send("HEAD", directory.newNonce)).headers["replay-nonce"]);

@@ -29,7 +29,7 @@ import { ISSUED, type PresentCertificate, type WantedCertificate, dueAt, wantedC
 /** Poll interval while waiting for all proxies to respond to challenges. */
 const PROXIES_MS = 1_000;
 const PROXY_TIMEOUT_MS = 1_000;
-/** Delay after a failure, doubling: issuers allow a few failures per hour. */
+/** Exponential backoff after a failed order. Issuers allow only a few failures per hour. */
 const MIN_RETRY_MS = 60_000;
 const MAX_RETRY_MS = 6 * 3_600_000;
 /** Longer delays overflow Node's timers. */
@@ -90,7 +90,7 @@ export class AcmeController implements ReconcilerSpec {
     const account = accountKeyOf(this.informers.secrets);
     if (account === undefined) return this.createAccount();
     if (!(await this.respondsEverywhere(wanted, account))) return { requeueAfterMs: PROXIES_MS };
-    // The cache may lack the last certificate, and issuers limit the number of certificates per host.
+    // Do a live read: the cache may not show the latest certificate yet, and issuers rate-limit orders per host.
     const secrets = this.context.client.resource<Secret>(SECRETS, wanted.namespace);
     const secret = await ignoring("NotFound", secrets.get(wanted.secret));
     if (dueOf(secret) !== due) return { requeueAfterMs: PROXIES_MS };
@@ -130,13 +130,16 @@ export class AcmeController implements ReconcilerSpec {
     return { requeueAfterMs: PROXIES_MS };
   }
 
-  /** An issuer may reach any node. A failed challenge counts against its limits. */
+  /**
+   * Checks that every Ready node serves the challenge response. The issuer may connect to any node, and failed
+   * challenges count against its rate limits.
+   */
   private async respondsEverywhere({ hosts }: WantedCertificate, account: string): Promise<boolean> {
     const addresses = this.context.caches.nodes
       .list()
       .flatMap((node) => (isNodeReady(node) ? (internalIpv4(node) ?? []) : []));
     const expected = `probe.${thumbprintOf(account)}`;
-    // One host at a time bounds the open connections.
+    // Probe one host at a time to limit open connections.
     for (const host of hosts) {
       const answers = await Promise.all(addresses.map((address) => probe(address, host)));
       if (answers.some((answer) => answer !== expected)) return false;

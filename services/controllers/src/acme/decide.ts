@@ -1,6 +1,9 @@
 import type { IngressPlan, Secret } from "@trireme/api";
 
-/** Annotation on the Secrets that this controller writes: the issuer's directory. It never replaces user-managed Secrets. */
+/**
+ * Annotation that marks a Secret as managed by this controller. The value is the ACME directory URL. Secrets without it
+ * are never overwritten.
+ */
 export const ISSUED = "trireme.dev/acme";
 
 /** A Secret that needs a certificate for these hosts. */
@@ -10,14 +13,14 @@ export interface WantedCertificate {
   readonly hosts: readonly string[];
 }
 
-/** The certificate that a Secret has. */
+/** The certificate currently stored in a Secret. */
 export interface PresentCertificate {
   readonly hosts: readonly string[];
   readonly fromMs: number;
   readonly toMs: number;
 }
 
-/** Returns the Secrets of Ingresses with an annotation for ACME. A wildcard cannot be validated over HTTP. */
+/** Returns the certificates requested by ACME-annotated Ingresses. Skips wildcards, which HTTP-01 cannot validate. */
 export function wantedCertificates({ certificates }: IngressPlan): WantedCertificate[] {
   const own = certificates.filter(({ host, isAutomatic }) => isAutomatic && !host.includes("*"));
   const groups = Map.groupBy(own, ({ namespace, secret }) => `${namespace}/${secret}`);
@@ -27,7 +30,7 @@ export function wantedCertificates({ certificates }: IngressPlan): WantedCertifi
   });
 }
 
-/** Returns the time at which a certificate must be ordered, ms; undefined if the Secret belongs to a user. */
+/** Returns when to order the next certificate (epoch milliseconds), or undefined for a user-managed Secret. */
 export function dueAt(
   { hosts }: WantedCertificate,
   secret: Secret | undefined,
@@ -36,7 +39,7 @@ export function dueAt(
 ): number | undefined {
   const issuer = secret?.metadata.annotations?.[ISSUED];
   if (secret !== undefined && issuer === undefined) return undefined;
-  // A staging issuer may have signed the certificate, and browsers reject those.
+  // Reissue if the issuer has changed, e.g. from a staging CA that browsers do not trust.
   if (issuer !== directory) return 0;
   if (present === undefined || hosts.some((host) => !present.hosts.includes(host))) return 0;
   // Leaves a third of the lifetime for retries.

@@ -20,7 +20,7 @@ export class AggregationController implements ReconcilerSpec {
   }
 
   watch(enqueue: (key: string) => void): () => void {
-    // A changed label may match or no longer match any selector. Few roles aggregate, so enqueue all of them.
+    // A label change can affect any selector. There are few aggregated roles, so enqueue them all.
     return this.roles.onChange(() => {
       for (const { metadata, aggregationRule } of this.roles.list()) {
         if (aggregationRule !== undefined) enqueue(`/${metadata.name}`);
@@ -42,7 +42,7 @@ export class AggregationController implements ReconcilerSpec {
       this.expectations.wrote(key, this.roles, written);
       this.context.log.info("updated aggregated cluster role", { key: name, rules: rules.length });
     } catch (thrown) {
-      // A concurrent write is an event that requeues the key.
+      // The watch event for the conflicting write requeues the key.
       if (!hasCode(thrown, "Conflict") && !hasCode(thrown, "NotFound")) throw thrown;
     }
   }

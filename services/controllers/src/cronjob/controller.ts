@@ -17,10 +17,9 @@ import { controllerOf, controllerReference, withKind } from "../ownership.ts";
 import { ignoring } from "../parallel.ts";
 import { type CronJobDecision, decideCronJob, withStarted } from "./decide.ts";
 
-// Timers are limited to 2^31 - 1 ms; requeue once in between.
+// Timers are limited to 2^31 - 1 ms, so split long waits into several requeues.
 const MAX_REQUEUE_MS = 24 * 3_600_000;
 
-/** Informers of the CronJob controller. */
 export interface CronJobOptions {
   readonly cronJobs: Informer<CronJob>;
   readonly jobs: Informer<Job>;
@@ -83,7 +82,7 @@ export class CronJobController implements ReconcilerSpec {
         }
         throw thrown;
       }
-      // The Job was created earlier, but the response or the status update was lost. Ignore a Job of another owner.
+      // The Job may already exist if a response or status update was lost. Ignore it if it has a different owner.
       job = await api.get(name);
       if (controllerOf(job)?.uid !== cronJob.metadata.uid) return status;
     }
@@ -100,7 +99,7 @@ export class CronJobController implements ReconcilerSpec {
       await this.context.client.resource<Job>(JOBS, namespace).delete(name, options);
       this.context.events.normal(self, "SuccessfulDelete", `Deleted job ${name}`);
     } catch (thrown) {
-      // NotFound, or another Job of the same name: the Job is gone. After Unknown, wait for the informer.
+      // NotFound or a UID conflict means the Job is gone. If the outcome is unknown, wait for the informer.
       if (hasCode(thrown, "NotFound") || hasCode(thrown, "Conflict")) return;
       if (!hasCode(thrown, "Unknown")) this.expectations.deletionFailed(key, uid);
       if (!hasCode(thrown, "Fenced")) {

@@ -34,7 +34,7 @@ describe("a CronJob", () => {
   it("requeues for its next start", () => {
     const decision = decideCronJob({ cronJob: cronJob(), jobs: [] }, at("10:00:50"));
     expect(decision).toMatchObject({ start: undefined, events: [], status: {} });
-    // A tenth of a second later, to tolerate clock skew.
+    // Requeued 100 ms after the scheduled time, to tolerate clock skew.
     expect(decision.requeueAfterMs).toBe(10_100);
   });
 
@@ -164,9 +164,9 @@ describe("a CronJob", () => {
 });
 
 /*
- * Goal: however rarely or late the controller runs, no start happens twice or early, and with Forbid no two Jobs run
- * concurrently (safety); with requeues on time no start is missed (liveness). Method: fast-check draws the delays between
- * reconciliations and the durations of Jobs; each decision is applied to a model.
+ * Goal: however rarely or late the controller runs, no Job starts twice or early, and with Forbid no two Jobs run
+ * concurrently (safety); if requeues are on time, no scheduled run is missed (liveness). Method: fast-check draws the
+ * delays between reconciliations and the durations of Jobs; each decision is applied to a model.
  */
 describe("over time", () => {
   interface World {

@@ -18,14 +18,14 @@ import {
   timeZoneOffsets,
 } from "@trireme/api";
 
-/** Kubernetes' annotation of a Job with its scheduled time. */
+/** Annotation that records a Job's scheduled time. */
 const SCHEDULED_TIMESTAMP = "batch.kubernetes.io/cronjob-scheduled-timestamp";
-/** Kubernetes' limit: more missed starts are reported, since they may indicate clock skew. */
+/** As in Kubernetes, more missed starts than this trigger a warning, since they may indicate clock skew. */
 const MAX_MISSED = 100;
 /** Requeue slightly after the next start is due, to tolerate clock skew. */
 const REQUEUE_MARGIN_MS = 100;
 
-/** Observed state of a CronJob, including all writes of the controller. */
+/** Observed state of a CronJob, reflecting all of the controller's own writes. */
 export interface CronJobObserved {
   readonly cronJob: CronJob;
   /** The Jobs that the CronJob controls. */
@@ -34,7 +34,7 @@ export interface CronJobObserved {
 
 export interface CronJobDecision {
   readonly events: readonly EventSpec[];
-  /** Jobs to delete before `start` is created, by the concurrency policy Replace. */
+  /** Active Jobs to delete before creating `start`, under the Replace concurrency policy. */
   readonly replaced: readonly Job[];
   /** The Job to create and its scheduled time. */
   readonly start: { readonly job: Job; readonly scheduled: number } | undefined;
@@ -68,7 +68,7 @@ export function decideCronJob({ cronJob, jobs }: CronJobObserved, now: number): 
   if (scheduled === undefined) return { ...withEvents(...due.events), ...waiting };
   const isActive = (status.active ?? []).length > 0;
   const policy = cronJob.spec.concurrencyPolicy ?? "Allow";
-  // The name contains the minute. If a Job of this minute is running, it is the one to start.
+  // The name encodes the scheduled minute, so an active Job with this name means the run has already started.
   const name = jobName(cronJob, scheduled);
   if (status.active?.some((one) => one.name === name)) return { ...withEvents(...due.events), ...waiting };
   if (policy === "Forbid" && isActive) {
@@ -168,7 +168,7 @@ function dueStart(
   const requeueAfterMs = next + REQUEUE_MARGIN_MS - now;
   if (latest === undefined) return { scheduled: undefined, events: [], requeueAfterMs };
   const { startingDeadlineSeconds: deadline } = spec;
-  // Starts before the deadline are skipped and do not count as missed.
+  // Start times older than startingDeadlineSeconds are skipped and do not count towards MAX_MISSED.
   const notBefore = deadline === undefined ? -Infinity : now - deadline * 1000;
   if (latest < notBefore) {
     const message = `Missed scheduled time to start a job: ${rfc1123(latest)}`;
@@ -181,7 +181,7 @@ function dueStart(
   return { scheduled: latest, events, requeueAfterMs };
 }
 
-/** Kubernetes' name of a Job, which contains the scheduled minute: creating it twice fails. */
+/** Derives the Job name from the scheduled minute, as Kubernetes does, so that a run cannot be created twice. */
 function jobName({ metadata }: CronJob, scheduled: number): string {
   return `${metadata.name}-${Math.floor(scheduled / 60_000)}`;
 }
@@ -234,7 +234,7 @@ function timeOf(text: string | undefined): number {
   return (text === undefined ? undefined : parseTime(text)) ?? -Infinity;
 }
 
-/** `Sun, 22 Nov 2026 10:00:00 +0000`. */
+/** Formats a time like `Sun, 22 Nov 2026 10:00:00 +0000`. */
 function rfc1123(ms: number): string {
   return new Date(ms).toUTCString().replace("GMT", "+0000");
 }

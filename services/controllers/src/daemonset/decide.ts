@@ -6,7 +6,7 @@ import { fitOf, nodeOf } from "./node-fit.ts";
 // Delay before a terminated pod is replaced, so that one that fails immediately is not recreated in a loop.
 const REPLACE_FINISHED_AFTER_MS = 10_000;
 
-/** Observed state of a DaemonSet, including all writes of the controller. */
+/** Observed state of a DaemonSet, reflecting all of the controller's own writes. */
 export interface DaemonSetObserved {
   readonly daemonSet: DaemonSet;
   /** Hash of the template. */
@@ -14,7 +14,7 @@ export interface DaemonSetObserved {
   /** Pods in the namespace that the set controls or may adopt. */
   readonly pods: readonly Pod[];
   readonly nodes: readonly Node[];
-  /** Whether a node's agent no longer reports. */
+  /** Whether a node's agent has stopped reporting. */
   readonly isLost: (node: string) => boolean;
 }
 
@@ -42,7 +42,7 @@ export function decideDaemonSet(observed: DaemonSetObserved, now: number): Daemo
   const requeueIn = (ms: number): void => void (requeueAfterMs = Math.min(requeueAfterMs ?? ms, ms));
   if (daemonSet.metadata.deletionTimestamp === undefined) {
     const known = new Set(nodes.map(({ metadata }) => metadata.name));
-    // Pods assigned to a node that no longer exists and not yet bound; bound ones are deleted with their node.
+    // Delete unscheduled pods whose target node no longer exists. Bound pods are deleted with their node.
     const orphaned = [...byNode].flatMap(([node, pods]) => (known.has(node) ? [] : pods));
     const toDelete = orphaned.filter((pod) => isPresent(pod) && (pod.spec.nodeName ?? "") === "");
     for (const place of nodePods) {
@@ -67,7 +67,7 @@ interface NodePods {
   readonly pod: Pod | undefined;
   /** Pods to delete regardless of their template. */
   readonly surplus: readonly Pod[];
-  /** Time since the pod to replace has finished. */
+  /** Time since the terminated pod that awaits replacement finished. */
   readonly finishedForMs: number | undefined;
   readonly isCurrent: boolean;
   readonly isReady: boolean;

@@ -1,7 +1,7 @@
 import type { DaemonSet, Node, Pod, PodSpec, Toleration } from "@trireme/api";
 import { matchesNodeSelector, untoleratedTaint } from "@trireme/scheduling";
 
-/** Taints that DaemonSet pods tolerate, as in Kubernetes: daemons are part of the node and run in spite of its conditions. */
+/** Taints that DaemonSet pods always tolerate, as in Kubernetes, so that they run regardless of node conditions. */
 const TOLERATED_TAINTS: readonly (readonly [key: string, effect: string])[] = [
   ["node.kubernetes.io/not-ready", "NoExecute"],
   ["node.kubernetes.io/unreachable", "NoExecute"],
@@ -30,9 +30,9 @@ export function fitOf({ spec }: DaemonSet, node: Node): Fit {
   return { shouldRun: !untolerated(["NoSchedule", "NoExecute"]), shouldContinueRunning: !untolerated(["NoExecute"]) };
 }
 
-/** Returns the pod spec for one node. */
+/** Returns the pod spec pinned to `node` by node affinity, with the default DaemonSet tolerations. */
 export function specFor(template: PodSpec, node: string): PodSpec {
-  // The template's own terms have already selected the node.
+  // The template's required terms can be replaced: the node is already known to match them.
   const requiredDuringSchedulingIgnoredDuringExecution = {
     nodeSelectorTerms: [{ matchFields: [{ key: "metadata.name", operator: "In", values: [node] }] }],
   };

@@ -40,7 +40,7 @@ export function withReplicas(replicaSet: ReplicaSet, replicas: number, deploymen
   return withReplicaAnnotations({ ...replicaSet, spec: { ...replicaSet.spec, replicas } }, deployment);
 }
 
-/** Returns the set with annotations for the Deployment's size, or the same object if nothing changes. */
+/** Sets the desired-replicas and max-replicas annotations. Returns the same object if nothing changes. */
 export function withReplicaAnnotations(replicaSet: ReplicaSet, deployment: Deployment): ReplicaSet {
   const desired = replicasOf(deployment);
   return annotated(replicaSet, {
@@ -50,8 +50,8 @@ export function withReplicaAnnotations(replicaSet: ReplicaSet, deployment: Deplo
 }
 
 /**
- * Returns the new set with the Deployment's annotations and at least this revision. A set that is used again after a
- * rollback gets a new revision; the old one moves to its history.
+ * Copies the Deployment's annotations to the new ReplicaSet and raises its revision to `revision`. If a rollback reuses
+ * the ReplicaSet, its previous revision is appended to the revision-history annotation.
  */
 export function withRevision(replicaSet: ReplicaSet, revision: number, deployment: Deployment): ReplicaSet {
   const desired: Record<string, string> = {};

@@ -25,7 +25,7 @@ import { type DeploymentAction, decideDeployment } from "./decide.ts";
 import { replicasOf } from "./limits.ts";
 import { templatesEqual } from "./template.ts";
 
-/** Scales the ReplicaSets of each Deployment towards its template and size. */
+/** Rolls out and scales Deployments by managing their ReplicaSets. */
 export class DeploymentController implements ReconcilerSpec {
   readonly name = "deployment";
   readonly workers = 8;
@@ -46,7 +46,7 @@ export class DeploymentController implements ReconcilerSpec {
           else if (controllerOf(set) === undefined) for (const key of this.deploymentsOf(set)) enqueue(key);
         }
       }),
-      // The strategy Recreate waits for the last old pod.
+      // The Recreate strategy waits until all old pods are deleted.
       this.context.caches.pods.onChange(({ type, object }) => {
         const owner = type === "deleted" ? controllerKey(object, REPLICASETS) : undefined;
         if (owner === undefined) return;
@@ -58,7 +58,7 @@ export class DeploymentController implements ReconcilerSpec {
     );
   }
 
-  /** Returns the Deployments whose selector matches a set. */
+  /** Returns the keys of the Deployments whose selector matches a ReplicaSet. */
   private deploymentsOf(set: ReplicaSet): string[] {
     return this.context.caches.deployments
       .list(set.metadata.namespace)

@@ -309,8 +309,8 @@ describe("rollingLimits", () => {
 });
 
 /**
- * Goal: whatever the order of events and however stale the statuses, a rolling update keeps its limits and completes.
- * Method: a model of ReplicaSets whose pods, readiness and reported status advance in random steps.
+ * Goal: whatever the order of events and however stale the statuses, a rolling update stays within its limits and
+ * completes. Method: a model of ReplicaSets whose pods, readiness and reported status advance in random steps.
  */
 describe("any rolling update", () => {
   interface ModelSet {

@@ -115,7 +115,7 @@ function recreate(observed: DeploymentObserved, newSet: ReplicaSet | undefined, 
   return { newSet: grown, old, rolling: true, ...progressCondition(deployment, newSet, grown) };
 }
 
-/** Scales the sets to a changed `spec.replicas`, outside of or during a rollout. */
+/** Scales the ReplicaSets after a change to `spec.replicas`, whether or not a rollout is in progress. */
 function scale(
   deployment: Deployment,
   newSet: ReplicaSet | undefined,

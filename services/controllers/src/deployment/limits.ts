@@ -7,8 +7,8 @@ export interface RollingLimits {
 }
 
 /**
- * Resolves numbers and percentages as Kubernetes does: maxSurge rounds up, maxUnavailable down. If both are 0, one pod may be
- * unavailable; otherwise the update could not progress.
+ * Resolves numbers and percentages as Kubernetes does: maxSurge rounds up, maxUnavailable down. If both are 0, one pod
+ * may be unavailable; otherwise the update could not progress.
  */
 export function rollingLimits(deployment: Deployment): RollingLimits {
   const replicas = replicasOf(deployment);
@@ -36,8 +36,8 @@ export function desiredTotal(replicaSets: readonly ReplicaSet[]): number {
 }
 
 /**
- * Returns the available pods of a set, at most `spec.replicas`: the status may be older than a scale-down, whose pods must no
- * longer count.
+ * Returns a ReplicaSet's available replicas, capped at `spec.replicas` because the status may not reflect a recent
+ * scale-down yet.
  */
 export function availableOf(replicaSet: ReplicaSet): number {
   return Math.min(replicaSet.status?.availableReplicas ?? 0, replicasOf(replicaSet));

@@ -43,7 +43,9 @@ export function scaleDownOldSets(deployment: Deployment, newSet: ReplicaSet, old
   return old.map((set) => withReplicas(set, sizes.get(set)!, deployment));
 }
 
-/** Distributes a change of `spec.replicas` over the active sets in proportion to their sizes, during a rolling update. */
+/**
+ * Distributes a change of `spec.replicas` over the active sets in proportion to their sizes, during a rolling update.
+ */
 export function scaleProportionally(deployment: Deployment, active: readonly ReplicaSet[]): ReplicaSet[] {
   const desired = replicasOf(deployment);
   const allowed = desired > 0 ? desired + rollingLimits(deployment).maxSurge : 0;
@@ -57,7 +59,7 @@ export function scaleProportionally(deployment: Deployment, active: readonly Rep
     added += share;
   }
   const first = order[0];
-  // The largest set takes the remainder of the rounding.
+  // Add the rounding leftover to the largest ReplicaSet.
   if (first !== undefined && toAdd !== 0) sizes.set(first, Math.max(0, sizes.get(first)! + toAdd - added));
   return active.map((set) => withReplicas(set, sizes.get(set)!, deployment));
 }

@@ -160,7 +160,7 @@ function untilDeadline(
     return undefined;
   }
   if (current.reason === "NewReplicaSetAvailable") return undefined;
-  // One second more, since times in conditions are truncated to seconds.
+  // Add one second, since condition timestamps are truncated to seconds.
   return Math.max(0, Date.parse(current.lastUpdateTime ?? formatTime(now)) + deadlineMs(deployment) + 1000 - now);
 }
 
@@ -173,7 +173,7 @@ function deadlineMs(deployment: Deployment): number {
   return (deployment.spec.progressDeadlineSeconds ?? NO_DEADLINE_SECONDS) * 1000;
 }
 
-/** Sets a condition. Its times change only with its status or reason, or with `touch` the update time. */
+/** Sets a condition. No-op if status and reason are unchanged, unless `touch` forces a new lastUpdateTime. */
 function setCondition(
   conditions: readonly DeploymentCondition[],
   next: Condition,

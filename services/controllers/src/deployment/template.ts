@@ -9,7 +9,7 @@ export function templatesEqual(a: PodTemplateSpec, b: PodTemplateSpec): boolean 
   return canonical(a) === canonical(b);
 }
 
-/** Returns a short hash of a template. Another collision count yields another hash. */
+/** Returns a short hash of the template and the collision count. */
 export function templateHash(template: PodTemplateSpec, collisionCount: number | undefined): string {
   const text = canonical(template) + (collisionCount === undefined ? "" : `#${collisionCount}`);
   return String(fnv1a(text))

@@ -29,7 +29,7 @@ function setup() {
     metadata: { name: "d", namespace: "default", uid: "d" },
     spec: { replicas: 4 },
   } as Deployment);
-  // Two ReplicaSets of one Deployment, as during a rolling update: its size counts once.
+  // Two ReplicaSets of one Deployment, as during a rolling update: its replicas are counted once.
   for (const set of ["old", "new"]) {
     cluster.put(REPLICASETS, {
       metadata: { name: set, namespace: "default", uid: set, ownerReferences: owned("Deployment", "d") },
@@ -72,7 +72,7 @@ it("does not overwrite an eviction with a stale cache", async () => {
   cluster.put(PODDISRUPTIONBUDGETS, { ...budget(), status } as PodDisruptionBudget);
   const pod = cluster.list("pods")[0] as Pod;
   cluster.put(PODS, { ...pod, status: { phase: "Running", conditions: [] } } as Pod);
-  // The informers have received neither write; the pod alone would have changed the numbers.
+  // The informers have received neither write; the pod update alone would have changed the status.
   await controller.reconcile(KEY);
   cluster.deliver(1);
   await controller.reconcile(KEY);

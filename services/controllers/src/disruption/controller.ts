@@ -28,7 +28,6 @@ import { controllerOf, isLost, withKind } from "../ownership.ts";
 import { ignoring } from "../parallel.ts";
 import { type Scale, decideDisruptions } from "./decide.ts";
 
-/** Informers of the disruption controller. */
 export interface DisruptionOptions {
   readonly budgets: Informer<PodDisruptionBudget>;
   readonly statefulSets: Informer<StatefulSet>;
@@ -69,14 +68,14 @@ export class DisruptionController implements ReconcilerSpec {
     }
     const { status, requeueAfterMs } = decision;
     if (canonical(status) !== canonical(budget.status ?? {})) {
-      // Write with the version read: it must not overwrite an eviction that the apiserver has counted meanwhile.
+      // Keep the resourceVersion precondition, so that a concurrently recorded eviction is not overwritten.
       const api = this.context.client.resource<PodDisruptionBudget>(PODDISRUPTIONBUDGETS, namespace);
       await ignoring("NotFound", api.updateStatus({ ...withKind(PODDISRUPTIONBUDGETS, budget), status }));
     }
     return requeueAfterMs === undefined ? undefined : { requeueAfterMs };
   }
 
-  /** Returns the scale of a pod's workload. For ReplicaSets of a Deployment that is the Deployment. */
+  /** Returns the scale of a pod's controller. A ReplicaSet owned by a Deployment resolves to the Deployment. */
   private scaleIn(namespace: string, { kind, name, uid }: OwnerReference): Scale | undefined {
     if (kind === STATEFULSETS.kind) return scaleOfObject(this.statefulSets.get(namespace, name), uid);
     if (kind === REPLICATIONCONTROLLERS.kind) {

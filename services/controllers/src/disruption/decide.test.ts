@@ -9,7 +9,7 @@ interface Facts {
   readonly ready?: boolean;
   readonly deleted?: boolean;
   readonly node?: string;
-  /** uid of its controller; empty: none. */
+  /** UID of the pod's controller, or empty for none. */
   readonly owner?: string;
 }
 
@@ -82,7 +82,7 @@ describe("a disruption budget", () => {
     const status = { disruptionsAllowed: 0, disruptedPods: { evicted: TIME, gone: TIME, going: TIME } };
     const decision = decide({ minAvailable: 0 }, pods, { status, lost: "n2" });
     expect(numbers(decision)).toEqual([1, 1, 0, 5]);
-    // Until the pod is terminating, for at most two minutes.
+    // The pod stays in `disruptedPods` until it is terminating, for at most two minutes.
     expect(decision.status.disruptedPods).toEqual({ evicted: TIME });
     expect(decision.requeueAfterMs).toBe(120_001);
   });

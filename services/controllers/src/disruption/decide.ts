@@ -9,7 +9,7 @@ import {
 import type { EventSpec } from "../context.ts";
 import { controllerOf, isReady } from "../ownership.ts";
 
-/** Kubernetes' timeout: a pod that is not terminating this long after its eviction was allowed counts again. */
+/** As in Kubernetes, an evicted pod that is not terminating after this long is removed from `disruptedPods`. */
 const DISRUPTION_TIMEOUT_MS = 2 * 60_000;
 
 /** A workload and its desired number of pods. */
@@ -21,9 +21,9 @@ export interface Scale {
 /** Observed state of a PodDisruptionBudget. */
 export interface DisruptionObserved {
   readonly budget: PodDisruptionBudget;
-  /** The pods that it selects. */
+  /** Pods that match the budget's selector. */
   readonly pods: readonly Pod[];
-  /** Whether a node's agent no longer reports. */
+  /** Whether a node's agent has stopped reporting. */
   readonly isLost: (node: string) => boolean;
   /** Returns the workload of a pod's controller; undefined if it is unknown or not scalable. */
   readonly scaleOf: (controller: OwnerReference) => Scale | undefined;
@@ -78,7 +78,7 @@ export function decideDisruptions(observed: DisruptionObserved, now: number): Di
       isReady(pod) &&
       !isLost(pod.spec.nodeName ?? ""),
   ).length;
-  // Allow nothing while no pods have been observed.
+  // Allow no disruptions while the expected pod count is zero.
   const allowed = expected <= 0 ? 0 : Math.max(0, healthy - desired);
   const { disruptedPods: _, ...before } = budget.status ?? {};
   const status = {

@@ -1,4 +1,7 @@
-/** Goal: Endpoints and EndpointSlices of a Service agree, also if a user writes the Endpoints. Method: both controllers and the fake API. */
+/**
+ * Goal: Endpoints and EndpointSlices of a Service agree, even if a user writes the Endpoints. Method: both controllers
+ * and the fake API.
+ */
 import {
   ENDPOINTS,
   ENDPOINTSLICES,

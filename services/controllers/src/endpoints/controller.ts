@@ -13,7 +13,7 @@ import { endpointGroups } from "../pod-endpoints.ts";
 import { type EndpointGroup, hasSelector, podsOf, watchServices } from "../service-pods.ts";
 import { MANAGED_ENDPOINTS, decideEndpoints } from "./decide.ts";
 
-/** Namespaces with Services whose EndpointSlices the cluster itself maintains. */
+/** Keys of the built-in Services whose EndpointSlices the control plane maintains. */
 const OWN_SERVICES = new Set(["default/kubernetes", "kube-system/kube-dns"]);
 
 /** Maintains the Endpoints of Services, for clients that do not read EndpointSlices. */
@@ -62,7 +62,7 @@ export class EndpointsController implements ReconcilerSpec {
     this.expectations.wrote(key, this.endpoints, written);
   }
 
-  /** Returns undefined if users maintain the endpoints of the Service. */
+  /** Returns the Service's endpoints grouped by ports, or undefined if they are user-managed. */
   private groupsOf(service: Service): readonly EndpointGroup[] | undefined {
     const { caches } = this.context;
     if (hasSelector(service)) {
@@ -75,7 +75,7 @@ export class EndpointsController implements ReconcilerSpec {
       .map(({ ports = [], endpoints = [] }) => ({ ports, endpoints }));
   }
 
-  /** Deletes the Endpoints of a deleted Service. Those that never had one belong to a user. */
+  /** Deletes the Endpoints of a deleted Service. User-created Endpoints that never had a Service are kept. */
   private async remove(key: string, present: Endpoints | undefined): Promise<void> {
     const isManaged = present?.metadata.labels?.[MANAGED_ENDPOINTS] !== undefined;
     if (present !== undefined && (isManaged || this.removed.has(key))) {
@@ -87,7 +87,7 @@ export class EndpointsController implements ReconcilerSpec {
   }
 }
 
-/** Returns the Endpoints without the controller's label once the Service has no selector: users maintain them from now on. */
+/** Removes the managed-by label. Once a Service has no selector, its Endpoints are user-managed. */
 function released(present: Endpoints | undefined): Endpoints | undefined {
   const { [MANAGED_ENDPOINTS]: label, ...labels } = present?.metadata.labels ?? {};
   if (present === undefined || label === undefined) return undefined;

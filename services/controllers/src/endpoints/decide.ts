@@ -2,7 +2,7 @@ import type { Endpoint, EndpointAddress, EndpointSubset, EndpointSubsetPort, End
 import { canonical } from "../canonical.ts";
 import type { EndpointGroup } from "../service-pods.ts";
 
-/** Label of the Endpoints that the controller maintains. */
+/** Label that marks Endpoints as managed by this controller. */
 export const MANAGED_ENDPOINTS = "endpoints.kubernetes.io/managed-by";
 const HEADLESS = "service.kubernetes.io/headless";
 const OVER_CAPACITY = "endpoints.kubernetes.io/over-capacity";

@@ -94,7 +94,7 @@ export class EndpointSliceController implements ReconcilerSpec {
     return this.weigh(service, actions.length === 0 ? slices : []);
   }
 
-  /** Updates the weights of the endpoints if the Service has the annotation. */
+  /** Updates endpoint weights if the Service opts in to least-busy balancing, and clears them otherwise. */
   private async weigh(service: Service, slices: readonly EndpointSlice[]): Promise<Outcome | void> {
     const key = keyOf(service);
     const { clock } = this.context;
@@ -126,7 +126,7 @@ export class EndpointSliceController implements ReconcilerSpec {
     };
   }
 
-  /** Returns undefined unless a user maintains the Endpoints of the Service. */
+  /** Returns the desired state mirrored from user-managed Endpoints, or undefined if there are none. */
   private fromEndpoints(service: Service): Desired | undefined {
     const endpoints = this.endpoints.get(service.metadata.namespace ?? "", service.metadata.name);
     if (endpoints === undefined || !isMirrored(endpoints)) return undefined;

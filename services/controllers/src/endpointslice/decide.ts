@@ -14,7 +14,7 @@ import type { EndpointGroup } from "../service-pods.ts";
 /** Label with the name of a slice's Service. */
 const SERVICE_NAME = "kubernetes.io/service-name";
 const MANAGED_BY_LABEL = "endpointslice.kubernetes.io/managed-by";
-/** Values of the label in slices that this controller maintains. A Service that gets or loses its selector keeps its slices. */
+/** The managed-by values that this controller owns. Slices are reused when a Service gains or loses its selector. */
 const MANAGERS = new Set<string | undefined>([
   "endpointslice-controller.k8s.io",
   "endpointslicemirroring-controller.k8s.io",
@@ -29,7 +29,7 @@ export type EndpointSliceAction =
   | { readonly type: "update"; readonly slice: EndpointSlice }
   | { readonly type: "delete"; readonly slice: EndpointSlice };
 
-/** The object that determines the slices of a Service: the Service itself, or the Endpoints of a user. */
+/** The owner of a Service's slices: the Service itself or, for mirrored slices, the Endpoints object. */
 export interface SliceOwner {
   readonly service: Service;
   readonly managedBy: string;
@@ -55,8 +55,8 @@ export interface EndpointSliceObserved {
 }
 
 /**
- * Returns the writes that update the slices. Endpoints stay in their slice, so that a changed pod changes only one slice.
- * Names are derived from the Service's uid, so that a repeated creation fails instead of creating a duplicate.
+ * Returns the writes that update the slices. Endpoints stay in their slice, so that a changed pod changes only one
+ * slice. Names are derived from the Service's uid, so that a repeated creation fails instead of creating a duplicate.
  */
 export function decideEndpointSlices({ owner, groups, slices }: EndpointSliceObserved): EndpointSliceAction[] {
   const ours = slices.filter(
@@ -100,14 +100,14 @@ interface Content {
   readonly endpoints: readonly Endpoint[];
 }
 
-/** Keeps endpoints in their slices, fills these up, and splits the rest into new slices. */
+/** Keeps existing endpoints in place, fills free capacity with new endpoints, and puts the rest into new slices. */
 function distribute(
   group: EndpointGroup,
   candidates: readonly EndpointSlice[],
 ): { kept: { slice: EndpointSlice; endpoints: Endpoint[] }[]; rest: Endpoint[][] } {
   const [first] = candidates;
   if (group.endpoints.length === 0) {
-    // An empty slice shows that the Service has no endpoints.
+    // Keep an empty placeholder slice for a Service without endpoints.
     return first === undefined ? { kept: [], rest: [[]] } : { kept: [{ slice: first, endpoints: [] }], rest: [] };
   }
   const unassigned = new Map(group.endpoints.map((endpoint) => [identity(endpoint), endpoint]));
@@ -191,7 +191,7 @@ function identity(endpoint: Endpoint): string {
 
 function unusedName(service: Service, usedNames: Set<string>): string {
   for (let attempt = 0; ; attempt++) {
-    // Shorten the name to the API's limit. The suffix differs between Services of the same name over time.
+    // Truncate to the name length limit. The suffix hashes the UID, so a recreated Service gets new names.
     const name = `${service.metadata.name.slice(0, 240)}-${stableSuffix(`${service.metadata.uid ?? ""}/${attempt}`)}`;
     if (!usedNames.has(name)) {
       usedNames.add(name);

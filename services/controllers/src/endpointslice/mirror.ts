@@ -14,7 +14,7 @@ import type { SliceOwner } from "./decide.ts";
 
 const SKIP_MIRROR = "endpointslice.kubernetes.io/skip-mirror";
 
-/** Whether a user maintains the Endpoints of a Service, so that EndpointSlices must follow them. */
+/** Whether the Endpoints are user-managed and must therefore be mirrored to EndpointSlices. */
 export function isMirrored({ metadata }: Endpoints): boolean {
   return metadata.deletionTimestamp === undefined && !Object.hasOwn(metadata.labels ?? {}, MANAGED_ENDPOINTS);
 }
@@ -30,8 +30,8 @@ export function mirrorOwner(service: Service, endpoints: Endpoints): SliceOwner 
 }
 
 /**
- * Returns the IPv4 endpoints of an Endpoints object, grouped by ports. Services have no IPv6 addresses. With the label
- * `skip-mirror` there are none.
+ * Returns the IPv4 endpoints of an Endpoints object grouped by ports (Services are IPv4-only), or an empty list if the
+ * `skip-mirror` label is set.
  */
 export function mirroredGroups({ metadata, subsets = [] }: Endpoints): EndpointGroup[] {
   if (metadata.labels?.[SKIP_MIRROR] === "true") return [];

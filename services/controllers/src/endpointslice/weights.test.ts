@@ -28,7 +28,7 @@ it("busy pods get fewer connections, until all are about equally busy, and recov
   };
   for (let round = 0; round < 10; round++) update(usageOf);
   expect(decideWeights(slices, ({ addresses }) => usageOf(addresses[0]!))).toEqual([]);
-  // Four times as much without weights.
+  // Without weights, the ratio would be 4.
   expect(usageOf("b") / usageOf("a")).toBeLessThan(2);
   expect(shareOf("b")).toBeLessThan(0.4);
   for (let round = 0; round < 10; round++) update(() => 0);

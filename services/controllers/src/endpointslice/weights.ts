@@ -1,19 +1,18 @@
 import { ENDPOINT_WEIGHTS, type EndpointSlice, MAX_WEIGHT, endpointWeights } from "@trireme/api";
 
-/** Each endpoint gets at least this share of the connections of the least busy one, so that its usage stays known. */
+/** Minimum weight, so that even the busiest endpoint receives some traffic and its usage remains measurable. */
 const MIN_WEIGHT = 10;
-/** Smaller changes are not worth an update of all nodes. */
+/** Weight changes smaller than this are not worth propagating to every node. */
 const MIN_CHANGE = 5;
 /** Fraction of the gap to the maximum weight that each update closes, so that weights recover even without load. */
 const RECOVERY = 0.2;
-/** Added to each usage, so that idle pods with little noise have equal weights. */
+/** Millicores added to every sample, so that noise does not skew the weights of idle pods. */
 const IDLE_MILLIS = 50;
 
 /**
- * Returns the slices whose weights change. The weight of a pod that is busier than the average decreases by the square root of
- * the excess: the full excess would make it the least busy one, and the weights would oscillate. Pure.
- *
- * `usageOf` returns the CPU usage of an endpoint's pod in millicores; undefined if it is unknown.
+ * Returns the slices whose weights change. Each weight is scaled by sqrt(average usage / pod usage); the square root
+ * damps the correction so that weights do not oscillate. `usageOf` returns the CPU usage of an endpoint's pod in
+ * millicores, or undefined if unknown.
  */
 export function decideWeights(
   slices: readonly EndpointSlice[],
@@ -42,7 +41,7 @@ export function decideWeights(
   return isCurrent ? [] : slices.flatMap((slice) => withWeights(slice, weights));
 }
 
-/** Returns the slice with the weights of its endpoints; without any, if `weights` is empty. */
+/** Returns the slice with its weights annotation updated, or `[]` if unchanged. Empty `weights` remove it. */
 export function withWeights(slice: EndpointSlice, weights: ReadonlyMap<string, number>): EndpointSlice[] {
   const { [ENDPOINT_WEIGHTS]: before, ...others } = slice.metadata.annotations ?? {};
   const own = (slice.endpoints ?? []).flatMap(({ addresses: [address = ""] }) => {

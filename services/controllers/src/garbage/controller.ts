@@ -6,11 +6,11 @@ import { inParallel } from "../parallel.ts";
 import { FOREGROUND, type GarbageAction, ORPHAN, type OwnerState, decideGarbage, isWaiting } from "./decide.ts";
 
 const BY_OWNER = "owner";
-/** Requests in flight for the owners of one object, which can name thousands. */
+/** Maximum number of concurrent owner lookups per object. An object can have thousands of owner references. */
 const OWNERS_AT_ONCE = 8;
 /** Maximum number of owners visited during cycle detection. */
 const MAX_ANCESTORS = 1_000;
-/** Fallback resync of an object that waits for its dependents. */
+/** Fallback requeue delay for an object that is waiting for its dependents. */
 const WAITING_REQUEUE_MS = 5_000;
 
 /** Deletes objects whose owners are gone, and handles the finalizers of foreground deletion and orphaning. */
@@ -56,7 +56,7 @@ export class GarbageCollector implements ReconcilerSpec {
         }
       });
     const stops = this.collected.map(follow);
-    // Objects whose owners had an unknown kind until now are checked again.
+    // Requeue the objects whose owner kind has just been discovered.
     const enqueueOwnedBy = (kind: string): void => {
       for (const { resource, informer } of this.all()) {
         for (const { metadata } of informer.list()) {
@@ -125,7 +125,7 @@ export class GarbageCollector implements ReconcilerSpec {
     return isHeld(object) ? { requeueAfterMs: WAITING_REQUEUE_MS } : undefined;
   }
 
-  /** Returns the owners of an object, and their owners, that are deleted in the foreground and thus wait for it. */
+  /** Returns the object's transitive owners that are in foreground deletion, and thus waiting for it. */
   private waitingOwners(object: KubeObject): ReadonlySet<KubeObject> {
     const waiting = new Set<KubeObject>();
     const queue = [object];
@@ -253,8 +253,9 @@ interface Found {
 }
 
 /**
- * Returns the namespace and uid of an owner. A namespaced owner is always in the dependent's namespace. The kind may be a
- * custom one that is not known yet, so both scopes are possible. Empty for a namespaced owner of a cluster-scoped object.
+ * Returns the `<namespace>/<uid>` index keys for an owner reference. A namespaced owner is always in the dependent's
+ * namespace. A custom kind's scope may be unknown, so it is indexed under both scopes. Empty for a namespaced owner of
+ * a cluster-scoped object.
  */
 function ownerIndex({ apiVersion, kind, uid }: OwnerReference, namespace: string | undefined): string[] {
   const isNamespaced = resourceForKind(apiVersion, kind)?.namespaced;

@@ -22,11 +22,11 @@ export type GarbageAction =
 
 export interface GarbageObserved {
   readonly object: KubeObject;
-  /** The state of each owner reference, in their order. */
+  /** The state of each owner, in `ownerReferences` order. */
   readonly owners: readonly OwnerState[];
-  /** Objects that have this one as owner. */
+  /** Objects with an owner reference to `object`. */
   readonly dependents: readonly KubeObject[];
-  /** The dependents that own this object, directly or through others, and are deleted in the foreground as well. */
+  /** Transitive owners in foreground deletion. A dependent in this set forms a cycle and does not block deletion. */
   readonly circular?: ReadonlySet<KubeObject>;
 }
 
@@ -46,7 +46,7 @@ export function decideGarbage({ object, owners, dependents, circular }: GarbageO
   if (owners.includes("waiting")) {
     // The owner waits for this object, which in turn waits for its own dependents.
     const propagationPolicy = dependents.length > 0 ? "Foreground" : "Background";
-    // This object's dependents may own it through a cycle. As in Kubernetes, its owners then stop waiting for it.
+    // Break a possible ownership cycle by clearing blockOwnerDeletion, as Kubernetes does.
     const isBlocking = ownerReferences.some(({ blockOwnerDeletion }) => blockOwnerDeletion === true);
     const free = ownerReferences.map((owner) => ({ ...owner, blockOwnerDeletion: false }));
     return [
@@ -58,7 +58,7 @@ export function decideGarbage({ object, owners, dependents, circular }: GarbageO
   return [{ type: "delete", propagationPolicy: finalizers.includes(FOREGROUND) ? "Foreground" : "Background" }];
 }
 
-/** Returns whether a deleted object waits for its dependents. */
+/** Whether an object is in foreground deletion, waiting for its dependents. */
 export function isWaiting({ metadata }: KubeObject): boolean {
   return metadata.deletionTimestamp !== undefined && (metadata.finalizers ?? []).includes(FOREGROUND);
 }

@@ -14,13 +14,16 @@ const MAX_WINDOW_MS = 3600_000;
 /** Maximum number of recommendations in the history, more than any window holds at the sync interval. */
 const MAX_HISTORY = 4096;
 
-/** A recommendation or a change of the number of replicas. */
+/** A timestamped recommendation or scale event. */
 export interface Entry {
   readonly atMs: number;
   readonly replicas: number;
 }
 
-/** Past recommendations and changes of an autoscaler. Kept in memory only, so each new leader starts with an empty history. */
+/**
+ * Past recommendations and changes of an autoscaler. Kept in memory only, so each new leader starts with an empty
+ * history.
+ */
 export interface History {
   readonly recommended: readonly Entry[];
   readonly added: readonly Entry[];
@@ -59,7 +62,7 @@ export function applyBehavior(
 ): Allowed {
   const up = rulesOf(spec.behavior?.scaleUp, "up");
   const down = rulesOf(spec.behavior?.scaleDown, "down");
-  // Without history, take the current size as recommendation: a new leader must not scale down immediately.
+  // Seed an empty history with the current replica count, so that a new leader does not scale down immediately.
   const past = before.recommended.length === 0 ? [{ atMs: now, replicas: current }] : before.recommended;
   const since = (seconds: number): number[] =>
     past.filter(({ atMs }) => atMs > now - seconds * 1000).map(({ replicas }) => replicas);
@@ -152,7 +155,7 @@ function limitOf(rules: Rules, direction: "up" | "down", current: number, histor
   return rules.selectPolicy === "Min" ? narrowest(...limits) : widest(...limits);
 }
 
-/** Adds a change of the number of replicas to the history. */
+/** Records a scale event in the history. */
 export function withScaling(history: History, before: number, after: number, now: number): History {
   const kept = (entries: readonly Entry[]): Entry[] => entries.filter(({ atMs }) => atMs > now - MAX_WINDOW_MS);
   const change = { atMs: now, replicas: Math.abs(after - before) };

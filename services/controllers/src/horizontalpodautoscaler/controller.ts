@@ -21,14 +21,13 @@ import { decideAutoscaler, unscalable } from "./decide.ts";
 /** Sync interval of an autoscaler. Usage samples arrive every two seconds. */
 const SYNC_MS = 3_000;
 
-/** Minimum interval between status writes that change only the measurements. */
+/** Minimum interval between status updates that change only the metric values. */
 const METRICS_WRITE_MS = 15_000;
 
-/** Sources of the autoscaler. */
 export interface AutoscalerOptions {
   readonly autoscalers: Informer<HorizontalPodAutoscaler>;
   readonly usage: UsageCache;
-  /** Custom resources may have a scale. */
+  /** Resolves custom resources, which may have a scale subresource. */
   readonly custom: Pick<CustomResources, "resourceForKind">;
 }
 
@@ -107,7 +106,7 @@ export class AutoscalerController implements ReconcilerSpec {
     return { requeueAfterMs: SYNC_MS };
   }
 
-  /** Reports a failure once, when it begins. The condition shows it afterwards. */
+  /** Emits a warning event, unless a status condition already reports this reason. */
   private reportFailure(autoscaler: HorizontalPodAutoscaler, reason: string, message: string): void {
     if (autoscaler.status?.conditions?.some((condition) => condition.reason === reason)) return;
     this.context.events.warning(withKind(HORIZONTALPODAUTOSCALERS, autoscaler), reason, message);

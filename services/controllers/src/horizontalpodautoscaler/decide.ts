@@ -29,7 +29,7 @@ export interface ObservedTarget {
 export interface AutoscalerDecision {
   /** The number of replicas to set, or undefined to change nothing. */
   readonly replicas: number | undefined;
-  /** Reason of the change, for the event. */
+  /** Reason for the rescale, used in the event message. */
   readonly reason: string;
   readonly status: HorizontalPodAutoscalerStatus;
   readonly history: History;
@@ -76,7 +76,7 @@ export function decideAutoscaler(observed: ObservedTarget, now: number): Autosca
   }
   const { best, statuses, failures } = recommendAll(observed, now);
   const [failure] = failures;
-  // If a metric is missing, the others may only scale up.
+  // If any metric is unavailable, allow scaling up but not down.
   if (best === undefined || (failure !== undefined && best.replicas < current)) {
     const { failure: reason, message } = failure ?? {
       failure: "InvalidMetricSourceType",

@@ -1,11 +1,13 @@
 import { type MetricSpec, type MetricStatus, type MetricTarget, type Pod, Quantity, parseQuantity } from "@trireme/api";
 import type { PodUsage } from "@trireme/bus";
 
-/** Kubernetes' CPU initialization period: after its start a pod's CPU usage counts only once it is ready. */
+/**
+ * Kubernetes' CPU initialization period: for this long after a pod starts, its CPU usage counts only if it is ready.
+ */
 const CPU_INITIALIZATION_MS = 5 * 60_000;
 /**
- * Share of a measurement's window that must lie after the pod became ready. Kubernetes requires all of it; the windows here
- * start with the container, so that would delay the first measurement.
+ * Fraction of a sample's window that must fall after the pod became ready. Kubernetes requires the whole window, but
+ * here windows begin at container start, so that would delay the first usable sample.
  */
 const READY_SHARE = 0.5;
 /** Kubernetes' initial readiness delay: a pod that became unready this soon after its start has never been ready. */
@@ -93,13 +95,16 @@ interface Amount {
 
 interface PodGroups {
   readonly measured: readonly Amount[];
-  /** Targets of pods without a measurement. */
+  /** Requests or target values of the pods with missing metrics. */
   readonly missing: readonly number[];
-  /** Targets of pods that are not ready yet. */
+  /** Requests or target values of the pods that are not ready yet. */
   readonly unready: readonly number[];
 }
 
-/** Groups the pods by whether they have a usable measurement, or returns the reason why none has one. */
+/**
+ * Groups pods into measured, missing and unready. Returns an error message if a resource request is missing or no pod
+ * has usable metrics.
+ */
 function groupPods(
   { name, container }: Source,
   pods: readonly MeasuredPod[],
@@ -177,7 +182,7 @@ function replicasFor(
   if (!withUnready && missing.length === 0) {
     return { used, desired, next: isNear(ratio) ? replicas : Math.ceil(ratio * measured.length) };
   }
-  // Assume that pods without measurement reduce the change: no usage when scaling up, full usage when scaling down.
+  // Be conservative about pods with missing metrics: assume no usage on scale-up and full usage on scale-down.
   const assumed = [
     ...measured,
     ...missing.map((one) => ({ used: isUp ? 0 : one * Math.max(1, share), desired: one })),

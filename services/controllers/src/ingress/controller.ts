@@ -33,8 +33,8 @@ export interface IngressInformers {
 }
 
 /**
- * Maintains the Service of the ingress proxies while there are any, publishes its addresses in their status, and
- * reports their faults. The agents configure the proxies.
+ * Maintains the ingress proxy Service while any managed Ingress exists, publishes its addresses in each Ingress's
+ * status, and emits events for configuration problems. The node agents configure the proxies.
  */
 export class IngressController implements ReconcilerSpec {
   readonly name = "ingress";
@@ -42,7 +42,7 @@ export class IngressController implements ReconcilerSpec {
   private readonly context: ControllerContext;
   private readonly informers: IngressInformers;
   private readonly endpoints: ServiceEndpoints;
-  /** Keys of the faults in the last reconciliation. */
+  /** Keys of the problems already reported as of the last reconciliation. */
   private reported: ReadonlySet<string> = new Set();
 
   constructor(context: ControllerContext, informers: IngressInformers) {
@@ -87,11 +87,11 @@ export class IngressController implements ReconcilerSpec {
         ingressSlice(created, caches.nodes.list(), present),
       );
     }
-    // Frees the ports for other Services.
+    // No managed Ingress is left. Delete the Service to free its ports.
     if (service !== undefined) await ignoring("NotFound", client.resource<Service>(SERVICES, namespace).delete(name));
   }
 
-  /** With the thumbprint, the proxies respond to challenges of ACME issuers. */
+  /** Annotates the Service with the ACME account thumbprint, which the proxies need to answer HTTP-01 challenges. */
   private async publishAccount({ metadata }: Service): Promise<void> {
     const key = accountKeyOf(this.informers.secrets);
     if (key === undefined || metadata.annotations?.[ACME_THUMBPRINT] === thumbprintOf(key)) return;
@@ -127,7 +127,7 @@ export class IngressController implements ReconcilerSpec {
     });
   }
 
-  /** Records each fault once until it is gone. */
+  /** Emits a warning event for each new problem. A problem that persists is not reported again. */
   private report(problems: readonly IngressProblem[]): void {
     const reported = new Set<string>();
     for (const { ingress, message, reason } of problems) {

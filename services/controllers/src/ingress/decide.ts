@@ -18,8 +18,8 @@ const PORTS = [
 ];
 
 /**
- * Returns the Service of the ingress proxies, which every node runs. It has the addresses of a load balancer like any
- * other Service. With the policy Local, the proxies see the addresses of their clients.
+ * Returns the LoadBalancer Service in front of the per-node ingress proxies. `externalTrafficPolicy: Local` preserves
+ * the client source IP.
  */
 export function ingressService(): Service {
   return {

@@ -71,7 +71,7 @@ export class JobController extends PodController<Job> {
     }
   }
 
-  /** Reports completion, failure and suspension. */
+  /** Emits events when the Job completes, fails, or is suspended or resumed. */
   protected override onStatusWritten(before: Job, { status }: Job): void {
     const reported = new Set(before.status?.conditions?.map(conditionKey));
     for (const one of status?.conditions ?? []) {

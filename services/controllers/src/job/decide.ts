@@ -15,18 +15,18 @@ export const INDEX_KEY = "batch.kubernetes.io/job-completion-index";
 /** Value of `managedBy` for the built-in controller. */
 const BUILT_IN_CONTROLLER = "kubernetes.io/job-controller";
 
-/** Observed state of a Job, including all writes of the controller. */
+/** Observed state of a Job, reflecting all of the controller's own writes. */
 export interface JobObserved {
   readonly job: Job;
   /** Pods in the namespace that the Job controls or may adopt. */
   readonly pods: readonly Pod[];
-  /** Whether a node's agent no longer reports. */
+  /** Whether a node's agent has stopped reporting. */
   readonly isLost: (node: string) => boolean;
 }
 
 export type JobAction =
   | { readonly type: "adopt" | "release" | "delete"; readonly pod: Pod }
-  /** Creates one pod per entry, which is its index in an Indexed Job. */
+  /** Creates one pod per entry. Each entry is a completion index, or undefined for a NonIndexed Job. */
   | { readonly type: "create"; readonly indexes: readonly (number | undefined)[] }
   /** Deletes the Job after its ttlSecondsAfterFinished. */
   | { readonly type: "expire" };
@@ -55,7 +55,7 @@ export function decideJob(observed: JobObserved, now: number): JobDecision {
   const end = finishReason(job, counts, now);
   if (end !== undefined) {
     const toDelete = counts.active.map((pod) => ({ type: "delete" as const, pod }));
-    // The Job is finishing now and finished once its last pod is gone.
+    // Add the terminal condition only once no pods are active or terminating.
     const isFinal = counts.active.length + counts.terminating === 0;
     const conditions = finishConditions(status.conditions ?? [], end, isFinal, now);
     const completionTime = isFinal && end.type === "Complete" ? { completionTime: formatTime(now) } : {};
@@ -91,8 +91,8 @@ interface Counts {
 }
 
 /**
- * Counts the Job's pods. Counts never decrease, since a counted pod may have been deleted. Its replacement may then not
- * count, so that one more pod runs; a Job guarantees at least the requested completions.
+ * Counts the Job's pods. The succeeded and failed counts never decrease, because counted pods may be deleted. Such a
+ * deletion can hide a later completion and cause an extra pod to run; `completions` is only a lower bound.
  */
 function countPods(job: Job, pods: readonly Pod[], isLost: (node: string) => boolean): Counts {
   const { status } = job;
@@ -144,7 +144,9 @@ interface FinishReason {
   readonly message: string;
 }
 
-/** Returns why the Job finishes, or undefined if it does not. A reported reason does not change. */
+/**
+ * Returns why the Job should finish, or undefined if it should keep running. A reason already in the status is final.
+ */
 function finishReason(job: Job, counts: Counts, now: number): FinishReason | undefined {
   const conditionOf = (type: string): JobCondition | undefined =>
     job.status?.conditions?.find((one) => one.type === type && one.status === "True");
@@ -226,7 +228,7 @@ function balance(
   return { actions: indexes.length === 0 ? [] : [{ type: "create", indexes }] };
 }
 
-/** Creates the pods of missing indexes. With a limit per index each one has its own backoff. */
+/** Creates pods for missing indexes. With `backoffLimitPerIndex`, each index has its own backoff. */
 function createIndexes(
   job: Job,
   counts: Counts,
@@ -324,7 +326,7 @@ function condition(type: string, status: string, reason: string, message: string
   return { type, status, reason, message, lastProbeTime: time, lastTransitionTime: time };
 }
 
-/** Returns the status. `now` is set while the Job runs, for its start time. */
+/** Builds the Job status. `set.now` is passed only for a running Job and initializes `startTime`. */
 function statusOf(
   job: Job,
   counts: Counts,

@@ -10,7 +10,7 @@ export function parseIndexes(text: string | undefined): Set<number> {
   return indexes;
 }
 
-/** Formats indexes like Kubernetes: ranges of three or more with a dash. */
+/** Formats indexes as Kubernetes does, collapsing runs of three or more into ranges: `0-2,5`. */
 export function formatIndexes(indexes: ReadonlySet<number>): string {
   const runs: [number, number][] = [];
   for (const index of [...indexes].toSorted((a, b) => a - b)) {

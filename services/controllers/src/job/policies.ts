@@ -1,6 +1,6 @@
 import { type Job, type Pod, indexRanges } from "@trireme/api";
 
-/** How a failed pod counts, and why. */
+/** The `podFailurePolicy` action for a failed pod, with a message that names the matching rule. */
 export interface FailureVerdict {
   readonly action: "Count" | "FailIndex" | "FailJob" | "Ignore";
   readonly message: string;

@@ -87,7 +87,7 @@ export class LoadBalancerController implements ReconcilerSpec {
         await ignoring("NotFound", api.updateStatus({ ...withKind(SERVICES, service), status }));
       } catch (thrown) {
         const error = errorFrom(thrown);
-        // The API rejects ports of the cluster itself and of other external addresses.
+        // The apiserver rejects ports that are already used by cluster components or other external addresses.
         if (error.code === "Invalid") reasons.set(service, error.message);
         else conflict = thrown;
       }
@@ -117,7 +117,7 @@ export class LoadBalancerController implements ReconcilerSpec {
     return new Set(ready.flatMap(({ nodeName }) => nodeName ?? []));
   }
 
-  /** A Service must not receive the traffic of another namespace's pods. */
+  /** Finds a pod in another namespace with a conflicting hostPort. The Service must not hijack that pod's traffic. */
   private hostPortOwner({ metadata, spec }: Service): string | undefined {
     const ports = new Set((spec.ports ?? []).map(({ port, protocol = "TCP" }) => `${port}/${protocol}`));
     const owner = this.context.caches.pods.list().find(({ metadata: { namespace }, spec: { containers }, status }) => {

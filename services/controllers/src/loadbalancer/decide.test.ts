@@ -26,7 +26,7 @@ const nodes = [
 ];
 const both = ["192.0.2.21", "192.0.2.22"];
 
-/** Returns the written addresses and the reasons of pending Services, by name. */
+/** Returns, by Service name, the assigned addresses or the reason why the Service is pending. */
 function decide(services: readonly Service[], more: Partial<LoadBalancerState> = {}): Record<string, unknown> {
   const { updates, waiting } = decideLoadBalancers({
     services,

@@ -12,9 +12,9 @@ import {
   parseIpv4,
 } from "@trireme/api";
 
-/** Kubernetes' label of nodes that load balancers do not use. */
+/** Label that excludes a node from load balancers. */
 const EXCLUDED = "node.kubernetes.io/exclude-from-external-load-balancers";
-/** Limit on the addresses of a Service times its ports: the API allocates each pair, a limited number per write. */
+/** Maximum number of address/port pairs per Service. The apiserver limits how many it allocates in one write. */
 const MAX_ADDRESS_PORTS = 60;
 
 /** Observed state for assigning load balancer addresses. */
@@ -32,12 +32,12 @@ export interface LoadBalancerState {
 interface Update {
   readonly service: Service;
   readonly addresses: readonly string[];
-  /** The node that announces an address of the pool. */
+  /** The node that announces the address. Set only for addresses from the pool. */
   readonly node?: string;
 }
 
 export interface LoadBalancerDecision {
-  /** Services whose addresses change. Removals are first, since others may wait for the ports. */
+  /** Services whose addresses change. Removals come first, because pending Services may need the freed ports. */
   readonly updates: readonly Update[];
   /** Pending Services, with the reason. */
   readonly waiting: readonly { readonly service: Service; readonly reason: string }[];
@@ -54,8 +54,8 @@ export function decideLoadBalancers(state: LoadBalancerState): LoadBalancerDecis
 }
 
 /**
- * Assigns the addresses of Ready nodes. If two Services have the same port, the one that has addresses already keeps
- * them, otherwise the older one gets them.
+ * Assigns the addresses of Ready nodes. On a port conflict, a Service that already has addresses wins; otherwise the
+ * older Service wins.
  */
 function useNodes(services: readonly Service[], state: LoadBalancerState): LoadBalancerDecision {
   const updates: Update[] = [];
@@ -74,7 +74,7 @@ function useNodes(services: readonly Service[], state: LoadBalancerState): LoadB
   return { updates, waiting };
 }
 
-/** Assigns one address of the pool to each Service, and to each address a node, which changes only if it fails. */
+/** Assigns each Service a pool address and a node to announce it. The node is kept as long as it remains eligible. */
 function usePool(services: readonly Service[], state: LoadBalancerState): LoadBalancerDecision {
   const pool = addressPool(state.setting) ?? [];
   const isInPool = (ip: string): boolean => {
@@ -113,7 +113,7 @@ function usePool(services: readonly Service[], state: LoadBalancerState): LoadBa
 const announcerOf = ({ status }: Service): string | undefined =>
   status?.conditions?.find(({ type }) => type === ANNOUNCED)?.message;
 
-/** Returns why the Service cannot have its ports on the nodes. */
+/** Describes the Service's port conflict on the nodes, or returns undefined if there is none. */
 function conflictOf(
   service: Service,
   owners: ReadonlyMap<string, string>,
@@ -125,7 +125,7 @@ function conflictOf(
   return pod === undefined ? undefined : `one of its ports is a host port of pod ${pod}`;
 }
 
-/** Whether this controller assigns the addresses. A class selects another controller. */
+/** Whether this controller manages the Service. Setting `loadBalancerClass` selects a different implementation. */
 function isManaged({ metadata, spec }: Service): boolean {
   return spec.type === "LoadBalancer" && !spec.loadBalancerClass && metadata.deletionTimestamp === undefined;
 }

@@ -50,8 +50,8 @@ export class NamespaceController implements ReconcilerSpec {
     const namespace = this.context.caches.namespaces.get("", name);
     if (namespace?.metadata.deletionTimestamp === undefined) return;
     if (!(namespace.spec?.finalizers ?? []).includes(FINALIZER)) return;
-    // List from the API, not from the informers: the namespace must be empty. All resources concurrently, since nothing can be
-    // created in a terminating namespace.
+    // Use live lists, since a stale cache cannot prove that the namespace is empty. Resources can be deleted
+    // concurrently because nothing can be created in a terminating namespace.
     const remaining = await Promise.all((await this.resources()).map((resource) => this.deleteAll(resource, name)));
     const failure = remaining.find((one) => one.failure !== undefined)?.failure;
     if (failure === undefined && remaining.every(({ objects }) => objects.length === 0)) {
@@ -64,7 +64,7 @@ export class NamespaceController implements ReconcilerSpec {
     return { requeueAfterMs: EMPTYING_REQUEUE_MS };
   }
 
-  /** Returns all resources in namespaces, custom ones in one version. */
+  /** Returns all namespaced resources, with a single version of each custom resource. */
   private async resources(): Promise<readonly ServedResource[]> {
     const custom = (await discoverCustomResources(this.context.client)).filter(({ namespaced }) => namespaced);
     return [...BUILT_IN, ...new Map(custom.map((one) => [groupResource(one), one])).values()];

@@ -6,7 +6,7 @@ export interface Remaining {
   readonly resource: ServedResource;
   /** Objects that are terminating. */
   readonly objects: readonly KubeObject[];
-  /** Why some of them could not be deleted. */
+  /** The first deletion error, if any. */
   readonly failure?: Error | undefined;
 }
 
@@ -32,7 +32,7 @@ export function conditionsOf(
     .map(([finalizer, count]) => `${finalizer} in ${count} resource instances`)
     .toSorted();
   const updates: ConditionUpdate[] = [
-    // A failed discovery is retried before anything is written.
+    // Always False: a discovery failure aborts the reconciliation before conditions are written.
     {
       type: "NamespaceDeletionDiscoveryFailure",
       status: "False",

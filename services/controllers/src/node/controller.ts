@@ -12,7 +12,6 @@ const LEASE_NAMESPACE = "kube-node-lease";
 // Requeue delay before pods of a missing node are deleted: the informer may not have received the Node object yet.
 const DELETE_STRANDED_AFTER_MS = 20_000;
 
-/** Sources and settings of the node controller. */
 export interface NodeControllerOptions {
   /** Without a bus, health depends on Leases and node status only. */
   readonly bus: Bus | undefined;
@@ -40,7 +39,7 @@ export class NodeController implements ReconcilerSpec {
     this.termStart = context.clock.now();
   }
 
-  /** Starts tracking the health of nodes, also while this server does not lead. Returns a function that stops it. */
+  /** Starts tracking node health, whether or not this server is the leader. Returns a stop function. */
   trackHealth(): () => void {
     const { bus, leases } = this.options;
     const now = (): number => this.context.clock.monotonic();
@@ -221,7 +220,7 @@ export class NodeController implements ReconcilerSpec {
     );
     const massLoss = nodes.length > 0 && bad.length / nodes.length >= MASS_LOSS_SHARE;
     if (this.hadMassLoss && !massLoss) {
-      // Restart the tolerations of nodes that are still unreachable: they could not recover during the outage.
+      // Restart the toleration timers, since nodes had no chance to recover during the outage.
       for (const key of this.tainted.keys()) this.tainted.set(key, this.context.clock.now());
     }
     const keys = { lost: bad.length, of: nodes.length };
@@ -242,7 +241,7 @@ function taintKey(node: string, taint: Taint): string {
   return `${node}/${taint.key}`;
 }
 
-/** Returns the agent's own timestamp in the node status. The controller keeps it when it sets conditions to Unknown. */
+/** Returns the Ready condition's lastHeartbeatTime. The controller preserves it when setting conditions to Unknown. */
 function statusTime(node: Node): string | undefined {
   return node.status?.conditions?.find((one) => one.type === "Ready")?.lastHeartbeatTime;
 }

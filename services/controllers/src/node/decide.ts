@@ -12,7 +12,7 @@ import { NOT_READY, UNREACHABLE, tolerationSeconds } from "./eviction.ts";
 
 const UNSCHEDULABLE = "node.kubernetes.io/unschedulable";
 
-/** Taints of nodes that are short of a resource, by condition. */
+/** Maps each node pressure condition to its taint. */
 const PRESSURE_TAINTS = [
   ["MemoryPressure", "node.kubernetes.io/memory-pressure"],
   ["DiskPressure", "node.kubernetes.io/disk-pressure"],
@@ -26,13 +26,13 @@ export interface NodeObserved {
   readonly node: Node;
   /** Pods bound to the node. */
   readonly pods: readonly Pod[];
-  /** Milliseconds until the node counts as unreachable; 0 or less if it does. */
+  /** Milliseconds until the node is considered unreachable. Zero or negative if it already is. */
   readonly msUntilLost: number;
-  /** Whether most nodes are unreachable. Evictions stop then. */
+  /** Whether most nodes are unreachable or not ready, which suspends evictions for those taints. */
   readonly massLoss: boolean;
-  /** Returns when this leader first observed a NoExecute taint, by the clock of `now`. */
+  /** Returns the wall-clock time at which this leader first observed a NoExecute taint. */
   readonly taintedSince: (taint: Taint) => number;
-  /** Toleration of unreachable nodes for pods without their own. */
+  /** `tolerationSeconds` for pods that have no toleration for the not-ready or unreachable taint. */
   readonly defaultTolerationSeconds: number;
 }
 
@@ -105,13 +105,13 @@ function unknownConditions(node: Node, now: number): NodeCondition[] {
   });
 }
 
-/** Returns the taints for the node's readiness and cordon, or undefined if they are up to date. */
+/** Returns the taints implied by the node's conditions and `spec.unschedulable`, or undefined if already up to date. */
 function desiredTaints(node: Node, ready: string | undefined, now: number): Taint[] | undefined {
   const present = node.spec?.taints ?? [];
   const key = ready === "Unknown" ? UNREACHABLE : ready === "True" ? undefined : NOT_READY;
   const desired: { key: string; effect: string }[] = [];
   if (key !== undefined) desired.push({ key, effect: "NoSchedule" });
-  // A node that has never reported may be starting: it gets no pods but keeps those it has.
+  // A node that has never posted status may still be starting, so block scheduling but do not evict.
   if (key !== undefined && ready !== undefined) desired.push({ key, effect: "NoExecute" });
   for (const [type, taint] of PRESSURE_TAINTS) {
     const isTrue = node.status?.conditions?.some((one) => one.type === type && one.status === "True") === true;
@@ -139,7 +139,7 @@ function msUntilEviction(
   for (const taint of taints) {
     if (taint.effect !== "NoExecute") continue;
     if (massLoss && (taint.key === UNREACHABLE || taint.key === NOT_READY)) continue;
-    // The node terminates its pods itself, by priority.
+    // During graceful node shutdown, the agent terminates the pods itself in priority order.
     if (taint.key === NOT_READY && isShuttingDown(node)) continue;
     const seconds = tolerationSeconds(pod, taint, defaultTolerationSeconds);
     if (seconds === undefined) continue;

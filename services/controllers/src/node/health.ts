@@ -5,7 +5,7 @@ export const LEASE_GRACE_MS = 40_000;
 /** Fraction of unreachable nodes at which evictions stop, since the fault is probably elsewhere. */
 export const MASS_LOSS_SHARE = 0.55;
 
-// An update of the Lease or status this long after the last heartbeat shows that heartbeats are missing.
+// A Lease or status update this long after the last heartbeat means that the node is alive but has lost the bus.
 const BUS_SILENCE_MS = 2_500;
 
 interface NodeEntry {
@@ -56,7 +56,7 @@ export class NodeHealth {
     this.nodes.delete(node);
   }
 
-  /** Records that the bus disconnected: missing heartbeats count again once each node has sent one. */
+  /** Handles a bus disconnect. Each node falls back to the Lease grace period until its next heartbeat arrives. */
   busDisconnected(): void {
     for (const entry of this.nodes.values()) {
       entry.apiMs = Math.max(entry.apiMs, entry.beatMs ?? 0);
@@ -72,7 +72,7 @@ export class NodeHealth {
     }
   }
 
-  /** Returns the milliseconds until the node counts as unreachable; 0 or less if it does. */
+  /** Returns the milliseconds until the node is considered unreachable. Zero or negative if it already is. */
   msUntilLost(node: string, now: number): number {
     const entry = this.nodes.get(node);
     if (entry === undefined) return LEASE_GRACE_MS;

@@ -8,10 +8,10 @@ import type {
 } from "@trireme/api";
 import type { EventSpec } from "../context.ts";
 
-/** Annotation on a volume: the provisioner that created it. */
+/** Annotation that names the provisioner that created a volume. */
 export const PROVISIONED_BY = "pv.kubernetes.io/provisioned-by";
 
-/** Observed state of a claim, including all writes of the controller. */
+/** Observed state of a claim, reflecting all of the controller's own writes. */
 export interface ClaimObserved {
   readonly claim: PersistentVolumeClaim;
   readonly volumes: readonly PersistentVolume[];
@@ -21,16 +21,16 @@ export interface ClaimObserved {
   readonly pods: readonly Pod[];
 }
 
-/** An action. Written objects carry the version at which they were read. */
+/** Updates carry the observed resourceVersion as a precondition. */
 export type ClaimAction =
   | { readonly type: "writeVolume"; readonly volume: PersistentVolume }
   | { readonly type: "writeClaim"; readonly claim: PersistentVolumeClaim }
   | { readonly type: "provision"; readonly volume: PersistentVolume }
-  /** Deletes the object of a volume. Its directory stays on its node. */
+  /** Deletes the PersistentVolume object but keeps its directory on the node. */
   | { readonly type: "dropVolume"; readonly volume: PersistentVolume }
   /** Deletes a pod, which its controller replaces. */
   | { readonly type: "stopPod"; readonly pod: Pod }
-  /** Removes the protection, after checking in the API that no pod uses the claim. */
+  /** Removes the pvc-protection finalizer once a live list confirms that no pod uses the claim. */
   | { readonly type: "unprotect" };
 
 export interface ClaimDecision {
@@ -38,6 +38,6 @@ export interface ClaimDecision {
   /** Undefined if the status is unchanged. */
   readonly status?: PersistentVolumeClaimStatus;
   readonly event?: EventSpec;
-  /** The claim waits for pods: reconcile it again soon. */
+  /** Whether a volume request is in progress, so the claim should be requeued shortly. */
   readonly isWaiting?: boolean;
 }

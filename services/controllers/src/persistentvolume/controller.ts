@@ -30,7 +30,7 @@ import type { ClaimAction } from "./claim-decision.ts";
 import { CLAIM_PROTECTION, decideClaim } from "./decide-claim.ts";
 import { type VolumeAction, decideVolume } from "./decide-volume.ts";
 
-/** Interval at which a claim is reconciled while its volume waits for pods. */
+/** Requeue interval for a claim while a volume request is in progress. */
 const WAITING_REQUEUE_MS = 1_000;
 
 /** Index of pods by the keys of their claims. */
@@ -136,7 +136,7 @@ class ClaimController implements ReconcilerSpec {
       }
       case "provision": {
         const { name } = action.volume.metadata;
-        // The volume's name contains the claim's uid: an existing volume was created earlier.
+        // The name contains the claim's UID, so AlreadyExists means that an earlier attempt succeeded.
         const created = await ignoring("AlreadyExists", volumesApi.create(action.volume));
         if (created === undefined) return undefined;
         this.expectations.wrote(key, this.volumes, created);
@@ -147,7 +147,7 @@ class ClaimController implements ReconcilerSpec {
       }
       case "dropVolume": {
         const { name, uid = "" } = action.volume.metadata;
-        // Without the agent's finalizer first, since the agent would delete the directory.
+        // Remove the finalizers first. Otherwise the agent would delete the directory.
         const finalizers = action.volume.metadata.finalizers ?? [];
         await removeFinalizers(this.context, PERSISTENTVOLUMES, action.volume, finalizers);
         await ignoring("NotFound", volumesApi.delete(name, { preconditions: { uid } }));
@@ -165,7 +165,9 @@ class ClaimController implements ReconcilerSpec {
     }
   }
 
-  /** Removes the protection of a claim. Lists pods from the API: a stale cache must not release a volume in use. */
+  /**
+   * Removes the pvc-protection finalizer. Uses a live pod list, so that a stale cache cannot release a volume in use.
+   */
   private async unprotect(key: string, claim: PersistentVolumeClaim): Promise<void> {
     const { name, namespace = "" } = claim.metadata;
     const { items } = await this.context.client.resource<Pod>(PODS, namespace).list();
@@ -237,7 +239,7 @@ class VolumeController implements ReconcilerSpec {
         return;
       case "delete":
         if (await this.isClaimed(volume)) return;
-        // With the observed version as precondition: the policy may have been changed to Retain.
+        // Use a resourceVersion precondition, in case the reclaim policy has just been changed to Retain.
         await ignoring("NotFound", api.delete(name, { preconditions: { uid, resourceVersion } }));
         this.context.log.info("deleted released volume", { volume: name, path: volume.spec.local?.path });
         return;
@@ -249,7 +251,7 @@ class VolumeController implements ReconcilerSpec {
     }
   }
 
-  /** Whether the API still has the claim bound to a volume: the cache may be stale. */
+  /** Checks with a live read whether the volume is still claimed, since the cache may be stale. */
   private async isClaimed({ metadata, spec: { claimRef } }: PersistentVolume): Promise<boolean> {
     if (claimRef?.uid === undefined) return false;
     const api = this.context.client.resource<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, claimRef.namespace ?? "");

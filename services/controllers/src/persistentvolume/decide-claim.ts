@@ -28,7 +28,7 @@ import type { EventSpec } from "../context.ts";
 import { type ClaimAction, type ClaimDecision, type ClaimObserved, PROVISIONED_BY } from "./claim-decision.ts";
 import { decideRequests } from "./decide-requests.ts";
 
-/** Finalizer that keeps a claim while a pod uses it. */
+/** Finalizer that blocks deletion of a claim while a pod uses it. */
 export const CLAIM_PROTECTION = "kubernetes.io/pvc-protection";
 /** Annotations that Kubernetes' binder sets and tools read. */
 export const BOUND_BY_CONTROLLER = "pv.kubernetes.io/bound-by-controller";
@@ -72,7 +72,7 @@ function checkBinding(observed: ClaimObserved): ClaimDecision {
   return binding.actions.length > 0 ? binding : { ...binding, ...decideRequests(observed, volume) };
 }
 
-/** Returns the new volume of a claim that is restored on another node. It has the name of the previous one. */
+/** Returns the replacement volume for a claim that is being restored to another node. Reuses the old volume's name. */
 function restoredVolume({ claim, classes, node }: ClaimObserved): PersistentVolume | undefined {
   const { [MOVE_REQUEST]: target, [RESTORE_REQUEST]: snapshot } = claim.metadata.annotations ?? {};
   const storageClass = classes.find(({ metadata }) => metadata.name === claim.spec.storageClassName);
@@ -87,7 +87,7 @@ function lost(claim: PersistentVolumeClaim, reason: string, message: string): Cl
   return { actions: [], status: { phase: "Lost" }, ...event };
 }
 
-/** Binds a claim to the volume that its author selected. */
+/** Binds a claim to the volume named in its `spec.volumeName`. */
 function bindByName({ claim, volumes }: ClaimObserved): ClaimDecision {
   const volume = named(volumes, claim.spec.volumeName);
   const pending = { actions: [], status: { phase: "Pending" } };
@@ -131,7 +131,7 @@ function bindOrProvision({ claim, volumes, classes, node }: ClaimObserved): Clai
   if (storageClass === undefined) {
     return pendingWith("Warning", "ProvisioningFailed", `storageclass.storage.k8s.io "${className}" not found`);
   }
-  // The scheduler selected the node from older data: let it choose again.
+  // The selected node is gone or unsuitable. Clear the annotation so that the scheduler picks again.
   if (isLate && (target === undefined || !canProvisionOn(storageClass, target)))
     return clearSelectedNode(claim, chosen!);
   const { provisioner } = storageClass;
@@ -165,7 +165,7 @@ function localPathProblem({ spec }: PersistentVolumeClaim, storageClass: Storage
   }
   if (spec.volumeMode === "Block") return "volumeMode Block is not supported, use Filesystem";
   if (spec.selector !== undefined) return "claim.spec.selector is not supported for dynamic provisioning";
-  // An empty volume in place of a copy would look like lost data.
+  // Provisioning an empty volume instead of a clone would look like data loss.
   if (spec.dataSource !== undefined || spec.dataSourceRef !== undefined) {
     return "claim.spec.dataSource is not supported: only a CSI provisioner can clone volumes and restore snapshots";
   }
@@ -208,7 +208,10 @@ function localPathVolume(claim: PersistentVolumeClaim, storageClass: StorageClas
   };
 }
 
-/** Binds a claim to a volume. Writes the volume first, so that a claim never references a volume that another may get. */
+/**
+ * Binds a claim to a volume. Updates the volume first, so that the claim never references a volume that another claim
+ * can still bind.
+ */
 function bindTo(claim: PersistentVolumeClaim, volume: PersistentVolume): ClaimDecision {
   const { uid = "", name, namespace = "" } = claim.metadata;
   const actions: ClaimAction[] = [];
@@ -242,13 +245,13 @@ function clearSelectedNode(claim: PersistentVolumeClaim, node: string): ClaimDec
   };
 }
 
-/** Whether a volume is reserved for this claim, by uid or by name only. */
+/** Whether the volume's claimRef points to this claim. A claimRef without a UID matches by name. */
 export function isClaimOf({ spec: { claimRef } }: PersistentVolume, { metadata }: PersistentVolumeClaim): boolean {
   if (claimRef?.name !== metadata.name || claimRef.namespace !== metadata.namespace) return false;
   return !claimRef.uid || claimRef.uid === metadata.uid;
 }
 
-/** Whether a volume was provisioned for the claim, or reserved for it by an administrator and suitable. */
+/** Whether a volume was provisioned for the claim, or was pre-bound by an administrator and satisfies the claim. */
 function isReservedFor(volume: PersistentVolume, claim: PersistentVolumeClaim): boolean {
   if (volume.spec.claimRef === undefined || volume.metadata.deletionTimestamp !== undefined) return false;
   if (!isClaimOf(volume, claim)) return false;

@@ -19,11 +19,11 @@ import { controllerOf } from "../ownership.ts";
 import { type ClaimAction, type ClaimDecision, type ClaimObserved, PROVISIONED_BY } from "./claim-decision.ts";
 
 /**
- * Returns the writes for the annotations of a bound claim that request a backup, a restore or a move of its volume. The
- * agent of the volume's node executes the task in the volume's annotations. A request is removed when it is completed.
+ * Handles the backup, restore and move request annotations on a bound claim. Each request becomes a task annotation on
+ * the volume, which the node's agent executes. The request is removed on completion.
  *
- * A move is an archive (the last backup, without pods), then a restore on the other node. A volume's node cannot change,
- * so a volume of the same name replaces it. The archived directory is deleted after the restore.
+ * A move is an archive (a final backup with the pods stopped) followed by a restore on the target node. A volume's node
+ * is immutable, so the volume is recreated under the same name. The old directory is deleted after the restore.
  */
 export function decideRequests({ claim, node, pods }: ClaimObserved, volume: PersistentVolume): Partial<ClaimDecision> {
   const annotations = claim.metadata.annotations ?? {};
@@ -67,9 +67,9 @@ export function decideRequests({ claim, node, pods }: ClaimObserved, volume: Per
 }
 
 /**
- * Whether a pod must be replaced before its volume can be archived or restored: it uses the volume, or is bound to
- * another node and cannot start. A replacement waits on the volume's node. Pods without a controller would be lost, so
- * their owner has to delete them.
+ * Whether a pod must be deleted before its volume can be archived or restored: either it is using the volume, or it is
+ * stuck on another node. Its replacement waits on the volume's node. Pods without a controller would not be recreated,
+ * so the user must delete them.
  */
 function mustStop(pod: Pod, volumeNode: string): boolean {
   if (pod.metadata.deletionTimestamp !== undefined || controllerOf(pod) === undefined) return false;

@@ -9,7 +9,7 @@ import type { EventSpec } from "../context.ts";
 import { PROVISIONED_BY } from "./claim-decision.ts";
 import { BOUND_BY_CONTROLLER } from "./decide-claim.ts";
 
-/** Finalizer that keeps a volume while it is bound. */
+/** Finalizer that blocks deletion of a volume while it is bound. */
 export const VOLUME_PROTECTION = "kubernetes.io/pv-protection";
 
 /** Observed state of a volume. */
@@ -24,9 +24,9 @@ export interface VolumeObserved {
 export type VolumeAction =
   /** Removes claimRef: the volume was never bound. */
   | { readonly type: "write"; readonly volume: PersistentVolume }
-  /** Deletes the volume, after checking in the API that the claim does not exist. */
+  /** Deletes the volume once a live read confirms that it is unclaimed. */
   | { readonly type: "delete" }
-  /** Removes finalizers, after checking in the API that no claim is bound to the volume. */
+  /** Removes finalizers once a live read confirms that the volume is unclaimed. */
   | { readonly type: "release"; readonly finalizers: readonly string[] };
 
 export interface VolumeDecision {
@@ -60,7 +60,7 @@ function releaseFinalizers(volume: PersistentVolume, isBound: boolean, hasNode: 
   return { action: { type: "release", finalizers: removable } };
 }
 
-/** Handles a volume whose claim was bound to another one. */
+/** Handles a volume whose claim was bound to a different volume. */
 function releaseReservation(volume: PersistentVolume): VolumeDecision {
   if (volume.metadata.annotations?.[PROVISIONED_BY] === LOCAL_PATH_PROVISIONER) return reclaim(volume);
   const { claimRef, ...spec } = volume.spec;

@@ -15,7 +15,7 @@ import { PodController, type PodOwner, type SyncResult } from "../pod-controller
 import { decideReplicaSet, withReplicaFailure } from "./decide.ts";
 import { podFromTemplate } from "./pod-from-template.ts";
 
-/** Maintains a number of identical pods for each object. */
+/** Shared logic of the ReplicaSet and ReplicationController controllers: maintains the desired replica count. */
 abstract class ReplicasController<T extends PodOwner> extends PodController<T> {
   readonly workers = 8;
   private readonly kind: Resource<T>;

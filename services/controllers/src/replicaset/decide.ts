@@ -6,12 +6,12 @@ import { rankForDeletion } from "./rank.ts";
 // Kubernetes' limit on pods created or deleted per reconciliation.
 const MAX_CHANGES_PER_RECONCILE = 500;
 
-/** Observed state of a ReplicaSet, including all writes of the controller. */
+/** Observed state of a ReplicaSet, reflecting all of the controller's own writes. */
 export interface ReplicaSetObserved {
   readonly replicaSet: ReplicaSet;
   /** Pods in the namespace that the set controls or may adopt. */
   readonly pods: readonly Pod[];
-  /** Pods of all sets of the same Deployment: nodes with many of them lose a pod first. */
+  /** Pods of all the Deployment's ReplicaSets. Scale-down prefers the nodes that run the most of these pods. */
   readonly related: readonly Pod[];
   /** Whether a node's agent no longer reports, so that its pods do not count as ready. */
   readonly isLost: (node: string) => boolean;

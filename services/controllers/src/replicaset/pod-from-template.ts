@@ -2,7 +2,7 @@ import { type ObjectMeta, type OwnerReference, type Pod, type PodTemplateSpec } 
 import type { Prng } from "@trireme/base";
 import { SUFFIX_LENGTH, randomSuffix } from "../names.ts";
 
-// The pod's name is its host name, a DNS label.
+// The pod name is also its hostname, so it must fit in a DNS label.
 const MAX_BASE_LENGTH = 63 - SUFFIX_LENGTH;
 
 /**

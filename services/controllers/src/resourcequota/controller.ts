@@ -14,10 +14,13 @@ import { countUsage, mayCount, releasesQuota } from "./decide.ts";
  */
 const RECOUNT_MS = 2_000;
 
-/** Interval between full counts. They release pods that are terminating on a failed node. */
+/** Interval between full recalculations, which release the quota of pods stuck terminating on a failed node. */
 const RESYNC_MS = 30_000;
 
-/** Counts the usage of new quotas and releases that of deleted objects. The apiserver charges quotas for new objects. */
+/**
+ * Calculates the initial usage of quotas and releases quota when objects are deleted. The apiserver charges for new
+ * objects.
+ */
 export class ResourceQuotaController implements ReconcilerSpec {
   readonly name = "resourcequota";
   readonly workers = 4;
@@ -45,7 +48,8 @@ export class ResourceQuotaController implements ReconcilerSpec {
     for (const name of Object.keys(quota.spec.hard ?? {})) await this.custom.watch(name.replace("count/", ""));
     await this.custom.synced();
     const counted = [...this.counted, ...this.custom.collected].filter(({ resource }) => mayCount(quota, resource));
-    // The caches must have all objects that this version of the quota includes. The write fails if others were charged since.
+    // Wait until the caches have caught up with the quota's resourceVersion, so that they contain every charged object.
+    // Any later charge makes the status update conflict.
     const revision = Number(quota.metadata.resourceVersion);
     if (counted.some(({ informer }) => informer.revision < revision)) return { requeueAfterMs: STALE_CACHE_REQUEUE_MS };
     const objects = counted.map(({ resource, informer }) => [resource, informer.list(namespace)] as const);
@@ -68,7 +72,7 @@ export class ResourceQuotaController implements ReconcilerSpec {
       });
     return combineSubscriptions(
       this.quotas.onChange(({ key, type, object, old }) => {
-        // The apiserver changes only the usage.
+        // Ignore usage-only updates, which the apiserver makes when it charges the quota.
         const isCharge = type === "modified" && canonical(object.spec) === canonical(old?.spec) && isInForce(object);
         if (!isCharge) enqueue(key);
       }),
@@ -79,7 +83,7 @@ export class ResourceQuotaController implements ReconcilerSpec {
   }
 }
 
-/** Whether the apiserver enforces the limits of the spec. */
+/** Whether `status.hard`, which the apiserver enforces, matches `spec.hard`. */
 function isInForce({ spec, status }: ResourceQuota): boolean {
   return canonical(spec.hard ?? {}) === canonical(status?.hard ?? {});
 }

@@ -15,7 +15,7 @@ import {
 } from "@trireme/api";
 import type { ServedResource } from "../custom-resources.ts";
 
-/** Resources of which quotas count more than the number of objects. */
+/** Resources whose quota usage involves more than an object count. */
 const MEASURED = new Set(["pods", "services", "persistentvolumeclaims"]);
 
 /** Whether a quota may count objects of the resource. */
@@ -39,7 +39,7 @@ export function countUsage(
   now: number,
 ): ResourceQuotaStatus {
   const hard = parseAmounts(quota.spec.hard);
-  // Names without usage are shown as 0.
+  // Start every resource in `hard` at zero, so that unused resources are reported too.
   let used = new Map<string, Quantity>([...hard].map(([name, amount]) => [name, amount.sub(amount)]));
   for (const [resource, objects] of counted) {
     for (const object of objects) {

@@ -21,7 +21,7 @@ const DESCRIPTION =
 
 type Context = Pick<ControllerContext, "client" | "caches" | "log">;
 
-/** Maintains the ServiceAccount `default` in every namespace, which pods use unless they name another. */
+/** Ensures that every namespace has a `default` ServiceAccount. */
 export function createServiceAccountController(context: Context, accounts: Informer<ServiceAccount>): ReconcilerSpec {
   const desired = (namespace: string): ServiceAccount => ({ metadata: { name: DEFAULT_ACCOUNT, namespace } });
   return maintainInNamespaces(context, "serviceaccount", SERVICEACCOUNTS, accounts, desired, () => true);

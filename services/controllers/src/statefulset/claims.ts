@@ -8,7 +8,7 @@ import {
   apiVersionOf,
 } from "@trireme/api";
 
-/** Returns the claims of a pod. Their names consist of template, set and ordinal, so a recreated pod gets the same ones. */
+/** Returns a pod's PVCs. They are named `<template>-<set>-<ordinal>`, so a recreated pod reuses them. */
 export function claimsOf(set: StatefulSet, ordinal: number): PersistentVolumeClaim[] {
   return (set.spec.volumeClaimTemplates ?? []).map(({ metadata, spec }) => {
     const { labels, annotations } = metadata;
@@ -44,8 +44,8 @@ function claimName({ metadata }: StatefulSet, template: string, ordinal: number)
 }
 
 /**
- * Returns the owner references of a claim by the set's persistentVolumeClaimRetentionPolicy, or undefined if they are up to
- * date. The garbage collector deletes the claim with its owner: the set, or the pod that is scaled down.
+ * Returns the owner references of a claim by the set's persistentVolumeClaimRetentionPolicy, or undefined if they are
+ * up to date. The garbage collector deletes the claim with its owner: the set, or the pod that is scaled down.
  */
 export function ownersOf(
   set: StatefulSet,

@@ -77,13 +77,13 @@ export class StatefulSetController extends PodController<StatefulSet> {
       await this.createPod(set, podOf(set, await this.templateFor(set, revision), ordinal, revision));
     } catch (thrown) {
       const error = errorFrom(thrown);
-      // The previous pod of this name still exists, but the informer has not received it. The next reconciliation retries.
+      // AlreadyExists: the previous pod with this name is not in the cache. Retry without emitting an event.
       if (error.code !== "AlreadyExists" && !this.reportCreateFailure(set, error)) return;
       throw error;
     }
   }
 
-  /** Creates a claim unless it exists, as it usually does: claims outlive their pods. */
+  /** Creates a PVC if it does not exist. It usually does, because PVCs outlive their pods. */
   private async ensureClaim(set: StatefulSet, claim: PersistentVolumeClaim, ordinal: number): Promise<void> {
     const { name, namespace = "" } = claim.metadata;
     if (this.claims.get(namespace, name) !== undefined) return;
@@ -103,7 +103,7 @@ export class StatefulSetController extends PodController<StatefulSet> {
       if (ordinal === undefined || controllerOf(pod)?.uid !== set.metadata.uid) continue;
       for (const desired of claimsOf(set, ordinal)) {
         const claim = this.claims.get(desired.metadata.namespace ?? "", desired.metadata.name);
-        // A pod that is not yet bound to a node waits for a claim that was deleted.
+        // Recreate a deleted PVC that an unscheduled pod is waiting for.
         if (claim === undefined && !pod.spec.nodeName) await this.ensureClaim(set, desired, ordinal);
         if (claim === undefined || claim.metadata.deletionTimestamp !== undefined) continue;
         const ownerReferences = ownersOf(set, pod, ordinal < start || ordinal >= end, claim);

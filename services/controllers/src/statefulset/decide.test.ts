@@ -21,7 +21,7 @@ function set(replicas: number, spec: Partial<StatefulSetSpec> = {}, status?: Par
   };
 }
 
-/** Parses a pod from `0`, `1 old`, `2 ending` or `0 unready`. */
+/** Builds a pod from a description such as `0`, `1 old`, `2 ending` or `0 unready`. */
 function pod(what: string): Pod {
   const [ordinal, ...words] = what.split(" ");
   const has = (word: string): boolean => words.includes(word);
@@ -94,7 +94,7 @@ describe("a StatefulSet", () => {
     expect(actionsOf(old, "0 old", "1 old", "2 unready")).toEqual([]);
     expect(actionsOf(old, "0 old", "1 old", "2")).toEqual(["delete db-1"]);
     expect(actionsOf(set(1, { updateStrategy: { type: "OnDelete" } }), "0 old")).toEqual([]);
-    // A template whose pod never became ready must not block the next one.
+    // A revision whose pod never became ready must not block the next rollout.
     expect(actionsOf(old, "0 old unready", "1 old", "2 old")).toEqual(["delete db-0"]);
     expect(actionsOf(old, "0 old", "1 old unready", "2 unready")).toEqual([]);
   });

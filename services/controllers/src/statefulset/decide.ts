@@ -5,14 +5,14 @@ import { REVISION_LABEL } from "../revisions.ts";
 /** Maximum number of pods created or deleted per reconciliation, as in other Kubernetes controllers. */
 const MAX_STEPS_PER_RECONCILE = 500;
 
-/** Observed state of a StatefulSet, including all writes of the controller. */
+/** Observed state of a StatefulSet, reflecting all of the controller's own writes. */
 export interface StatefulSetObserved {
   readonly set: StatefulSet;
   /** Name of the current template's revision. */
   readonly updateRevision: string;
   /** Pods in the namespace that the set controls or may adopt. */
   readonly pods: readonly Pod[];
-  /** Whether a node's agent no longer reports. */
+  /** Whether a node's agent has stopped reporting. */
   readonly isLost: (node: string) => boolean;
 }
 
@@ -77,7 +77,10 @@ export function decideStatefulSet(observed: StatefulSetObserved, now: number): S
   };
 }
 
-/** Kubernetes' order: create missing pods by ascending ordinal, then delete surplus and outdated ones by descending. */
+/**
+ * Returns the next actions in Kubernetes' order: create missing pods in ascending ordinal order, then delete surplus
+ * and outdated pods in descending order.
+ */
 function nextSteps(
   set: StatefulSet,
   members: readonly Member[],
@@ -105,7 +108,8 @@ function nextSteps(
   const surplus = members.filter(({ ordinal }) => ordinal < start || ordinal >= end).toReversed();
   const firstUnhealthy = members.find((member) => !isHealthy(member));
   for (const member of surplus) {
-    // Scaling down stops at an unhealthy pod. The first one is deleted, so that a set with a single broken pod can shrink.
+    // An unhealthy pod blocks scale-down unless it is the lowest unhealthy ordinal, so that a set with a single broken
+    // pod can still shrink.
     if (isOrdered && !isHealthy(member) && member !== firstUnhealthy) return steps;
     if (!member.isTerminating) steps.push(remove(member));
     if (isOrdered) return steps;
@@ -162,7 +166,7 @@ function statusOf(
   const { start, end } = rangeOf(set);
   const desired = end - start;
   const updated = of(updateRevision);
-  // The update is complete once all pods are ready and of the new revision, which becomes the current one.
+  // Once all pods are updated and ready, the update revision becomes the current revision.
   const isComplete =
     set.spec.updateStrategy?.type !== "OnDelete" &&
     members.length === desired &&

@@ -23,7 +23,10 @@ export interface ClusterObjects {
   readonly quotas: readonly ResourceQuota[];
 }
 
-/** Writes kube_node_*, kube_namespace_*, kube_service_*, kube_persistentvolume(claim)_*, kube_poddisruptionbudget_* and kube_resourcequota. */
+/**
+ * Writes kube_node_*, kube_namespace_*, kube_service_*, kube_persistentvolume(claim)_*, kube_poddisruptionbudget_* and
+ * kube_resourcequota.
+ */
 export function clusterSeries(out: Exposition, of: ClusterObjects): void {
   nodes(out, of.nodes);
   perObject(out, of.namespaces, "kube_namespace_status_phase", "The current phase.", ({ metadata, status }, add) => {
@@ -142,7 +145,7 @@ function storage(
     const { namespace = "", name = "" } = volume.spec?.claimRef ?? {};
     if (last !== undefined && name !== "") add({ namespace, persistentvolumeclaim: name }, last.at / 1000);
   });
-  // kube-state-metrics exports labels only if they are allowed by name; none are.
+  // Like kube-state-metrics with an empty label allowlist, export no object labels.
   perObject(out, claims, "kube_persistentvolumeclaim_labels", "The claim, without its labels.", (object, add) =>
     add(claim(object), 1),
   );

@@ -35,8 +35,8 @@ export function readState(informers: Informers, reads: readonly ApiReads[]): Sta
 }
 
 /**
- * Returns the metrics of kube-state-metrics. Only the leader of the controllers exports them, so that each series exists
- * once; on other servers the page is empty.
+ * Returns the metrics of kube-state-metrics. Only the leader of the controllers exports them, so that each series
+ * exists once; on other servers the page is empty.
  */
 export function statePage(isLeader: () => boolean, read: () => StateSource): Page {
   return async () => (isLeader() ? renderState(read()) : "");

@@ -3,7 +3,7 @@ import type { Exposition, SampleLabels } from "@trireme/telemetry";
 import { flagged, measured, ownerLabels, perObject, sanitized, secondsOf } from "./series.ts";
 
 const PHASES = ["Pending", "Succeeded", "Failed", "Unknown", "Running"];
-/** Reasons that have a series. A fixed set, since clients can set any reason. */
+/** Pod status reasons to export. Clients can set any reason, so a fixed list bounds cardinality. */
 const REASONS = ["Evicted", "NodeAffinity", "NodeLost", "Shutdown", "UnexpectedAdmissionError"];
 
 /** Writes kube_pod_*. */
@@ -97,7 +97,7 @@ function containerSeries(out: Exposition, all: readonly { readonly pod: Pod; rea
   each("status_terminated", "Whether the container has terminated.", ({ state }) =>
     Number(state?.terminated !== undefined),
   );
-  // Reasons come from the agent, from a set of a few dozen.
+  // Cardinality is bounded: the agent reports only a few dozen distinct reasons.
   each(
     "status_waiting_reason",
     "Why the container is waiting.",

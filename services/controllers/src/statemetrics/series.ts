@@ -13,7 +13,7 @@ export function perObject<T>(
   for (const object of objects) each(object, (labels, value) => family.add(labels, value));
 }
 
-/** Converts a time of the API to seconds since the epoch. */
+/** Converts an API timestamp to seconds since the epoch. */
 export function secondsOf(time: string | undefined): number | undefined {
   const ms = time === undefined ? undefined : parseTime(time);
   return ms === undefined ? undefined : ms / 1000;
@@ -40,7 +40,7 @@ export function measured(
   return { unit: isBytes ? "byte" : "integer", value: amount.value };
 }
 
-/** Returns the labels of the object's owners, or one entry with empty labels if it has none. */
+/** Returns the `owner_*` metric labels for each owner reference, or one set of empty values if there are none. */
 export function ownerLabels(object: KubeObject): readonly SampleLabels[] {
   const owners = object.metadata.ownerReferences ?? [];
   if (owners.length === 0) return [{ owner_kind: "", owner_name: "", owner_is_controller: "" }];

@@ -23,7 +23,7 @@ export interface Workloads {
 
 type Value<T> = (object: T) => number | undefined;
 
-/** Writes gauges with one sample per object, labelled with its namespace and, under `label`, its name. */
+/** Writes gauges with one sample per object. `label` is the metric label that holds the object's name. */
 function numbers<T extends KubeObject>(
   out: Exposition,
   label: string,
@@ -54,7 +54,10 @@ const OBSERVED_GENERATION = [
   ({ status }: { readonly status?: { readonly observedGeneration?: number } }) => status?.observedGeneration ?? 0,
 ] as const;
 
-/** Writes kube_deployment_*, kube_replicaset_*, kube_statefulset_*, kube_daemonset_*, kube_job_*, kube_cronjob_* and kube_horizontalpodautoscaler_*. */
+/**
+ * Writes kube_deployment_*, kube_replicaset_*, kube_statefulset_*, kube_daemonset_*, kube_job_*, kube_cronjob_* and
+ * kube_horizontalpodautoscaler_*.
+ */
 export function workloadSeries(out: Exposition, of: Workloads): void {
   deployments(out, of.deployments);
   replicaSets(out, of.replicaSets);

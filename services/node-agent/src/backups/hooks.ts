@@ -3,15 +3,15 @@ import { TriremeError, errorFrom } from "@trireme/base";
 import type { Cri } from "@trireme/cri";
 import type { RuntimeIndex } from "../pods/runtime-index.ts";
 
-/** Annotations of pods: commands that run in a container before and after its volumes are saved. */
+/** Pod annotations that define hook commands to run before and after a volume backup. */
 const COMMANDS = { pre: "backup.trireme.dev/pre-command", post: "backup.trireme.dev/post-command" } as const;
-/** Annotation on a pod: the container of the commands. Default: the first one. */
+/** Pod annotation that names the container in which the hooks run. Defaults to the first container. */
 const CONTAINER = "backup.trireme.dev/container";
 
 const TIMEOUT_SECONDS = 600;
 const MAX_OUTPUT_BYTES = 1024;
 
-/** Returns the arguments of a command: a JSON array, or a shell command line. */
+/** Parses a hook command, either a JSON array or a shell command line, into argv. */
 export function commandOf(text: string): readonly string[] {
   try {
     const parsed: unknown = JSON.parse(text);
@@ -22,7 +22,7 @@ export function commandOf(text: string): readonly string[] {
   return ["/bin/sh", "-c", text];
 }
 
-/** Runs the backup commands of pods. */
+/** Runs pods' pre- and post-backup hooks. */
 export class BackupHooks {
   private readonly cri: Pick<Cri, "execSync">;
   private readonly index: Pick<RuntimeIndex, "readPod">;
@@ -33,8 +33,8 @@ export class BackupHooks {
   }
 
   /**
-   * Runs `save` between the commands of the pods. Rejects without it if a pre-command fails. The post-commands always
-   * run, because they may resume an application; `onPostFailure` gets their errors.
+   * Runs the pre-hooks, `save`, and then the post-hooks. If a pre-hook fails, skips `save` and rejects. Post-hooks
+   * always run, because they may resume a paused application; their errors go to `onPostFailure`.
    */
   async around(pods: readonly Pod[], save: () => Promise<void>, onPostFailure: (error: Error) => void): Promise<void> {
     try {

@@ -8,7 +8,7 @@ import { afterEach, beforeEach, expect, it, vi } from "vitest";
 import { VolumeBackups, type VolumeBackupsOptions } from "./volume-backups.ts";
 
 const NAME = "pvc-1";
-/** The first run of restic measures the CPU to choose the cost of its password hash. */
+/** Generous, because restic's first run benchmarks the CPU to calibrate its key derivation. */
 const TIMEOUT_MS = 60_000;
 
 let work = "";

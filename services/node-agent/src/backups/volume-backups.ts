@@ -30,12 +30,12 @@ import type { Volumes } from "../volumes/volumes.ts";
 import { dueTask } from "./due-task.ts";
 import type { BackupHooks } from "./hooks.ts";
 
-/** Interval at which scheduled backups are started. */
+/** Interval between checks for scheduled backups that are due. */
 const CHECK_MS = 30_000;
 /** Backoff after a failed task, per volume. */
 const RETRY_FIRST_MS = 1_000;
 const RETRY_LAST_MS = 600_000;
-/** Interval at which a task checks whether it can start, and the number of checks until an event. */
+/** Retry interval for a task that cannot start yet, and the number of attempts before a warning event is emitted. */
 const START_CHECK_MS = 1_000;
 const CHECKS_BEFORE_EVENT = 30;
 /** Number of snapshots listed in a volume's annotation. The repository keeps all of them. */
@@ -66,7 +66,7 @@ interface ClaimName {
 
 interface Retry {
   readonly failures: number;
-  /** Monotonic time. */
+  /** Earliest time of the next attempt, on the monotonic clock. */
   readonly notBefore: number;
 }
 
@@ -74,7 +74,7 @@ interface Retry {
 export class VolumeBackups {
   private readonly options: VolumeBackupsOptions;
   private readonly retries = new Map<string, Retry>();
-  /** Volumes as this agent wrote them, until the informer has them. */
+  /** Volumes updated by this agent, cached until the informer observes the update. */
   private readonly written = new Map<string, PersistentVolume>();
   private unsubscribe: (() => void) | undefined;
   private cancel: (() => void) | undefined;
@@ -89,7 +89,7 @@ export class VolumeBackups {
     this.unsubscribe = this.options.informer.onChange(({ type, object, old }) => {
       const { annotations, name } = object.metadata;
       if (type === "deleted") this.written.delete(name);
-      // The backoff is per task, so a new task starts without it.
+      // Reset the backoff when the task changes.
       const isNew = annotations?.[VOLUME_TASK] !== old?.metadata.annotations?.[VOLUME_TASK];
       if (isNew || type === "deleted") this.retries.delete(name);
       this.wake(0);
@@ -119,7 +119,7 @@ export class VolumeBackups {
     this.wake(Math.min(CHECK_MS, ...delays));
   }
 
-  /** Returns the next task. Requested ones precede scheduled backups. */
+  /** Returns the next task. Explicit requests take priority over scheduled backups. */
   private next(): { readonly volume: PersistentVolume; readonly task: VolumeTask } | undefined {
     const { clock, informer, node, settings } = this.options;
     const { "backup.repository": repository, "backup.schedule": text } = settings();
@@ -160,7 +160,8 @@ export class VolumeBackups {
     } catch (thrown) {
       const error = errorFrom(thrown);
       const failures = (this.retries.get(name)?.failures ?? 0) + 1;
-      // Pods still use the volume, or the apiserver does not have the new volume yet and refuses the credentials.
+      // Conflict: pods still use the volume. Forbidden: the apiserver has not observed the new volume yet and denies
+      // access to the backup credentials.
       const isEarly = hasCode(error, "Conflict") || hasCode(error, "Forbidden");
       const backoff = Math.min(RETRY_LAST_MS, RETRY_FIRST_MS * 2 ** Math.min(failures - 1, 10));
       this.retries.set(name, { failures, notBefore: clock.monotonic() + (isEarly ? START_CHECK_MS : backoff) });
@@ -170,7 +171,7 @@ export class VolumeBackups {
     }
   }
 
-  /** Returns the message of the event. */
+  /** Runs a task and returns the message for its success event. */
   private async execute(volume: PersistentVolume, task: VolumeTask): Promise<string> {
     const { events, localPathRoot, node, settings } = this.options;
     const path = localPathOf(volume, localPathRoot, node);
@@ -189,7 +190,7 @@ export class VolumeBackups {
       message = `saved the volume to ${settings()["backup.repository"]}`;
     }
     const snapshots = await repository.list().catch((error: unknown) => {
-      // A claim that was restored from another one has no snapshots yet.
+      // A claim restored from a different claim's backup has no snapshots of its own yet.
       if (task.type === "restore") return [];
       throw error;
     });
@@ -223,14 +224,14 @@ export class VolumeBackups {
     });
   }
 
-  /** Replaces the content of a volume. A pod cannot start with it meanwhile, see `volumeBlockedReason`. */
+  /** Replaces a volume's contents with a snapshot. Its pods cannot start meanwhile; see `volumeBlockedReason`. */
   private async restore(path: string, snapshot: string, repository: Repository): Promise<void> {
     const [fresh, old] = [`${path}.restored`, `${path}.replaced`];
     await this.checkUnused(path);
     await removeTree(fresh);
     await repository.restore(snapshot, fresh);
     const [content, ...others] = await readdir(fresh);
-    // Other nodes can write snapshots. A link would give the volume's pods any directory of this node.
+    // Snapshots are untrusted, since other nodes can write them. A symlink could expose any host directory to pods.
     if (content === undefined || others.length > 0 || !(await lstat(join(fresh, content))).isDirectory()) {
       throw new TriremeError("Invalid", `snapshot "${snapshot}" is not the backup of a volume`);
     }
@@ -269,14 +270,14 @@ function claimNameOf({ spec: { claimRef } }: PersistentVolume): ClaimName {
   return { namespace: claimRef?.namespace ?? "", name: claimRef?.name ?? "" };
 }
 
-/** Returns the claim whose snapshots a volume is restored from: its own, unless an administrator named another one. */
+/** Returns the claim to restore from: the volume's own claim, unless the RESTORE_SOURCE annotation overrides it. */
 function sourceOf(volume: PersistentVolume): ClaimName {
   const [namespace, name, ...rest] = (volume.metadata.annotations?.[RESTORE_SOURCE] ?? "").split("/");
   const isName = (text: string | undefined): text is string => /^[a-z0-9][a-z0-9.-]*$/.test(text ?? "");
   return isName(namespace) && isName(name) && rest.length === 0 ? { namespace, name } : claimNameOf(volume);
 }
 
-/** The involved object of a volume's events. */
+/** Returns a stub of the volume's claim, for use as the `involvedObject` of events. */
 function claimOf({ spec: { claimRef } }: PersistentVolume): PersistentVolumeClaim {
   const { name = "", namespace = "", uid = "" } = claimRef ?? {};
   const { version: apiVersion, kind } = PERSISTENTVOLUMECLAIMS;

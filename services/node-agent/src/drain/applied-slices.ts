@@ -3,7 +3,7 @@ import { revisionOf } from "./drain-step.ts";
 
 /** Every change is repeated in all acknowledgements for this long, in case a message is lost. */
 const REPEAT_MS = 3000;
-/** Slices per acknowledgement. With the longest names it still fits into a bus message and an annotation. */
+/** Maximum slices per acknowledgement. Fits in a bus message or an annotation even with maximum-length names. */
 const MAX_SLICES = 400;
 
 interface Applied {
@@ -20,7 +20,7 @@ export class AppliedSlices {
   /** When each recent change was applied, oldest first. */
   private readonly recent = new Map<string, number>();
 
-  /** Sets the applied slices. Returns the revisions of changed ones. */
+  /** Records the applied slices. Returns the revisions of the slices that changed. */
   update(slices: readonly EndpointSlice[], now: number): Record<string, number> {
     const changed: Record<string, number> = {};
     const next = new Map<string, Applied>();

@@ -24,7 +24,7 @@ const proxy = (node: string, applied: Record<string, number>, lastSeenAt = START
   applied: new Map(Object.entries(applied)),
 });
 
-/** Returns the result as text. */
+/** Runs one drain step and formats the result as text. */
 function step(drain: Drain, seen: Omit<DrainInput, "now"> & { now?: number }): { drain: Drain; result: string } {
   const next = drainStep(drain, { now: START, ...seen });
   if (next.result.type === "wait") return { drain: next.drain, result: `wait ${next.result.until - START}` };

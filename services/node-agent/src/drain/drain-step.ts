@@ -4,7 +4,10 @@ import { type EndpointSlice, keyOf } from "@trireme/api";
 export interface Drain {
   readonly uid: string;
   readonly since: number;
-  /** Whether the API object is deleted. Otherwise the node terminates the pod, and its endpoints are only unready. */
+  /**
+   * Whether the pod has a deletionTimestamp. If not, the node initiated the termination, and the pod's endpoints become
+   * unready rather than terminating.
+   */
   readonly isDeleted: boolean;
   /**
    * For each slice that contained the pod, by `<namespace>/<name>`: the first revision that marks the pod as
@@ -24,7 +27,7 @@ export interface ProxyState {
 
 /** Input of {@link drainStep}. */
 export interface DrainInput {
-  /** Undefined before the first list. */
+  /** Undefined until the informer has synced. */
   readonly slices: readonly EndpointSlice[] | undefined;
   readonly proxies: readonly ProxyState[];
   readonly now: number;
@@ -41,11 +44,11 @@ export type DrainResult =
     };
 
 /**
- * Timeout of a drain. It precedes the grace period, so a broken bus delays every deletion by it. Without the bus, a
- * watch delivers changes to all nodes well within this time.
+ * Drain timeout. Draining precedes the grace period, so a bus outage can delay each deletion by this long. Even without
+ * the bus, watches deliver changes to all nodes well within this time.
  */
 export const MAX_DRAIN_MS = 2000;
-/** Proxies acknowledge every second. The state of a proxy that missed three is unknown. */
+/** Proxies acknowledge every second. A proxy is considered stale after three missed acknowledgements. */
 export const STALE_AFTER_MS = 3000;
 
 export function startDrain(uid: string, now: number, isDeleted = true): Drain {

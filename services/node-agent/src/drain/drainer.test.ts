@@ -33,7 +33,7 @@ const slice = (revision: number, terminating: boolean): EndpointSlice => ({
   addressType: "IPv4",
   endpoints: [{ addresses: ["10.0.0.1"], conditions: { terminating }, targetRef: { kind: "Pod", uid: "u" } }],
 });
-/** Acknowledgements through the API, in memory. */
+/** In-memory fake of the acknowledgements that nodes exchange through the API. */
 function acksOf(node: string) {
   const followers = new Set<(from: string, applied: Readonly<Record<string, number>>) => void>();
   const written: Readonly<Record<string, number>>[] = [];
@@ -84,7 +84,7 @@ it("completes once both nodes acknowledged, or after two seconds", async () => {
   slices.put(slice(6, true));
   drainer.applied(slices.list());
   expect(ends).toEqual([]);
-  // A node cannot acknowledge for another one.
+  // A node cannot acknowledge on behalf of another node.
   other.publish(ackSubject("proxy", "n3"), ackCodec.encode({ v: 1, node: "n2", applied: { "default/web-1": 6 } }));
   await other.flush();
   expect(ends).toEqual([]);

@@ -11,7 +11,7 @@ import type { LeaseAcks } from "./lease-acks.ts";
 
 /** Bus topic of the proxies' acknowledgements. */
 const TOPIC = "proxy";
-/** Interval between acknowledgements without changes. They are the heartbeat of the proxy. */
+/** Interval at which acknowledgements are resent even without changes, as the proxy's heartbeat. */
 const HEARTBEAT_MS = 1000;
 
 export interface DrainerOptions {
@@ -20,7 +20,7 @@ export interface DrainerOptions {
   readonly slices: Pick<Informer<EndpointSlice>, "hasSynced" | "list" | "onChange">;
   readonly nodes: Pick<Informer<Node>, "get" | "list" | "onChange">;
   readonly bus: Bus;
-  /** Acknowledgements through the API, while the bus is disconnected. */
+  /** Fallback that exchanges acknowledgements through Leases while the bus is disconnected. */
   readonly acks: Pick<LeaseAcks, "write" | "follow" | "stop">;
   readonly metrics: Pick<AgentMetrics, "podDrain">;
   readonly clock: Clock;
@@ -141,13 +141,15 @@ export class Drainer {
     bus.publish(ackSubject(TOPIC, node), ackCodec.encode({ v: 1, node, applied }));
   }
 
-  /** Writes only slices with terminating pods, to save writes. */
+  /** Acknowledges through the node's Lease. Includes only slices with terminating pods, to reduce API writes. */
   private writeToApi(): void {
     const applied = this.own.terminating(this.options.clock.monotonic());
     if (Object.keys(applied).length > 0) this.options.acks.write(applied);
   }
 
-  /** Each node may only publish on its own subject. */
+  /**
+   * Handles a peer's acknowledgement. The subject identifies the sender: a node may publish only on its own subject.
+   */
   private onAck(ack: Ack, subject: string): void {
     const { node, nodes } = this.options;
     if (ackSubject(TOPIC, ack.node) !== subject || ack.node === node) return;
@@ -167,7 +169,7 @@ export class Drainer {
     this.review(node);
   }
 
-  /** Resolves completed drains. `lastAck` is the node of a new acknowledgement. */
+  /** Resolves completed drains. `lastAck` names the node whose acknowledgement triggered this call. */
   private review(lastAck?: string): void {
     if (this.pods.size === 0) return;
     const { clock, slices } = this.options;
@@ -212,7 +214,7 @@ export class Drainer {
   ): void {
     const { log, metrics } = this.options;
     const ms = Math.round(now - drain.since);
-    // Shows the cause of a slow drain: the endpoints controller, or the last proxy.
+    // Distinguishes a slow EndpointSlice controller from a slow proxy.
     const markedMs = markedAt === undefined ? undefined : Math.round(markedAt - drain.since);
     const keys = { pod: name, ms, markedMs };
     if (outcome === "late") log.warn("drain timed out, stopping pod", { ...keys, behind });
@@ -220,7 +222,7 @@ export class Drainer {
     metrics.podDrain(ms / 1000, outcome);
   }
 
-  /** Reads acknowledgements from the API while the bus is disconnected here or on a node that has not acknowledged. */
+  /** Watches Leases for acknowledgements during a drain if the bus is disconnected or any proxy is stale. */
   private followApiIfNeeded(proxies: readonly ProxyState[], now: number): void {
     const { acks, bus, node, nodes } = this.options;
     if (this.pods.size === 0) {

@@ -20,7 +20,7 @@ export interface LeaseAcksOptions {
   readonly log: Logger;
 }
 
-/** Acknowledges EndpointSlices without the bus: in an annotation of the node's Lease. */
+/** Exchanges EndpointSlice acknowledgements through an annotation on the node Leases when the bus is unavailable. */
 export class LeaseAcks {
   private readonly options: LeaseAcksOptions;
   private readonly leases: ResourceClient<Lease>;
@@ -42,7 +42,7 @@ export class LeaseAcks {
     void this.flush();
   }
 
-  /** Calls `onAck` with the existing and all new acknowledgements of each node. Returns a function that stops it. */
+  /** Calls `onAck` for every node's current and future acknowledgements. Returns an unsubscribe function. */
   follow(onAck: (node: string, applied: Readonly<Record<string, number>>) => void): () => void {
     const { leases } = this;
     const informer = createInformer<Lease>({
@@ -89,7 +89,7 @@ export class LeaseAcks {
   }
 }
 
-/** Parses the annotation. Ignores invalid parts, so that a drain then times out. Pure. */
+/** Parses the annotation. Invalid entries are ignored; at worst, a drain times out. */
 export function parseAcks(text: string): Record<string, number> {
   let parsed: unknown;
   try {

@@ -7,7 +7,7 @@ import type { Signals } from "./pressure.ts";
 
 const MI = 1024 ** 2;
 
-/** A node whose running pods use memory, or disk space that images occupy. */
+/** Sets up an eviction manager for a node with the given eviction signals and running pods. */
 function nodeWith(signals: { current: Signals }, names: readonly string[]) {
   const clock = new ManualClock();
   const evicted: string[] = [];

@@ -18,7 +18,7 @@ import { exceededStorage, hasStorageLimit } from "./storage-limit.ts";
 import { RESOURCES, evictionMessage, victimOf } from "./victim.ts";
 
 const CHECK_MS = 1000;
-/** Interval between evictions, as in kubelet: the resources of the last pod must be free before the next is chosen. */
+/** Minimum interval between evictions, as in kubelet. Allows the previous victim's resources to be reclaimed. */
 const EVICTION_INTERVAL_MS = 10_000;
 /** Interval between checks of pods' ephemeral storage limits. */
 const STORAGE_INTERVAL_MS = 30_000;
@@ -41,7 +41,7 @@ export interface EvictionManagerOptions {
   readonly log: Logger;
 }
 
-/** Evicts pods while the node is short of memory, disk space or process ids, one at a time. */
+/** Evicts pods one at a time while the node is under memory, disk or PID pressure. */
 export class EvictionManager {
   private readonly options: EvictionManagerOptions;
   private times: ShortageTimes = {};
@@ -70,12 +70,15 @@ export class EvictionManager {
     this.cancel?.();
   }
 
-  /** The conditions of the node, as of the last check. */
+  /** The node's active pressure conditions, as of the last check. */
   get pressures(): ReadonlySet<Pressure> {
     return this.active;
   }
 
-  /** Records resource pressure. Evicts one pod under pressure, and all pods that exceed their own limits. */
+  /**
+   * Updates the pressure conditions and evicts one pod if a threshold is met. Also evicts all pods that exceed their
+   * ephemeral storage limits.
+   */
   async check(): Promise<void> {
     await this.evictUnderPressure();
     await this.enforceStorageLimits();
@@ -136,7 +139,7 @@ export class EvictionManager {
     this.end(victim.pod, shortage.signal, evictionMessage(shortage, victim));
   }
 
-  /** Evicts a pod. `signal` is the label of the metric. */
+  /** Evicts a pod. `signal` is used as a label value in the eviction metric. */
   end(pod: Pod, signal: string, message: string): void {
     const { end, events, log, metrics } = this.options;
     metrics.podEvicted(signal);

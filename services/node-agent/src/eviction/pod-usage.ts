@@ -19,7 +19,7 @@ export interface PodUsageOptions {
   readonly volumeRoot: string;
 }
 
-/** Measures the running pods' usage of a resource under pressure. */
+/** Measures each running pod's usage of the starved resource. */
 export class PodUsage {
   private readonly options: PodUsageOptions;
 
@@ -29,7 +29,7 @@ export class PodUsage {
 
   async measure(signal: EvictionSignal, pods: readonly Pod[]): Promise<PodUse[]> {
     const { cgroups, index, memory } = this.options;
-    // A pod that just started may be the cause.
+    // Relist first: a pod that has just started may be causing the pressure.
     await index.relist();
     const running = new Set(index.running().map(({ pod }) => pod.uid));
     const candidates = pods.filter(({ metadata }) => running.has(metadata.uid ?? ""));
@@ -68,7 +68,7 @@ export class PodUsage {
     const { namespace = "default", name, uid = "" } = metadata;
     const paths = [join(volumeRoot, uid, "volumes"), host.logDirectory(namespace, name, uid)].filter(existsSync);
     if (paths.length === 0) return 0;
-    // Secret volumes are separate file systems.
+    // `--one-file-system` excludes Secret volumes, which are separate mounts.
     const args = [
       "--summarize",
       "--one-file-system",
@@ -77,7 +77,7 @@ export class PodUsage {
       "--",
       ...paths,
     ];
-    // Files may vanish in the meantime.
+    // `du` fails if files are deleted while it runs.
     const output = await runTool("du", args).catch(() => "");
     return Number(output.trim().split("\n").at(-1)?.split("\t")[0] ?? 0);
   }

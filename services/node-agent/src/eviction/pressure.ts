@@ -11,7 +11,7 @@ export interface Available {
 
 export type Signals = Readonly<Partial<Record<EvictionSignal, Available>>>;
 
-/** A threshold below which the node is short of a resource. */
+/** An eviction threshold that has been met. */
 export interface Shortage {
   readonly signal: EvictionSignal;
   readonly available: number;
@@ -19,7 +19,7 @@ export interface Shortage {
   readonly threshold: number;
 }
 
-/** Time of the last shortage by reported condition, in milliseconds. */
+/** For each active pressure condition, when its threshold was last met (monotonic milliseconds). */
 export type ShortageTimes = Readonly<Partial<Record<Pressure, number>>>;
 
 const PRESSURES: Readonly<Record<EvictionSignal, Pressure>> = {
@@ -29,10 +29,10 @@ const PRESSURES: Readonly<Record<EvictionSignal, Pressure>> = {
   "pid.available": "PIDPressure",
 };
 
-/** With this much free space, percentage thresholds are ignored: large disks often exceed them harmlessly. */
+/** Cap on percentage-based disk thresholds. A large disk can fall below the percentage and still have ample space. */
 const ENOUGH_DISK_BYTES = 5 * 1024 * 1024 * 1024;
 
-/** Returns the thresholds that are met, in their order. */
+/** Returns the eviction thresholds that are met, in the order given. */
 export function shortagesOf(thresholds: readonly EvictionThreshold[], signals: Signals): Shortage[] {
   return thresholds.flatMap(({ signal, least }): Shortage[] => {
     const seen = signals[signal];

@@ -1,7 +1,7 @@
 import { readFile, statfs } from "node:fs/promises";
 import type { Signals } from "./pressure.ts";
 
-/** Reads the available resources of the machine. `dir` is on the file system of the pods. Omits what cannot be read. */
+/** Reads the node's eviction signals, omitting any that are unavailable. `dir` is a path on nodefs. */
 export async function readSignals(dir: string): Promise<Signals> {
   const [meminfo, pidMax, threadsMax, load, disk] = await Promise.all([
     textOf("/proc/meminfo"),

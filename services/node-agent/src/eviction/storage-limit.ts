@@ -2,7 +2,7 @@ import type { Container, Pod } from "@trireme/api";
 import { Quantity, parseQuantity } from "@trireme/api";
 import type { PodUse } from "./victim.ts";
 
-/** Whether the pod's use of local storage has a limit. */
+/** Whether any of the pod's containers has an `ephemeral-storage` limit. */
 export function hasStorageLimit({ spec }: Pod): boolean {
   return spec.containers.some((container) => limitOf(container) !== undefined);
 }

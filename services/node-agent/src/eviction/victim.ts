@@ -11,7 +11,7 @@ export interface PodUse {
   readonly containers: ReadonlyMap<string, number>;
 }
 
-/** Kubelet's names of the resources, and the format of their amounts. */
+/** Maps each eviction signal to kubelet's resource name and quantity format. */
 export const RESOURCES: Readonly<Record<EvictionSignal, readonly [name: string, format: QuantityFormat]>> = {
   "memory.available": ["memory", "BinarySI"],
   "nodefs.available": ["ephemeral-storage", "BinarySI"],

@@ -4,10 +4,9 @@ import type { BlobWriter, ContentStore } from "@trireme/cri";
 /** Time after which the writer of an interrupted upload is closed. The upload can be resumed. */
 const IDLE_MS = 30_000;
 
-/** Concurrent uploads. Each has a file and a stream to the runtime open. */
+/** Maximum number of concurrent uploads. Each holds an open file and a stream to the runtime. */
 const MAX_UPLOADS = 32;
 
-/** A part of a blob. */
 export interface BlobPart {
   readonly digest: string;
   readonly lease: string;
@@ -23,8 +22,8 @@ interface OpenUpload {
 }
 
 /**
- * Receives blobs in parts. Writers stay open between the parts, because containerd reads the beginning of a blob again when a
- * write is resumed.
+ * Receives chunked blob uploads. Writers stay open between chunks, because containerd rereads the data written so far
+ * whenever a write is resumed.
  */
 export class BlobUploads {
   private readonly store: ContentStore;
@@ -37,7 +36,10 @@ export class BlobUploads {
     this.clock = clock;
   }
 
-  /** Returns the number of bytes that the node has received; undefined if it has the blob. In both cases the lease protects it. */
+  /**
+   * Returns the number of bytes received so far, or undefined if the blob is complete. Either way, the lease protects
+   * the data from garbage collection.
+   */
   async received(digest: string, lease: string): Promise<number | undefined> {
     const writer = this.take(digest) ?? (await this.store.openWriter(digest, lease));
     await writer?.close();

@@ -2,16 +2,16 @@ import { type Pod, referenceOf, repositoryOf } from "@trireme/api";
 import type { Container, Image } from "@trireme/cri";
 import type { PullRecord } from "./pull-records.ts";
 
-/** Kubelet's thresholds: images are removed above the high one, until the usage is below the low one. */
+/** Kubelet's image GC thresholds: collection starts when disk usage reaches HIGH and stops below LOW. */
 const HIGH = 0.85;
 const LOW = 0.8;
-/** Images are kept for this time after a pod needed them: its container may not exist yet. */
+/** Minimum time to keep an image after its last use, since the container may not have been created yet. */
 const MIN_AGE_MS = 120_000;
 
 /** An image that may be removed. */
 export interface CollectableImage {
   readonly id: string;
-  /** Its name with digest, by which the registry returns the same image. Undefined if its names belong to other images now. */
+  /** Repo digest with which the image can be pulled again. Undefined for a dangling image. */
   readonly name: string | undefined;
   readonly bytes: bigint;
 }
@@ -25,12 +25,12 @@ export function bytesToFree(
   return Math.ceil(total * (1 - LOW) - free);
 }
 
-/** Returns the images that the agent pulled or that have lost their names, and that no pod needs, least recently used first. */
+/** Returns the unused images that are dangling or were pulled by the agent, least recently used first. */
 export function collectableImages(state: {
   readonly images: readonly Image[];
   readonly containers: readonly Container[];
   readonly pods: readonly Pod[];
-  /** Names of pushed images. Nodes that lack one copy it from this node. */
+  /** Names of pushed images. They are never collected, because other nodes may need to copy them from this node. */
   readonly pushed: Iterable<string>;
   readonly recordOf: (id: string) => PullRecord | undefined;
   readonly now: number;
@@ -52,7 +52,7 @@ export function collectableImages(state: {
     const names = [...repoTags, ...repoDigests];
     if (pinned || record === undefined || name === undefined || state.now - record.usedAt < MIN_AGE_MS) continue;
     if ([id, ...names].some((one) => needed.has(one))) continue;
-    // A name from another repository was loaded manually.
+    // A name with no pull record for its repository means that the image was loaded manually, so keep it.
     if (!names.every((one) => record.access.has(repositoryOf(one)))) continue;
     found.push({ id, name, bytes: size, usedAt: record.usedAt });
   }

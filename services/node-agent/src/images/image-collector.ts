@@ -69,7 +69,7 @@ export class ImageCollector {
       if (!(await this.isReturnable(image, unreachable))) continue;
       await cri.removeImage(image.id);
       log.info("removed unused image", { image: image.name ?? image.id, bytes: image.bytes });
-      // The runtime frees the layers before it responds, except those of other images.
+      // The runtime frees unshared layers synchronously, so disk usage is already up to date.
       if (bytesToFree(await this.readDisk(), "low") === 0) return;
     }
     const missing = bytesToFree(await this.readDisk(), "low");
@@ -90,7 +90,10 @@ export class ImageCollector {
     });
   }
 
-  /** Pulls the image again, which only reads its manifest, since its layers are on the node. */
+  /**
+   * Whether the image could be pulled again after removal. The test pull fetches only the manifest, since the layers
+   * are still present.
+   */
   private async isReturnable({ name }: CollectableImage, unreachable: Set<string>): Promise<boolean> {
     // No pod can request an image without a name.
     if (name === undefined) return true;
@@ -101,7 +104,8 @@ export class ImageCollector {
       return true;
     } catch (error) {
       const { message } = errorFrom(error);
-      // The registry is reachable. It accepted a pod's credentials earlier, but the agent may no longer have access to them.
+      // An auth error shows that the registry is reachable. The original pull used a pod's credentials, which the agent
+      // may no longer have.
       if (REJECTED.test(message)) return true;
       if (!hasCode(error, "NotFound")) unreachable.add(registry);
       return false;

@@ -10,7 +10,7 @@ import type { BlobUploads } from "./blob-uploads.ts";
 import { isDigest } from "./manifest.ts";
 import { type PushedImages, SHARED, isShared } from "./pushed-images.ts";
 
-/** Digests in one request. Images have at most 128 layers. */
+/** Maximum number of digests per request. Images have at most 128 layers. */
 const MAX_DIGESTS = 1000;
 
 export interface ImageHandlerOptions {
@@ -21,13 +21,13 @@ export interface ImageHandlerOptions {
 }
 
 /**
- * Serves pushed images. All requests but the first come from administrators, through an apiserver (`nodes/proxy`). `lease` is the
- * digest of the image's manifest.
+ * HTTP handler for pushed images. POST requests come from administrators through an apiserver (`nodes/proxy`). `lease`
+ * is the digest of the image's manifest.
  *
- * - `GET blobs/DIGEST?offset=N`: a blob of a pushed image, also for other nodes.
- * - `POST blobs?lease=DIGEST` with a list of digests: returns the number of received bytes of each blob that the node lacks.
- * - `POST blobs/DIGEST?lease=DIGEST&offset=N&size=N`: receives a part of a blob and returns the number of received bytes.
- * - `POST images?name=NAME&digest=DIGEST`: provides an image of the list of pushed images.
+ * - `GET blobs/DIGEST?offset=N`: downloads a blob of a pushed image. Also open to other nodes.
+ * - `POST blobs?lease=DIGEST` with a list of digests: returns the bytes received so far for each missing blob.
+ * - `POST blobs/DIGEST?lease=DIGEST&offset=N&size=N`: uploads a chunk and returns the bytes received so far.
+ * - `POST images?name=NAME&digest=DIGEST`: installs a registered pushed image on this node.
  */
 export class ImageHandler {
   private readonly options: ImageHandlerOptions;
@@ -36,13 +36,13 @@ export class ImageHandler {
     this.options = options;
   }
 
-  /** `path`: relative to the handler's prefix. */
+  /** Handles a request. `path` is relative to the handler's prefix. */
   async handle(path: string, request: IncomingMessage, response: ServerResponse): Promise<void> {
     try {
       await this.route(path, request, response);
     } catch (thrown) {
       if (response.headersSent) return void response.destroy();
-      // The client may still be sending.
+      // Close the connection, since the client may still be sending the request body.
       response.setHeader("connection", "close");
       sendJson(response, statusOf(thrown), HTTP_STATUS[errorFrom(thrown).code]);
     }
@@ -79,7 +79,7 @@ export class ImageHandler {
     sendJson(response, { offset: await uploads.append(part) });
   }
 
-  /** Protects the blobs that the node has and lets other nodes copy them. Returns the others. */
+  /** Returns the upload offset of each missing blob. Blobs that are already present are leased and marked as shared. */
   private async findMissing(body: Buffer, lease: string): Promise<Record<string, number>> {
     const digests: unknown = JSON.parse(body.toString());
     const isValid = Array.isArray(digests) && digests.length <= MAX_DIGESTS && digests.every(isDigest);
@@ -90,7 +90,7 @@ export class ImageHandler {
     for (const digest of digests as string[]) {
       const offset = await uploads.received(digest, lease);
       if (offset !== undefined) missing[digest] = offset;
-      // Another node may lack it, and the client skips blobs that any node has.
+      // Share the blob with peers, because the client does not upload blobs that exist on any node.
       else await store.label(digest, SHARED);
     }
     return missing;
@@ -108,7 +108,10 @@ export class ImageHandler {
     await pipeline(Readable.from(store.read(digest, offset)), response);
   }
 
-  /** Throws Forbidden. Certificates of removed nodes are valid until they expire, so their names are checked as well. */
+  /**
+   * Authenticates the caller by client certificate, or throws Forbidden. A removed node's certificate stays valid until
+   * it expires, so the Node object must also exist.
+   */
   private callerOf(socket: TLSSocket): "apiserver" | "node" {
     const certificate = socket.getPeerCertificate();
     const { CN = "", O = "" } = (certificate.subject ?? {}) as { CN?: string; O?: string };

@@ -14,12 +14,12 @@ describe("ImagePuller", () => {
   let dir: string;
   let clock: ManualClock;
   let events: string[];
-  /** Completes or fails the running pulls, by image. */
+  /** Callbacks that complete or fail the in-flight pulls, by image. */
   let running: Map<string, { resolve: (id: string) => void; reject: (error: Error) => void }>;
   let calls: string[];
   let local: Map<string, string>;
   let isRuntimeDown: boolean;
-  /** Pushed images that other nodes have. */
+  /** Pushed images that are available from other nodes. */
   let pushed: Map<string, string>;
   let puller: ImagePuller;
 

@@ -15,7 +15,7 @@ import { type SecretReader, podCredentials } from "./pull-secrets.ts";
 /** Backoff between two pulls of one image, as in kubelet: 10 s doubling to 5 minutes. */
 const FIRST_MS = 10_000;
 const LAST_MS = 300_000;
-/** Concurrent pulls of different images. More would share the same bandwidth. */
+/** Maximum number of concurrent image pulls. More would only compete for bandwidth. */
 const MAX_PULLS = 3;
 
 type FailedImage = Extract<ImageFact, { state: "failed" }>;
@@ -27,7 +27,7 @@ interface Pulled {
   readonly startedAt: number;
 }
 
-/** An image on this node, and whether the pod may use it regardless of its Secrets. */
+/** An image on this node. `isAccessible` means that the pod may use it without image pull secrets. */
 interface LocalImage {
   readonly id: string;
   /** Whether a container of the pod has used it. */
@@ -52,7 +52,7 @@ export interface ImagePullerOptions {
 }
 
 /**
- * Finds and pulls the images of pods, and records events about it. Concurrent requests for one image with the same
+ * Ensures that pods' images are present and emits the related events. Concurrent requests for the same image and
  * credentials share one pull.
  */
 export class ImagePuller {
@@ -66,7 +66,10 @@ export class ImagePuller {
     this.options = options;
   }
 
-  /** Returns the image, pulled if its policy requires that. `containers`: all instances of the pod's containers. */
+  /**
+   * Ensures that the image is present, pulling it if the pull policy requires. `containers` lists all instances of the
+   * pod's containers.
+   */
   async ensure(pod: Pod, step: StepOf<"pullImage">, containers: readonly ContainerFact[]): Promise<ImageFact> {
     const { clock, events } = this.options;
     const { failures } = step;
@@ -77,7 +80,7 @@ export class ImagePuller {
     events.warning(pod, FAILURE_EVENTS[reason], isPull ? `Failed to pull image "${step.image}": ${message}` : message);
     events.warning(pod, "Failed", `Error: ${reason}`);
     const failedAt = clock.now();
-    // The runtime restarts within a second.
+    // Retry without backoff: the runtime is probably restarting, which takes less than a second.
     if (reason === "ImageInspectError")
       return { ...found, state: "failed", failures, failedAt, retryAt: failedAt + 1000 };
     const retryAt = failedAt + Math.min(LAST_MS, FIRST_MS * 2 ** Math.min(failures, 10));
@@ -111,7 +114,7 @@ export class ImagePuller {
         return local.id;
       }
       if (policy === "Never") {
-        // The same message for an image that the pod may not use, so that it does not reveal which images are present.
+        // Use the same message for missing and unauthorized images, to avoid revealing which images are present.
         const why = `Container image "${image}" is not present with pull policy of Never`;
         return { reason: "ErrImageNeverPull", message: `${why}: push it to the nodes with \`tri image push\`` };
       }
@@ -134,7 +137,10 @@ export class ImagePuller {
     }
   }
 
-  /** A pushed image counts as present, regardless of the pull policy. Another user could own its name in a registry. */
+  /**
+   * Resolves a pushed image. It is never pulled from a registry, whatever the pull policy, because a third party could
+   * own the same name there.
+   */
   private async findPushed(pod: Pod, image: string, containers: readonly ContainerFact[]): Promise<string | Failure> {
     const { clock, events, pushed } = this.options;
     const requestedAt = clock.monotonic();
@@ -147,7 +153,8 @@ export class ImagePuller {
       events.normal(pod, "Pulled", message);
       return id;
     } catch (error) {
-      // The pod has used an older image of this name: its containers restart while no other node is reachable.
+      // Fall back to the local image that the pod already used, so that its containers can restart while no other node
+      // is reachable.
       const local = await this.findLocal(image, containers).catch(() => undefined);
       if (local?.isUsed === true) return local.id;
       const fix = "push it again with `tri image push`";
@@ -159,7 +166,8 @@ export class ImagePuller {
     const found = await this.options.cri.imageStatus(image);
     if (found === undefined) return undefined;
     const { id, repoDigests, repoTags } = found;
-    // The pod has used the image before: containers restart while no apiserver is available.
+    // Skip the credential check for an image that the pod already used, so that its containers can restart during an
+    // apiserver outage.
     const isUsed = containers.some(({ imageRef }) => imageRef === id || repoDigests.includes(imageRef));
     const wasLoaded = this.options.records.wasLoaded(id, image, [...repoTags, ...repoDigests]);
     return { id, isUsed, isAccessible: isUsed || wasLoaded || this.isAccessible(id, image, []) };

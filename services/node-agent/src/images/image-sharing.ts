@@ -15,7 +15,7 @@ export interface ImageSharingOptions {
   readonly nodes: { get(namespace: string, name: string): Node | undefined; list(): readonly Node[] };
   readonly tls: ServingTls;
   readonly watcher: ConfigWatcher;
-  /** Caches the list of pushed images. */
+  /** Path of the file that caches the list of pushed images. */
   readonly file: string;
   readonly clock: Clock;
   readonly log: Logger;

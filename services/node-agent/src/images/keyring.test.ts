@@ -30,7 +30,7 @@ describe("image names", () => {
 });
 
 describe("the keyring", () => {
-  // The image is r.example:5000/team/app:1 unless the row has another one.
+  // The image is r.example:5000/team/app:1 unless the row overrides it.
   it.each<[location: string, isMatch: boolean, image?: string]>([
     ["r.example:5000", true],
     ["https://r.example:5000/v2/", true],

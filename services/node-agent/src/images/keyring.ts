@@ -1,9 +1,9 @@
-/** Credentials of `imagePullSecrets`, matched with images as in kubelet. */
+/** Matches `imagePullSecrets` credentials to images, as kubelet does. */
 import { createHash } from "node:crypto";
 import { type Secret, registryHost, repositoryOf } from "@trireme/api";
 import { ownValue } from "@trireme/base";
 
-/** The fields of CRI's AuthConfig that Docker's configuration files have. */
+/** The subset of CRI's AuthConfig that a Docker config file can set. */
 export interface Credentials {
   readonly username?: string;
   readonly password?: string;
@@ -26,13 +26,13 @@ export interface PullCredential {
 
 /** A credential and the images to which it applies. */
 export interface KeyringEntry extends PullCredential {
-  /** Host, whose labels may be globs, and the beginning of the path. */
+  /** Registry host and optional path prefix. The host's DNS labels may be globs. */
   readonly location: string;
 }
 
 /** Longest host name in DNS, with a port. Longer patterns match no registry. */
 const MAX_HOST = 260;
-/** Limit for the entries of a pod's Secrets: each costs a match of globs, and possibly a pull. */
+/** Maximum number of keyring entries per pod. Each costs a glob match and possibly a pull attempt. */
 const MAX_ENTRIES = 256;
 
 /** Returns the credentials of a Secret; undefined if it has none or they are malformed. */
@@ -51,11 +51,11 @@ export function keyringEntries(secret: Secret): readonly KeyringEntry[] | undefi
   });
 }
 
-/** Returns the credentials for an image in the order in which to try them: longest path of a host first. */
+/** Returns the credentials that match an image, most specific path first. */
 export function findCredentials(entries: readonly KeyringEntry[], image: string): readonly PullCredential[] {
   const repository = repositoryOf(image);
   const matching = entries.slice(0, MAX_ENTRIES).filter(({ location }) => matchesLocation(location, repository));
-  // Kubelet's order. It compares whole locations, so that globs come last.
+  // Reverse lexical order, as in kubelet, so that globs come last.
   return matching.toSorted((a, b) => (a.location === b.location ? 0 : a.location < b.location ? 1 : -1));
 }
 
@@ -108,7 +108,9 @@ function splitHost(location: string): [string, string] {
   return slash === -1 ? [location, ""] : [location.slice(0, slash), location.slice(slash)];
 }
 
-/** Matches Go's `path.Match`: `*`, `?`, `[a-z]`, `[^a]` and `\`. Takes time proportional to the product of the lengths. */
+/**
+ * Matches Go's `path.Match`: `*`, `?`, `[a-z]`, `[^a]` and `\`. Takes time proportional to the product of the lengths.
+ */
 function matchesGlob(glob: string, text: string): boolean {
   // The positions in the text that the tokens so far can reach.
   let reached = new Set([0]);

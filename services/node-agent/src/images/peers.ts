@@ -8,7 +8,7 @@ import type { ServingTls } from "@trireme/telemetry";
 /** Port of the agents' HTTPS server. */
 const AGENT_PORT = 10_250;
 
-/** Nodes that are tried for one blob. After a push, all nodes have it. */
+/** Maximum number of peers to try per blob. After a push, every node has the blob. */
 const MAX_PEERS = 16;
 
 /** Time without data after which a transfer is aborted. */
@@ -30,7 +30,7 @@ export class Peers {
     this.options = options;
   }
 
-  /** Returns some nodes in random order, so that no node serves all others. */
+  /** Returns up to MAX_PEERS ready nodes, shuffled to spread the load. */
   list(): readonly Node[] {
     const { node, nodes, random = Math.random } = this.options;
     return nodes
@@ -42,7 +42,7 @@ export class Peers {
       .map(({ one }) => one);
   }
 
-  /** Reads a blob of a node from an offset. Throws NotFound if the node does not have it. */
+  /** Streams a blob from a peer, starting at `offset`. Throws NotFound if the peer does not have it. */
   async *read(node: Node, digest: string, offset: number): AsyncGenerator<Buffer> {
     const response = await this.open(node, `${IMAGES_PATH}blobs/${digest}?offset=${offset}`);
     if (response.statusCode !== 200) {

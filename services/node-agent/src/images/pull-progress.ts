@@ -1,16 +1,16 @@
 import type { Clock } from "@trireme/base";
 import type { Cri } from "@trireme/cri";
 
-/** Time of the first report. The intervals double, so that a pull has at most five reports before it times out. */
+/** Delay before the first report. The interval doubles, so a pull emits at most five reports before timing out. */
 const FIRST_MS = 30_000;
 const MIB = 1024 * 1024;
 
 export interface ProgressOptions {
   readonly cri: Pick<Cri, "listDownloads">;
   readonly clock: Clock;
-  /** Whether the pull waits for others to finish. */
+  /** Whether the pull is queued behind other pulls. */
   readonly isWaiting: () => boolean;
-  /** Receives the message of an event. */
+  /** Emits a progress event with the given message. */
   readonly report: (message: string) => void;
 }
 
@@ -34,7 +34,7 @@ export function reportProgress(image: string, { cri, clock, isWaiting, report }:
   };
 }
 
-/** The runtime does not report which layer belongs to which image. */
+/** Summarizes all downloads on the node, since the runtime does not report which image a layer belongs to. */
 function describe(downloads: Awaited<ReturnType<Cri["listDownloads"]>>): string {
   if (downloads.length === 0) return "unpacking its layers, or waiting for the registry";
   const sum = (key: "offset" | "total"): string =>

@@ -8,7 +8,7 @@ import type { SecretIdentity } from "./keyring.ts";
 /** The pods that may use an image: all pods of the node, or those with one of these Secrets. */
 export type ImageAccess = "everyone" | readonly SecretIdentity[];
 
-/** Secrets recorded for one repository of an image. Pods with older ones pull again. */
+/** Maximum number of Secrets recorded per image and repository. A pod whose Secret was dropped must pull again. */
 const MAX_SECRETS = 100;
 
 /** An image that the agent pulled. */
@@ -19,7 +19,7 @@ export interface PullRecord {
   readonly usedAt: number;
 }
 
-/** Format of the file. */
+/** On-disk format of the pull records. */
 interface StoredRecords {
   readonly pulling: readonly string[];
   readonly images: readonly {
@@ -39,7 +39,9 @@ export class PullRecords {
   private readonly clock: Clock;
   private readonly log: Logger;
   private readonly images = new Map<string, PullRecord>();
-  /** Running pulls by image name. After a crash, their images have no record but were not loaded manually. */
+  /**
+   * In-flight pull counts by image name. Persisted so that a pull interrupted by a crash is not taken for a preload.
+   */
   private readonly pulling = new Map<string, number>();
 
   constructor(file: string, clock: Clock, log: Logger) {
@@ -58,8 +60,8 @@ export class PullRecords {
   }
 
   /**
-   * Whether the image was loaded manually under this name, so that all pods may use it. The agent may have pulled the
-   * same image under another name. `names`: its names in the runtime.
+   * Whether the image was preloaded under this name, in which case any pod may use it. The agent may also have pulled
+   * it under another name. `names` lists the image's names in the runtime.
    */
   wasLoaded(id: string, image: string, names: readonly string[]): boolean {
     const isPulled = this.pulling.has(image) || this.images.get(id)?.access.has(repositoryOf(image)) === true;
@@ -71,7 +73,7 @@ export class PullRecords {
     return this.images.get(id);
   }
 
-  /** Records that a pod needs the image. Stored with the next pull. */
+  /** Updates the image's last-used time. The change is persisted with the next write. */
   use(id: string): void {
     const record = this.images.get(id);
     if (record !== undefined) this.images.set(id, { ...record, usedAt: this.clock.now() });
@@ -84,13 +86,13 @@ export class PullRecords {
     if (stale.length > 0) this.write();
   }
 
-  /** Must be called before a pull. */
+  /** Records the intent to pull an image. Must be called before the pull starts. */
   begin(image: string): void {
     this.pulling.set(image, (this.pulling.get(image) ?? 0) + 1);
     this.write();
   }
 
-  /** Ends a pull. `secret`: the one with which it succeeded; undefined for an anonymous pull. */
+  /** Records a successful pull. `secret` is the Secret used, or undefined for an anonymous pull. */
   succeeded(image: string, id: string, secret: SecretIdentity | undefined): void {
     this.pulling.delete(image);
     const access = new Map(this.images.get(id)?.access);
@@ -113,7 +115,7 @@ export class PullRecords {
     try {
       const stored = JSON.parse(readFileSync(this.file, "utf8")) as StoredRecords;
       for (const { id, access, usedAt } of stored.images) this.images.set(id, { access: new Map(access), usedAt });
-      // The pull may have completed: its image is not accessible before another pull succeeds.
+      // The interrupted pull may have completed, so deny access to its image until another pull succeeds.
       for (const image of stored.pulling) this.pulling.set(image, 1);
     } catch (error) {
       this.log.error("failed to read image pull records, treating images as preloaded", { err: errorFrom(error) });
@@ -127,7 +129,7 @@ export class PullRecords {
   }
 }
 
-/** A Secret with new credentials keeps its access, and equal credentials in another Secret are sufficient. */
+/** Matches the same Secret, even after credential rotation, or any Secret with identical credentials. */
 function isSame(a: SecretIdentity, b: SecretIdentity): boolean {
   return a.hash === b.hash || isSameSecret(a, b);
 }

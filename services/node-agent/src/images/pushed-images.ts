@@ -9,8 +9,8 @@ import { type Manifest, parseManifest, referenceLabels } from "./manifest.ts";
 import type { Peers } from "./peers.ts";
 
 /**
- * Label of pushed images and their blobs in the runtime. Other nodes may copy blobs with it. Those that were only pulled, maybe with
- * credentials, do not have it.
+ * containerd label that marks pushed images and their blobs. Other nodes may copy only labeled blobs. Pulled blobs are
+ * not labeled, since they may be private.
  */
 const PUSHED = "trireme.io/pushed";
 export const SHARED = { [PUSHED]: "true" };
@@ -23,7 +23,7 @@ export function isShared(labels: Readonly<Record<string, string>>): boolean {
   return PUSHED in labels;
 }
 
-/** Timeout for the runtime to list a new image, and for the watch of the ConfigMap. Usually a few milliseconds. */
+/** Timeout for a new image to appear in the runtime or the watched ConfigMap. Usually takes a few milliseconds. */
 const SETTLE_MS = 10_000;
 const POLL_MS = 20;
 
@@ -32,7 +32,7 @@ export interface PushedImagesOptions {
   readonly store: ContentStore;
   readonly peers: Pick<Peers, "list" | "read">;
   readonly watcher: ConfigWatcher;
-  /** Caches the list of images. */
+  /** Path of the file that caches the list of pushed images. */
   readonly file: string;
   readonly clock: Clock;
   readonly log: Logger;
@@ -49,7 +49,7 @@ export interface ProvidedImage {
 export class PushedImages {
   private readonly options: PushedImagesOptions;
   private readonly record: LiveConfig<ReadonlyMap<string, string>>;
-  /** Running copies by name and digest. */
+  /** In-flight copies, keyed by image name and digest. */
   private readonly copies = new Map<string, Promise<string>>();
   /** One copy at a time: images share layers, and containerd permits one writer of a blob. */
   private readonly semaphore = new Semaphore(1);
@@ -62,7 +62,7 @@ export class PushedImages {
   }
 
   start(): void {
-    // Before the first change, the list may be incomplete.
+    // Clean up only after the first watch event: until then the list may be incomplete.
     this.record.onChange(() => void this.removeUnlisted());
     this.record.start();
   }
@@ -83,7 +83,7 @@ export class PushedImages {
     return this.record.current.keys();
   }
 
-  /** Waits until the image has been pushed with this manifest, then provides it. */
+  /** Waits until the image is listed as pushed with this manifest digest, then ensures it is on this node. */
   async expect(image: string, digest: string): Promise<ProvidedImage> {
     const name = referenceOf(image);
     await this.until(`${name}@${digest} is in the list of pushed images`, async () => {
@@ -92,7 +92,7 @@ export class PushedImages {
     return this.provide(image);
   }
 
-  /** Returns a pushed image, and copies it if this node has none or an older one. */
+  /** Ensures a pushed image is on this node, copying it from peers if it is missing or outdated. */
   async provide(image: string): Promise<ProvidedImage> {
     const { cri, store } = this.options;
     const name = referenceOf(image);
@@ -129,7 +129,7 @@ export class PushedImages {
     if (!this.stopped) this.cancel = clock.after(CLEANUP_MS, () => void this.removeUnlisted());
   }
 
-  /** Returns the id of the image. */
+  /** Copies an image from peers and returns its ID. */
   private async copy(name: string, digest: string): Promise<string> {
     const { cri, log, store } = this.options;
     await store.createLease(digest);

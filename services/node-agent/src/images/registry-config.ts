@@ -7,10 +7,10 @@ import { errorFrom } from "@trireme/base";
 import { writePrivateFile } from "@trireme/pki";
 import type { Logger } from "@trireme/telemetry";
 
-/** First line of files that the agent may replace. Other files were written by an administrator. */
+/** Header line that marks a file as managed by the agent. Files without it belong to the administrator. */
 const MARK = "# Written by Trireme from the cluster setting images.registries.";
 
-/** Writes the configuration of these registries and removes that of others. Keeps files of administrators. */
+/** Writes each registry's configuration and removes stale entries. Preserves a hand-written hosts.toml. */
 export function writeRegistryConfig(dir: string, registries: readonly RegistrySetting[], log: Logger): void {
   mkdirSync(dir, { recursive: true });
   const usable = registries.map((registry) => ({ ...registry, ca: validCa(registry, log) }));
@@ -32,7 +32,7 @@ function isOurs(dir: string, host: string): boolean {
   return !existsSync(path) || readFileSync(path, "utf8").startsWith(MARK);
 }
 
-/** Returns the registry's certificates; none if one is invalid, since containerd would reject all pulls. */
+/** Returns the registry's CA bundle, or "" if a certificate is invalid, since containerd would fail every pull. */
 function validCa({ host, ca }: RegistrySetting, log: Logger): string {
   try {
     for (const [pem] of ca.matchAll(/-----BEGIN[^-]*-----[^-]*-----END[^-]*-----/g)) new X509Certificate(pem);
@@ -43,7 +43,7 @@ function validCa({ host, ca }: RegistrySetting, log: Logger): string {
   }
 }
 
-/** Returns the files of each registry. */
+/** Returns the CA bundle and hosts.toml content for each registry host. */
 export function registryFiles(
   dir: string,
   registries: readonly RegistrySetting[],

@@ -15,7 +15,7 @@ export class Certificates {
     this.onChange = onChange;
   }
 
-  /** Watches exactly these Secrets. Returns whether all have been read. */
+  /** Watches the given Secrets and stops all other watches. Returns whether every watch has synced. */
   follow(wanted: readonly IngressCertificate[]): boolean {
     const next = new Map<string, WatchedConfig>();
     for (const { namespace, secret } of wanted) {
@@ -29,7 +29,7 @@ export class Certificates {
     return [...next.values()].every(({ hasSynced }) => hasSynced);
   }
 
-  /** Returns the usable certificates, each once with all its hosts. */
+  /** Returns one entry per valid TLS Secret, with all the hosts that use it. */
   files(wanted: readonly IngressCertificate[]): CertificateFile[] {
     return [...Map.groupBy(wanted, ({ namespace, secret }) => keyOf(namespace, secret))].flatMap(([key, group]) => {
       const data = this.watches.get(key)?.data;

@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { mkdirPrivate, writePrivateFile } from "@trireme/pki";
 import { CONFIG_FILE, type ProxyFiles } from "./render.ts";
 
-/** The link to the directory with the files that haproxy uses. */
+/** Name of the symlink to the active configuration directory. */
 const CURRENT = "current";
 
 /**
@@ -55,7 +55,7 @@ export class ConfigFiles {
     }
   }
 
-  /** Writes the endpoints of the current version, for the next start of haproxy. */
+  /** Persists endpoint changes in the current configuration file, so that they survive a haproxy restart. */
   update({ files, version }: ProxyFiles): void {
     const path = join(this.dir, version, CONFIG_FILE);
     const content = files.get(CONFIG_FILE) ?? "";

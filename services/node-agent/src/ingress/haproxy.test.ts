@@ -136,7 +136,7 @@ beforeAll(async () => {
   const files = filesFor(INGRESSES, ports.app);
   await configFiles.replace(files, (path) => haproxy.check(path));
   const options = ["-W", "-S", join(dir, "master.sock"), "-f", join(dir, "current/haproxy.cfg")];
-  // Released as late as possible, since other tests request free ports too.
+  // Release the ports as late as possible, so that concurrent tests do not take them.
   for (const server of servers.splice(0, 2)) server.close();
   process = spawn("haproxy", options, { stdio: "ignore" });
   await isServing(files);

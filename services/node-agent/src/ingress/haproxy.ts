@@ -12,11 +12,11 @@ const TIMEOUT_MS = 1000;
 /** Commands per connection. Their text must fit into one of haproxy's buffers, 16 KiB. */
 const BATCH = 50;
 
-/** The running haproxy: a process of the supervisor, which the agent controls through its sockets. */
+/** Controls haproxy through its admin and master sockets. The supervisor owns the process. */
 export class Haproxy {
   /** The socket of the worker process. */
   readonly socket: string;
-  /** The root directory of the worker. */
+  /** The worker's chroot directory. */
   readonly root: string;
   private readonly master: string;
 
@@ -88,12 +88,14 @@ export class Haproxy {
     await runTool("haproxy", ["-c", "-q", "-f", join(dir, CONFIG_FILE)]);
   }
 
-  /** Starts a worker with the current configuration. It takes over the listening sockets, so that no connection is lost. */
+  /**
+   * Starts a worker with the current configuration. It takes over the listening sockets, so that no connection is lost.
+   */
   async reload(): Promise<void> {
     await request(this.master, "reload");
   }
 
-  /** Ends the process after its last request. */
+  /** Stops haproxy gracefully, letting in-flight requests finish. */
   async stop(): Promise<void> {
     const processes = await request(this.master, "show proc");
     const pid = /^(\d+)\s+master\s/m.exec(processes)?.[1];

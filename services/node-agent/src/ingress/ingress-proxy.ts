@@ -34,10 +34,10 @@ import { type ServerState, assignSlots, serverCommands } from "./slots.ts";
 const GAP_MS = 500;
 /** Minimum interval between reloads: each starts a worker, and old workers keep their connections. */
 const RELOAD_GAP_MS = 3000;
-/** Delay after a failure, doubling up to the interval of refreshes. */
+/** Initial retry delay. Doubles up to REFRESH_MS. */
 const RETRY_MS = 1000;
 const REFRESH_MS = 30_000;
-/** A Secret that is not read by then is treated as missing. */
+/** Timeout for reading TLS Secrets. A Secret that has not synced by then is treated as missing. */
 const SECRETS_MS = 5000;
 const POLL_MS = 50;
 /** Time for a worker to start on a busy machine. */
@@ -62,7 +62,7 @@ export interface IngressProxyOptions {
   readonly log: Logger;
 }
 
-/** Configures this node's haproxy for the cluster's Ingresses. Haproxy runs only while there are any. */
+/** Configures this node's haproxy from the cluster's Ingresses. Haproxy runs only while an Ingress exists. */
 export class IngressProxy {
   private readonly options: IngressProxyOptions;
   private readonly haproxy: Haproxy;
@@ -71,9 +71,9 @@ export class IngressProxy {
   /** Undefined while there are no Ingresses. */
   private plan: IngressPlan | undefined;
   private defaultCertificate = "";
-  /** Versions of the Ingresses that haproxy rejects, by their uid. */
+  /** The resourceVersion of each Ingress that haproxy rejected, keyed by UID. */
   private readonly rejected = new Map<string, string | undefined>();
-  /** Resolves after a reload. */
+  /** Resolves when the reload in progress, if any, has finished. */
   private reloading: Promise<void> = Promise.resolve();
   private reloadedAt = Number.NEGATIVE_INFINITY;
   private failures = 0;
@@ -102,16 +102,16 @@ export class IngressProxy {
     this.requestUpdate();
   }
 
-  /** Haproxy keeps running. */
+  /** Stops syncing and leaves haproxy running. */
   stop(): void {
     this.stopped = true;
     this.cancel?.();
     this.certificates.stop();
   }
 
-  /** Sends the endpoints of these slices to haproxy. Resolves when it no longer uses others for new requests. */
+  /** Applies the slices' endpoints to haproxy. Resolves once removed endpoints receive no new requests. */
   async applyEndpoints(slices: readonly EndpointSlice[]): Promise<void> {
-    // A new worker starts with the endpoints of its files, which are older.
+    // Wait for any reload, since the new worker starts with the stale endpoints in its configuration file.
     await this.reloading;
     await this.sendEndpoints(slices);
   }
@@ -124,7 +124,7 @@ export class IngressProxy {
       const commands = serverCommands(present, wanted);
       await this.haproxy.run(commands);
       const hasGrown = [...wanted].some(([name, { length }]) => length !== present.get(name)?.length);
-      // New slots need a new version. Other changes are stored for the next start.
+      // Adding slots requires a new configuration version. Other changes are only persisted for the next start.
       if (hasGrown || commands.length > 0) this.requestUpdate();
     } catch (err) {
       this.options.log.info("haproxy is starting or restarting", { err });
@@ -220,7 +220,7 @@ export class IngressProxy {
     }
   }
 
-  /** Ensures that haproxy uses the files. */
+  /** Applies the configuration through the runtime API if possible, and by reloading haproxy otherwise. */
   private async load(files: ProxyFiles): Promise<void> {
     const running = await this.haproxy.structure();
     if (running !== files.structure || !(await this.change(files))) {
@@ -228,14 +228,14 @@ export class IngressProxy {
       this.reloading = loaded.catch(() => undefined);
       await loaded;
     }
-    // They may have changed since the files were written.
+    // The endpoints may have changed since the files were written.
     await this.sendEndpoints(this.options.informers.slices.list());
   }
 
   private async reload({ structure, version }: ProxyFiles, isRunning: boolean): Promise<void> {
     const { clock, log } = this.options;
     this.reloadedAt = clock.monotonic();
-    // The supervisor starts a process that is not running.
+    // If haproxy is not running, the supervisor starts it.
     if (isRunning) await this.haproxy.reload();
     while ((await this.haproxy.structure()) !== structure) {
       if (clock.monotonic() > this.reloadedAt + START_MS) {

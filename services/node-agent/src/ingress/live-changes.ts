@@ -26,8 +26,8 @@ export function partsOf(lines: readonly string[]): string[] {
 }
 
 /**
- * Compares the output of `show ssl crt-list -n`, with lines such as `a.pem:1 a.example`, with the wanted lines. Returns new lines, and
- * the names of removed entries.
+ * Compares the output of `show ssl crt-list -n`, with lines such as `a.pem:1 a.example`, with the wanted lines. Returns
+ * new lines, and the names of removed entries.
  */
 export function certificateChanges(
   output: string,

@@ -12,39 +12,39 @@ import {
 } from "@trireme/api";
 import { type ServerState, type Slots, serverName } from "./slots.ts";
 
-/** The proxy's own parts of the configuration. */
+/** Settings of the proxy itself, independent of any Ingress. */
 export interface ProxyAddress {
   readonly address: string;
   readonly httpPort: number;
   readonly httpsPort: number;
-  /** Path of the socket for commands. */
+  /** Path of the admin socket. */
   readonly socket: string;
-  /** An empty directory, which is the root directory of the workers. */
+  /** Empty directory that the workers chroot into. */
   readonly root: string;
   /** Thumbprint of the cluster's ACME account. */
   readonly thumbprint?: string;
 }
 
-/** A certificate chain and its key, PEM. */
+/** A PEM-encoded certificate chain and private key. */
 export interface CertificateFile {
   readonly pem: string;
   readonly hosts: readonly HostPattern[];
 }
 
 export interface ProxyFiles {
-  /** Identifies the files, but not the endpoints in them. */
+  /** Hash of the files, excluding endpoints. */
   readonly version: string;
-  /** Identifies the part of the files that only a reload changes. The process reports it. */
+  /** Hash of the settings that require a reload to change. Haproxy reports it in `show info`. */
   readonly structure: string;
-  /** Contents by the file's name. */
+  /** File contents by file name. */
   readonly files: ReadonlyMap<string, string>;
 }
 
 export const CONFIG_FILE = "haproxy.cfg";
-/** Names the file and the hosts of each certificate. The first one is for all other hosts. */
+/** Haproxy's crt-list, which maps certificate files to hosts. The first entry is the default certificate. */
 export const CERTIFICATE_LIST = "certificates.list";
 
-/** Long connections such as WebSockets survive this many reloads, and each for this long. */
+/** Limits how many reloads, and how long, an old worker keeps serving long-lived connections such as WebSockets. */
 const LIMITS = ["mworker-max-reloads 32", "hard-stop-after 1h"];
 
 /**
@@ -58,7 +58,7 @@ export function proxyFiles(
   certificates: readonly CertificateFile[],
   proxy: ProxyAddress,
 ): ProxyFiles {
-  // A changed certificate is a new file, which haproxy loads while it runs.
+  // Files are named by content hash, so a changed certificate can be added without a reload.
   const named = certificates.map(({ pem, hosts }) => ({ file: `${digestOf(pem)}.pem`, pem, hosts }));
   const list = named.map(({ file, hosts }) => [file, ...hosts].join(" "));
   const automatic = plan.certificates.flatMap(({ host, isAutomatic }) => (isAutomatic ? [`${host} 1`] : []));
@@ -67,7 +67,7 @@ export function proxyFiles(
     ["tls.map", linesOf([...plan.hosts].flatMap(([host, hasTls]) => (hasTls ? [`${host} 1`] : [])))],
     ["exact.map", linesOf(plan.routes.filter(({ isExact }) => isExact).map(exactEntry))],
     ["prefix.map", linesOf(plan.routes.filter(({ isExact }) => !isExact).map(prefixEntry))],
-    // Maps without a rule are not loaded.
+    // Haproxy loads a map only if a rule references it.
     ...(challenges(proxy.thumbprint).length === 0 ? [] : [["acme.map", linesOf(automatic)] as const]),
     [CERTIFICATE_LIST, linesOf(list)],
     ...named.map(({ file, pem }) => [file, pem] as const),
@@ -108,7 +108,7 @@ function globalSection(structure: string, { root, socket }: ProxyAddress): strin
     `  description "${structure}"`,
     `  stats socket "${socket}" mode 600 level admin expose-fd listeners`,
     "  log stdout format raw daemon notice",
-    // The unprivileged user: container images of nodes have none for haproxy.
+    // Drop privileges by numeric ID, since node images have no haproxy user.
     "  uid 65534",
     "  gid 65534",
     `  chroot "${root}"`,
@@ -138,8 +138,8 @@ const SITE = "var(txn.site)";
 const TARGET = "var(txn.target)";
 
 /**
- * Routes by the path that the application resolves, so that `/x/../admin` gets the access rules of `/admin`. The application
- * receives the original.
+ * Routes on the normalized path, so that `/x/../admin` is subject to the access rules of `/admin`. The backend still
+ * receives the original path.
  */
 const NORMALIZED_PATH = [
   "  http-request set-var(txn.original) path",
@@ -151,8 +151,8 @@ const NORMALIZED_PATH = [
 ];
 
 /**
- * Finds the backend: by the host, exact before wildcard, then by its path, exact before the longest prefix. Rules without
- * a host apply to the remaining requests, and after them a default backend to those for unknown hosts.
+ * Renders the frontend, which selects a backend by host (exact, then wildcard) and then by path (exact, then longest
+ * prefix). Unmatched requests fall back to rules without a host and, for unknown hosts, to the default backend.
  */
 function frontend({ address, httpPort, httpsPort, thumbprint }: ProxyAddress): string[] {
   const unless = (name: string): string => `if !{ ${name} -m found }`;
@@ -191,7 +191,7 @@ function challenges(thumbprint = ""): string[] {
 
 const SERVER_OPTIONS: Readonly<Record<NonNullable<IngressOptions["protocol"]>, string>> = {
   HTTP: "",
-  // As with ingress-nginx, certificates of pods are not verified: they rarely have one for a known name.
+  // As in ingress-nginx, backend certificates are not verified, since they rarely match a known host name.
   HTTPS: " ssl verify none",
   GRPC: " proto h2",
   GRPCS: " ssl verify none alpn h2",
@@ -248,7 +248,7 @@ function redirect({ redirectsAll = false, redirectsTls = true }: IngressOptions)
   return [`  http-request redirect prefix https://%[${HOST}] code 308 if !{ ssl_fc }${condition}`];
 }
 
-/** Returns a literal for arguments in which `%` starts an expression. */
+/** Quotes a value for use in a log-format argument, escaping `%`. */
 const quoted = (value: HeaderValue): string => `'${value.replaceAll("%", "%%")}'`;
 
 function locations({ appRoot, redirect: to }: IngressOptions): string[] {
@@ -304,7 +304,7 @@ function timeouts({ connectSeconds, readSeconds, sendSeconds }: IngressOptions):
 /** The name that ingress-nginx uses. */
 const DEFAULT_COOKIE = "INGRESSCOOKIE";
 
-/** The cookie's value depends on the endpoint alone, so that all nodes send a client to the same one. */
+/** Renders cookie affinity. The cookie value depends only on the endpoint, so it is valid on every node. */
 function cookie({ cookieName, cookieSeconds, isSticky = false }: IngressOptions): string[] {
   if (!isSticky) return [];
   const life = cookieSeconds === undefined ? "" : ` attr "Max-Age=${cookieSeconds}"`;
@@ -317,7 +317,7 @@ function cookie({ cookieName, cookieSeconds, isSticky = false }: IngressOptions)
 function rewrite({ rewrite: target }: IngressOptions, prefix: string | undefined): string[] {
   if (target === undefined) return [];
   if (target.group === undefined || prefix === undefined) return [`  http-request set-path ${target.path}`];
-  // The rest follows the prefix and a slash.
+  // The captured remainder of the path starts after the prefix and its trailing slash.
   const start = prefix.replace(/\/$/, "").length + 1;
   return [`  http-request set-path ${target.path}%[var(txn.path),bytes(${start})]`];
 }

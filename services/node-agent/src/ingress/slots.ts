@@ -10,8 +10,8 @@ export type ServerState = ReadonlyMap<string, Slots>;
 const MIN_SLOTS = 4;
 
 /**
- * Assigns endpoints to slots. Endpoints keep their slot, so that its statistics and connections remain theirs. Without
- * enough slots, their number becomes the next power of two with room for a rolling update.
+ * Assigns endpoints to server slots. Existing endpoints keep their slot, which preserves statistics and connections. If
+ * slots run out, the count grows to the next power of two that leaves room for a rolling update.
  */
 export function assignSlots(before: Slots, endpoints: readonly Target[]): Slots {
   const missing = new Map(endpoints.map((endpoint) => [keyOf(endpoint), endpoint]));
@@ -24,7 +24,7 @@ export function assignSlots(before: Slots, endpoints: readonly Target[]): Slots 
   return slots.map((slot) => slot ?? rest.next().value);
 }
 
-/** Returns the commands that change the servers of the running process. New endpoints are first, so that some always serve. */
+/** Returns the runtime API commands that update servers. Additions precede removals to keep backends available. */
 export function serverCommands(present: ServerState, wanted: ServerState): string[] {
   const added: string[] = [];
   const removed: string[] = [];
@@ -75,7 +75,7 @@ export function parseServerState(output: string): ServerState {
 
 const keyOf = ({ ip, port }: Target): string => `${ip}:${port}`;
 
-/** A rolling update adds a quarter of the pods by default. */
+/** Returns the slot count for `count` endpoints, with headroom for the default `maxSurge` of 25%. */
 function slotsFor(count: number): number {
   return 2 ** Math.ceil(Math.log2(count + Math.ceil(count / 4)));
 }

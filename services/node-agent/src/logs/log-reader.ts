@@ -53,7 +53,7 @@ async function* chunks(
     const buffer = Buffer.alloc(CHUNK_BYTES);
     try {
       for (;;) {
-        // Check before the read, so that the last output is read.
+        // Check for exit before reading, so that the container's final output is not missed.
         const isLast = !live || !options.follow || signal.aborted || (await hasExited());
         for (;;) {
           const { bytesRead } = await handle.read(buffer, 0, CHUNK_BYTES, position);

@@ -64,7 +64,7 @@ export class PodLogs {
     };
   }
 
-  /** Returns a function that detects the container's exit, with a delay that saves calls to the runtime. */
+  /** Returns a function that checks whether the container has exited, calling the runtime at most once per CHECK_MS. */
   private exitCheck(uid: string, containerId: string): () => Promise<boolean> {
     const { clock } = this.options;
     let checkedAt = Number.NEGATIVE_INFINITY;
@@ -89,8 +89,8 @@ function containerNameOf(pod: Pod, requested: string): string {
 }
 
 /**
- * Returns the instance whose log is requested, or throws kubelet's error. `all`: newest first. While a container waits
- * for its restart, its last instance is both the current and the previous one. Pure.
+ * Returns the container instance whose log is requested, or throws kubelet's error. `all` is sorted newest first. While
+ * a container waits to restart, its last instance counts as both current and previous. Pure.
  */
 export function chooseInstance(
   pod: Pod,

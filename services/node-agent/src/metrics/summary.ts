@@ -6,7 +6,7 @@ export interface MachineUsage {
   readonly workingSetBytes: number;
 }
 
-/** Renders `/stats/summary`: the usage of node, pods and containers as JSON. Has CPU and memory only. */
+/** Renders `/stats/summary`: CPU and memory usage of the node, pods and containers, as JSON. */
 export function renderSummary(
   nodeName: string,
   containers: readonly MeasuredContainer[],

@@ -4,7 +4,9 @@ import type { Informer } from "@trireme/controller";
 import type { Logger } from "@trireme/telemetry";
 import { runTool, tryTool } from "./tool.ts";
 
-/** Label of the announced addresses on the loopback interface. Linux answers ARP requests for them on all interfaces. */
+/**
+ * Label of the announced addresses on the loopback interface. Linux answers ARP requests for them on all interfaces.
+ */
 const LABEL = "lo:lb";
 /** Interval for checking whether another process has changed the addresses. */
 const REFRESH_MS = 30_000;
@@ -31,17 +33,17 @@ export class Announcer {
     this.options = options;
   }
 
-  /** Removes addresses that are now another node's, and starts to follow the Services. */
+  /** Starts syncing the announced addresses, releasing any that have moved to another node. */
   start(): void {
     void this.sync();
   }
 
-  /** Updates the addresses if a Service has changed them. */
+  /** Triggers a sync if the set of addresses assigned to this node has changed. */
   requestUpdate(): void {
     if (!this.isSyncing && !this.stopped && this.wanted().join() !== this.applied) void this.sync();
   }
 
-  /** Keeps the addresses: Services work without the agent. */
+  /** Stops syncing. Leaves the addresses in place so that Services keep working while the agent is down. */
   stop(): void {
     this.stopped = true;
     this.cancel?.();
@@ -80,7 +82,7 @@ export class Announcer {
     }
   }
 
-  /** Sends gratuitous ARP. Without the tool, neighbours find the new node once their entry has expired. */
+  /** Sends a gratuitous ARP. If arping is missing, neighbours switch over once their ARP cache entry expires. */
   private async notifyNeighbours(ip: Ipv4): Promise<void> {
     const links = await runTool("ip", ["-json", "address", "show", "to", this.options.address]);
     const [link] = (JSON.parse(links) as { ifname?: string }[]).filter(({ ifname }) => ifname !== undefined);

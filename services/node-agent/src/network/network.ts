@@ -116,9 +116,7 @@ export class Network {
     return this.routes.problem;
   }
 
-  /**
-   * Resolves once the first rules are being applied. Waits for complete lists: incomplete rules would reject traffic.
-   */
+  /** Resolves once the first sync has started. Waits for the informers, since partial rules would reject traffic. */
   async start(): Promise<void> {
     const { config, informers, log, settings } = this.options;
     const { nodes, services, slices } = informers;
@@ -143,7 +141,7 @@ export class Network {
     void this.ingress.start();
   }
 
-  /** Does not remove any rules: Services work without the agent. */
+  /** Stops syncing. Leaves the rules in place so that Services keep working while the agent is down. */
   stop(): void {
     this.stopped = true;
     this.routes.stop();
@@ -189,7 +187,7 @@ export class Network {
     }
   }
 
-  /** Addresses of the cluster's machines, without invalid ones. */
+  /** Returns the cluster's node addresses, server addresses and pod CIDRs, skipping invalid values. */
   private nodeNetwork(): NodeNetwork {
     const { config, informers, servers } = this.options;
     const { podCidr } = this;

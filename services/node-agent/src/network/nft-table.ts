@@ -1,6 +1,6 @@
 /**
- * Content of an nftables table of the family `ip`, and its changes as one transaction. An update contains only the
- * elements and chains that differ, so that unrelated objects cost nothing and dynamic sets keep their elements.
+ * Models an nftables table in the `ip` family and renders changes to it as one transaction. Only changed elements and
+ * chains are written, which keeps updates cheap and preserves the contents of dynamic sets.
  */
 
 /** A named set or map. */
@@ -41,8 +41,8 @@ export function mergeTables(parts: Iterable<NftTable>): NftTable {
 }
 
 /**
- * A table that consists of parts, such as one for each Service. An update costs as much as the parts that differ. Parts
- * may have elements in common, but no chains. Only one part may have elements in sets of ranges.
+ * A table assembled from parts, such as one per Service. Update cost is proportional to the changed parts. Parts may
+ * share set elements but not chains. Only one part may add elements to interval sets.
  */
 export class PartedTable {
   private parts: ReadonlyMap<string, NftTable> = new Map();
@@ -53,7 +53,7 @@ export class PartedTable {
     return mergeTables(this.parts.values());
   }
 
-  /** Replaces the parts. Returns the table before and after, without what both have in common. */
+  /** Replaces the parts. Returns the old and new table, restricted to the parts that changed. */
   update(parts: ReadonlyMap<string, NftTable>): { readonly before: NftTable; readonly after: NftTable } {
     const removed = [...this.parts].filter(([key, part]) => parts.get(key) !== part).map(([, part]) => part);
     const added = [...parts].filter(([key, part]) => this.parts.get(key) !== part).map(([, part]) => part);
@@ -134,7 +134,7 @@ function elementChanges(
   const added = [...elements].filter((element) => !old.has(element));
   const removed = [...old].filter((element) => !elements.has(element));
   if (removed.length > 0 && definition.includes("interval")) {
-    // The kernel has merged ranges, which cannot be removed one by one.
+    // The kernel merges intervals, so they cannot be deleted individually. Flush and refill the set.
     return { removed: [[`flush ${kind}`, key, ""]], added: elementCommand("add", key, [...elements]) };
   }
   const keys = removed.map((element) => element.split(" : ", 1)[0]!);

@@ -16,7 +16,7 @@ import { BRIDGE, TUNNELS, type Tunnel, VXLAN, WIREGUARD } from "./interfaces.ts"
 export interface Peer {
   readonly cidr: Ipv4Cidr;
   readonly address: Ipv4;
-  /** Absent until the node has published it. */
+  /** WireGuard public key. Absent until the node publishes it. */
   readonly key?: WireguardKey;
 }
 
@@ -27,7 +27,7 @@ export interface Link {
   readonly mtu: number;
   readonly isUp: boolean;
   readonly addresses: readonly Ipv4[];
-  /** Subnets whose machines can be gateways. None for links without neighbours, such as those of VPNs. */
+  /** On-link subnets, whose hosts can be next hops. Empty for links without neighbours, such as VPNs. */
   readonly subnets: readonly Ipv4Cidr[];
 }
 
@@ -35,7 +35,7 @@ export interface TunnelPlan {
   readonly device: Tunnel;
   readonly peers: readonly Peer[];
   readonly mtu: number;
-  /** Address of the device. The node's own connections come from it, so that responses return through the tunnel. */
+  /** Address of the tunnel device. Host traffic uses it as the source, so that replies return through the tunnel. */
   readonly source: Ipv4;
 }
 
@@ -48,7 +48,7 @@ export interface Paths {
   readonly podMtu: number;
 }
 
-/** Headers that a tunnel adds to a packet: IPv4, UDP and its own, and the inner Ethernet header of VXLAN. */
+/** Encapsulation overhead in bytes: the IPv4, UDP and tunnel headers, plus the inner Ethernet header for VXLAN. */
 const OVERHEAD: Readonly<Record<Tunnel, number>> = { [VXLAN]: 50, [WIREGUARD]: 60 };
 
 const DEFAULT_MTU = 1500;
@@ -104,7 +104,7 @@ export function decidePaths(nodes: readonly Node[], { address, isEncrypted, link
   return { direct, tunnel: { device, peers: tunneled, mtu: podMtu, source: tunnelSource(own) }, podMtu };
 }
 
-/** Returns the address of a node's own connections through a tunnel: the first of its pod CIDR, which no pod has. */
+/** Returns the source IP for tunneled host traffic: the pod CIDR's network address, which no pod is assigned. */
 export function tunnelSource(podCidr: Ipv4Cidr): Ipv4 {
   return formatIpv4(ipv4Bounds(podCidr).first);
 }

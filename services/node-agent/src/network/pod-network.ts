@@ -21,7 +21,7 @@ export function conflist(podCidr: Ipv4Cidr, mtu: number, ipamDir: string): strin
 /** Sysctls for the traffic between pods and Services. */
 const SYSCTLS: Readonly<Record<string, string>> = {
   "net/ipv4/ip_forward": "1",
-  // Responses to a pod on the same bridge must pass the NAT rules of the request.
+  // Replies between pods on the same bridge must traverse netfilter so that NAT is reversed.
   "net/bridge/bridge-nf-call-iptables": "1",
 };
 

@@ -8,13 +8,13 @@ import { type Link, type Paths, decidePaths, parseLinks } from "./paths.ts";
 import { runTool } from "./tool.ts";
 import type { Tunnels } from "./tunnels.ts";
 
-/** Protocol number of the agent's routes (`ip route ... proto`). Others are not modified. */
+/** Protocol number that marks the agent's routes (`ip route ... proto`). Other routes are left alone. */
 const PROTO = "84";
 /** Resync interval. */
 const REFRESH_MS = 5000;
 /**
- * Batches kernel events. The kernel removes the routes of an interface that goes down, and sends several events when it
- * is up again.
+ * Debounce delay for kernel events. The kernel removes an interface's routes when it goes down, and emits a burst of
+ * events when it comes back up.
  */
 const SETTLE_MS = 20;
 
@@ -147,7 +147,7 @@ export class Routes {
     await tunnels.remove(paths, links);
   }
 
-  /** Returns whether the tunnel can be used. Without it, packets to the nodes behind it must not leave in clear text. */
+  /** Syncs the tunnel and returns whether it is usable. If not, traffic to its peers must not be sent in clear text. */
   private async updateTunnel(paths: Paths, links: readonly Link[]): Promise<boolean> {
     let problem: string | undefined;
     try {

@@ -1,6 +1,6 @@
 /**
- * Maximum number of checks per search. One rejected item among 4,000 needs 24. The next search finds the remaining ones,
- * since callers omit known ones.
+ * Maximum number of checks per search. Isolating one rejected item among 4,000 takes 24. Callers omit items already
+ * known to be rejected, so the next search finds the rest.
  */
 const MAX_CHECKS = 64;
 
@@ -13,8 +13,8 @@ export interface SearchResult<T> {
 }
 
 /**
- * Defence in depth against an object that makes a system tool reject the whole input: finds it by bisection. Returns
- * undefined if the tool rejects even an empty input, so that no object is the cause.
+ * Bisects `items` to find those that make a system tool reject its whole input, as defence in depth. Returns undefined
+ * if the tool rejects even an empty input, in which case no item is at fault.
  */
 export async function searchAccepted<T>(
   items: readonly T[],

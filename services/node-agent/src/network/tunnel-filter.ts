@@ -7,8 +7,8 @@ import type { Paths } from "./paths.ts";
 export const TUNNEL_TABLE = "trireme-tunnel";
 
 /**
- * Renders the commands that replace the table. VXLAN packets are accepted from nodes alone. With encryption, packets
- * between pods of different nodes are accepted from and sent to the WireGuard device alone. Pure.
+ * Renders the commands that replace the table. VXLAN packets are accepted only from nodes. With encryption, cross-node
+ * pod traffic may only enter and leave through the WireGuard device. Pure.
  */
 export function renderTunnelFilter({ direct, tunnel }: Paths, address: Ipv4): string {
   const peers = [...direct, ...(tunnel?.peers ?? [])];
@@ -22,7 +22,7 @@ export function renderTunnelFilter({ direct, tunnel }: Paths, address: Ipv4): st
           chain(
             "input",
             `udp dport ${VXLAN_PORT} ip saddr != @peers drop`,
-            // Packets that nodes forward for Services have the address of a node, too.
+            // Check the destination too, since masqueraded Service traffic also has a node's source address.
             `udp dport ${VXLAN_PORT} ip daddr != ${address} drop`,
           ),
         ]

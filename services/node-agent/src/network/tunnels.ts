@@ -25,12 +25,12 @@ export class Tunnels {
     this.clock = clock;
   }
 
-  /** Creates or updates the tunnel that the paths need. Adopts one of an earlier agent. */
+  /** Creates or updates the tunnel that `paths` requires. Adopts a device left by a previous agent process. */
   async update(paths: Paths, links: readonly Link[]): Promise<void> {
     const { address } = this;
     const { tunnel } = paths;
     if (tunnel === undefined || address === undefined) return;
-    // Applied before the device exists, so that it never accepts other packets.
+    // Install the filter before creating the device, so that the device is never unprotected.
     await this.updateFilter(renderTunnelFilter(paths, address));
     const present = links.find(({ name }) => name === tunnel.device);
     const commands = deviceCommands(tunnel, address, present);

@@ -4,10 +4,7 @@ import { VXLAN } from "./interfaces.ts";
 /** Identifier of the cluster's virtual network. */
 const VNI = 84;
 
-/**
- * Returns the MAC address of a node's VXLAN device, which follows from the node's address, so that nodes need not
- * exchange it. Pure.
- */
+/** Derives a node's VXLAN MAC address from its IP, so that nodes need not exchange MAC addresses. Pure. */
 export function macOf(address: Ipv4): string {
   const hex = ipv4Number(address).toString(16).padStart(8, "0");
   return ["02", "54", ...hex.match(/../g)!].join(":");
@@ -19,7 +16,7 @@ export function vxlanDevice(address: Ipv4): string {
   return `link add ${VXLAN} address ${macOf(address)} ${tunnel}`;
 }
 
-/** Static entries of the device, by the addresses of other nodes. */
+/** Static entries on the VXLAN device, identified by peer node IP. */
 export interface VxlanEntries {
   /** Neighbour entries, which replace ARP. */
   readonly neighbours: ReadonlySet<Ipv4>;
@@ -27,7 +24,9 @@ export interface VxlanEntries {
   readonly forwarding: ReadonlySet<Ipv4>;
 }
 
-/** Returns the commands for `ip -batch` and `bridge -batch` that change the present entries to those of `peers`. Pure. */
+/**
+ * Returns the commands for `ip -batch` and `bridge -batch` that change the present entries to those of `peers`. Pure.
+ */
 export function vxlanCommands(
   peers: readonly Ipv4[],
   { forwarding, neighbours }: VxlanEntries,

@@ -9,8 +9,8 @@ import type { Peer } from "./paths.ts";
 const PKCS8_HEADER = Buffer.from("302e020100300506032b656e04220420", "hex");
 
 /**
- * Returns the node's public key. Creates the private key, in the format of `wg genkey`, if the file does not exist. It
- * never leaves the machine.
+ * Returns the node's public key, first generating a private key in `wg genkey` format if the file does not exist. The
+ * private key never leaves the machine.
  */
 export function wireguardKey(path: string): WireguardKey {
   if (!existsSync(path)) {
@@ -41,8 +41,8 @@ export function parsePeers(dump: string): { readonly port: number; readonly peer
 }
 
 /**
- * Returns the arguments of `wg` that change the present peers to the wanted ones, without ending the sessions of the
- * others. Empty if they are equal. The device drops packets to nodes without a key. Pure.
+ * Returns the `wg` arguments that reconcile the device's peers without disrupting sessions with unchanged peers. Empty
+ * if nothing changed. The device drops packets to nodes without a key. Pure.
  */
 export function wireguardArguments(
   wanted: readonly Peer[],

@@ -8,7 +8,7 @@ export interface LiveConfigOptions<T> {
   readonly configMap: { readonly namespace: string; readonly name: string };
   /** Must accept an absent or malformed ConfigMap. */
   readonly parse: (data: ConfigMap["data"]) => T;
-  /** Caches the ConfigMap's data, for a start while no apiserver is available. */
+  /** File that caches the ConfigMap's data, so that the agent can start while no apiserver is available. */
   readonly file: string;
   readonly log: Logger;
 }
@@ -61,7 +61,7 @@ export class LiveConfig<T> {
     try {
       return JSON.parse(readFileSync(file, "utf8")) as Record<string, string>;
     } catch (err) {
-      // The write was interrupted. The data is read from the API instead.
+      // The cache file was only partially written. Wait for the data from the API instead.
       log.warn("failed to read cached configuration", { file, err });
       return undefined;
     }

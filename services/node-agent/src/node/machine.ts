@@ -9,7 +9,7 @@ import type { MachineFacts, NodeHealth } from "./node-object.ts";
 /** Kubernetes version that the agent reports as its own, for tools that compare it. */
 const KUBERNETES_VERSION = "v1.34.0";
 
-/** containerd may start at the same time as the agent. */
+/** Retry budget for reaching containerd, which may still be starting. */
 const RUNTIME_ATTEMPTS = 50;
 const RUNTIME_RETRY_MS = 100;
 
@@ -60,7 +60,7 @@ async function osImage(): Promise<string> {
   return /^PRETTY_NAME="?([^"\n]*)"?$/m.exec(text)?.[1] ?? "Linux";
 }
 
-/** A restart of containerd takes less time than this. Its pods keep running, so the node stays Ready. */
+/** How long the node stays Ready while the runtime is down. Covers a containerd restart, which pods survive. */
 const RUNTIME_GRACE_MS = 10_000;
 
 /** The part of the health that the kubelet determines. */

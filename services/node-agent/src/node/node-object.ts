@@ -51,7 +51,6 @@ export function newNode(machine: MachineFacts, health: NodeHealth, now: number):
   };
 }
 
-/** Returns the labels of the node. */
 export function labelsOf(machine: MachineFacts): Record<string, string> {
   return {
     "kubernetes.io/hostname": machine.name,
@@ -62,12 +61,11 @@ export function labelsOf(machine: MachineFacts): Record<string, string> {
   };
 }
 
-/** Returns the annotations of the node. */
 export function annotationsOf({ localPathRoot, wireguardKey }: MachineFacts): Record<string, string> {
   return { [LOCAL_PATH_ROOT]: localPathRoot, [WIREGUARD_KEY]: wireguardKey };
 }
 
-/** Returns the status of the node. Keeps transition times and foreign fields of `last`. Pure. */
+/** Builds the node status, preserving transition times and fields set by other writers in `last`. Pure. */
 export function nodeStatus(
   machine: MachineFacts,
   health: NodeHealth,

@@ -3,7 +3,7 @@ import { type ApiClient, errorFromResponse } from "@trireme/client";
 import { type LiveIdentity, NODE_CA_PATH, isOfNodeAuthority } from "@trireme/pki";
 import type { Logger, MetricsAuthorizer, ServingTls } from "@trireme/telemetry";
 
-/** Interval between attempts to read the node authority. */
+/** Interval between attempts to fetch the node CA. */
 const RETRY_MS = 5_000;
 
 export interface PeerIdentityOptions {
@@ -15,8 +15,8 @@ export interface PeerIdentityOptions {
 }
 
 /**
- * The node's identity for connections with servers and with other nodes, whose certificates are signed by a separate
- * authority. Until an apiserver has returned the authority, other nodes are not trusted.
+ * The node's TLS identity for connections with servers and other nodes. Node certificates are signed by a separate CA,
+ * so other nodes are not trusted until that CA has been fetched from an apiserver.
  */
 export class PeerIdentity implements ServingTls {
   private readonly options: PeerIdentityOptions;
@@ -73,7 +73,7 @@ export class PeerIdentity implements ServingTls {
   }
 }
 
-/** Rejects certificates of the node authority, which are only valid between nodes. */
+/** Rejects client certificates issued by the node CA, which grant access only to pushed images. */
 export function rejectPeers(authorize: MetricsAuthorizer): MetricsAuthorizer {
   return async (request) => {
     if (isOfNodeAuthority(request.socket.getPeerCertificate())) {

@@ -10,7 +10,10 @@ import { annotationsOf, labelsOf, newNode, nodeStatus } from "./node-object.ts";
 
 const LEASE_NAMESPACE = "kube-node-lease";
 const LEASE_SECONDS = 40;
-/** Interval between Lease renewals. The node lifecycle controller reads the Lease only while the node's bus is disconnected. */
+/**
+ * Interval between Lease renewals. The node lifecycle controller reads the Lease only while the node's bus is
+ * disconnected.
+ */
 const LEASE_MS = 10_000;
 const LEASE_WITHOUT_BUS_MS = 2000;
 /** The status is checked at this interval, and written if it changed or is older than STATUS_WRITE_MS. */

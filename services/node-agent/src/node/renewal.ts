@@ -26,7 +26,7 @@ import type { Logger } from "@trireme/telemetry";
  */
 const MIGRATE_MS = 30_000;
 
-/** A request that signs nothing. The response contains the signing authority. */
+/** An empty signing request. The response reports which CA is in use. */
 const NOTHING: IdentityRequests = { certificates: {}, bus: {} };
 
 export interface CertificateRenewalOptions {
@@ -58,7 +58,7 @@ export class CertificateRenewal {
 
   start(): void {
     this.unsubscribe = this.options.identity.onChange(() => {
-      // Undefined during a check, which reads the new certificate at its end.
+      // A check is already in progress and will read the new certificate when it finishes.
       if (this.cancel === undefined) return;
       this.cancel();
       void this.check();
@@ -89,7 +89,7 @@ export class CertificateRenewal {
     try {
       return this.decide().lookInMs;
     } catch {
-      // A file that cannot be read. The next check fails as well, and logs it.
+      // A file is unreadable. The next check hits the same error and logs it.
       return MIGRATE_MS;
     }
   }
@@ -164,7 +164,7 @@ function readCredentials(pkiDir: string, file: string): { file: string; value: N
   return { file, value: JSON.parse(readFileSync(path, "utf8")) as NatsCredentials };
 }
 
-/** Undefined for credentials that do not expire: those of servers and of older releases. */
+/** Returns the JWT's validity period, or undefined if it never expires (servers and older releases). */
 function claimsValidity(jwt: string): Validity | undefined {
   const { exp, iat } = readClaims(jwt);
   return exp === undefined || iat === undefined ? undefined : { fromMs: iat * 1000, toMs: exp * 1000 };

@@ -6,9 +6,9 @@ import type { PodEvents } from "./messages.ts";
 import { type AdmittingNode, rejectionOf } from "./rejection.ts";
 
 /**
- * How long a pod waits for the node before it is rejected. Its controller replaces a rejected pod at once: without the
- * wait, a workload that names this node would create pods in a loop. The wait doubles with each rejected pod that the
- * controller has left on the node.
+ * How long admission is retried before a pod is rejected. Controllers replace rejected pods immediately, so without
+ * this delay a workload pinned to this node would create pods in a hot loop. The delay doubles with each rejected pod
+ * from the same controller that is still on the node.
  */
 const FIRST_WAIT_MS = 10_000;
 const LAST_WAIT_MS = 300_000;
@@ -23,8 +23,8 @@ export interface PodAdmissionOptions {
 }
 
 /**
- * Admits pods to the node, as kubelet does. The scheduler checks most of the rules as well, but a pod can name its node
- * itself, and the node may have changed since.
+ * Admits pods to the node, as kubelet does. The scheduler runs most of the same checks, but a pod can bypass it by
+ * setting `spec.nodeName`, and the node may have changed since scheduling.
  */
 export class PodAdmission {
   private readonly options: PodAdmissionOptions;
@@ -34,7 +34,7 @@ export class PodAdmission {
     this.options = options;
   }
 
-  /** Resolves once the node accepts the pod, or with its terminal phase. A pod that `runs` is admitted already. */
+  /** Resolves with undefined on admission, or with a terminal phase on rejection. `runs` skips the checks. */
   async admit(pod: Pod, runs: boolean): Promise<EndFact | undefined> {
     const { clock, events, node, pods } = this.options;
     const { uid = "" } = pod.metadata;
@@ -66,7 +66,7 @@ export class PodAdmission {
 
   private holdsResources({ metadata, status }: Pod): boolean {
     if (status?.phase === "Succeeded" || status?.phase === "Failed") return false;
-    // A restarted agent finds the pods that it admitted before by their containers.
+    // After an agent restart, a container ID in the status shows that the pod was already admitted.
     const containers = [...(status?.initContainerStatuses ?? []), ...(status?.containerStatuses ?? [])];
     return this.admitted.has(metadata.uid ?? "") || containers.some(({ containerID }) => containerID);
   }

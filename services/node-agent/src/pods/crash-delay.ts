@@ -7,7 +7,7 @@ const LAST_MS = 300_000;
 /** The backoff is reset after a container ran this long: twice the maximum, as in kubelet. */
 const RESET_AFTER_MS = 600_000;
 
-/** Returns the backoff after a container with this crash step exited. */
+/** Returns the restart delay for the given CrashLoopBackOff step. Step 0 has no delay. */
 export function crashDelayMs(step: number): number {
   return step === 0 ? 0 : Math.min(LAST_MS, FIRST_MS * 2 ** Math.min(step - 1, 10));
 }
@@ -22,7 +22,7 @@ export function isReplaced(pod: Pod, instance: ContainerFact): boolean {
   return pod.spec.containers.some((container) => container.name === instance.name && isOutdated(container, instance));
 }
 
-/** Returns when an exited container may restart, and the crash step of the next instance. */
+/** Returns when an exited container may restart, and the CrashLoopBackOff step of its next instance. */
 export function restartOf(container: Container, ended: ContainerFact): { readonly at: number; readonly step: number } {
   // The new image may have fixed the crash.
   if (isOutdated(container, ended)) return { at: ended.finishedAt, step: 0 };

@@ -143,7 +143,7 @@ export interface InstanceSettings {
   readonly mounts: readonly DeepPartial<Mount>[];
   /** Path of the log, relative to the sandbox's log directory. */
   readonly logPath: string;
-  /** Memory of the node. */
+  /** Memory capacity of the node. */
   readonly memoryBytes: number;
   /** Profile of containers without a `seccompProfile`. */
   readonly seccompDefault: ClusterSettings["pods.seccomp-default"];
@@ -159,7 +159,7 @@ export function containerConfig(
   const shared = pod.spec.securityContext;
   const user = own?.runAsUser ?? shared?.runAsUser;
   const group = own?.runAsGroup ?? shared?.runAsGroup;
-  // The runtime accepts a group only with a user: use that of the image.
+  // The runtime rejects runAsGroup without a user, so fall back to the image's user.
   const imageUser = user === undefined && group !== undefined ? settings.imageUser : undefined;
   const privileged = own?.privileged ?? false;
   const bare = privileged || own?.procMount === "Unmasked";
@@ -242,7 +242,7 @@ const PROPAGATION: Readonly<Record<string, MountPropagation>> = {
   Bidirectional: MountPropagation.PROPAGATION_BIDIRECTIONAL,
 };
 
-/** Returns the subPath of a mount, or "". Throws if it leaves the volume. */
+/** Returns the subPath of a mount, or "". Throws if it escapes the volume. */
 export function subPathOf(mount: VolumeMount, env: ReadonlyMap<string, string>): string {
   const sub = mount.subPathExpr === undefined ? (mount.subPath ?? "") : expand(mount.subPathExpr, env);
   if (sub.startsWith("/") || sub.split("/").includes("..")) {

@@ -52,7 +52,7 @@ export function environmentOf(pod: Pod, container: Container, sources: Environme
     if (data === undefined && !ref.optional) throw missing(kind, ref.name);
     for (const [key, value] of data ?? []) {
       const name = `${from.prefix ?? ""}${key}`;
-      // The kernel splits at the first "=", so the variable would have another name.
+      // Skip names that contain "=", since environment entries are split at the first "=".
       if (name !== "" && !name.includes("=")) set(name, value.toString("utf8"));
     }
   }

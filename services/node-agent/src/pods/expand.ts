@@ -6,7 +6,7 @@ type Variables = ReadonlyMap<string, string>;
 const MAX_STRING_BYTES = 128 * 1024;
 /** The kernel's limit on all arguments and variables: a quarter of the default stack of 8 MiB (execve(2)). */
 const MAX_TOTAL_BYTES = 2 * 1024 * 1024;
-/** The terminating zero and the pointer. */
+/** Per-string overhead: the NUL terminator and an 8-byte pointer. */
 const BYTES_PER_STRING = 9;
 
 /**
@@ -25,7 +25,7 @@ export function expand(text: string, ...variables: readonly Variables[]): string
   });
 }
 
-/** Size of a container's arguments and environment. Its limit also bounds the agent's memory during expansions. */
+/** Tracks the total size of a container's arguments and environment. Also bounds memory use during expansion. */
 export class ProgramSize {
   private bytes = 0;
 

@@ -4,7 +4,7 @@ import type { Pod } from "@trireme/api";
 export interface ContainerFact {
   readonly id: string;
   readonly name: string;
-  /** Counts instances of this name in this pod, from 0: the Kubernetes restart count. */
+  /** Zero-based instance number of this container, reported as its restart count. */
   readonly attempt: number;
   readonly sandboxId: string;
   readonly state: "created" | "running" | "exited" | "unknown";
@@ -81,13 +81,13 @@ export interface EndFact {
   /** Set unless the exit codes of the containers determined the phase. */
   readonly reason?: string;
   readonly message?: string;
-  /** Grace period of a pod that the node terminates. */
+  /** Grace period to use when the node itself terminates the pod. */
   readonly graceSeconds?: number;
-  /** Whether such a pod is removed from all Service proxies first. */
+  /** Whether to drain the pod from all Service proxies before terminating it. */
   readonly isDrained?: boolean;
 }
 
-/** Why a node does not run a pod. Reason and message are kubelet's. */
+/** Why the node refused to admit a pod. The reason and message match kubelet's. */
 export interface Rejection {
   readonly reason: string;
   readonly message: string;
@@ -95,30 +95,30 @@ export interface Rejection {
 
 /** Desired and observed state of one pod. */
 export interface PodFacts {
-  /** The API object; undefined for an orphan, which only the runtime has. */
+  /** The API object; undefined for an orphaned pod, which exists only in the runtime. */
   readonly pod: Pod | undefined;
-  /** The API does not have this pod: remove it from the node. */
+  /** The pod no longer exists in the API and must be removed from the node. */
   readonly gone: boolean;
   readonly runtime: RuntimePod;
-  /** Directories and volumes exist. */
+  /** Whether the pod's directories and volumes have been set up. */
   readonly prepared: boolean;
-  /** By image name. */
+  /** Pull state by image name. */
   readonly images: Readonly<Record<string, ImageFact>>;
-  /** By container name; the key of failed steps of the pod itself is empty. */
+  /** Failed steps by container name. Pod-level failures use the empty key. */
   readonly failures: Readonly<Record<string, FailureFact>>;
-  /** By container id. */
+  /** Probe results by container ID. */
   readonly probes: Readonly<Record<string, ProbeFact>>;
-  /** By container id. Absent if this agent has not started the container's postStart hook. */
+  /** State of postStart hooks by container ID. Absent if this agent process has not started the hook. */
   readonly hooks: Readonly<Record<string, HookFact>>;
-  /** By container id: time of the SIGKILL. */
+  /** SIGKILL deadline of each container being stopped, by container ID. */
   readonly killing: Readonly<Record<string, number>>;
-  /** Removal from all Service proxies. The grace period starts when it is `over`. */
+  /** Progress of draining the pod from all Service proxies. The grace period starts once it is `over`. */
   readonly drain: "due" | "waiting" | "over" | undefined;
   /** Start time of the pod, from which `activeDeadlineSeconds` counts. */
   readonly acceptedAt: number;
-  /** Start of the grace period, after the drain; 0 before. */
+  /** When the grace period started, which is after the drain; 0 until then. */
   readonly endingSince: number;
-  /** The API object is deleted. */
+  /** Whether the agent has sent the final delete for the API object. */
   readonly finalized: boolean;
   /** Set once, when the pod reaches a terminal phase. */
   readonly ended: EndFact | undefined;

@@ -28,8 +28,8 @@ export function isRunning(container: ContainerFact): boolean {
 }
 
 /**
- * Returns the step that stops the next containers, unless it is running already with the same or an earlier deadline.
- * All share one grace period: the pod's containers stop first, then its sidecars one by one in reverse order.
+ * Returns a kill step for the next containers to stop, skipping those already being killed with the same or an earlier
+ * deadline. Regular containers stop first, then sidecars in reverse order, all within one grace period.
  */
 export function killAll(facts: PodFacts, grace: number, now: number): StepOf<"kill"> | undefined {
   const began = facts.endingSince || facts.endedAt || now;
@@ -42,7 +42,7 @@ export function killAll(facts: PodFacts, grace: number, now: number): StepOf<"ki
   return due.length === 0 ? undefined : { type: "kill", containers: due, graceSeconds, deadline };
 }
 
-/** Returns the step that stops one container, unless it is running already. */
+/** Returns a kill step for one container, or undefined if it is already being killed. */
 export function killOne(
   facts: PodFacts,
   container: ContainerFact,

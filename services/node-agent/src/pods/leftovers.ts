@@ -15,7 +15,7 @@ export interface Leftovers {
   readonly log: Logger;
 }
 
-/** Removes directories and cgroups of pods whose removal an earlier agent did not complete. */
+/** Removes orphaned pod directories and cgroups left by a previous agent process. */
 export async function removeLeftovers({ volumes, cgroups, logRoot, isKnown, log }: Leftovers): Promise<void> {
   const attempt = async (kind: string, uid: string, remove: () => Promise<void>): Promise<void> => {
     if (isKnown(uid)) return;

@@ -4,13 +4,13 @@ import type { Pod } from "@trireme/api";
 import type { Clock } from "@trireme/base";
 import type { Logger } from "@trireme/telemetry";
 
-/** Delay of a write. A starting pod changes several times per second. */
+/** Delay that coalesces writes, since a starting pod changes several times per second. */
 const WRITE_AFTER_MS = 1000;
 const SUFFIX = ".json";
 
 /**
- * Cache of the node's pod manifests on disk, one file per pod. An agent that starts while no apiserver is available
- * manages its pods from it. Manifests only name Secrets; only root can read the directory.
+ * On-disk cache of the node's pod manifests, one file per pod. Lets the agent manage its pods when it starts with no
+ * apiserver available. Manifests hold no Secret data, and only root can read the directory.
  */
 export class ManifestStore {
   private readonly dir: string;
@@ -42,7 +42,7 @@ export class ManifestStore {
     return pods;
   }
 
-  /** Queues a manifest. Never throws. */
+  /** Queues a manifest to be written to disk. Never throws. */
   save(pod: Pod): void {
     const { uid = "" } = pod.metadata;
     if (!isFileName(uid)) return;

@@ -11,7 +11,7 @@ export type PodMessage = { readonly at: number } &
   (
     | { readonly type: "boot"; readonly pod: Pod | undefined; readonly runtime: RuntimePod | undefined }
     | { readonly type: "desired"; readonly pod: Pod }
-    /** The API does not have the pod. */
+    /** The pod no longer exists in the API. */
     | { readonly type: "gone" }
     /** Sandboxes and containers of the pod. `seenAt` is when the list was requested. */
     | { readonly type: "runtime"; readonly runtime: RuntimePod; readonly seenAt: number }
@@ -25,7 +25,7 @@ export type PodMessage = { readonly at: number } &
     | { readonly type: "probe"; readonly containerId: string; readonly fact: ProbeFact }
     /** A postStart hook finished. */
     | { readonly type: "hook"; readonly containerId: string; readonly ok: boolean }
-    /** The node terminates the pod. */
+    /** The node itself is terminating the pod, for example to evict it. */
     | { readonly type: "end"; readonly end: EndFact }
     | { readonly type: "tick" }
   );
@@ -37,7 +37,7 @@ export type PodActor = Pick<ActorRef<PodMessage>, "send">;
 export interface StepResult {
   readonly sandbox?: SandboxFact;
   readonly container?: ContainerFact;
-  /** The node rejected the pod. */
+  /** Set if the pod failed admission. */
   readonly ended?: EndFact;
 }
 
@@ -50,7 +50,7 @@ export type PodEffect =
   | { readonly type: "refresh" }
   | { readonly type: "event"; readonly pod: Pod; readonly event: StatusEvent }
   | { readonly type: "wake"; readonly at: number }
-  /** Nothing of the pod is left on the node: stop the actor. */
+  /** The pod is fully cleaned up, so stop the actor. */
   | { readonly type: "stop" };
 
 /** Records events about pods, for `kubectl describe`. */

@@ -85,7 +85,7 @@ function release(pod: Pod, facts: PodFacts, now: number): Step {
   if (waiting !== undefined) return waiting;
   const live = facts.runtime.sandboxes.find((sandbox) => sandbox.ready);
   if (live !== undefined) return { type: "stopSandbox", id: live.id };
-  // An evicted pod keeps nothing, since the node may be short of disk space.
+  // Remove an evicted pod's sandbox and files, since the node may be under disk pressure.
   const dead = facts.ended?.reason === "Evicted" ? facts.runtime.sandboxes[0] : undefined;
   if (dead !== undefined) return { type: "removeSandbox", id: dead.id };
   const isLeft = facts.ended?.reason === "Evicted" && facts.prepared;

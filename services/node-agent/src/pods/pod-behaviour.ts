@@ -16,11 +16,11 @@ import type { Step } from "./step.ts";
 /** State of a pod's actor. */
 export interface PodState {
   readonly facts: PodFacts;
-  /** The runtime was read after the actor's start. No step runs before that. */
+  /** Whether the runtime state has been read since the actor started. No step runs until then. */
   readonly synced: boolean;
-  /** The running step. Pulls, hooks and kills run concurrently with it. */
+  /** The exclusive step in progress. Pulls, hooks and kills run concurrently with it. */
   readonly busy: Step | undefined;
-  /** When `busy` last changed. Lists requested earlier are stale. */
+  /** When `busy` last changed. Runtime listings requested before this time are stale. */
   readonly changedAt: number;
   readonly status: PodStatus | undefined;
   readonly probed: string;
@@ -171,7 +171,7 @@ function withContainer(runtime: RuntimePod, container: ContainerFact): RuntimePo
   return { ...runtime, containers: [container, ...others].toSorted((a, b) => b.attempt - a.attempt) };
 }
 
-/** Drops the state of containers that no longer run. One that was stopped to change its image restarts. */
+/** Drops the state of stopped containers. Keeps `killing` for those stopped for an image change, so they restart. */
 function pruned(facts: PodFacts, runtime: RuntimePod): Pick<PodFacts, "probes" | "hooks" | "killing"> {
   const running = new Set(runtime.containers.filter(isRunning).map((c) => c.id));
   const keep = <T>(map: Readonly<Record<string, T>>, ids = running): Record<string, T> =>
@@ -268,7 +268,7 @@ function imageOf(facts: PodFacts, name: string): string {
 function advance(before: PodState, now: number, node: NodeIdentity, refresh: boolean): Transition<PodState, PodEffect> {
   const effects: PodEffect[] = [];
   let state = before;
-  // A turn may set the pod's end or start concurrent steps, each once.
+  // Each iteration may set the terminal phase or start a concurrent step. Neither repeats, so the loop ends.
   for (let turn = 0; state.synced && state.busy === undefined; turn++) {
     assert(turn < 100, "nextStep must return an exclusive step or a wait");
     const step = nextStep(state.facts, now);

@@ -62,7 +62,7 @@ export class PodCgroups {
     return file === undefined ? 0 : Number(readFileSync(file, "utf8"));
   }
 
-  /** Removes the cgroup of a pod without containers. */
+  /** Removes a pod's cgroup. Its containers must already be gone. */
   remove(uid: string): void {
     for (const { path } of this.roots) removeGroup(join(path, podCgroup(this.parent, uid)));
   }
@@ -83,7 +83,7 @@ export class PodCgroups {
 
 interface Root {
   readonly path: string;
-  /** Undefined for version 2, which has all controllers in one hierarchy. */
+  /** Undefined for cgroup v2, which has a unified hierarchy. */
   readonly controllers: readonly string[] | undefined;
 }
 
@@ -96,7 +96,7 @@ function rootsOf(mounts: string): Root[] {
   });
 }
 
-/** Creates a cgroup and its parents. In version 2, parents must enable the controllers of their children. */
+/** Creates a cgroup and its parents. In cgroup v2, each parent must enable controllers for its children. */
 function createGroup(root: string, group: string): void {
   let path = root;
   for (const part of group.split("/").filter((name) => name !== "")) {
@@ -133,9 +133,7 @@ function removeGroup(path: string): void {
   }
 }
 
-/**
- * Returns the CPU shares of a pod: the sum of its containers, or those of the largest init container, plus its overhead.
- */
+/** Returns a pod's CPU shares: max(sum of containers and sidecars, largest init container), plus pod overhead. */
 function sharesOf(pod: Pod): number {
   const { spec } = pod;
   const shares = (container: Pod["spec"]["containers"][number]): number => Number(limitsOf(container).cpuShares);
@@ -148,7 +146,7 @@ function sharesOf(pod: Pod): number {
   return largest + Number(overheadOf(pod)?.cpuShares ?? 0);
 }
 
-/** Converts shares of version 1, 2 to 262144, to a weight of version 2, 1 to 10000, as runc does. */
+/** Converts cgroup v1 CPU shares (2 to 262144) to a cgroup v2 weight (1 to 10000), as runc does. */
 function weightOf(shares: number): number {
   return Math.min(10_000, Math.floor(1 + ((shares - 2) * 9999) / 262_142));
 }

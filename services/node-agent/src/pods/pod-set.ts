@@ -33,11 +33,11 @@ export interface PodSetOptions {
 
 /** Interval between relists. Nothing may depend on runtime events alone. */
 const RELIST_MS = 10_000;
-/** Minimum interval between relists that failures and unknown events request. */
+/** Minimum interval between relists triggered by failures or by events for unknown containers. */
 const RELIST_GAP_MS = 100;
-/** If the API has not been listed by then, running pods are managed from cached manifests. */
+/** Timeout for the initial pod list, after which running pods are managed from cached manifests. */
 const OFFLINE_AFTER_MS = 3000;
-/** containerd publishes an exit a few milliseconds before it updates the container: first and last retry delay. */
+/** Backoff bounds for reading an exit status. containerd emits the exit event just before updating the status. */
 const EXIT_FIRST_MS = 10;
 const EXIT_LAST_MS = 640;
 /** Mailbox capacity of a pod. Frequent messages are coalesced, so a full mailbox means that the actor is stuck. */
@@ -49,7 +49,7 @@ interface Entry {
   cancelWake: () => void;
 }
 
-/** Runs one actor for each pod of the node, and sends it the changes of the API and of the container runtime. */
+/** Runs one actor per pod on the node and forwards API and container runtime events to it. */
 export class PodSet {
   private readonly options: PodSetOptions;
   private readonly entries = new Map<string, Entry>();
@@ -75,7 +75,7 @@ export class PodSet {
     return this.entries.has(uid);
   }
 
-  /** Adopts the running pods, then follows the API. Resolves once the API has been listed. */
+  /** Adopts running pods, then watches the API. Resolves after the initial list. */
   async start(): Promise<void> {
     const { clock, log, manifests, source } = this.options;
     while (!this.stopped) {
@@ -162,7 +162,7 @@ export class PodSet {
     if (this.hasListedApi) this.adoptOrphans(found);
   }
 
-  /** Terminates running pods that the API does not have. */
+  /** Terminates pods that exist in the runtime but not in the API. */
   private adoptOrphans(found: ReadonlyMap<string, RuntimePod>): void {
     for (const [uid, pod] of found) {
       if (this.desired.has(uid) || this.entries.has(uid)) continue;

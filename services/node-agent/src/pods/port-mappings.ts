@@ -6,8 +6,8 @@ import { Protocol } from "@trireme/cri";
 const PROTOCOLS: Readonly<Record<string, Protocol>> = { TCP: Protocol.TCP, UDP: Protocol.UDP, SCTP: Protocol.SCTP };
 
 /**
- * Returns the host ports of a pod. Skips ports that the cluster's own processes use: pods that are older than that
- * validation rule must not take over the node's DNS or agent.
+ * Returns a pod's host port mappings, skipping ports reserved for cluster components. Validation rejects those ports,
+ * but a pod that predates the rule must not take over the node's DNS or agent port.
  */
 export function portMappingsOf(pod: Pod): DeepPartial<PodSandboxConfig>["portMappings"] {
   if (pod.spec.hostNetwork) return [];

@@ -27,7 +27,7 @@ export interface AdmittingNode {
 const PRESSURES = ["MemoryPressure", "DiskPressure", "PIDPressure"];
 const MEMORY_PRESSURE_TAINT = { key: "node.kubernetes.io/memory-pressure", effect: "NoSchedule" };
 
-/** Returns why the node rejects the pod, by kubelet's rules in their order, or undefined. Pure. */
+/** Runs the admission checks in the same order as kubelet and returns the first rejection, if any. Pure. */
 export function rejectionOf(pod: Pod, admitting: AdmittingNode): Rejection | undefined {
   const { node, others } = admitting;
   if (admitting.isShuttingDown) {
@@ -47,7 +47,7 @@ export function rejectionOf(pod: Pod, admitting: AdmittingNode): Rejection | und
   );
 }
 
-/** Critical pods start under pressure. Memory pressure rejects only pods without requests. */
+/** Rejects non-critical pods under node pressure. MemoryPressure alone rejects only BestEffort pods. */
 function pressure(pod: Pod, node: Node | undefined): Rejection | undefined {
   const found = (node?.status?.conditions ?? []).filter(
     ({ type, status }) => PRESSURES.includes(type) && status === "True",

@@ -1,6 +1,6 @@
 import type { Container, Pod } from "@trireme/api";
 
-/** The user of an image: a name or a number. Neither means root. */
+/** The user that an image runs as, by name or UID. If neither is set, it runs as root. */
 export interface ImageUser {
   readonly id?: bigint;
   readonly name: string;
@@ -10,7 +10,7 @@ export interface ImageUser {
 export interface UserSettings {
   readonly user: number | undefined;
   readonly nonRoot: boolean;
-  /** Whether the result depends on the user of the image. */
+  /** Whether the image's user must be looked up to apply these settings. */
   readonly needsImage: boolean;
 }
 

@@ -52,7 +52,7 @@ export class RuntimeIndex {
     return this.pods;
   }
 
-  /** Lists one pod; undefined if the runtime has no sandbox of it. */
+  /** Reads one pod from the runtime. Returns undefined if it has no sandbox. */
   async readPod(uid: string): Promise<RuntimePod | undefined> {
     return (await this.list({ [POD_UID]: uid })).get(uid);
   }
@@ -76,7 +76,7 @@ export class RuntimeIndex {
     return exited;
   }
 
-  /** Adds an object that no list has returned yet, so that its events find its pod. */
+  /** Registers a new sandbox or container before the next relist, so that its events can be routed to its pod. */
   add(id: string, owner: Owner): void {
     this.owners.set(id, owner);
   }

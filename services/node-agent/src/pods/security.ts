@@ -30,7 +30,7 @@ function sysctlName(name: string): string {
   return /^[^./]*\//.test(name) ? name.replaceAll(/[./]/g, (sign) => (sign === "/" ? "." : "/")) : name;
 }
 
-/** Returns the sysctls of a pod by their names with dots. */
+/** Returns a pod's sysctls, keyed by dot-separated name. */
 export function sysctlsOf({ spec }: Pod): Record<string, string> {
   return Object.fromEntries((spec.securityContext?.sysctls ?? []).map(({ name, value }) => [sysctlName(name), value]));
 }

@@ -1,11 +1,11 @@
 import type { Pod, Service } from "@trireme/api";
 
-/** The Service whose environment variables are injected in all namespaces. */
+/** The `kubernetes` Service, whose environment variables are injected in all namespaces. */
 const API_SERVICE = { namespace: "default", name: "kubernetes" };
 
 /**
- * Returns kubelet's environment variables for Services: the API's Service and, unless `enableServiceLinks` is false,
- * all Services in the pod's namespace. Pure.
+ * Returns the Service environment variables, as kubelet does: for the `kubernetes` Service and, unless
+ * `enableServiceLinks` is false, for all Services in the pod's namespace. Pure.
  */
 export function serviceEnvironment(pod: Pod, services: readonly Service[]): Map<string, string> {
   const chosen = new Map<string, Service>();
@@ -15,7 +15,7 @@ export function serviceEnvironment(pod: Pod, services: readonly Service[]): Map<
     if (ip === "" || ip === "None") continue;
     const api = namespace === API_SERVICE.namespace && name === API_SERVICE.name;
     const linked = namespace === pod.metadata.namespace && (pod.spec.enableServiceLinks ?? true);
-    // A Service in the pod's namespace overrides the API's Service with the same name.
+    // A Service named `kubernetes` in the pod's namespace overrides the one in `default`.
     if (linked || (api && !chosen.has(name))) chosen.set(name, service);
   }
   const env = new Map<string, string>();

@@ -22,7 +22,7 @@ export type Step =
       readonly graceSeconds: number;
       /** Time of the SIGKILL. */
       readonly deadline: number;
-      /** Message of the event, unless the pod is terminating. */
+      /** Message for the Killing event. Unset when the whole pod is terminating. */
       readonly why?: string;
     }
   /** Run the hook, concurrently with other steps. */
@@ -37,7 +37,7 @@ export type Step =
   | { readonly type: "end"; readonly end: EndFact }
   /** Delete the API object: all containers exited and the pod's address is released. */
   | { readonly type: "finalize" }
-  /** Remove the pod's files. Its last step. */
+  /** Remove the pod's files. Always the last step. */
   | { readonly type: "cleanUp" }
   | { readonly type: "wait"; readonly until: number };
 

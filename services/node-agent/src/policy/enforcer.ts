@@ -12,7 +12,7 @@ import { LOCAL_PODS, NO_RULES, type PolicyRules, policyRules, selects } from "./
 import { POLICY_TABLE, renderBase, renderIpv6, renderChanges } from "./render.ts";
 import { SavedNamespaces } from "./saved-namespaces.ts";
 
-/** Minimum interval between updates: a fixed time, and a multiple of the last update's duration. */
+/** Minimum interval between updates: GAP_FACTOR times the last update's duration, clamped to these bounds. */
 const GAP_MS = 20;
 const GAP_FACTOR = 2;
 const MAX_GAP_MS = 500;
@@ -24,7 +24,7 @@ const API_WAIT_MS = 3000;
 /** How long a container waits for its pod's rules. Then its start fails and is retried. */
 const RULES_WAIT_MS = 10_000;
 
-/** With these sysctls, the rules apply to packets between pods of one node, also in frames with a VLAN tag. */
+/** Sysctls that pass bridged traffic between local pods through netfilter, including VLAN-tagged frames. */
 const BRIDGE_SYSCTLS = ["bridge-nf-call-iptables", "bridge-nf-call-ip6tables", "bridge-nf-filter-vlan-tagged"];
 
 type Source<T extends Pod | NetworkPolicy | Namespace | Node> = Pick<
@@ -40,7 +40,7 @@ export interface PolicyEnforcerOptions {
     readonly policies: Source<NetworkPolicy>;
     readonly namespaces: Source<Namespace>;
     readonly nodes: Source<Node>;
-    /** Returns the pods of the cluster. Called once there is a policy, since many clusters have none. */
+    /** Returns the cluster-wide pod informer. Not called until a policy exists, since many clusters have none. */
     readonly peers: () => Source<Pod>;
   };
   readonly clock: Clock;
@@ -61,7 +61,7 @@ export class PolicyEnforcer implements PolicyGate {
   private peers: Source<Pod> | undefined;
   /** The rules in the kernel. Undefined if they are unknown: the next update replaces the table. */
   private applied: PolicyRules | undefined;
-  /** Pods of the last update, by address. */
+  /** UIDs of the pods covered by the last update, keyed by IP. */
   private enforcedPods: ReadonlyMap<Ipv4, string | undefined> = new Map();
   private readonly waiting = new Set<() => void>();
   private gap = GAP_MS;
@@ -87,7 +87,7 @@ export class PolicyEnforcer implements PolicyGate {
     });
   }
 
-  /** Keeps the rules: policies are enforced without the agent. */
+  /** Stops syncing. Leaves the rules in place so that policies stay enforced while the agent is down. */
   stop(): void {
     this.stopped = true;
     this.cancel?.();
@@ -123,7 +123,7 @@ export class PolicyEnforcer implements PolicyGate {
     return this.peers.hasSynced;
   }
 
-  /** Whether the pod may start without the API, by the state of the last process or of the kernel. */
+  /** Whether the pod may start without the API: its namespace had no policies, or its rules are already installed. */
   private async wasEnforced(pod: Pod, ip: Ipv4): Promise<boolean> {
     if (!this.saved.mayHavePolicies(pod.metadata.namespace ?? "")) return true;
     return tryTool("nft", ["get", "element", "ip", POLICY_TABLE, LOCAL_PODS, `{ ${ip} . ${ip} }`]);
@@ -173,7 +173,7 @@ export class PolicyEnforcer implements PolicyGate {
     this.isStale = false;
     this.lastAt = clock.monotonic();
     try {
-      // Incomplete lists would block allowed connections.
+      // Rules built from unsynced caches would block allowed connections.
       if (this.hasSynced()) await this.update(verify);
       this.gap = Math.min(MAX_GAP_MS, Math.max(GAP_MS, (clock.monotonic() - this.lastAt) * GAP_FACTOR));
       this.schedule(this.isStale ? this.gap : REFRESH_MS);
@@ -212,7 +212,7 @@ export class PolicyEnforcer implements PolicyGate {
   }
 }
 
-/** Returns the node's address and that of its connections through a tunnel. */
+/** Maps the node's internal IP to its tunnel source IP. */
 function tunnelSourceOf(node: Node): [Ipv4, Ipv4][] {
   const [address, cidr] = [internalIpv4(node), parseIpv4Cidr(node.spec?.podCIDR)];
   return address === undefined || cidr === undefined ? [] : [[address, tunnelSource(cidr)]];
@@ -230,7 +230,7 @@ function isSamePeer(before: Pod, after: Pod): boolean {
   );
 }
 
-/** Lets the rules apply to packets between pods of this node. Throws only if they are required. */
+/** Enables filtering of bridged traffic between local pods. Throws on failure only if `isRequired`. */
 async function prepareBridge(isRequired: boolean): Promise<void> {
   try {
     for (const name of BRIDGE_SYSCTLS) {

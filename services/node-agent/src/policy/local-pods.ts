@@ -1,7 +1,7 @@
 import { type Ipv4, type Pod, isPodTerminal } from "@trireme/api";
 import { parseIpv4 } from "@trireme/api";
 
-/** Returns the address of a pod in the pod network, or undefined without one. Ended pods have released theirs. */
+/** Returns the pod's IP, if assigned. Undefined for host-network pods and terminal pods. */
 export function podAddress(pod: Pod): Ipv4 | undefined {
   return pod.spec.hostNetwork === true || isPodTerminal(pod) ? undefined : parseIpv4(pod.status?.podIP);
 }
@@ -21,8 +21,8 @@ export function byAddress(pods: readonly Pod[]): Map<Ipv4, Pod> {
 const createdAt = ({ metadata }: Pod): string => metadata.creationTimestamp ?? "";
 
 /**
- * The pods of this node by address. A pod keeps its address until another pod has it, since the containers of a pod that
- * was deleted without a grace period may still run. So there are at most as many as the node has addresses.
+ * Local pods by IP. An entry stays until its IP is reused, since the containers of a force-deleted pod may still be
+ * running. The size of the pod CIDR therefore bounds the map.
  */
 export class LocalPods {
   private readonly pods = new Map<Ipv4, Pod>();
@@ -32,7 +32,7 @@ export class LocalPods {
     this.pods.set(address, pod);
   }
 
-  /** Updates the pods from the API, which may have an older address. */
+  /** Refreshes the pods from the API. Keeps the locally recorded IPs, since `status.podIP` may be stale. */
   update(current: readonly Pod[]): void {
     const byUid = new Map(current.map((pod) => [pod.metadata.uid, pod]));
     for (const [address, { metadata }] of this.pods) {
@@ -49,7 +49,7 @@ export class LocalPods {
     return this.pods;
   }
 
-  /** Returns the pods that exist in the API and have not ended. */
+  /** Returns the non-terminal pods that still exist in the API. */
   running(current: readonly Pod[]): [Ipv4, Pod][] {
     const uids = new Set(current.filter((pod) => !isPodTerminal(pod)).map(({ metadata }) => metadata.uid));
     return [...this.pods].filter(([, { metadata }]) => uids.has(metadata.uid));

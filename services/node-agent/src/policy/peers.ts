@@ -1,7 +1,7 @@
 import type { Ipv4, Namespace, NetworkPolicyPeer, Pod, Port } from "@trireme/api";
 import { type Labels, labelSelectorMatches, parsePort } from "@trireme/api";
 
-/** The cluster DNS runs on the nodes. Policies select it like the pods that run it in other clusters. */
+/** Cluster DNS runs on the nodes, not in pods. Policies select it by the usual kube-dns namespace and labels. */
 export const DNS = { namespace: "kube-system", labels: { "k8s-app": "kube-dns" } } as const;
 /** The ingress proxy also runs on the nodes, and sends requests to pods of all nodes. */
 export const INGRESS = { namespace: "kube-system", labels: { "app.kubernetes.io/name": "ingress" } } as const;
@@ -15,7 +15,9 @@ interface Group {
 
 const groups = new WeakMap<Pod, string>();
 
-/** Returns a key that pods with the same namespace and labels share. Cached, since each update needs it for all pods. */
+/**
+ * Returns a key that pods with the same namespace and labels share. Cached, since each update needs it for all pods.
+ */
 export function groupOf(pod: Pod): string {
   let group = groups.get(pod);
   if (group === undefined) {
@@ -66,7 +68,7 @@ export class Peers {
     });
   }
 
-  /** Returns the addresses of the pods with this named port, by its number. */
+  /** Returns the IPs of the pods that declare this named port, grouped by port number. */
   withPort(name: string, protocol: string): ReadonlyMap<Port, readonly Ipv4[]> {
     this.ports ??= portsOf(this.pods);
     return this.ports.get(`${protocol}/${name}`) ?? new Map();

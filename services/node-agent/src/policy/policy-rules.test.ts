@@ -1,6 +1,6 @@
 /**
- * Goal: the rules of a node follow from policies, pods and namespaces, and a change costs the same with any number of
- * policies. test/integration/policy.test.ts checks what the rules do in the kernel.
+ * Goal: a node's rules are derived from policies, pods and namespaces, and the cost of an update is independent of the
+ * number of policies. test/integration/policy.test.ts checks what the rules do in the kernel.
  */
 import type { Ipv4, Namespace, NetworkPolicy, Pod } from "@trireme/api";
 import { describe, expect, it } from "vitest";
@@ -37,7 +37,7 @@ const state = (...policies: readonly NetworkPolicy[]): PolicyState => ({
   ]),
 });
 
-/** Returns the lines of the policies that apply to the local pod, with the elements of their sets. */
+/** Returns the nftables rules of the policies that apply to the local pod, with the elements of their sets. */
 function linesOf(rules: PolicyRules, direction: "ingress" | "egress"): string[] | undefined {
   const chain = rules[direction].get(LOCAL);
   if (chain === undefined) return undefined;

@@ -14,7 +14,7 @@ export interface PolicyState {
   readonly local: ReadonlyMap<Ipv4, Pod>;
   /** Addresses of the nodes, which run the cluster DNS and the ingress proxies. */
   readonly nodes: readonly Ipv4[];
-  /** Address of each node's connections through a tunnel, by the node's address. */
+  /** Tunnel source IP of each node, keyed by node IP. */
   readonly tunnelSources: ReadonlyMap<Ipv4, Ipv4>;
 }
 
@@ -23,10 +23,10 @@ export interface AddressSet {
   readonly elements: ReadonlySet<string>;
 }
 
-/** Sets and chains of a node. The name of a chain or set of ranges is a hash of its content, so they never change. */
+/** A node's sets and chains. Chains and interval sets are named by content hash, so they are immutable. */
 export interface PolicyRules {
   readonly sets: ReadonlyMap<string, AddressSet>;
-  /** A chain refers only to earlier ones. */
+  /** Chains in dependency order: each refers only to earlier chains. */
   readonly chains: ReadonlyMap<string, readonly string[]>;
   /** The chain for connections to each isolated pod. */
   readonly ingress: ReadonlyMap<Ipv4, string>;
@@ -42,9 +42,9 @@ type Direction = "ingress" | "egress";
 export const LOCAL_PODS = "local-pods";
 
 /**
- * The rules match the connection of a packet and not its header: the client is the source of the original direction,
- * the server that of the replies, which is the pod behind a Service. So they apply to both directions, and a change
- * applies to established connections.
+ * Rules match on conntrack tuples rather than packet headers. The client is the original source, and the server is the
+ * reply source, which for a Service is the backend pod. Each rule therefore covers both directions, and policy changes
+ * affect established connections.
  */
 const CLIENT = "ct original ip saddr";
 const SERVER = "ct reply ip saddr";
@@ -147,7 +147,7 @@ class Builder {
     const out: string[][] = [];
     const pods = peers.filter(({ ipBlock }) => ipBlock === undefined);
     if (pods.length > 0) {
-      // The namespace of the policy matters only to peers without a selector for namespaces.
+      // The policy's namespace matters only for peers without a namespaceSelector.
       const own = pods.some(({ namespaceSelector }) => namespaceSelector === undefined) ? namespace : "";
       const name = `peers-${hash([own, pods])}`;
       if (!this.sets.has(name)) this.addresses(name, this.peers.select(pods, namespace));
@@ -228,7 +228,7 @@ class Builder {
   }
 }
 
-/** Users choose the content, so the hash must be long enough to exclude collisions. */
+/** The input is user-controlled, so the hash must be long enough to resist collisions. */
 function hash(content: unknown): string {
   return createHash("sha256").update(JSON.stringify(content)).digest("hex").slice(0, 40);
 }

@@ -22,8 +22,8 @@ export function mergeRanges(ranges: readonly Range[]): Range[] {
 }
 
 /**
- * Returns the IPv4 addresses of the blocks without their exceptions. IPv6 ranges are ignored. A block with an invalid
- * exception has no addresses, so that it fails closed.
+ * Returns the IPv4 ranges of the ipBlocks minus their `except` ranges. Ignores IPv6. A block with an invalid `except`
+ * entry matches nothing, so that it fails closed.
  */
 export function rangesOf(blocks: readonly IPBlock[]): Range[] {
   return mergeRanges(
@@ -36,7 +36,7 @@ export function rangesOf(blocks: readonly IPBlock[]): Range[] {
   );
 }
 
-/** Returns the ranges with the alias of each address that they contain, and without the aliases of others. */
+/** Adjusts the ranges to contain an alias if and only if they contain the address that it stands for. */
 export function withAliases(ranges: readonly Range[], aliases: ReadonlyMap<Ipv4, Ipv4>): readonly Range[] {
   if (ranges.length === 0 || aliases.size === 0) return ranges;
   const rangeAt = (address: Ipv4): Range => ({ first: ipv4Number(address), last: ipv4Number(address) });
@@ -54,19 +54,19 @@ export function coversAll(ranges: readonly Range[]): boolean {
   return ranges[0]?.first === 0 && ranges[0].last === LAST_ADDRESS;
 }
 
-/** Returns a range of addresses as nft writes it. */
+/** Formats an address range in nft syntax. */
 export function addressRange({ first, last }: Range): string {
   return first === last ? formatIpv4(first) : `${formatIpv4(first)}-${formatIpv4(last)}`;
 }
 
-/** Returns the numbers of a port without a name, or undefined if they are invalid. Without a number all ports match. */
+/** Returns the range from a numeric `port` to `endPort`, or undefined if invalid. An unset port matches all ports. */
 export function portRange({ port, endPort }: NetworkPolicyPort): Range | undefined {
   if (port === undefined) return { first: 0, last: 65_535 };
   const [first, last] = [parsePort(port), parsePort(endPort ?? port)];
   return first === undefined || last === undefined || last < first ? undefined : { first, last };
 }
 
-/** Parses a range of addresses. Kubernetes accepts host bits, and ignores them. */
+/** Parses a CIDR. Host bits are accepted and ignored, as in Kubernetes. */
 function rangeOf(cidr: string | undefined): Range | undefined {
   const [text, length = "", ...rest] = (cidr ?? "").split("/");
   const address = parseIpv4(text);
@@ -76,7 +76,7 @@ function rangeOf(cidr: string | undefined): Range | undefined {
   return { first, last: first + size - 1 };
 }
 
-/** `holes` must be sorted and disjoint. */
+/** Subtracts `holes`, which must be sorted and disjoint, from a range. */
 function without({ first, last }: Range, holes: readonly Range[]): Range[] {
   const out: Range[] = [];
   let next = first;

@@ -15,15 +15,15 @@ const TYPES: Readonly<Record<AddressSet["type"], string>> = {
 const MAX_ELEMENTS = 1000;
 
 /**
- * Base chains. Both directions have their own, since `accept` ends only one of them. `egress-node` has the connections
- * to the node itself. Those from the node to its pods are never restricted.
+ * Ingress and egress use separate base chains, so that `accept` in one does not skip the other. `egress-input` filters
+ * traffic from pods to the node itself. Traffic from the node to its pods is never restricted.
  */
 const BASE = [
   `add set ${TABLE} ${LOCAL_PODS} { ${TYPES.pair} }`,
   `add map ${TABLE} ingress { type ipv4_addr : verdict; }`,
   `add map ${TABLE} egress { type ipv4_addr : verdict; }`,
   `add chain ${TABLE} deny`,
-  // Clients retransmit a dropped SYN, e.g. until all nodes have observed a new pod. Established connections end.
+  // Reset established connections, but drop SYNs so that clients retry, e.g. until all nodes observe a new pod.
   `add rule ${TABLE} deny tcp flags & (syn | rst) == 0x0 reject with tcp reset`,
   `add rule ${TABLE} deny drop`,
   ...baseChain("egress", "forward", 1, "saddr", "ct original ip saddr"),
@@ -37,7 +37,7 @@ function baseChain(map: string, hook: string, priority: number, header: string, 
     `add chain ${TABLE} ${name} { type filter hook ${hook} priority ${priority}; }`,
     `add rule ${TABLE} ${name} ct state related meta l4proto icmp accept`,
     `add rule ${TABLE} ${name} ip saddr . ip daddr @${LOCAL_PODS} accept`,
-    // These packets have no connection, so no rule of a policy matches them.
+    // These packets have no conntrack entry, so no policy rule matches them.
     `add rule ${TABLE} ${name} ct state invalid,untracked ip ${header} vmap @${map}`,
     `add rule ${TABLE} ${name} ${connection} vmap @${map}`,
   ];

@@ -2,8 +2,8 @@ import { readFileSync } from "node:fs";
 import { rename, writeFile } from "node:fs/promises";
 
 /**
- * The namespaces that had NetworkPolicies when the API was last available, on disk. Without apiservers, pods of other
- * namespaces start without waiting for policies.
+ * Persists which namespaces had NetworkPolicies when the API was last available. While no apiserver is reachable, pods
+ * in all other namespaces start without waiting for policies.
  */
 export class SavedNamespaces {
   private readonly path: string;

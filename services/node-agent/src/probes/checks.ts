@@ -8,7 +8,7 @@ import type { Cri } from "@trireme/cri";
 import { grpcCheck } from "./grpc-check.ts";
 import type { CheckResult } from "./probe-state.ts";
 
-/** Returns the number of a container's port. */
+/** Resolves a named or numeric container port to its number. */
 export function portOf(port: number | string, container: Container): number {
   if (typeof port === "number") return port;
   const named = container.ports?.find((p) => p.name === port)?.containerPort ?? Number(port);
@@ -18,7 +18,7 @@ export function portOf(port: number | string, container: Container): number {
   return named;
 }
 
-/** Head of an HTTP response. */
+/** Status code and headers of an HTTP response. */
 interface ResponseHead {
   readonly status: number;
   readonly headers: IncomingHttpHeaders;

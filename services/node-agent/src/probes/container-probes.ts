@@ -71,7 +71,7 @@ export class ContainerProbes {
     for (const cancel of this.timers.values()) cancel();
   }
 
-  /** Reports to this actor from now on, first the current results: a restarted actor has none. */
+  /** Switches reporting to `actor` and resends the current results, since a restarted actor has lost them. */
   reportTo(actor: PodActor): void {
     this.actor = actor;
     this.reported = "";
@@ -82,7 +82,7 @@ export class ContainerProbes {
     const { clock } = this.dependencies;
     const probe = probeOf(this.target.container, kind);
     if (probe === undefined || this.states.has(kind)) return;
-    // The runtime returns the start as wall-clock time.
+    // Convert the runtime's wall-clock start time to monotonic time.
     const startedAt = clock.monotonic() - Math.max(0, clock.now() - this.target.running.startedAt);
     this.schedule(kind, probe, beginProbe(kind, probe, startedAt, clock.monotonic()));
   }

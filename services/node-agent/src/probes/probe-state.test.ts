@@ -4,7 +4,8 @@ import type { ProbeKind } from "./probe-state.ts";
 import { afterCheck, beginProbe, probeFact } from "./probe-state.ts";
 
 /**
- * Simulates a container that is healthy from `readyAt` to `deadAt`. Returns the times of all checks and of all changes.
+ * Simulates a container that is healthy from `readyAt` to `deadAt`. Returns the times of all probes and all result
+ * changes.
  */
 function run(kind: ProbeKind, probe: Probe, life: { readyAt: number; deadAt?: number }, until: number) {
   let state = beginProbe(kind, probe, 0, 0);

@@ -1,10 +1,9 @@
 import type { Container, Probe } from "@trireme/api";
 import type { ProbeFact } from "../pods/facts.ts";
 
-/** The three kinds of probe. */
 export type ProbeKind = "startup" | "readiness" | "liveness";
 
-/** Result of one check. The message is for the event. */
+/** Result of one probe attempt. `message` is used in the event emitted on failure. */
 export interface CheckResult {
   readonly ok: boolean;
   readonly message: string;
@@ -16,16 +15,12 @@ export interface ProbeState {
   /** Consecutive counted successes (positive) or failures (negative). */
   readonly row: number;
   readonly result: "unknown" | "success" | "failure";
-  /**
-   * Failures before this time do not count: quick checks must not reach the threshold faster than the period allows.
-   */
+  /** Failures before this time are ignored, so that fast retries do not reach `failureThreshold` early. */
   readonly countFrom: number;
   readonly nextAt: number;
 }
 
-/**
- * Until its first success a probe runs at this interval, which grows up to the period: most containers start quickly.
- */
+/** Bounds of the shortened probe interval used until a probe succeeds, since most containers start quickly. */
 const QUICK_FIRST_MS = 50;
 const QUICK_LAST_MS = 500;
 
@@ -69,7 +64,7 @@ export function afterCheck(state: ProbeState, probe: Probe, ok: boolean, now: nu
   return { ...state, row, result, countFrom: now + period, nextAt: now + pause };
 }
 
-/** A tenth of the time since the first check. */
+/** Returns the shortened probe interval: a tenth of the time waited so far, clamped to the bounds. */
 function quickPause(waited: number): number {
   return Math.min(QUICK_LAST_MS, Math.max(QUICK_FIRST_MS, waited / 10));
 }

@@ -14,7 +14,7 @@ export class Prober {
     this.dependencies = dependencies;
   }
 
-  /** Probes exactly these containers of the pod. Does not restart running probes. */
+  /** Starts probes for the given containers and stops the pod's other probes. Running probes are not restarted. */
   sync(pod: Pod, containers: readonly ContainerFact[], ip: string, actor: PodActor): void {
     const ids = new Set(containers.map(({ id }) => id));
     this.remove(pod.metadata.uid ?? "", ids);
@@ -38,7 +38,7 @@ export class Prober {
     }
   }
 
-  /** Number of checks of the running containers. */
+  /** Returns the probe success and failure counts for all running containers. */
   tallies(): ProbeTally[] {
     return [...this.containers.values()].flatMap((probes) => probes.tallies);
   }

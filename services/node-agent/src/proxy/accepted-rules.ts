@@ -16,7 +16,7 @@ export class AcceptedRules {
   /** Rules of the rejected Services. */
   private rejected = new Map<string, string>();
 
-  /** Returns the groups without rules that are known to be rejected. Unchanged groups stay the same arrays. */
+  /** Filters out rules that nft is known to reject. Unchanged groups keep their array identity. */
   knownGroups(groups: RuleGroups): RuleGroups {
     return this.rejected.size === 0 ? groups : onlyRules(groups, this.known([...groups.values()].flat()));
   }

@@ -11,15 +11,15 @@ import { type PortRule, allTargets } from "./service-rules.ts";
 
 /** Maximum number of clients per target. Further clients get a random target for each connection. */
 const MAX_CLIENTS = 65_535;
-/** Maximum number of targets with sets: a new connection looks up its client in each of them. */
+/** Maximum number of targets for set-based affinity, since each new connection is looked up in every target's set. */
 const MAX_TARGETS = 100;
 
-/** Returns the targets of a Service port for inside and outside traffic by the name of their set. */
+/** Returns the internal and external targets of a Service port, keyed by affinity set name. */
 function targetsOf(rule: PortRule): Map<string, Target> {
   return new Map(allTargets(rule).map((target) => [setOf(rule, target), target]));
 }
 
-/** Whether the kernel keeps the clients of a Service port. Otherwise the hash of their address selects the target. */
+/** Whether the Service port tracks clients in affinity sets. Above MAX_TARGETS, affinity hashes the source IP. */
 export function hasClients(rule: PortRule): boolean {
   return rule.affinitySeconds > 0 && targetsOf(rule).size <= MAX_TARGETS;
 }
@@ -30,7 +30,7 @@ function setOf({ key, protocol }: PortRule, { ip, port }: Target): string {
   return `clients-${digest.slice(0, 16)}`;
 }
 
-/** Returns the sets of a Service port. Their rules have the timeout, so that a change of it keeps the clients. */
+/** Returns a Service port's affinity sets. The timeout is set in the rules, so changing it preserves the entries. */
 export function clientSets(rule: PortRule): [string, NftSet][] {
   if (!hasClients(rule)) return [];
   const definition = `type ipv4_addr; size ${MAX_CLIENTS}; flags dynamic,timeout;`;
@@ -46,7 +46,7 @@ export function clientChains(rule: PortRule): [string, NftChain][] {
   });
 }
 
-/** Renders the statements that select the client's previous target, or any for a new client. */
+/** Renders the statements that select the client's previous target, or a random target for a new client. */
 export function selectByClient(rule: PortRule, targets: readonly Target[]): string[] {
   const names = targets.map((target) => setOf(rule, target));
   const any = names.map((name, index) => `${index} : goto to-${name}`).join(", ");
@@ -61,7 +61,7 @@ interface ListedSet {
   readonly elem?: readonly { readonly elem?: { readonly val?: unknown; readonly expires?: unknown } }[];
 }
 
-/** Renders the commands that add the clients in `listing`, the JSON of the previous table, to the table of `rules`. */
+/** Renders the commands that restore affinity entries from `listing`, a JSON dump of the previous table. */
 export function keepClients(table: string, listing: string, rules: readonly PortRule[]): string {
   const sets = new Map(
     rules.flatMap((rule) => clientSets(rule).map(([name]): [string, number] => [name, rule.affinitySeconds])),

@@ -12,7 +12,7 @@ export interface Target {
   readonly isTerminating?: true;
 }
 
-/** A target, and the nodes and zones that prefer it. */
+/** A target and its topology hints. */
 export interface Entry {
   readonly target: Target;
   readonly hints?: Endpoint["hints"];
@@ -78,8 +78,8 @@ export function endpointsOf(
 }
 
 /**
- * Returns the endpoints that this node prefers according to their hints: those for the node, else those for its zone. Returns all
- * if an endpoint has no hint, as kube-proxy does, or if none is for this node or zone.
+ * Filters endpoints by topology hints, preferring node hints over zone hints. As in kube-proxy, falls back to all
+ * endpoints if any lacks a hint or no hint matches this node or zone.
  */
 export function preferredEndpoints(all: readonly Entry[], node: string, zone: string | undefined): readonly Entry[] {
   for (const [kind, name] of [

@@ -9,7 +9,7 @@ export type Report = (object: Service | EndpointSlice, reason: string, message: 
 const MAX_FAULTS_OF_OBJECT = 3;
 const MAX_FAULTS = 1000;
 
-/** Records faults as Warning events, once until the fault is gone. */
+/** Emits one Warning event per fault, and does not repeat it while the fault persists. */
 export class FaultEvents {
   private readonly events: Pick<EventRecorder, "warning">;
   private reported = new Set<string>();
@@ -29,7 +29,7 @@ export class FaultEvents {
     this.current.set(key, () => this.events.warning(withKind(object), reason, message));
   };
 
-  /** Records the faults that the last update did not have. Call it after each update. */
+  /** Emits events for faults that are new since the previous update. Call after each update. */
   flush(): void {
     for (const [key, write] of this.current) if (!this.reported.has(key)) write();
     this.reported = new Set(this.current.keys());
@@ -38,7 +38,7 @@ export class FaultEvents {
   }
 }
 
-/** Objects in a list have no kind. Events need it. */
+/** Sets `apiVersion` and `kind`, which list items omit but events require. */
 function withKind(object: Service | EndpointSlice): KubeObject {
   const resource = "addressType" in object ? ENDPOINTSLICES : SERVICES;
   return { ...object, apiVersion: apiVersionOf(resource), kind: resource.kind };

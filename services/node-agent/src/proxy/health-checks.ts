@@ -13,7 +13,7 @@ interface Health {
 const TIMEOUT_MS = 5_000;
 const MAX_CONNECTIONS = 100;
 
-/** Returns the health of the Services with a health check port, by port. The first Service gets a port. Pure. */
+/** Returns Service health keyed by `healthCheckNodePort`. On a port conflict the first Service wins. Pure. */
 export function serviceHealth(services: readonly Service[], rules: readonly PortRule[]): Map<Port, Health> {
   const endpoints = new Map<string, Set<string>>();
   for (const { key, localTargets } of rules) {

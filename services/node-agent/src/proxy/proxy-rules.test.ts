@@ -75,7 +75,7 @@ describe("portRules", () => {
     expect(portRules([service("web", {})], slices, "n1")[0]!.targets.map((t) => t.ip)).toEqual(["10.244.1.2"]);
   });
 
-  // Hints of the endpoints .1 and .2, and the last bytes of the targets on node n1 in zone a.
+  // Columns: topology hints of endpoints .1 and .2, and the last octets of the targets chosen on node n1 in zone a.
   const [nodes, zones] = [(name: string) => ({ forNodes: [{ name }] }), (name: string) => ({ forZones: [{ name }] })];
   it.each([
     [zones("a"), zones("b"), "1"],

@@ -17,8 +17,8 @@ import { RuleCache, type RuleGroups } from "./rule-cache.ts";
 import { type PortRule, allTargets } from "./service-rules.ts";
 
 /**
- * Minimum interval between updates, as a fixed time and as a multiple of the last update's duration: a burst of
- * endpoint changes needs few updates, and fewer on a busy machine.
+ * Minimum interval between updates: GAP_FACTOR times the last update's duration, clamped to these bounds. This batches
+ * bursts of endpoint changes, more so on a busy machine.
  */
 const GAP_MS = 50;
 const GAP_FACTOR = 2;
@@ -37,7 +37,7 @@ export interface ServiceProxyOptions {
   readonly network: () => NodeNetwork;
   /** Sends the same endpoints to the ingress proxy. */
   readonly ingress: Pick<IngressProxy, "applyEndpoints">;
-  /** Notified of the slices that the kernel's rules and the ingress proxy contain. */
+  /** Notified once EndpointSlices have been applied to both nftables and the ingress proxy. */
   readonly drainer: Pick<Drainer, "applied">;
   /** Records Warning events about objects with invalid parts. */
   readonly events: Pick<EventRecorder, "warning">;
@@ -80,7 +80,7 @@ export class ServiceProxy {
     if (!this.isSyncing) this.schedule(Math.max(0, this.gap - (this.options.clock.monotonic() - this.lastAt)));
   }
 
-  /** Keeps the rules: Services work without the agent. */
+  /** Stops syncing. Leaves the rules in place so that Services keep working while the agent is down. */
   stop(): void {
     this.stopped = true;
     this.cancel?.();
@@ -137,7 +137,7 @@ export class ServiceProxy {
     metrics.proxySync(elapsed / 1000);
   }
 
-  /** Returns the parts of the table. Those of unchanged groups are the same objects as before. */
+  /** Returns the parts of the table, reusing the cached part for each unchanged group. */
   private partsOf(groups: RuleGroups, network: NodeNetwork): ReadonlyMap<string, NftTable> {
     const text = JSON.stringify(network);
     if (this.base?.network !== text) this.base = { network: text, table: baseTable(network) };
@@ -150,7 +150,7 @@ export class ServiceProxy {
     return parts;
   }
 
-  /** Applies changes and returns whether nft accepted them. It does not if another process has changed the table. */
+  /** Applies an incremental update. Returns false if nft rejects it, e.g. because another process changed the table. */
   private async update(changes: string): Promise<boolean> {
     try {
       await runTool("nft", ["-f", "-"], changes);
@@ -161,7 +161,7 @@ export class ServiceProxy {
     }
   }
 
-  /** Replaces the whole table and returns its rules: those that nft accepts. */
+  /** Replaces the whole table and returns the rules that nft accepted. */
   private async replace(groups: RuleGroups, network: NodeNetwork): Promise<RuleGroups> {
     this.isApplied = false;
     const rules = [...groups.values()].flat();
@@ -195,20 +195,20 @@ export class ServiceProxy {
   }
 }
 
-/** Returns the rules of the groups that differ in `others`. */
+/** Returns the rules of each group that is changed or missing in `others`. */
 function differentRules(groups: RuleGroups, others: RuleGroups): PortRule[] {
   return [...groups].flatMap(([key, rules]) => (others.get(key) === rules ? [] : rules));
 }
 
-/** Returns the commands that keep the session affinity of clients, also those of the agent's previous process. */
+/** Returns the commands that preserve session affinity across a table replacement or an agent restart. */
 async function clientsOf(rules: readonly PortRule[]): Promise<string> {
   if (!rules.some(hasClients)) return "";
-  // Without a table there are no clients.
+  // If the table does not exist, there are no affinity entries to preserve.
   const listing = await runTool("nft", ["-j", "list", "table", "ip", TABLE]).catch(() => undefined);
   return listing === undefined ? "" : keepClients(TABLE, listing, rules);
 }
 
-/** Removes conntrack entries of removed UDP endpoints. UDP flows do not end, so that clients would keep using them. */
+/** Deletes conntrack entries for removed UDP endpoints. UDP flows never close, so clients would stay pinned. */
 async function removeStaleFlows(before: readonly PortRule[], after: readonly PortRule[]): Promise<void> {
   for (const filter of staleFlows(before, after)) await tryTool("conntrack", ["-D", "-p", "udp", ...filter]);
 }

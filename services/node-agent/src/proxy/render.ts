@@ -20,8 +20,8 @@ export const TABLE = "trireme-proxy";
 const MARK = "0x4000";
 
 /**
- * Returns the sets and chains of Service ports. Pure. Their names do not depend on other Services, so that an update changes
- * only the Services that have changed.
+ * Returns the sets and chains of Service ports. Pure. Their names do not depend on other Services, so that an update
+ * changes only the Services that have changed.
  */
 export function serviceTable(rules: readonly PortRule[]): NftTable {
   const sets = [
@@ -132,7 +132,7 @@ function serviceChains(rule: PortRule): [string, NftChain][] {
   return chains;
 }
 
-/** Returns the maps that lead to the chains of Service ports, and those of ports without targets. */
+/** Returns the verdict maps that dispatch to Service port chains or reject ports without targets. */
 function servicePorts(rules: readonly PortRule[]): [string, NftSet][] {
   const addresses: string[] = [];
   const nodePorts: string[] = [];
@@ -174,7 +174,7 @@ function filters(): [string, NftChain][] {
   const fromPod = `iifname "${BRIDGE}" ct direction original`;
   const toPrivate = `${ADDRESS_KEY} @private-ports goto refuse`;
   const toOwn = "fib daddr type local meta l4proto . th dport @own-private-ports goto refuse";
-  // Also closed for DNAT of other tables, and of Services whose rules are older than the list of machines.
+  // Also block private ports reached through DNAT, whether by other tables or by stale Service rules.
   const translated = `ct status dnat ct direction original ${toPrivate}`;
   const closed = [`${fromPod} ${toPrivate}`, translated];
   const input = [...closed, `${fromPod} ${toOwn}`, `${fromPod} ip daddr 127.0.0.0/8 drop`, rejectedLocal];
@@ -193,8 +193,8 @@ function filters(): [string, NftChain][] {
 }
 
 /**
- * Returns the chain that drops the responses to connection attempts while the ingress proxy restarts. Clients repeat
- * the attempt after a second, instead of failing. Only the reset of a SYN has the sequence number 0 (RFC 9293, 3.5.2).
+ * Returns the chain that drops connection-refused RSTs while the ingress proxy restarts, so that clients retransmit
+ * their SYN instead of failing. Only an RST in reply to a SYN has sequence number 0 (RFC 9293, 3.5.2).
  */
 function ingressRestarts(): [string, NftChain] {
   const refusal = "tcp flags & (fin | syn | rst | ack) == rst | ack tcp sequence 0";
@@ -217,7 +217,7 @@ function translations({ podCidr }: NodeNetwork): [string, NftChain][] {
       `meta mark & ${MARK} == ${MARK} masquerade fully-random`,
       "ct status dnat ip saddr . ip daddr @hairpins masquerade fully-random",
       ...(podCidr === undefined ? [] : [toOutside]),
-      // Local clients of Services have selected their address for another interface.
+      // Host clients of a Service chose their source IP before DNAT, so it belongs to another interface.
       `oifname { ${TUNNELS.map((name) => `"${name}"`).join(", ")} } ip saddr != @pod-cidrs masquerade fully-random`,
     ),
   ];
@@ -237,7 +237,7 @@ function closedPorts({ address, servers, nodes }: NodeNetwork): [string, NftSet]
   ];
 }
 
-/** Selects a target at random or, for session affinity, the previous one of the client. */
+/** Selects a random target or, with session affinity, the client's previous target. */
 function selectTarget(rule: PortRule, targets: readonly Target[]): string[] {
   if (hasClients(rule)) return selectByClient(rule, targets);
   const match = `meta l4proto ${rule.protocol}`;
@@ -246,13 +246,13 @@ function selectTarget(rule: PortRule, targets: readonly Target[]): string[] {
     return [`${match} dnat to ${byWeight(targets)}`];
   }
   const list = targets.map((target, index) => `${index} : ${target.ip} . ${target.port}`);
-  // Without a fixed seed, each new table would assign other targets to all clients.
+  // Without a fixed seed, replacing the table would remap clients to different targets.
   const by = rule.affinitySeconds > 0 ? "jhash ip saddr" : "numgen random";
   const seed = rule.affinitySeconds > 0 ? " seed 0x1" : "";
   return [`${match} dnat to ${by} mod ${targets.length}${seed} map { ${list.join(", ")} }`];
 }
 
-/** Each target gets a range of numbers as large as its weight. */
+/** Renders a weighted random choice, in which each target owns a range of numbers as wide as its weight. */
 function byWeight(targets: readonly Target[]): string {
   let total = 0;
   const ranges = targets.map(({ ip, port, weight = MAX_WEIGHT }) => {

@@ -1,6 +1,6 @@
 /**
- * Goal: incremental updates lead to the same table as a computation from all objects, and compute only what has changed.
- * Method: random changes of Services that share addresses and ports, with a fixed seed.
+ * Goal: incremental updates produce the same table as a full rebuild, and recompute only what has changed. Method:
+ * random changes of Services that share addresses and ports, with a fixed seed.
  */
 import type { EndpointSlice, Service } from "@trireme/api";
 import { parseIpv4Cidr } from "@trireme/api";
@@ -62,7 +62,7 @@ it("computes only the changed Service", () => {
   expect([...after].filter(([key, rules]) => before.get(key) !== rules).map(([key]) => key)).toEqual(["default/s7"]);
 });
 
-/** Some of these Services have the same cluster IP, node port or external address. */
+/** Returns a random Service, whose cluster IP, node port or external address may collide with another Service's. */
 function randomService(id: number, random: (limit: number) => number): Service {
   const port = { port: 80 + random(2), nodePort: 30_000 + id + random(2) };
   return {

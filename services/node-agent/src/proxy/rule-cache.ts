@@ -3,19 +3,19 @@ import type { Report } from "./fault.ts";
 import type { NodeNetwork } from "./node-network.ts";
 import { type PortRule, outsideAddresses, portRules, slicesByService } from "./service-rules.ts";
 
-/** The rules of Services by group. An unchanged group is the same array as in the last update. */
+/** Service rules by group. An unchanged group keeps its array identity across updates. */
 export type RuleGroups = ReadonlyMap<string, readonly PortRule[]>;
 
-/** Group of the Services that claim the same address and port, or the same node port. The others have one each. */
+/** Group key shared by Services with a conflicting address and port, or node port. Other Services get their own. */
 const CONFLICTING = "";
 
 interface Entry {
   readonly service: Service;
-  /** Addresses and ports that only one Service can have. */
+  /** Addresses and ports that the Service needs exclusively. */
   readonly claims: readonly string[];
   readonly outside: readonly string[];
   slices: readonly EndpointSlice[];
-  /** Its outside addresses that are cluster IPs, which makes them invalid. */
+  /** The Service's external addresses that are invalid because they collide with a cluster IP. */
   invalid: string;
   rules: readonly PortRule[] | undefined;
   faults: readonly Parameters<Report>[];
@@ -23,7 +23,7 @@ interface Entry {
 
 const NO_SLICES: readonly EndpointSlice[] = [];
 
-/** Caches the rules of each Service, so that an update computes only those of changed Services. */
+/** Caches rules per Service, so that an update recomputes only the Services that changed. */
 export class RuleCache {
   private entries = new Map<string, Entry>();
   private readonly claims = new Counts();

@@ -26,26 +26,26 @@ export interface PortRule {
   readonly targets: readonly Target[];
   /** Targets of external traffic with `externalTrafficPolicy: Local`. */
   readonly localTargets?: readonly Target[];
-  /** Targets on all nodes, if `internalTrafficPolicy: Local` restricts those of the cluster IP. */
+  /** Cluster-wide targets. Set if `internalTrafficPolicy: Local` restricts `targets` to this node. */
   readonly clusterTargets?: readonly Target[];
 }
 
-/** Returns the targets of all addresses of a port. May contain duplicates. */
+/** Returns all internal and external targets of a Service port. May contain duplicates. */
 export function allTargets({ clusterTargets = [], localTargets = [], targets }: PortRule): Target[] {
   return [...targets, ...localTargets, ...clusterTargets];
 }
 
 type ClusterIPs = Pick<ReadonlySet<string>, "has">;
 
-/** Label on a slice with the name of its Service. */
+/** EndpointSlice label that names the owning Service. */
 export const SERVICE_NAME = "kubernetes.io/service-name";
 
 const PROTOCOLS: Readonly<Record<string, Protocol>> = { TCP: "tcp", UDP: "udp", SCTP: "sctp" };
 
 /**
- * Returns the rules of the node `nodeName` for Services, sorted. Reports and skips invalid parts of objects. If two
- * Services have the same address and port or the same node port, the older one gets it. `clusterIPs` has those of the
- * whole cluster. Pure.
+ * Returns the sorted Service rules for node `nodeName`. Reports and skips invalid fields. If two Services claim the
+ * same address and port, or the same node port, the older Service wins. `clusterIPs` must contain the cluster IPs of
+ * all Services. Pure.
  */
 export function portRules(
   services: readonly Service[],
@@ -98,7 +98,7 @@ export function portRules(
   return out.toSorted((a, b) => (a.key < b.key ? -1 : a.key > b.key ? 1 : a.protocol < b.protocol ? -1 : 1));
 }
 
-/** Kubernetes' limit and default of the affinity's timeout. */
+/** Kubernetes' maximum and default session affinity timeout. */
 const MAX_AFFINITY_SECONDS = 86_400;
 const DEFAULT_AFFINITY_SECONDS = 10_800;
 
@@ -110,18 +110,18 @@ function affinityOf({ spec }: Service): number {
     : DEFAULT_AFFINITY_SECONDS;
 }
 
-/** Returns the addresses outside the cluster on which a Service may be reachable, without validation. */
+/** Returns a Service's external IPs and load balancer IPs, unvalidated. */
 export function outsideAddresses(service: Service): string[] {
   return [...(service.spec.externalIPs ?? []), ...loadBalancerAddresses(service)];
 }
 
-/** Returns the addresses of the load balancer whose traffic arrives with them as destination. */
+/** Returns the load balancer ingress IPs, except those with `ipMode: Proxy`. */
 function loadBalancerAddresses({ spec, status }: Service): string[] {
   if (spec.type !== "LoadBalancer") return [];
   return (status?.loadBalancer?.ingress ?? []).flatMap(({ ip, ipMode }) => (ip && ipMode !== "Proxy" ? [ip] : []));
 }
 
-/** Returns undefined if all clients are permitted. No IPv4 client has an address in the other ranges. */
+/** Returns the IPv4 entries of `loadBalancerSourceRanges`, or undefined if all clients are allowed. */
 function sourceRangesOf({ spec }: Service): Ipv4Cidr[] | undefined {
   const ranges = spec.loadBalancerSourceRanges ?? [];
   return ranges.length === 0 ? undefined : ranges.flatMap((text) => ipv4RangeOf(text) ?? []);
@@ -163,7 +163,7 @@ function byAge(services: readonly Service[]): Service[] {
     .map(({ service }) => service);
 }
 
-/** Assigns addresses and ports to Services. The API validates them as well, but not for objects from older releases. */
+/** Resolves address and port conflicts between Services. Objects from older releases may predate API validation. */
 class Claims {
   private readonly taken = new Set<string>();
   private readonly clusterIPs: ClusterIPs;

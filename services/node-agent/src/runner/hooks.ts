@@ -8,10 +8,10 @@ import type { PodEvents } from "../pods/messages.ts";
 import type { RuntimeIndex } from "../pods/runtime-index.ts";
 import { portOf, requestOnce, tcpCheck } from "../probes/checks.ts";
 
-/** Timeout of postStart hooks. Kubelet has none, so that a hung hook blocks its pod. */
+/** Timeout for postStart hooks. Kubelet has none, which lets a hung hook block its pod forever. */
 const POST_START_SECONDS = 3600;
 
-/** Logged part of a hook command's output, in bytes. */
+/** Maximum number of bytes of hook output to log. */
 const MAX_OUTPUT = 1024;
 
 export interface LifecycleHooksOptions {
@@ -30,7 +30,7 @@ export class LifecycleHooks {
     this.options = options;
   }
 
-  /** Returns false if the hook failed: the container must be killed. */
+  /** Runs the postStart hook. Returns false if it failed, in which case the container must be killed. */
   async postStart(pod: Pod, running: ContainerFact, podIP: string): Promise<boolean> {
     const { events, log } = this.options;
     const container = findContainer(pod, running.name)!;

@@ -52,7 +52,7 @@ export class PodRunner {
     }
   }
 
-  /** Returns undefined for steps that report with messages of their own. */
+  /** Returns the step's result, or undefined if the step notifies the actor itself. */
   private async execute(step: Step, facts: PodFacts, actor: PodActor): Promise<StepResult | undefined> {
     const { clock, containers, sandboxes } = this.options;
     const pod = facts.pod!;
@@ -142,7 +142,7 @@ function eventReason(step: Step): string {
   return step.type === "prepare" ? "FailedMount" : "Failed";
 }
 
-/** Kubelet's reason why a container is waiting after a failed step. */
+/** Returns the container waiting reason that kubelet reports for a failed step. */
 function waitingReason(step: Step, isConfigError: boolean): string {
   if (step.type === "prepare" || step.type === "createSandbox") return "ContainerCreating";
   if (step.type !== "startContainer") return "Error";

@@ -62,7 +62,7 @@ export class PodVolumes {
     return mountsOf(container, prepared, subPaths, files);
   }
 
-  /** Removes the volumes, files and logs of a pod without containers. */
+  /** Removes a pod's volumes, files and logs. Its containers must already be gone. */
   async remove({ uid, namespace, name }: RuntimePod): Promise<void> {
     const { host, live, volumes } = this.options;
     await live.drop(uid);

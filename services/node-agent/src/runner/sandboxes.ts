@@ -16,7 +16,7 @@ export interface SandboxRunnerOptions {
   readonly cgroups: PodCgroups;
   readonly volumes: PodVolumes;
   readonly runtimes: RuntimeHandlers;
-  /** Maximum number of sandboxes that are created at once, and of those that are removed at once. */
+  /** Concurrency limit, applied separately to sandbox creation and removal. */
   readonly parallel: number;
   readonly clock: Clock;
 }

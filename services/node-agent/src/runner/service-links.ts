@@ -4,14 +4,12 @@ import type { Informer } from "@trireme/controller";
 import { serviceEnvironment } from "../pods/service-environment.ts";
 import type { Volumes } from "../volumes/volumes.ts";
 
-/** File of the pod with its cached variables. */
+/** Per-pod file that caches the Service environment variables. */
 const FILE = "services.json";
 /** The kernel's size limit for a process environment. */
 const MAX_BYTES = 2 * 1024 * 1024;
 
-/**
- * Environment variables for Services. Cached per pod, so that its containers restart while no apiserver is available.
- */
+/** Service environment variables. Cached per pod, so that containers can restart while no apiserver is available. */
 export class ServiceLinks {
   private readonly services: Pick<Informer<Service>, "hasSynced" | "list">;
   private readonly volumes: Pick<Volumes, "readFile" | "writeFile">;

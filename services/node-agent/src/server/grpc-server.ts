@@ -12,7 +12,7 @@ import type { PodStreams } from "../streams/pod-streams.ts";
 import { type DialCall, serveDial } from "../streams/dial.ts";
 import { type TunnelCall, serveTunnel } from "../streams/tunnel.ts";
 
-/** Organization of the client certificates that are accepted. Apiservers authorize the user. */
+/** Organization required in client certificates. The apiserver has already authorized the end user. */
 const CALLERS = "system:apiservers";
 const STATUS: Partial<Record<ErrorCode, number>> = {
   NotFound: status.NOT_FOUND,
@@ -42,7 +42,7 @@ export interface GrpcServerOptions {
   readonly log: Logger;
 }
 
-/** Serves NodeService to apiservers: logs, streams into pods, and connections to them. */
+/** Serves NodeService to apiservers: logs, exec, attach, port-forward and proxied connections to pods. */
 export class GrpcServer {
   private readonly options: GrpcServerOptions;
   private readonly server = new Server({ interceptors: [onlyApiservers], ...KEEPALIVE });
@@ -131,7 +131,7 @@ async function send(chunks: AsyncIterable<Buffer>, call: ByteStream, signal: Abo
   call.end();
 }
 
-/** Rejects client certificates of other components. */
+/** Rejects any caller whose client certificate is not an apiserver's. */
 const onlyApiservers: ServerInterceptor = (_method, call) =>
   new ServerInterceptingCall(call, {
     start: (next) => {

@@ -11,7 +11,7 @@ const CHECK_MS = 500;
 const MESSAGE = "Pod was terminated in response to imminent node shutdown.";
 
 export interface NodeShutdownOptions {
-  /** The node shuts down while this file exists. It contains the total grace period, in seconds. */
+  /** File whose presence signals a node shutdown. It contains the total grace period in seconds. */
   readonly file: string | undefined;
   /** The pods that are bound to this node. */
   readonly pods: () => readonly Pod[];
@@ -35,7 +35,7 @@ export class NodeShutdown {
     this.options = options;
   }
 
-  /** Whether the node starts no more pods. */
+  /** Whether a shutdown is in progress, in which case new pods are rejected. */
   get isActive(): boolean {
     return this.deadline !== undefined;
   }

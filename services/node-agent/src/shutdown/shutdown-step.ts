@@ -13,8 +13,8 @@ export interface Termination {
 }
 
 /**
- * Returns the pods to terminate next when a node shuts down: all of the lowest priority that still runs. Their grace periods
- * are shortened so that all priorities end within `remainingSeconds`. Pure.
+ * Returns the next pods to terminate during node shutdown: the running pods with the lowest priority. Grace periods are
+ * capped so that every priority level finishes within `remainingSeconds`. Pure.
  */
 export function shutdownStep(running: readonly Pod[], remainingSeconds: number): Termination[] {
   const priorities = new Set(running.map(priorityOf));

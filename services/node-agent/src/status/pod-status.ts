@@ -15,8 +15,8 @@ export function timeOf(ms: number): string {
 }
 
 /**
- * Returns the status of a pod. `last`: the last reported status, whose phase, transition times and foreign conditions
- * are kept.
+ * Computes a pod's status. `last` is the previously reported status, from which the phase, transition times and
+ * conditions owned by other components are carried over.
  */
 export function podStatus(
   facts: PodFacts & { readonly pod: Pod },
@@ -52,10 +52,10 @@ export function podStatus(
 
 function phaseOf(facts: PodFacts & { readonly pod: Pod }, last: PodStatus | undefined): string {
   if (isTerminalPhase(last?.phase)) return facts.ended?.phase ?? last!.phase!;
-  // The phase is not terminal before all containers exited, including sidecars.
+  // The phase becomes terminal only after all containers, including sidecars, have exited.
   const over = !facts.runtime.containers.some(isRunning);
   if (over && facts.ended !== undefined) return facts.ended.phase;
-  // The API object of a terminated pod is deleted, but remains while it has finalizers.
+  // Finalizers keep a deleted pod visible in the API, so it needs a terminal phase.
   if (over && facts.endingSince !== 0 && (facts.pod.metadata.finalizers ?? []).length > 0) return exitPhase(facts);
   if (last?.phase === "Running") return "Running";
   const started = facts.pod.spec.containers.every((container) => {
@@ -65,7 +65,7 @@ function phaseOf(facts: PodFacts & { readonly pod: Pod }, last: PodStatus | unde
   return started ? "Running" : "Pending";
 }
 
-/** The phase of a deleted pod whose containers are not restarted, regardless of its restart policy. */
+/** Derives a deleted pod's terminal phase from its containers' exit codes, ignoring the restart policy. */
 function exitPhase({ pod, runtime }: PodFacts & { readonly pod: Pod }): string {
   const succeeded = pod.spec.containers.every(({ name }) => {
     const newest = newestOf(runtime, name);
@@ -104,7 +104,7 @@ function statusOf(
   const probe = newest === undefined ? undefined : (facts.probes[newest.id] ?? probeFact(container, []));
   const running = newest !== undefined && isRunning(newest) && !isHooked(facts, container, newest);
   const state = stateOf(facts, container, role, newest, now);
-  // While an exited container waits for its restart, it is the last state.
+  // While a container waits to restart, its exited instance is reported as `lastState`.
   const before = state.waiting !== undefined && newest?.state === "exited" ? newest : older;
   // After a restart of the agent, containers stay ready until their probes have a result.
   const reported = known.find((status) => newest !== undefined && status.containerID === `containerd://${newest.id}`);
@@ -189,7 +189,7 @@ function usualWait(facts: PodFacts & { readonly pod: Pod }): { reason: string } 
   return { reason: initializing ? "PodInitializing" : "ContainerCreating" };
 }
 
-/** Returns kubelet's format of a pod in messages. */
+/** Formats a pod as `name_namespace(uid)`, as in kubelet's messages. */
 export function podNameOf({ metadata }: Pod): string {
   return `${metadata.name}_${metadata.namespace ?? "default"}(${metadata.uid ?? ""})`;
 }

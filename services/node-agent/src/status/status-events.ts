@@ -8,7 +8,7 @@ export interface StatusEvent {
   readonly message: string;
 }
 
-/** Returns kubelet's events about containers that enter a backoff. Pure. */
+/** Returns the events that kubelet emits when a container enters CrashLoopBackOff or ImagePullBackOff. Pure. */
 export function statusEvents(pod: Pod, before: PodStatus | undefined, after: PodStatus): StatusEvent[] {
   const out: StatusEvent[] = [];
   for (const container of [...(pod.spec.initContainers ?? []), ...pod.spec.containers]) {

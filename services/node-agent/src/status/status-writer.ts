@@ -18,8 +18,8 @@ export interface StatusSink {
   /** Queues the newest status of a pod. Never throws. */
   report(pod: Pod, status: PodStatus): void;
   /**
-   * Deletes the API object of a terminated pod. Succeeds if it does not exist or another pod has its name. Finalizers may
-   * keep the object, so its queued status is written first.
+   * Deletes the API object of a terminated pod. Succeeds if it does not exist or another pod has its name. Finalizers
+   * may keep the object, so its queued status is written first.
    */
   remove(pod: Pod): Promise<void>;
   /** Drops the queued status of a pod. */
@@ -35,7 +35,7 @@ interface Slot {
   failures: number;
   /** Result of the last write. Its resourceVersion saves a read before the next one. */
   latest: Pod | undefined;
-  /** Ends the delay of a status that is not urgent. */
+  /** Cuts the batching delay short so that the pending status is written now. */
   flush: (() => void) | undefined;
 }
 
@@ -120,7 +120,7 @@ export class StatusWriter implements StatusSink {
     }
   }
 
-  /** Waits until the status is due; an urgent newer one ends the wait. */
+  /** Waits out the batching delay. An urgent status update ends the wait early. */
   private async delay(slot: Slot): Promise<void> {
     const delay = delayOf(slot);
     if (delay === 0) return;
@@ -134,7 +134,7 @@ export class StatusWriter implements StatusSink {
     slot.flush = undefined;
   }
 
-  /** Returns whether the status is written or obsolete; otherwise it must be retried. */
+  /** Writes the status. Returns true if it was written or is obsolete, and false if the write must be retried. */
   private async write(slot: Slot, status: PodStatus): Promise<boolean> {
     const { client, log, pods: informer } = this.options;
     const { namespace = "default", name, uid } = slot.pod.metadata;
@@ -171,7 +171,7 @@ function delayOf(slot: Slot): number {
   return maxDelayMs((slot.latest ?? slot.pod).status, slot.wanted, isTerminating);
 }
 
-/** The newest known object of the pod. */
+/** Returns the cached copy of the pod with the highest resourceVersion. */
 function newest(slot: Slot, cached: Pod | undefined): Pod | undefined {
   const uid = slot.pod.metadata.uid;
   const candidates = [slot.latest, cached, slot.pod].filter((pod) => pod?.metadata.uid === uid && pod !== undefined);

@@ -1,12 +1,12 @@
 import type { PodStatus } from "@trireme/api";
 
-/** A starting pod changes its status several times within this time. */
+/** Batching delay for a starting pod, whose status changes several times in quick succession. */
 const STARTING_MS = 500;
-/** Most terminating pods are deleted within this time, which saves the write. */
+/** Batching delay for a terminating pod. Most are deleted before it elapses, which avoids the write. */
 const TERMINATING_MS = 2000;
-/** Time between a container's start and its first successful probe. */
+/** Batching delay that covers the gap between a container starting and its first successful probe. */
 const SETTLING_MS = 100;
-/** Waiting reasons of containers without a problem. */
+/** Waiting reasons that are part of a normal startup. */
 const ORDINARY = new Set<string | undefined>(["ContainerCreating", "PodInitializing", undefined]);
 
 /**

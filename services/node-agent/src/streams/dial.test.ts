@@ -6,8 +6,7 @@ import { type DialResponse, NodeServiceClient, NodeServiceService } from "@trire
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { type DialCall, serveDial } from "./dial.ts";
 
-// Goal: an apiserver gets a TCP connection to a pod, and none to addresses of the machine itself. Method: a real gRPC call
-// and a TCP server.
+// Goal: an apiserver can dial a pod, but not the node's own addresses. Method: a real gRPC call and a TCP server.
 
 const EMPTY = Buffer.alloc(0);
 

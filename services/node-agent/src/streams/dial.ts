@@ -12,14 +12,14 @@ export type DialCall = ServerDuplexStream<DialRequest, DialResponse>;
 /** Connection timeout. Pods are at most one hop away. */
 const CONNECT_TIMEOUT_MS = 5000;
 
-/** Connections without data in this time are closed. The same as for other streams. */
+/** Idle timeout, the same as for exec, attach and port-forward streams. */
 const IDLE_MS = 4 * 60 * 60 * 1000;
 
 const EMPTY = Buffer.alloc(0);
 
 /**
- * Serves one TCP connection for an apiserver, with back-pressure and half-closed connections in both directions. Resolves when it
- * is closed. Throws BadRequest if the address is not allowed.
+ * Proxies one TCP connection for an apiserver, propagating back-pressure and half-close in both directions. Resolves
+ * when the connection closes. Throws BadRequest if the address is not allowed.
  */
 export async function serveDial(call: DialCall, check: (open: DialOpen) => void = checkAddress): Promise<void> {
   const closed = new AbortController();
@@ -35,7 +35,7 @@ export async function serveDial(call: DialCall, check: (open: DialOpen) => void 
   else call.end();
 }
 
-/** Returns the name of the error, or "" if the connection is established. */
+/** Waits for the socket to connect. Returns "" on success, or an error code such as ECONNREFUSED. */
 async function connected(socket: Socket, signal: AbortSignal): Promise<string> {
   const timer = setTimeout(() => socket.destroy(systemError("ETIMEDOUT")), CONNECT_TIMEOUT_MS);
   try {

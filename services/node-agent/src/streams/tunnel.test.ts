@@ -92,7 +92,7 @@ it("applies back-pressure to the runtime", async () => {
   call.write({ open: OPEN, data: EMPTY });
   call.once("data", () => call.pause());
   let before = -1;
-  // The runtime stops once all buffers are full.
+  // The runtime stops writing once all buffers are full.
   while (before !== written || written === 0) {
     before = written;
     await new Promise((resolve) => setTimeout(resolve, 200));

@@ -17,7 +17,7 @@ export type OpenedStream =
     }
   | { readonly status: number; readonly message: string; readonly socket?: undefined };
 
-/** Opens streams. */
+/** Opens exec, attach and port-forward streams. */
 export interface StreamSource {
   open(request: TunnelOpen, signal: AbortSignal): Promise<OpenedStream>;
 }
@@ -80,7 +80,7 @@ export async function serveTunnel(call: TunnelCall, source: StreamSource): Promi
   await Promise.race([ended, new Promise((resolve) => socket.once("close", resolve))]);
 }
 
-/** Returns `open` of a call's first message. Throws BadRequest without one. */
+/** Returns the `open` field of a call's first message. Throws BadRequest if it is missing. */
 export function firstMessage<T>(call: ServerDuplexStream<{ open?: T | undefined }, unknown>): Promise<T> {
   return new Promise((resolve, reject) => {
     const fail = (): void => reject(new TriremeError("BadRequest", "the first message of a stream must be `open`"));

@@ -1,9 +1,9 @@
 import { readFileSync } from "node:fs";
 
-/** A cgroup controller of version 1. */
+/** A cgroup v1 controller. */
 export type Controller = "cpu" | "cpuacct" | "memory" | "blkio";
 
-/** Mount points of the cgroup controllers. Version 2 has one for all. */
+/** Mount points of the cgroup controllers. In cgroup v2 they share a single mount. */
 export interface CgroupRoots {
   readonly version: 1 | 2;
   of(controller: Controller): string | undefined;

@@ -101,7 +101,7 @@ function fieldsOf(text: string): Map<string, number> {
   return out;
 }
 
-/** Omitted without a CPU limit, as in cAdvisor. */
+/** Returns CFS throttling statistics. Omitted for containers without a CPU limit, as in cAdvisor. */
 function throttlingOf(
   fields: ReadonlyMap<string, number>,
   time: string,
@@ -146,7 +146,7 @@ function ioOfV2(text: string): DeviceIo[] {
     });
 }
 
-/** Returns `/dev/vda` for `254:0`, or the number of an unknown device. */
+/** Resolves a device number such as `254:0` to a path such as `/dev/vda`. Falls back to the number. */
 function deviceOf(number: string): string {
   try {
     return `/dev/${basename(readlinkSync(`/sys/dev/block/${number}`))}`;

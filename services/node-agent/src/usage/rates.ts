@@ -22,7 +22,7 @@ export class Rates {
   add(id: string, counters: Counters, atMs: number): Rate | undefined {
     const known = this.readings.get(id) ?? [];
     const last = known.at(-1);
-    // A lower counter belongs to a new cgroup with the same name.
+    // A counter reset means that the cgroup was recreated, so discard earlier readings.
     const kept = last !== undefined && last.cpuMicros > counters.cpuMicros ? [] : known.slice(-INTERVALS);
     this.readings.set(id, [...kept, { ...counters, atMs }]);
     const [first] = kept;
@@ -32,7 +32,7 @@ export class Rates {
     return { cpuMillis, memoryBytes: Math.round(counters.memoryBytes), windowMs: Math.round(windowMs) };
   }
 
-  /** Drops the readings of all other ids. */
+  /** Drops the readings of every ID not in `ids`. */
   keep(ids: ReadonlySet<string>): void {
     for (const id of this.readings.keys()) if (!ids.has(id)) this.readings.delete(id);
   }

@@ -6,7 +6,7 @@ import { containerCgroups } from "../pods/pod-cgroups.ts";
 import { type CgroupRoots, type Counters, findCgroupRoots, machineCounters, readCounters } from "./cgroup-files.ts";
 import { type Rate, Rates } from "./rates.ts";
 
-/** Autoscalers read the usage every few seconds, and a reading costs tens of microseconds per container. */
+/** Sampling interval. Autoscalers poll every few seconds, and a sample costs tens of microseconds per container. */
 const SAMPLE_MS = 2000;
 
 /** Key of the machine's counters. */
@@ -52,7 +52,7 @@ export class UsageSampler {
 
   private sample(roots: CgroupRoots): void {
     const { bus, cgroupParent, clock, index, node } = this.options;
-    // Rates start again after an outage of the bus.
+    // Discard readings while the bus is disconnected, so that no rate spans the outage.
     if (bus.status() !== "connected") this.rates.keep(new Set());
     else {
       const read = (id: string, uid: string): Counters | undefined => {
@@ -79,7 +79,7 @@ interface Readers {
   readonly readMachine: () => Counters;
 }
 
-/** Returns a sample; undefined for the first reading. Contains the pods whose containers all have a rate. */
+/** Returns a usage sample, or undefined on the first reading. Omits a pod until all its containers have a rate. */
 export function takeSample(
   node: string,
   rates: Rates,

@@ -6,11 +6,10 @@ import type { ProjectedFile } from "./payload.ts";
 const DATA = "..data";
 
 /**
- * Replaces all files of a directory atomically, with the same layout as kubelet, which applications watch: a new
- * directory, the link `..data` to it, which is replaced by a rename, and links to the files in it. Returns false if the
- * files were up to date. There must be no other writer.
- *
- * @param prepare is called with the new directory before it is visible.
+ * Atomically replaces a directory's files, using the layout of kubelet's AtomicWriter, which applications watch. Files
+ * are written to a new directory, the `..data` symlink is swapped by rename, and the visible paths link through it.
+ * `prepare` is called on the new directory before the swap. Returns false if nothing changed. Not safe for concurrent
+ * writers.
  */
 export async function writeAtomically(
   dir: string,
@@ -23,7 +22,7 @@ export async function writeAtomically(
     if (path.startsWith("..") || path.startsWith("/")) {
       throw new TriremeError("Invalid", `path "${file.path}" escapes its volume`);
     }
-    // The last source of a path overrides the others.
+    // If several sources project the same path, the last one wins.
     wanted.set(path, file);
   }
   await mkdir(dir, { recursive: true });

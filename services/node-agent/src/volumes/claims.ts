@@ -14,7 +14,7 @@ import { TriremeError, hasCode } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import { isBound, nodeCanAccessVolume } from "@trireme/scheduling";
 
-/** Finds the volumes of claims. */
+/** Resolves PersistentVolumeClaims to their bound PersistentVolumes. */
 export interface ClaimSource {
   /** Throws kubelet's error if the claim has no volume that is accessible from this node. */
   volumeOf(namespace: string, claim: string): Promise<PersistentVolume>;
@@ -63,7 +63,7 @@ export function localPathOf(volume: PersistentVolume, root: string, node: string
   const { name, annotations, labels } = volume.metadata;
   if (annotations?.["pv.kubernetes.io/provisioned-by"] !== LOCAL_PATH_PROVISIONER) return undefined;
   if (labels?.[HOSTNAME_LABEL] !== node) return undefined;
-  // The agent writes and removes this path as root: accept only the one that it creates itself.
+  // The agent writes and deletes this path as root, so accept only the exact path that it would provision.
   return volume.spec.local?.path === join(root, name) && /^[a-z0-9][a-z0-9.-]*$/.test(name)
     ? join(root, name)
     : undefined;

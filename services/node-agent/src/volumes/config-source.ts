@@ -10,7 +10,7 @@ export interface ConfigSource {
   get(kind: "ConfigMap" | "Secret", namespace: string, name: string): Promise<KeyValues | undefined>;
 }
 
-/** Replicas start together and refer to the same objects. Short, so that a later pod sees earlier writes. */
+/** Cache TTL. Lets replicas that start together share a read, but is short enough that later pods see updates. */
 const CACHE_MS = 1000;
 const MAX_CACHED = 256;
 

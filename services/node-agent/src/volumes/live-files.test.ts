@@ -12,7 +12,7 @@ class World {
   readonly writes: string[] = [];
   readonly objects = new Map<string, string>();
   private readonly listeners = new Map<string, () => void>();
-  /** Delays writes. */
+  /** If set, writes block until this promise resolves. */
   hold: Promise<void> | undefined;
   failing = false;
   readonly live = new LiveFiles({

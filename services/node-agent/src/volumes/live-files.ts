@@ -10,7 +10,7 @@ import type { Volumes } from "./volumes.ts";
 /** Delay before a failed write is retried. */
 const RETRY_MS = 5_000;
 
-/** Interval between checks for tokens that are due. The shortest token is due two minutes before it expires. */
+/** Interval between token renewal checks. Even the shortest-lived token is due two minutes before it expires. */
 const TOKEN_CHECK_MS = 60_000;
 
 export interface LiveFilesOptions {
@@ -23,7 +23,7 @@ export interface LiveFilesOptions {
 
 interface FollowedPod {
   pod: Pod;
-  /** Keys of the objects that its volumes refer to. */
+  /** Keys of the ConfigMaps and Secrets that the pod's volumes reference. */
   readonly keys: ReadonlySet<string>;
   /** The write in progress. */
   writing: Promise<void> | undefined;
@@ -51,7 +51,7 @@ export class LiveFiles {
     this.options = options;
   }
 
-  /** Starts to update the files of a pod. */
+  /** Registers a pod and keeps its volume files up to date. */
   follow(pod: Pod): void {
     const { uid = "", namespace = "default" } = pod.metadata;
     if (this.pods.has(uid)) return this.update(pod);
@@ -71,7 +71,7 @@ export class LiveFiles {
     this.write(uid);
   }
 
-  /** Updates files that contain labels or annotations of the pod. Ignores pods that are not followed. */
+  /** Refreshes downward API files if the pod's labels or annotations changed. Ignores unregistered pods. */
   update(pod: Pod): void {
     const { uid = "" } = pod.metadata;
     const entry = this.pods.get(uid);
@@ -82,7 +82,7 @@ export class LiveFiles {
     if (view(before) !== view(pod.metadata)) this.write(uid);
   }
 
-  /** Stops following a pod. Resolves after the write in progress. */
+  /** Unregisters a pod. Resolves once any write in progress has finished. */
   async drop(uid: string): Promise<void> {
     const entry = this.pods.get(uid);
     if (entry === undefined) return;
@@ -133,7 +133,7 @@ export class LiveFiles {
       entry.isStale = true;
       return;
     }
-    // An object may exist before its first list arrived, which calls this method again.
+    // An unsynced watch would make its object look missing. This method runs again once the watch syncs.
     if ([...entry.keys].some((key) => this.watches.get(key)?.object.hasSynced === false)) return;
     entry.isStale = false;
     const { pod } = entry;
@@ -142,7 +142,7 @@ export class LiveFiles {
     entry.writing = volumes
       .refresh(pod, host.environmentSources(pod, ""), lookup)
       .catch((error: unknown) => {
-        // As in kubelet, the files of a deleted object stay.
+        // As in kubelet, keep the existing files if the ConfigMap or Secret was deleted.
         log.info("failed to update pod volume files", { pod: `${namespace}/${name}`, err: error });
         if (this.pods.get(uid) === entry) entry.cancelRetry = clock.after(RETRY_MS, () => this.write(uid));
       })

@@ -9,7 +9,7 @@ const run = promisify(execFile);
 export interface TmpfsOptions {
   /** Default: half of the machine's memory, as in the kernel. */
   readonly sizeBytes?: number | bigint;
-  /** Do not write it to swap: for Secrets. */
+  /** Prevents the contents from being swapped to disk. Used for Secrets. */
   readonly noSwap?: boolean;
 }
 
@@ -40,7 +40,7 @@ async function isMountPoint(dir: string): Promise<boolean> {
   return (await mountsBelow(dirname(dir))).includes(await canonical(dir));
 }
 
-/** The kernel's mount table contains paths without links. */
+/** Resolves symlinks, since the kernel's mount table lists canonical paths. */
 function canonical(path: string): Promise<string> {
   return realpath(path).catch((error: NodeJS.ErrnoException) => {
     if (error.code !== "ENOENT") throw error;
@@ -48,7 +48,7 @@ function canonical(path: string): Promise<string> {
   });
 }
 
-/** Removes a directory. Unmounts everything below it first, so that mounted directories keep their files. */
+/** Removes a directory tree. Unmounts everything below it first, so that data in mounted volumes is not deleted. */
 export async function removeTree(dir: string): Promise<void> {
   await unmountAll(dir);
   const left = await mountsBelow(dir);

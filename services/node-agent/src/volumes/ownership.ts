@@ -15,8 +15,8 @@ export interface GroupOptions {
 }
 
 /**
- * Changes the group of a volume to a pod's fsGroup as kubelet does. New files get the same group, by setgid. Works on
- * descriptors and follows no links, since other pods may modify the volume at the same time.
+ * Applies a pod's fsGroup to a volume recursively, as kubelet does. The setgid bit makes new files inherit the group.
+ * Uses file descriptors and never follows symlinks, since other pods may modify the volume concurrently.
  */
 export async function giveToGroup(root: string, gid: number, options: GroupOptions = {}): Promise<void> {
   const top = await open(root, O_PATH | constants.O_DIRECTORY);

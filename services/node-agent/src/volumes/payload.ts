@@ -19,8 +19,8 @@ export interface ProjectedFile {
 const DEFAULT_MODE = 0o644;
 
 /**
- * Maximum total size of the files of one volume: 32 ConfigMaps of maximum size. Many items can refer to the same key,
- * so that a small manifest could exhaust the node's memory.
+ * Maximum total file size per volume, equal to 32 maximum-size ConfigMaps. Without a limit, a small manifest could
+ * exhaust the node's memory by projecting the same key many times.
  */
 const MAX_PAYLOAD_BYTES = 32 * 1024 * 1024;
 
@@ -49,12 +49,12 @@ export function configRefs(pod: Pod): ConfigRef[] {
 /** Returns the data of a ConfigMap or Secret; undefined if it does not exist. */
 export type ConfigLookup = (ref: ConfigRef) => KeyValues | undefined;
 
-/** Returns the service account tokens of a volume. */
+/** Returns a volume's serviceAccountToken projections. */
 export function tokenProjections(volume: Volume): ServiceAccountTokenProjection[] {
   return (volume.projected?.sources ?? []).flatMap((source) => source.serviceAccountToken ?? []);
 }
 
-/** Returns the files of a volume of {@link isProjected}. Throws kubelet's error for missing references. Pure. */
+/** Returns the files for an {@link isProjected} volume. Throws kubelet's error for missing references. Pure. */
 export function payloadOf(
   volume: Volume,
   pod: Pod,

@@ -37,10 +37,10 @@ export interface DnsSettings {
   readonly options: string[];
 }
 
-/** The C library ignores further servers. */
+/** Maximum number of nameservers that the libc resolver uses. */
 const MAX_SERVERS = 3;
 
-/** Returns the resolver configuration of a pod. `host`: that of the node. */
+/** Returns a pod's resolver configuration. `host` is the node's resolver configuration. */
 export function dnsSettings(
   pod: Pod,
   clusterServers: readonly string[],
@@ -66,14 +66,14 @@ export function dnsSettings(
   };
 }
 
-/** Returns the DNS servers for the pods of a node: its own and, as a fallback, that of another Ready node. Pure. */
+/** Returns the nameservers for a node's pods: the node itself, then another Ready node as a fallback. Pure. */
 export function dnsServersFor(own: string, nodes: readonly Node[]): string[] {
   const others = nodes
     .filter((node) => node.status?.conditions?.some((c) => c.type === "Ready" && c.status === "True"))
     .flatMap((node) => internalIpv4(node) ?? [])
     .filter((address) => address !== own)
     .toSorted();
-  // The next node in order, so that the nodes use different fallbacks.
+  // Pick the next address in sort order, to spread the fallback load across nodes.
   const next = others.find((address) => address > own) ?? others[0];
   return next === undefined ? [own] : [own, next];
 }

@@ -1,10 +1,12 @@
 import { lstat, readFile } from "node:fs/promises";
 import { runTool } from "../network/tool.ts";
 
-/** First project id of volumes. Administrators usually choose small ones for their own projects. */
+/** First quota project ID used for volumes. High enough to avoid the IDs that administrators usually choose. */
 const FIRST_PROJECT = 2 ** 31;
 
-/** Returns the mount point of the file system of `path` if it enforces project quotas. `mountinfo`: see proc(5). Pure. */
+/**
+ * Returns the mount point of the file system of `path` if it enforces project quotas. `mountinfo`: see proc(5). Pure.
+ */
 export function quotaMountOf(mountinfo: string, path: string): string | undefined {
   const mounts = mountinfo.split("\n").flatMap((line) => {
     const [mount = "", source = ""] = line.split(" - ");
@@ -15,18 +17,20 @@ export function quotaMountOf(mountinfo: string, path: string): string | undefine
     const options = source.split(" ")[2]?.split(",") ?? [];
     return point !== "" && isParent ? [{ point, hasQuotas: options.includes("prjquota") }] : [];
   });
-  // The last of several mounts on one directory is visible.
+  // The longest mount point wins. Among mounts on the same directory, the last shadows the rest.
   const found = mounts.toSorted((a, b) => a.point.length - b.point.length).at(-1);
   return found?.hasQuotas === true ? found.point : undefined;
 }
 
-/** Limits the size of a directory, if its file system enforces project quotas (ext4 and xfs, mounted with `prjquota`). */
+/**
+ * Limits the size of a directory, if its file system enforces project quotas (ext4 and xfs, mounted with `prjquota`).
+ */
 export async function limitSize(path: string, maxBytes: number): Promise<void> {
   const mount = quotaMountOf(await readFile("/proc/self/mountinfo", "utf8"), path);
   if (mount === undefined) return;
-  // Unique in the file system while the directory exists.
+  // Derive the project ID from the inode number, which is unique in the file system while the directory exists.
   const project = String(FIRST_PROJECT + ((await lstat(path)).ino % FIRST_PROJECT));
-  // In KiB. No limit for the number of files.
+  // The block limit is in KiB. Inodes are not limited.
   const limit = String(Math.ceil(maxBytes / 1024));
   await runTool("setquota", ["-P", project, "0", limit, "0", "0", mount]);
   const present = (await runTool("lsattr", ["-pd", path])).trim().split(/\s+/)[0];

@@ -35,9 +35,9 @@ export interface ReclaimerOptions {
 }
 
 /**
- * Returns the action for a volume: `remove` its directory and release the object, or only `release` it. Waits until the
- * controllers removed their finalizer, which they do after the claim was deleted. `discard` removes the directory of a
- * volume that has moved to another node and is restored there. Pure.
+ * Decides how to reclaim a volume. `remove` deletes the directory and the local-path finalizer; `release` removes only
+ * the finalizer. Both wait until the pv-protection finalizer is gone, which follows deletion of the claim. `discard`
+ * deletes the leftover directory of a volume that has been restored on another node. Pure.
  */
 export function reclaimStep(volume: PersistentVolume, node: string): "nothing" | "release" | "remove" | "discard" {
   const { annotations, labels, deletionTimestamp, finalizers = [], name } = volume.metadata;

@@ -11,9 +11,9 @@ const MAX_LINKS = 40;
 export const MAX_LEVELS = 256;
 
 /**
- * Opens a path below `root`. Rejects `..` and links that leave it, even if other processes modify the tree at the same
- * time. The caller must use the descriptor instead of the path, and close it. Creates missing directories with the mode
- * of `make`, if given.
+ * Opens a path under `root`, rejecting `..` and symlinks that escape it, even if the tree is modified concurrently. The
+ * caller must use the descriptor rather than the path, and close it. If `make` is set, missing directories are created
+ * with `make.mode`.
  */
 export async function openInside(root: string, path: string, make?: { readonly mode: number }): Promise<FileHandle> {
   const escape = (): TriremeError => new TriremeError("Invalid", `path "${path}" escapes its volume`);

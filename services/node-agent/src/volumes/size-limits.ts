@@ -14,7 +14,7 @@ import { localPathOf } from "./claims.ts";
 
 /** Minimum interval between measurements, as in kubelet. */
 const PAUSE_MS = 60_000;
-/** The pause is at least this multiple of the last duration, so that large volumes cause little load. */
+/** Wait at least this multiple of the last scan's duration, to limit the load that large volumes cause. */
 const PAUSE_PER_DURATION = 20;
 
 export interface SizeLimitsOptions {
@@ -31,7 +31,7 @@ export interface SizeLimitsOptions {
   readonly log: Logger;
 }
 
-/** A directory with a limit. */
+/** A directory with a size limit. */
 interface Limited {
   readonly path: string;
   readonly maxBytes: number;
@@ -40,12 +40,12 @@ interface Limited {
 }
 
 /**
- * Measures volumes on disk. Evicts pods with an emptyDir larger than its `sizeLimit`, as kubelet does. Directories have
- * no quota, so a claim that uses more than it requested only gets an event.
+ * Monitors volume disk usage. Evicts a pod whose emptyDir exceeds its `sizeLimit`, as kubelet does. A claim that
+ * exceeds its requested size only triggers a Warning event.
  */
 export class SizeLimits {
   private readonly options: SizeLimitsOptions;
-  /** Paths of claims that were reported. */
+  /** Volume paths for which a VolumeSizeExceeded event was already emitted. */
   private readonly reported = new Set<string>();
   private cancel: (() => void) | undefined;
   private stopped = false;
@@ -116,7 +116,7 @@ export class SizeLimits {
   }
 }
 
-/** Returns the emptyDirs on disk that have a limit. Those in memory are limited by their file system. */
+/** Returns the disk-backed emptyDirs with a `sizeLimit`. For memory-backed emptyDirs, tmpfs enforces the limit. */
 export function limitedEmptyDirs({ spec, status }: Pod): { readonly name: string; readonly limit: string }[] {
   if (status?.phase !== "Running") return [];
   return (spec.volumes ?? []).flatMap(({ name, emptyDir }) => {

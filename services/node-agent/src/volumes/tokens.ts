@@ -20,7 +20,7 @@ export interface CachedToken {
 const RENEW_AFTER_SHARE = 0.8;
 const MAX_AGE_MS = 24 * 3600_000;
 
-/** Maximum number of cached tokens: twice the pods of a full node. */
+/** Maximum number of cached tokens. Allows several per pod on a full node. */
 const MAX_CACHED = 512;
 
 /** Whether a token must be renewed. Pure. */
@@ -91,7 +91,7 @@ export class ApiTokenSource implements TokenSource {
   }
 }
 
-/** Whether files of the pod contain tokens. */
+/** Whether any of the pod's volumes projects a service account token. */
 export function hasTokens(pod: Pod): boolean {
   return (pod.spec.volumes ?? []).some((volume) =>
     (volume.projected?.sources ?? []).some((source) => source.serviceAccountToken !== undefined),

@@ -42,7 +42,7 @@ const SECRET_TMPFS_BYTES = 32 * 1024 * 1024;
 export interface PreparedVolume {
   /** Path on the node. */
   readonly path: string;
-  /** Overrides writable mounts. */
+  /** Forces read-only mounts, regardless of the volumeMount's setting. */
   readonly readOnly: boolean;
 }
 
@@ -61,7 +61,7 @@ export interface VolumesOptions {
 /** Creates and removes the volumes of pods. A pod's volumes and files are in `<root>/<uid>`. */
 export class Volumes {
   private readonly options: VolumesOptions;
-  /** Last task of each pod. Concurrent writers of one volume would remove each other's files. */
+  /** Tail of each pod's task queue. Tasks run serially, since concurrent writers would delete each other's files. */
   private readonly tasks = new Map<string, Promise<unknown>>();
   private readonly listeners: (() => void)[] = [];
 
@@ -84,7 +84,7 @@ export class Volumes {
     });
   }
 
-  /** Binds the subPaths of a container's mounts. Returns their paths on the node by the index of the mount. */
+  /** Bind-mounts a container's subPaths. Returns their host paths, keyed by volumeMount index. */
   async bindSubPaths(
     uid: string,
     container: Container,
@@ -103,7 +103,7 @@ export class Volumes {
     return out;
   }
 
-  /** Writes a file of the pod itself, such as its /etc/hosts, and returns its path. */
+  /** Writes an agent-managed pod file, such as /etc/hosts, and returns its host path. */
   async writeFile(uid: string, name: string, text: string, mode = 0o644): Promise<string> {
     const path = join(this.dirOf(uid), "files", name);
     await mkdir(dirname(path), { recursive: true });
@@ -141,7 +141,7 @@ export class Volumes {
     return directoriesIn(this.options.root);
   }
 
-  /** Paths of the persistent volumes of all pods that have a directory. */
+  /** Returns the paths of the persistent volumes used by pods that have not been cleaned up yet. */
   async pathsInUse(): Promise<ReadonlySet<string>> {
     const paths = new Set<string>();
     for (const uid of await this.uids()) {
@@ -245,7 +245,7 @@ export class Volumes {
     try {
       volume = await this.options.claims.volumeOf(pod.metadata.namespace ?? "default", claim);
     } catch (error) {
-      // While no apiserver is available, a pod keeps its volume: it cannot have been deleted.
+      // With no apiserver available, reuse the recorded path. A volume that is in use cannot have been deleted.
       const known = isUnavailable(error) ? await readClaimLink(dir, name) : undefined;
       if (known === undefined) throw error;
       return known;
@@ -255,7 +255,7 @@ export class Volumes {
     return path;
   }
 
-  /** Returns the path of a persistent volume on this node. Links it before its first use, for {@link pathsInUse}. */
+  /** Returns a persistent volume's host path. Calls `link` first, so that {@link pathsInUse} sees the volume. */
   private async persistentPath(volume: PersistentVolume, link: (path: string) => Promise<void>): Promise<string> {
     const { hostPath: plain, local } = volume.spec;
     if (plain !== undefined) return hostPath(plain.path, plain.type ?? "");
@@ -291,7 +291,7 @@ export class Volumes {
   }
 }
 
-/** Directory of a pod with one link to each of its persistent volumes. */
+/** Pod subdirectory that holds a symlink to each of the pod's persistent volumes. */
 const CLAIMS = "claims";
 
 async function writeClaimLink(dir: string, volume: string, path: string): Promise<void> {
@@ -305,7 +305,7 @@ function readClaimLink(dir: string, volume: string): Promise<string | undefined>
   return readlink(join(dir, CLAIMS, volume)).catch(ifAbsent(undefined));
 }
 
-/** Whether no apiserver was available, so that the object may exist. */
+/** Whether the error means that no apiserver was reachable, as opposed to the object not existing. */
 function isUnavailable(error: unknown): boolean {
   return hasCode(error, "ServiceUnavailable") || hasCode(error, "Timeout");
 }
@@ -317,8 +317,8 @@ async function setGroup(pod: Pod, path: string): Promise<void> {
 }
 
 /**
- * Bind-mounts a path of a volume on a directory of the pod, by descriptor. So no link leads out of the volume, and
- * other pods cannot replace the path before the container starts.
+ * Bind-mounts a subPath into the pod's directory by file descriptor. This prevents symlinks from escaping the volume,
+ * and other pods from swapping the path before the container starts.
  */
 async function bindSubPath(volume: PreparedVolume, sub: string, target: string): Promise<void> {
   // Missing directories get the mode of the volume, as in kubelet.
@@ -340,7 +340,7 @@ async function bindSubPath(volume: PreparedVolume, sub: string, target: string):
   }
 }
 
-/** Checks of hostPath types, with kubelet's names. */
+/** The check for each hostPath type, and its description in kubelet's error message. */
 const HOST_PATH_TYPES: Readonly<Record<string, readonly [is: (found: Stats) => boolean, name: string]>> = {
   Directory: [(found) => found.isDirectory(), "a directory"],
   DirectoryOrCreate: [(found) => found.isDirectory(), "a directory"],

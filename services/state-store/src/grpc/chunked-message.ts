@@ -2,9 +2,9 @@
 const SMALL_BYTES = 64 * 1024;
 
 /**
- * An encoded message in chunks. grpc-js expects a Buffer, but only uses the two members below to copy it behind a
- * 5-byte header. Passing the chunks avoids an additional copy, which would block the event loop for large lists as long
- * as encoding them.
+ * An encoded message held as chunks. grpc-js expects a Buffer, but uses only `byteLength` and `copy` to place it after
+ * the 5-byte frame header. This avoids an extra copy, which for large lists would block the event loop for as long as
+ * encoding does.
  */
 export class ChunkedMessage {
   readonly byteLength: number;

@@ -34,7 +34,9 @@ export function fromDeleteRangeResult(
   return { header, deleted: BigInt(result.deleted), prevKvs: result.prevKvs.map(fromKeyValue) };
 }
 
-/** As in etcd, the headers of operations in a transaction contain only the revision, and nested transactions have none. */
+/**
+ * As in etcd, the headers of operations in a transaction contain only the revision, and nested transactions have none.
+ */
 const NO_HEADER: rpc.ResponseHeader = { clusterId: 0n, memberId: 0n, raftTerm: 0n, revision: 0n };
 
 export function fromTxnResult(

@@ -3,7 +3,7 @@ import { type KeyValue, type MvccStore, type RangeOp, RangeStream } from "@trire
 import { RangeResponse, type ResponseHeader } from "@trireme/proto/etcdserverpb/rpc";
 import { ChunkedMessage } from "./chunked-message.ts";
 
-/** Keys encoded between two checks of the time; takes about 100 µs. */
+/** Number of keys to encode between clock checks; takes about 100 µs. */
 const KEYS_PER_SLICE = 64;
 
 /** Maximum time of encoding before yielding to the event loop, so that heartbeats are not delayed. */
@@ -13,7 +13,7 @@ const TURN_MS = 2;
 const VARINT_BYTES = 10;
 const TAG_BYTES = 1;
 
-/** Maximum size of an encoded key-value pair in addition to key and value. */
+/** Maximum encoding overhead per key-value pair. */
 const PAIR_OVERHEAD_BYTES = 7 * (TAG_BYTES + VARINT_BYTES);
 
 /** Field tags of mvccpb.KeyValue, and of `kvs` in RangeResponse. */

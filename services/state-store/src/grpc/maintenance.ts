@@ -20,7 +20,7 @@ const SERVICE = "etcdserverpb.Maintenance";
 /** Interval at which MoveLeader checks for the new leader. */
 const MOVE_CHECK_MS = 20;
 
-/** A backup fails when the client reads nothing for this long, because it pins the history. */
+/** Aborts a backup if the client reads nothing for this long, since an open backup pins the MVCC history. */
 const STALLED_MS = 10_000;
 
 type SnapshotStream = ServerWritableStream<rpc.SnapshotRequest, rpc.SnapshotResponse>;

@@ -6,7 +6,7 @@ import type { Cluster } from "../peers/cluster.ts";
 import type { PeerRequestHandler } from "../peers/requests.ts";
 import type { CorruptionCheck } from "../replica/corruption.ts";
 
-/** Handles unary requests of other members. Requests that need the leader fail with "not leader" on others. */
+/** Handles unary requests from peers. Leader-only requests fail with "not leader" on followers. */
 export function handlePeerRequests(parts: {
   readonly cluster: Cluster;
   readonly store: MvccStore;

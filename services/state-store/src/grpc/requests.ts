@@ -53,7 +53,7 @@ export class Requests {
     };
   }
 
-  /** Reads a range. Only for small results, because the response is created at once. */
+  /** Reads a range. Only for small results, because the response is built without yielding to the event loop. */
   async range(request: rpc.RangeRequest): Promise<rpc.RangeResponse> {
     const op = await this.readable(request);
     return fromRangeResult(this.replica.store.range(op), this.header());

@@ -52,7 +52,7 @@ export function createUnary(
   };
 }
 
-/** Counts streams like the gRPC metrics: one call per stream, with its final status code. */
+/** Records gRPC metrics for streams, counting each stream as one call with its final status code. */
 export class StreamCounter {
   private readonly metrics: StoreMetrics;
 

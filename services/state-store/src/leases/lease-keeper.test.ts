@@ -50,8 +50,8 @@ function startKeeper(barrier = () => Promise.resolve()): {
 }
 
 /**
- * Makes the keeper leader with a checkpoint of 100 s for lease 7. Returns a function that clears it, as the previous
- * leader did.
+ * Makes the keeper leader with a checkpoint of 100 s for lease 7. Returns a function that clears the checkpoint, as the
+ * previous leader did.
  */
 function inheritCheckpoint(store: MvccStore, leases: LeaseKeeper): () => void {
   const apply = (command: Parameters<MvccStore["apply"]>[1]): void => {
@@ -77,7 +77,7 @@ describe("long leases", () => {
       $case: "leaseCheckpoint",
       value: { term: 4n, leases: [{ id: 7n, remaining: 699n }] },
     });
-    // Two renewals during the checkpoint's proposal: neither proceeds before it is applied.
+    // Two renewals arrive while the checkpoint proposal is pending. Both block until it is applied.
     const ttls: number[] = [];
     const renewals = [leases.renew(7n), leases.renew(7n)].map((each) => each.then((ttl) => ttls.push(ttl)));
     await new Promise((resolve) => setTimeout(resolve, 20));

@@ -13,7 +13,7 @@ const CHECK_MS = 100;
 /** Maximum revocations in progress. Each is a log entry, so this leaves capacity for client writes. etcd allows 16. */
 const MAX_REVOKING = 64;
 
-/** Delay before a request is retried with the next leader, until the request times out. */
+/** Retry interval and overall timeout for requests that must reach the leader. */
 const RETRY_MS = 50;
 const REQUEST_TIMEOUT_MS = 7000;
 
@@ -36,7 +36,9 @@ export interface LeaseKeeperOptions {
   readonly request: SendPeerRequest;
 }
 
-/** Renews and expires leases on the leader, using the Lessor of libs/mvcc. Other members forward requests to the leader. */
+/**
+ * Renews and expires leases on the leader, using the Lessor of libs/mvcc. Other members forward requests to the leader.
+ */
 export class LeaseKeeper {
   private readonly options: LeaseKeeperOptions;
   private readonly lessor: Lessor;
@@ -64,7 +66,7 @@ export class LeaseKeeper {
     this.lessor.demote();
   }
 
-  /** Reports whether this member is the leader. Idempotent. */
+  /** Promotes or demotes the lessor when this member gains or loses leadership. Idempotent. */
   setLeader(isLeader: boolean): void {
     if (isLeader === this.lessor.isPrimary) return;
     this.expired = [];
@@ -72,7 +74,7 @@ export class LeaseKeeper {
     else this.lessor.demote();
   }
 
-  /** Reports an applied command. */
+  /** Updates the lessor after a command has been applied. */
   applied(command: Command | undefined, outcome: Outcome): void {
     if (command === undefined || outcome.error !== undefined) return;
     if (command.type === "leaseGrant") this.lessor.granted(command.id, this.options.clock.monotonic());
@@ -81,7 +83,7 @@ export class LeaseKeeper {
     for (const { id, remaining } of command.leases) if (remaining === 0) this.lessor.checkpointCleared(id);
   }
 
-  /** Sets the lease ID and the minimum TTL before the request is proposed, because replicas must not choose them. */
+  /** Assigns the lease ID and enforces the minimum TTL before proposing, so that applying is deterministic. */
   withDefaults(request: LeaseGrantRequest): LeaseGrantRequest {
     if (request.TTL > BigInt(MAX_LEASE_TTL_SECONDS)) throw storeError("leaseTtlTooLarge");
     const minTtl = BigInt(Math.ceil((MIN_TTL_ELECTIONS * this.options.electionMs) / 1000));
@@ -116,8 +118,8 @@ export class LeaseKeeper {
   }
 
   /**
-   * Renews a lease on the leader; throws "not leader" elsewhere. The read barrier confirms the leadership and applies everything
-   * committed before the request, so a lease whose revocation was acknowledged is not renewed (B19).
+   * Renews a lease on the leader; throws "not leader" elsewhere. The read barrier confirms the leadership and applies
+   * everything committed before the request, so a lease whose revocation was acknowledged is not renewed (B19).
    */
   async renewLocally(id: bigint): Promise<number> {
     await this.confirmLeadership();
@@ -178,7 +180,9 @@ export class LeaseKeeper {
     if (!this.lessor.isPrimary || replica.currentTerm !== term) throw serverError("notLeader");
   }
 
-  /** Runs `local` if this member is the leader, otherwise `remote`, and retries with the next leader until the timeout. */
+  /**
+   * Runs `local` if this member is the leader, otherwise `remote`, and retries with the next leader until the timeout.
+   */
   private async onLeader<T>(
     local: () => Promise<T>,
     remote: (leader: bigint, timeoutMs: number) => Promise<T>,
@@ -201,7 +205,7 @@ export class LeaseKeeper {
 
   private expire(): void {
     const now = this.options.clock.monotonic();
-    // A new checkpoint must not follow the entry that clears it.
+    // Skip leases whose checkpoint is being cleared, since a new checkpoint would undo the clearing entry.
     for (const id of this.clearing.keys()) this.lessor.skipCheckpoint(id);
     const checkpoints = this.lessor.takeCheckpoints(now);
     if (checkpoints.length > 0) {
@@ -214,7 +218,9 @@ export class LeaseKeeper {
     while (this.revoking < MAX_REVOKING && this.expired.length > 0) void this.revoke(this.expired.shift()!);
   }
 
-  /** Revokes an expired lease after confirming the leadership: after a pause this member may have been deposed (B18). */
+  /**
+   * Revokes an expired lease after confirming the leadership: after a pause this member may have been deposed (B18).
+   */
   private async revoke(id: bigint): Promise<void> {
     const { replica } = this;
     if (replica === undefined) return;

@@ -5,12 +5,10 @@ import { serverError } from "../errors.ts";
 /** Maximum learners, as in etcd. Each costs the leader bandwidth and is not part of the quorum. */
 const MAX_LEARNERS = 1;
 
-/**
- * A learner can be promoted when it has this fraction of the leader's log. Otherwise the new quorum could wait for it.
- */
+/** Fraction of the leader's log that a learner needs before promotion, so that it does not stall the new quorum. */
 const READY_SHARE = 0.9;
 
-/** The leader's view of the cluster when the membership is to change. */
+/** The leader's view of the cluster, used to validate a membership change. */
 export interface MembershipView {
   readonly self: bigint;
   readonly conf: ConfState;

@@ -11,8 +11,8 @@ export interface InitialCluster {
 }
 
 /**
- * Derives a new cluster from the flags. IDs are hashes of token, names and addresses, so all founding members compute the same
- * ones, and another token creates another cluster.
+ * Derives the initial cluster from the flags. IDs are hashes of the cluster token, names and addresses, so every
+ * founding member computes the same IDs and a different token yields a different cluster.
  */
 export function deriveInitialCluster(options: {
   readonly name: string;
@@ -40,7 +40,7 @@ export function newMemberId(clusterId: bigint, peerUrls: readonly string[], nonc
   return hashId("added", String(clusterId), ...peerUrls, nonce);
 }
 
-/** A uint64 other than 0. */
+/** Hashes the parts to a non-zero uint64 ID. */
 function hashId(...parts: readonly string[]): bigint {
   const digest = createHash("sha256").update(parts.join("\0")).digest();
   return digest.readBigUInt64BE(0) || 1n;

@@ -21,7 +21,7 @@ describe("the peers of a member", () => {
   it("include remotes that are not in the local state yet, but no removed members", () => {
     const { store, cluster, ids } = clusterOf([member(1n), member(2n), member(3n)]);
     expect(ids()).toEqual([1n, 2n]);
-    // A leader that was added after the entries applied here.
+    // A leader whose memberAdd entry has not been applied locally yet.
     cluster.addRemote(member(4n));
     expect([ids(), cluster.peer(4n)?.name, cluster.members().length]).toEqual([[1n, 2n, 4n], "m4", 1]);
     store.apply(2, { type: "memberAdd", member: member(4n, "") });

@@ -10,8 +10,8 @@ import { type TlsFiles, channelCredentials } from "../tls.ts";
 import type { InitialCluster } from "./initial-cluster.ts";
 
 /**
- * Timeout for responses. Long enough for a loaded machine, because a founding member that lost its data must find the
- * running cluster. Where no member runs, connections are refused immediately.
+ * Timeout for listing a peer's members. It allows for a loaded machine, because an initial member that lost its data
+ * must detect the running cluster. Peers that are down refuse the connection immediately.
  */
 const LIST_MEMBERS_MS = 3000;
 
@@ -22,7 +22,7 @@ export interface RunningCluster {
   readonly removed: readonly bigint[];
 }
 
-/** Requests the member lists from the given peers and returns those that respond. */
+/** Fetches the member list from each peer. Peers that do not respond are skipped. */
 export async function listRunningClusters(
   addresses: readonly string[],
   tls: TlsFiles,
@@ -80,8 +80,8 @@ export function findSelf(
 }
 
 /**
- * Throws when the cluster to be created is already running with this member. The member has lost its data: with an
- * empty log and its old ID it could vote twice in a term and lose acknowledged entries.
+ * Throws if this member has already been bootstrapped in a running cluster. It has then lost its data: with an empty
+ * log and its old ID it could vote twice in a term and lose acknowledged entries.
  */
 export function checkNotBootstrapped(founding: InitialCluster, running: readonly RunningCluster[]): void {
   const id = hex(founding.self);

@@ -12,7 +12,7 @@ import type { PeerTransport } from "../peers/transport.ts";
 import { type MembershipView, checkAdd, checkPromote, checkRemove, checkUpdate } from "./checks.ts";
 import { newMemberId } from "./initial-cluster.ts";
 
-/** Election timeouts after which a connected member counts as healthy (3 s by default; etcd: 5 s). */
+/** Number of election timeouts that a member must be connected to count as healthy (3 s by default; etcd: 5 s). */
 const HEALTHY_ELECTIONS = 3;
 
 /** Delay before a request is retried while another change is pending or there is no leader. */
@@ -80,7 +80,7 @@ export class Membership {
     return cluster.members().map((member) => fromMemberInfo(member, learners.includes(member.id)));
   }
 
-  /** Changes the membership on the current leader. */
+  /** Applies a membership change, forwarding it to the leader if necessary. */
   async change(request: MembershipRequest): Promise<MembershipResponse> {
     const { clock, cluster, replica, transport } = this.options;
     const deadline = clock.monotonic() + REQUEST_TIMEOUT_MS;

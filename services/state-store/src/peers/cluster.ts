@@ -1,7 +1,7 @@
 import { TriremeError, assert } from "@trireme/base";
 import type { MemberInfo, MvccStore } from "@trireme/mvcc";
 
-/** Maximum peers that are not members in the local state. More than the members of any reasonable cluster. */
+/** Maximum number of remotes (peers not yet in the local member list). Exceeds any reasonable cluster size. */
 const MAX_REMOTES = 16;
 
 /** The identity of this member and its cluster, and the known peers. */

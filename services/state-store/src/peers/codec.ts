@@ -22,7 +22,7 @@ function fromWireType(type: wire.EntryType): EntryType {
   }
 }
 
-/** Terms and indexes are safe integers. */
+/** Converts a term or index to a number. Throws BadRequest unless it is a safe integer. */
 function toSafeInteger(value: bigint): number {
   const result = Number(value);
   if (!Number.isSafeInteger(result))

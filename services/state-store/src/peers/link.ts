@@ -31,7 +31,7 @@ const MAX_CONNECT_TIMEOUT_MS = 4000;
 const KEEPALIVE_MS = 1000;
 
 /**
- * Maximum queued messages while the connection is blocked. Beyond it the queue is dropped, and Raft probes the
+ * Maximum number of messages queued while the stream is blocked. On overflow the queue is dropped, and Raft probes the
  * follower. Normally Raft's own limit (32 MiB in flight) applies first.
  */
 const MAX_QUEUED_MESSAGES = 4096;
@@ -67,13 +67,13 @@ export interface LinkOptions {
   readonly onRemoved: () => void;
 }
 
-/** Contained in grpc-js errors when the remote machine refuses the connection. */
+/** Substring of the grpc-js error message for a refused connection. */
 const REFUSED_TEXT = "ECONNREFUSED";
 
 /** etcd's error for removed members, which stop when they receive it. */
 export const REMOVED_TEXT = "the member has been permanently removed from the cluster";
 
-/** Channel options that verify the member's name in its certificate, whichever address it has. */
+/** Returns channel options that verify the certificate against the member's name instead of its address. */
 export function identityOptions(member: MemberInfo): Record<string, string> {
   // Before a member has started its name is unknown, and the certificate must be valid for the address.
   if (member.name === "") return {};

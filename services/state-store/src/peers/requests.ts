@@ -9,7 +9,7 @@ export type PeerRequestHandler = (request: PeerRequest) => Promise<PeerResponse>
 /** Sends a request to the member with this ID. */
 export type SendPeerRequest = (id: bigint, request: PeerRequest, timeoutMs: number) => Promise<PeerResponse>;
 
-/** Sends a request to a peer. Rejects with the peer's error, or with `Timeout` without a response. */
+/** Sends a request to a peer. Rejects with the peer's error, or with `Timeout` if no response arrives. */
 export function sendPeerRequest(
   client: PeerServiceClient,
   request: AskRequest,

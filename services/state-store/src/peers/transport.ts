@@ -49,7 +49,7 @@ export interface PeerHandler {
   removedBy(peer: bigint): void;
 }
 
-/** Time before the connection to a removed member is closed. It still receives the commit index of its removal. */
+/** Delay before disconnecting from a removed member, so that it still receives the commit index of its removal. */
 const REMOVED_LINGER_MS = 1000;
 
 interface Peer {
@@ -279,7 +279,7 @@ export class PeerTransport {
     const known = this.cluster.peer(hello.memberId);
     const peer = known ?? remoteOf(hello);
     const valid = certificate !== undefined && peer !== undefined && matchesMember(certificate, peer);
-    // An unknown peer must also prove its address, because this member will connect to it.
+    // The certificate of an unknown peer must also match its advertised address, because this member will dial it.
     if (!valid || (known === undefined && !matchesAddress(certificate, peer))) {
       throw new Error(`certificate ${certificate?.subject.CN} is not valid for member ${hello.name}`);
     }
@@ -296,7 +296,7 @@ export class PeerTransport {
     const file = this.handler.snapshotFile(message);
     if (member === undefined || file === undefined) {
       this.log.warn("no snapshot available for peer", { peer: member?.name, index: message.snapshot.index });
-      // Not during the caller's Ready loop.
+      // Report asynchronously to avoid re-entering the caller's Ready loop.
       setImmediate(() => this.handler.snapshotSent(message.to, false));
       return;
     }
@@ -314,10 +314,10 @@ export class PeerTransport {
   }
 }
 
-/** The connection of a call. */
+/** The methods of a gRPC call that identify the caller. */
 type Caller = Pick<ServerReadableStream<unknown, unknown>, "getAuthContext" | "getPeer">;
 
-/** Whether the certificate has the member's name or, before the member has published it, its address. */
+/** Whether the certificate matches the member's name, or its address if no name has been published yet. */
 function matchesMember(certificate: PeerCertificate, member: MemberInfo): boolean {
   return member.name === "" ? matchesAddress(certificate, member) : certificate.subject.CN === member.name;
 }

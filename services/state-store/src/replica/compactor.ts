@@ -3,7 +3,7 @@ import type { Logger } from "@trireme/telemetry";
 import { HistoryLimit, type HistorySample } from "./history-limit.ts";
 import type { Replica } from "./replica.ts";
 
-/** Age checks per retention period. History is kept for one period to 1.1 periods. */
+/** Number of age checks per retention period. History is therefore retained for 1 to 1.1 periods. */
 const CHECKS_PER_PERIOD = 10;
 
 /** Delay after a failed compaction. */

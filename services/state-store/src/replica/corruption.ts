@@ -5,14 +5,14 @@ import type { PeerRequest, SendPeerRequest } from "../peers/requests.ts";
 import { hex } from "../peers/cluster.ts";
 import { hashFrames } from "../snapshot/state-hash.ts";
 
-/** Hashes kept, one per compaction. A member that lags slightly is compared at an earlier compaction. */
+/** Number of hashes to retain, one per compaction. A member that lags slightly is compared at an earlier compaction. */
 const KEPT_HASHES = 10;
 
 /** Number of startup check attempts, and the delay between them; the other members may be starting too. */
 const START_ROUNDS = 10;
 const START_RETRY_MS = 1000;
 
-/** Timeout for the hash of another member. */
+/** Timeout for fetching a hash from a peer. */
 const REQUEST_TIMEOUT_MS = 5000;
 
 /** Alarm member ID when the corrupt member cannot be determined, as in etcd. */
@@ -91,7 +91,7 @@ export class CorruptionCheck {
     );
   }
 
-  /** The hash at a compaction, or undefined when this member does not have it. */
+  /** Returns the hash computed at the given compact revision, or undefined if none is stored. */
   hashAt(revision: number): number | undefined {
     return this.hashes.get(revision);
   }
@@ -122,10 +122,7 @@ export class CorruptionCheck {
     return findCorruptMembers(hashes, ids.length).includes(self);
   }
 
-  /**
-   * Runs the check at startup until a majority has responded or the attempts are exhausted. The periodic check
-   * continues.
-   */
+  /** Runs the initial corruption check, retrying until a majority responds or the attempts are exhausted. */
   private async checkAtStart(): Promise<void> {
     const { log, ready, onSelfCorrupt } = this.options;
     for (let round = 0; round < START_ROUNDS && this.timer !== undefined; round++) {
@@ -177,7 +174,7 @@ export class CorruptionCheck {
     return hashes.size === ids.length;
   }
 
-  /** Returns the hashes of this member and all that respond. */
+  /** Returns the local hash and the hash of each peer that responds, by member ID. */
   private async collect(ids: readonly bigint[], own: number, request: PeerRequest): Promise<Map<bigint, number>> {
     const { self } = this.options;
     const hashes = new Map([[self, own]]);

@@ -4,13 +4,13 @@ export interface HistorySample {
   readonly writtenBytes: number;
 }
 
-/** The limit grows with the live keys, to this fraction of their size. */
+/** The limit is raised to this fraction of the live data size, if that is larger. */
 const LIVE_FRACTION = 1 / 4;
 
-/** Samples per limit. A compaction leaves between 3/8 and 1/2 of the limit. */
+/** Number of samples per `limitBytes` written. A compaction shrinks the history to 3/8 to 1/2 of the limit. */
 const SAMPLES_PER_LIMIT = 8;
 
-/** Limits the size of the history: determines at which revision to compact when it is exceeded. */
+/** Selects the revision to compact at when the history exceeds its size limit. */
 export class HistoryLimit {
   private readonly limitBytes: number;
   private samples: HistorySample[] = [];

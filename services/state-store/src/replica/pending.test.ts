@@ -87,7 +87,7 @@ describe("Proposals", () => {
     proposals.leaderChanged();
     proposals.refused(first.id, false);
     proposals.forwarded(one.counter, second);
-    // A late copy of the first refusal does not apply to the second attempt.
+    // A late duplicate of the first rejection must not affect the second attempt.
     proposals.refused(first.id, false);
     expect(refusals).toEqual(["first"]);
     clock.advance(2000);

@@ -5,10 +5,10 @@ import type { Entry, NodeId } from "@trireme/raft";
 import { type RequestId, counterOf, payloadOf } from "../apply/command.ts";
 import { serverError } from "../errors.ts";
 
-/** Maximum pending proposals. Beyond it requests fail with etcd's "too many requests". */
+/** Maximum number of pending proposals. Further requests fail with etcd's "too many requests". */
 const MAX_PENDING_PROPOSALS = 10_000;
 
-/** Extra capacity for internal requests such as lease revocations, which free space when clients block everything else. */
+/** Capacity reserved for internal requests such as lease revocations, so that clients cannot starve them. */
 const URGENT_EXTRA = 1000;
 
 /** After a leader change, proposals sent to the old leader are applied within this time or are most likely lost. */
@@ -18,7 +18,7 @@ interface Pending {
   readonly resolve: (outcome: Outcome) => void;
   readonly reject: (error: TriremeError) => void;
   readonly deadline: number;
-  /** Earlier deadline after the leader that received the proposal changed. */
+  /** Shortened deadline, set when the leader changes or the connection to it is lost. */
   lostAt: number;
   /** Whether Raft accepted the proposal. From then on its outcome may be unknown. */
   proposed: boolean;
@@ -32,7 +32,7 @@ interface Forwarded {
   readonly to: NodeId;
   /** Raft's ID of this attempt. */
   readonly id: bigint;
-  /** Called if the leader has not appended the proposal. */
+  /** Called if the leader rejects the proposal without appending it. */
   readonly onRefused: (overloaded: boolean) => void;
 }
 
@@ -97,8 +97,8 @@ export class Proposals {
   }
 
   /**
-   * Handles the refusal of a forwarded proposal. It is in no log, since each attempt is sent once and has its own ID, so it
-   * may be proposed again.
+   * Handles the leader's rejection of a forwarded proposal. Retrying is safe: each attempt is sent once with a unique
+   * ID, so the proposal cannot be in any log.
    */
   refused(forwardId: bigint, overloaded: boolean): void {
     const pending = this.pending.get(this.byForwardId.get(forwardId) ?? 0);
@@ -123,7 +123,7 @@ export class Proposals {
     pending.reject(error);
   }
 
-  /** Resolves the proposal of an applied entry, and fails one that was expected at its index. */
+  /** Resolves the proposal of an applied entry. Fails any proposal that the entry overwrote at the same index. */
   applied(entry: Entry, outcome: Outcome): void {
     const expected = this.byIndex.get(entry.index);
     if (expected !== undefined && this.pending.get(expected)?.position?.term !== entry.term) {
@@ -163,9 +163,10 @@ export class Proposals {
   }
 
   /**
-   * Fails proposals sent to earlier leaders that cannot be reached, once the first entry of `leader`'s term is applied. Entries of
-   * earlier terms precede it, so the proposals are lost. The outcome is still unknown: the old leader may lead again and then receive
-   * the message. One that can be reached refuses the proposal, unless it has lost it from its log.
+   * Fails proposals that were forwarded to a former leader that is now unreachable. Called once the first entry of
+   * `leader`'s term is applied: all entries of earlier terms precede it, so the proposals were not committed. Their
+   * outcome is still unknown, because the old leader may be re-elected and then receive the message. A reachable former
+   * leader rejects the proposal itself, unless the entry was truncated from its log.
    */
   termStarted(leader: NodeId, canReach: (id: NodeId) => boolean): void {
     for (const [counter, { forwarded }] of this.pending) {

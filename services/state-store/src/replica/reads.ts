@@ -40,7 +40,7 @@ export class Reads {
     this.clock = clock;
   }
 
-  /** Resolves when the local state is at least as new as this call. */
+  /** Resolves once the local state includes all writes committed before this call. */
   wait(timeoutMs: number, noLeaderMs: number): Promise<void> {
     if (this.waiting.length >= MAX_WAITING_READS) return Promise.reject(serverError("tooManyRequests"));
     const now = this.clock.monotonic();
@@ -75,7 +75,7 @@ export class Reads {
     }
   }
 
-  /** Restarts a round without a response and fails expired reads. Called once per tick. */
+  /** Retries a ReadIndex round that timed out and fails expired reads. Called once per tick. */
   tick(hasLeader: boolean): void {
     const now = this.clock.monotonic();
     if (this.round !== undefined && now - this.round.startedAt > RETRY_MS) this.restartRound();

@@ -1,8 +1,8 @@
 import type { Clock } from "@trireme/base";
 
 /**
- * Stops a removed member after a grace period. The remaining voter of two may not have the commit index of the removal yet, and would
- * wait forever for the vote of the removed member (B24).
+ * Stops a removed member after a grace period. In a two-member cluster, the remaining voter may not have the commit
+ * index of the removal yet, and would wait forever for the vote of the removed member (B24).
  */
 export class Removal {
   private readonly clock: Clock;

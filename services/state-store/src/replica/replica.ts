@@ -36,13 +36,13 @@ import { Snapshotter } from "./snapshotter.ts";
 
 const READ_TIMEOUT_MS = 7000;
 
-/** Election timeouts that a request waits for a leader. Covers a normal election. */
+/** How long a request waits for a leader, in election timeouts. Long enough for a normal election. */
 const NO_LEADER_ELECTIONS = 3;
 
-/** Election timeouts without a leader after which proposed requests fail with an unknown outcome. */
+/** Number of election timeouts without a leader after which proposed requests fail with an unknown outcome. */
 const LEADERLESS_ELECTIONS = 2;
 
-/** Election timeouts that a removed member keeps responding to its peers, unless they reject it earlier. */
+/** How long a removed member keeps responding, in election timeouts, unless its peers reject it earlier. */
 const REMOVED_GRACE_ELECTIONS = 5;
 
 /** How long a stopping leader waits for the leadership transfer. */
@@ -78,7 +78,7 @@ export interface ReplicaOptions {
   readonly metrics: StoreMetrics;
   /** Called for each applied entry; `command` is undefined for entries without one. */
   readonly onApplied: (command: Command | undefined, outcome: Outcome) => void;
-  /** Called when this member becomes leader or stops leading, and possibly in between. */
+  /** Called when this member gains or loses leadership. May be called repeatedly with the same value. */
   readonly onLeadership: (isLeader: boolean) => void;
   /** Called once when this member was removed from the cluster and can stop. */
   readonly onRemoved: () => void;
@@ -224,7 +224,7 @@ export class Replica implements PeerHandler, RaftNode {
     this.moveLeader(next[0]);
     const until = clock.monotonic() + TRANSFER_TIMEOUT_MS;
     while (this.leader !== next[0] && clock.monotonic() < until) await sleep(heartbeatMs / 4);
-    // Refuse the proposals that followers send before they observe the new leader. After the stop they would be lost.
+    // Keep running briefly to reject proposals that followers still forward here. They would otherwise be lost.
     await sleep(heartbeatMs);
   }
 

@@ -7,8 +7,8 @@ import { writeSnapshotFile } from "../snapshot/snapshot-file.ts";
 import type { Wal } from "../wal/wal.ts";
 
 /**
- * Minimum entries after which a snapshot is due, or the number of keys if larger. All entries since the last snapshot
- * are in memory.
+ * Number of applied entries that triggers a snapshot; raised to the key count if that is larger. All entries since the
+ * last snapshot are held in memory.
  */
 const MAX_ENTRIES_BETWEEN = 25_000;
 
@@ -16,12 +16,12 @@ const MAX_ENTRIES_BETWEEN = 25_000;
 const MAX_TRAILING_BYTES = 8 * 1024 * 1024;
 
 /**
- * After this time a snapshot is due for {@link MAX_TRAILING_BYTES} of WAL, so that a store with few writes does not keep a
- * long log in memory. The history of these writes is compacted by then, which makes the snapshot small.
+ * Snapshot age after which the WAL size threshold drops to {@link MAX_TRAILING_BYTES}, so that a store with few writes
+ * does not keep a long log in memory. The history of these writes is compacted by then, which makes the snapshot small.
  */
 const MAX_AGE_MS = 5 * 60_000;
 
-/** Delay after a failure, for example of a full disk. */
+/** Retry delay after a failed snapshot, for example because the disk is full. */
 const RETRY_MS = 30_000;
 
 export interface SnapshotterOptions {
@@ -91,7 +91,7 @@ export class Snapshotter {
     this.options.schedule();
   }
 
-  /** Writes a snapshot, after one that may be in progress, and deletes the log entries that it covers. */
+  /** Waits for any snapshot in progress, then takes a new snapshot and compacts the log. */
   async takeNow(): Promise<void> {
     await this.running;
     this.request();
@@ -99,7 +99,7 @@ export class Snapshotter {
     await this.running;
   }
 
-  /** Reports a snapshot that was installed from the leader. */
+  /** Records that a snapshot from the leader was installed. */
   installed(meta: SnapshotMeta): void {
     this.newest = meta;
     this.bytesAtLast = this.options.wal.writtenBytes;

@@ -7,7 +7,7 @@ import { snapshotEnd, snapshotHead, snapshotPiece } from "./snapshot-file.ts";
 // etcd's tools recognize a backup by a size of 32 bytes more than a multiple of 512.
 const PAGE_BYTES = 512;
 
-/** Creates a backup of the current state, piece by piece on demand. */
+/** Returns a backup of the current state as a stream of lazily generated chunks. */
 export function createBackup(store: MvccStore, meta: SnapshotMeta): FrameSource {
   const snapshot = takeSnapshot(store);
   const inner = createHash("sha256");

@@ -4,7 +4,7 @@ import type { SnapMessage, SnapshotMeta } from "@trireme/raft";
 import type { Logger } from "@trireme/telemetry";
 import { SnapshotReceiver, snapshotName } from "./snapshot-file.ts";
 
-/** Snapshots kept until Raft installs them: one that is being installed, and one of a newer leader. */
+/** Maximum number of received snapshots awaiting installation: the current one and one from a newer leader. */
 const MAX_RECEIVED = 2;
 
 /** Receives the data of a snapshot. */

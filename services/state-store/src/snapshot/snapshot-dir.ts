@@ -7,7 +7,7 @@ import type { SnapshotMeta } from "@trireme/raft";
 import type { Logger } from "@trireme/telemetry";
 import { readSnapshotFile, snapshotName } from "./snapshot-file.ts";
 
-/** Snapshots kept: the newest, and the previous one in case the newest is unreadable. */
+/** Number of snapshots to retain: the newest, plus a fallback in case it is unreadable. */
 const KEPT_SNAPSHOTS = 2;
 
 /** Creates the directory and removes incomplete files. */

@@ -53,17 +53,17 @@ export async function writeSnapshotFile(
   return { file, bytes: bytes + HASH_BYTES };
 }
 
-/** The start of a snapshot file. */
+/** Returns the file header: the magic bytes and the metadata. */
 export function snapshotHead(meta: SnapshotMeta): Buffer {
   return Buffer.concat([MAGIC, snapshotPiece(Buffer.from(encodeSnapshotMeta(meta), "utf8"))]);
 }
 
-/** The end of the frames, which precedes the hash. */
+/** Returns the terminator between the last frame and the hash. */
 export function snapshotEnd(): Buffer {
   return Buffer.alloc(4);
 }
 
-/** Encodes a frame with its length. */
+/** Encodes a length-prefixed frame. */
 export function snapshotPiece(bytes: Uint8Array): Buffer {
   const all = Buffer.allocUnsafe(bytes.length + 4);
   all.writeUInt32LE(bytes.length, 0);
@@ -71,7 +71,7 @@ export function snapshotPiece(bytes: Uint8Array): Buffer {
   return all;
 }
 
-/** Parses and verifies a snapshot file from pieces of any size. Used for files on disk and for received data. */
+/** Parses and verifies a snapshot file from chunks of any size. Used for files on disk and for received data. */
 export class SnapshotParser {
   meta: SnapshotMeta | undefined;
   private readonly onFrame: (frame: Buffer) => void;

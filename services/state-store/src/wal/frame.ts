@@ -19,9 +19,7 @@ export const FRAME = {
   snapshotTaken: 4,
   /** A snapshot from the leader replaced state and log. */
   snapshotInstalled: 5,
-  /**
-   * First frame of a batch: how much of the segment was synced before. Can be found without following the CRC chain.
-   */
+  /** First frame of a batch: records the segment's synced offset. Can be located without following the CRC chain. */
   batch: 6,
 } as const;
 
@@ -59,7 +57,7 @@ export class FrameWriter {
     this.end += total;
   }
 
-  /** Returns the frames since the last call. Valid until the next frame is added. */
+  /** Returns the frames encoded since the last call. The buffer is valid only until the next frame is added. */
   take(): Buffer {
     const taken = this.buffer.subarray(0, this.end);
     this.end = 0;
@@ -88,7 +86,10 @@ export type FrameRead =
   | { readonly kind: "end" }
   | { readonly kind: "bad"; readonly reason: string };
 
-/** Reads the frame at `at`, which must continue `crc`. Undefined skips the check, for the first frame of a segment. */
+/**
+ * Reads the frame at offset `at` and verifies it against the previous frame's `crc`. Pass undefined to skip the check
+ * for the first frame of a segment.
+ */
 export function readFrame(buffer: Buffer, at: number, crc: number | undefined): FrameRead {
   if (at + FRAME_HEADER_BYTES > buffer.length) return { kind: "end" };
   const length = buffer.readUInt32LE(at + 4);

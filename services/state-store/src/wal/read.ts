@@ -25,7 +25,7 @@ export interface SegmentInfo {
 export interface LogContents {
   readonly identity: LogIdentity | undefined;
   readonly hardState: HardState | undefined;
-  /** The log without gaps, and without entries that were overwritten or replaced by a snapshot. */
+  /** Contiguous log entries, excluding those that were overwritten or replaced by a snapshot. */
   readonly entries: readonly Entry[];
   /** Snapshots recorded in the WAL, oldest first. */
   readonly snapshots: readonly SnapshotMeta[];
@@ -41,7 +41,7 @@ export function segmentName(sequence: number): string {
   return `${sequence.toString(16).padStart(16, "0")}.wal`;
 }
 
-/** Reads the owner of the WAL in `dir` from its first header; undefined when there is no WAL. */
+/** Reads the cluster and member ID of the WAL in `dir` from its first header; undefined when there is no WAL. */
 export async function readIdentity(dir: string): Promise<LogIdentity | undefined> {
   const [first] = (await readdir(dir).catch(() => [])).filter((name) => /^[0-9a-f]{16}\.wal$/.test(name)).sort();
   if (first === undefined) return undefined;
@@ -174,7 +174,7 @@ class LogReader implements LogContents {
     const first = this.entries[0]?.index ?? entry.index;
     const keep = entry.index - first;
     if (keep > this.entries.length) throw damaged(file, `entries before ${entry.index} are missing`);
-    // An entry with an earlier index truncates the log. Before the first kept entry the log starts over.
+    // An entry overwrites the log from its index onward. If it precedes the first entry, the whole log is dropped.
     if (keep < 0) this.entries = [];
     else this.entries.length = keep;
     this.entries.push(entry);
@@ -221,7 +221,7 @@ class LogReader implements LogContents {
 /** Read size. Segments are mostly zeros, and reading them whole would use 64 MiB of memory. */
 const PIECE_BYTES = 1024 * 1024;
 
-/** A window on a segment that contains at least one whole frame at its start, unless the file ends earlier. */
+/** A sliding read buffer over a segment. It starts with a complete frame unless the file ends first. */
 class SegmentWindow {
   buffer: Buffer = Buffer.alloc(0);
   private readonly handle: FileHandle;
@@ -262,7 +262,7 @@ async function isZeroFrom(handle: FileHandle, offset: number): Promise<boolean> 
   }
 }
 
-/** Whether part of the frame in some sector is all zeros, so that this sector was never written. */
+/** Whether any sector-aligned chunk of the frame is all zeros, which indicates a torn write. */
 function hasZeroSector(buffer: Buffer, at: number, end: number): boolean {
   for (let start = at; start < end;) {
     const stop = Math.min(end, (Math.floor(start / SECTOR_BYTES) + 1) * SECTOR_BYTES);

@@ -10,14 +10,14 @@ const ENTRY_TYPES: readonly EntryType[] = ["normal", "confChange", "empty"];
 /** Identifies the first frame of a batch without following the CRC chain. */
 const BATCH_MAGIC = Buffer.from("TRIWAL\x01B", "latin1");
 
-/** The owner of a WAL, which prevents a member from using another member's disk. */
+/** Identifies the owner of a WAL, so that a member cannot start from another member's disk. */
 export interface LogIdentity {
   readonly clusterId: bigint;
   readonly memberId: bigint;
 }
 
 export interface SegmentHeader extends LogIdentity {
-  /** CRC to continue from. */
+  /** CRC of the previous segment's last frame, which seeds this segment's CRC chain. */
   readonly crc: number;
 }
 

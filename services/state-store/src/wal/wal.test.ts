@@ -233,7 +233,7 @@ describe("Wal", () => {
         wal.append({ entries: [entry(index, "lost")], mustSync: true, onDurable });
         await vi.waitFor(() => expect(fatal).toHaveLength(1), { timeout: 10_000 });
       }
-      // Time for a retry, which must not happen.
+      // Wait long enough to detect a retry, which must not happen.
       await new Promise((resolve) => setTimeout(resolve, 20));
       expect([fatal, acknowledged, calls]).toEqual([[`EIO: ${operation}`], [], 1]);
       await handle.close();

@@ -100,7 +100,7 @@ export class Wal {
     if (!this.running) void this.run();
   }
 
-  /** Number of writes that wait for the disk. */
+  /** Number of writes waiting to be written to disk. */
   get queued(): number {
     return this.queue.length;
   }
@@ -202,7 +202,7 @@ export class Wal {
     this.synced = this.position;
   }
 
-  /** Starts the next segment, which repeats the records that are needed when older segments are deleted. */
+  /** Cuts a new segment. It repeats the latest snapshot record and hard state, so older segments can be deleted. */
   private async startSegment(): Promise<void> {
     await this.handle.datasync();
     const { crc } = this.writer;

@@ -13,7 +13,7 @@ import { writeMany } from "./snapshots.ts";
 
 const HOUR_SECONDS = 3600;
 
-/** Clock rates. Lease holders assume a slightly higher one. */
+/** Rates of the skewed clocks. Lease holders allow for a slightly higher rate. */
 const FAST = 1.2;
 const SLOW = 0.8;
 
@@ -21,8 +21,8 @@ const SLOW = 0.8;
 const LOOK_SECONDS = 1;
 
 /**
- * Restarts a member with clocks that a file controls. Returns a function that changes them. `monotonic`: also the
- * monotonic clock.
+ * Restarts a member under libfaketime and returns a function that sets its clock. If `monotonic` is true, the monotonic
+ * clock is faked too.
  */
 async function withClock(member: Member, clock: string, monotonic: boolean): Promise<(clock: string) => Promise<void>> {
   const library = ["x86_64", "aarch64"]
@@ -46,7 +46,7 @@ async function withClock(member: Member, clock: string, monotonic: boolean): Pro
   };
 }
 
-/** Returns the error of the member's wall clock in milliseconds, from a log message that it writes now. */
+/** Returns the member's wall clock skew in milliseconds, measured by triggering a log message. */
 async function errorOf(trial: Trial, member: Member): Promise<number> {
   const before = trial.logOf(member).length;
   await trial.writes(3);
@@ -83,7 +83,7 @@ async function wrongClocks(trial: Trial): Promise<void> {
     `${first!.name} led with its wall clock off by ${errors.map((ms) => `${Math.round(ms / 1000)} s`).join(" and ")}`,
   );
 
-  // Now the monotonic clocks as well: the leader's fast, a follower's slow.
+  // Now skew the monotonic clocks too: the leader's runs fast, a follower's runs slow.
   await withClock(second!, `+0 x${FAST}`, true);
   await withClock(first!, `+0 x${SLOW}`, true);
   await cluster.transferLeadership(second!);

@@ -7,7 +7,7 @@ import { Trace } from "../trace.ts";
 import type { Trial } from "../trial.ts";
 import { ELECTION_MS } from "./crashes.ts";
 
-/** Larger than several sectors. */
+/** Value size that spans several disk sectors. */
 const BIG_BYTES = 4096;
 
 /**
@@ -135,7 +135,7 @@ async function fill(trial: Trial): Promise<void> {
   await trial.writes(20);
   const at = Date.now();
   const errorCode = fillDisk(victim!);
-  // The log continues until its preallocated blocks are used up.
+  // WAL writes succeed until the preallocated blocks are used up.
   let exit: { code: number | null } | undefined;
   void victim!.ended().then((result) => (exit = result));
   for (let i = 0; i < 400 && exit === undefined; i++) {
@@ -170,7 +170,7 @@ async function hang(trial: Trial): Promise<void> {
   const elected = await trial.logged(rest[0]!, "leader elected", { after: at });
   const ms = elected.at - at;
   trial.proved(hung.level === "error", `syncs of ${leader.name} hang; another member leads after ${ms} ms`);
-  // The timeout starts with a write; the load causes one at once.
+  // Hang detection starts at the next write, which the workload issues immediately.
   trial.expect(
     ms <= 3 * ELECTION_MS,
     `the leader was replaced ${ms} ms after its disk hung, more than three election timeouts`,

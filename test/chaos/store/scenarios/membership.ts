@@ -66,7 +66,9 @@ async function membershipSize(trial: Trial, count?: number): Promise<number> {
   });
 }
 
-/** Two leaders change the membership at the same time (Ongaro 2015): one adds a voter, the other removes the first. */
+/**
+ * Two leaders change the membership at the same time (Ongaro 2015): one adds a voter, the other removes the old leader.
+ */
 async function changeTwice(trial: Trial): Promise<void> {
   const { cluster } = trial;
   const { network } = cluster;

@@ -12,7 +12,7 @@ import { type Result, Trial } from "../trial.ts";
 import { until } from "../waiting.ts";
 import { watchRequest } from "../watchers.ts";
 
-/** Restarts one member after the other with other bundles. Returns their command lines. */
+/** Performs a rolling restart onto the given bundles. Returns the members' command lines. */
 async function roll(trial: Trial, bundles: string): Promise<string[]> {
   const { cluster } = trial;
   const commands: string[] = [];
@@ -53,7 +53,10 @@ async function backup(member: Member, file: string): Promise<void> {
   await once(out, "close");
 }
 
-/** Restores an old backup while clients have higher revisions: they must be notified, and no revision may be reused. */
+/**
+ * Restores an old backup after clients have observed higher revisions: they must be notified, and no revision may be
+ * reused.
+ */
 async function restoreOld(environment: Environment, prefix: string): Promise<Result> {
   const cluster = await environment.startCluster(3);
   const dir = environment.folder("backup");

@@ -10,15 +10,14 @@ import { until } from "../waiting.ts";
 /** Data that makes a snapshot large enough to interrupt its transfer. */
 const BULK = { keys: 48, bytes: 128 * 1024 };
 
-/** More than the leader keeps in its log after a snapshot. */
+/** Number of writes that exceeds the trailing entries that the leader retains after a snapshot. */
 const BEYOND_TRAILING = 700;
 
-/** Slow enough that a snapshot takes seconds. */
+/** Bandwidth limit in kB/s, low enough that a snapshot transfer takes seconds. */
 const SLOW_KBYTES = 2000;
 
 const MANY_ENTRIES = 20_000;
 
-/** Concurrent requests. */
 const CONCURRENCY = 128;
 
 /** Calls `put` `count` times, concurrently, and retries errors. */
@@ -59,7 +58,7 @@ async function crashInSnapshots(trial: Trial): Promise<void> {
   follower!.start();
   await trial.logged(follower!, "snapshot installed", { after: at });
 
-  // Two snapshots with writes between them, while a follower receives one.
+  // Take two snapshots back to back, with writes in between, while a follower is receiving a snapshot.
   const before = Date.now();
   await third!.kill();
   await writeMany(leader, BEYOND_TRAILING, (i) => put("bulk/1", String(i)));
@@ -107,7 +106,7 @@ async function snapshotAfterCompaction(trial: Trial): Promise<void> {
   );
   const revision = await trial.recordHistory(cluster.others(follower!));
   await trial.compact(revision);
-  // On all members, since any may lead later. The snapshot contains the compact revision.
+  // Snapshot every running member, since any may become leader. The snapshot contains the compact revision.
   for (const member of cluster.others(follower!)) {
     await until(`a snapshot of ${member.name}`, () => member.connection.defragment().then(() => true));
   }

@@ -28,7 +28,7 @@ class WatchRecorder {
   }
 }
 
-/** Larger than the flow control window after a few writes, so that a paused watcher falls behind. */
+/** A value large enough that a few writes fill the flow control window, so that a paused watcher falls behind. */
 const FAT = "x".repeat(16_000);
 
 async function compactAtDelete(trial: Trial): Promise<void> {
@@ -103,7 +103,7 @@ async function watchFutureRevision(trial: Trial): Promise<void> {
 /** Each stream has megabytes of pending events, more than the flow control window. */
 const STALLED = { streams: 20, each: 50, events: 250, bytes: 300 };
 
-/** The second slowest of these puts is the 99th percentile. */
+/** Number of puts per latency measurement. The second slowest is the 99th percentile. */
 const SAMPLES = 100;
 
 /** Maximum memory for stalled watchers. */

@@ -6,7 +6,7 @@ import type { Scenario } from "../scenario.ts";
 import type { Trial } from "../trial.ts";
 import { ELECTION_MS } from "./crashes.ts";
 
-/** A leader checks its quorum at ticks: up to one before and one after. */
+/** Tolerance of two ticks, because the leader only checks its quorum on a tick. */
 const TICKS_MS = 200;
 
 const FAULT_MS = 5 * ELECTION_MS;
@@ -55,12 +55,15 @@ async function cutIncomingOfLeader(trial: Trial): Promise<void> {
   trial.healed();
 }
 
-/** Two of five members reach only one other (Howard 2020). A majority can reach a leader, which must be stable. */
+/**
+ * Partial partition (Howard 2020): two of five members can reach only a single peer. The connected majority must keep a
+ * stable leader.
+ */
 async function leaveOnePath(trial: Trial): Promise<void> {
   const { cluster } = trial;
   const { network, members } = cluster;
   const leader = await cluster.leader();
-  // The leader is one of the two, so another member must be elected.
+  // The leader is one of the two isolated members, so another member must be elected.
   const [hub, ...rest] = cluster.others(leader);
   const isolated = [leader, rest[0]!];
   for (const one of isolated) network.cut(one.host, cluster.hostsExcept(one, hub!));

@@ -71,7 +71,7 @@ export async function startBackend(): Promise<() => Promise<void>> {
   };
 }
 
-/** Validates an id. Other values cannot exist. */
+/** Validates an article ID. Throws 404 for a malformed ID, since no article can have it. */
 function idOf(text: string): string {
   if (!/^[1-9]\d{0,17}$/.test(text)) throw new RequestError(404, "There is no such article.");
   return text;

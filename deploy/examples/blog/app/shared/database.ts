@@ -14,7 +14,7 @@ export interface Database {
 
 export type Query = <Row extends object>(text: string, values?: readonly unknown[]) => Promise<Row[]>;
 
-/** kubelet replaces the mounted file when the Secret changes; polling is simpler than a file watch. */
+/** Polling interval for the password file, which the kubelet replaces when the Secret changes. */
 const PASSWORD_POLL_MS = 1_000;
 /** Connections per pod. PostgreSQL's default limit is 100 in total. */
 const MAX_CONNECTIONS = 5;
@@ -25,9 +25,9 @@ const NEW_PASSWORD_WITHIN_MS = 10_000;
 const INVALID_PASSWORD = "28P01";
 
 /**
- * Connects with the settings DATABASE_HOST, _PORT, _NAME, _USER and _PASSWORD_FILE. When the file changes, it opens new
- * connections with the new password and, once they succeed, closes the old ones. So neither the order in which database and
- * clients receive the password matters, nor is a restart needed.
+ * Connects using DATABASE_HOST, _PORT, _NAME, _USER and _PASSWORD_FILE. When the password file changes, opens a new
+ * pool and closes the old pool once the new password works. Password rotation therefore needs no restart, and the
+ * database and its clients can be updated in any order.
  */
 export function openDatabase(): Database {
   const file = setting("DATABASE_PASSWORD_FILE");
@@ -82,7 +82,7 @@ export function openDatabase(): Database {
       client.release();
       return result;
     } catch (error) {
-      // Errors reported by PostgreSQL leave the connection usable; after others its state is unknown.
+      // An error reported by PostgreSQL leaves the connection usable. Discard it after any other error.
       client.release(!(error instanceof pg.DatabaseError));
       throw error;
     }

@@ -1,7 +1,7 @@
 import { type IncomingMessage, type Server, type ServerResponse, createServer } from "node:http";
 import { log, messageOf } from "./log.ts";
 
-/** An HTTP response: JSON, unless `body` is text of another type. */
+/** An HTTP response. `body` is encoded as JSON unless `type` specifies a content type. */
 export interface Reply {
   readonly status: number;
   readonly body?: unknown;
@@ -22,7 +22,7 @@ export class RequestError extends Error {
 
 export type Handler = (request: IncomingMessage, path: string) => Promise<Reply> | Reply;
 
-/** Fits the longest article. */
+/** Maximum request body size. Large enough for the longest allowed article. */
 const MAX_BODY_BYTES = 64 * 1024;
 
 /** Starts an HTTP server. Errors thrown by the handler become error responses. */

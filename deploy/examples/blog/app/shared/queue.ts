@@ -2,7 +2,7 @@ import { createClient } from "@redis/client";
 import { log, messageOf } from "./log.ts";
 import { setting } from "./settings.ts";
 
-/** Redis list of mails to send. It may be lost: the database contains the pending mails. */
+/** Key of the Redis list of mails to send. Losing it is harmless: the database is the source of truth. */
 const LIST = "mails";
 /** Maximum length of the list. The worker finds further mails in the database. */
 const MAX_WAITING = 10_000;

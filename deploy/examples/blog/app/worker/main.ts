@@ -9,7 +9,7 @@ import { type DueMail, toMessage } from "./message.ts";
 
 /** How long to wait for Redis before querying the database for pending mails. */
 const POLL_SECONDS = 5;
-/** Maximum duration of an iteration; the liveness probe fails after it. */
+/** The liveness probe fails if one iteration of the work loop takes longer than this. */
 const ITERATION_TIMEOUT_MS = 60_000;
 const RETRY_MS = 1_000;
 const SMTP_MS = 10_000;

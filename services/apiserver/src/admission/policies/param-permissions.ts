@@ -14,8 +14,8 @@ import type { AdmissionPlugin } from "../plugin.ts";
 const ALL = "*";
 
 /**
- * Requires that users can read the parameters to which their policies and bindings refer (Kubernetes'
- * `pkg/registry/admissionregistration`). Messages of a policy could otherwise reveal them.
+ * Requires read access to the params that a policy or binding references (Kubernetes'
+ * `pkg/registry/admissionregistration`). Otherwise a policy's messages could leak their contents.
  */
 export function paramPermissions(authorizer: Authorizer, catalog: () => ResourceCatalog): AdmissionPlugin {
   return {
@@ -29,7 +29,7 @@ export function paramPermissions(authorizer: Authorizer, catalog: () => Resource
       if (referred === undefined || deepEqual(specOf(object), specOf(old))) return [];
       const { apiVersion = "", kind = "", namespace = ALL, name = ALL } = referred;
       const params = catalog().resourceForKind(apiVersion, kind);
-      // Nothing can be read until the kind is defined, but it may be defined later.
+      // An unknown kind may be defined later, so require access to all resources in its group.
       const of = {
         group: apiVersion.includes("/") ? apiVersion.split("/")[0]! : "",
         resource: params?.resource ?? ALL,

@@ -48,13 +48,13 @@ export interface PolicyAudit {
 
 export interface PolicyParts {
   readonly authorizer: Authorizer;
-  /** Returns the resources that can be used as parameters. */
+  /** Returns the catalog used to resolve `paramKind`. */
   readonly catalog: () => ResourceCatalog;
   /** Called again if a write is retried after a conflict. */
   readonly audit: (record: PolicyAudit) => void;
 }
 
-/** Evaluates the ValidatingAdmissionPolicies that a binding applies to the request. */
+/** Evaluates each ValidatingAdmissionPolicy that has a binding matching the request. */
 export function validatingPolicies(parts: PolicyParts): AdmissionPlugin {
   return {
     name: "ValidatingAdmissionPolicy",
@@ -118,7 +118,7 @@ function evaluate(
   return params.map((one) => evaluatePolicy(spec, compiled(spec), new Map([...values, ["params", one]]), budget));
 }
 
-/** Runs the actions of a binding. Returns warnings. */
+/** Applies a binding's `validationActions` to the results. Returns warnings; throws on Deny. */
 function enforce(
   { audit }: PolicyParts,
   request: ReviewedRequest,
@@ -146,7 +146,7 @@ function enforce(
   return violations.map(({ message }) => `Validation failed for ${by}: ${message}`);
 }
 
-/** The error of a denied request. As in Kubernetes, the policy chooses the reason, but not the wording. */
+/** Returns the error for a denied request. As in Kubernetes, the text says "forbidden" whatever the status reason. */
 function denial(resource: Resource, name: string, by: string, { message, reason }: PolicyViolation): TriremeError {
   const text = `${by} denied request: ${message}`;
   const details = { name, group: resource.group, kind: resource.resource, causes: [{ reason: "", message: text }] };

@@ -4,7 +4,7 @@ import { type ErrorCode, TriremeError } from "@trireme/base";
 /** A webhook of either kind. Only mutating ones have a `reinvocationPolicy`. */
 export type Webhook = ValidatingWebhook & Pick<MutatingWebhook, "reinvocationPolicy">;
 
-/** The response of a webhook, or the reason why there is none. */
+/** A webhook's response, or the reason the call failed. */
 export type ReviewResult =
   | { readonly failure: string }
   | {
@@ -31,7 +31,7 @@ function versionOf({ admissionReviewVersions }: Webhook): string {
   return `admission.k8s.io/${version}`;
 }
 
-/** Returns the body for a webhook. */
+/** Returns the serialized AdmissionReview to send to a webhook. */
 export function reviewOf(webhook: Webhook, uid: string, request: object): string {
   return JSON.stringify({ kind: "AdmissionReview", apiVersion: versionOf(webhook), request: { uid, ...request } });
 }

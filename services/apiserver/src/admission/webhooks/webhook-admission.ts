@@ -35,7 +35,7 @@ import {
 import { ruleValues } from "../rule-values.ts";
 import type { ReviewResult, Webhook } from "./review.ts";
 
-/** Sends a request for review to a webhook. Never rejects. */
+/** Sends an AdmissionReview to a webhook. Failures are returned in the result; the promise never rejects. */
 export type CallWebhook = (webhook: Webhook, request: object) => Promise<ReviewResult>;
 
 /** A matching webhook and the API version to send to it. */
@@ -44,7 +44,10 @@ interface Match {
   readonly version: Resource;
 }
 
-/** Adds the mutating and validating webhooks to the admission plugins. `authorizer` answers the match conditions that check permissions. */
+/**
+ * Adds the mutating and validating webhooks to the admission plugins. `authorizer` backs authorization checks in match
+ * conditions.
+ */
 export function withWebhooks(admission: Admission, call: CallWebhook, authorizer: Authorizer): Admission {
   const reviewer = new WebhookReviewer(call, authorizer);
   return {
@@ -58,7 +61,7 @@ export function withWebhooks(admission: Admission, call: CallWebhook, authorizer
       mutationWarnings.set(request.calls, done.warnings);
       const changed = reviewer.mutateInOrder(reviewed, webhooks, object, done);
       if (changed === object) return object;
-      // As in Kubernetes, the plugins run again after a change, and then the webhooks with reinvocationPolicy IfNeeded.
+      // As in Kubernetes, a mutation reinvokes the built-in plugins, then webhooks with reinvocationPolicy IfNeeded.
       const again = admission.mutate({ ...request, object: changed });
       const isStale = ({ webhook }: Match): boolean =>
         webhook.reinvocationPolicy === "IfNeeded" &&
@@ -86,13 +89,13 @@ export function withWebhooks(admission: Admission, call: CallWebhook, authorizer
 
 const KINDS = [MUTATINGWEBHOOKCONFIGURATIONS, VALIDATINGWEBHOOKCONFIGURATIONS] as const;
 
-/** The object that each webhook has returned, and the warnings of all. */
+/** The object as each webhook left it, and the accumulated warnings. */
 interface Mutations {
   readonly seen: Map<Webhook, KubeObject>;
   readonly warnings: string[];
 }
 
-/** Warnings of mutating webhooks by write. They are returned with those of validating ones. */
+/** Warnings from mutating webhooks per request, held until the validation phase returns them. */
 const mutationWarnings = new WeakMap<ExternalResults, readonly string[]>();
 
 /** Returns the webhooks that receive a request, in the order of their configurations' names. */
@@ -124,7 +127,7 @@ class WebhookReviewer {
     this.authorizer = authorizer;
   }
 
-  /** Each webhook receives the result of the previous one. Returns the same object if none changes it. */
+  /** Calls mutating webhooks serially, applying each patch. Returns `object` itself if no webhook patches it. */
   mutateInOrder(
     request: ReviewedRequest,
     webhooks: readonly Match[],
@@ -147,7 +150,7 @@ class WebhookReviewer {
     return current;
   }
 
-  /** Calls all matching webhooks of a kind at the same time. Returns their warnings. Throws if one rejects the request. */
+  /** Calls all matching webhooks of a kind in parallel. Returns their warnings. Throws if one rejects the request. */
   review(kind: Parameters<typeof matchesOf>[0], request: ReviewedRequest): string[] {
     const calls = this.callsOf(matchesOf(kind, request), request, new RuleBudget());
     const results = request.calls.of(calls);
@@ -159,12 +162,15 @@ class WebhookReviewer {
     });
   }
 
-  /** For requests that mutating webhooks cannot change. */
+  /** Calls both mutating and validating webhooks for a request that cannot be mutated. Patches are ignored. */
   reviewByAll(request: ReviewedRequest): string[] {
     return KINDS.flatMap((kind) => this.review(kind, request));
   }
 
-  /** Returns the calls of the webhooks whose match conditions hold. Throws if a condition fails and the failure is not ignored. */
+  /**
+   * Returns a call for each webhook whose match conditions are true. Throws on an evaluation error unless failurePolicy
+   * is Ignore.
+   */
   private callsOf(webhooks: readonly Match[], request: ReviewedRequest, budget: RuleBudget): WebhookCall[] {
     return webhooks.flatMap(({ webhook, version }) => {
       const body = reviewBody(version, request);
@@ -211,7 +217,7 @@ function patched(
     const raw = jsonPatch(servedForm(version, object), patch);
     const decoded = decodeStrict(version, raw, "Ignore").object;
     const stored = version.conversion?.toStored(decoded) ?? decoded;
-    // The key of the object does not change.
+    // A patch cannot change the object's name or namespace.
     const { name, namespace } = object.metadata;
     return applyDefaults(resource, adoptPath(resource, stored, namespace, name));
   } catch (thrown) {

@@ -14,7 +14,7 @@ export interface HostRecord {
   readonly role: HostRole;
   readonly address: string;
   readonly hostId: string;
-  /** For a server: accepts certificates of the node authority. For a node: uses them. */
+  /** On a server: it trusts the node CA. On a node: its certificates were issued by the node CA. */
   readonly nodeAuthority?: boolean;
 }
 
@@ -60,8 +60,8 @@ export function hostObject(record: HostRecord, nowMs: number): ConfigMap {
 }
 
 /**
- * Returns why a node's certificate is no longer valid: its machine was removed, the name belongs to another machine, or the node
- * has a newer certificate of the node authority.
+ * Returns why a node's certificate is revoked, if it is: the machine was removed, its name was reused, or the
+ * certificate was superseded by one from the node CA.
  */
 export function revocationReason(cache: WatchCache, user: User): string | undefined {
   const name = /^system:(?:node|dns):(.+)$/.exec(user.name)?.[1];

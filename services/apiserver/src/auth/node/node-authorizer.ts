@@ -1,6 +1,6 @@
 /**
- * Kubernetes' node authorizer: an agent may access its own Node and Lease, its pods, and the configuration and secrets that they
- * reference.
+ * Kubernetes' node authorizer: an agent may access its own Node and Lease, its pods, and the configuration and secrets
+ * that they reference.
  */
 import {
   BACKUP_SECRET,
@@ -15,7 +15,7 @@ import type { NodeReferences } from "./node-graph.ts";
 
 const NODE_LEASES = "kube-node-lease";
 
-/** Components that serve metrics delegate authentication and authorization of the readers to the API. */
+/** Lets components that serve metrics delegate authentication and authorization to the apiserver. */
 export const DELEGATED_AUTH_RULES: readonly PolicyRule[] = [
   ruleFor("create", "authentication.k8s.io", "tokenreviews"),
   ruleFor("create", "authorization.k8s.io", "subjectaccessreviews"),
@@ -23,7 +23,7 @@ export const DELEGATED_AUTH_RULES: readonly PolicyRule[] = [
 
 /** Upper bound of an agent's permissions. {@link authorizeNode} narrows them to the node's own objects. */
 export const NODE_RULES: readonly PolicyRule[] = [
-  // The service proxy, DNS and drains need all of these.
+  // The service proxy, DNS and node drains need cluster-wide read access.
   ruleFor(READ_VERBS, "", "services", "nodes", "namespaces"),
   ruleFor(READ_VERBS, "discovery.k8s.io", "endpointslices"),
   ruleFor(READ_VERBS, "networking.k8s.io", "ingressclasses", "ingresses", "networkpolicies"),
@@ -49,7 +49,7 @@ export function authorizeNode(references: NodeReferences, node: string, attribut
   return refusal === undefined ? { allowed: true } : { allowed: false, reason: refusal };
 }
 
-/** Returns why the node is refused, or undefined if the request is allowed. */
+/** Returns the reason for denying the node's request, or undefined if it is allowed. */
 function refusalOf(references: NodeReferences, node: string, attributes: Attributes): string | undefined {
   const { verb, name = "", namespace = "" } = attributes;
   switch (`${attributes.group}/${attributes.resource}`) {
@@ -76,7 +76,7 @@ function refusalOf(references: NodeReferences, node: string, attributes: Attribu
     case "/serviceaccounts":
       return references.isReferenced(node, "serviceaccounts", namespace, name) ? undefined : unrelated(node);
     case "/nodes":
-      // The path of a create has no name. The NodeRestriction plugin checks the object.
+      // Create requests carry no name in the URL. The NodeRestriction plugin checks the object.
       if (["get", "list", "watch"].includes(verb) || name === node || (verb === "create" && name === ""))
         return undefined;
       return `node "${node}" is not allowed to modify node "${name}"`;

@@ -14,12 +14,12 @@ import type { StoredEvent } from "../../request/stored-object.ts";
 import type { WatchCache } from "../../storage/watch-cache.ts";
 import { type ReferencedKind, referenceKey, referencesOf } from "./pod-references.ts";
 
-/** Objects that the pods and the proxy of a node reference. */
+/** Objects referenced by a node's pods and its ingress proxy. */
 export interface NodeReferences {
   isReferenced(node: string, kind: ReferencedKind, namespace: string, name: string): boolean;
   /** Returns the claim that a volume is bound to. */
   claimOf(volume: string): { readonly namespace: string; readonly name: string } | undefined;
-  /** Whether the node has a volume that is bound to a claim, which it backs up and restores. */
+  /** Whether the node hosts a bound PersistentVolume, and therefore needs the backup credentials. */
   hasVolume(node: string): boolean;
 }
 
@@ -53,7 +53,7 @@ export class NodeGraph implements NodeReferences {
     });
   }
 
-  /** Whether the proxies of all nodes use the Secret as the certificate of an Ingress. */
+  /** Whether this is the TLS Secret of a managed Ingress, which every node's ingress proxy must read. */
   private isCertificate(namespace: string, name: string): boolean {
     const all = [...this.cache.of(INGRESSES).range(`${namespace}/`)].map(({ object }) => object as Ingress);
     const users = all.filter(({ spec }) => spec?.tls?.some(({ secretName }) => secretName === name));

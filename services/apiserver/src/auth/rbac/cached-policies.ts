@@ -12,10 +12,7 @@ import type { WatchCache } from "../../storage/watch-cache.ts";
 import type { User } from "../../request/user.ts";
 import { type PolicySource, type Resolved, rulesOf } from "./policies.ts";
 
-/**
- * Cached users and namespaces. Each component is one user with a few namespaces; beyond the limit, rules are resolved from all
- * bindings.
- */
+/** Maximum number of cached (user, namespace) entries. The cache is cleared when it is full. */
 const MAX_RESOLVED = 2048;
 
 /** Roles and bindings from the watch cache. The resolved rules of users are cached until a role or binding changes. */

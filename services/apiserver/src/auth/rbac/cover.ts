@@ -5,13 +5,13 @@ import { ALL, pathMatches } from "./rules.ts";
 
 /**
  * Maximum number of comparisons per check. A rule allows every combination of its verbs, groups, resources and names,
- * so small roles can have millions. Usual roles need a few thousand comparisons.
+ * so small roles can expand to millions of permissions. Typical roles need a few thousand comparisons.
  */
 const MAX_COMPARISONS = 5_000_000;
 
 /**
- * Returns the permissions in `wanted` that `held` does not grant, one verb and resource or path each. Throws Forbidden if there
- * are too many combinations.
+ * Returns the permissions in `wanted` that `held` does not grant, one verb and resource or path each. Throws Forbidden
+ * if there are too many combinations.
  */
 export function uncovered(held: readonly PolicyRule[], wanted: readonly PolicyRule[]): PolicyRule[] {
   const rules = held.map((rule) => new HeldRule(rule));
@@ -22,7 +22,7 @@ export function uncovered(held: readonly PolicyRule[], wanted: readonly PolicyRu
       if (left < 0) throw tooManyCombinations();
       return one.covers(rule);
     });
-  // Usually one held rule covers a wanted rule as a whole.
+  // Fast path: a requested rule is usually covered entirely by a single held rule.
   const missing = wanted.filter((rule) => !isCovered(rule));
   const count = missing.reduce((sum, rule) => sum + countPieces(rule), 0);
   if (count > left) throw tooManyCombinations();
@@ -59,7 +59,7 @@ function pieces(rule: PolicyRule): PolicyRule[] {
   return out;
 }
 
-/** A held rule, indexed for many comparisons. */
+/** A rule that the user holds, indexed for fast lookups. */
 class HeldRule {
   private readonly verbs: ReadonlySet<string>;
   private readonly groups: ReadonlySet<string>;

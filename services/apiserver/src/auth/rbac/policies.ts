@@ -9,7 +9,7 @@ export interface PolicySource {
   clusterRoleBindings(): readonly ClusterRoleBinding[];
 }
 
-/** Resolved rules, and roles that are missing. */
+/** A user's resolved rules, and an error for each bound role that does not exist. */
 export interface Resolved {
   readonly rules: readonly PolicyRule[];
   /** For example `clusterrole.rbac.authorization.k8s.io "x" not found`. */
@@ -17,8 +17,8 @@ export interface Resolved {
 }
 
 /**
- * Returns the rules of a user in a namespace, or the cluster-wide ones if `namespace` is empty. Bindings to missing roles grant
- * nothing.
+ * Returns the rules of a user in a namespace, or the cluster-wide ones if `namespace` is empty. Bindings to missing
+ * roles grant nothing.
  */
 export function rulesOf(source: PolicySource, user: User, namespace: string): Resolved {
   const rules: PolicyRule[] = [];
@@ -39,7 +39,10 @@ export function rulesOf(source: PolicySource, user: User, namespace: string): Re
   return { rules, errors };
 }
 
-/** Returns the rules of a binding's role, or undefined if it does not exist. `namespace` is empty for ClusterRoleBindings. */
+/**
+ * Returns the rules of a binding's role, or undefined if it does not exist. `namespace` is empty for
+ * ClusterRoleBindings.
+ */
 export function rulesOfRole(source: PolicySource, ref: RoleRef, namespace: string): readonly PolicyRule[] | undefined {
   const role = ref.kind === "Role" ? source.role(namespace, ref.name) : source.clusterRole(ref.name);
   return role === undefined ? undefined : (role.rules ?? []);

@@ -35,7 +35,7 @@ function resourceMatches(resources: readonly string[], resource: string, subreso
   return resources.some((one) => one === ALL || one === path || (subresource !== "" && one === `*/${subresource}`));
 }
 
-/** Invariant: a rule with names never allows a request without a name, which could access all objects. */
+/** Invariant: a rule with `resourceNames` never allows a request without a name, which could access all objects. */
 function nameMatches(names: readonly string[], name: string): boolean {
   return names.length === 0 || names.includes(name);
 }

@@ -11,7 +11,10 @@ export interface Reference {
 /** Kinds of objects that a token can be bound to. */
 export type BoundKind = "pod" | "secret" | "node";
 
-/** The ServiceAccount of a token, and the object that it is bound to. The token of a pod also names the node, for information. */
+/**
+ * The ServiceAccount of a token, and the object that it is bound to. In a pod-bound token, the node is informational
+ * only.
+ */
 export interface TokenSubject extends Partial<Readonly<Record<BoundKind, Reference>>> {
   readonly namespace: string;
   readonly serviceaccount: Reference;
@@ -52,7 +55,7 @@ export function newClaims(
   };
 }
 
-/** Parses the claims of a verified token. A valid signature does not prove their format. */
+/** Parses the claims of a verified token. Returns undefined if they are malformed. */
 export function parseClaims(value: Readonly<Record<string, unknown>>): Claims | undefined {
   const { aud, exp, iat, iss, jti, nbf, sub } = value;
   const subject = parseSubject(value["kubernetes.io"]);

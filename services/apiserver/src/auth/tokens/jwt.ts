@@ -1,6 +1,6 @@
 /**
- * Compact JWTs (RFC 7519) with ES256. The algorithm in a token's header must be ES256, so `none` and a MAC with our public key as
- * its secret are rejected.
+ * Compact JWTs (RFC 7519) with ES256. The algorithm in a token's header must be ES256, so `none` and a MAC with our
+ * public key as its secret are rejected.
  */
 import { type KeyObject, createHash, createPrivateKey, createPublicKey, sign, verify } from "node:crypto";
 import { TriremeError } from "@trireme/base";
@@ -10,7 +10,7 @@ const ALGORITHM = "ES256";
 const ENCODING = "ieee-p1363";
 const SIGNATURE_BYTES = 64;
 
-/** Maximum token length. Issued tokens have about 1 KiB. */
+/** Maximum token length. Issued tokens are about 1 KiB. */
 const MAX_TOKEN_LENGTH = 16 * 1024;
 
 /** Maximum number of cached tokens per key. Each active ServiceAccount or pod uses one. */
@@ -52,7 +52,7 @@ export function signToken(key: TokenKey, claims: object): string {
   return `${content}.${signature.toString("base64url")}`;
 }
 
-/** Returns the claims of a token with a valid signature. Does not check its times. */
+/** Verifies a token's signature and returns its claims. Does not check `exp` or `nbf`. */
 export function verifiedClaims(
   keys: ReadonlyMap<string, TokenKey>,
   token: string,

@@ -10,10 +10,10 @@ const SIGNING_KEY = "sa.key";
 /** Keys that verify tokens: `sa.key`, and older or newer keys as `sa-<any>.pub` or `.key`. */
 const VERIFYING_KEY = /^sa(-[a-z0-9-]+)?\.(key|pub)$/;
 
-/** A distributed key that does not sign tokens yet. */
+/** A key that has been distributed to the servers but not yet promoted to signing key. */
 const PENDING_KEY = /^sa-.+\.key$/;
 
-/** A retired key verifies tokens for one year, the longest lifetime of tokens in pods in Kubernetes. */
+/** Retired keys remain valid for verification for one year, the maximum pod token lifetime in Kubernetes. */
 const RETIRED_FOR_MS = 365 * 24 * 60 * 60 * 1000;
 
 export interface SigningKeys {
@@ -32,8 +32,8 @@ export interface TokenKeyRing {
 }
 
 /**
- * Token keys in a server's shared folder. Every change is written to disk before it takes effect, in an order in which a crash
- * never loses a key.
+ * Token keys in a server's shared folder. Every change is written to disk before it takes effect, in an order in which
+ * a crash never loses a key.
  */
 export class SigningKeyFiles implements SigningKeys {
   private readonly dir: string;
@@ -71,12 +71,12 @@ export class SigningKeyFiles implements SigningKeys {
     const key = tokenKeyFromPem(pem, "the request");
     if (key.privateKey === undefined) throw new TriremeError("Invalid", "the signing key must be a private key");
     if (this.verifying.has(key.id)) return;
-    // The file names sort by age.
+    // Zero-pad the timestamp so that file names sort chronologically.
     writePrivateFile(join(this.dir, `sa-${String(this.now()).padStart(15, "0")}-${nameOf(key)}.key`), pem);
     this.keys = this.load();
   }
 
-  /** Signs new tokens with a key that was added before. The previous key still verifies. Idempotent. */
+  /** Promotes a pending key to signing key. The previous key remains valid for verification. Idempotent. */
   promote(id: string): void {
     if (this.signing.id === id) return;
     const file = this.files().find((one) => PENDING_KEY.test(one) && this.read(one).id === id);
@@ -112,7 +112,7 @@ export class SigningKeyFiles implements SigningKeys {
   }
 }
 
-/** Returns a key's name in file names, which allow fewer characters than its id. */
+/** Returns an identifier for the key that, unlike its id, is valid in key file names. */
 function nameOf(key: TokenKey): string {
   return createHash("sha256").update(key.id).digest("hex").slice(0, 16);
 }

@@ -75,7 +75,7 @@ export class TokenAuthority {
     if (pod !== undefined && !(await this.exists(PODS as Resource, namespace, pod))) return "its pod has been deleted";
     if (secret !== undefined && !(await this.exists(SECRETS as Resource, namespace, secret)))
       return "its secret has been deleted";
-    // The node of a pod's token is informational.
+    // The node claim of a pod-bound token is informational and is not checked.
     if (node !== undefined && pod === undefined && !(await this.exists(NODES as Resource, undefined, node))) {
       return "its node has been deleted";
     }

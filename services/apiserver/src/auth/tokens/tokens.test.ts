@@ -1,4 +1,4 @@
-/** ServiceAccount tokens, and forged ones (attack A6). */
+/** Tests ServiceAccount tokens, including forged tokens (attack A6). */
 import { createHmac, generateKeyPairSync } from "node:crypto";
 import { ManualClock } from "@trireme/base";
 import {
@@ -200,7 +200,7 @@ describe("rejected tokens (A6)", () => {
       `${head}.${body}.${mark}.${mark}`,
       signToken(other, claims),
       signToken({ ...other, id: kid }, claims),
-      // Signed with a valid key but in another format.
+      // Validly signed, but with malformed claims.
       signToken(KEYS.signing, { ...claims, sub: "system:admin" }),
       signToken(KEYS.signing, { ...claims, "kubernetes.io": undefined }),
       signToken(KEYS.signing, { ...claims, "kubernetes.io": { ...(claims["kubernetes.io"] as object), pod: "p" } }),

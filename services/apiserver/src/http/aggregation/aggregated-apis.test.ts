@@ -9,8 +9,8 @@ import { afterAll, beforeAll, expect, it, vi } from "vitest";
 import { type AgentFixture, serviceAt, startAgent } from "../../agent-fixture.ts";
 import { type Answer, type SendOptions, type ServerFixture, sendTo, startServer } from "../../server-fixture.ts";
 
-// Goal: an APIService with a Service works as in Kubernetes. Method: an HTTPS server behind a Service, which accepts the users that the
-// apiserver names.
+// Goal: an APIService with a Service works as in Kubernetes. Method: an HTTPS server behind a Service, which trusts the
+// user identity that the apiserver forwards.
 
 const GROUP = "/apis/custom.metrics.k8s.io";
 const API = `${GROUP}/v1beta1`;

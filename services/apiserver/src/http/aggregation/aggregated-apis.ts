@@ -18,12 +18,12 @@ import { forwardRequest } from "../proxy/forward.ts";
 import type { ProxyCertificate } from "./proxy-certificate.ts";
 import { attributesOfPath } from "./request-attributes.ts";
 
-/** An API that another server serves. */
+/** An APIService that is backed by an extension API server. */
 export type AggregatedApi = APIService & {
   readonly spec: { readonly service: { readonly name: string; readonly namespace: string; readonly port?: number } };
 };
 
-/** The group and version in a path, also in that of the OpenAPI document. */
+/** Matches the group and version in an API path or an OpenAPI v3 path. */
 const GROUP_VERSION = /^(?:\/openapi\/v3)?\/apis\/([^/]+)\/([^/]+)(?=\/|$)/;
 
 export interface AggregatedApisParts {
@@ -34,8 +34,8 @@ export interface AggregatedApisParts {
 }
 
 /**
- * Forwards requests to the servers behind APIServices with a Service. These accept the user in the headers `X-Remote-*`, since the
- * connection has the {@link ProxyCertificate}.
+ * Proxies requests to extension API servers. They trust the user in the `X-Remote-*` headers because the connection is
+ * authenticated with the {@link ProxyCertificate}.
  */
 export class AggregatedApis {
   private readonly parts: AggregatedApisParts;
@@ -47,13 +47,13 @@ export class AggregatedApis {
     this.parts = parts;
   }
 
-  /** All APIs of other servers. */
+  /** Returns all APIServices that reference a Service. */
   all(): AggregatedApi[] {
     const services = [...this.parts.cache.of(APISERVICES as Resource).range("")];
     return services.map(({ object }) => object as APIService).filter(isAggregated);
   }
 
-  /** Returns the API that serves a path, unless it is this server. */
+  /** Returns the aggregated API that serves a path, or undefined if the path is served locally. */
   find(path: string): AggregatedApi | undefined {
     const [, group, version] = GROUP_VERSION.exec(path) ?? [];
     if (group === undefined) return undefined;
@@ -61,7 +61,7 @@ export class AggregatedApis {
     return found !== undefined && isAggregated(found) ? found : undefined;
   }
 
-  /** Throws Forbidden unless the caller may send the request. The other server may check more. */
+  /** Throws Forbidden unless the caller is authorized. The extension API server may apply additional checks. */
   authorize({ caller, method, path, query }: Exchange): Promise<void> {
     const { access } = this.parts;
     const attributes = attributesOfPath(method, path, query);
@@ -95,7 +95,7 @@ export class AggregatedApis {
     }
   }
 
-  /** Adds the APIs of other servers to those of this one. The result is the same object until something changes. */
+  /** Merges the aggregated APIs into the local catalog. Returns the same object until an input changes. */
   withOthers(catalog: ServedGroups, versions: readonly DiscoveredVersion[]): ServedGroups {
     if (this.merged?.catalog !== catalog || this.merged.versions !== versions) {
       const result = versions.length === 0 ? catalog : withVersions(catalog, versions);
@@ -109,9 +109,9 @@ function isAggregated(service: APIService): service is AggregatedApi {
   return service.spec.service !== undefined;
 }
 
-/** Names the user as Kubernetes' authenticating proxy does. Keys of `extra` are percent-encoded. */
+/** Returns the identity headers of Kubernetes' authenticating proxy. Keys of `extra` are percent-encoded. */
 export function identityHeaders({ name, uid, groups, extra = {} }: User): OutgoingHttpHeaders {
-  // Node sends one byte per character.
+  // Node writes headers as Latin-1, so pass each UTF-8 byte as one character.
   const encoded = (value: string): string => Buffer.from(value).toString("latin1");
   const others = Object.entries(extra).map(([key, values]) => [
     `x-remote-extra-${encodeURIComponent(key)}`,

@@ -26,7 +26,7 @@ const CALLER = { user: APISERVER, userAgent: "trireme-aggregator" };
 const CHECK_EVERY_MS = 30_000;
 const RETRY_MS = 2_000;
 const TIMEOUT_MS = 5_000;
-/** A discovery document is not larger than an object. */
+/** Maximum size of a discovery document; the same as the request body limit. */
 const MAX_DOCUMENT_BYTES = 3 * 1024 * 1024;
 
 interface Problem {
@@ -47,8 +47,8 @@ export interface AvailabilityParts {
 }
 
 /**
- * Requests the resources of all aggregated APIs, for discovery, and reports in their condition `Available` whether their servers respond.
- * Runs on every server.
+ * Polls the discovery document of each aggregated API and sets the `Available` condition of its APIService. Runs on
+ * every server.
  */
 export class Availability {
   private readonly parts: AvailabilityParts;
@@ -131,7 +131,7 @@ export class Availability {
       const path = `/apis/${apiVersionOf({ group: api.spec.group ?? "", version: api.spec.version ?? "" })}`;
       const headers = { accept: "application/json", host: "localhost", ...identityHeaders(APISERVER) };
       const request = httpRequest({ path, headers, signal, createConnection: () => connection });
-      // A timeout while the response arrives is an error of the request as well.
+      // A timeout while reading the response also emits an error on the request, which must not go unhandled.
       request.on("error", () => undefined);
       request.end();
       const [response] = (await once(request, "response")) as [IncomingMessage];
@@ -156,7 +156,7 @@ export class Availability {
       problem === undefined
         ? { status: "True", reason: "Passed", message: "all checks passed" }
         : { status: "False", ...problem };
-    // Messages contain addresses, which differ between checks.
+    // Do not compare messages: they contain addresses that differ between checks.
     if (before?.status === result.status && before.reason === result.reason) return;
     const now = rfc3339(this.parts.clock.now());
     const lastTransitionTime = before?.status === result.status ? before.lastTransitionTime : now;

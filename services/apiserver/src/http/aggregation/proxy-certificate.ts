@@ -5,7 +5,7 @@ import { PROXY_USER } from "../../request/user.ts";
 const VALID_DAYS = 2;
 const RENEW_AFTER_MS = 24 * 60 * 60_000;
 
-/** The client certificate for connections to other API servers. Only in memory, and created on first use. */
+/** The front-proxy client certificate for extension API servers. Created on first use and kept only in memory. */
 export class ProxyCertificate {
   private readonly pkiDir: string;
   private readonly clock: Clock;

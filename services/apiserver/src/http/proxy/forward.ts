@@ -22,19 +22,19 @@ const TCP_KEEPALIVE_MS = 30_000;
 
 /** The parts of the requested path. */
 export interface ProxyPath {
-  /** Up to and including `proxy`. */
+  /** The path up to and including the `proxy` segment. */
   readonly prefix: string;
-  /** The path at the server behind the proxy. */
+  /** The path to request from the backend. */
   readonly path: string;
-  /** Empty, or with its question mark. */
+  /** The query string including the leading `?`, or empty. */
   readonly query: string;
-  /** Further headers of the request. */
+  /** Additional request headers. */
   readonly headers?: OutgoingHttpHeaders;
 }
 
 /**
- * Sends a request over a connection, and the response to the client. Bodies are streamed in both directions. Resolves once the
- * response or the upgraded connection has ended. Throws BadGateway if the server behind the proxy sends no valid response.
+ * Proxies a request to the backend over `connection`, streaming bodies in both directions. Resolves once the response
+ * or the upgraded connection has ended. Throws BadGateway if the backend sends no valid response.
  */
 export async function forwardRequest(exchange: Exchange, connection: Duplex, path: ProxyPath): Promise<void> {
   const { request, upgrade } = exchange;
@@ -61,7 +61,7 @@ export async function forwardRequest(exchange: Exchange, connection: Duplex, pat
   await joinConnections(upgrade, connection, response, head);
 }
 
-/** `head` is set after an upgrade: the bytes that followed the response. */
+/** The backend's response. After an upgrade, `head` holds the bytes that followed the headers. */
 interface Answer {
   readonly response: IncomingMessage;
   readonly head: Buffer | undefined;
@@ -103,7 +103,7 @@ async function sendResponse(exchange: Exchange, incoming: IncomingMessage, { pre
   if (decoder !== undefined) for (const name of ["content-encoding", "content-length"]) delete headers[name];
   response.statusCode = incoming.statusCode ?? 502;
   for (const [name, value] of Object.entries(headers)) if (value !== undefined) response.setHeader(name, value);
-  // An HTTP/1.1 client that still sends a body is disconnected after the response.
+  // An HTTP/1.1 client that is still sending a body is disconnected after the response.
   if (!request.complete && !("stream" in request)) response.setHeader("connection", "close");
   flushHead(response);
   if (method === "HEAD") {

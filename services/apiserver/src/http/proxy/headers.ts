@@ -1,7 +1,7 @@
 import type { IncomingHttpHeaders, OutgoingHttpHeaders } from "node:http";
 import { offeredProtocols } from "../web-socket.ts";
 
-/** Hop-by-hop headers (RFC 9110, section 7.6.1), which a proxy does not forward. `Expect` has been answered. */
+/** Hop-by-hop headers (RFC 9110, section 7.6.1), which a proxy does not forward. `Expect` is already handled. */
 const HOP_BY_HOP = [
   "connection",
   "expect",
@@ -16,20 +16,20 @@ const HOP_BY_HOP = [
   "upgrade",
 ];
 
-/** Credentials of the caller, and headers in which authenticating proxies name a user. */
+/** Matches headers that carry credentials or assert a user's identity. */
 const CREDENTIALS = /^(?:authorization|trireme-fence|x-forwarded-client-cert|(?:impersonate|x-remote)-.*)$/;
 
 /** CORS headers. A pod must not set them for the API's origin. */
 const CORS = /^access-control-allow-(?:credentials|headers|methods|origin)$/;
 
-/** The client's connection and the path that it requested. */
+/** Values for the `X-Forwarded-*` headers. */
 export interface Forwarded {
   readonly for: string;
   readonly host: string;
   readonly uri: string;
 }
 
-/** Returns the headers for the pod without the caller's credentials. */
+/** Returns the headers to send to the backend, with the caller's credentials removed. */
 export function requestHeaders(headers: IncomingHttpHeaders, forwarded: Forwarded): OutgoingHttpHeaders {
   const out = endToEnd(headers, (name) => !name.startsWith(":") && !CREDENTIALS.test(name));
   const protocols = offeredProtocols(headers);
@@ -56,12 +56,12 @@ export function responseHeaders(
 ): OutgoingHttpHeaders {
   const out = endToEnd(headers, (name) => !CORS.test(name));
   if (headers.location !== undefined) out["location"] = proxiedLocation(headers.location, prefix, hosts);
-  // Pages of pods have the origin of the API. The sandbox prevents their scripts from using it with the user's credentials.
+  // Proxied pages share the API's origin. Sandbox them so that their scripts cannot use the user's credentials.
   out["content-security-policy"] = [headers["content-security-policy"] ?? [], "sandbox"].flat().join(", ");
   return out;
 }
 
-/** Adds the prefix to a redirect within the pod. Returns relative ones, and those to other hosts, unchanged. */
+/** Adds the proxy prefix to a redirect location. Relative and cross-host redirects are left unchanged. */
 function proxiedLocation(location: string, prefix: string, hosts: readonly string[]): string {
   const [, host, path = ""] = /^(?:(?:https?:)?\/\/([^/?#]*))?(.*)$/is.exec(location) ?? [];
   if (host !== undefined && !hosts.includes(host)) return location;
@@ -73,7 +73,7 @@ function proxiedLocation(location: string, prefix: string, hosts: readonly strin
 function endToEnd(headers: IncomingHttpHeaders, isAllowed: (name: string) => boolean): OutgoingHttpHeaders {
   const named = (headers.connection ?? "").split(",").map((name) => name.trim().toLowerCase());
   const dropped = new Set([...HOP_BY_HOP, ...named]);
-  // The receiver would read a body without its length as the next request.
+  // Always keep Content-Length, or the receiver would parse the body as the next request (request smuggling).
   dropped.delete("content-length");
   return Object.fromEntries(Object.entries(headers).filter(([name]) => !dropped.has(name) && isAllowed(name)));
 }

@@ -2,7 +2,8 @@ import { inLinearTime } from "@trireme/testkit";
 import { describe, expect, it } from "vitest";
 import { HtmlLinks } from "./html-links.ts";
 
-// Goal: links of proxied pages lead through the proxy. Method: documents in one chunk, and in chunks of each size.
+// Goal: links in proxied pages are rewritten to go through the proxy. Method: rewrite each document whole and split
+// into chunks of every size.
 
 const PREFIX = "/api/v1/namespaces/n/services/web/proxy";
 

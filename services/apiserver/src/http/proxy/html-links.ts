@@ -31,17 +31,17 @@ const URL_ATTRIBUTES: ReadonlyMap<string, readonly string[]> = new Map([
 const MAX_NAME = 10;
 
 /**
- * Adds a prefix to absolute paths in the links of an HTML document, so that they lead through the proxy. Paths with the prefix are
- * kept. Works on chunks of any size in linear time, and keeps no more than the length of the prefix.
+ * Rewrites absolute paths in HTML links to go through the proxy, unless they already start with its prefix. Handles
+ * chunks of any size in linear time and holds back at most the length of the prefix.
  *
- * Text is Latin-1, in which every byte is a character: all encodings of the web contain ASCII.
+ * Input is decoded as Latin-1, which preserves every byte and works for any ASCII-compatible encoding.
  */
 export class HtmlLinks {
   private readonly prefix: string;
   private readonly tokenizer: Tokenizer;
-  /** The end of the document so far. */
+  /** The buffered tail of the input. */
   private text = "";
-  /** Position of `text` in the document. Tokens have positions in the document as well. */
+  /** Offset of `text` in the document. Token offsets are also relative to the document. */
   private start = 0;
   /** Position up to which the document has been returned. */
   private returned = 0;
@@ -76,7 +76,7 @@ export class HtmlLinks {
     this.tokenizer = new Tokenizer({ decodeEntities: false }, callbacks);
   }
 
-  /** Takes the next chunk. Returns the part of the document that is complete. */
+  /** Consumes the next chunk and returns the rewritten output that is ready to send. */
   write(chunk: Buffer): Buffer {
     const text = chunk.toString("latin1");
     this.text += text;
@@ -96,7 +96,7 @@ export class HtmlLinks {
     this.isUrl = false;
   }
 
-  /** `end` is the end of the URL, or of its known part. */
+  /** Decides whether the pending URL needs the prefix. `end` is the end of the URL as received so far. */
   private decide(end: number): void {
     if (this.url === undefined) return;
     const url = this.text.slice(this.url - this.start, Math.min(end, this.url + this.prefix.length + 1) - this.start);

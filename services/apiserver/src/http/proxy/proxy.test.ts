@@ -19,8 +19,8 @@ import { type AgentFixture, startAgent } from "../../agent-fixture.ts";
 import { podNamed } from "../../fixture.ts";
 import { type ServerFixture, startServer } from "../../server-fixture.ts";
 
-// Goal: requests to pods and Services pass through the API as Kubernetes forwards them, without the caller's credentials. Method: a
-// fake agent that connects to HTTP servers of this process, whose ports are those of the pods.
+// Goal: the apiserver proxies requests to pods and Services as in Kubernetes, without the caller's credentials. Method:
+// a fake agent connects to in-process HTTP servers that listen on the pods' ports.
 
 const POD_IP = "10.244.0.7";
 const PODS = "/api/v1/namespaces/default/pods";

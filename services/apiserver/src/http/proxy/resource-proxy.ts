@@ -11,7 +11,7 @@ import { flowOf } from "../../request/user.ts";
 import type { Exchange } from "../exchange.ts";
 import { forwardRequest } from "./forward.ts";
 
-/** Port of the agent's HTTPS server, which has a part of the kubelet's API. */
+/** Port of the agent's HTTPS server, which implements a subset of the kubelet API. */
 const AGENT_HTTPS_PORT = 10_250;
 
 /** Limits on proxied connections from one apiserver to one node, in total and per user. An agent accepts four times the total. */
@@ -46,7 +46,7 @@ export class ResourceProxy {
     const { caller, method, request, response, signal, upgrade } = exchange;
     const query = /\?.*$/s.exec(request.url ?? "")?.[0] ?? "";
     if (path === "" && upgrade === undefined && (method === "GET" || method === "HEAD")) {
-      // Relative links of the page would otherwise lead to the parent of `proxy`.
+      // Redirect to add a trailing slash, or relative links would resolve against the parent of `proxy`.
       response.statusCode = 301;
       response.setHeader("location", `${exchange.path}/${query}`);
       response.end();
@@ -71,7 +71,7 @@ export class ResourceProxy {
     const { resource, namespace } = target;
     const { scheme, name, port } = proxyNameOf(resource.singular, target.name);
     const { object } = await this.operations.get({ resource, namespace, name });
-    // As in Kubernetes, the certificate is not verified: the user has chosen the pod, and pods have no names in certificates.
+    // As in Kubernetes, skip TLS verification: the user chose the pod, and there is no hostname to verify.
     const tls = scheme === "https" ? { rejectUnauthorized: false } : undefined;
     if (resource.resource === "pods") {
       return { targets: this.endpoints.ofPod(object as Pod, port, tls === undefined ? 80 : 443), tls };
@@ -87,7 +87,7 @@ export class ResourceProxy {
     return { targets, tls: this.agents.tlsOf(node.metadata.name, targets[0]!.address) };
   }
 
-  /** Counts a connection. Returns a function that releases it. Throws TooManyRequests. */
+  /** Acquires a connection slot and returns its release function. Throws TooManyRequests. */
   private admit(node: string, user: string): () => void {
     const { connections } = this;
     const limits = [

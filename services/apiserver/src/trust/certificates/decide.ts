@@ -17,7 +17,7 @@ const RESERVED = /^(system:|nats:|kube-apiserver$)/;
 const DAY_SECONDS = 24 * 60 * 60;
 const MAX_DAYS = 365;
 
-/** The content of a certificate without its authority, or why the request cannot be signed. */
+/** The certificate to issue and the name of the CA that signs it, or the reason for refusing the CSR. */
 export type Signing =
   | { readonly subject: Omit<CertRequest, "ca">; readonly authority: "ca" | "node-ca" }
   | { readonly refusal: string };
@@ -52,7 +52,7 @@ export function decideSigning(
   return { authority, subject: { cn, o, client: true, ...life } };
 }
 
-/** A node gets only its own name and address. */
+/** A node may only request a certificate for its own name and address. */
 function nodeSubject(
   { cn, o, sans }: ParsedRequest,
   username: string,
@@ -76,11 +76,11 @@ function nodeSubject(
 }
 
 const HOUR_MS = 60 * 60_000;
-/** Lifetimes of requests, as in Kubernetes. */
+/** How long CSRs are kept before they are garbage collected, as in Kubernetes. */
 const DECIDED_MS = HOUR_MS;
 const PENDING_MS = 24 * HOUR_MS;
 
-/** Whether a request can be deleted: decided or failed an hour ago, or pending for a day. */
+/** Whether a CSR can be deleted: issued, denied or failed over an hour ago, or pending for over a day. */
 export function isObsolete({ metadata, status }: CertificateSigningRequest, nowMs: number): boolean {
   const since = (time: string | undefined): number => nowMs - Date.parse(time ?? metadata.creationTimestamp ?? "");
   const { conditions = [] } = status ?? {};

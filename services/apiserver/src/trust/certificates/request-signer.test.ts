@@ -1,4 +1,6 @@
-/** Goal: an approved CertificateSigningRequest gets a certificate that the API accepts. Method: a server with all its parts. */
+/**
+ * Goal: an approved CertificateSigningRequest gets a certificate that the API accepts. Method: a complete apiserver.
+ */
 import { createRequest, createSigningKey, writeKeyPair } from "@trireme/pki";
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
 import { type ServerFixture, sendTo, startServer } from "../../server-fixture.ts";

@@ -27,8 +27,8 @@ export interface RequestSignerOptions {
 }
 
 /**
- * Signs approved CertificateSigningRequests and deletes old ones. Runs on every server: the first certificate is stored, and the others fail
- * with Conflict.
+ * Signs approved CertificateSigningRequests and deletes old ones. Runs on every server: the first write wins, and the
+ * other servers get a Conflict.
  */
 export class RequestSigner {
   private readonly options: RequestSignerOptions;
@@ -46,7 +46,7 @@ export class RequestSigner {
   start(): void {
     const signAll = (): void => void this.signAll();
     this.unsubscribe = this.options.cache.subscribe(RESOURCE, {
-      // Only for approved requests: reading all of them for each new one would take quadratic time.
+      // Trigger only on CSRs that need signing: rescanning on every event would take quadratic time.
       onEvent: ({ current }) => {
         if (current !== undefined && needsSigning(current.object as CertificateSigningRequest)) signAll();
       },

@@ -11,7 +11,7 @@ import type { Joiner } from "./decide.ts";
 import { cachedHosts } from "../../auth/node/host-records.ts";
 import { recordFirstServer } from "./record-host.ts";
 
-/** Machines that join concurrently at three servers. */
+/** Number of machines that join concurrently through three servers. */
 const CROWD = 12;
 
 let servers: Fixture[];

@@ -27,7 +27,7 @@ import { type Grants, type Joiner, checkHost, checkToken } from "./decide.ts";
 import { type HostRecord, JOIN_NAMESPACE, freshHosts, hostObject } from "../../auth/node/host-records.ts";
 import type { Reserved } from "./reserved.ts";
 
-/** Joins of one server run sequentially, so only joins of other servers conflict. */
+/** Maximum attempts per join. Each server serializes its joins, so conflicts come only from other servers. */
 const MAX_ATTEMPTS = 12;
 
 export interface JoinAdmissionParts {
@@ -54,8 +54,8 @@ interface Token {
 }
 
 /**
- * Admits machines to the cluster. The host record and the use of the token are written in one transaction that fails after any
- * concurrent join, so a name, an address and a token admit only one machine.
+ * Admits machines to the cluster. One transaction writes the host record and marks the token as used. It conflicts with
+ * any concurrent join, so no two machines can join with the same name, address or token.
  */
 export class JoinAdmission {
   private readonly parts: JoinAdmissionParts;
@@ -68,8 +68,8 @@ export class JoinAdmission {
   }
 
   /**
-   * Admits a machine. `token` has the form `<id>.<secret>`. `sign` runs before the record is written, so a rejected request
-   * leaves none. `signal` cancels a waiting request.
+   * Admits a machine. `token` has the form `<id>.<secret>`. `sign` runs before the record is written, so a rejected
+   * request leaves no host record behind. `signal` cancels a waiting request.
    */
   async admit(token: string, joiner: Joiner, sign: Sign, signal?: AbortSignal): Promise<Admitted> {
     // Only valid tokens enter the queue.
@@ -130,7 +130,7 @@ export class JoinAdmission {
     return checkToken(id, secret, read, joiner, this.parts.clock.now());
   }
 
-  /** Writes the host record, the use of its token and {@link JOINS_KEY}. Returns false after a conflict. */
+  /** Atomically writes the host record, marks the token as used and bumps {@link JOINS_KEY}. False on conflict. */
   private async write(record: ConfigMap, joiner: Joiner, token: StoredObject, joins: number): Promise<boolean> {
     const at = { resource: CONFIGMAPS as Resource, namespace: JOIN_NAMESPACE, name: hostRecordName(joiner.name) };
     const { clock, objects } = this.parts;

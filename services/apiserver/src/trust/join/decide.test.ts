@@ -118,9 +118,9 @@ describe("a machine", () => {
     const thief = at("10.0.0.5", { hostId: "b", replace: "node1" });
     expect(() => check(thief)).toThrow("the token does not allow this machine to replace node");
     expect(() => check(thief, { replace: "node1" })).not.toThrow();
-    // A token replaces a machine once.
+    // A replacement token can be used only once.
     expect(() => check(thief, { replace: "node1", isUsed: true })).toThrow("another machine");
-    // A node only takes over the name.
+    // A replacement node must use the name of the node that it replaces.
     expect(() => check({ ...thief, name: "node2" }, { replace: "node1" })).toThrow('not for "node2"');
   });
 });

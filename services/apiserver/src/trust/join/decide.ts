@@ -109,7 +109,7 @@ export function checkHost(joiner: Joiner, grants: Grants, hosts: readonly HostRe
   }
 }
 
-/** Whether the node authority signs certificates: all servers must accept it. */
+/** Whether node certificates are signed by the node CA, which requires that all servers trust it. */
 export function usesNodeAuthority(hosts: readonly HostRecord[]): boolean {
   const servers = hosts.filter((host) => host.role === "server");
   return servers.length > 0 && servers.every((server) => server.nodeAuthority === true);

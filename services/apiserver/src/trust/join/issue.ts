@@ -28,8 +28,9 @@ export interface NodeHost {
 const IGNORED_SAN = "127.0.0.1";
 
 /**
- * Signs the certificates and NATS credentials of a node. Throws Forbidden if a request has another name, group or address (attack
- * A24). Without `nodeAuthority` the cluster's CA signs, for servers that do not accept the node authority yet.
+ * Signs the certificates and NATS credentials of a node. Throws Forbidden if a request contains a name, group or
+ * address that is not the node's (attack A24). Without `nodeAuthority` the cluster's CA signs, for servers that do not
+ * accept the node authority yet.
  */
 export async function issueNode(
   pkiDir: string,

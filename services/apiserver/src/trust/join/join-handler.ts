@@ -91,7 +91,7 @@ export class JoinHandler {
     };
   }
 
-  /** Renews the certificates of a node, which authenticates with its current one. The rules of a join apply. */
+  /** Renews a node's certificates. The node authenticates with its current certificate; the join checks apply. */
   private async renew(user: User, parsed: unknown): Promise<SignedIdentities & ClusterFacts> {
     const { cache, clock, config, pipeline, reads, reserved } = this.parts;
     const name = nodeOf(user);

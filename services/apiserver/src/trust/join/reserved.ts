@@ -23,7 +23,7 @@ const SPECIAL = [
   block("240.0.0.0", 4, "a reserved address"),
 ];
 
-/** Names of the API that its certificate may lack. */
+/** Hostnames of the apiserver that are reserved even if they are not among its certificate's SANs. */
 const NAMES = ["kubernetes", "localhost"];
 
 /** Returns the reserved names and addresses. `certificate` is the apiserver's, PEM. */

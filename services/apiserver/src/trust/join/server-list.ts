@@ -47,7 +47,7 @@ export interface ServerListParts {
  */
 export class ServerList {
   private readonly parts: ServerListParts;
-  /** The last change of each Lease by the local clock, so that clock skew has no effect. */
+  /** When each Lease was last observed to change. Uses the local clock to be immune to clock skew. */
   private readonly seen = new Map<string, { readonly version: string; readonly atMs: number }>();
   private cancel: (() => void) | undefined;
   private stopped = false;

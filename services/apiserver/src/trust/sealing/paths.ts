@@ -1,6 +1,6 @@
 export const SEALING_PATH = "/trireme/v1/sealing";
 
-/** Keys of a server. Only for other servers. */
+/** Path of a server's key ring. Only other servers may access it. */
 export const RING_PATH = `${SEALING_PATH}/ring`;
 
 export const ROTATE_PATH = `${SEALING_PATH}/rotate`;

@@ -3,7 +3,7 @@ import { SEALING_FILE, type SealingKey, type SealingRing, parseSealingRing, rend
 import type { ServerPeers } from "../server-peers.ts";
 import { RING_PATH } from "./paths.ts";
 
-/** A change of another server's keys. */
+/** An update to a peer's key ring. */
 export interface RingChange {
   readonly add?: SealingRing;
   readonly drop?: readonly string[];
@@ -48,7 +48,7 @@ export class SealingPeers {
     return this.call(address, "GET");
   }
 
-  /** Changes the keys of a server. Resolves when they are on its disk. */
+  /** Updates a peer's key ring. Resolves once the change is persisted. */
   async change(address: string, change: RingChange): Promise<SealingRing> {
     return this.call(address, "POST", renderChange(change));
   }

@@ -9,7 +9,7 @@ export interface RotationState {
   readonly rings: readonly (readonly KeyName[])[];
 }
 
-/** The steps of a rotation: with a new key, or with the key of an interrupted rotation. */
+/** A rotation either begins with a new key or resumes with the key of an interrupted rotation. */
 export type RotationPlan =
   | { readonly type: "begin"; readonly drop: readonly string[] }
   | { readonly type: "finish"; readonly key: string; readonly drop: readonly string[] };

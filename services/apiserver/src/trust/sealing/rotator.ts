@@ -11,8 +11,8 @@ import type { SealingKeys, WriteKey } from "./sealing-keys.ts";
 const REWRITES_AT_ONCE = 8;
 
 /**
- * Passes over all values. Once the new key is active the second pass finds nothing. A third is for values that changed during
- * re-encryption.
+ * Maximum number of re-encryption passes. The second pass normally finds nothing; the third covers values that changed
+ * during re-encryption.
  */
 const MAX_PASSES = 3;
 
@@ -41,9 +41,9 @@ export interface SealingReport {
 export interface RotatorParts {
   readonly keys: SealingKeys;
   readonly peers: SealingPeers;
-  /** The store with encrypted values. */
+  /** The underlying store, which returns ciphertext. */
   readonly store: StoreClient;
-  /** The store with decrypted values. */
+  /** The wrapped store, which encrypts and decrypts transparently. */
   readonly sealed: StoreClient;
   readonly own: string;
   readonly clock: Clock;
@@ -103,7 +103,7 @@ export class Rotator {
       to: key.id,
       servers: others.length + 1,
     });
-    // The local disk first: a key that encrypts Secrets must not exist only in memory.
+    // Persist locally first: a key that encrypts Secrets must never exist only in memory.
     keys.add([key]);
     const add = { keys: [key] };
     await Promise.all(others.map((address) => peers.change(address, { add }).catch(nothingChanged)));
@@ -135,7 +135,7 @@ export class Rotator {
     );
   }
 
-  /** Re-encrypts the values of other keys. Each write has the value's revision as its precondition. */
+  /** Re-encrypts all values that are not encrypted with `keyId`. Each write is conditional on the mod revision. */
   private async rewrite(keyId: string): Promise<number> {
     let rewritten = 0;
     for (let pass = 0; pass < MAX_PASSES; pass++) {
@@ -174,8 +174,8 @@ export class Rotator {
   }
 
   /**
-   * The history contains values of the old keys. The compaction invalidates continue tokens of lists, which expire
-   * after a few minutes anyway.
+   * Compacts the store to discard revisions encrypted with old keys. This invalidates list continue tokens, which
+   * expire after a few minutes anyway.
    */
   private async compactHistory(): Promise<void> {
     const { store } = this.parts;

@@ -13,7 +13,7 @@ import type {
 } from "@trireme/store-client";
 import { SEALED_PREFIX, type SealingKeys, WRITE_KEY_PATH } from "./sealing-keys.ts";
 
-/** Attempts per write while the write key changes. A rotation changes it once. */
+/** Maximum attempts for a write that races with a change of the write key. A rotation changes it only once. */
 const MAX_ATTEMPTS = 4;
 
 /**
@@ -99,7 +99,7 @@ async function openTxn(keys: SealingKeys, result: TxnResult): Promise<TxnResult>
   return { ...result, responses };
 }
 
-/** Decrypts values. Looks for missing keys first. */
+/** Decrypts values, fetching missing encryption keys as needed. */
 async function openAll(keys: SealingKeys, kvs: readonly KeyValue[]): Promise<readonly KeyValue[]> {
   if (!kvs.some(mayBeSealed)) return kvs;
   const opened: KeyValue[] = [];
@@ -115,7 +115,7 @@ async function openAll(keys: SealingKeys, kvs: readonly KeyValue[]): Promise<rea
   return opened;
 }
 
-/** Reads without values and deletions have nothing to decrypt. */
+/** Keys-only reads and delete events carry no value to decrypt. */
 function mayBeSealed(kv: KeyValue): boolean {
   return kv.value.length > 0 && isSealedKey(kv.key);
 }

@@ -14,7 +14,7 @@ import {
 /** Values per data key. NIST SP 800-38D allows 2^32 random nonces per key; this is 1/256 of it. */
 export const SEALS_PER_DATA_KEY = 2 ** 24;
 
-/** Cached data keys. Every server start creates one, and a rotation leaves one. */
+/** Maximum number of cached data keys. Each server start adds a data key; a rotation retires the old ones. */
 const MAX_OPEN_KEYS = 1024;
 
 /** The decrypted value, or the id of the missing key. */

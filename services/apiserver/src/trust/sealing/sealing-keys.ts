@@ -12,10 +12,10 @@ export const SEALED_PREFIX = "/registry/core/secrets/";
 /** The store key with the id of the write key. Its mod revision is a precondition of each encrypted write. */
 export const WRITE_KEY_PATH = "/registry/sealing/writer";
 
-/** The id for unencrypted values, written by releases without encryption. */
+/** Placeholder key id for plaintext values, written by releases that predate encryption. */
 export const OPEN_VALUES = "";
 
-/** Values per page: 64 of the maximum size are below the message limit. */
+/** Values per page. 64 values of the maximum size still fit within the message limit. */
 const PAGE = 64;
 
 const RETRY_MS = 500;
@@ -42,7 +42,7 @@ export class SealingKeys {
   private cached: WriteKey | undefined;
   private searching: Promise<void> | undefined;
 
-  /** Throws if the file is missing. `store` is the store with encrypted values. */
+  /** Throws if the key file is missing. `store` is the underlying store, which returns ciphertext. */
   constructor(file: string, store: StoreClient, log: Logger, fetchPeerKeys: FetchPeerKeys) {
     this.file = file;
     this.store = store;
@@ -119,7 +119,7 @@ export class SealingKeys {
     }
   }
 
-  /** Looks up a key in the file and at the other servers unless it is loaded. Throws if it is not found. */
+  /** Ensures that a key is loaded, fetching it from the key file or from peers. Throws if it is not found. */
   async ensureKey(keyId: string): Promise<void> {
     if (this.sealer.has(keyId)) return;
     this.searching ??= this.findKeys().finally(() => {
@@ -135,7 +135,7 @@ export class SealingKeys {
     );
   }
 
-  /** Adds keys, to the file first. */
+  /** Adds keys to the ring, persisting them before they are used. */
   add(keys: readonly SealingKey[]): SealingRing {
     return this.change(withSealingKeys(this.sealer.keys, keys));
   }

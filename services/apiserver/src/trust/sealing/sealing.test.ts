@@ -1,7 +1,7 @@
 /**
- * Goal: Secrets in the store are unreadable without the keys, any change of their bytes is detected, and keys are replaced
- * without interruption. Method: all layers over an in-memory store, two servers with their own key files; every bit flipped once;
- * rotations interrupted at each step.
+ * Goal: Secrets in the store are unreadable without the keys, any change of their bytes is detected, and keys are
+ * replaced without interruption. Method: all layers over an in-memory store, two servers with their own key files;
+ * every bit flipped once; rotations interrupted at each step.
  */
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -53,7 +53,7 @@ describe("an encrypted value", () => {
     for (let bit = 16; bit < sealed.length * 8; bit++) {
       const bent = Uint8Array.from(sealed);
       bent[bit >> 3]! ^= 1 << (bit & 7);
-      // A changed id is an unknown key. Other changes fail to decrypt.
+      // A flipped bit in the key ID yields an unknown key. Any other flipped bit makes decryption fail.
       if (bit < 80) expect(sealer.unseal(PATH, bent)).toEqual({ missing: sealingKeyOf(bent) });
       else expect(() => sealer.unseal(PATH, bent), `bit ${bit}`).toThrow("failed to decrypt");
     }
@@ -77,7 +77,7 @@ describe("an encrypted value", () => {
   it("cannot be decrypted with the data key of another ring", () => {
     const one = key();
     const two = key();
-    // The data key of ring two with the key id of ring one.
+    // A data key that is wrapped with key two but labeled with the ID of key one.
     const dataKey = wrapDataKey(one.id, two.secret, Buffer.alloc(32, 7), Buffer.alloc(12, 1));
     const sealed = sealValue(PATH, open("x"), dataKey, Buffer.alloc(12, 2));
     expect(() => new Sealer({ keys: [one, two] }).unseal(PATH, sealed)).toThrow("was not wrapped by key");
@@ -153,7 +153,7 @@ describe("a rotation plan", () => {
   });
 });
 
-/** Servers with a common store that access each other's keys. */
+/** Servers that share a store and can fetch each other's keys. */
 class World {
   readonly dir = mkdtempSync(join(tmpdir(), "sealing-"));
   readonly store = createMemoryStore();
@@ -258,7 +258,7 @@ describe("an encrypted store", () => {
     await expect(foreign.keys.begin(signal)).rejects.toThrow(foreign.file);
     await expect(foreign.keys.begin(signal)).rejects.toThrow("Copy the file from a server that has the key");
     await expect(foreign.sealed.range({ key: PATH })).rejects.toThrow("which is missing in");
-    // The other server has the key.
+    // Once the other server is reachable, the missing key is fetched from it.
     one.away = false;
     await foreign.keys.begin(signal);
     expect((await foreign.sealed.range({ key: PATH })).kvs[0]!.value).toEqual(Buffer.from(open("x")));
@@ -317,7 +317,7 @@ describe("an encrypted store", () => {
   });
 
   it("finishes a rotation that was interrupted at any step", async () => {
-    // One call fails once: distribution, activation, re-encryption, compaction, removal.
+    // Inject one failure at each step in turn: distribution, activation, re-encryption, compaction, removal.
     for (const step of ["change", "promote", "rewriteOne", "compactHistory", "drop"] as const) {
       const place = new World();
       const [one, two] = [place.add(ring), place.add(ring)];
@@ -356,7 +356,7 @@ describe("an encrypted store", () => {
     await sleeper.sealed.put({ key: PATH, value: open("1") });
     const asleep = readFileSync(sleeper.file);
     const { key: now } = await one.rotator.rotate();
-    // It starts with the old key in memory and on disk.
+    // The server starts with the old key in memory and on disk.
     writeFileSync(sleeper.file, asleep);
     const woken = world.add(asleep.toString());
     (woken.keys as unknown as { known: object }).known = { keyId: parseSealingRing(ring, "").keys[0]!.id, revision: 1 };

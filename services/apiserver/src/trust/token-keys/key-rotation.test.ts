@@ -1,6 +1,6 @@
 /**
- * Goal: the token key is replaced while servers stop and start, and every server can verify all tokens at any time. Method: three
- * servers, and rotations interrupted at each step.
+ * Goal: the token key is replaced while servers stop and start, and every server can verify all tokens at any time.
+ * Method: three servers, and rotations interrupted at each step.
  */
 import { mkdtempSync, readdirSync, rmSync, utimesSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -32,7 +32,7 @@ beforeEach(async () => {
 });
 afterEach(() => rmSync(dir, { recursive: true }));
 
-/** A rotation at the first server. `fails` selects calls that fail. */
+/** Returns a rotator that runs on the first server. `fails` selects the calls that fail. */
 function rotatorOf(fails: (what: string) => boolean = () => false): TokenKeyRotator {
   const at = (address: string, what: string): SigningKeyFiles => {
     if (fails(`${what} ${address}`)) throw new Error(`${address} does not respond`);
@@ -51,7 +51,7 @@ function rotatorOf(fails: (what: string) => boolean = () => false): TokenKeyRota
   return new TokenKeyRotator(servers.get("s1")!, peers, silentLogger);
 }
 
-/** Whether all servers verify the tokens of each server. */
+/** Reports whether every server can verify the tokens signed by every server. */
 function allKnowAll(): boolean {
   const tokens = [...servers.values()].map((keys) => signToken(keys.signing, { iss: "x" }));
   return [...servers.values()].every((keys) =>

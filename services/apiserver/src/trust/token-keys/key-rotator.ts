@@ -4,7 +4,7 @@ import type { Logger } from "@trireme/telemetry";
 import { tokenKeyFromPem } from "../../auth/tokens/jwt.ts";
 import type { SigningKeyFiles, TokenKeyRing } from "../../auth/tokens/signing-keys.ts";
 
-/** A change of another server's token keys. */
+/** An update to a peer's token signing keys. */
 export type TokenKeyChange = { readonly add: string } | { readonly promote: string };
 
 /** Accesses the token keys of the other servers. */
@@ -21,7 +21,7 @@ export interface TokenKeyRotation {
   readonly key: string;
   /** Whether the rotation continued an interrupted one. */
   readonly resumed: boolean;
-  /** Ids of the other keys that verify tokens. */
+  /** Ids of the non-signing keys that are still accepted for token verification. */
   readonly counting: readonly string[];
   /** Addresses of servers that still sign with an older key. Repeat the rotation. */
   readonly behind: readonly string[];
