@@ -70,6 +70,7 @@ export {
 export { indexRanges } from "./index-ranges.ts";
 export { AGENT_RESTARTING, NODE_SHUTTING_DOWN, isAgentRestarting, isShuttingDown } from "./node-shutdown.ts";
 export { isPodTerminal } from "./pod-phase.ts";
+export { qosClassOf } from "./qos.ts";
 export * from "./priority.ts";
 export { accessValues } from "./rules/access-checks.ts";
 export { compileConditions, compilePolicy } from "./rules/admission-rules.ts";

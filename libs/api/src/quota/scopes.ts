@@ -5,6 +5,7 @@ import type {
   ResourceQuotaSpec,
   ScopedResourceSelectorRequirement,
 } from "../kinds.ts";
+import { qosClassOf } from "../qos.ts";
 import type { KubeObject, Resource } from "../resource.ts";
 
 /** Scopes of quotas. The last one selects claims, the others pods. */
@@ -65,12 +66,8 @@ function matches(scope: ScopedResourceSelectorRequirement, pod: Pod): boolean {
 }
 
 /** Computed from the spec, since the pod's creator does not set the status. */
-function isBestEffort({ spec }: Pod): boolean {
-  return [...spec.containers, ...(spec.initContainers ?? [])].every(({ resources }) =>
-    ["cpu", "memory"].every(
-      (name) => !Object.hasOwn(resources?.requests ?? {}, name) && !Object.hasOwn(resources?.limits ?? {}, name),
-    ),
-  );
+function isBestEffort(pod: Pod): boolean {
+  return qosClassOf(pod) === "BestEffort";
 }
 
 function affinityTerms({ spec }: Pod): PodAffinityTerm[] {

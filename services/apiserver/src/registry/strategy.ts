@@ -1,4 +1,4 @@
-import { type KubeObject, type Namespace, type Pod, type Resource, groupResource } from "@trireme/api";
+import { type KubeObject, type Namespace, type Pod, type Resource, groupResource, qosClassOf } from "@trireme/api";
 import { hasStatus } from "./metadata.ts";
 
 /** Sets the fields of a new object that clients cannot choose (Kubernetes' `PrepareForCreate`). */
@@ -30,21 +30,4 @@ function prepareNamespace(namespace: Namespace): KubeObject {
   const finalizers = [...new Set([...(spec?.finalizers ?? []), "kubernetes"])];
   const prepared = { ...namespace, metadata: { ...metadata, labels }, spec: { ...spec, finalizers } };
   return withStatus(prepared, { phase: "Active" });
-}
-
-/** Guaranteed if the limits of CPU and memory equal the requests in all containers, BestEffort if there are none. */
-export function qosClassOf(pod: Pod): "Guaranteed" | "Burstable" | "BestEffort" {
-  const containers = [...(pod.spec?.containers ?? []), ...(pod.spec?.initContainers ?? [])];
-  let isGuaranteed = true;
-  let hasAny = false;
-  for (const { resources } of containers) {
-    for (const name of ["cpu", "memory"]) {
-      const limit = resources?.limits?.[name];
-      const request = resources?.requests?.[name] ?? limit;
-      if (limit !== undefined || request !== undefined) hasAny = true;
-      if (limit === undefined || String(limit) !== String(request)) isGuaranteed = false;
-    }
-  }
-  if (!hasAny) return "BestEffort";
-  return isGuaranteed ? "Guaranteed" : "Burstable";
 }

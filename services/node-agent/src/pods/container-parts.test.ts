@@ -1,8 +1,7 @@
-import type { Container, Pod } from "@trireme/api";
+import { type Container, type Pod, qosClassOf } from "@trireme/api";
 import { inLinearTime } from "@trireme/testkit";
 import { describe, expect, it } from "vitest";
 import { hostsFile, dnsServersFor, dnsSettings, parseResolvConf } from "../volumes/pod-files.ts";
-import { qosClassOf } from "../status/qos.ts";
 import { containerConfig, mountsOf, sandboxConfig, subPathOf } from "./cri-config.ts";
 import { environmentNeeds, environmentOf } from "./environment.ts";
 import { expand } from "./expand.ts";

@@ -1,6 +1,5 @@
-import type { Container, Pod } from "@trireme/api";
+import { type Container, type Pod, qosClassOf } from "@trireme/api";
 import { amountsOf } from "@trireme/scheduling";
-import { qosClassOf } from "../status/qos.ts";
 import { isCritical } from "./priority.ts";
 
 const GUARANTEED = -997;

@@ -1,4 +1,4 @@
-import type { Node, Pod } from "@trireme/api";
+import { type Node, type Pod, qosClassOf } from "@trireme/api";
 import {
   type HostPort,
   addTo,
@@ -8,7 +8,6 @@ import {
   podRequests,
   untoleratedTaint,
 } from "@trireme/scheduling";
-import { qosClassOf } from "../status/qos.ts";
 import type { Rejection } from "./facts.ts";
 import { isCritical } from "./priority.ts";
 import { unsupported } from "./security.ts";

@@ -1,4 +1,12 @@
-import type { Container, ContainerState, ContainerStatus, Pod, PodCondition, PodStatus } from "@trireme/api";
+import {
+  type Container,
+  type ContainerState,
+  type ContainerStatus,
+  type Pod,
+  type PodCondition,
+  type PodStatus,
+  qosClassOf,
+} from "@trireme/api";
 import { restartOf } from "../pods/crash-delay.ts";
 import type { ContainerFact, NodeIdentity, PodFacts } from "../pods/facts.ts";
 import { PULL_FAILURE_SHOWN_MS, newestOf, previousOf } from "../pods/facts.ts";
@@ -7,7 +15,6 @@ import { hookOf } from "../pods/hooks.ts";
 import { isRunning, isSidecar } from "../pods/killing.ts";
 import type { Role } from "../pods/next-step.ts";
 import { restarts } from "../pods/next-step.ts";
-import { qosClassOf } from "./qos.ts";
 
 /** Converts milliseconds since the epoch to the API's time format. */
 export function timeOf(ms: number): string {
