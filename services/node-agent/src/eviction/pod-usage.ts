@@ -3,10 +3,10 @@ import { join } from "node:path";
 import type { EvictionSignal, Pod } from "@trireme/api";
 import type { Cri } from "@trireme/cri";
 import type { UsageReader } from "../metrics/measured.ts";
-import { runTool } from "../network/tool.ts";
 import type { PodCgroups } from "../pods/pod-cgroups.ts";
 import type { PodHost } from "../pods/pod-host.ts";
 import type { RuntimeIndex } from "../pods/runtime-index.ts";
+import { diskUsage } from "../volumes/disk-usage.ts";
 import type { PodUse } from "./victim.ts";
 
 export interface PodUsageOptions {
@@ -68,18 +68,8 @@ export class PodUsage {
     const { namespace = "default", name, uid = "" } = metadata;
     const paths = [join(volumeRoot, uid, "volumes"), host.logDirectory(namespace, name, uid)].filter(existsSync);
     if (paths.length === 0) return 0;
-    // Secret volumes are separate file systems.
-    const args = [
-      "--summarize",
-      "--one-file-system",
-      "--total",
-      isInodes ? "--inodes" : "--block-size=1",
-      "--",
-      ...paths,
-    ];
-    // Files may vanish in the meantime.
-    const output = await runTool("du", args).catch(() => "");
-    return Number(output.trim().split("\n").at(-1)?.split("\t")[0] ?? 0);
+    // A timeout for one pod must not block all evictions.
+    return diskUsage(paths, isInodes ? "inodes" : "bytes").catch(() => 0);
   }
 }
 

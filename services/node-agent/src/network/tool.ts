@@ -7,7 +7,12 @@ const MAX_OUTPUT_BYTES = 16 * 1024 * 1024;
 const MAX_ERROR_BYTES = 4096;
 
 /** Runs a system tool with `input` on its standard input. Returns its output, or throws its error message. */
-export function runTool(command: string, args: readonly string[], input = ""): Promise<string> {
+export function runTool(
+  command: string,
+  args: readonly string[],
+  input = "",
+  isSuccess: (code: number | null, output: string) => boolean = (code) => code === 0,
+): Promise<string> {
   return new Promise((resolve, reject) => {
     const child = spawn(command, args, { stdio: ["pipe", "pipe", "pipe"], timeout: TIMEOUT_MS });
     let output = "";
@@ -23,7 +28,7 @@ export function runTool(command: string, args: readonly string[], input = ""): P
       reject(new TriremeError("InternalError", `cannot run ${command}: is its package installed?`, { cause: error })),
     );
     child.on("close", (code) => {
-      if (code === 0) resolve(output);
+      if (isSuccess(code, output)) resolve(output);
       else reject(new TriremeError("InternalError", `${command} ${args.join(" ")} failed: ${errors.trim()}`));
     });
     child.stdin.end(input);

@@ -9,8 +9,8 @@ import {
 import { type Clock, errorFrom } from "@trireme/base";
 import type { EventRecorder, Informer } from "@trireme/controller";
 import type { Logger } from "@trireme/telemetry";
-import { runTool } from "../network/tool.ts";
 import { localPathOf } from "./claims.ts";
+import { diskUsage } from "./disk-usage.ts";
 
 /** Minimum interval between measurements, as in kubelet. */
 const PAUSE_MS = 60_000;
@@ -77,7 +77,7 @@ export class SizeLimits {
   private async check(): Promise<void> {
     for (const { path, maxBytes, exceeded } of [...this.emptyDirs(), ...this.claims()]) {
       try {
-        if ((await diskUsage(path)) > maxBytes) exceeded();
+        if ((await diskUsage([path], "bytes")) > maxBytes) exceeded();
         else this.reported.delete(path);
       } catch (error) {
         this.options.log.debug("failed to measure volume", { path, err: errorFrom(error) });
@@ -123,9 +123,4 @@ export function limitedEmptyDirs({ spec, status }: Pod): { readonly name: string
     const limit = emptyDir?.medium === "Memory" ? undefined : emptyDir?.sizeLimit;
     return limit === undefined || parseQuantity(limit).value === 0 ? [] : [{ name, limit }];
   });
-}
-
-/** Returns the allocated bytes of a directory. */
-async function diskUsage(path: string): Promise<number> {
-  return Number((await runTool("du", ["--summarize", "--one-file-system", "--block-size=1", path])).split("\t")[0]);
 }
