@@ -231,6 +231,14 @@ describe("a rolling update", () => {
     expect(sizes(scaled)).toEqual({ [old.metadata.name]: 4 });
   });
 
+  it("restarts the progress deadline when it is resumed", () => {
+    const sets = [old, stored(createdBy(decide(next, [old])), { available: 0 })];
+    const { status } = decide({ ...next, spec: { ...next.spec, paused: true } }, sets);
+    const resumed = decide({ ...next, status }, sets, [], NOW + 3_600_000);
+    expect(resumed.status.conditions).toContainEqual(expect.objectContaining({ reason: "DeploymentResumed" }));
+    expect(resumed.requeueAfterMs).toBe(601_000);
+  });
+
   it("reports an exceeded progress deadline until it progresses", () => {
     const created = stored(createdBy(decide(next, [old])), { available: 0, at: "2026-11-22T10:00:00Z" });
     const started = decide(next, [old, created]).status;

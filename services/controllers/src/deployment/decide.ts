@@ -80,13 +80,15 @@ function planFor(observed: DeploymentObserved, { newSet, old }: Plan): Plan {
   const { deployment } = observed;
   const paused = deployment.spec.paused === true;
   const known = newSet === undefined ? old : [...old, newSet];
+  const condition = pauseCondition(deployment);
   if (paused || isScaling(deployment, known)) {
     const scaled = scale(deployment, newSet, old);
-    const condition = pauseCondition(deployment);
     const kept = newSet === undefined ? undefined : withRevision(scaled.get(newSet)!, nextRevision(old), deployment);
     return { newSet: kept, old: old.map((set) => scaled.get(set)!), rolling: false, ...(condition && { condition }) };
   }
-  return isRollingUpdate(deployment) ? rollingUpdate(deployment, newSet, old) : recreate(observed, newSet, old);
+  const plan = isRollingUpdate(deployment) ? rollingUpdate(deployment, newSet, old) : recreate(observed, newSet, old);
+  // Resuming restarts the progress deadline. So does a condition of the plan, which takes precedence.
+  return { ...(condition && { condition }), ...plan };
 }
 
 function rollingUpdate(deployment: Deployment, newSet: ReplicaSet | undefined, old: readonly ReplicaSet[]): Plan {
