@@ -85,6 +85,15 @@ describe("a Job", () => {
     expect(actions).toMatchObject([{ type: "delete", pod: { metadata: { name: "b" } } }]);
   });
 
+  it.each<JobStatus>([{ startTime: "2026-11-22T09:00:00Z" }, {}])(
+    "keeps its start time during deletion: %j",
+    (status) => {
+      const deleted = job({}, status);
+      deleted.metadata.deletionTimestamp = "2026-11-22T10:00:00Z";
+      expect(decide(deleted).status.startTime).toBe(status.startTime);
+    },
+  );
+
   it("is complete once enough pods have succeeded", () => {
     const done = decide(job(), [pod("a", "Succeeded")]);
     expect(conditionsOf(done)).toEqual([

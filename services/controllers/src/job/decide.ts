@@ -51,7 +51,10 @@ export function decideJob(observed: JobObserved, now: number): JobDecision {
     ...adopt.map((pod) => ({ type: "adopt" as const, pod })),
     ...release.map((pod) => ({ type: "release" as const, pod })),
   ];
-  if (job.metadata.deletionTimestamp !== undefined) return { actions: claims, status: statusOf(job, counts, {}) };
+  if (job.metadata.deletionTimestamp !== undefined) {
+    const started = status.startTime === undefined ? {} : { now };
+    return { actions: claims, status: statusOf(job, counts, started) };
+  }
   const end = finishReason(job, counts, now);
   if (end !== undefined) {
     const toDelete = counts.active.map((pod) => ({ type: "delete" as const, pod }));
