@@ -2,6 +2,8 @@ import { ApiException, CoordinationV1Api, type KubeConfig, V1MicroTime } from "@
 
 const LEASE_SECONDS = 15;
 const RENEW_MS = 5_000;
+/** Shorter than the Lease, so that this process stops before another one can lead. */
+const RENEW_DEADLINE_MS = 13_000;
 
 /**
  * Waits until this process holds the Lease, then renews it. Calls `onLost` if another process could have taken it: the caller must
@@ -58,8 +60,13 @@ export async function lead(
       },
     );
   }, RENEW_MS);
+  // Requests have no timeout, so a renewal may neither succeed nor fail.
+  const watchdog = setInterval(() => {
+    if (Date.now() - renewedAt > RENEW_DEADLINE_MS) onLost("timed out renewing the Lease");
+  }, 1_000);
   return async () => {
     clearInterval(timer);
+    clearInterval(watchdog);
     const current = await api.readNamespacedLease({ name, namespace });
     if (current.spec?.holderIdentity !== holder) return;
     // An empty holder lets the next process start without waiting.
