@@ -83,6 +83,8 @@ describe("expressions that are true", () => {
     [1, 1, 2].distinct() == [1, 2] && [[1], [2]].flatten() == [1, 2] && lists.range(3) == [0, 1, 2] && [1, 2, 3].slice(1, 2) == [2]
     sets.contains([1, 2], [2]) && sets.equivalent([1, 1], [1]) && !sets.intersects([1], [2])
     url('https://[::1]:80/p?k=a&k=b').getQuery() == {'k': ['a', 'b']} && url('https://x:80/').getPort() == '80' && !isURL('x')
+    url('/?a=%ff&b=%C3%A9+%2B=').getQuery() == {'a': ['\\ufffd'], 'b': ['é +=']}
+    'a😀'.charAt(1) == '😀' && 'a😀'.charAt(2) == ''
     ip('::1').family() == 6 && ip('127.0.0.1').isLoopback() && !isIP('1.2.3.04') && !isIP('::ffff:1.2.3.4')
     cidr('10.0.0.0/8').containsIP('10.1.2.3') && !cidr('10.0.0.0/16').containsCIDR('10.0.0.0/8') && cidr('10.1.2.3/8').masked() == cidr('10.0.0.0/8')
     ip('2001:DB8::1') == ip('2001:db8:0::1') && !ip.isCanonical('2001:DB8::1') && string(ip('2001:DB8::1')) == '2001:db8::1'

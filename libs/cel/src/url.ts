@@ -57,13 +57,17 @@ function hostOf(authority: string): { host: string; hostname: string; port: stri
   return { host, hostname: name.replaceAll(/^\[|\]$/g, ""), port: suffix.slice(1) };
 }
 
+/** Decodes a key or value of a query. Bytes that are not valid UTF-8 become U+FFFD. */
+function decode(text: string): string {
+  return new URLSearchParams(`k=${text}`).get("k") ?? "";
+}
+
 /** Returns the values of each parameter in a query. Malformed parameters are skipped, as in Go. */
 export function queryParameters(query: string): Map<string, string[]> {
   const parameters = new Map<string, string[]>();
   for (const part of query.split("&")) {
     if (part === "" || part.includes(";") || INVALID_ESCAPE.test(part)) continue;
     const equals = part.indexOf("=");
-    const decode = (text: string): string => decodeURIComponent(text.replaceAll("+", " "));
     const key = decode(equals === -1 ? part : part.slice(0, equals));
     const value = equals === -1 ? "" : decode(part.slice(equals + 1));
     const values = parameters.get(key);

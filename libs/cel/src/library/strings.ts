@@ -139,9 +139,10 @@ function findAll(text: string, source: string, limit: number, spend: Spend): str
 
 /** The string extension library (version 2), and Kubernetes' regex library. */
 export const STRINGS: readonly Overload[] = [
-  method("charAt", [STRING, INT], STRING, ([text, at]: [string, bigint], spend) =>
-    at === BigInt(text.length) ? "" : slice(text, at, at + 1n, spend),
-  ),
+  method("charAt", [STRING, INT], STRING, ([text, at]: [string, bigint], spend) => {
+    const [character = ""] = slice(text, at, undefined, spend);
+    return character;
+  }),
   method(
     "substring",
     [STRING, INT],
