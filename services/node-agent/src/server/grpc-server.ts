@@ -124,8 +124,12 @@ async function send(chunks: AsyncIterable<Buffer>, call: ByteStream, signal: Abo
     if (call.write({ data })) continue;
     // Back-pressure: read the file only as fast as the client does.
     await new Promise<void>((resolve) => {
-      call.once("drain", resolve);
-      signal.addEventListener("abort", () => resolve(), { once: true });
+      const resume = (): void => {
+        signal.removeEventListener("abort", resume);
+        resolve();
+      };
+      call.once("drain", resume);
+      signal.addEventListener("abort", resume);
     });
   }
   call.end();
