@@ -5,6 +5,7 @@ import type {
   ResourceQuotaSpec,
   ScopedResourceSelectorRequirement,
 } from "../kinds.ts";
+import { qosClassOf } from "../qos.ts";
 import type { KubeObject, Resource } from "../resource.ts";
 
 /** ResourceQuota scopes. VolumeAttributesClass matches PVCs; all other scopes match pods. */
@@ -64,13 +65,9 @@ function matches(scope: ScopedResourceSelectorRequirement, pod: Pod): boolean {
   }
 }
 
-/** Whether the pod's QoS class is BestEffort. Computed from the spec, since a submitted pod has no status yet. */
-function isBestEffort({ spec }: Pod): boolean {
-  return [...spec.containers, ...(spec.initContainers ?? [])].every(({ resources }) =>
-    ["cpu", "memory"].every(
-      (name) => !Object.hasOwn(resources?.requests ?? {}, name) && !Object.hasOwn(resources?.limits ?? {}, name),
-    ),
-  );
+/** Computed from the spec, since the pod's creator does not set the status. */
+function isBestEffort(pod: Pod): boolean {
+  return qosClassOf(pod) === "BestEffort";
 }
 
 function affinityTerms({ spec }: Pod): PodAffinityTerm[] {
