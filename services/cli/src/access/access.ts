@@ -10,9 +10,12 @@ export interface Access {
   readonly ca: string;
 }
 
-/** Creates a client for servers at `host:port` with an administrator's certificate. */
+/** Unlike a controller, a command fails if a write times out, so it waits longer for a slow server. */
+const TIMING = { connectMs: 3_000, probeMs: 10_000, requestMs: 30_000 };
+
+/** Creates a client for servers at `host:port` that authenticates with a certificate. */
 export function createAccess(servers: readonly string[], tls: { ca: string; cert: string; key: string }): Access {
-  return { ca: tls.ca, client: createApiClient({ servers, ...tls, userAgent: "tri" }) };
+  return { ca: tls.ca, client: createApiClient({ servers, ...tls, timing: TIMING, userAgent: "tri" }) };
 }
 
 /** The certificate is used by one command only. */

@@ -1,6 +1,5 @@
 import { readFileSync } from "node:fs";
 import { AGENT_RESTARTING, NODES, type Node } from "@trireme/api";
-import { createApiClient } from "@trireme/client";
 import {
   type Machine,
   PORTS,
@@ -11,9 +10,7 @@ import {
   restartOutdated,
   waitReady,
 } from "@trireme/machine";
-
-/** Allows for servers that have just restarted on a busy machine. */
-const TIMING = { connectMs: 10_000, probeMs: 10_000, requestMs: 60_000 };
+import { createAccess } from "../access/access.ts";
 
 /** Restarts the outdated processes of one host whose supervisor has the new spec, waiting for readiness after each. */
 export async function upgradeHost(host: Machine): Promise<readonly string[]> {
@@ -25,10 +22,10 @@ export async function upgradeHost(host: Machine): Promise<readonly string[]> {
 
 /** Extends the node's grace period. Otherwise its pods are evicted if the agent takes ten seconds to restart. */
 async function announceRestart({ dir, name }: Machine): Promise<void> {
-  const read = (file: string): Buffer => readFileSync(`${dir}/pki/${file}`);
+  const read = (file: string): string => readFileSync(`${dir}/pki/${file}`, "utf8");
   const tls = { ca: read("ca.crt"), cert: read("node.crt"), key: read("node.key") };
   const servers = knownServers(dir, readHostFile(dir)!).map(({ address }) => `${address}:${PORTS.https}`);
-  const client = createApiClient({ servers, tls, timing: TIMING, userAgent: "tri" });
+  const { client } = createAccess(servers, tls);
   try {
     const body = { metadata: { annotations: { [AGENT_RESTARTING]: "true" } } };
     await client.resource<Node>(NODES).patch(name, { type: "merge", body });
