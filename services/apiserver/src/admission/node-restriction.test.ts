@@ -94,6 +94,8 @@ describe("a node may write", () => {
     expect(change(volume([theirs], { claimRef: { name: "mine" } }))).toThrow(message);
     expect(change(volume([theirs, ours], {}, { "backup.trireme.dev/snapshots": "1" }))).not.toThrow();
     expect(change(volume([theirs, ours], {}, { "backup.trireme.dev/restore-source": "a/b" }))).toThrow(message);
+    const ownerReferences = [{ apiVersion: "v1", kind: "Node", name: "gone", uid: "1" }];
+    expect(change({ ...before, metadata: { ...before.metadata, ownerReferences } })).toThrow(message);
     const other = callerNamed("system:node:n2", "system:nodes").user;
     expect(change(volume([theirs]), other)).toThrow('node "n2" can only remove');
     expect(change(volume([]), admin)).not.toThrow();

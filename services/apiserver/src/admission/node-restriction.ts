@@ -95,7 +95,7 @@ function refusalOf(
 function podRefusal(node: string, next: Pod | undefined, current: Pod | undefined): string | undefined {
   if (current === undefined) return `node "${node}" can only create mirror pods, and this cluster has none`;
   if (current.spec?.nodeName === node) {
-    const changed = (["labels", "annotations", "finalizers"] as const).find((name) => {
+    const changed = (["labels", "annotations", "finalizers", "ownerReferences"] as const).find((name) => {
       return next !== undefined && !deepEqual(next.metadata[name] ?? {}, current.metadata[name] ?? {});
     });
     return changed === undefined ? undefined : `node "${node}" cannot update ${changed} through pod status`;
@@ -162,7 +162,8 @@ function mayUpdateVolume(
     const annotations = Object.entries(metadata.annotations ?? {}).filter(
       ([key]) => !AGENT_VOLUME_ANNOTATIONS.includes(key),
     );
-    return { labels: metadata.labels, annotations: Object.fromEntries(annotations), kept, spec, status };
+    const { labels, ownerReferences } = metadata;
+    return { labels, ownerReferences, annotations: Object.fromEntries(annotations), kept, spec, status };
   };
   return deepEqual(of(next, next.metadata.finalizers ?? []), of(current, finalizers));
 }

@@ -55,6 +55,8 @@ function paramsIn({ resource, object, cluster }: AdmissionRequest): Params | und
   if (resource === VALIDATINGADMISSIONPOLICIES) return (object as ValidatingAdmissionPolicy).spec.paramKind;
   const { paramRef, policyName } = (object as ValidatingAdmissionPolicyBinding).spec;
   const policy = cluster.peek(VALIDATINGADMISSIONPOLICIES, undefined, policyName);
-  const paramKind = (policy as ValidatingAdmissionPolicy | undefined)?.spec.paramKind;
+  // A policy that is created later may have parameters of any kind.
+  const paramKind =
+    policy === undefined ? { apiVersion: "*/*", kind: ALL } : (policy as ValidatingAdmissionPolicy).spec.paramKind;
   return paramRef === undefined || paramKind === undefined ? undefined : { ...paramRef, ...paramKind };
 }

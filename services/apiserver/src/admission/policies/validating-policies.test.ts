@@ -79,6 +79,10 @@ describe("a policy", () => {
       denied(`must have "get" permission on all objects`, "Forbidden"),
     );
     await apply(check("true"), {}, "without", admin);
+    const paramRef = { name: "a", parameterNotFoundAction: "Deny" };
+    const early = { metadata: { name: "early" }, spec: { policyName: "later", validationActions: ["Deny"], paramRef } };
+    const bindings = { resource: resourceForKind(GROUP, "ValidatingAdmissionPolicyBinding")! };
+    await expect(fixture.pipeline.create(admin, bindings, early, {})).rejects.toThrow('must have "get" permission');
   });
 
   it("denies all requests if its parameters are missing", async () => {
