@@ -215,7 +215,7 @@ export class Scheduler {
     const { name, namespace, uid } = pod.metadata;
     const key = keyOf(pod);
     // Read before the binding, after which the informer may remove the pod from the queue.
-    const attempts = this.queue.attempts(key) + 1;
+    const attempts = this.queue.attempts(key);
     const body = {
       apiVersion: "v1",
       kind: "Binding",

@@ -22,6 +22,7 @@ export interface LogRotationOptions {
 /** Rotates the logs of running containers. */
 export class LogRotation {
   private readonly options: LogRotationOptions;
+  private stopped = false;
   private cancel = (): void => undefined;
 
   constructor(options: LogRotationOptions) {
@@ -33,6 +34,7 @@ export class LogRotation {
   }
 
   stop(): void {
+    this.stopped = true;
     this.cancel();
   }
 
@@ -47,7 +49,7 @@ export class LogRotation {
         if ((error as NodeJS.ErrnoException).code !== "ENOENT") log.warn("failed to rotate log", { path, err: error });
       }
     }
-    this.start();
+    if (!this.stopped) this.start();
   }
 
   private async rotate(containerId: string, path: string): Promise<void> {
