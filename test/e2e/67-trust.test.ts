@@ -1,8 +1,8 @@
 /**
  * Goal: each trust relation of SECURITY.md holds, including the rejections. A node's certificate is not accepted
  * as a server's, a join signs only verified names and addresses, and of two conflicting joins exactly one succeeds.
- * Method: certificates stolen from a running node, and forged ones that the node CA's key would allow; machines that
- * exist only as requests.
+ * Method: uses certificates stolen from a running node or forged with the node CA's key, and simulates machines by
+ * sending join requests.
  */
 import { X509Certificate } from "node:crypto";
 import { readFileSync } from "node:fs";

@@ -120,7 +120,7 @@ export class Lessor {
     this.queue.push({ timer, at: expiresAt });
   }
 
-  /** Reports an applied revocation. */
+  /** Clears the lease's expiry state. Called after its revocation is applied. */
   revoked(id: bigint): void {
     this.timers?.delete(id);
     this.expiring.delete(id);

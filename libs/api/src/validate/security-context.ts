@@ -47,7 +47,7 @@ export function validateContainerSecurity(
     problems.invalid(`${at}.procMount`, "Unmasked", "`hostUsers` must be false to use `Unmasked`");
   }
   const added = securityContext?.capabilities?.add ?? [];
-  // As in Kubernetes, only the spelling CAP_SYS_ADMIN is rejected, not SYS_ADMIN. Node agent charts rely on this.
+  // As in Kubernetes, only the spelling CAP_SYS_ADMIN is rejected, not SYS_ADMIN. Published charts rely on this.
   if (securityContext?.allowPrivilegeEscalation === false && added.includes("CAP_SYS_ADMIN")) {
     const message = "cannot set `allowPrivilegeEscalation` to false and `capabilities.Add` CAP_SYS_ADMIN";
     problems.invalid(at, securityContext, message);

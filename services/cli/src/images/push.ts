@@ -58,7 +58,7 @@ export async function readNodes(client: ApiClient): Promise<readonly Node[]> {
  */
 export async function pushImage(image: ArchivedImage, name: string, options: PushOptions): Promise<PushResult> {
   if (!isImageName(name) || name.includes("@")) {
-    throw new TriremeError("BadRequest", `"${name}" is not a name with an optional tag: use --name`);
+    throw new TriremeError("BadRequest", `invalid image name "${name}": must be NAME[:TAG]; set it with --name`);
   }
   const { config, layers, manifest } = image;
   const blobs = new Map([...layers, config, manifest].map((blob) => [blob.digest, blob]));
@@ -69,7 +69,7 @@ export async function pushImage(image: ArchivedImage, name: string, options: Pus
   if (target === undefined) {
     throw new TriremeError(
       "ServiceUnavailable",
-      `no node accepts images: ${failures[0]?.node}: ${failures[0]?.reason}`,
+      `failed to push the image to any node; first error: ${failures[0]?.node}: ${failures[0]?.reason}`,
     );
   }
   const unknown = [...blobs.values()].filter(({ digest }) => found.every(({ lacks }) => digest in lacks));

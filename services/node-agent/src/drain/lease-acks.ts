@@ -35,7 +35,7 @@ export class LeaseAcks {
     this.leases = options.client.resource<Lease>(LEASES, LEASE_NAMESPACE);
   }
 
-  /** Writes the applied revisions by `<namespace>/<name>` of the slice. At most one write is in flight. */
+  /** Writes the applied revision of each EndpointSlice, keyed by `<namespace>/<name>`. At most one write is in flight. */
   write(applied: Readonly<Record<string, number>>): void {
     this.wanted = JSON.stringify(applied);
     this.failures = 0;

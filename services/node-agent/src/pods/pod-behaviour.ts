@@ -25,7 +25,7 @@ export interface PodState {
   readonly status: PodStatus | undefined;
   readonly probed: string;
   readonly wakeAt: number;
-  /** The resourceVersion whose `NodeNotReady` condition has been overwritten. */
+  /** Pod resourceVersion for which the status was sent again to clear Ready=False (reason `NodeNotReady`). */
   readonly corrected: string | undefined;
 }
 
