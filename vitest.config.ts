@@ -37,7 +37,13 @@ const common = { chaiConfig, testTimeout: 120_000, hookTimeout: 120_000, expect:
 
 const unit = { ...common, setupFiles: ["test/property-seed.ts"] };
 
-const slow = { ...common, testTimeout: 300_000, hookTimeout: 300_000, fileParallelism: false };
+const slow = {
+  ...common,
+  testTimeout: 300_000,
+  hookTimeout: 300_000,
+  fileParallelism: false,
+  globalSetup: ["test/cpu-share.ts"],
+};
 
 export default defineConfig({
   test: {

@@ -1,5 +1,4 @@
 import { type ChildProcess, type ChildProcessByStdio, spawn } from "node:child_process";
-import { constants, setPriority } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import type { Readable, Writable } from "node:stream";
@@ -61,7 +60,7 @@ export function startSteadyWriter(
   };
 }
 
-/** Runs a client script from this directory at high priority, so that CPU contention does not skew its results. */
+/** Runs a client script from this directory. */
 function startClient(
   enter: readonly string[],
   script: string,
@@ -70,7 +69,6 @@ function startClient(
   const [command, ...rest] = [...enter, process.execPath, join(import.meta.dirname, script), ...args];
   const child = spawn(command!, rest, { stdio: ["pipe", "pipe", "inherit"] });
   clients.add(child.once("exit", () => clients.delete(child)));
-  if (child.pid !== undefined) setPriority(child.pid, constants.priority.PRIORITY_HIGHEST);
   return child;
 }
 
