@@ -21,6 +21,16 @@ const CALL_TIMEOUT_MS = 8000;
 /** How long a member waits before it returns a "no leader" error (three election timeouts). */
 const NO_LEADER_MS = 3500;
 
+/**
+ * Timeout of a connection attempt, since a packet filter could make it hang. It grows once all members have failed:
+ * on an overloaded machine no handshake would ever complete in the short time.
+ */
+const CONNECT_TIMEOUT_MS = 1000;
+const SLOW_CONNECT_TIMEOUT_MS = 4000;
+
+/** Delay between connection attempts once all members have failed. */
+const REDIAL_MS = 250;
+
 /** Delay between attempts. */
 const RETRY_MS = 50;
 
@@ -41,6 +51,8 @@ class Client implements StoreClient, Connections {
   private current: Connection | undefined;
   private connecting: Promise<Connection> | undefined;
   private next = 0;
+  /** Connection attempts since the last successful one. */
+  private dials = 0;
   private endpoints: readonly string[];
 
   constructor(options: StoreClientOptions) {
@@ -143,7 +155,14 @@ class Client implements StoreClient, Connections {
     const endpoint = endpoints[this.next % endpoints.length];
     if (endpoint === undefined) throw new TriremeError("BadRequest", "the store client has no endpoints");
     this.next += 1;
-    this.current = await Connection.open(endpoint, this.options);
+    const allFailed = this.dials++ >= endpoints.length;
+    if (allFailed) await sleep(REDIAL_MS);
+    this.current = await Connection.open(
+      endpoint,
+      this.options,
+      allFailed ? SLOW_CONNECT_TIMEOUT_MS : CONNECT_TIMEOUT_MS,
+    );
+    this.dials = 0;
     return this.current;
   }
 

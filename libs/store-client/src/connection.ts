@@ -1,4 +1,5 @@
-import { type ClientDuplexStream, Metadata, credentials } from "@grpc/grpc-js";
+import { promisify } from "node:util";
+import { type ClientDuplexStream, Metadata, connectivityState, credentials } from "@grpc/grpc-js";
 import { TriremeError } from "@trireme/base";
 import { MaintenanceClient, WatchClient, type WatchRequest, type WatchResponse } from "@trireme/proto/etcdserverpb/rpc";
 import {
@@ -11,8 +12,7 @@ import {
 import { fromServiceError, fromSessionError } from "./errors.ts";
 import type { StoreClientOptions, StoreStatus } from "./types.ts";
 
-/** Timeout of a connection attempt, since a packet filter could make it hang. */
-const CONNECT_TIMEOUT_MS = 1000;
+const STATUS_TIMEOUT_MS = 1000;
 
 /** Interval and timeout of keepalive pings, which detect broken networks and frozen members. */
 const KEEPALIVE_MS = 1000;
@@ -68,10 +68,10 @@ export class Connection {
   }
 
   /** Connects to a member. Throws ServiceUnavailable on failure. */
-  static async open(endpoint: string, options: StoreClientOptions): Promise<Connection> {
+  static async open(endpoint: string, options: StoreClientOptions, timeoutMs: number): Promise<Connection> {
     const connection = new Connection(endpoint, options);
     try {
-      await connection.ready();
+      await connection.ready(Date.now() + timeoutMs);
     } catch (cause) {
       connection.close();
       throw new TriremeError("ServiceUnavailable", `failed to connect to the store at ${endpoint}`, { cause });
@@ -135,7 +135,7 @@ export class Connection {
 
   status(): Promise<StoreStatus> {
     return new Promise((resolve, reject) => {
-      this.maintenance.status({}, new Metadata(), { deadline: Date.now() + CONNECT_TIMEOUT_MS }, (error, response) => {
+      this.maintenance.status({}, new Metadata(), { deadline: Date.now() + STATUS_TIMEOUT_MS }, (error, response) => {
         if (error !== null) {
           reject(fromServiceError(error));
           return;
@@ -158,13 +158,15 @@ export class Connection {
     this.fail(new TriremeError("ServiceUnavailable", "the connection was closed"));
   }
 
-  private ready(): Promise<void> {
-    return new Promise((resolve, reject) => {
-      this.client.waitForReady(Date.now() + CONNECT_TIMEOUT_MS, (error) => {
-        if (error === undefined || error === null) resolve();
-        else reject(error);
-      });
-    });
+  /** Unlike `waitForReady`, fails at once if the member refuses the connection. */
+  private async ready(deadline: number): Promise<void> {
+    const channel = this.client.getChannel();
+    for (;;) {
+      const state = channel.getConnectivityState(true);
+      if (state === connectivityState.READY) return;
+      if (state === connectivityState.TRANSIENT_FAILURE) throw new Error("connection refused");
+      await promisify(channel.watchConnectivityState.bind(channel))(state, deadline);
+    }
   }
 
   private openSession(): void {

@@ -18,6 +18,9 @@ import {
 import { type StoreClient, type WatchEvent, createStoreClient } from "@trireme/store-client";
 import { SnapshotReader } from "@trireme/mvcc";
 import { createHash } from "node:crypto";
+import { once } from "node:events";
+import { type AddressInfo, connect as connectTcp, createServer } from "node:net";
+import { pipeline } from "node:stream";
 import { memoryTmpdir, startTickingClock } from "@trireme/testkit";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { type Clients, StoreHarness, call } from "./app-harness.ts";
@@ -60,6 +63,19 @@ afterAll(async () => {
 });
 
 describe("a single member", () => {
+  it("is reached by a client whose handshakes take longer than a second", async () => {
+    const proxy = createServer((socket) => {
+      socket.on("error", () => undefined);
+      setTimeout(() => pipeline(socket, connectTcp(config.clientPort, ADDRESS), socket, () => undefined), 1200);
+    });
+    await once(proxy.listen(0, ADDRESS), "listening");
+    const endpoints = [`${ADDRESS}:${(proxy.address() as AddressInfo).port}`];
+    const slow = createStoreClient({ endpoints, tls: harness.files(apiserver) });
+    await expect.poll(() => slow.readRevision()).toBeGreaterThan(0);
+    await slow.close();
+    proxy.close();
+  });
+
   it("supports put, range, txn and deleteRange", async () => {
     const put = await client.put({ key: "/registry/a", value: bytes("1") });
     const compare = [{ key: "/registry/a", target: "mod", result: "=", value: put.revision } as const];
