@@ -21,13 +21,10 @@ export async function withAdminClient<T>(plan: ClusterPlan, work: (client: ApiCl
   }
 }
 
-/** Timeout of a request while the cluster starts. */
-const REQUEST_TIMEOUT_MS = 2_000;
-
 /** Requests JSON from a cluster that may still be starting. Returns undefined after any failure. */
-export async function tryGet<T>(client: ApiClient, path: string): Promise<T | undefined> {
+export async function tryGet<T>(client: ApiClient, path: string, timeoutMs = 10_000): Promise<T | undefined> {
   try {
-    const response = await client.raw("GET", path, { timeoutMs: REQUEST_TIMEOUT_MS });
+    const response = await client.raw("GET", path, { timeoutMs });
     return response.status === 200 ? (JSON.parse(response.body.toString()) as T) : undefined;
   } catch (thrown) {
     const { code } = errorFrom(thrown);

@@ -7,6 +7,8 @@ import type { ObservedState } from "./status.ts";
 
 const LEASES = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases";
 const ELECTION_PREFIX = "trireme-";
+/** Short, since `tri status` is interactive. */
+const TIMEOUT_MS = 2_000;
 
 /** Queries the current store leader and the holders of the leader election Leases. */
 export async function observe(plan: ClusterPlan): Promise<ObservedState> {
@@ -24,7 +26,7 @@ async function findLeaders(plan: ClusterPlan): Promise<ReadonlySet<string>> {
 }
 
 async function findElections(plan: ClusterPlan): Promise<Readonly<Record<string, string>>> {
-  const leases = await withAdminClient(plan, (client) => tryGet<{ items: Lease[] }>(client, LEASES));
+  const leases = await withAdminClient(plan, (client) => tryGet<{ items: Lease[] }>(client, LEASES, TIMEOUT_MS));
   const held = (leases?.items ?? []).flatMap((lease) => {
     const name = lease.metadata?.name ?? "";
     const holder = lease.spec?.holderIdentity ?? "";
