@@ -26,6 +26,10 @@ export class FairSet<T> {
     return this.groupOf.size;
   }
 
+  [Symbol.iterator](): Iterator<T> {
+    return this.groupOf.keys();
+  }
+
   has(member: T): boolean {
     return this.groupOf.has(member);
   }

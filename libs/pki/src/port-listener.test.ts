@@ -1,17 +1,23 @@
 import { once } from "node:events";
 import { type Socket, connect, createServer } from "node:net";
-import { setImmediate } from "node:timers/promises";
 import { afterEach, describe, expect, it } from "vitest";
 import { PortListener } from "./port-listener.ts";
 
 const HOST = "127.0.0.1";
+const TIMEOUT_MS = 60_000;
 const clients: Socket[] = [];
 const listeners: PortListener[] = [];
 
 function listenerFor(server = createServer()): PortListener {
-  const listener = new PortListener(server);
+  const listener = new PortListener(server, TIMEOUT_MS);
   listeners.push(listener);
   return listener;
+}
+
+function greet(port: number): Socket {
+  const client = connect(port, HOST);
+  client.write("hello");
+  return client;
 }
 
 afterEach(async () => {
@@ -20,18 +26,19 @@ afterEach(async () => {
 });
 
 describe("PortListener", () => {
-  it("accepts several connections per event-loop iteration", async () => {
+  it("accepts a burst of connections", async () => {
     let accepted = 0;
-    const port = await listenerFor(createServer(() => void (accepted += 1))).listen(0, HOST);
-    clients.push(...Array.from({ length: 64 }, () => connect(port, HOST)));
-    await Promise.all(clients.map((client) => once(client, "connect")));
-    await setImmediate();
-    expect(accepted).toBeGreaterThan(8);
+    const port = await listenerFor(createServer((socket) => socket.on("data", () => (accepted += 1)).resume())).listen(
+      0,
+      HOST,
+    );
+    clients.push(...Array.from({ length: 200 }, () => greet(port)));
+    await expect.poll(() => accepted).toBe(200);
   });
 
   it("rejects a port in use", async () => {
     const port = await listenerFor().listen(0, HOST);
-    await expect(new PortListener(createServer()).listen(port, HOST)).rejects.toThrow("EADDRINUSE");
+    await expect(new PortListener(createServer(), TIMEOUT_MS).listen(port, HOST)).rejects.toThrow("EADDRINUSE");
   });
 
   it("closes when the last connection is closed", async () => {
@@ -41,9 +48,9 @@ describe("PortListener", () => {
       socket.resume();
       if (++accepted === 8) resolve();
     });
-    const listener = new PortListener(server);
+    const listener = new PortListener(server, TIMEOUT_MS);
     const port = await listener.listen(0, HOST);
-    const open = Array.from({ length: 8 }, () => connect(port, HOST));
+    const open = Array.from({ length: 8 }, () => greet(port));
     await allAccepted;
     let isClosed = false;
     const closed = listener.close().then(() => (isClosed = true));

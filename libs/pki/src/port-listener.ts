@@ -1,25 +1,26 @@
 import { once } from "node:events";
 import { type AddressInfo, Server } from "node:net";
+import { HandshakeQueue } from "./handshake-queue.ts";
 
 /**
  * Number of listening sockets per port. Node accepts one connection per socket per event loop iteration, so with a
  * single socket, clients of a busy process would time out in the accept queue.
  */
-const SOCKETS = 16;
+const SOCKETS = 64;
 
-/**
- * Accept queue length per socket. When the queue is full, Linux drops new connections and clients retry after a second.
- * With a longer queue, the server would start handshakes for clients that have already timed out.
- */
-const BACKLOG = 64;
+/** Accept queue length per socket. When the queue is full, Linux drops new connections and clients retry after a second. */
+const BACKLOG = 128;
 
-/** Listens on a port for a server of `node:net`, `node:tls`, `node:https` or `node:http2`. */
+/** Listens on a port for a server of `node:tls`, `node:https` or `node:http2`, and schedules its handshakes. */
 export class PortListener {
   private readonly server: Server;
-  private readonly others: Server[] = [];
+  private readonly handshakes: HandshakeQueue;
+  private readonly sockets: Server[] = [];
 
-  constructor(server: Server) {
+  /** `timeoutMs` limits the time from accepting a connection to the start of its handshake. */
+  constructor(server: Server, timeoutMs: number) {
     this.server = server;
+    this.handshakes = new HandshakeQueue((socket) => server.emit("connection", socket), timeoutMs);
   }
 
   /**
@@ -32,20 +33,22 @@ export class PortListener {
     probe.close();
     await once(probe, "close");
     const options = { port: free, host, backlog: BACKLOG, reusePort: true };
-    await start(this.server, options);
-    while (this.others.length < SOCKETS - 1) {
-      const other = new Server((socket) => this.server.emit("connection", socket));
-      this.others.push(other);
-      await start(other, options);
+    while (this.sockets.length < SOCKETS) {
+      const socket = new Server({ noDelay: true }, (connection) => this.handshakes.add(connection));
+      this.sockets.push(socket);
+      await start(socket, options);
     }
+    // An HTTP server starts checking its timeouts on this event.
+    this.server.emit("listening");
     return free;
   }
 
   /** Stops listening. Resolves when the last connection is closed. */
   async close(): Promise<void> {
-    const servers = [this.server, ...this.others];
+    const servers = [this.server, ...this.sockets];
     const closed = servers.map((server) => once(server, "close"));
     for (const server of servers) server.close();
+    this.handshakes.clear();
     await Promise.all(closed);
   }
 }

@@ -106,10 +106,15 @@ describe("TlsListener", () => {
   });
 
   it("closes connections that do not complete the handshake", async () => {
-    const { port, errors, accepted } = await listenerOf({ handshakeTimeoutMs: 50 });
-    const silent = connectPlain(port, "127.0.0.1").resume();
-    await once(silent, "close");
-    expect([errors, accepted]).toEqual([["tls handshake failed"], []]);
+    const { port, accepted } = await listenerOf({ handshakeTimeoutMs: 200 });
+    // The second client sends the first byte of a TLS record.
+    const closed = ["", "\x16"].map((bytes) => {
+      const client = connectPlain(port, "127.0.0.1").on("error", () => undefined);
+      client.resume().write(bytes);
+      return new Promise((resolve) => client.once("close", resolve));
+    });
+    await Promise.all(closed);
+    expect(accepted).toEqual([]);
   });
 
   it("uses renewed certificates for new connections", async () => {

@@ -58,7 +58,7 @@ export class TlsListener {
       ...{ minVersion: MIN_TLS_VERSION, ALPNProtocols: ["h2"] },
       handshakeTimeout: handshakeTimeoutMs,
     });
-    this.listener = new PortListener(this.server);
+    this.listener = new PortListener(this.server, handshakeTimeoutMs);
     followTls(this.server, files);
     connections.follow(this.server);
     this.server.on("secureConnection", (socket) => {
@@ -73,7 +73,6 @@ export class TlsListener {
       }
       this.sockets.set(peer, socket);
       socket.on("close", () => this.sockets.delete(peer));
-      socket.setNoDelay(true);
       keepCertificate(socket);
       onConnection(socket);
     });

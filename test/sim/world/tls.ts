@@ -14,10 +14,6 @@ export class ListenerSocket extends EventEmitter {
     this.address = address;
   }
 
-  setNoDelay(): void {
-    // No-op: messages are not buffered.
-  }
-
   getPeerCertificate(): object {
     return {};
   }

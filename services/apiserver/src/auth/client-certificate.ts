@@ -20,7 +20,10 @@ export function userOfConnection(socket: TLSSocket): User {
   const cached = users.get(socket);
   if (cached !== undefined) return cached;
   const certificate = socket.getPeerCertificate();
-  if (Object.keys(certificate ?? {}).length === 0) return ANONYMOUS;
+  if (Object.keys(certificate ?? {}).length === 0) {
+    users.set(socket, ANONYMOUS);
+    return ANONYMOUS;
+  }
   if (!socket.authorized) {
     const problem = String(socket.authorizationError ?? "unknown reason");
     throw new TriremeError(

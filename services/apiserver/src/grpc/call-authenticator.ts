@@ -46,15 +46,14 @@ export class CallAuthenticator {
 
   /**
    * Throws Unauthorized for missing or invalid credentials, and Forbidden if the caller is not allowed to impersonate
-   * the user.
+   * the user. Calls `shed` if the user has too many requests waiting.
    */
-  async authenticate(call: CallMetadata): Promise<Caller> {
+  async authenticate(call: CallMetadata, shed: () => void): Promise<Caller> {
     const text = (key: string): string | undefined => call.metadata.get(key)[0]?.toString();
     const socket = this.listener.socketOf(call.getPeer());
     if (socket === undefined) throw new TriremeError("Cancelled", "the connection is closed");
     const user = await this.parts.authenticator.userOf(socket, text("authorization"));
-    // Destroy the socket instead of sending GOAWAY, because grpc-js does not expose the HTTP/2 session.
-    await this.parts.pacer.start(user, () => socket.destroy());
+    await this.parts.pacer.start(user, shed);
     if (user === ANONYMOUS) throw unauthenticated();
     const caller = { user, fence: parseFence(text("trireme-fence")), userAgent: text("user-agent") };
     const impersonated = requestedUser((name) => call.metadata.get(name).map(String));

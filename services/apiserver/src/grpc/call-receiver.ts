@@ -87,6 +87,7 @@ export class CallReceiver {
     stream.once("close", () => {
       for (const release of held.splice(0)) release();
     });
+    const goAway = (): void => stream.session?.close();
     let arrived = (): void => {};
     const refuse = (thrown: unknown): void => {
       arrived();
@@ -97,7 +98,7 @@ export class CallReceiver {
     return {
       onReceiveMetadata: (metadata, next) => {
         const begin = async (): Promise<void> => {
-          const caller = await authenticator.authenticate({ metadata, getPeer: () => call.getPeer() });
+          const caller = await authenticator.authenticate({ metadata, getPeer: () => call.getPeer() }, goAway);
           this.received.set(metadata, { caller, hold, reset: () => reset(stream) });
           // Handlers of bidirectional streams read the messages themselves.
           if (!isConversation) arrived = this.expectMessage(stream, caller, hold, refuse, limits);

@@ -61,6 +61,8 @@ export class GrpcServer {
       "grpc.keepalive_time_ms": KEEPALIVE_MS,
       "grpc.keepalive_timeout_ms": KEEPALIVE_TIMEOUT_MS,
       "grpc.max_connection_idle_ms": IDLE_MS,
+      // Channelz would keep statistics for each call.
+      "grpc.enable_channelz": 0,
       interceptors: [receiver.interceptor],
     });
     // The listener terminates TLS, so the injected connections are secure.

@@ -172,15 +172,15 @@ describe("one ServiceAccount", () => {
 describe("unauthenticated clients", () => {
   const foreign = (): Attacker => ({ host: HOST, port: server.ports.rest, ca });
 
-  it("have a limit of idle connections, beyond which the oldest is closed", async () => {
+  it("are disconnected if they stay silent, and do not block others meanwhile", async () => {
     const first = connectTcp(server.ports.rest, HOST).resume();
     const closed = new Promise((resolve) => first.once("close", resolve));
     first.on("error", () => undefined);
     const attack = begin(attackWithConnections(foreign(), "tcp", 1100));
-    await closed;
     await expect.poll(() => attack.counts["open"]).toBeGreaterThan(900);
     expect((await send("GET", "/api/v1/namespaces")).status).toBe(200);
     expect((await send("GET", "/readyz", undefined, { as: "" })).status).toBe(200);
+    await closed;
   });
 
   it("with incomplete or large bodies do not prevent joins", async () => {

@@ -1,4 +1,4 @@
-import { type IncomingMessage, ServerResponse } from "node:http";
+import { type IncomingMessage, STATUS_CODES, ServerResponse } from "node:http";
 import { type Http2SecureServer, type ServerHttp2Stream, createSecureServer } from "node:http2";
 import type { TLSSocket } from "node:tls";
 import { type ConnectionGuard, systemClock } from "@trireme/base";
@@ -27,6 +27,11 @@ const MAX_STREAMS_PER_CONNECTION = 250;
 
 /** Concurrent requests per HTTP/1.1 connection. Kubernetes clients do not pipeline. */
 const MAX_PIPELINED = 16;
+
+const STATUS_OF_CLIENT_ERROR: Readonly<Record<string, number>> = {
+  HPE_HEADER_OVERFLOW: 431,
+  ERR_HTTP_REQUEST_TIMEOUT: 408,
+};
 
 /** `upgrade` is set if the client requests a protocol upgrade. */
 type Handler = (request: Request, response: Response, upgrade?: Upgrade) => Promise<void>;
@@ -89,7 +94,7 @@ export class HttpsServer {
     this.server.on("connect", (request: Request, to: TLSSocket | Response) => {
       answer(request, "stream" in request ? (to as Response) : this.responseOn(to as TLSSocket, request));
     });
-    this.listener = new PortListener(this.server);
+    this.listener = new PortListener(this.server, HANDSHAKE_TIMEOUT_MS);
     followTls(this.server, tls);
     guard.follow(this.server);
     this.follow(log);
@@ -119,7 +124,6 @@ export class HttpsServer {
 
   private follow(log: Logger): void {
     this.server.on("secureConnection", (socket: TLSSocket) => {
-      socket.setNoDelay(true);
       this.connections.add(socket);
       // Clients often reset connections.
       socket.on("error", (error) => log.debug("connection failed", { err: error }));
@@ -137,6 +141,7 @@ export class HttpsServer {
       // Node reports the timeout of a handshake but does not close the connection.
       socket.destroy();
     });
+    this.server.on("clientError", rejectMalformed);
     this.server.on("sessionError", (error) => log.debug("http/2 session failed", { err: error }));
   }
 
@@ -148,5 +153,20 @@ export class HttpsServer {
     response.on("finish", () => socket.end());
     this.connections.use(socket, socket);
     return response;
+  }
+}
+
+/**
+ * Responds to a malformed HTTP/1.1 request and closes the connection. Node's default closes it without flushing, which
+ * loses the response if the request arrives together with the end of the TLS handshake.
+ */
+function rejectMalformed(
+  { code = "" }: NodeJS.ErrnoException,
+  socket: TLSSocket & { _httpMessage?: ServerResponse },
+): void {
+  const status = STATUS_OF_CLIENT_ERROR[code] ?? (code.startsWith("HPE_") ? 400 : undefined);
+  if (status === undefined || socket._httpMessage?.headersSent === true) socket.destroy();
+  else if (socket.writable) {
+    socket.end(`HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\nConnection: close\r\n\r\n`, () => socket.destroy());
   }
 }

@@ -1,5 +1,6 @@
+import { nextBacklogTurn } from "@trireme/base";
 import { levelOf } from "./in-flight-limits.ts";
-import { type User, flowOf } from "./user.ts";
+import { ANONYMOUS, type User, flowOf } from "./user.ts";
 
 /**
  * Steps per user and event loop iteration. A step starts a request or writes a slice of a response. 16 slices are 1
@@ -12,19 +13,21 @@ const STEPS_PER_TURN = 16;
  * and authentication precede the first step, and take seconds for 10,000 requests that arrive together.
  */
 const MAX_STARTING = 250;
+const MAX_STARTING_ANONYMOUS = 32;
+
+type NextTurn = (run: () => void) => void;
 
 /**
  * Shares the event loop fairly among users. Hundreds of requests in one packet, or thousands of watches with pending events,
- * would otherwise block it for seconds. Steps beyond a user's share wait for the next turn in FIFO order.
+ * would otherwise block it for seconds. Under overload, tenants get fewer turns than administrators and components.
  */
 export class RequestPacer {
-  private readonly taken = new Map<string, number>();
-  private readonly waiting = new Map<string, (() => void)[]>();
+  private readonly system = new Turns(setImmediate);
+  private readonly tenants: Turns;
   private readonly starting = new Map<string, number>();
-  private readonly nextTurn: (run: () => void) => void;
 
-  constructor(nextTurn: (run: () => void) => void = setImmediate) {
-    this.nextTurn = nextTurn;
+  constructor(nextTenantTurn: NextTurn = nextBacklogTurn) {
+    this.tenants = new Turns(nextTenantTurn);
   }
 
   /**
@@ -35,13 +38,34 @@ export class RequestPacer {
     const turn = this.turn(user);
     if (turn === undefined || levelOf(user) === "system") return turn;
     const flow = flowOf(user);
-    if (this.countStarting(flow, 1) > MAX_STARTING) shed();
+    if (this.countStarting(flow, 1) > (user === ANONYMOUS ? MAX_STARTING_ANONYMOUS : MAX_STARTING)) shed();
     return turn.then(() => void this.countStarting(flow, -1));
   }
 
   /** Resolves when a request of the user may take its next step. Returns undefined if it need not wait. */
   turn(user: User): Promise<void> | undefined {
-    const flow = flowOf(user);
+    return (levelOf(user) === "others" ? this.tenants : this.system).take(flowOf(user));
+  }
+
+  private countStarting(flow: string, change: number): number {
+    const count = (this.starting.get(flow) ?? 0) + change;
+    if (count === 0) this.starting.delete(flow);
+    else this.starting.set(flow, count);
+    return count;
+  }
+}
+
+/** Gives each flow the same number of steps per turn. Further steps wait for later turns in FIFO order. */
+class Turns {
+  private readonly taken = new Map<string, number>();
+  private readonly waiting = new Map<string, (() => void)[]>();
+  private readonly nextTurn: NextTurn;
+
+  constructor(nextTurn: NextTurn) {
+    this.nextTurn = nextTurn;
+  }
+
+  take(flow: string): Promise<void> | undefined {
     const taken = this.taken.get(flow) ?? 0;
     if (this.taken.size === 0) this.nextTurn(() => this.begin());
     if (taken < STEPS_PER_TURN) {
@@ -53,13 +77,6 @@ export class RequestPacer {
       if (queue === undefined) this.waiting.set(flow, [resolve]);
       else queue.push(resolve);
     });
-  }
-
-  private countStarting(flow: string, change: number): number {
-    const count = (this.starting.get(flow) ?? 0) + change;
-    if (count === 0) this.starting.delete(flow);
-    else this.starting.set(flow, count);
-    return count;
   }
 
   private begin(): void {

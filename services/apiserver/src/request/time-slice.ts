@@ -1,4 +1,5 @@
 import type { Clock } from "@trireme/base";
+import { levelOf } from "./in-flight-limits.ts";
 import { type User, flowOf } from "./user.ts";
 
 /** Maximum time that one request runs before yielding. Typical requests take far less. */
@@ -10,8 +11,8 @@ const SLICE_MS = 20;
  */
 const MAX_REST_MS = 200;
 
-/** A user with several large requests at once gets a fifth of the event loop instead of half. */
-const CONCURRENT_REST_FACTOR = 4;
+/** A tenant with several large requests at once gets a tenth of the event loop instead of half; other users a fifth. */
+const concurrentRestFactor = (user: User): number => (levelOf(user) === "others" ? 9 : 4);
 
 /** Paused computations by flow. The queues belong to the process, like the event loop that they share. */
 const queues = new Map<string, (() => void)[]>();
@@ -56,7 +57,7 @@ export class TimeSlice {
   private resumeAfter(flow: string, usedMs: number): void {
     const { clock } = this;
     const queue = queues.get(flow)!;
-    const restMs = Math.min(usedMs, MAX_REST_MS) * (queue.length > 1 ? CONCURRENT_REST_FACTOR : 1);
+    const restMs = Math.min(usedMs, MAX_REST_MS) * (queue.length > 1 ? concurrentRestFactor(this.user) : 1);
     clock.after(restMs, () => {
       const resume = queue.shift();
       if (resume === undefined) return void queues.delete(flow);
