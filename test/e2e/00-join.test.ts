@@ -188,7 +188,7 @@ describe("machines that join", () => {
     const create = { host: "server2", command: "./tri token create --role node" };
     await machines.type(create);
     const token = machines.newestToken;
-    await expectRejection("node2", `${token.slice(0, -4)}aaaa`, "has a different secret");
+    await expectRejection("node2", `${token.slice(0, -4)}aaaa`, "has an invalid secret");
     await expectRejection("node2", token.slice(0, -1), "malformed join token");
     await expectRejection("node1", token, 'node "node1" already exists on another machine');
     const id = token.split(".")[2]!;

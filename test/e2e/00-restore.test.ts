@@ -128,7 +128,7 @@ describe("a backup", () => {
       tri(["restore", file, "--recovery-key-file", "-", ...more], key);
     for (const [done, why] of [
       [await restore(FILE, backup.key), "still running, and a restore deletes the data of all servers"],
-      [await restore(FILE, other, "--force"), "made for recovery key"],
+      [await restore(FILE, other, "--force"), "encrypted for recovery key"],
       [
         await restore(
           FILE,

@@ -265,7 +265,7 @@ describe("a ServiceAccount's token", () => {
   it("stays valid at every server after a rotation of the signing key", async () => {
     const old = (await kubectl("create", "token", "default", "-n", OTHER)).trim();
     const kid = (token: string): string => JSON.parse(Buffer.from(token.split(".")[0]!, "base64url").toString()).kid;
-    expect(await triOk("certs", "rotate", "sa-key")).toMatch(/made a new key: tokens are signed with key/);
+    expect(await triOk("certs", "rotate", "sa-key")).toMatch(/created a new key: tokens are signed with key/);
     const fresh = (await kubectl("create", "token", "default", "-n", OTHER)).trim();
     expect(kid(fresh)).not.toBe(kid(old));
     for (const { endpoints } of (await status()).servers) {

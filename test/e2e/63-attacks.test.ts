@@ -281,7 +281,7 @@ describe("a node that reports another node's address to the API (A22, A28)", () 
         return one;
       });
       expect(response.body.message).toContain(`the server at the address of node "${ATTACKER}" is not its agent`);
-      expect(response.body.message).toContain(`its certificate is of "system:node:${VICTIM}"`);
+      expect(response.body.message).toContain(`its certificate belongs to "system:node:${VICTIM}"`);
     } finally {
       process.kill(agent, "SIGCONT");
       await moveTo(addressOf(ATTACKER));

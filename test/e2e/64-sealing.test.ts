@@ -128,7 +128,7 @@ describe("a Secret", () => {
     await work;
     expect(failures).toEqual([]);
     expect(rotated, rotated.stdout + rotated.stderr).toMatchObject({ code: 0 });
-    expect(rotated.stdout).toContain("made a new key");
+    expect(rotated.stdout).toContain("created a new key");
     for (const [name, value] of last) {
       const got = await apiRequest(addresses[0]!, admin, { method: "GET", path: `${SECRETS}/${name}` });
       expect(got.body.data.value, name).toBe(value);
@@ -137,8 +137,8 @@ describe("a Secret", () => {
     const [now] = ringOf(servers[0]!);
     for (const name of servers) expect(ringOf(name).map((key) => key.id)).toEqual([now!.id]);
     const output = await triOk("secrets", "status");
-    expect(output).toContain(`key that seals  ${now!.id}`);
-    expect(output).not.toContain("not sealed");
+    expect(output).toContain(`write key  ${now!.id}`);
+    expect(output).not.toContain("not encrypted");
     expect(output.match(/\d+ Secrets/g)).toHaveLength(1);
     expect(filesWith(servers, PLAIN, ROTATED, ...before)).toEqual([]);
   });

@@ -124,15 +124,15 @@ async function falseRequests(): Promise<[requested: CertificateRequest, named: s
   const admins = await createRequest({ cn: "admin", o: "system:masters" }, keys.node);
   const seed = publicKeyOfSeed(createUserSeed());
   return [
-    [await request({ cn: `system:node:${VICTIM}` }), `the name "system:node:${VICTIM}"; allowed is only "${NODE.cn}"`],
+    [await request({ cn: `system:node:${VICTIM}` }), `the name "system:node:${VICTIM}"; only "${NODE.cn}" is allowed`],
     [await request({ cn: "admin" }), `the name "admin"`],
-    [await request({}, ["system:masters"]), `the group "system:masters"; allowed is only "system:nodes"`],
+    [await request({}, ["system:masters"]), `the group "system:masters"; only "system:nodes" is allowed`],
     [await request({}, ["system:nodes", "system:masters"]), `the group "system:masters"`],
     [await request({ cn: DNS.cn }), `the name "${DNS.cn}"`],
     [await request({ sans: [...NODE.sans, "192.0.2.1"] }), `the address or host name "192.0.2.1"`],
     [await request({ sans: ["kubernetes.default.svc"] }), `the address or host name "kubernetes.default.svc"`],
-    [{ certificates: { admin: admins }, bus: {} }, `may not have the certificate "admin"`],
-    [{ certificates: {}, bus: { controllers: seed } }, `may not have the NATS user "controllers"`],
+    [{ certificates: { admin: admins }, bus: {} }, `may not request the certificate "admin"`],
+    [{ certificates: {}, bus: { controllers: seed } }, `may not request the NATS user "controllers"`],
   ];
 }
 

@@ -202,15 +202,18 @@ describe("a join", () => {
     // The replaced machine is no longer a node.
     const old = { ca: admin.ca, cert: first.body.certificates.node, key: first.body.key };
     const renewed = await apiRequest(server().endpoints.https, old, { method: "POST", path: RENEW_PATH, body: {} });
-    expect([renewed.status, renewed.body.message]).toEqual([403, expect.stringContaining("is another machine now")]);
+    expect([renewed.status, renewed.body.message]).toEqual([
+      403,
+      expect.stringContaining("was replaced by another machine"),
+    ]);
   });
 
   it("signs only names and addresses that belong to the machine", async () => {
     const address = own();
     const wrong: [Omit<Guest, "token">, RegExp][] = [
       [{ name: GUEST, address: "192.0.2.67" }, /connection comes from .* --address 192.0.2.67/],
-      [{ name: "kubernetes", address }, /a name of the API/],
-      [{ name: "localhost", address }, /a name of the API/],
+      [{ name: "kubernetes", address }, /the name .* reserved for the apiserver/],
+      [{ name: "localhost", address }, /the name .* reserved for the apiserver/],
     ];
     for (const [guest, why] of wrong) {
       const { status, body } = await join({ ...guest, token: await newToken(), at: server().endpoints.https });
@@ -345,7 +348,7 @@ describe("the trust relations:", () => {
         .finally(() => client.close());
     };
     expect(await grpc(stolen("dns"))).toBe("ok");
-    expect(await grpc(forgery)).toContain("the node authority may only sign certificates of nodes");
+    expect(await grpc(forgery)).toContain("issued by the node authority must identify a node");
   });
 
   it("keys of servers are given only to servers", async () => {

@@ -100,7 +100,7 @@ it("serves a valid Service next to invalid ones, which get events", async () => 
   ];
   for (const [spec, why] of rejected) expect(await service("rejected", spec)).toContain(why);
   expect(await service("attacker", { externalIPs: ["192.0.2.68"] }, OTHER)).toContain(
-    'spec.externalIPs[0]: Invalid value: "192.0.2.68": TCP port 80 of it is already allocated to a Service',
+    'spec.externalIPs[0]: Invalid value: "192.0.2.68": TCP port 80 of this address is already allocated to a Service',
   );
   const container = { name: "c", image: "trireme.local/hello:1", ports: [{ containerPort: 8080, hostPort: 53 }] };
   expect(await create("pods", "attacker", { spec: { containers: [container] } })).toContain(

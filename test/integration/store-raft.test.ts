@@ -256,7 +256,7 @@ describe("three stores", () => {
     strace.kill("SIGINT");
     await gone;
     await met;
-    await until("the disk to recover", () => (leader.log().includes("disk writes complete again") ? true : undefined));
+    await until("the disk to recover", () => (leader.log().includes("disk writes recovered") ? true : undefined));
     expect(await until("the old leader", () => leader.get("hang/after", { timeoutMs: 2000 }))).toBe("19");
   });
 

@@ -42,7 +42,7 @@ const pebble = await startPebble(prefsrc, {
 try {
   writeFileSync(values.root, await pebble.root());
   configure({ "ingress.acme-directory": pebble.directory, "ingress.acme-ca": pebble.ca });
-  process.stdout.write(`issuing certificates; their root is in ${values.root}\n`);
+  process.stdout.write(`issuing certificates; the root CA certificate is in ${values.root}\n`);
   await Promise.race([once(process, "SIGINT"), once(process, "SIGTERM")]);
 } finally {
   configure({});

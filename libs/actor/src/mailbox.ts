@@ -47,7 +47,7 @@ export class Mailbox<M> {
       if (this.depth - this.ownReplies >= this.policy.capacity) return false;
     } else {
       this.ownReplies += 1;
-      assert(this.ownReplies < MAX_OWN_REPLIES, "too many replies from an actor's own effects");
+      assert(this.ownReplies < MAX_OWN_REPLIES, "too many pending replies from the actor's effects");
     }
     const slot: Slot<M> = { message, key, from };
     this.slots.push(slot);

@@ -32,7 +32,7 @@ export function createCodec<T extends { readonly v: 1 }>(name: string, check: Ch
       try {
         value = packr.unpack(bytes);
       } catch (cause) {
-        throw new TriremeError("BadRequest", `${name}: not msgpack`, { cause });
+        throw new TriremeError("BadRequest", `${name}: invalid msgpack`, { cause });
       }
       if (!isRecord(value)) throw new TriremeError("BadRequest", `${name}: not a map`);
       if (value["v"] !== PAYLOAD_VERSION) {

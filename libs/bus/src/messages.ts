@@ -108,8 +108,10 @@ export const sampleCodec: Codec<Sample> = createCodec<Sample>("sample", (m) => {
   }
   if (!isMap(m["pods"])) return "pods must be a map";
   for (const [key, pod] of Object.entries(m["pods"])) {
-    if (!isUsage(pod) || !isCount(pod["windowMs"]) || !isMap(pod["containers"])) return `pods[${key}] must be a usage`;
-    if (!Object.values(pod["containers"]).every(isUsage)) return `pods[${key}].containers must be usages`;
+    if (!isUsage(pod) || !isCount(pod["windowMs"]) || !isMap(pod["containers"]))
+      return `pods[${key}] must be a usage sample`;
+    if (!Object.values(pod["containers"]).every(isUsage))
+      return `pods[${key}].containers must be a map of usage samples`;
   }
   return undefined;
 });

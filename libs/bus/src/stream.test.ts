@@ -40,7 +40,8 @@ describe("subjects", () => {
   });
 
   it("reject names that contain separators or wildcards", () => {
-    for (const name of ["*", ">", "a b", "", "a>b"]) expect(() => ackSubject(name, "n")).toThrow("part of a subject");
+    for (const name of ["*", ">", "a b", "", "a>b"])
+      expect(() => ackSubject(name, "n")).toThrow("is not valid in a subject");
     for (const name of ["*", "n.>", "a_b", ""]) expect(() => podsOnNodeSubject(name)).toThrow();
   });
 
@@ -72,7 +73,7 @@ describe("codecs", () => {
     const good = { v: 1, node: "n", sequence: 1, startedAtMs: 5 } as const;
     expect(heartbeatCodec.decode(heartbeatCodec.encode(good))).toEqual(good);
     const bad = (value: object): Uint8Array => heartbeatCodec.encode(value as typeof good);
-    expect(() => heartbeatCodec.decode(new Uint8Array([0x92]))).toThrow("not msgpack");
+    expect(() => heartbeatCodec.decode(new Uint8Array([0x92]))).toThrow("invalid msgpack");
     expect(() => heartbeatCodec.decode(bad([1]))).toThrow("not a map");
     expect(() => heartbeatCodec.decode(bad({ ...good, v: 2 }))).toThrow("unsupported version 2");
     expect(() => heartbeatCodec.decode(bad({ ...good, sequence: -1 }))).toThrow(

@@ -14,7 +14,7 @@ function token(name: string): string {
   if (!TOKEN.test(name)) {
     throw new TriremeError(
       "BadRequest",
-      `${JSON.stringify(name)} must not be part of a subject: use letters, digits, - _ .`,
+      `${JSON.stringify(name)} is not valid in a subject: only letters, digits, '-', '_' and '.' are allowed`,
     );
   }
   return name;
@@ -97,7 +97,7 @@ export function subjectMatches(pattern: string, subject: string): boolean {
   const have = subject.split(".");
   for (const [i, part] of want.entries()) {
     if (part === ">") {
-      assert(i === want.length - 1, `">" must end a pattern: ${pattern}`);
+      assert(i === want.length - 1, `">" must be the last token of a pattern: ${pattern}`);
       return have.length > i;
     }
     if (have[i] === undefined || (part !== "*" && part !== have[i])) return false;

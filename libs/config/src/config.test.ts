@@ -51,7 +51,7 @@ describe("parseConfig", () => {
       'unexpected argument "extra": use flags such as --name=value',
       "--name (or TRIREME_NAME) is required: The name.",
       '--heartbeat-ms="5" must be an integer from 10 to 1000',
-      '--store-endpoints="10.0.0.1" must be a comma-separated list of HOST:PORT; "10.0.0.1" is not',
+      '--store-endpoints="10.0.0.1" must be a comma-separated list of HOST:PORT; invalid item "10.0.0.1"',
       'TRIREME_INITIAL_CLUSTER="a=1,a=2" must not contain "a" twice',
       'TRIREME_PRETTY="maybe" must be true or false',
       '--level="loud" must be one of debug, info',
@@ -60,7 +60,7 @@ describe("parseConfig", () => {
 
   it("rejects a flag without a value and a repeated flag", () => {
     expect(problemsOf(["--name=a", "--heartbeat-ms"])).toEqual(["--heartbeat-ms needs a value: --heartbeat-ms=N"]);
-    expect(problemsOf(["--name=a", "--name=b"])).toEqual(["--name is given twice"]);
+    expect(problemsOf(["--name=a", "--name=b"])).toEqual(["--name is specified more than once"]);
   });
 });
 

@@ -94,7 +94,9 @@ function listFlag(options: (Common | Defaulted<readonly string[]>) & { item?: Re
     const items = text === "" ? [] : text.split(",").map((item) => item.trim());
     for (const item of items) {
       if (item === "" || (options.item !== undefined && !options.item.test(item))) {
-        throw new FlagValueError(`must be a comma-separated list of ${options.itemHelp ?? "items"}; "${item}" is not`);
+        throw new FlagValueError(
+          `must be a comma-separated list of ${options.itemHelp ?? "items"}; invalid item "${item}"`,
+        );
       }
     }
     return Object.freeze(items);
@@ -107,7 +109,7 @@ function mapFlag(options: Common | Defaulted<ReadonlyMap<string, string>>): Flag
     for (const item of text.split(",")) {
       const at = item.indexOf("=");
       if (at <= 0 || at === item.length - 1) {
-        throw new FlagValueError(`must be a comma-separated list of NAME=VALUE; "${item}" is not`);
+        throw new FlagValueError(`must be a comma-separated list of NAME=VALUE; invalid item "${item}"`);
       }
       const name = item.slice(0, at).trim();
       if (map.has(name)) throw new FlagValueError(`must not contain "${name}" twice`);

@@ -60,7 +60,7 @@ function readArguments(spec: ConfigSpec, argv: readonly string[], problems: stri
       problems.push(`unknown flag --${name}${suggestion(name, keys.keys())}`);
       continue;
     }
-    if (given.has(positive)) problems.push(`--${name} is given twice`);
+    if (given.has(positive)) problems.push(`--${name} is specified more than once`);
     const text = equals === -1 ? (setting.isSwitch ? "true" : argv[++i]) : argument.slice(equals + 1);
     if (text === undefined) problems.push(`--${name} needs a value: --${name}=${setting.placeholder}`);
     else given.set(positive, { text, origin: `--${name}` });

@@ -63,7 +63,7 @@ export class Leadership {
   /** Must be called when a write fails with `Fenced`: another server has become the leader. */
   fenced(): void {
     if (!this.leading) return;
-    this.log.warn("write was fenced, another server leads");
+    this.log.warn("write was fenced, another server is the leader");
     this.restartElection();
   }
 

@@ -17,8 +17,11 @@ export function informerMetrics(registry: Registry | undefined): InformerMetrics
     streaming: registry.gauge("tri_informer_streaming", "Whether the cache follows the stream (1) or the API (0).", [
       "resource",
     ]),
-    lists: registry.counter("tri_informer_lists_total", "Lists of the API.", ["resource", "result"]),
-    watches: registry.counter("tri_informer_watches_total", "Finished watches of the API.", ["resource", "result"]),
+    lists: registry.counter("tri_informer_lists_total", "List requests to the API.", ["resource", "result"]),
+    watches: registry.counter("tri_informer_watches_total", "Completed watch requests to the API.", [
+      "resource",
+      "result",
+    ]),
     leaves: registry.counter("tri_informer_stream_leaves_total", "Switches from the stream to the API, by reason.", [
       "resource",
       "reason",

@@ -41,7 +41,7 @@ export class ObjectStore<T extends ApiObject> {
 
   byIndex(name: string, value: string): readonly T[] {
     const index = this.indexes.get(name);
-    assert(index !== undefined, `no index ${name}`);
+    assert(index !== undefined, `index ${name} does not exist`);
     return [...(index?.entries.get(value)?.values() ?? [])];
   }
 

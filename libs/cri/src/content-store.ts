@@ -213,7 +213,7 @@ export class BlobWriter {
     const response = await answered;
     this.settle = undefined;
     if (response === undefined) {
-      throw this.failure ?? new TriremeError("ServiceUnavailable", `containerd closed the write of ${digest}`);
+      throw this.failure ?? new TriremeError("ServiceUnavailable", `containerd closed the write stream for ${digest}`);
     }
     this.written = Number(response.offset);
   }

@@ -196,7 +196,7 @@ export class Lessor {
    * have confirmed its leadership and applied everything committed before the request (B19).
    */
   renew(id: bigint, now: number): number | undefined {
-    assert(this.timers !== undefined, "only the leader renews leases");
+    assert(this.timers !== undefined, "only the leader can renew leases");
     const lease = this.leases.get(id);
     const timer = this.timers.get(id);
     if (lease === undefined || timer === undefined || this.expiring.has(id)) return undefined;

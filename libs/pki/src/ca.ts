@@ -125,7 +125,10 @@ export async function resign(cert: string, ca: Ca, days = LEAF_DAYS): Promise<st
 
 async function certify(request: CertRequest, publicKey: x509.PublicKeyType): Promise<string> {
   const x509 = await loadX509();
-  assert(request.server === true || request.client === true, "a certificate must be for a server, a client or both");
+  assert(
+    request.server === true || request.client === true,
+    "a certificate must allow server authentication, client authentication or both",
+  );
   const usages = [
     ...(request.server === true ? [x509.ExtendedKeyUsage.serverAuth] : []),
     ...(request.client === true ? [x509.ExtendedKeyUsage.clientAuth] : []),

@@ -28,6 +28,6 @@ export function checkAgent(node: string, host: string, certificate: PeerCertific
   const name = `system:node:${node}`;
   if (certificate.subject?.CN === name) return checkServerIdentity(host, certificate);
   return new Error(
-    `${host} is not the agent of node ${node}: its certificate is of "${certificate.subject?.CN ?? ""}"`,
+    `${host} is not the agent of node ${node}: its certificate belongs to "${certificate.subject?.CN ?? ""}"`,
   );
 }

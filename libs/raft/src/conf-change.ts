@@ -32,7 +32,7 @@ export function isVoter(conf: ConfState, id: NodeId): boolean {
  */
 export function applyConfChange(conf: ConfState, change: ConfChange): ConfResult {
   if (change.operations.length === 0) return leaveJoint(conf);
-  if (isJoint(conf)) return { refused: "the configuration is joint and must be left first" };
+  if (isJoint(conf)) return { refused: "the configuration is already joint" };
   const draft: Draft = {
     voters: new Set(conf.voters),
     learners: new Set(conf.learners),

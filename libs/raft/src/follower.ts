@@ -41,7 +41,7 @@ export function handleSnap(core: Core, message: SnapMessage): void {
 
 function restore(core: Core, snapshot: SnapshotMeta): boolean {
   const { log } = core;
-  assert(core.role === "follower", "only a follower installs a snapshot");
+  assert(core.role === "follower", "only a follower can install a snapshot");
   if (snapshot.index <= log.committed) return false;
   if (log.matches(snapshot.index, snapshot.term)) {
     // All entries of the snapshot are in the log, and the snapshot proves that they are committed. Replacing the log

@@ -40,7 +40,7 @@ export class Balancer {
       keyFile: config.keyFile,
       listener: {
         onChange: (server, inRotation) => {
-          log.info(inRotation ? "server in rotation" : "server out of rotation", { server: server.name });
+          log.info(inRotation ? "server added to rotation" : "server removed from rotation", { server: server.name });
         },
         onUnresponsive: (server) => {
           log.warn("server unresponsive, resetting its connections", { server: server.name });

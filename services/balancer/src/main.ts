@@ -7,7 +7,7 @@ import { Balancer } from "./app.ts";
 
 /** Starts the balancer of a local cluster: API and NodePorts on 127.0.0.1. */
 const flags = parseConfigOrExit("balancer", {
-  config: flag.string({ help: "The JSON file that names servers, ports and certificates.", placeholder: "FILE" }),
+  config: flag.string({ help: "JSON file that lists servers, ports and certificates.", placeholder: "FILE" }),
 });
 const config = JSON.parse(readFileSync(flags.config, "utf8")) as BalancerConfig;
 const balancer = new Balancer(config, createLogger("balancer"));

@@ -78,7 +78,7 @@ export class NodePorts {
       try {
         listener.local = await listener.forwarder.listen(local, LOCALHOST);
         if (this.listeners.get(port) !== listener) listener.forwarder.close();
-        this.log.info("node port open", { port, local: listener.local });
+        this.log.info("node port opened", { port, local: listener.local });
         this.publish();
         return;
       } catch (thrown) {

@@ -52,7 +52,7 @@ describe("a supervised worker", () => {
     worker.start();
     await expect.poll(output).toBe("up;");
     expect(await Promise.all([worker.metrics(), worker.metrics("state")])).toEqual(["a_total 1", "b 2"]);
-    await expect(worker.metrics("none")).rejects.toThrow("no such page");
+    await expect(worker.metrics("none")).rejects.toThrow("not registered yet");
     await expect(worker.metrics("bad")).rejects.toThrow("injected");
     await worker.stop();
   });

@@ -118,7 +118,7 @@ export class SupervisedWorker {
         if (response.page !== page) return;
         finish();
         if (response.text !== undefined) resolve(response.text);
-        else fail(response.problem ?? "no such page yet");
+        else fail(response.problem ?? "metrics are not registered yet");
       };
       const onExit = (): void => {
         finish();

@@ -187,7 +187,10 @@ export abstract class PodController<T extends PodOwner> implements ReconcilerSpe
       return await pods.create(pod);
     } catch (thrown) {
       if (!hasCode(thrown, "Unknown")) throw thrown;
-      this.context.log.debug("no response to pod creation, looking it up", { key: keyOf(pod), err: thrown });
+      this.context.log.debug("pod creation got no response, checking whether the pod exists", {
+        key: keyOf(pod),
+        err: thrown,
+      });
       return await pods.get(pod.metadata.name);
     }
   }

@@ -43,7 +43,7 @@ export class ClusterDns {
     this.config = config;
     this.log = log;
     const tls = new LiveIdentity({ dir: pkiDir, name: "dns" }, (err) => {
-      log.error("failed to reload certificate, using the last one", { err });
+      log.error("failed to reload certificate, keeping the previous one", { err });
     });
     const servers = new ServerDirectory({ apiServers, natsUrls, file, log });
     const client = createApiClient({ servers: servers.apiServers, tls, userAgent: "dns/0.1.0", log, registry });

@@ -30,7 +30,7 @@ export class ClusterConnection {
   constructor(config: AgentConfig, registry: Registry, clock: Clock, log: Logger) {
     const { name, address, apiServers, natsUrls, pkiDir, serversFile: file } = config;
     this.tls = new LiveIdentity({ dir: pkiDir, name: "node" }, (err) => {
-      log.error("failed to reload node certificate, using the last one", { err });
+      log.error("failed to reload node certificate, keeping the previous one", { err });
     });
     const { tls } = this;
     this.servers = new ServerDirectory({ apiServers, natsUrls, file, writes: true, log });

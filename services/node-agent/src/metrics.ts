@@ -25,11 +25,19 @@ export class AgentMetrics {
     const type = ["operation_type"] as const;
     const operations = "kubelet_runtime_operations";
     this.operations = registry.counter(`${operations}_total`, "Calls to the container runtime.", type);
-    this.operationErrors = registry.counter(`${operations}_errors_total`, "Failed calls.", type);
-    this.operationSeconds = registry.histogram(`${operations}_duration_seconds`, "Duration of a call.", type);
+    this.operationErrors = registry.counter(
+      `${operations}_errors_total`,
+      "Failed calls to the container runtime.",
+      type,
+    );
+    this.operationSeconds = registry.histogram(
+      `${operations}_duration_seconds`,
+      "Duration of calls to the container runtime.",
+      type,
+    );
     this.relistSeconds = registry.histogram("kubelet_pleg_relist_duration_seconds", "Duration of a relist.");
     this.relistIntervals = registry.histogram("kubelet_pleg_relist_interval_seconds", "Interval between relists.");
-    this.stepSeconds = registry.histogram("kubelet_pod_worker_duration_seconds", "Duration of a step of a pod.", type);
+    this.stepSeconds = registry.histogram("kubelet_pod_worker_duration_seconds", "Duration of a pod sync step.", type);
     this.syncSeconds = proxy.histogram("kubeproxy_sync_proxy_rules_duration_seconds", "Duration of a rule update.");
     this.startSeconds = registry.histogram("kubelet_pod_start_duration_seconds", "Time until a pod is running.");
     this.evictions = registry.counter("kubelet_evictions", "Evicted pods.", ["eviction_signal"]);

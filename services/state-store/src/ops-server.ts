@@ -38,10 +38,10 @@ export function createOpsServer(options: {
         answer(200, "text/plain", "ok");
         return;
       case "/readyz":
-        answer(healthy ? 200 : 503, "text/plain", healthy ? "ok" : "no leader, or the disk does not respond");
+        answer(healthy ? 200 : 503, "text/plain", healthy ? "ok" : "no leader, or the disk is not responding");
         return;
       default:
-        answer(404, "text/plain", "not found: /metrics, /health, /livez, /readyz");
+        answer(404, "text/plain", "not found; available paths: /metrics, /health, /livez, /readyz");
     }
   });
   followTls(server, tls);

@@ -217,7 +217,7 @@ function alarm(error) {
 }
 
 function sentence(error) {
-  return error instanceof ApiError ? error.message : "The blog does not result at the moment. Is the network there?";
+  return error instanceof ApiError ? error.message : "The blog is not responding. Check your network connection.";
 }
 
 // -- navigation ---------------------------------------------------------------------------------------------------------

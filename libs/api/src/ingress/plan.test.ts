@@ -68,7 +68,9 @@ describe("routes", () => {
   it("belong to the older Ingress if two have the same path", () => {
     const [older, newer] = [ingress("z"), ingress("a", { created: "2026-01-02T00:00:00Z" })];
     expect(routesOf(newer, older)).toEqual(["a.example/ n:z:web:80"]);
-    expect(messagesOf(newer, older)).toEqual(["path / of host a.example is ignored: the older Ingress n/z has it"]);
+    expect(messagesOf(newer, older)).toEqual([
+      "path / of host a.example is ignored: it conflicts with the older Ingress n/z",
+    ]);
   });
 
   it("differ by the last slash of exact paths", () => {

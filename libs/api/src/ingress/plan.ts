@@ -117,7 +117,8 @@ class Planner {
     const { ignored, isUnsafe, options } = parseIngressOptions(ingress.metadata.annotations);
     for (const message of ignored) this.report(ingress, "AnnotationIgnored", message);
     if (isUnsafe) {
-      const message = "all requests get the status 503, because an annotation that restricts access is ignored";
+      const message =
+        "all requests are rejected with status 503 because an annotation that restricts access is ignored";
       this.report(ingress, "AccessNotRestricted", message);
     }
     const hosts: HostPattern[] = [];
@@ -163,7 +164,11 @@ class Planner {
     const owner = keyOf(ingress);
     const older = this.route({ host, path, isExact, target: target.name, owner });
     if (older === owner) return;
-    this.report(ingress, "PathIgnored", `path ${path} of host ${host} is ignored: the older Ingress ${older} has it`);
+    this.report(
+      ingress,
+      "PathIgnored",
+      `path ${path} of host ${host} is ignored: it conflicts with the older Ingress ${older}`,
+    );
   }
 
   /** Adds a route unless its host and path are already taken. Returns the key of the owning Ingress. */

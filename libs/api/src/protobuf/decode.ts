@@ -22,7 +22,7 @@ export function isProtobuf(body: Uint8Array): boolean {
  */
 export function decodeProtobuf(body: Uint8Array): KubeObject {
   if (!isProtobuf(body)) {
-    throw new TriremeError("BadRequest", "the body does not start with the magic bytes of Kubernetes' protobuf");
+    throw new TriremeError("BadRequest", "the body does not start with the Kubernetes protobuf magic bytes");
   }
   // runtime.Unknown: {1: TypeMeta{1: apiVersion, 2: kind}, 2: raw, 3: contentEncoding, 4: contentType}
   const unknown = new Map([...readFields(body.subarray(4))].map(({ number, value }) => [number, value]));

@@ -11,14 +11,14 @@ export const BACKUP_REPOSITORY = pattern(
   (text) => !text.split("/").includes("..") && (DIRECTORY.test(text) || S3.test(text)),
   'a directory that all nodes share, such as "/mnt/backups", or "s3:https://HOST/BUCKET"',
   "",
-  "Place of the backups of volumes. Without it there are none.",
+  "Repository for volume backups. If unset, backups are disabled.",
 );
 
 export const BACKUP_SCHEDULE = pattern(
   (text) => text === "none" || typeof parseCronSchedule(text) !== "string",
   'a schedule in cron format, in UTC, or "none"',
   "0 2 * * *",
-  "Times at which the nodes back up their volumes of the class local-path.",
+  "Schedule on which nodes back up their local-path volumes.",
 );
 
 export const BACKUP_KEEP_DAYS = limit(1, 3650, 30, "Days after which backups are deleted. The latest one is kept.");

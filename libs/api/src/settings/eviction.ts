@@ -24,7 +24,7 @@ export const EVICTION_SETTING: Setting<string> = pattern(
   (text) => parseThresholds(text) !== undefined,
   `SIGNAL<AMOUNT or SIGNAL<PERCENT%, separated by commas; signals are ${SIGNALS.join(", ")}`,
   DEFAULT,
-  "Available resources of a node below which it evicts pods. nodefs.available in percent counts below 5Gi only.",
+  "Thresholds of available resources below which a node evicts pods. A percentage for nodefs.available is capped at 5Gi.",
 );
 
 /** Parses the value of the setting. */

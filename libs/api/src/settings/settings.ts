@@ -43,13 +43,13 @@ export const CLUSTER_SETTINGS = {
   "pod-security.audit": choice(
     POD_SECURITY_LEVELS,
     "privileged",
-    "Pod Security level whose violations servers log, in namespaces without an audit label.",
+    "Pod Security level whose violations are logged, in namespaces without an audit label.",
   ),
   "pod-security.audit-version": isVersion("pod-security.audit applies."),
   "pod-security.warn": choice(
     POD_SECURITY_LEVELS,
     "baseline",
-    "Pod Security level whose violations clients are warned of, in namespaces without a warn label.",
+    "Pod Security level whose violations return a warning, in namespaces without a warn label.",
   ),
   "pod-security.warn-version": isVersion("pod-security.warn applies."),
   "pod-security.exempt-namespaces": names(
@@ -67,11 +67,11 @@ export const CLUSTER_SETTINGS = {
     "names of runtime classes",
     "Runtime classes whose pods are exempt from Pod Security.",
   ),
-  "pods.pids-limit": limit(MIN_PIDS, MAX_PIDS, DEFAULT_PIDS, "Processes and threads that a pod may have."),
+  "pods.pids-limit": limit(MIN_PIDS, MAX_PIDS, DEFAULT_PIDS, "Maximum number of processes and threads per pod."),
   "pods.seccomp-default": choice(
     ["RuntimeDefault", "Unconfined"],
     "RuntimeDefault",
-    "Seccomp profile of containers without one.",
+    "Seccomp profile for containers that do not specify one.",
   ),
   "network.encryption": choice(
     ["none", "wireguard"],
@@ -87,7 +87,7 @@ export const CLUSTER_SETTINGS = {
   "nodes.eviction-pressure-transition-seconds": seconds(
     MAX_TRANSITION_SECONDS,
     300,
-    "How long a node reports pressure after the last shortage, and gets no new pods.",
+    "How long a node keeps reporting pressure, and accepts no new pods, after the shortage has ended.",
   ),
   "services.load-balancer": LOAD_BALANCER_SETTING,
   "dns.stub-domains": stubDomains(

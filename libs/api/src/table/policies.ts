@@ -17,7 +17,7 @@ export const flowSchemaPrinter = printer<FlowSchema>([
     return spec.priorityLevelConfiguration?.name ?? "";
   }),
   count("MatchingPrecedence", "Order of the schemas.", ({ spec }: FlowSchema) => spec.matchingPrecedence ?? 0),
-  text("DistinguisherMethod", "Distinction of flows.", ({ spec }: FlowSchema) => {
+  text("DistinguisherMethod", "Method that distinguishes flows.", ({ spec }: FlowSchema) => {
     return spec.distinguisherMethod?.type ?? "<none>";
   }),
   AGE,

@@ -26,9 +26,13 @@ export const resourceQuotaPrinter = printer<ResourceQuota>([
 export const priorityClassPrinter = printer<PriorityClass>([
   NAME,
   count("Value", "Priority of the Pods.", ({ value }: PriorityClass) => value ?? 0),
-  text("Global-Default", "Whether Pods without a class get this one.", ({ globalDefault }: PriorityClass) => {
-    return String(globalDefault ?? false);
-  }),
+  text(
+    "Global-Default",
+    "Whether this is the default for Pods without a priority class.",
+    ({ globalDefault }: PriorityClass) => {
+      return String(globalDefault ?? false);
+    },
+  ),
   AGE,
   text("PreemptionPolicy", "Preemption policy of the Pods.", ({ preemptionPolicy }: PriorityClass) => {
     return preemptionPolicy ?? "";

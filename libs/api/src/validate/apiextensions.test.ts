@@ -21,7 +21,7 @@ function errorsAfter(change: Change): string[] {
 const CASES: readonly (readonly [Change, expected: string])[] = [
   [({ metadata }) => void (metadata.name = "x.example.com"), 'must be spec.names.plural+"."+spec.group'],
   [({ spec }) => void (spec.group = "example"), "should be a domain with at least one dot"],
-  [({ spec }) => void (spec.group = "rbac.authorization.k8s.io"), "the group has built-in resources"],
+  [({ spec }) => void (spec.group = "rbac.authorization.k8s.io"), "the group is reserved for built-in resources"],
   [({ spec }) => void (spec.group = "x.k8s.io"), "metadata.annotations[api-approved.kubernetes.io]: Required value"],
   [({ spec }) => void (spec.scope = "Global"), 'spec.scope: Unsupported value: "Global"'],
   [({ spec }) => void (spec.names.kind = "My_Kind"), "may have mixed case, but should otherwise match"],

@@ -58,7 +58,8 @@ export function validateDefinition({ metadata, spec, status }: CustomResourceDef
 function validateGroup(group: string, annotations: Record<string, string> | undefined, problems: Problems): void {
   problems.each("spec.group", group, dnsSubdomainProblems(group));
   if (!group.includes(".")) problems.invalid("spec.group", group, "should be a domain with at least one dot");
-  else if (BUILT_IN_GROUPS.has(group)) problems.invalid("spec.group", group, "the group has built-in resources");
+  else if (BUILT_IN_GROUPS.has(group))
+    problems.invalid("spec.group", group, "the group is reserved for built-in resources");
   const isProtected = /(?:^|\.)(?:k8s|kubernetes)\.io$/.test(group);
   if (isProtected && !annotations?.[APPROVAL]) {
     const detail = `protected groups must have approval annotation "${APPROVAL}", see https://github.com/kubernetes/enhancements/pull/1111`;

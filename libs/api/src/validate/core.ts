@@ -47,7 +47,7 @@ export function validateSecret({ data = {}, type = "Opaque", metadata }: Secret,
   for (const key of ownValue(SECRET_KEYS, type) ?? []) if (!Object.hasOwn(data, key)) problems.required(`data[${key}]`);
   const dockerConfig = data[".dockerconfigjson"];
   if (type === "kubernetes.io/dockerconfigjson" && dockerConfig !== undefined && !isJson(dockerConfig)) {
-    problems.invalid("data[.dockerconfigjson]", "<secret contents redacted>", "must hold JSON");
+    problems.invalid("data[.dockerconfigjson]", "<secret contents redacted>", "must be valid JSON");
   }
   if (type === "kubernetes.io/basic-auth" && data["username"] === undefined && data["password"] === undefined) {
     problems.required("data[username]");

@@ -75,7 +75,7 @@ export function validateApiService({ metadata, spec }: APIService, problems: Pro
   }
   // metrics-server may serve the resource metrics API.
   if (service !== undefined && BUILT_IN_GROUPS.has(group) && group !== "metrics.k8s.io") {
-    problems.forbidden("spec.service", "the group has built-in resources");
+    problems.forbidden("spec.service", "the group is reserved for built-in resources");
   }
   if (service !== undefined && (!service.name || !service.namespace)) problems.required("spec.service.name");
 }

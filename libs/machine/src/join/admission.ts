@@ -53,7 +53,7 @@ export async function joinCluster(host: Machine, { join, token, replace }: JoinO
   const { status, body } = await postPinned(server, ca, JOIN_PATH, { address, body: request });
   if (status !== 200) {
     const { code, message } = errorFromResponse(status, Buffer.from(body));
-    throw new TriremeError(code, `${server.host} rejected the join of ${role} "${name}": ${message}`);
+    throw new TriremeError(code, `${server.host} rejected the join request of ${role} "${name}": ${message}`);
   }
   const answer = JSON.parse(body) as JoinAnswer;
   // Older servers omit `replace` from the response.

@@ -153,7 +153,7 @@ describe("cluster settings", () => {
     );
     const target = at(CONFIGMAPS, "trireme-settings", "kube-system");
     const { object } = await fixture.pipeline.get(ADMIN, target);
-    expect(object.metadata.annotations?.["kubernetes.io/description"]).toContain("pods.pids-limit: Processes");
+    expect(object.metadata.annotations?.["kubernetes.io/description"]).toContain("pods.pids-limit: Maximum number");
     await fixture.pipeline.delete(ADMIN, target, {});
     const data = { "pod-security.enforce": "all" };
     const body = { apiVersion: "v1", kind: "ConfigMap", metadata: { name: target.name }, data };
@@ -277,7 +277,7 @@ describe("other fields that clients cannot set", () => {
   it("warn of unsupported fields", async () => {
     const { warnings } = await create(pod("p", {}, { hostUsers: false }), "default");
     expect(warnings).toEqual([
-      "spec.hostUsers: stored, not enforced by this release (nodes have no user namespaces yet, and the pod will not start)",
+      "spec.hostUsers: stored, not enforced by this release (nodes do not support user namespaces yet, and the pod will not start)",
     ]);
   });
 });

@@ -50,7 +50,7 @@ export function ingressHosts(authorizer: Authorizer): AdmissionPlugin {
         throw forbidden(
           resource,
           object.metadata.name,
-          `${reason}; sharing it requires the permission to create Ingresses there`,
+          `${reason}; sharing it requires permission to create Ingresses in that namespace`,
         );
       }
       return [];

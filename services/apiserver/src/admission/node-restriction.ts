@@ -93,7 +93,7 @@ function refusalOf(
 }
 
 function podRefusal(node: string, next: Pod | undefined, current: Pod | undefined): string | undefined {
-  if (current === undefined) return `node "${node}" can only create mirror pods, and this cluster has none`;
+  if (current === undefined) return `node "${node}" can only create mirror pods, which are not supported`;
   if (current.spec?.nodeName === node) {
     const changed = (["labels", "annotations", "finalizers", "ownerReferences"] as const).find((name) => {
       return next !== undefined && !deepEqual(next.metadata[name] ?? {}, current.metadata[name] ?? {});

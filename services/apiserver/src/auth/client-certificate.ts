@@ -56,7 +56,7 @@ export function userOfCertificate(
   if (isOfNodeAuthority(certificate) && (node === undefined || groups.some((group) => group !== node.group))) {
     throw new TriremeError(
       "Unauthorized",
-      `Unauthorized: the node authority may only sign certificates of nodes, not of "${name}"`,
+      `Unauthorized: a client certificate issued by the node authority must identify a node, got "${name}"`,
     );
   }
   const extra = {

@@ -122,7 +122,7 @@ export class CallHandler {
     const deadline = Number(call.getDeadline());
     const throwIfCancelled = (): void => {
       // The deadline timer may fire late.
-      if (clock.now() >= deadline) throw new TriremeError("Timeout", "the deadline of the call was exceeded");
+      if (clock.now() >= deadline) throw new TriremeError("Timeout", "call deadline exceeded");
       if (disconnected.signal.aborted || call.cancelled) throw new TriremeError("Cancelled", "the client disconnected");
     };
     try {

@@ -168,5 +168,5 @@ function reset(stream: ServerHttp2Stream): void {
 }
 
 function tooSlow(): TriremeError {
-  return new TriremeError("Timeout", `the request's message did not arrive within ${MESSAGE_TIMEOUT_MS / 1000} s`);
+  return new TriremeError("Timeout", `timed out reading the request message after ${MESSAGE_TIMEOUT_MS / 1000} s`);
 }

@@ -126,7 +126,11 @@ async function forwardCommand<Q extends ExecRequest | AttachRequest, A extends E
         const { columns, rows } = message.value;
         const size = Buffer.from(`${JSON.stringify({ Width: columns, Height: rows })}\n`);
         await channels.write(CHANNEL.resize, size);
-      } else throw new TriremeError("BadRequest", `${message?.$case ?? "nothing"}: not requested by \`open\``);
+      } else
+        throw new TriremeError(
+          "BadRequest",
+          `unexpected message (${message?.$case ?? "nothing"}): not requested by \`open\``,
+        );
     }
     channels.end(CHANNEL.stdin);
   };

@@ -164,5 +164,5 @@ function tooLarge(maxBytes: number): TriremeError {
 }
 
 function tooSlow(timeoutMs: number): TriremeError {
-  return new TriremeError("Timeout", `the request's body did not arrive within ${timeoutMs / 1000} s`);
+  return new TriremeError("Timeout", `timed out reading the request body after ${timeoutMs / 1000} s`);
 }

@@ -63,7 +63,7 @@ export class HttpsServer {
     } as Parameters<typeof createSecureServer>[0];
     const answer = (request: Request, response: Response, upgrade?: Upgrade): void => {
       handle(request, response, upgrade).catch((thrown: unknown) =>
-        log.error("request handler threw", { err: thrown }),
+        log.error("request handler failed", { err: thrown }),
       );
     };
     this.connections = new OpenConnections(guard, KEEP_ALIVE_MS, systemClock);

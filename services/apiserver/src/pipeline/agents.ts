@@ -192,7 +192,9 @@ export function firstResponse<T>(call: ClientReadableStream<T>): Promise<T> {
       resolve(first);
     });
     call.once("error", reject);
-    call.once("end", () => reject(new TriremeError("BadGateway", "the agent closed the stream before it was open")));
+    call.once("end", () =>
+      reject(new TriremeError("BadGateway", "the agent closed the stream before it was established")),
+    );
   });
 }
 

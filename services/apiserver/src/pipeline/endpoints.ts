@@ -95,7 +95,7 @@ export class Endpoints {
     const ready = [...nodes.range("")].map(({ object }) => object as Node).filter(isNodeReady);
     const node = ready[this.indexIn(ready)];
     if (node !== undefined) return this.checked({ node: node.metadata.name, address, port });
-    throw new TriremeError("ServiceUnavailable", "no node is Ready to connect to the service");
+    throw new TriremeError("ServiceUnavailable", "no Ready node is available to connect to the service");
   }
 
   /** Throws BadRequest for addresses that users may not reach. */

@@ -20,7 +20,8 @@ const NOTHING = Buffer.alloc(0);
 const MAX_WRITE_BYTES = 1024 * 1024;
 
 /** Error message for a stream that is cut off prematurely. */
-export const CONNECTION_LOST = "the connection to the container was lost: its node's agent or its runtime has ended";
+export const CONNECTION_LOST =
+  "the connection to the container was lost: the node agent or the container runtime has stopped";
 
 /** Runtimes report an error of a forwarded connection up to this long after its data has ended. */
 const ERROR_TIMEOUT_MS = 1000;

@@ -96,7 +96,7 @@ describe("allocation", () => {
     expect(raced.map(({ status }) => status).toSorted()).toEqual(["fulfilled", "rejected"]);
     const lost = raced.find((one) => one.status === "rejected")!;
     expect(String(lost.reason)).toContain(
-      'spec.externalIPs[0]: Invalid value: "192.0.2.7": TCP port 80 of it is already allocated to a Service',
+      'spec.externalIPs[0]: Invalid value: "192.0.2.7": TCP port 80 of this address is already allocated to a Service',
     );
     await fixture.create(wanted("c", ["192.0.2.7"], 81));
     const winner = raced[0]!.status === "fulfilled" ? at(SERVICES, "a") : { ...at(SERVICES, "one"), namespace: "b" };

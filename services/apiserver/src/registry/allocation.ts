@@ -313,7 +313,9 @@ function externalErrors(
     else if (isHostPort(port, wanted.value)) {
       errors.push(invalidAddress(port, `${port.protocol} port ${port.port} is in use as a pod's host port`));
     } else if (claims.isTaken(wanted)) {
-      errors.push(invalidAddress(port, `${port.protocol} port ${port.port} of it is already allocated to a Service`));
+      errors.push(
+        invalidAddress(port, `${port.protocol} port ${port.port} of this address is already allocated to a Service`),
+      );
     }
   }
   return errors;

@@ -101,7 +101,7 @@ function graceOf(resource: Resource, current: KubeObject, requested: number | un
   const isOver = pod.status?.phase === "Succeeded" || pod.status?.phase === "Failed";
   if ((pod.spec?.nodeName ?? "") === "" || isOver) return 0;
   const grace = requested ?? pod.spec?.terminationGracePeriodSeconds ?? 30;
-  if (!Number.isInteger(grace)) throw new TriremeError("BadRequest", "gracePeriodSeconds must be a whole number");
+  if (!Number.isInteger(grace)) throw new TriremeError("BadRequest", "gracePeriodSeconds must be an integer");
   // Kubernetes uses one second for negative periods.
   return grace < 0 ? 1 : Math.min(grace, MAX_GRACE_SECONDS);
 }

@@ -118,7 +118,7 @@ function fenceEffects(at: Location, next: Lease | undefined, current: Lease | un
   const election = electionOfLease(at.namespace, at.name);
   if (election === undefined) return { next, preconditions: [], also: [] };
   if (!mayUseFence(user, election) && !user.groups.includes("system:masters")) {
-    throw new TriremeError("Forbidden", `User "${user.name}" is not a candidate of the election "${election}"`);
+    throw new TriremeError("Forbidden", `User "${user.name}" is not a candidate in the election "${election}"`);
   }
   const key = fenceKey(election);
   if (next === undefined) return { next, preconditions: [], also: [{ deleteRange: { key } }] };

@@ -33,7 +33,7 @@ export function fenceCompare(fence: Fence): Compare {
 
 /** The error for a write whose fence is stale. */
 export function fencedError(fence: Fence, present: number): TriremeError {
-  const now = present === 0 ? "the election has no holder" : `the current fence is ${present}`;
+  const now = present === 0 ? "the election has no leader" : `the current fence is ${present}`;
   return new TriremeError(
     "Fenced",
     `stale fence ${fence.revision} of the election "${fence.election}": ${now}; stop leading`,

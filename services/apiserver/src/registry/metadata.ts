@@ -89,7 +89,7 @@ export function adoptPath<T extends KubeObject>(
   if ((object.kind ?? resource.kind) !== resource.kind || (object.apiVersion ?? apiVersion) !== apiVersion) {
     throw new TriremeError(
       "BadRequest",
-      `the object provided is of type ${object.apiVersion}, Kind=${object.kind}, but this path takes ${apiVersion}, Kind=${resource.kind}`,
+      `the object provided is of type ${object.apiVersion}, Kind=${object.kind}, but this path expects ${apiVersion}, Kind=${resource.kind}`,
     );
   }
   const { namespace: given = "", ...metadata } = (object.metadata as T["metadata"] | undefined) ?? {};

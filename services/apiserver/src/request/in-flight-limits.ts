@@ -115,8 +115,8 @@ const COMPONENTS: ReadonlySet<string> = new Set([
 const DESCRIPTIONS: Readonly<Record<Seat, string>> = {
   readOnly: "reads in flight",
   mutating: "writes in flight",
-  longRunning: "watches, logs and streams open",
-  receiving: "requests whose bodies have not arrived",
+  longRunning: "open watches, logs and streams",
+  receiving: "requests with incomplete bodies",
   bufferedBytes: "bytes of requests in flight",
 };
 
@@ -124,7 +124,7 @@ function tooManyRequests({ name }: User, seat: Seat, perUser: number): TriremeEr
   return new TriremeError(
     "TooManyRequests",
     `too many requests, please try again later: this server allows ${perUser} ${DESCRIPTIONS[seat]} for User "${name}", ` +
-      "and less while other users are busy",
+      "or fewer under load from other users",
     { details: { retryAfterSeconds: RETRY_AFTER_SECONDS } },
   );
 }

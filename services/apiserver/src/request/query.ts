@@ -20,5 +20,5 @@ export function integerOf(query: URLSearchParams, name: string): number | undefi
   if (text === null) return undefined;
   const value = /^[+-]?[0-9]{1,19}$/.test(text) ? Number(text) : Number.NaN;
   if (Number.isSafeInteger(value)) return value;
-  throw new TriremeError("BadRequest", `${name}: Invalid value: ${JSON.stringify(text)}: must be a whole number`);
+  throw new TriremeError("BadRequest", `${name}: Invalid value: ${JSON.stringify(text)}: must be an integer`);
 }

@@ -39,7 +39,7 @@ export function isSealed(value: Uint8Array): boolean {
 
 /** Decodes a stored value and sets its resourceVersion. */
 export function decodeObject(value: Uint8Array, modRevision: number): KubeObject {
-  assert(value[0] === FORMAT_MSGPACK, `unknown format ${value[0]} of a stored object`);
+  assert(value[0] === FORMAT_MSGPACK, `stored object has unknown format ${value[0]}`);
   assert(value[1] === OPEN, "an encrypted value was read without the sealed store");
   const object = unpackr.unpack(value.subarray(2)) as KubeObject;
   object.metadata.resourceVersion = String(modRevision);

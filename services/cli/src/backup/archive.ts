@@ -111,7 +111,7 @@ export class ArchiveReader {
 function parseManifest(body: Buffer): Manifest {
   const manifest = JSON.parse(body.toString()) as Manifest;
   if (manifest.format !== FORMAT)
-    throw invalid(`content of format ${String(manifest.format)}, but this release reads ${FORMAT}`);
+    throw invalid(`archive format ${String(manifest.format)} is not supported, expected ${FORMAT}`);
   return manifest;
 }
 

@@ -114,7 +114,7 @@ describe("encryption", () => {
   it("reports a wrong key, another format, and other files", () => {
     const other = createRecoveryKey();
     expect(() => opened(file, [], parseSecret(other.typed))).toThrow(
-      `made for recovery key ${made.id}, but this is recovery key ${other.id}`,
+      `encrypted for recovery key ${made.id}, but the provided key is ${other.id}`,
     );
     const later = Buffer.from(file);
     later.writeUInt16BE(7, 8);

@@ -122,7 +122,7 @@ export class BackupDecryptor {
     if (id !== own.id) {
       throw new TriremeError(
         "Forbidden",
-        `the backup was made for recovery key ${id}, but this is recovery key ${own.id}`,
+        `the backup was encrypted for recovery key ${id}, but the provided key is ${own.id}`,
       );
     }
     const ephemeral = head.subarray(-32);

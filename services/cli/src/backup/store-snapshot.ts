@@ -54,7 +54,7 @@ function linearizableRead(kv: KVClient): Promise<void> {
   return new Promise((resolve, reject) => {
     kv.waitForReady(Date.now() + CONNECT_TIMEOUT_MS, (late) => {
       if (late !== undefined && late !== null) {
-        reject(new TriremeError("ServiceUnavailable", `the store at ${kv.getChannel().getTarget()} does not respond`));
+        reject(new TriremeError("ServiceUnavailable", `the store at ${kv.getChannel().getTarget()} is not responding`));
         return;
       }
       kv.range(request, (error: ServiceError | null) => (error === null ? resolve() : reject(error)));

@@ -20,7 +20,7 @@ export interface AccessOptions {
 export function withAccess(command: Command): Command {
   return command
     .addOption(dataDirOption())
-    .addOption(new Option("--cluster <name>", "a local cluster of this machine").env("TRIREME_CLUSTER"))
+    .addOption(new Option("--cluster <name>", "name of a local cluster on this machine").env("TRIREME_CLUSTER"))
     .addOption(new Option("--kubeconfig <file>", "an administrator's kubeconfig").env("KUBECONFIG"));
 }
 

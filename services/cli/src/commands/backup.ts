@@ -34,7 +34,7 @@ interface Servers {
 export function withServers(command: Command): Command {
   return command
     .addOption(dataDirOption())
-    .addOption(new Option("--cluster <name>", "a local cluster of this machine").env("TRIREME_CLUSTER"));
+    .addOption(new Option("--cluster <name>", "name of a local cluster on this machine").env("TRIREME_CLUSTER"));
 }
 
 /** `backup FILE` and `backup recovery-key`. */
@@ -85,7 +85,7 @@ export function backupCommand(): Command {
       process.stdout.write(
         known === undefined
           ? "there is no recovery key yet; the first tri backup creates one\n"
-          : `backups are made for recovery key ${known.id}\n`,
+          : `backups are encrypted for recovery key ${known.id}\n`,
       );
     }),
   );

@@ -20,7 +20,7 @@ pki/shared/sa-*.pub on every server and restart the control processes; running p
 when theirs are due for renewal. A token in a Secret does not expire by itself: remove data.token from
 the Secret to get one of the new key.`;
 export function certsCommand(): Command {
-  const rotate = new Command("rotate").description("replace a key of the cluster");
+  const rotate = new Command("rotate").description("rotate cluster keys");
   rotate.addCommand(
     withAccess(
       new Command("sa-key").description("sign ServiceAccount tokens with a new key").addHelpText("after", ROTATE_HELP),
@@ -34,11 +34,11 @@ export function certsCommand(): Command {
       if (rotated.behind.length > 0) process.exitCode = 1;
     }),
   );
-  return new Command("certs").description("keys of the cluster").addCommand(rotate);
+  return new Command("certs").description("manage cluster keys").addCommand(rotate);
 }
 
 function describe({ key, resumed, counting, behind }: Rotated): string {
-  const what = resumed ? "completed an interrupted rotation" : "made a new key";
+  const what = resumed ? "completed an interrupted rotation" : "created a new key";
   const lines = [`${what}: tokens are signed with key ${key}`, `accepted keys: ${counting.join(", ") || "none"}`];
   if (behind.length > 0)
     lines.push(`${behind.join(", ")} still sign with the old key: run this command again when they respond`);

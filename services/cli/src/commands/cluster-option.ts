@@ -13,7 +13,7 @@ export function withCluster(command: Command): Command {
 export function count(min: number): (text: string) => number {
   return (text) => {
     const value = Number(text);
-    if (!/^\d+$/.test(text) || value < min) throw new InvalidArgumentError(`must be a whole number of at least ${min}`);
+    if (!/^\d+$/.test(text) || value < min) throw new InvalidArgumentError(`must be an integer of at least ${min}`);
     return value;
   };
 }

@@ -12,9 +12,9 @@ export function developCommands(): Command[] {
 function testCommand(): Command {
   const names = SUITES.map((suite) => `  ${suite.name.padEnd(12)} ${suite.help}`).join("\n");
   return new Command("test")
-    .description("run all suites of continuous integration, or one suite")
-    .argument("[suite]", "one suite")
-    .argument("[args...]", "arguments of the suite, e.g. a file name")
+    .description("run all CI test suites, or one suite")
+    .argument("[suite]", "suite to run (default: all)")
+    .argument("[args...]", "arguments for the suite, e.g. a file name")
     .allowUnknownOption()
     .addHelpText("after", `\nSuites:\n${names}`)
     .action(async (suite: string | undefined, extra: string[]) => {
@@ -34,8 +34,8 @@ function testCommand(): Command {
 function benchCommand(): Command {
   return new Command("bench")
     .description("run benchmarks; prints JSON lines")
-    .argument("[name]", "one benchmark (default: all)")
-    .argument("[parts...]", "arguments of the benchmark, described in its first lines")
+    .argument("[name]", "benchmark to run (default: all)")
+    .argument("[parts...]", "arguments for the benchmark, described at the top of its file")
     .addHelpText("after", () => `\nBenchmarks, in test/bench: ${benchmarks(repoRoot()).join(", ")}`)
     .action(async (name: string | undefined, parts: string[]) => {
       const existing = benchmarks(repoRoot());

@@ -9,8 +9,8 @@ export function doctorCommand(): Command {
   return new Command("doctor")
     .description("check this machine: kernel, programs, ports, disk, clock, servers, certificates")
     .addOption(dataDirOption())
-    .addOption(new Option("--role <role>", "the machine's future role; default: both").choices(["server", "node"]))
-    .addOption(new Option("--address <ip>", "the machine's future address").env("TRIREME_ADDRESS"))
+    .addOption(new Option("--role <role>", "the machine's intended role; default: both").choices(["server", "node"]))
+    .addOption(new Option("--address <ip>", "the machine's intended address").env("TRIREME_ADDRESS"))
     .addHelpText("after", "\nThe exit code is 1 if any check fails. Warnings do not change it.")
     .action(async (options: { dataDir: string; role?: HostRole; address?: string }) => {
       const results = checkFacts(await collectFacts(options.dataDir, options.role, options.address));

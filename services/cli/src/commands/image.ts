@@ -46,7 +46,7 @@ interface PushCommandOptions extends AccessOptions {
 function pushCommand(): Command {
   const command = new Command("push")
     .description("push images to all nodes of a cluster, without a registry")
-    .argument("<image...>", "image of docker or podman, archive, folder, or - for an archive on stdin")
+    .argument("<image...>", "docker or podman image, archive, folder, or - for an archive on stdin")
     .option("--name <name>", "name of the image in the cluster (default: its own name)")
     .addHelpText("after", PUSH_HELP);
   return withAccess(command).action(async (sources: string[], options: PushCommandOptions) => {

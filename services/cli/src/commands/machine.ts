@@ -75,7 +75,7 @@ export function machineCommand(name: "server" | "agent", description: string): C
 }
 
 const SHUTDOWN_HELP = `
-Run it on the node. Pods with a low priority end first, each within its grace period, and their
+Run it on the node. Pods with a low priority are terminated first, each within its grace period, and their
 controllers replace them on other nodes. The node is NotReady and starts no pods until ./tri agent
 starts again. The systemd unit runs it before the machine is powered off.`;
 
@@ -94,7 +94,7 @@ export function shutdownCommand(): Command {
       }
       const host = machineOf(options, "node");
       await shutDownPods(host, seconds);
-      process.stdout.write(`all pods of node "${host.name}" have ended\n`);
+      process.stdout.write(`all pods of node "${host.name}" have terminated\n`);
     });
 }
 

@@ -36,7 +36,7 @@ function getCommand(): Command {
   const command = new Command("get")
     .description("show objects as a table, or as json or yaml")
     .argument("<resource>", "e.g. pods, deploy, nodes")
-    .argument("[name]", "one object (default: all)")
+    .argument("[name]", "object name (default: all objects)")
     .option("-n, --namespace <name>", "namespace", "default")
     .option("-A, --all-namespaces", "in all namespaces")
     .option("-l, --selector <labels>", "only objects with these labels, e.g. app=hello")

@@ -22,8 +22,8 @@ interface Sealing {
 }
 
 const ROTATE_HELP = `
-The new key is distributed to all servers, which then seal with it. After that every Secret is
-re-encrypted, including those written unsealed, and the old key is dropped. Secrets stay available.
+The new key is distributed to all servers, which then encrypt with it. After that every Secret is
+re-encrypted, including those stored unencrypted, and the old key is dropped. Secrets stay available.
 An interrupted rotation is resumed by running the command again. Existing backups contain the old
 key.`;
 
@@ -58,9 +58,9 @@ function request<T>(options: AccessOptions, method: string, path: string): Promi
 }
 
 function describeRotation({ key, resumed, rewritten, dropped, stillHeldBy }: Rotated): string {
-  const what = resumed ? "completed an interrupted rotation" : "made a new key";
+  const what = resumed ? "completed an interrupted rotation" : "created a new key";
   const lines = [
-    `${what}: Secrets are sealed with key ${key}; ${rewritten} re-encrypted`,
+    `${what}: Secrets are encrypted with key ${key}; ${rewritten} re-encrypted`,
     stillHeldBy.length === 0
       ? `dropped: ${dropped.join(", ") || "none"}`
       : `the old keys (${dropped.join(", ")}) are still on ${stillHeldBy.join(", ")}: run this command again when they respond`,
@@ -70,9 +70,9 @@ function describeRotation({ key, resumed, rewritten, dropped, stillHeldBy }: Rot
 
 function describeSealing({ writer, servers, values }: Sealing): string {
   const lines = [
-    `key that seals  ${writer}`,
+    `write key  ${writer}`,
     ...servers.map((one) => `${one.address.padEnd(22)} ${one.error ?? one.keys.join(", ")}`),
-    ...Object.entries(values).map(([id, count]) => `${(id === "" ? "not sealed" : id).padEnd(22)} ${count} Secrets`),
+    ...Object.entries(values).map(([id, count]) => `${(id === "" ? "not encrypted" : id).padEnd(22)} ${count} Secrets`),
   ];
   return `${lines.join("\n")}\n`;
 }

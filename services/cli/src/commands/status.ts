@@ -8,7 +8,7 @@ import { type ClusterOption, withCluster } from "./cluster-option.ts";
 export function statusCommand(): Command {
   const command = new Command("status")
     .description("show servers, nodes, leaders and addresses")
-    .option("-o, --output <format>", "json, or text by default");
+    .option("-o, --output <format>", "output format: json or text (default)");
   return withCluster(command).action(async (options: ClusterOption & { output?: string }) => {
     const plan = readCluster(options.cluster);
     const status = statusOf(plan, await observe(plan));

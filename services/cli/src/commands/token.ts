@@ -14,7 +14,7 @@ import {
 import { type AccessOptions, withAccess, withClient } from "./access-options.ts";
 
 export function tokenCommand(): Command {
-  const command = new Command("token").description("manage join tokens; each admits one machine");
+  const command = new Command("token").description("manage join tokens; each is valid for one machine");
   const create = new Command("create")
     .description("create a token and print it; it is not stored")
     .addOption(new Option("--role <role>", "role of the machine").choices(["server", "node"]).default("node"))

@@ -12,10 +12,10 @@ import { type ClusterOption, withCluster } from "./cluster-option.ts";
 import { cgroupOption, dataDirOption } from "./machine.ts";
 
 const HELP = `
-Without --data-dir, or a host in it, the local cluster is upgraded: one server after the other, then
-one node after the other. On machines of their own, run the new checkout's ./tri upgrade on each
+Unless --data-dir contains a host, the local cluster is upgraded: one server after the other, then
+one node after the other. On separate machines, run the new checkout's ./tri upgrade on each
 server, one after the other, then on each node. Containers keep running. Data and messages are
-compatible with those of the release before; there is no way back.`;
+compatible with the previous release; downgrades are not supported.`;
 
 interface UpgradeOptions extends ClusterOption {
   readonly dataDir: string;
@@ -24,7 +24,7 @@ interface UpgradeOptions extends ClusterOption {
 
 export function upgradeCommand(): Command {
   const command = new Command("upgrade")
-    .description("replace the programs of a running cluster by those of this checkout, without downtime")
+    .description("upgrade a running cluster to the version in this checkout, without downtime")
     .addOption(dataDirOption())
     .addOption(cgroupOption())
     .addHelpText("after", HELP);

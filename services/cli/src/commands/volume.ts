@@ -45,9 +45,9 @@ export function volumeCommand(): Command {
   }));
   add(
     new Command("restore")
-      .description("replace the content of a volume by a backup")
+      .description("restore the contents of a volume from a backup")
       .option("--snapshot <id>", "id of the snapshot", "latest")
-      .option("--node <name>", "the node that gets the volume (default: its current node)"),
+      .option("--node <name>", "the node to restore to (default: the volume's current node)"),
     ({ snapshot, node }) => ({ [RESTORE_REQUEST]: snapshot, ...(node === undefined ? {} : { [MOVE_REQUEST]: node }) }),
   );
   add(

@@ -155,7 +155,7 @@ function checkServer({ name, address, readyStatus, problem, clockSkewMs }: Serve
   const check = `server ${name}`;
   if (readyStatus === undefined) {
     const remedy = `check that it runs and that ${address}:6443 is open; if it has failed permanently: ./tri server remove ${name}`;
-    return [{ level: "fail", check, message: `${address} does not respond: ${problem ?? "unknown error"}`, remedy }];
+    return [{ level: "fail", check, message: `${address} is not responding: ${problem ?? "unknown error"}`, remedy }];
   }
   const remedy = "see control.log and store.log in its data directory; a server needs a few seconds to start";
   const ready: CheckResult =

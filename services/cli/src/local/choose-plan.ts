@@ -78,5 +78,5 @@ async function waitForLock(name: string): Promise<() => void> {
     if (release !== undefined) return release;
     await new Promise((resolve) => setTimeout(resolve, LOCK_POLL_MS));
   }
-  throw new TriremeError("Timeout", `another tri command has held the lock "${name}" for too long`);
+  throw new TriremeError("Timeout", `timed out waiting for lock "${name}", which another tri command holds`);
 }

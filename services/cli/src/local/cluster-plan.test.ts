@@ -23,8 +23,8 @@ describe("planCluster", () => {
     for (const [wrong, message] of [
       [{ name: "Upper" }, 'cluster name "Upper" must be 1 to 20 lower-case'],
       [{ name: "a".repeat(21) }, "must be 1 to 20 lower-case"],
-      [{ servers: 0 }, "servers must be a whole number from 1 to 7, got 0"],
-      [{ nodes: 201 }, "nodes must be a whole number from 0 to 200, got 201"],
+      [{ servers: 0 }, "servers must be an integer from 1 to 7, got 0"],
+      [{ nodes: 201 }, "nodes must be an integer from 0 to 200, got 201"],
     ] as const) {
       expect(() => planCluster({ ...shape, ...wrong }, "/x")).toThrow(message);
     }

@@ -84,7 +84,7 @@ export function checkShape(shape: ClusterShape): void {
 
 function checkCount(name: string, count: number, min: number, max: number): void {
   if (!Number.isInteger(count) || count < min || count > max) {
-    throw new TriremeError("BadRequest", `${name} must be a whole number from ${min} to ${max}, got ${count}`);
+    throw new TriremeError("BadRequest", `${name} must be an integer from ${min} to ${max}, got ${count}`);
   }
 }
 

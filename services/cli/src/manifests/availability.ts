@@ -58,7 +58,7 @@ async function waitForWorkload(
   const deadline = performance.now() + AVAILABLE_TIMEOUT_MS;
   for (;;) {
     const workload = await tryGet<Workload>(client, pathOf(applied.manifest));
-    const missing = workload === undefined ? "the API does not respond" : missingIn(workload);
+    const missing = workload === undefined ? "the API is not responding" : missingIn(workload);
     if (missing === undefined) return;
     if (performance.now() > deadline) {
       const reasons = workload === undefined ? [] : await podProblems(client, workload);

@@ -111,7 +111,7 @@ export class AcmeController implements ReconcilerSpec {
       const count = (this.failures.get(key)?.count ?? 0) + 1;
       const retryMs = Math.min(MAX_RETRY_MS, MIN_RETRY_MS * 2 ** Math.min(count - 1, 10));
       this.failures.set(key, { count, retryAt: clock.now() + retryMs });
-      const message = `no certificate for Secret ${wanted.secret}: ${errorFrom(thrown).message}`;
+      const message = `failed to obtain a certificate for Secret ${wanted.secret}: ${errorFrom(thrown).message}`;
       this.report(wanted, "warning", "CertificateFailed", `${message}; next attempt in ${retryMs / 60_000} minutes`);
       return { requeueAfterMs: retryMs };
     }

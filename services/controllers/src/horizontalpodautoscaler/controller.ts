@@ -135,7 +135,10 @@ export class AutoscalerController implements ReconcilerSpec {
     if (resource?.subresources.some(({ name }) => name === "scale")) return resource;
     const custom = this.custom.resourceForKind(apiVersion, kind);
     if (custom?.hasScale === true) return custom;
-    throw new TriremeError("BadRequest", `no matches for kind with a scale: ${kind} of ${apiVersion || "no version"}`);
+    throw new TriremeError(
+      "BadRequest",
+      `no matches for kind "${kind}" in version "${apiVersion || "no version"}" with a scale subresource`,
+    );
   }
 
   private async writeStatus(

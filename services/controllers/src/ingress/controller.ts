@@ -129,8 +129,8 @@ export class IngressController implements ReconcilerSpec {
       const data = this.informers.secrets.get(namespace, secret)?.data;
       const text = (key: string): string => Buffer.from(data?.[key] ?? "", "base64").toString();
       if (data !== undefined && servingPair(text("tls.crt"), text("tls.key")) !== undefined) return [];
-      const reason = data === undefined ? "not found" : "tls.crt and tls.key are not a certificate and its private key";
-      const message = `Secret ${secret}: ${reason}; its hosts have the default certificate`;
+      const reason = data === undefined ? "not found" : "tls.crt and tls.key are not a valid certificate and key pair";
+      const message = `Secret ${secret}: ${reason}; its hosts use the default certificate`;
       return ingresses
         .filter(
           ({ metadata, spec }) =>

@@ -43,7 +43,7 @@ function decide(services: readonly Service[], more: Partial<LoadBalancerState> =
 }
 
 const local = service("a", { externalTrafficPolicy: "Local" });
-const inUse = "port 80/TCP of the nodes is in use by Service default/b";
+const inUse = "port 80/TCP on the nodes is already in use by Service default/b";
 const TABLE: readonly [name: string, services: Service[], expected: object, more?: Partial<LoadBalancerState>][] = [
   ["assigns the addresses of Ready nodes", [service("a")], { a: both }],
   ["changes nothing without need", [service("a", { has: both })], {}],
@@ -72,7 +72,7 @@ const TABLE: readonly [name: string, services: Service[], expected: object, more
   [
     "host ports of other namespaces are taken",
     [service("a")],
-    { "a waits": "one of its ports is a host port of pod x/y" },
+    { "a waits": "a port of the Service conflicts with a host port of pod x/y" },
     { hostPortOwner: () => "x/y" },
   ],
   [

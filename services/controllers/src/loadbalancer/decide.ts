@@ -120,9 +120,9 @@ function conflictOf(
   { hostPortOwner }: LoadBalancerState,
 ): string | undefined {
   const taken = portsOf(service).find((port) => owners.has(port));
-  if (taken !== undefined) return `port ${taken} of the nodes is in use by Service ${owners.get(taken)}`;
+  if (taken !== undefined) return `port ${taken} on the nodes is already in use by Service ${owners.get(taken)}`;
   const pod = addressesOf(service).length === 0 ? hostPortOwner(service) : undefined;
-  return pod === undefined ? undefined : `one of its ports is a host port of pod ${pod}`;
+  return pod === undefined ? undefined : `a port of the Service conflicts with a host port of pod ${pod}`;
 }
 
 /** Whether this controller manages the Service. Setting `loadBalancerClass` selects a different implementation. */

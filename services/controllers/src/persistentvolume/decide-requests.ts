@@ -37,7 +37,7 @@ export function decideRequests({ claim, node, pods }: ClaimObserved, volume: Per
     return isKept ? {} : setTask(volume, undefined);
   }
   if (volume.metadata.annotations?.[PROVISIONED_BY] !== LOCAL_PATH_PROVISIONER) {
-    return failed("only volumes of the class local-path can be backed up, restored and moved");
+    return failed("only local-path volumes can be backed up, restored and moved");
   }
   const stops = pods.filter((pod) => mustStop(pod, here)).map((pod) => ({ type: "stopPod", pod }) as const);
   const run = (

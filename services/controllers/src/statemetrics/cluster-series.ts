@@ -165,7 +165,7 @@ function storage(
 function budgets(out: Exposition, all: readonly PodDisruptionBudget[]): void {
   for (const [name, field, help] of [
     ["current_healthy", "currentHealthy", "Healthy pods."],
-    ["desired_healthy", "desiredHealthy", "Minimum of healthy pods."],
+    ["desired_healthy", "desiredHealthy", "Minimum number of healthy pods."],
     ["pod_disruptions_allowed", "disruptionsAllowed", "Pods that may be evicted."],
     ["expected_pods", "expectedPods", "Expected pods."],
   ] as const) {

@@ -54,7 +54,7 @@ export function renderState(source: StateSource): string {
     const family = out.family(
       `kube_state_metrics_${kind}_total`,
       "counter",
-      `Finished ${kind}s of the API, by result.`,
+      `Completed ${kind} requests to the API, by result.`,
     );
     for (const { resource, result, ...counts } of source.reads) family.add({ resource, result }, counts[field]);
   }

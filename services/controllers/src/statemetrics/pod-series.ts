@@ -46,10 +46,10 @@ export function podSeries(out: Exposition, pods: readonly Pod[]): void {
     for (const phase of PHASES) add({ ...labels, phase }, pod.status?.phase === phase ? 1 : 0);
   });
   each("kube_pod_status_ready", "Whether it is ready.", (pod, labels, add) => condition(pod, labels, "Ready", add));
-  each("kube_pod_status_scheduled", "Whether it is scheduled.", (pod, labels, add) =>
+  each("kube_pod_status_scheduled", "Whether the pod is scheduled.", (pod, labels, add) =>
     condition(pod, labels, "PodScheduled", add),
   );
-  each("kube_pod_status_reason", "Reason of its status.", (pod, labels, add) => {
+  each("kube_pod_status_reason", "Reason for the pod's status.", (pod, labels, add) => {
     for (const reason of REASONS) add({ ...labels, reason }, pod.status?.reason === reason ? 1 : 0);
   });
   containerSeries(out, all);

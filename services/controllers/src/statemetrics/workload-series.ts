@@ -72,7 +72,7 @@ function deployments(out: Exposition, objects: readonly Deployment[]): void {
     CREATED,
     GENERATION,
     ["spec_replicas", "Desired replicas.", ({ spec }) => spec.replicas ?? 1],
-    ["spec_paused", "Whether it is paused.", ({ spec }) => Number(spec.paused === true)],
+    ["spec_paused", "Whether the Deployment is paused.", ({ spec }) => Number(spec.paused === true)],
     OBSERVED_GENERATION,
     ["status_replicas", "Replicas.", ({ status }) => status?.replicas ?? 0],
     ["status_replicas_ready", "Ready replicas.", ({ status }) => status?.readyReplicas ?? 0],
@@ -117,7 +117,7 @@ function statefulSets(out: Exposition, objects: readonly StatefulSet[]): void {
     ["update", "updateRevision"],
   ] as const) {
     const family = `kube_statefulset_status_${name}_revision`;
-    perObject(out, objects, family, `Its ${name} revision.`, (object, add) => {
+    perObject(out, objects, family, `The StatefulSet's ${name} revision.`, (object, add) => {
       add({ ...named("statefulset", object), revision: object.status?.[field] ?? "" }, 1);
     });
   }
@@ -133,7 +133,7 @@ function daemonSets(out: Exposition, objects: readonly DaemonSet[]): void {
     GENERATION,
     OBSERVED_GENERATION,
     ["status_desired_number_scheduled", "Nodes that should run a pod.", count("desiredNumberScheduled")],
-    ["status_current_number_scheduled", "Nodes that run a pod and should.", count("currentNumberScheduled")],
+    ["status_current_number_scheduled", "Nodes that run a pod and are supposed to.", count("currentNumberScheduled")],
     ["status_number_misscheduled", "Nodes that run a pod but should not.", count("numberMisscheduled")],
     ["status_number_ready", "Nodes with a ready pod.", count("numberReady")],
     ["status_number_available", "Nodes with an available pod.", count("numberAvailable")],
@@ -154,7 +154,7 @@ function jobs(out: Exposition, objects: readonly Job[], cronJobs: readonly CronJ
     for (const owner of ownerLabels(object)) add({ ...job(object), ...owner }, 1);
   });
   family("spec_completions", "Desired completions.", ({ spec }) => spec.completions);
-  family("spec_parallelism", "Maximum of concurrent pods.", ({ spec }) => spec.parallelism ?? 1);
+  family("spec_parallelism", "Maximum number of concurrent pods.", ({ spec }) => spec.parallelism ?? 1);
   family("status_active", "Active pods.", ({ status }) => status?.active ?? 0);
   family("status_succeeded", "Succeeded pods.", ({ status }) => status?.succeeded ?? 0);
   family("status_failed", "Failed pods.", ({ status }) => status?.failed ?? 0);
@@ -164,7 +164,7 @@ function jobs(out: Exposition, objects: readonly Job[], cronJobs: readonly CronJ
     ["complete", "Complete"],
     ["failed", "Failed"],
   ] as const) {
-    perObject(out, objects, `kube_job_${name}`, `Whether its condition is ${type}.`, (object, add) => {
+    perObject(out, objects, `kube_job_${name}`, `Whether the Job has the condition ${type}.`, (object, add) => {
       const found = object.status?.conditions?.find((one) => one.type === type);
       // Like kube-state-metrics, write no series before the condition exists.
       if (found === undefined) return;
@@ -175,7 +175,7 @@ function jobs(out: Exposition, objects: readonly Job[], cronJobs: readonly CronJ
   }
   numbers(out, "cronjob", cronJobs, [
     CREATED,
-    ["spec_suspend", "Whether it is suspended.", ({ spec }) => Number(spec.suspend === true)],
+    ["spec_suspend", "Whether the CronJob is suspended.", ({ spec }) => Number(spec.suspend === true)],
     ["status_active", "Active jobs.", ({ status }) => status?.active?.length ?? 0],
     ["status_last_schedule_time", "Last schedule time.", ({ status }) => secondsOf(status?.lastScheduleTime)],
     ["status_last_successful_time", "Last successful time.", ({ status }) => secondsOf(status?.lastSuccessfulTime)],

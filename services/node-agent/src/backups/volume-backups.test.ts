@@ -106,6 +106,6 @@ it("a snapshot cannot replace a volume by a link to a directory of the node", as
   });
   const { path } = start("n1", "restore latest");
   await vi.waitFor(() => expect(events).not.toEqual([]), TIMEOUT_MS);
-  expect(events[0]).toContain("is not the backup of a volume");
+  expect(events[0]).toContain("is not a volume backup");
   expect(readdirSync(path)).toEqual([]);
 });

@@ -175,7 +175,7 @@ export class VolumeBackups {
   private async execute(volume: PersistentVolume, task: VolumeTask): Promise<string> {
     const { events, localPathRoot, node, settings } = this.options;
     const path = localPathOf(volume, localPathRoot, node);
-    if (path === undefined) throw new TriremeError("Invalid", "only volumes of the class local-path can be backed up");
+    if (path === undefined) throw new TriremeError("Invalid", "only local-path volumes can be backed up");
     const repository = await this.open(claimNameOf(volume));
     let message: string;
     if (task.type === "restore") {
@@ -233,7 +233,7 @@ export class VolumeBackups {
     const [content, ...others] = await readdir(fresh);
     // Snapshots are untrusted, since other nodes can write them. A symlink could expose any host directory to pods.
     if (content === undefined || others.length > 0 || !(await lstat(join(fresh, content))).isDirectory()) {
-      throw new TriremeError("Invalid", `snapshot "${snapshot}" is not the backup of a volume`);
+      throw new TriremeError("Invalid", `snapshot "${snapshot}" is not a volume backup`);
     }
     await this.checkUnused(path);
     await removeTree(old);

@@ -73,7 +73,7 @@ export class ImageCollector {
       if (bytesToFree(await this.readDisk(), "low") === 0) return;
     }
     const missing = bytesToFree(await this.readDisk(), "low");
-    const message = `Failed to garbage collect required amount of images: ${missing} bytes are still to be freed. Images that are in use, were loaded by hand or are in no registry are kept.`;
+    const message = `Failed to garbage collect required amount of images: ${missing} bytes could not be freed. Images that are in use, were loaded manually or are not in a registry are kept.`;
     const object = node();
     if (object !== undefined) events.warning(object, "FreeDiskSpaceFailed", message);
   }

@@ -145,7 +145,7 @@ function digestOf(query: URLSearchParams, name: string): string {
 function numberOf(query: URLSearchParams, name: string): number {
   const number = Number(query.get(name) ?? 0);
   if (Number.isSafeInteger(number) && number >= 0) return number;
-  throw new TriremeError("BadRequest", `${name}: "${query.get(name)}" is not a number of bytes`);
+  throw new TriremeError("BadRequest", `${name}: "${query.get(name)}" is not a valid byte count`);
 }
 
 function sendJson(response: ServerResponse, body: object, status = 200): void {

@@ -90,9 +90,9 @@ describe("ImagePuller", () => {
     expect(calls).toEqual(["a:1", "b:1", "c:1"]);
     clock.advance(30_000);
     await settle();
-    expect(events).toContain('Pulling: Image "d:1" still waits for other pulls to finish after 30s');
+    expect(events).toContain('Pulling: Image "d:1" is still waiting for other pulls to finish after 30s');
     expect(events).toContain(
-      'Pulling: Still pulling image "a:1" after 30s: this node has 3.0 of 10.0 MiB of the layers that it is downloading',
+      'Pulling: Still pulling image "a:1" after 30s: downloaded 3.0 of 10.0 MiB of the layers in progress',
     );
     for (const image of ["a:1", "b:1", "c:1", "d:1"]) {
       clock.advance(1000);

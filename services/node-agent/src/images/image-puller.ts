@@ -94,7 +94,7 @@ export class ImagePuller {
   ): Promise<string | Failure> {
     const { clock, cri, events, records, secrets } = this.options;
     if (!isImageName(image)) {
-      const why = `couldn't parse image name "${image}": write [HOST/]NAME[:TAG] in lower case`;
+      const why = `couldn't parse image name "${image}": must be [HOST/]NAME[:TAG] in lower case`;
       return { reason: "InvalidImageName", message: `Failed to apply default image tag "${image}": ${why}` };
     }
     if (this.options.pushed.includes(image)) return this.findPushed(pod, image, containers);

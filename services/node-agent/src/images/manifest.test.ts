@@ -14,7 +14,7 @@ describe("parseManifest", () => {
 
   it.each(["", "null", "{}", '{"config":{"digest":"x"},"layers":[]}', `{"config":{"digest":"${digest("1")}"}}`])(
     "rejects %s",
-    (text) => expect(() => parseManifest(Buffer.from(text))).toThrow(/the manifest of the image/),
+    (text) => expect(() => parseManifest(Buffer.from(text))).toThrow(/the image manifest/),
   );
 });
 

@@ -21,12 +21,12 @@ export function parseManifest(content: Buffer): Manifest {
   try {
     parsed = JSON.parse(content.toString()) as Partial<Manifest> | null;
   } catch (cause) {
-    throw new TriremeError("Invalid", "the manifest of the image is not JSON", { cause });
+    throw new TriremeError("Invalid", "the image manifest is not valid JSON", { cause });
   }
   const { config, layers, mediaType = "application/vnd.oci.image.manifest.v1+json" } = parsed ?? {};
   const blobs = [config, ...(Array.isArray(layers) ? layers : [undefined])];
   if (typeof mediaType !== "string" || !blobs.every((blob) => isDigest(blob?.digest ?? null))) {
-    throw new TriremeError("Invalid", "the manifest of the image must refer to a config and layers by sha256 digest");
+    throw new TriremeError("Invalid", "the image manifest must refer to a config and layers by sha256 digest");
   }
   return { mediaType, config: config!, layers: layers! };
 }

@@ -64,7 +64,9 @@ export class Peers {
         agent: false,
         checkServerIdentity: (address, certificate) => checkAgent(name, address, certificate),
       });
-      outgoing.setTimeout(IDLE_MS, () => outgoing.destroy(new TriremeError("Timeout", `no data for ${IDLE_MS} ms`)));
+      outgoing.setTimeout(IDLE_MS, () =>
+        outgoing.destroy(new TriremeError("Timeout", `no data received for ${IDLE_MS} ms`)),
+      );
       outgoing.once("error", reject).once("response", resolve).end();
     });
   }

@@ -9,7 +9,7 @@ const unreachable = new TriremeError("InternalError", "dial tcp: i/o timeout");
 describe("pullAdvice", () => {
   it.each<[expected: string, failure: Partial<PullFailure>]>([
     ['Registry docker.io rejected the credentials of Secret "a"', { error: denied, used: ["a"], isLocal: true }],
-    ["It is on this node already", { error: denied, isLocal: true }],
+    ["The image is already present on this node", { error: denied, isLocal: true }],
     ['None of the imagePullSecrets ("a") has credentials for registry docker.io', { error: denied, given: ["a"] }],
     ["Registry docker.io requires credentials, or the image does not exist", { error: denied }],
     ["Check the name and the tag", { error: missing, used: ["a"] }],

@@ -23,7 +23,7 @@ export function pullAdvice({ image, error, isLocal, used, given }: PullFailure):
   if (isRejected && used.length > 0) {
     return `Registry ${registry} rejected the credentials of Secret ${quoted(used)}: check its user name and password`;
   }
-  if (isLocal) return "It is on this node already: set imagePullPolicy to IfNotPresent to use it";
+  if (isLocal) return "The image is already present on this node: set imagePullPolicy to IfNotPresent to use it";
   if (isRejected) {
     const fix = `add a Secret of the type kubernetes.io/dockerconfigjson for ${registry}`;
     return given.length > 0

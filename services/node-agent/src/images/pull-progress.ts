@@ -23,7 +23,7 @@ export function reportProgress(image: string, { cri, clock, isWaiting, report }:
     const elapsed = clock.monotonic() - startedAt;
     schedule(elapsed);
     const after = `after ${Math.round(elapsed / 1000)}s`;
-    if (isWaiting()) return report(`Image "${image}" still waits for other pulls to finish ${after}`);
+    if (isWaiting()) return report(`Image "${image}" is still waiting for other pulls to finish ${after}`);
     const downloads = await cri.listDownloads().catch(() => []);
     if (cancel !== undefined) report(`Still pulling image "${image}" ${after}: ${describe(downloads)}`);
   };
@@ -39,5 +39,5 @@ function describe(downloads: Awaited<ReturnType<Cri["listDownloads"]>>): string 
   if (downloads.length === 0) return "unpacking its layers, or waiting for the registry";
   const sum = (key: "offset" | "total"): string =>
     (downloads.reduce((all, one) => all + Number(one[key]), 0) / MIB).toFixed(1);
-  return `this node has ${sum("offset")} of ${sum("total")} MiB of the layers that it is downloading`;
+  return `downloaded ${sum("offset")} of ${sum("total")} MiB of the layers in progress`;
 }

@@ -264,7 +264,7 @@ export class IngressProxy {
     if (this.files.current === undefined && !isRunning) return;
     this.files.clear();
     if (isRunning) await this.haproxy.stop();
-    this.options.log.info("haproxy stopped, there are no ingresses");
+    this.options.log.info("stopped haproxy because no ingresses exist");
   }
 
   private slotsOf(plan: IngressPlan, slices: readonly EndpointSlice[], present: ServerState): ServerState {

@@ -76,7 +76,7 @@ export function renderCadvisor(
       for (const device of stats.io) family.add({ ...labels, device: device.device }, device[field]);
     }
   };
-  io("reads_total", "reads", "Reads of block devices.");
+  io("reads_total", "reads", "Reads from block devices.");
   io("writes_total", "writes", "Writes to block devices.");
   io("reads_bytes_total", "readBytes", "Bytes read from block devices.");
   io("writes_bytes_total", "writeBytes", "Bytes written to block devices.");

@@ -6,7 +6,7 @@ const TYPES = { startup: "Startup", readiness: "Readiness", liveness: "Liveness"
 /** Renders `/metrics/probes`. */
 export function renderProbes(tallies: readonly ProbeTally[]): string {
   const out = new Exposition();
-  const total = out.family("prober_probe_total", "counter", "Number of checks of running containers.");
+  const total = out.family("prober_probe_total", "counter", "Number of probes of running containers.");
   for (const { namespace, pod, uid, container, kind, successful, failed } of tallies) {
     const labels = { container, namespace, pod, pod_uid: uid, probe_type: TYPES[kind] };
     total.add({ ...labels, result: "successful" }, successful);

@@ -166,9 +166,9 @@ describe("a faulty object", () => {
       ["default/b:", ["192.0.2.7"], 30_080],
     ]);
     expect(faults).toEqual([
-      "a PortConflict: tcp node port 30080 is ignored: an older Service has it",
-      "a PortConflict: tcp port 80 of 192.0.2.7 is ignored: an older Service has it",
-      "c PortConflict: tcp port 80 of 10.96.0.12 is ignored: an older Service has it",
+      "a PortConflict: tcp node port 30080 is ignored: it is in use by an older Service",
+      "a PortConflict: tcp port 80 of 192.0.2.7 is ignored: it is in use by an older Service",
+      "c PortConflict: tcp port 80 of 10.96.0.12 is ignored: it is in use by an older Service",
     ]);
   });
 

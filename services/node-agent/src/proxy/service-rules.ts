@@ -216,7 +216,7 @@ class Claims {
 
   private take(service: Service, name: string): boolean {
     if (this.taken.has(name)) {
-      this.report(service, "PortConflict", `${name} is ignored: an older Service has it`);
+      this.report(service, "PortConflict", `${name} is ignored: it is in use by an older Service`);
       return false;
     }
     this.taken.add(name);

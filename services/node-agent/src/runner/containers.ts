@@ -58,7 +58,8 @@ export class ContainerRunner {
     await this.starts.run(() => cri.startContainer(id));
     events.normal(pod, "Started", `Started container ${step.name}`);
     const started = await index.readContainer(id, sandboxId);
-    if (started === undefined) throw new TriremeError("NotFound", `container ${step.name} was removed after its start`);
+    if (started === undefined)
+      throw new TriremeError("NotFound", `container ${step.name} was removed after it started`);
     return started;
   }
 

@@ -120,9 +120,10 @@ export class Reclaimer {
     const found = await lstat(path).catch(() => undefined);
     if (found === undefined) return;
     const inUse = await this.options.volumes.pathsInUse();
-    if (inUse.has(path)) throw new TriremeError("Conflict", `a pod may still use ${path}`);
+    if (inUse.has(path)) throw new TriremeError("Conflict", `${path} may still be in use by a pod`);
     const mounts = await mountsBelow(path);
-    if (mounts.length > 0) throw new TriremeError("Conflict", `${mounts.join(", ")} is mounted there`);
+    if (mounts.length > 0)
+      throw new TriremeError("Conflict", `the volume still contains mount points: ${mounts.join(", ")}`);
     if (!found.isDirectory()) {
       throw new TriremeError("Invalid", `${path} is not a directory: remove it manually`);
     }

@@ -108,7 +108,7 @@ export class SizeLimits {
       const exceeded = (): void => {
         if (this.reported.has(path)) return;
         this.reported.add(path);
-        const message = `the volume uses more than the requested ${size}; the class local-path does not limit it`;
+        const message = `the volume uses more than the requested ${size}; the local-path storage class does not enforce the size`;
         events.warning(claim, "VolumeSizeExceeded", message);
       };
       return [{ path, maxBytes: parseQuantity(size).value, exceeded }];

@@ -13,7 +13,7 @@ export function clusterService(requests: Requests, membership: Membership, unary
     request: Extract<MembershipRequest, { $case: C }>,
   ): Promise<Extract<MembershipResponse, { $case: C }>["value"]> => {
     const response = await membership.change(request);
-    assert(response.$case === request.$case, `${response.$case} response to a ${request.$case} request`);
+    assert(response.$case === request.$case, `unexpected ${response.$case} response to a ${request.$case} request`);
     return { ...response.value, header: requests.header() } as Extract<MembershipResponse, { $case: C }>["value"];
   };
   return {

@@ -126,7 +126,7 @@ async function streamBackup(stream: SnapshotStream, requests: Requests): Promise
     new Promise((resolve, reject) => {
       const stalled = new TriremeError(
         "Timeout",
-        `the client read nothing from the snapshot for ${STALLED_MS / 1000} s`,
+        `the client did not read from the snapshot stream for ${STALLED_MS / 1000} s`,
       );
       const timer = setTimeout(() => reject(stalled), STALLED_MS);
       for (const event of ["drain", "close", "cancelled"]) {

@@ -82,19 +82,19 @@ export class Requests {
 
   async put(role: Role, value: rpc.PutRequest): Promise<rpc.PutResponse> {
     const { result, header } = await this.write(role, { $case: "put", value });
-    assert(result.type === "put", `${result.type} result of a put`);
+    assert(result.type === "put", `unexpected result type ${result.type} for put`);
     return fromPutResult(result, header);
   }
 
   async deleteRange(role: Role, value: rpc.DeleteRangeRequest): Promise<rpc.DeleteRangeResponse> {
     const { result, header } = await this.write(role, { $case: "deleteRange", value });
-    assert(result.type === "deleteRange", `${result.type} result of a deleteRange`);
+    assert(result.type === "deleteRange", `unexpected result type ${result.type} for deleteRange`);
     return fromDeleteRangeResult(result, header);
   }
 
   async txn(role: Role, value: rpc.TxnRequest): Promise<rpc.TxnResponse> {
     const { result, header } = await this.write(role, { $case: "txn", value });
-    assert(result.type === "txn", `${result.type} result of a txn`);
+    assert(result.type === "txn", `unexpected result type ${result.type} for txn`);
     return fromTxnResult(result, header);
   }
 

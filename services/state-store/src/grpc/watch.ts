@@ -147,7 +147,7 @@ class WatchSession {
   }
 
   private validate(request: WatchCreateRequest, id: bigint): string | undefined {
-    if (this.watches.size >= MAX_WATCHERS) return `etcdserver: a stream holds at most ${MAX_WATCHERS} watches`;
+    if (this.watches.size >= MAX_WATCHERS) return `etcdserver: too many watches on one stream (limit ${MAX_WATCHERS})`;
     if (this.watches.has(id)) return "mvcc: duplicate watch ID provided on the WatchStream";
     if (request.startRevision < 0n) return "etcdserver: a watch cannot start at a negative revision";
     const { key, rangeEnd } = request;

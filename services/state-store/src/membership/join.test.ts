@@ -90,7 +90,7 @@ describe("the first start", () => {
     ];
     expect(findSelf(running, "10.0.0.1:2380")).toMatchObject({ clusterId, self: members[0]!.id });
     expect(() => findSelf(running, "10.0.0.3:2380")).toThrow("member add NAME --peer-urls=https://10.0.0.3:2380");
-    expect(() => findSelf([], "10.0.0.3:2380")).toThrow("no member of the existing cluster responds");
+    expect(() => findSelf([], "10.0.0.3:2380")).toThrow("no member of the existing cluster is reachable");
     const urls = ["https://10.0.0.1:2380"];
     expect(newMemberId(clusterId, urls, "1")).not.toBe(newMemberId(clusterId, urls, "2"));
   });

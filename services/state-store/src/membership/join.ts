@@ -65,7 +65,7 @@ export function findSelf(
   if (running.length === 0) {
     throw new TriremeError(
       "ServiceUnavailable",
-      "no member of the existing cluster responds: --initial-cluster must list its members with their peer addresses",
+      "no member of the existing cluster is reachable: --initial-cluster must list its members with their peer addresses",
     );
   }
   const url = `https://${peerAddress}`;

@@ -313,7 +313,7 @@ export class Replica implements PeerHandler, RaftNode {
     this.diskHangs = hangs;
     metrics.diskHangs.set(hangs ? 1 : 0);
     if (hangs) log.error("disk write is taking longer than an election timeout, not leading until it completes");
-    else log.info("disk writes complete again");
+    else log.info("disk writes recovered");
   }
 
   /** Schedules one run of the loop per event loop iteration. */

@@ -133,7 +133,7 @@ class LogReader implements LogContents {
     if (type !== FRAME.segment) throw damaged(file, "no header");
     const header = readSegmentHeader(payload);
     if (this.segments.length > 0 && header.crc !== this.crc) {
-      throw damaged(file, `it does not continue segment ${segmentName(sequence - 1)}`);
+      throw damaged(file, `it does not follow segment ${segmentName(sequence - 1)}`);
     }
     if (this.identity !== undefined && this.identity.memberId !== header.memberId) {
       throw damaged(file, "it belongs to another member");

@@ -182,7 +182,7 @@ async function hang(trial: Trial): Promise<void> {
   trial.expect(terms.length === 0, `a member with a hung disk was elected in term ${terms}`);
   await trial.writes(20);
   await trace.release();
-  await trial.logged(leader, "disk writes complete again", { after: at });
+  await trial.logged(leader, "disk writes recovered", { after: at });
   trial.healed();
 }
 

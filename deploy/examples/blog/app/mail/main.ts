@@ -45,7 +45,7 @@ runUntilSignal(async () => {
       });
     },
   });
-  smtp.on("error", (error) => log("a connection failed", { error: messageOf(error) }));
+  smtp.on("error", (error) => log("connection failed", { error: messageOf(error) }));
   smtp.listen(numberSetting("SMTP_PORT"));
   const server = serve(numberSetting("PORT"), (_, path) => {
     if (path === "/livez") return { status: 200, body: { ok: true } };

@@ -70,7 +70,7 @@ export function revocationReason(cache: WatchCache, user: User): string | undefi
   const found = cache.of(RESOURCE).get(`${JOIN_NAMESPACE}/${hostRecordName(name)}`);
   const record = found === undefined ? undefined : recordOf(found.object);
   if (record === undefined) return `node "${name}" was removed from the cluster`;
-  if (record.hostId !== hostId) return `node "${name}" is another machine now`;
+  if (record.hostId !== hostId) return `node "${name}" was replaced by another machine`;
   const isOld = record.nodeAuthority === true && user.extra?.[AUTHORITY]?.[0] !== NODE_AUTHORITY;
   return isOld ? `node "${name}" has a newer certificate from the node authority` : undefined;
 }

@@ -102,7 +102,7 @@ export function claimsProblem(
   if (claims.iss !== of.issuer) return "the token has an unexpected issuer";
   if (claims.exp <= now) return "the token has expired";
   if (claims.nbf > now + SKEW_SECONDS) return "the token is not valid yet";
-  if (!claims.aud.some((one) => of.audiences.includes(one))) return "the token is for another audience";
+  if (!claims.aud.some((one) => of.audiences.includes(one))) return "the token has an unexpected audience";
   return undefined;
 }
 

@@ -34,7 +34,7 @@ export function tokenKeyFromPem(pem: string, origin: string): TokenKey {
     privateKey = pem.includes("PRIVATE KEY") ? createPrivateKey(pem) : undefined;
     publicKey = createPublicKey(pem);
   } catch (cause) {
-    throw new TriremeError("Invalid", `${origin} is not a key for signing tokens`, { cause });
+    throw new TriremeError("Invalid", `${origin} is not a valid token signing key`, { cause });
   }
   if (publicKey.asymmetricKeyType !== "ec" || publicKey.asymmetricKeyDetails?.namedCurve !== "prime256v1") {
     throw new TriremeError("Invalid", `${origin} must be an EC P-256 key`);

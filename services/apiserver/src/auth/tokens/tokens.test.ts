@@ -136,7 +136,7 @@ describe("rejected tokens (A6)", () => {
 
   it("for another audience or issuer", async () => {
     const token = await tokenFor({ audiences: ["vault"] });
-    expect(await reason(token)).toBe("the token is for another audience");
+    expect(await reason(token)).toBe("the token has an unexpected audience");
     expect(await review(token, ["vault", "other"])).toMatchObject({ authenticated: true, audiences: ["vault"] });
     expect(await reason(signToken(KEYS.signing, { ...claimsOf(token), iss: "https://elsewhere" }), ["vault"])).toBe(
       "the token has an unexpected issuer",
@@ -220,7 +220,7 @@ describe("keys", () => {
   it("must be EC P-256", () => {
     const rsa = generateKeyPairSync("rsa", { modulusLength: 2048 }).publicKey.export({ type: "spki", format: "pem" });
     expect(() => tokenKeyFromPem(rsa as string, "/pki/sa.key")).toThrow("/pki/sa.key must be an EC P-256 key");
-    expect(() => tokenKeyFromPem("nonsense", "/pki/sa.key")).toThrow("/pki/sa.key is not a key");
+    expect(() => tokenKeyFromPem("nonsense", "/pki/sa.key")).toThrow("/pki/sa.key is not a valid token signing key");
   });
 });
 

@@ -136,5 +136,5 @@ it("cannot replace built-in groups", async () => {
   const body = { metadata: { name: "v9.apps" }, spec: { ...spec, service: { name: "a", namespace: "default" } } };
   const refused = await send(SERVICES, { method: "POST", body });
   expect(refused).toMatchObject({ status: 422 });
-  expect(refused.json["message"]).toContain("the group has built-in resources");
+  expect(refused.json["message"]).toContain("the group is reserved for built-in resources");
 });

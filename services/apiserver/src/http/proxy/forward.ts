@@ -57,7 +57,8 @@ export async function forwardRequest(exchange: Exchange, connection: Duplex, pat
   }
   const { response, head } = answer;
   if (head === undefined) return sendResponse(exchange, response, path);
-  if (upgrade === undefined) throw new TriremeError("BadGateway", "the service switched protocols without a request");
+  if (upgrade === undefined)
+    throw new TriremeError("BadGateway", "the service switched protocols without an upgrade request");
   await joinConnections(upgrade, connection, response, head);
 }
 

@@ -96,7 +96,7 @@ export class RequestSigner {
     const status = { ...result, conditions: [...conditions, ...(result.conditions ?? [])] };
     const target = { resource: RESOURCE, name, subresource: "status" };
     await pipeline.update(CALLER, target, { ...request, status }, {});
-    if ("refusal" in signing) log.info("refused certificate request", { name, reason: signing.refusal });
+    if ("refusal" in signing) log.info("rejected certificate request", { name, reason: signing.refusal });
     else log.info("signed certificate request", { name, subject: signing.subject.cn });
   }
 

@@ -86,7 +86,7 @@ export class JoinAdmission {
     }
     this.joining.add(read.id);
     const admitted = this.turn.then(() => {
-      if (signal?.aborted === true) throw new TriremeError("Cancelled", "the machine has closed its connection");
+      if (signal?.aborted === true) throw new TriremeError("Cancelled", "the joining machine closed the connection");
       return this.admitInTurn(token, joiner, sign);
     });
     this.turn = admitted.catch(() => undefined).finally(() => this.joining.delete(read.id));
@@ -145,7 +145,7 @@ export class JoinAdmission {
     const typed: ConfigMap = { ...record, apiVersion: apiVersionOf(at.resource), kind: at.resource.kind };
     try {
       await objects.write(at, {}, (current, observed) => {
-        if (observed.size > 0) throw new TriremeError("Conflict", "another machine has joined");
+        if (observed.size > 0) throw new TriremeError("Conflict", "another machine joined concurrently");
         if (current === undefined) return { next: stampNew(at.resource, typed, clock.now()), preconditions, also };
         const next: ConfigMap = { ...current.object, metadata: { ...current.object.metadata, ...metadata }, data };
         return { next, preconditions, also };

@@ -23,7 +23,7 @@ describe("a token", () => {
 
   it.each([
     ["revoked", undefined, "secret", joiner, "does not exist: it was revoked"],
-    ["garbled", data, "other", joiner, "has a different secret"],
+    ["garbled", data, "other", joiner, "has an invalid secret"],
     [
       "expired",
       { ...data, expiration: "2026-11-22T12:00:00Z" },
@@ -85,8 +85,13 @@ describe("a machine", () => {
     ["an invalid address", at("node1"), "must be an IPv4 address", "BadRequest"],
     ["an address out of range", at("10.0.0.256"), "must be an IPv4 address", "BadRequest"],
     ["an address of a Service", at("10.96.0.1"), "it is in the Service range", "BadRequest"],
-    ["an address of the API", at("10.0.0.99"), "it is an address of the API", "BadRequest"],
-    ["a name of the API", at("10.0.0.2", { name: "kubernetes", hostId: "b" }), "it is a name of the API", "BadRequest"],
+    ["an address of the API", at("10.0.0.99"), "10.0.0.99: it is reserved for the apiserver", "BadRequest"],
+    [
+      "a name of the API",
+      at("10.0.0.2", { name: "kubernetes", hostId: "b" }),
+      '"kubernetes": it is reserved for the apiserver',
+      "BadRequest",
+    ],
     ["an address of another machine", { ...joiner, source: "10.0.0.5" }, "connection comes from 10.0.0.5", "Forbidden"],
   ])("may not have %s", (_, who, message, code) => {
     expect(() => check(who)).toThrow(expect.objectContaining({ code }) as Error);

@@ -39,7 +39,7 @@ export function checkToken(
     throw new TriremeError("Unauthorized", `token "${id}" ${reason}; create a new one with ./tri token create`);
   };
   if (data === undefined) return refuse("does not exist: it was revoked, or belongs to another cluster");
-  if (data["token-secret-hash"] !== joinSecretHash(secret)) return refuse("has a different secret");
+  if (data["token-secret-hash"] !== joinSecretHash(secret)) return refuse("has an invalid secret");
   if (!(Date.parse(data.expiration ?? "") > nowMs)) return refuse(`has expired (${data.expiration ?? "no date"})`);
   if (data.spent !== undefined) return refuse(`is no longer valid: ${data.spent}`);
   if (data["usage-trireme-join"] !== joiner.role) {
@@ -50,7 +50,7 @@ export function checkToken(
   const user = data["used-by-host"];
   if (user === undefined) return grants;
   if (user !== joiner.hostId)
-    return refuse(`has already been used by "${data["used-by-name"]}": it admits one machine`);
+    return refuse(`has already been used by "${data["used-by-name"]}": a token is valid for one machine only`);
   if (data["used-by-name"] !== joiner.name) {
     refuse(`has already been used by this machine under the name "${data["used-by-name"]}"`);
   }

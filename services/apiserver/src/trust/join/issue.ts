@@ -66,13 +66,16 @@ export async function issueNode(
 function busPermissions(file: string, node: string): ReturnType<typeof nodePermissions> {
   if (file === "node") return nodePermissions(node);
   if (file === "dns") return dnsPermissions();
-  throw new TriremeError("Forbidden", `node "${node}" may not have the NATS user "${file}": it has node and dns`);
+  throw new TriremeError(
+    "Forbidden",
+    `node "${node}" may not request the NATS user "${file}": only "node" and "dns" are allowed`,
+  );
 }
 
 function checkFiles(host: NodeHost, files: readonly string[], wanted: readonly NodeIdentity[]): void {
   const other = files.find((file) => !wanted.some((identity) => identity.file === file));
   if (other === undefined) return;
-  throw new TriremeError("Forbidden", `node "${host.name}" may not have the certificate "${other}"`);
+  throw new TriremeError("Forbidden", `node "${host.name}" may not request the certificate "${other}"`);
 }
 
 /** Throws Forbidden if a request differs from the node's identity. */
@@ -80,7 +83,7 @@ function checkRequest(host: NodeHost, request: ParsedRequest, identity: NodeIden
   const refuse = (what: string, requested: string, allowed: string): never => {
     throw new TriremeError(
       "Forbidden",
-      `node "${host.name}" requested a certificate with the ${what} "${requested}"; allowed is only "${allowed}"`,
+      `node "${host.name}" requested a certificate with the ${what} "${requested}"; only "${allowed}" is allowed`,
     );
   };
   if (request.cn !== identity.cn) refuse("name", request.cn, identity.cn);

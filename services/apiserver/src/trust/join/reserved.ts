@@ -53,16 +53,17 @@ export function checkIdentity(
   replaced?: string,
 ): void {
   const refuse = (reason: string): never => {
-    throw new TriremeError("BadRequest", `${role} "${name}" cannot have ${reason}`);
+    throw new TriremeError("BadRequest", `${role} "${name}" cannot use ${reason}`);
   };
   const number = parseAddress(address);
   if (number === undefined) return refuse(`the address "${address}": it must be an IPv4 address`);
   const found = reserved.blocks.find(({ first, size }) => number >= first && number < first + size);
   if (found !== undefined) refuse(`the address ${address}: it is ${found.what}`);
-  if (reserved.names.has(name)) refuse(`the name "${name}": it is a name of the API`);
+  if (reserved.names.has(name)) refuse(`the name "${name}": it is reserved for the apiserver`);
   const other = hosts.find((host) => host.address === address && host.name !== name && host.name !== replaced);
   if (other !== undefined) {
     throw new TriremeError("Conflict", `the address ${address} belongs to ${other.role} "${other.name}"`);
   }
-  if (role === "node" && reserved.addresses.has(address)) refuse(`the address ${address}: it is an address of the API`);
+  if (role === "node" && reserved.addresses.has(address))
+    refuse(`the address ${address}: it is reserved for the apiserver`);
 }

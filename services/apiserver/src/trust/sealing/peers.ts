@@ -24,7 +24,7 @@ export function parseChange(body: unknown): RingChange {
     throw new TriremeError("BadRequest", "the body must have the form {add: ring, drop: [id]}");
   }
   return {
-    ...(add === undefined ? {} : { add: parseSealingRing(add, "the request's ring") }),
+    ...(add === undefined ? {} : { add: parseSealingRing(add, "the keyring in the request") }),
     ...(drop === undefined ? {} : { drop: drop as string[] }),
   };
 }

@@ -64,7 +64,7 @@ async function writeSealed(store: StoreClient, keys: SealingKeys, request: TxnRe
       "put" in op && isSealedKey(op.put.key) ? { put: sealPut(keys, op.put, writeKey.keyId) } : op;
     assert(
       (request.failure ?? []).every((op) => "range" in op),
-      "the failure branch of an encrypted write may only read",
+      "the failure branch of an encrypted write must be read-only",
     );
     const result = await store.txn({
       compare: [...request.compare, { key: WRITE_KEY_PATH, target: "mod", result: "=", value: writeKey.revision }],

@@ -257,7 +257,7 @@ describe("an encrypted store", () => {
     const foreign = world.add(renderSealingRing({ keys: [key()] }));
     await expect(foreign.keys.begin(signal)).rejects.toThrow(foreign.file);
     await expect(foreign.keys.begin(signal)).rejects.toThrow("Copy the file from a server that has the key");
-    await expect(foreign.sealed.range({ key: PATH })).rejects.toThrow("which is missing in");
+    await expect(foreign.sealed.range({ key: PATH })).rejects.toThrow("which is missing from");
     // Once the other server is reachable, the missing key is fetched from it.
     one.away = false;
     await foreign.keys.begin(signal);

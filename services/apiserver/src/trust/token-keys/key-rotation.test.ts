@@ -114,7 +114,7 @@ describe("a rotation of the token key", () => {
   });
 
   it("rejects invalid keys", () => {
-    expect(() => servers.get("s1")!.add("nonsense")).toThrow("is not a key for signing tokens");
+    expect(() => servers.get("s1")!.add("nonsense")).toThrow("is not a valid token signing key");
     expect(() => servers.get("s1")!.promote("unheard")).toThrow("does not have the token key");
   });
 });
