@@ -71,6 +71,12 @@ describe("expressions that are true", () => {
     [1, ?optional.none(), ?optional.of(2)] == [1, 2] && {?'a': self.?missing} == {}
     self.?a.optMap(x, x + 1) == optional.of(2) && optional.none().or(optional.of(1)).value() == 1
     optional.ofNonZeroValue('') == optional.none() && optional.ofNonZeroValue(0u) == optional.none()
+    optional.unwrap([self.?name, self.?missing]) == [self.name] && [self.?missing].unwrapOpt() == []
+    self.?name.orValue(self.missing) == self.name && self.?name.or(optional.of(self.missing)).hasValue()
+    self.list.exists_one(i, x, i == 0 && x == 3)
+    '%x %X %b'.format(['é', b'\\x0a', true]) == 'c3a9 0A 1'
+    '😀b😀b'.indexOf('b', 2) == 3 && '😀b😀b'.lastIndexOf('b', 3) == 3
+    ip('0.0.0.0').isUnspecified() && ip('::').isUnspecified() && !ip('0.0.0.1').isUnspecified() && ip('0.0.0.1').isGlobalUnicast()
     'Hello'.lowerAscii() == 'hello' && 'é'.upperAscii() == 'é' && ' a '.trim() == 'a' && 'abc'.charAt(1) == 'b'
     'abcabc'.indexOf('c') == 2 && 'abcabc'.lastIndexOf('c') == 5 && 'abcabc'.indexOf('c', 3) == 5 && 'é😀x'.indexOf('x') == 2
     'a,b,c'.split(',') == ['a', 'b', 'c'] && 'a,b,c'.split(',', 2) == ['a', 'b,c'] && ['a', 'b'].join('-') == 'a-b'

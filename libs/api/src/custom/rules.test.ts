@@ -123,6 +123,10 @@ describe("rules", () => {
     const source = "quantity(self).isLessThan(quantity('1Gi')) && quantity(self).add(1).compareTo(quantity(self)) == 1";
     expect(errorsOf({ ...string, ...rule(source) }, "500Mi")).toEqual([]);
     expect(errorsOf({ ...string, ...rule(source) }, "2Gi")).toHaveLength(1);
+    expect(errorsOf({ ...string, ...rule("sign(quantity(self)) == -1") }, "-1m")).toEqual([]);
+    expect(errorsOf({ ...string, ...rule("format.dns1123Label().validate(self) == optional.none()") }, "a")).toEqual(
+      [],
+    );
     const message = { messageExpression: "format.dns1123Label().validate(self).value().join(';')" };
     const label = { ...string, ...rule("!format.dns1123Label().validate(self).hasValue()", message) };
     expect(errorsOf(label, "A")[0]).toContain("a lowercase RFC 1123 label must consist of");

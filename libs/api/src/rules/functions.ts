@@ -52,7 +52,10 @@ const ofInteger = (value: bigint): Quantity => new Quantity(value * NANO, "Decim
 const QUANTITIES: readonly Overload[] = [
   define("quantity", [STRING], QUANTITY, ([text]) => parse(text), READS),
   define("isQuantity", [STRING], BOOL, ([text]) => isQuantity(text), READS),
-  method("sign", [QUANTITY], INT, ([{ content }]: [Amount]) => BigInt(content.cmp(Quantity.zero))),
+  // Kubernetes documents a method and implements a function.
+  ...[define, method].map((declare) =>
+    declare("sign", [QUANTITY], INT, ([{ content }]: [Amount]) => BigInt(content.cmp(Quantity.zero))),
+  ),
   method("isInteger", [QUANTITY], BOOL, ([value]) => isInteger(value)),
   method("asInteger", [QUANTITY], INT, ([value]) => toInteger(value)),
   method("asApproximateFloat", [QUANTITY], DOUBLE, ([{ content }]: [Amount]) => Number(content.nanos) / Number(NANO)),

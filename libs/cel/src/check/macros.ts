@@ -26,6 +26,7 @@ const SHAPES: ReadonlyMap<string, Shape> = new Map<string, Shape>([
   ["exists/2", { macro: "exists", variables: 1 }],
   ["exists/3", { macro: "exists", variables: 2 }],
   ["exists_one/2", { macro: "existsOne", variables: 1 }],
+  ["exists_one/3", { macro: "existsOne", variables: 2 }],
   ["existsOne/2", { macro: "existsOne", variables: 1 }],
   ["existsOne/3", { macro: "existsOne", variables: 2 }],
   ["filter/2", { macro: "filter", variables: 1 }],

@@ -111,6 +111,13 @@ const ITEM_POSITION: readonly Overload[] = [
 const optional = (list: List, at: number): Optional =>
   list.length === 0 ? Optional.none : new Optional(list.at(at) as Value);
 
+function unwrap([list]: [List]): List {
+  return list.flatMap((item) => {
+    if (!(item instanceof Optional)) throw new EvaluationError("no such overload");
+    return item.value === undefined ? [] : [item.value];
+  });
+}
+
 /** The Kubernetes list library, and the `lists` (version 3) and `sets` extensions. */
 export const LISTS: readonly Overload[] = [
   ...COMPARABLE.flatMap((type) => [
@@ -138,6 +145,8 @@ export const LISTS: readonly Overload[] = [
   method("flatten", [listOf(DYN), INT], listOf(DYN), ([list, depth], spend) => flatten(list, Number(depth), spend)),
   method("first", [LIST], optionalOf(A), ([list]) => optional(list, 0)),
   method("last", [LIST], optionalOf(A), ([list]) => optional(list, -1)),
+  method("unwrapOpt", [listOf(optionalOf(A))], LIST, unwrap, READS_LIST),
+  define("optional.unwrap", [listOf(optionalOf(A))], LIST, unwrap, READS_LIST),
   define("lists.range", [INT], listOf(INT), ([length], spend) => range(length, spend)),
   define("sets.contains", [LIST, LIST], BOOL, ([list, items], spend) => contains(list, items, spend), PRODUCT),
   define(

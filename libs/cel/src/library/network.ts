@@ -65,13 +65,15 @@ function masked({ content: { address, length } }: Cidr): Cidr {
 const containsCidr = (outer: Cidr, inner: Cidr): boolean =>
   containsIp(outer, inner.content.address) && outer.content.length <= inner.content.length;
 
+const isUnspecified = (address: Address): boolean => address.toByteArray().every((byte) => byte === 0);
+
 const RANGES: Readonly<Record<string, (address: Address) => boolean>> = {
-  isUnspecified: (address) => address.range() === "unspecified",
+  isUnspecified,
   isLoopback: (address) => address.range() === "loopback",
   isLinkLocalUnicast: (address) => address.range() === "linkLocal",
   isLinkLocalMulticast: (address) => /^(?:224\.0\.0\.|ff[0-9a-f]2:)/.test(canonical(address)),
   isGlobalUnicast: (address) =>
-    !["unspecified", "loopback", "linkLocal", "multicast", "broadcast"].includes(address.range()),
+    !isUnspecified(address) && !["loopback", "linkLocal", "multicast", "broadcast"].includes(address.range()),
 };
 
 const ADDRESSES: readonly Overload[] = [

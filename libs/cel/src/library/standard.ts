@@ -215,17 +215,16 @@ const absent = (): never => {
 };
 
 const OPTIONALS: readonly Overload[] = [
-  define("optional.none", [], optionalOf(A), () => Optional.none),
+  define("optional.none", [], optionalOf(A), () => Optional.none, { size: () => 1 }),
   define("optional.of", [A], optionalOf(A), ([value]) => new Optional(value)),
   define("optional.ofNonZeroValue", [A], optionalOf(A), ([value]) =>
     isZero(value) ? Optional.none : new Optional(value),
   ),
   method("hasValue", [optionalOf(A)], BOOL, ([{ value }]: [Optional]) => value !== undefined),
   method("value", [optionalOf(A)], A, ([{ value }]: [Optional]): Value => value ?? (value === null ? null : absent())),
-  method("or", [optionalOf(A), optionalOf(A)], optionalOf(A), ([a, b]: [Optional, Optional]) =>
-    a.value === undefined ? b : a,
-  ),
-  method("orValue", [optionalOf(A), A], A, ([{ value }, other]) => (value === undefined ? other : value)),
+  // The evaluator calls these two only for an empty receiver.
+  method("or", [optionalOf(A), optionalOf(A)], optionalOf(A), ([, other]) => other),
+  method("orValue", [optionalOf(A), A], A, ([, other]) => other),
 ];
 
 /** The CEL standard library and the optional types extension. */

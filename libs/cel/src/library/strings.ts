@@ -23,7 +23,8 @@ function slice(text: string, start: bigint, end: bigint | undefined, spend: Spen
 function indexOf(text: string, part: string, start: bigint | undefined, isLast: boolean): bigint {
   const from = start === undefined ? (isLast ? text.length : 0) : Number(start);
   if (from < 0 || from > text.length) throw new EvaluationError(`index out of range: ${start}`);
-  const at = isLast ? text.lastIndexOf(part, from) : text.indexOf(part, from);
+  const offset = start !== undefined && hasSurrogates(text) ? Array.from(text).slice(0, from).join("").length : from;
+  const at = isLast ? text.lastIndexOf(part, offset) : text.indexOf(part, offset);
   return BigInt(at === -1 || !hasSurrogates(text) ? at : Array.from(text.slice(0, at)).length);
 }
 
@@ -109,6 +110,18 @@ function formatNumber(verb: string, precision: number, value: unknown): string {
   return verb === "X" ? digits.toUpperCase() : digits;
 }
 
+function formatClause(verb: string, precision: number, value: unknown, spend: Spend): string {
+  if (verb === "s") return display(value, spend);
+  if (verb === "b" && typeof value === "boolean") return value ? "1" : "0";
+  if (verb.toLowerCase() !== "x" || !(typeof value === "string" || value instanceof Uint8Array)) {
+    return formatNumber(verb, precision, value);
+  }
+  const bytes = typeof value === "string" ? new TextEncoder().encode(value) : value;
+  spend(bytes.length * 3);
+  const digits = Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join("");
+  return verb === "X" ? digits.toUpperCase() : digits;
+}
+
 function format(template: string, args: readonly unknown[], spend: Spend): string {
   let next = 0;
   const result = template.replaceAll(/%(?:\.(\d{1,2}))?(.?)/gs, (_, precision: string | undefined, verb: string) => {
@@ -117,7 +130,7 @@ function format(template: string, args: readonly unknown[], spend: Spend): strin
       throw new EvaluationError(`could not parse formatting clause: unrecognized formatting clause "${verb}"`);
     if (next >= args.length) throw new EvaluationError(`index ${next} out of range`);
     const value = args[next++];
-    const text = verb === "s" ? display(value, spend) : formatNumber(verb, Number(precision ?? 6), value);
+    const text = formatClause(verb, Number(precision ?? 6), value, spend);
     spend(readText(text.length));
     return text;
   });

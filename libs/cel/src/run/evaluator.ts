@@ -142,7 +142,15 @@ export class Evaluator {
   private call({ name, overloads, isDynamic, args, type }: Node & { readonly op: "call" }): Value {
     // A loop is faster than `map` here.
     const values: Value[] = [];
-    for (const arg of args) values.push(this.evaluate(arg));
+    for (const arg of args) {
+      // `or` and `orValue` evaluate their alternative only if the receiver is empty.
+      const first = values[0];
+      if (first instanceof Optional && first.value !== undefined && (name === "or" || name === "orValue")) {
+        this.spend(1);
+        return convert(name === "or" ? first : first.value, type);
+      }
+      values.push(this.evaluate(arg));
+    }
     const overload = isDynamic
       ? overloads.find(({ parameters }) =>
           parameters.every((expected, at) => hasType(values[at], expected, typeNameOf)),
