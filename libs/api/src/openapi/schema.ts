@@ -59,7 +59,7 @@ function schemaOf(message: Message): OpenApiObject {
 }
 
 function propertyOf(message: Message, name: string, field: Field<unknown, Presence>): OpenApiObject {
-  const { shape, of, rule, atomic, retainKeys, values } = field.definition;
+  const { shape, of, rule, atomic, retainKeys, replace, values } = field.definition;
   const description = describeField(message, name);
   const about = description === undefined ? {} : { description };
   const item = typeof of === "string" ? scalarSchema(of) : schemaRef(of);
@@ -67,7 +67,7 @@ function propertyOf(message: Message, name: string, field: Field<unknown, Presen
     return { ...about, type: "object", additionalProperties: item, ...mapType(atomic) };
   }
   if (shape === "one") {
-    const strategy = retainKeys ? { "x-kubernetes-patch-strategy": "retainKeys" } : {};
+    const strategy = retainKeys || replace ? { "x-kubernetes-patch-strategy": replace ? "replace" : "retainKeys" } : {};
     // OpenAPI 3.0 ignores siblings of $ref, so the reference is in allOf.
     if (typeof of !== "string") return { ...about, allOf: [item], default: {}, ...mapType(atomic), ...strategy };
     if (Object.hasOwn(NAMED, of)) return { ...about, allOf: [item] };

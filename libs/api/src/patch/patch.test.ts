@@ -1,5 +1,13 @@
 import { describe, expect, it } from "vitest";
-import { DEPLOYMENTS, Pod, SERVICES, jsonMergePatch, jsonPatch, strategicMergePatch } from "../index.ts";
+import {
+  DEPLOYMENTS,
+  Pod,
+  PodDisruptionBudget,
+  SERVICES,
+  jsonMergePatch,
+  jsonPatch,
+  strategicMergePatch,
+} from "../index.ts";
 
 const pod = (containers: unknown[], rest = {}): object => ({ spec: { containers, ...rest } });
 
@@ -79,6 +87,14 @@ describe("strategicMergePatch", () => {
     });
     const removal = { metadata: { "$deleteFromPrimitiveList/finalizers": ["a"] } };
     expect(strategicMergePatch(Pod, original, removal)).toEqual({ metadata: { finalizers: ["b"] } });
+  });
+
+  it("replaces the selector of a PodDisruptionBudget", () => {
+    const original = { spec: { minAvailable: 1, selector: { matchLabels: { a: "1" } } } };
+    const selector = { matchLabels: { b: "2" } };
+    expect(strategicMergePatch(PodDisruptionBudget, original, { spec: { selector } })).toEqual({
+      spec: { minAvailable: 1, selector },
+    });
   });
 
   it("removes fields that $retainKeys omits", () => {

@@ -89,6 +89,7 @@ function patchKeyOf(schema: Schema): string | undefined {
 }
 
 function mergeValue(schema: Schema, original: unknown, patch: unknown, order?: readonly unknown[]): unknown {
+  if (schema !== undefined && "definition" in schema && schema.definition.replace) return clean(patch);
   if (isObject(patch) && isObject(original)) return mergeObject(schema, original, patch);
   const mergeKey = patchKeyOf(schema);
   if (Array.isArray(patch) && Array.isArray(original) && mergeKey !== undefined) {

@@ -68,6 +68,7 @@ interface FieldDefinition {
   readonly rule: ListRule;
   readonly atomic: boolean;
   readonly retainKeys: boolean;
+  readonly replace: boolean;
   readonly values: readonly string[] | undefined;
   readonly explicit: boolean;
   readonly neverOmitted: boolean;
@@ -143,6 +144,11 @@ export class Field<T, N extends Presence = "optional"> {
     return this.with({ retainKeys: true });
   }
 
+  /** Strategic merge patches replace this message instead of merging its fields. */
+  replace(): Field<T, N> {
+    return this.with({ replace: true });
+  }
+
   /** Marks the field as part of an embedded protobuf message. Used by {@link inline}. */
   within(number: number, message: Message): Field<T, N> {
     return this.with({ embedded: { number, message } });
@@ -200,6 +206,7 @@ function field<T>(number: number, shape: FieldDefinition["shape"], of: Scalar | 
       rule: ATOMIC,
       atomic: false,
       retainKeys: false,
+      replace: false,
       values: undefined,
       explicit: false,
       neverOmitted: false,

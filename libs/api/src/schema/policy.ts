@@ -6,7 +6,7 @@ const policy = packageOf("io.k8s.api.policy.v1", "policy", "v1");
 
 export const PodDisruptionBudgetSpec = policy("PodDisruptionBudgetSpec", {
   minAvailable: intOrString(1),
-  selector: ref(2, LabelSelector),
+  selector: ref(2, LabelSelector).replace(),
   maxUnavailable: intOrString(3),
   unhealthyPodEvictionPolicy: str(4).oneOf("IfHealthyBudget", "AlwaysAllow"),
 });

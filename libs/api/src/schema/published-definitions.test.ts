@@ -94,13 +94,14 @@ function mergeRules(property: Property): object {
     keys: property["x-kubernetes-list-map-keys"] ?? [],
     patchKey: strategy.includes("merge") ? (property["x-kubernetes-patch-merge-key"] ?? "") : undefined,
     retainKeys: strategy.includes("retainKeys"),
+    replace: strategy.includes("replace"),
     atomic: property["x-kubernetes-map-type"] === "atomic",
   };
 }
 
 function ownRules({ definition }: Field<unknown, Presence>): object {
-  const { rule, retainKeys, atomic } = definition;
-  return { type: rule.type, keys: rule.keys, patchKey: rule.patchKey, retainKeys, atomic };
+  const { rule, retainKeys, replace, atomic } = definition;
+  return { type: rule.type, keys: rule.keys, patchKey: rule.patchKey, retainKeys, replace, atomic };
 }
 
 describe("declarations", () => {
