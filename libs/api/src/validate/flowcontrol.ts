@@ -48,6 +48,9 @@ export function validatePriorityLevel({ spec }: PriorityLevelConfiguration, prob
   if (shares < 0) {
     problems.invalid("spec.limited.nominalConcurrencyShares", shares, "must be a non-negative integer");
   }
+  inRange("spec.limited.lendablePercent", limited.lendablePercent, 0, 100, problems);
+  const { handSize, queues = 0 } = limitResponse?.queuing ?? {};
+  inRange("spec.limited.limitResponse.queuing.handSize", handSize, 1, queues, problems);
   if (limitResponse?.type === "Reject" && limitResponse.queuing !== undefined) {
     problems.forbidden(
       "spec.limited.limitResponse.queuing",
@@ -69,6 +72,8 @@ export function validateApiService({ metadata, spec }: APIService, problems: Pro
   if (metadata.name !== wanted) {
     problems.invalid("metadata.name", metadata.name, `must be \`spec.version+"."+spec.group\`: "${wanted}"`);
   }
+  inRange("spec.groupPriorityMinimum", spec.groupPriorityMinimum, 1, 20_000, problems);
+  inRange("spec.versionPriority", spec.versionPriority, 1, 1000, problems);
   if (group !== "") problems.each("spec.group", group, dnsSubdomainProblems(group));
   if (service === undefined && spec.insecureSkipTLSVerify === true) {
     problems.invalid("spec.insecureSkipTLSVerify", true, "local APIServices may not have insecureSkipTLSVerify");
@@ -78,4 +83,9 @@ export function validateApiService({ metadata, spec }: APIService, problems: Pro
     problems.forbidden("spec.service", "the group has built-in resources");
   }
   if (service !== undefined && (!service.name || !service.namespace)) problems.required("spec.service.name");
+}
+
+function inRange(path: string, value: number | undefined, min: number, max: number, problems: Problems): void {
+  if (value === undefined || (value >= min && value <= max)) return;
+  problems.invalid(path, value, `must be between ${min} and ${max}, inclusive`);
 }

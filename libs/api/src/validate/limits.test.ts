@@ -21,6 +21,11 @@ describe("a LimitRange", () => {
       'spec.limits[0].defaultRequest[cpu]: Invalid value: "1": default request value 1 is greater than default limit value 100m',
     ],
     [
+      "an unknown type",
+      { type: "container" },
+      'spec.limits[0].type: Invalid value: "container": must be a standard limit type or fully qualified',
+    ],
+    [
       "defaults of pods",
       { type: "Pod", default: { cpu: "1" } },
       "spec.limits[0].default: Forbidden: may not be specified when `type` is 'Pod'",

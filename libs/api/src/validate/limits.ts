@@ -23,6 +23,9 @@ export function validateLimitRange({ spec }: LimitRange, problems: Problems): vo
     const at = `spec.limits[${index}]`;
     const { type } = item;
     problems.each(`${at}.type`, type, type ? qualifiedNameProblems(type) : []);
+    if (type && !type.includes("/") && !["Pod", "Container", "PersistentVolumeClaim"].includes(type)) {
+      problems.invalid(`${at}.type`, type, "must be a standard limit type or fully qualified");
+    }
     if (types.has(type)) problems.duplicate(`${at}.type`, type);
     types.add(type);
     if (type === "Pod") {

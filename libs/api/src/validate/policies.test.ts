@@ -151,3 +151,21 @@ it.each<[string, string, object, string]>([
   const errors = validateCreate(resourceForKind(apiVersion, kind)!, objectOf(apiVersion, kind, content, "a"));
   expect(errors.map(({ field, message }) => `${field}: ${message}`)).toEqual([expected]);
 });
+
+it.each<[string, string, object, string[]]>([
+  [
+    "apiregistration.k8s.io/v1",
+    "APIService",
+    { group: "a.b", version: "v1", groupPriorityMinimum: 20_001, versionPriority: 0 },
+    ["spec.groupPriorityMinimum", "spec.versionPriority"],
+  ],
+  [
+    FLOWS,
+    "PriorityLevelConfiguration",
+    { type: "Limited", limited: { lendablePercent: 101, limitResponse: { type: "Queue", queuing: { queues: 4 } } } },
+    ["spec.limited.lendablePercent", "spec.limited.limitResponse.queuing.handSize"],
+  ],
+])("%s %s rejects numbers that are out of range", (apiVersion, kind, spec, fields) => {
+  const errors = validateCreate(resourceForKind(apiVersion, kind)!, objectOf(apiVersion, kind, { spec }, "v1.a.b"));
+  expect(errors.map(({ field }) => field)).toEqual(fields);
+});
