@@ -47,6 +47,18 @@ describe("allocation", () => {
     expect(((await fixture.create(taken)) as Service).spec?.ports?.[0]?.nodePort).toBe(nodePort);
   });
 
+  it("checks and keeps requested node ports of a load balancer that allocates none", async () => {
+    const spec = { type: "LoadBalancer", allocateLoadBalancerNodePorts: false };
+    const ports = [
+      { name: "a", port: 80 },
+      { name: "b", port: 81, nodePort: 30_081 },
+    ];
+    const created = (await fixture.create(service("a", { ...spec, ports }))) as Service;
+    const outside = patch(at(SERVICES, "a"), { spec: { ports: [{ port: 80, nodePort: 22 }] } });
+    await expect(outside).rejects.toThrow("provided port is not in the valid range");
+    expect(created.spec.ports!.map(({ nodePort }) => nodePort)).toEqual([undefined, 30_081]);
+  });
+
   it("allocates a health check port for external traffic to local endpoints", async () => {
     const spec = { type: "LoadBalancer", externalTrafficPolicy: "Local", ports: [{ port: 80 }] };
     const portOf = (object: KubeObject): number | undefined => (object as Service).spec.healthCheckNodePort;

@@ -209,11 +209,14 @@ function keepAllocated(next: Service, current: Service | undefined): Service {
     spec.healthCheckNodePort = old.healthCheckNodePort;
   }
   const wantsPorts = needsNodePorts(next);
+  // A load balancer keeps requested node ports, except in the update that disables their allocation.
+  const dropsPorts =
+    !wantsPorts && (spec.type !== "LoadBalancer" || (current !== undefined && needsNodePorts(current)));
   const keyOf = (port: ServicePort): string => `${port.port}/${port.protocol ?? "TCP"}`;
   const previousPorts = new Map(old?.ports?.toReversed().map((port) => [keyOf(port), port]));
   const ports = spec.ports?.map((port) => {
     const previous = previousPorts.get(keyOf(port));
-    if (!wantsPorts && (current === undefined || port.nodePort === previous?.nodePort)) {
+    if (dropsPorts && (current === undefined || port.nodePort === previous?.nodePort)) {
       const { nodePort: _, ...rest } = port;
       return rest;
     }
@@ -255,8 +258,9 @@ function assignService(
     spec.ipFamilyPolicy ??= "SingleStack";
   }
   const chosen = new Map<number, string>();
-  if (needsNodePorts(service)) {
+  if (spec.type === "NodePort" || spec.type === "LoadBalancer") {
     spec.ports = (spec.ports ?? []).map((port, i) => {
+      if (!port.nodePort && !needsNodePorts(service)) return port;
       const field = `spec.ports[${i}].nodePort`;
       const nodePort = portFor(
         port.nodePort ?? 0,
