@@ -72,7 +72,7 @@ export const IngressLoadBalancerStatus = networking("IngressLoadBalancerStatus",
 });
 
 export const IngressStatus = networking("IngressStatus", {
-  loadBalancer: ref(1, IngressLoadBalancerStatus),
+  loadBalancer: ref(1, IngressLoadBalancerStatus).neverOmitted(),
 });
 
 export const Ingress = networking.kind("Ingress", {

@@ -108,7 +108,7 @@ function writeMethods(pipeline: RequestPipeline, calls: CallHandler): WriteMetho
       const of = await objectTargetOf(catalog, request.object);
       const { object, gone } = await pipeline.delete(caller, of, {
         gracePeriodSeconds: grace === undefined ? undefined : Number(grace),
-        propagationPolicy: propagationPolicy || undefined,
+        propagationPolicy: propagationPolicy || "Background",
         uid: uid || undefined,
         resourceVersion: resourceVersion || undefined,
         dryRun,

@@ -416,3 +416,14 @@ it("rejects names of other definitions until these are gone", async () => {
   await send("DELETE", `${CRDS}/backups.e.example.com`);
   await vi.waitFor(async () => expect((await send("GET", "/apis/e.example.com/v1/others")).code).toBe(200), 10_000);
 });
+
+it("requires a resourceVersion in updates, and tracks managers of a resource with a built-in name", async () => {
+  const events = definition("put.example.com", { names: { plural: "events" } });
+  await send("POST", CRDS, { ...events, metadata: { name: "events.put.example.com" } });
+  const path = "/apis/put.example.com/v1/namespaces/default/events";
+  const object = backup("a", { spec: { size: 1 } }, "put.example.com/v1");
+  const { body } = await send("POST", path, object);
+  expect(body.metadata).toHaveProperty("managedFields");
+  expect((await send("PUT", `${path}/a`, object)).code).toBe(422);
+  expect((await send("PUT", `${path}/a`, body)).code).toBe(200);
+});

@@ -329,7 +329,11 @@ it.concurrent.for(OBJECTS)("%s %s", async ([apiVersion, kind, content, status = 
   // As in Kubernetes, namespaces do not support deletecollection.
   if (kind === "Namespace") await send(405, "DELETE", `${collection}?${mine}`);
   else {
-    const { items: deleted } = (await send(200, "DELETE", `${collection}?${mine}`)) as unknown as List;
+    const { items: deleted } = (await send(
+      200,
+      "DELETE",
+      `${collection}?${mine}&propagationPolicy=Background`,
+    )) as unknown as List;
     expect(deleted).toHaveLength(1);
     await finish(path, deleted[0]!);
     await send(201, "POST", collection, object);

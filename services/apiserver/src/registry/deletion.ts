@@ -68,11 +68,23 @@ function checkPreconditions(resource: Resource, current: KubeObject, options: De
 }
 
 function finalizersFor(resource: Resource, current: KubeObject, policy: string | undefined): string[] {
-  const finalizers = finalizersOfPolicy(current, policy);
+  const finalizers = finalizersOfPolicy(current, policy ?? defaultPolicy(resource, current));
   const isNewlyDeleted = current.metadata.deletionTimestamp === undefined;
   const isDefinition =
     isNewlyDeleted && groupResource(resource) === groupResource(CUSTOMRESOURCEDEFINITIONS as Resource);
   return isDefinition && !finalizers.includes(CLEANUP_FINALIZER) ? [...finalizers, CLEANUP_FINALIZER] : finalizers;
+}
+
+/** As in Kubernetes, Jobs and ReplicationControllers orphan their pods, unless a finalizer selects a policy. */
+function defaultPolicy(resource: Resource, { metadata }: KubeObject): "Orphan" | undefined {
+  if (metadata.deletionTimestamp !== undefined || metadata.finalizers?.includes(FOREGROUND)) return undefined;
+  return ["jobs.batch", "replicationcontrollers"].includes(groupResource(resource)) ? "Orphan" : undefined;
+}
+
+/** Returns a warning if a Job is deleted without a propagation policy. */
+export function deletionWarnings(resource: Resource, options: DeletionOptions): string[] {
+  if (groupResource(resource) !== "jobs.batch" || options.propagationPolicy !== undefined) return [];
+  return ["the pods of a deleted Job are orphaned by default; set propagationPolicy=Background to delete them"];
 }
 
 function finalizersOfPolicy(current: KubeObject, policy: string | undefined): string[] {

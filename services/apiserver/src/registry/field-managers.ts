@@ -24,7 +24,7 @@ export function tracked(
   nowMs: number,
   subresource?: string,
 ): KubeObject {
-  if (UNTRACKED.has(resource.resource)) return updated;
+  if (resource.custom === undefined && UNTRACKED.has(resource.resource)) return updated;
   const request = { resource, live, updated, manager, now: rfc3339(nowMs) };
   return trackUpdate(subresource === undefined ? request : { ...request, subresource });
 }

@@ -3,6 +3,7 @@ import {
   type ConfigMap,
   DEPLOYMENTS,
   type Deployment,
+  JOBS,
   type KubeObject,
   LEASES,
   type Lease,
@@ -225,6 +226,27 @@ describe("delete", () => {
     ]);
   });
 
+  it.each([
+    ["Job", "batch/v1", JOBS, "Never", 1],
+    ["ReplicationController", "v1", REPLICATIONCONTROLLERS, "Always", 0],
+  ])("orphans the pods of a %s by default", async (kind, apiVersion, resource, restartPolicy, warnings) => {
+    const template = {
+      metadata: { labels: { a: "b" } },
+      spec: { restartPolicy, containers: [{ name: "c", image: "i" }] },
+    };
+    for (const metadata of [{ name: "a" }, { name: "b" }, { name: "c", finalizers: ["foregroundDeletion"] }]) {
+      await fixture.create({ apiVersion, kind, metadata, spec: { template } } as KubeObject);
+    }
+    const deleted = await remove(at(resource, "a"));
+    expect(deleted.object.metadata.finalizers).toEqual(["orphan"]);
+    expect(deleted.warnings).toHaveLength(warnings);
+    expect(await remove(at(resource, "b"), { propagationPolicy: "Background" })).toMatchObject({
+      gone: true,
+      warnings: [],
+    });
+    expect((await remove(at(resource, "c"))).object.metadata.finalizers).toEqual(["foregroundDeletion"]);
+  });
+
   it("terminates a namespace, and removes it when it is finalized", async () => {
     await fixture.create({ apiVersion: "v1", kind: "Namespace", metadata: { name: "n" } });
     const { object, gone } = await remove(at(NAMESPACES, "n"));
@@ -348,4 +370,10 @@ describe("persistent volume claims", () => {
     await fixture.pipeline.patch(ADMIN, at(PERSISTENTVOLUMECLAIMS, "kept"), patch);
     await expect(fixture.pipeline.get(ADMIN, at(PERSISTENTVOLUMECLAIMS, "kept"))).rejects.toThrow("not found");
   });
+});
+
+it("returns an empty load balancer status for a new Ingress", async () => {
+  const spec = { defaultBackend: { service: { name: "s", port: { number: 80 } } } };
+  const ingress = { apiVersion: "networking.k8s.io/v1", kind: "Ingress", metadata: { name: "i" }, spec };
+  expect(await fixture.create(ingress)).toHaveProperty("status.loadBalancer", {});
 });

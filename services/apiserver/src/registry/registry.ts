@@ -26,7 +26,7 @@ import type { StoredObject } from "../request/stored-object.ts";
 import { TimeSlice } from "../request/time-slice.ts";
 import { type Admission, ClusterReads } from "./admission.ts";
 import type { AllocationRanges, Effects } from "./allocation.ts";
-import { decideDeletion, isReadyToRemove } from "./deletion.ts";
+import { decideDeletion, deletionWarnings, isReadyToRemove } from "./deletion.ts";
 import { effectsOf } from "./effects.ts";
 import { withResults } from "./external-calls.ts";
 import { sameObject } from "./equality.ts";
@@ -40,6 +40,7 @@ import { QuotaQueue } from "./quota-queue.ts";
 import { prepareForCreate } from "./strategy.ts";
 import {
   NAME_REQUIRED,
+  VERSION_REQUIRED,
   type WriteContext,
   contextOf,
   locate,
@@ -125,6 +126,9 @@ export class Registry {
     await write.slice.pause();
     const result = await this.change(write, options, (current, observed) => {
       if (current === undefined) throw notFound(resource, at.name);
+      // As in Kubernetes, custom resources have no unconditional updates.
+      if (resource.custom !== undefined && !object.metadata.resourceVersion)
+        throw invalidObject(resource, at.name, [VERSION_REQUIRED]);
       return this.replacement(write, incoming, current, observed, options);
     });
     return { object: result, created: false, warnings: [...warnings, ...write.admissionWarnings] };
@@ -274,7 +278,11 @@ export class Registry {
         also: [...effects.also, ...also],
       };
     });
-    return { object: (outcome.after ?? outcome.before)!.object, gone, warnings };
+    return {
+      object: (outcome.after ?? outcome.before)!.object,
+      gone,
+      warnings: [...warnings, ...deletionWarnings(resource, options)],
+    };
   }
 
   /** Writes and returns the object, or its last state if the write removed it. */

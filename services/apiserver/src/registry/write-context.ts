@@ -66,6 +66,12 @@ export const NAME_REQUIRED: FieldError = {
   message: "Required value: name or generateName is required",
 };
 
+export const VERSION_REQUIRED: FieldError = {
+  field: "metadata.resourceVersion",
+  reason: "FieldValueInvalid",
+  message: "Invalid value: 0: must be specified for an update",
+};
+
 /** `mode`: overrides the field validation of the request. */
 type BodyOptions = WriteOptions & { readonly mode?: FieldValidation | "Apply" };
 
