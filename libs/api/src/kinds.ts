@@ -11,6 +11,7 @@ export * from "./schema/autoscaling.ts";
 export * from "./schema/batch.ts";
 export * from "./schema/certificates.ts";
 export * from "./schema/coordination.ts";
+export * from "./schema/core-component.ts";
 export * from "./schema/core-config.ts";
 export * from "./schema/core-container.ts";
 export * from "./schema/core-endpoints.ts";

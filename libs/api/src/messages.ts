@@ -1,10 +1,11 @@
-import { Binding, DeleteOptions, Eviction, Scale, Status, TokenRequest } from "./kinds.ts";
+import { Binding, ComponentStatus, DeleteOptions, Eviction, Scale, Status, TokenRequest } from "./kinds.ts";
 import { REVIEW_RESOURCES, apiVersionOf, resourceForKind } from "./resources.ts";
 import type { Message } from "./schema/message.ts";
 
-/** Request kinds that are never stored. */
+/** Kinds that are never stored. */
 const OTHERS: readonly Message[] = [
   Binding,
+  ComponentStatus,
   Eviction,
   Scale,
   Status,

@@ -8,6 +8,7 @@ import { eventToCore, eventToEventsV1, validateNewEventsV1Event } from "./conver
 import { HorizontalPodAutoscaler } from "./schema/autoscaling-v2.ts";
 import { HorizontalPodAutoscalerV1 } from "./schema/autoscaling.ts";
 import { Lease } from "./schema/coordination.ts";
+import { ComponentStatus } from "./schema/core-component.ts";
 import { ConfigMap, Namespace, Secret, ServiceAccount } from "./schema/core-config.ts";
 import { Endpoints } from "./schema/core-endpoints.ts";
 import { Event } from "./schema/core-event.ts";
@@ -250,9 +251,14 @@ export const REVIEW_RESOURCES: readonly Resource[] = [
 const READ_ONLY = ["get", "list"];
 export const NODE_METRICS = define<NodeMetrics>(NodeMetrics, "nodes", { namespaced: false, verbs: READ_ONLY });
 export const POD_METRICS = define<PodMetrics>(PodMetrics, "pods", { verbs: READ_ONLY });
+export const COMPONENTSTATUSES = define<ComponentStatus>(ComponentStatus, "componentstatuses", {
+  namespaced: false,
+  shortNames: ["cs"],
+  verbs: READ_ONLY,
+});
 
 /** Resources that are computed per request. They cannot be stored, watched or cached. */
-export const COMPUTED_RESOURCES: readonly Resource[] = [NODE_METRICS, POD_METRICS];
+export const COMPUTED_RESOURCES: readonly Resource[] = [NODE_METRICS, POD_METRICS, COMPONENTSTATUSES];
 
 /** Stored resources. */
 export const RESOURCES: readonly Resource[] = [

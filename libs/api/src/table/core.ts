@@ -1,4 +1,14 @@
-import type { ConfigMap, Event, Lease, Namespace, Node, RuntimeClass, Secret, ServiceAccount } from "../kinds.ts";
+import type {
+  ComponentStatus,
+  ConfigMap,
+  Event,
+  Lease,
+  Namespace,
+  Node,
+  RuntimeClass,
+  Secret,
+  ServiceAccount,
+} from "../kinds.ts";
 import { humanAge } from "./age.ts";
 import { AGE, NAME, count, orNone, printer, text, wide } from "./column.ts";
 
@@ -6,6 +16,15 @@ export const runtimeClassPrinter = printer<RuntimeClass>([
   NAME,
   text("Handler", "Handler of the container runtime.", ({ handler }: RuntimeClass) => handler),
   AGE,
+]);
+
+export const componentStatusPrinter = printer<ComponentStatus>([
+  NAME,
+  text("Status", "Health of the component.", ({ conditions }) =>
+    conditions?.[0]?.status === "True" ? "Healthy" : "Unhealthy",
+  ),
+  text("Message", "Result of the health check.", ({ conditions }) => conditions?.[0]?.message ?? ""),
+  text("Error", "Error of the health check.", ({ conditions }) => conditions?.[0]?.error ?? ""),
 ]);
 
 export const plainPrinter = printer([NAME, AGE]);

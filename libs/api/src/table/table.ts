@@ -6,6 +6,7 @@ import { certificateSigningRequestPrinter } from "./certificates.ts";
 import type { Column, Printer } from "./column.ts";
 import type { Cell } from "./printer.ts";
 import {
+  componentStatusPrinter,
   configMapPrinter,
   eventPrinter,
   leasePrinter,
@@ -78,6 +79,7 @@ const PRINTERS: Readonly<Record<string, Printer>> = {
   "/Namespace": namespacePrinter,
   "/Pod": podPrinter,
   "/Service": servicePrinter,
+  "/ComponentStatus": componentStatusPrinter,
   "/ConfigMap": configMapPrinter,
   "/Secret": secretPrinter,
   "/ServiceAccount": serviceAccountPrinter,

@@ -68,6 +68,7 @@ describe("clients that accept only protobuf", () => {
     const { bytes, headers, status } = await get(`${MAPS}/a`, PROTOBUF);
     expect([status, headers["content-type"]]).toEqual([200, PROTOBUF]);
     expect(decodeProtobuf(bytes)).toEqual((await send(`${MAPS}/a`)).json);
+    expect((await get("/api/v1/componentstatuses", PROTOBUF)).status).toBe(200);
     const missing = await get(`${MAPS}/nope`, PROTOBUF);
     expect(decodeProtobuf(missing.bytes)).toMatchObject({ kind: "Status", code: 404, reason: "NotFound" });
     const partial = (await get(`${MAPS}/a`, `${PROTOBUF};${PARTIAL}`)).bytes;

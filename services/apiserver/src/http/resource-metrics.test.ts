@@ -89,3 +89,20 @@ it("is read-only and requires authorization", async () => {
   expect((await send(`${METRICS}/pods?watch=1`)).status).toBe(405);
   expect((await send(`${METRICS}/pods`, "GET", undefined, "node")).status).toBe(403);
 });
+
+it("computes component statuses from the Leases of the leaders", async () => {
+  for (const [name, year] of [
+    ["trireme-scheduler", 2999],
+    ["trireme-controllers", 2000],
+  ]) {
+    const spec = { holderIdentity: "s1", leaseDurationSeconds: 15, renewTime: `${year}-01-01T00:00:00.000000Z` };
+    await send("/apis/coordination.k8s.io/v1/namespaces/kube-system/leases", "POST", { metadata: { name }, spec });
+  }
+  expect((await send("/api/v1/componentstatuses")).json.items).toMatchObject([
+    { metadata: { name: "controller-manager" }, conditions: [{ type: "Healthy", status: "False" }] },
+    { metadata: { name: "etcd-0" }, conditions: [{ status: "True" }] },
+    { metadata: { name: "scheduler" }, conditions: [{ status: "True" }] },
+  ]);
+  expect((await send("/api/v1/componentstatuses/scheduler")).json).toHaveProperty("metadata.name", "scheduler");
+  expect((await send("/api/v1/componentstatuses/other")).status).toBe(404);
+});

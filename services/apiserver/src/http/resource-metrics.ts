@@ -1,4 +1,5 @@
 import {
+  COMPONENTSTATUSES,
   COMPUTED_RESOURCES,
   type ContainerMetrics,
   type KubeObject,
@@ -17,12 +18,16 @@ import {
 } from "@trireme/api";
 import type { UsageCache, Usage } from "@trireme/bus";
 import type { ListOptions, Target } from "../request/request.ts";
+import { componentStatuses } from "../registry/component-statuses.ts";
 import type { Lists } from "../registry/lists.ts";
 import type { Exchange } from "./exchange.ts";
 import type { Format } from "./negotiation.ts";
 import { includeOf, partialOf, sendEncoded, sendListParts } from "./rendering.ts";
 
-/** Serves metrics.k8s.io from the newest usage samples. Nodes and pods without a recent sample are left out. */
+/**
+ * Serves the computed resources: ComponentStatuses, and metrics.k8s.io from the newest usage samples. Nodes and pods
+ * without a recent sample are left out.
+ */
 export class ResourceMetrics {
   private readonly lists: Lists;
   private readonly samples: UsageCache;
@@ -42,7 +47,10 @@ export class ResourceMetrics {
     const { labelSelector, fieldSelector } = options;
     const selection =
       name === undefined ? { labelSelector, fieldSelector } : { fieldSelector: `metadata.name=${name}` };
-    const items = await this.measured(resource, target.namespace, selection);
+    const items =
+      resource === COMPONENTSTATUSES
+        ? await componentStatuses(this.lists, selection, nowMs)
+        : await this.measured(resource, target.namespace, selection);
     if (name !== undefined && items.length === 0) throw notFound(resource, name);
     if (format.as === "Table") {
       const include = { now: nowMs, includeObject: includeOf(exchange.query) };

@@ -1,4 +1,5 @@
 import {
+  ComponentStatus,
   ConfigMap,
   Endpoint,
   EndpointConditions,
@@ -37,6 +38,7 @@ import {
 import { type Text, text } from "./text.ts";
 
 export const CLUSTER_TEXTS: readonly Text[] = [
+  text(ComponentStatus, "Health of a control plane component. Deprecated.", { conditions: "The Healthy condition." }),
   text(Service, "Stable address and DNS name for a set of Pods."),
   text(ServiceSpec, "Desired behavior of a Service.", {
     selector: "Labels of the Pods. Without a selector, the Endpoints or EndpointSlices have to be created by the user.",
