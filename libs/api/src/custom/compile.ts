@@ -41,7 +41,7 @@ export function* schemaProblems(openAPIV3Schema: unknown, path: string): Generat
   const source = openAPIV3Schema as JsonSchema;
   const problems = new Problems();
   for (const check of [checkTypes, checkPatterns, checkStructural, checkRuleSources, checkDefaults]) {
-    check(source, path, problems);
+    yield* check(source, path, problems) ?? [];
     if (problems.list.length > 0) break;
     yield;
   }

@@ -181,16 +181,16 @@ export function unknownSchemaFields(schema: unknown, path: string): string[] {
 }
 
 /**
- * Maximum total weight of a schema's distinct regular expressions. At this limit, compilation blocks the event loop for
+ * Maximum total weight of a schema's distinct regular expressions. At this limit, compilation takes
  * up to 100 ms. The schemas of widely used operators stay below 50.
  */
 const MAX_PATTERN_WEIGHT = 500;
 
-/** Validates the schema's regular expressions and enforces the limit on their total weight. */
-export function checkPatterns(root: JsonSchema, path: string, problems: Problems): void {
+/** Validates the schema's regular expressions and enforces the limit on their total weight. Yields after each. */
+export function* checkPatterns(root: JsonSchema, path: string, problems: Problems): Generator<void> {
   let weight = 0;
   const valid = new Set<string>();
-  const check = (schema: JsonSchema, at: string): void => {
+  function* check(schema: JsonSchema, at: string): Generator<void> {
     const { pattern } = schema;
     if (pattern && weight <= MAX_PATTERN_WEIGHT && !valid.has(pattern)) {
       const compiled = compilePattern(pattern);
@@ -200,12 +200,13 @@ export function checkPatterns(root: JsonSchema, path: string, problems: Problems
       } else {
         problems.invalid(`${at}.pattern`, pattern, `must be a valid regular expression, but isn't: ${compiled}`);
       }
+      yield;
     }
     for (const { schema: part, field, name } of partsOf(schema)) {
-      check(part, `${at}.${field}${name === undefined ? "" : `[${name}]`}`);
+      yield* check(part, `${at}.${field}${name === undefined ? "" : `[${name}]`}`);
     }
-  };
-  check(root, path);
+  }
+  yield* check(root, path);
   if (weight > MAX_PATTERN_WEIGHT) problems.invalid(path, "", "the regular expressions of the schema are too large");
 }
 

@@ -195,8 +195,8 @@ export function equal(a: unknown, b: unknown, spend: (cost: number) => void): bo
 
 /** Compares two values and returns a negative, zero or positive number, or undefined if they are not comparable. */
 export function compare(a: unknown, b: unknown): number | undefined {
-  const order = <T>(x: T, y: T): number => (x < y ? -1 : x > y ? 1 : 0);
-  const [x, y] = [numberOf(a), numberOf(b)];
+  const x = numberOf(a);
+  const y = numberOf(b);
   if (x !== undefined && y !== undefined) return order<bigint | number>(x, y);
   if (typeof a === "string" && typeof b === "string") return compareTexts(a, b);
   if (typeof a === "boolean" && typeof b === "boolean") return order(a, b);
@@ -208,6 +208,8 @@ export function compare(a: unknown, b: unknown): number | undefined {
   }
   return undefined;
 }
+
+const order = <T>(x: T, y: T): number => (x < y ? -1 : x > y ? 1 : 0);
 
 /** Orders strings by code points, as Go orders their UTF-8. JavaScript's `<` orders UTF-16 units. */
 function compareTexts(a: string, b: string): number {

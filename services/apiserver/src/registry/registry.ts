@@ -319,14 +319,20 @@ export class Registry {
     // After admission, which may set the requests that determine a pod's QoS class.
     const prepared = prepareForCreate(resource, admitted);
     const object = withOwnSelector(resource, stampNew(resource, prepared, write.nowMs, write.newUid));
-    await this.prepareValidation(write, object);
-    mustBeValid(resource, object, validateCreate(resource, object));
-    await write.slice.pause();
+    await this.validate(write, object, undefined);
     return withEmptyFields(resource, object);
   }
 
-  private async prepareValidation({ at, slice }: WriteContext, object: KubeObject): Promise<void> {
-    for (const _ of validationSteps(at.resource, object)) await slice.pause();
+  private async validate(
+    { at: { resource }, slice }: WriteContext,
+    object: KubeObject,
+    old: KubeObject | undefined,
+  ): Promise<void> {
+    for (const _ of validationSteps(resource, object)) await slice.pause();
+    const errors = old === undefined ? validateCreate(resource, object) : validateUpdate(resource, object, old);
+    // Pause before a rejection too, since it is decided a second time on fresh state.
+    await slice.pause();
+    mustBeValid(resource, object, errors);
   }
 
   private insertion(write: WriteContext, object: KubeObject, observed: Observed): Change & object {
@@ -363,9 +369,7 @@ export class Registry {
     const stamped = stampUpdate(resource, admitted, live, subresource);
     await slice.pause();
     const effects = this.effects(caller, at, stamped, live, observed);
-    await this.prepareValidation(write, effects.next!);
-    mustBeValid(resource, effects.next!, validateUpdate(resource, effects.next!, live));
-    await slice.pause();
+    await this.validate(write, effects.next!, live);
     const next = withEmptyFields(resource, effects.next!);
     const admittedEffects = this.validated(write, { ...effects, next }, live, observed);
     const owned =
