@@ -172,6 +172,20 @@ describe("Reads", () => {
     expect(requested.length).toBe(3);
   });
 
+  it("time out if the confirmed index is not applied", async () => {
+    const { clock, reads, read } = createReads();
+    const first = read();
+    clock.advance(200);
+    const second = read();
+    reads.startRound();
+    reads.confirmed([{ id: 1n, index: 8 }], []);
+    clock.advance(6900);
+    reads.tick(false);
+    reads.applied(8);
+    await settle();
+    expect([first, second]).toEqual([["etcdserver: request timed out"], ["ok"]]);
+  });
+
   it("fail without a leader after three elections, and otherwise time out", async () => {
     const { clock, reads, read } = createReads();
     const results = read();

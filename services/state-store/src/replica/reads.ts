@@ -79,12 +79,10 @@ export class Reads {
   tick(hasLeader: boolean): void {
     const now = this.clock.monotonic();
     if (this.round !== undefined && now - this.round.startedAt > RETRY_MS) this.restartRound();
-    this.waiting = this.waiting.filter((waiter) => {
-      if (now > waiter.deadline) waiter.reject(serverError("readTimeout"));
-      else if (!hasLeader && now > waiter.noLeaderDeadline) waiter.reject(serverError("noLeader"));
-      else return true;
-      return false;
-    });
+    this.waiting = rejectExpired(this.waiting, now, !hasLeader);
+    // A confirmed read needs no leader, but a member that is partitioned may never receive the index.
+    for (const round of this.confirmedRounds) round.waiters = rejectExpired(round.waiters, now, false);
+    this.confirmedRounds = this.confirmedRounds.filter(({ waiters }) => waiters.length > 0);
   }
 
   private restartRound(): void {
@@ -92,4 +90,14 @@ export class Reads {
     if (this.round !== undefined) this.waiting = [...this.round.waiters, ...this.waiting];
     this.round = undefined;
   }
+}
+
+/** Rejects the reads whose deadline has passed, and returns the others. */
+function rejectExpired(waiters: readonly Waiter[], now: number, lacksLeader: boolean): Waiter[] {
+  return waiters.filter((waiter) => {
+    if (now > waiter.deadline) waiter.reject(serverError("readTimeout"));
+    else if (lacksLeader && now > waiter.noLeaderDeadline) waiter.reject(serverError("noLeader"));
+    else return true;
+    return false;
+  });
 }
