@@ -54,6 +54,9 @@ export interface IngressProblem {
 /** Annotations that enable automatic ACME certificates for an Ingress. */
 const TLS_ACME = ["kubernetes.io/tls-acme", "trireme.dev/tls-acme"];
 
+/** Annotation that, if "true", restricts the default backend of an Ingress to the hosts of its rules. */
+export const OWN_HOSTS_ONLY = "trireme.dev/own-hosts-only";
+
 /** Maximum number of TLS Secrets per namespace. Each needs a watch on every node, and watches per node are limited. */
 const MAX_SECRETS = 250;
 
@@ -134,7 +137,8 @@ class Planner {
     if (defaultBackend === undefined) return;
     const target = this.target(ingress, defaultBackend, ROOT, options, isUnsafe);
     if (target === undefined) return;
-    for (const host of hosts.length === 0 ? [ANY_HOST] : [...hosts, OTHER_HOSTS]) {
+    const unknown = ingress.metadata.annotations?.[OWN_HOSTS_ONLY] === "true" ? [] : [OTHER_HOSTS];
+    for (const host of rules.length === 0 ? [ANY_HOST] : [...hosts, ...unknown]) {
       this.defaults.push({ host, path: ROOT, isExact: false, target: target.name, owner: keyOf(ingress) });
     }
   }

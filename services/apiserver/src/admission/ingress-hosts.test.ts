@@ -1,4 +1,11 @@
-import { INGRESSES, INGRESS_CONTROLLER, type KubeObject, type Resource } from "@trireme/api";
+import {
+  INGRESSES,
+  INGRESS_CONTROLLER,
+  type Ingress,
+  type KubeObject,
+  type Resource,
+  planIngresses,
+} from "@trireme/api";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { type Fixture, callerNamed, startPipeline } from "../fixture.ts";
 
@@ -14,9 +21,10 @@ function ingress(namespace: string, spec: object): KubeObject {
 
 const hosts = (...names: string[]): object => ({ rules: names.map((host) => ({ host })) });
 
-function patch({ metadata: { name } }: KubeObject, spec: object): Promise<unknown> {
+async function patch({ metadata: { name } }: KubeObject, spec: object, metadata = {}): Promise<KubeObject> {
   const target = { resource: INGRESSES as Resource, namespace: "default", name };
-  return fixture.pipeline.patch(tenant, target, { type: "merge", body: { spec } });
+  return (await fixture.pipeline.patch(tenant, target, { type: "merge", body: { metadata, spec } }))
+    .object as KubeObject;
 }
 
 let count = 0;
@@ -61,4 +69,16 @@ it("an administrator can share a host, which both namespaces may use from then o
   const shared = await fixture.create(ingress("default", hosts("shared.test")));
   await patch(shared, hosts("shared.test", "more.test"));
   await fixture.create(ingress("default", hosts("shared.test")), tenant);
+});
+
+it("only an administrator's default backend receives the requests for unknown hosts", async () => {
+  const routed = (object: KubeObject): string[] =>
+    planIngresses([object as Ingress], () => undefined).routes.map(({ host }) => host);
+  const own = await fixture.create(ingress("default", hosts("a.test")), tenant);
+  expect(routed(own)).toEqual(["a.test"]);
+  expect(routed(await patch(own, {}, { annotations: null }))).toEqual(["a.test"]);
+  const granted = await fixture.create(ingress("default", hosts("b.test")));
+  expect(routed(await patch(granted, hosts("c.test")))).toEqual(["c.test", "_"]);
+  const plain = await patch(granted, { defaultBackend: null });
+  expect(routed(await patch(plain, (granted as Ingress).spec!))).toEqual(["b.test"]);
 });

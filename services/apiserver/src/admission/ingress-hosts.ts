@@ -4,6 +4,7 @@ import {
   INGRESSES,
   type Ingress,
   type IngressClass,
+  OWN_HOSTS_ONLY,
   type Resource,
   groupResource,
   managedIngresses,
@@ -16,13 +17,20 @@ import type { AdmissionPlugin } from "./plugin.ts";
 /**
  * Rejects an Ingress that newly claims a host used in another namespace, unless the user may also create Ingresses
  * there. The proxies merge all Ingresses for a host, so the user could otherwise hijack its traffic and obtain an ACME
- * certificate for it.
+ * certificate for it. Restricts a default backend to the hosts of its Ingress, unless the user may create Ingresses in
+ * all namespaces.
  */
 export function ingressHosts(authorizer: Authorizer): AdmissionPlugin {
   return {
     name: "IngressHosts",
     appliesTo: ({ resource, subresource }) =>
       groupResource(resource) === "ingresses.networking.k8s.io" && subresource === undefined,
+    mutate({ object, old, resource: { group, resource }, user }) {
+      if (!servesUnknownHosts(object as Ingress) || (old && servesUnknownHosts(old as Ingress))) return object;
+      if (authorizer.authorize(user, { verb: "create", group, resource }).allowed) return object;
+      const annotations = { ...object.metadata.annotations, [OWN_HOSTS_ONLY]: "true" };
+      return { ...object, metadata: { ...object.metadata, annotations } };
+    },
     validate({ cluster, object, resource, user }) {
       const classes = [...cluster.list(INGRESSCLASSES as Resource)] as IngressClass[];
       const stored = managedIngresses([...cluster.list(INGRESSES as Resource)] as Ingress[], classes);
@@ -63,4 +71,10 @@ function hostsOf({ spec }: Ingress): string[] {
   const { rules = [], tls = [] } = spec ?? {};
   const routed = rules.length === 0 ? [ANY_HOST] : rules.map(({ host }) => host || ANY_HOST);
   return [...routed, ...tls.flatMap(({ hosts = [] }) => hosts)];
+}
+
+/** Whether the default backend receives requests for hosts that {@link hostsOf} does not return. */
+function servesUnknownHosts({ metadata, spec }: Ingress): boolean {
+  const { defaultBackend, rules = [] } = spec ?? {};
+  return defaultBackend !== undefined && rules.length > 0 && metadata.annotations?.[OWN_HOSTS_ONLY] !== "true";
 }
