@@ -21,6 +21,7 @@ import {
   externalPortKey,
   externalPorts,
   invalidAddress,
+  machinePortKeys,
 } from "./external-addresses.ts";
 import { parseAddress } from "./ipv4.ts";
 import type { Observed } from "./object-store.ts";
@@ -299,20 +300,22 @@ function externalErrors(
   }
   const errors: FieldError[] = [];
   let hostPorts: ReadonlyMap<string, string> | undefined;
-  /** Whether a pod in another namespace uses this host port. Load balancer ingress addresses are exempt. */
-  const isHostPort = ({ field, address }: ExternalPort, key: string): boolean => {
-    if (!field.startsWith("spec.") || !ranges.machines().has(address)) return false;
+  /** Whether a pod in another namespace uses this host port. */
+  const isHostPort = (key: string): boolean => {
     hostPorts ??= ranges.hostPorts();
     return (hostPorts.get(key) ?? service.metadata.namespace) !== service.metadata.namespace;
   };
+  const isOfOtherService = (value: string): boolean =>
+    !claims.isFree({ kind: "externalports", value }) && !before.some((one) => one.value === value);
   for (const port of externalPorts(service)) {
     const wanted: Claim = { kind: "externalports", value: externalPortKey(port) };
     if (before.some((one) => sameClaim(one, wanted))) continue;
     const error = reservedError(port, ranges);
+    const keys = machinePortKeys(port, current, ranges);
     if (error !== undefined) errors.push(error);
-    else if (isHostPort(port, wanted.value)) {
+    else if (keys.some(isHostPort)) {
       errors.push(invalidAddress(port, `${port.protocol} port ${port.port} is in use as a pod's host port`));
-    } else if (claims.isTaken(wanted)) {
+    } else if (claims.isTaken(wanted) || keys.some((key) => key !== wanted.value && isOfOtherService(key))) {
       errors.push(invalidAddress(port, `${port.protocol} port ${port.port} of it is already allocated to a Service`));
     }
   }

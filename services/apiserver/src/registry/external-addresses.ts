@@ -107,6 +107,25 @@ export function externalPortKey({ address, protocol, port }: Omit<ExternalPort, 
   return `${address}:${protocol.toLowerCase()}:${port}`;
 }
 
+/**
+ * Returns the keys of the machines' ports that must be unused before a Service gets a new external port. A load balancer
+ * moves between nodes, so a port that a user adds must be unused on all of them. The controller checks the addresses that
+ * it adds.
+ */
+export function machinePortKeys(
+  wanted: ExternalPort,
+  current: Service | undefined,
+  cluster: ClusterAddresses,
+): string[] {
+  const machines = cluster.machines();
+  if (!machines.has(wanted.address)) return [];
+  if (wanted.field.startsWith("spec.")) return [externalPortKey(wanted)];
+  if (!current?.status?.loadBalancer?.ingress?.some(({ ip }) => ip === wanted.address)) return [];
+  return [...machines]
+    .flatMap((text) => parseIpv4(text) ?? [])
+    .map((address) => externalPortKey({ ...wanted, address }));
+}
+
 /** Returns an error if the Service claims an address or port of the cluster itself. */
 export function reservedError(wanted: ExternalPort, cluster: ClusterAddresses): FieldError | undefined {
   const { address, protocol, port } = wanted;
