@@ -6,7 +6,8 @@ const digest = (digit: string): string => `sha256:${digit.repeat(64)}`;
 
 describe("parseManifest", () => {
   it("returns the blobs, which containerd finds by labels of the manifest", () => {
-    const parts = { config: { digest: digest("1") }, layers: [{ digest: digest("2") }, { digest: digest("3") }] };
+    const [config, ...layers] = ["1", "2", "3"].map((digit) => ({ digest: digest(digit), size: 1 }));
+    const parts = { config, layers };
     const manifest = parseManifest(Buffer.from(JSON.stringify(parts)));
     expect(manifest).toEqual({ ...parts, mediaType: "application/vnd.oci.image.manifest.v1+json" });
     expect(Object.values(referenceLabels(manifest))).toEqual(["1", "2", "3"].map(digest));

@@ -2,6 +2,7 @@ import { TriremeError } from "@trireme/base";
 
 interface Blob {
   readonly digest: string;
+  readonly size: number;
 }
 
 /** The relevant fields of an image manifest, in the formats of OCI and Docker. */
@@ -25,8 +26,14 @@ export function parseManifest(content: Buffer): Manifest {
   }
   const { config, layers, mediaType = "application/vnd.oci.image.manifest.v1+json" } = parsed ?? {};
   const blobs = [config, ...(Array.isArray(layers) ? layers : [undefined])];
-  if (typeof mediaType !== "string" || !blobs.every((blob) => isDigest(blob?.digest ?? null))) {
-    throw new TriremeError("Invalid", "the manifest of the image must refer to a config and layers by sha256 digest");
+  if (
+    typeof mediaType !== "string" ||
+    !blobs.every((blob) => isDigest(blob?.digest ?? null) && Number.isSafeInteger(blob?.size))
+  ) {
+    throw new TriremeError(
+      "Invalid",
+      "the manifest of the image must refer to a config and layers by sha256 digest and size",
+    );
   }
   return { mediaType, config: config!, layers: layers! };
 }

@@ -14,6 +14,9 @@ const MAX_PEERS = 16;
 /** Time without data after which a transfer is aborted. */
 const IDLE_MS = 30_000;
 
+/** Timeout of a transfer, so that a slow peer cannot block all copies. The next transfer resumes the blob. */
+const TRANSFER_MS = 600_000;
+
 export interface PeersOptions {
   /** Name of this node. */
   readonly node: string;
@@ -62,6 +65,7 @@ export class Peers {
       const outgoing = request({
         ...{ host, port: AGENT_PORT, path, ca, cert, key },
         agent: false,
+        signal: AbortSignal.timeout(TRANSFER_MS),
         checkServerIdentity: (address, certificate) => checkAgent(name, address, certificate),
       });
       outgoing.setTimeout(IDLE_MS, () => outgoing.destroy(new TriremeError("Timeout", `no data for ${IDLE_MS} ms`)));

@@ -1,4 +1,4 @@
-import { type Node, PUSHED_IMAGES_CONFIGMAP, pushedImages, referenceOf } from "@trireme/api";
+import { PUSHED_IMAGES_CONFIGMAP, pushedImages, referenceOf } from "@trireme/api";
 import { type Clock, TriremeError, errorFrom, sleep } from "@trireme/base";
 import type { ContentStore, Cri } from "@trireme/cri";
 import type { Logger } from "@trireme/telemetry";
@@ -14,6 +14,9 @@ import type { Peers } from "./peers.ts";
  */
 const PUSHED = "trireme.io/pushed";
 export const SHARED = { [PUSHED]: "true" };
+
+/** Maximum size of a manifest, as in `tri image push`. The manifest contains the sizes of all other blobs. */
+const MAX_MANIFEST_BYTES = 8 * 1024 * 1024;
 
 /** Interval between sweeps for images that are no longer listed. */
 const CLEANUP_MS = 60_000;
@@ -133,11 +136,11 @@ export class PushedImages {
   private async copy(name: string, digest: string): Promise<string> {
     const { cri, log, store } = this.options;
     await store.createLease(digest);
-    await this.fetch(digest, digest);
+    await this.fetch(digest, MAX_MANIFEST_BYTES, digest);
     const { manifest, size } = await this.readManifest(digest);
-    const blobs = [manifest.config, ...manifest.layers].map((blob) => blob.digest);
-    for (const blob of blobs) await this.fetch(blob, digest);
-    for (const blob of blobs) await store.label(blob, SHARED);
+    const blobs = [manifest.config, ...manifest.layers];
+    for (const blob of blobs) await this.fetch(blob.digest, blob.size, digest);
+    for (const blob of blobs) await store.label(blob.digest, SHARED);
     await store.label(digest, { ...SHARED, ...referenceLabels(manifest) });
     await store.tag(name, { mediaType: manifest.mediaType, digest, size: BigInt(size) }, SHARED);
     const id = manifest.config.digest;
@@ -155,23 +158,28 @@ export class PushedImages {
   }
 
   /** Copies a blob from another node, unless this node has it. */
-  private async fetch(digest: string, lease: string): Promise<void> {
+  private async fetch(digest: string, maxBytes: number, lease: string): Promise<void> {
     const { peers, store } = this.options;
-    const writer = await store.openWriter(digest, lease);
-    if (writer === undefined) return;
     const failures: string[] = [];
-    try {
-      for (const peer of peers.list()) {
-        try {
-          for await (const chunk of peers.read(peer, digest, writer.offset)) await writer.write(chunk);
-          await writer.commit();
-          return;
-        } catch (thrown) {
-          failures.push(`${nameOf(peer)}: ${errorFrom(thrown).message}`);
+    const remaining = [...peers.list()];
+    for (;;) {
+      // Each peer needs a new writer: a digest mismatch closes the writer and discards its data.
+      const writer = await store.openWriter(digest, lease);
+      if (writer === undefined) return;
+      const peer = remaining.shift();
+      try {
+        if (peer === undefined) break;
+        for await (const chunk of peers.read(peer, digest, writer.offset)) {
+          if (writer.offset >= maxBytes) break;
+          await writer.write(chunk.subarray(0, maxBytes - writer.offset));
         }
+        await writer.commit();
+        return;
+      } catch (thrown) {
+        failures.push(`${peer?.metadata.name}: ${errorFrom(thrown).message}`);
+      } finally {
+        await writer.close();
       }
-    } finally {
-      await writer.close();
     }
     const tried = failures.length === 0 ? "no other node is Ready" : failures.join("; ");
     throw new TriremeError("NotFound", `no other node has ${digest} of the pushed image (${tried})`);
@@ -187,8 +195,4 @@ export class PushedImages {
       await sleep(POLL_MS);
     }
   }
-}
-
-function nameOf(node: Node): string {
-  return node.metadata.name;
 }

@@ -1,0 +1,47 @@
+import { createHash } from "node:crypto";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import type { Node } from "@trireme/api";
+import { ManualClock } from "@trireme/base";
+import { silentLogger as log } from "@trireme/telemetry";
+import { expect, it, onTestFinished, vi } from "vitest";
+import { PushedImages, type PushedImagesOptions } from "./pushed-images.ts";
+
+const MIB = 1024 * 1024;
+const digestOf = (content: Buffer): string => `sha256:${createHash("sha256").update(content).digest("hex")}`;
+const config = Buffer.from("{}");
+const manifest = Buffer.from(JSON.stringify({ config: { digest: digestOf(config), size: config.length }, layers: [] }));
+const blobOf = (digest: string): Buffer => (digest === digestOf(config) ? config : manifest);
+
+it("limits the bytes that a peer can send for a blob, and continues with the next peer", async () => {
+  const dir = mkdtempSync(join(tmpdir(), "trireme-pushed-"));
+  onTestFinished(() => rmSync(dir, { recursive: true }));
+  const file = join(dir, "pushed.json");
+  writeFileSync(file, JSON.stringify({ shop: `docker.io/library/shop:1@${digestOf(manifest)}` }));
+  const written: number[] = [];
+  const openWriter = (digest: string) => ({
+    offset: 0,
+    hash: createHash("sha256"),
+    write(data: Buffer) {
+      this.hash.update(data);
+      this.offset += data.length;
+    },
+    commit() {
+      written.push(this.offset);
+      if (`sha256:${this.hash.digest("hex")}` !== digest) throw new Error("unexpected digest");
+    },
+    close: vi.fn(),
+  });
+  const unused = { manifestOf: vi.fn(), createLease: vi.fn(), deleteLease: vi.fn(), label: vi.fn(), tag: vi.fn() };
+  const store = { ...unused, openWriter, read: (digest: string) => [blobOf(digest)] };
+  const peers = {
+    list: () => ["hostile", "correct"].map((name) => ({ metadata: { name } })),
+    read: ({ metadata }: Node, digest: string) =>
+      metadata.name === "correct" ? [blobOf(digest)] : Array.from({ length: 16 }, () => Buffer.alloc(MIB)),
+  };
+  const cri = { imageStatus: () => ({ id: digestOf(config) }) };
+  const options = { cri, store, peers, file, clock: new ManualClock(), log } as unknown as PushedImagesOptions;
+  await new PushedImages(options).provide("shop:1");
+  expect(written).toEqual([8 * MIB, manifest.length, config.length, config.length]);
+});
