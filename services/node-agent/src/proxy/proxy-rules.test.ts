@@ -2,13 +2,13 @@ import type { EndpointSlice, Ipv4, Service } from "@trireme/api";
 import { parseIpv4, parseIpv4Cidr } from "@trireme/api";
 import { describe, expect, it } from "vitest";
 import { renderChanges, renderReplacement } from "../network/nft-table.ts";
-import { staleFlows } from "./proxy.ts";
 import { AcceptedRules } from "./accepted-rules.ts";
 import { FaultEvents } from "./fault.ts";
 import { serviceHealth } from "./health-checks.ts";
 import type { NodeNetwork } from "./node-network.ts";
 import { TABLE, proxyTable } from "./render.ts";
 import { type PortRule, portRules } from "./service-rules.ts";
+import { StaleFlowQueue, staleFlows } from "./stale-flows.ts";
 
 const service = (name: string, spec: Partial<Service["spec"]>): Service => ({
   metadata: { name, namespace: "default" },
@@ -324,5 +324,24 @@ describe("staleFlows", () => {
     ]);
     const tcp = portRules([service("web", {})], [slice("web", [at("10.244.1.2", "n1")])], "n1");
     expect(staleFlows(tcp, [])).toEqual([]);
+  });
+
+  const udpRules = (name: string, count: number, spec = {}): PortRule[] => {
+    const ports = Array.from({ length: count }, (_, i) => ({ name: `p${i}`, port: 1000 + i, protocol: "UDP" }));
+    const endpoints = ports.map((_, i) => at(`10.244.1.${i + 2}`, "n1"));
+    return portRules([service(name, { ports, ...spec })], [slice(name, endpoints, ports)], "n1");
+  };
+
+  it("selects all flows of a Service instead of many pairs of port and endpoint", () => {
+    expect(staleFlows(udpRules("large", 20), [])).toEqual([["--orig-dst", "10.96.0.10"]]);
+  });
+
+  it("are deleted in batches, those of small Services first", () => {
+    const queue = new StaleFlowQueue();
+    queue.add(udpRules("large", 20, { externalIPs: ["192.0.2.1"] }), []);
+    queue.add(udpRules("small", 1, { clusterIP: "10.96.0.11" }), []);
+    const first = queue.take();
+    expect(first[0]).toContain("10.96.0.11");
+    expect([first.length, queue.isEmpty, queue.take().length, queue.isEmpty]).toEqual([16, false, 6, true]);
   });
 });

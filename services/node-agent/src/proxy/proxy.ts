@@ -14,7 +14,8 @@ import { HealthChecks, serviceHealth } from "./health-checks.ts";
 import type { NodeNetwork } from "./node-network.ts";
 import { TABLE, baseTable, proxyTable, serviceTable } from "./render.ts";
 import { RuleCache, type RuleGroups } from "./rule-cache.ts";
-import { type PortRule, allTargets } from "./service-rules.ts";
+import type { PortRule } from "./service-rules.ts";
+import { StaleFlowQueue } from "./stale-flows.ts";
 
 /**
  * Minimum interval between updates: GAP_FACTOR times the last update's duration, clamped to these bounds. This batches
@@ -52,6 +53,7 @@ export class ServiceProxy {
   private readonly faults: FaultEvents;
   private readonly accepted = new AcceptedRules();
   private readonly healthChecks: HealthChecks;
+  private readonly flows = new StaleFlowQueue();
   private readonly cache = new RuleCache();
   /** The rules in the kernel. */
   private groups: RuleGroups = new Map();
@@ -106,6 +108,8 @@ export class ServiceProxy {
       const groups = this.cache.update(services.list(), list, node, network, this.faults.report);
       if (verify && !(await tryTool("nft", ["list", "chain", "ip", TABLE, "services"]))) this.isApplied = false;
       await this.apply(this.accepted.knownGroups(groups), network);
+      for (const filter of this.flows.take()) await tryTool("conntrack", ["-D", "-p", "udp", ...filter]);
+      if (!this.flows.isEmpty) this.isStale = true;
       if (!this.stopped) this.healthChecks.update(serviceHealth(services.list(), [...this.groups.values()].flat()));
       this.faults.flush();
       await ingress.applyEndpoints(list);
@@ -120,7 +124,7 @@ export class ServiceProxy {
   }
 
   private async apply(groups: RuleGroups, network: NodeNetwork): Promise<void> {
-    const { clock, metrics } = this.options;
+    const { clock, log, metrics } = this.options;
     const { after, before } = this.table.update(this.partsOf(groups, network));
     const changes = this.isApplied ? renderChanges(TABLE, before, after) : undefined;
     if (changes === "") {
@@ -131,7 +135,8 @@ export class ServiceProxy {
       changes !== undefined && (await this.update(changes)) ? groups : await this.replace(groups, network);
     const [removed, added] = [differentRules(this.groups, accepted), differentRules(accepted, this.groups)];
     this.groups = accepted;
-    await removeStaleFlows(removed, added);
+    const dropped = this.flows.add(removed, added);
+    if (dropped > 0) log.warn("too many stale UDP flows, skipping some services", { services: dropped });
     const elapsed = clock.monotonic() - this.lastAt;
     this.gap = Math.min(MAX_GAP_MS, Math.max(GAP_MS, elapsed * GAP_FACTOR));
     metrics.proxySync(elapsed / 1000);
@@ -206,31 +211,4 @@ async function clientsOf(rules: readonly PortRule[]): Promise<string> {
   // If the table does not exist, there are no affinity entries to preserve.
   const listing = await runTool("nft", ["-j", "list", "table", "ip", TABLE]).catch(() => undefined);
   return listing === undefined ? "" : keepClients(TABLE, listing, rules);
-}
-
-/** Deletes conntrack entries for removed UDP endpoints. UDP flows never close, so clients would stay pinned. */
-async function removeStaleFlows(before: readonly PortRule[], after: readonly PortRule[]): Promise<void> {
-  for (const filter of staleFlows(before, after)) await tryTool("conntrack", ["-D", "-p", "udp", ...filter]);
-}
-
-/** Returns conntrack's filters for the flows to UDP endpoints in `before` that are not in `after`. Pure. */
-export function staleFlows(before: readonly PortRule[], after: readonly PortRule[]): string[][] {
-  const idOf = ({ clusterIP, key, port }: PortRule): string => `${key}/${clusterIP}/${port}`;
-  const addressesOf = (rule?: PortRule): Set<string> => new Set(rule && allTargets(rule).map(({ ip }) => ip));
-  const now = new Map(after.map((rule) => [idOf(rule), rule]));
-  return before.flatMap((rule) => {
-    const { clusterIP, externalIPs, loadBalancerIPs, nodePort, port, protocol } = rule;
-    if (protocol !== "udp") return [];
-    const filters = [clusterIP, ...externalIPs, ...loadBalancerIPs].map((ip) => [
-      "--orig-dst",
-      ip,
-      "--orig-port-dst",
-      `${port}`,
-    ]);
-    if (nodePort !== undefined) filters.push(["--orig-port-dst", `${nodePort}`]);
-    const kept = addressesOf(now.get(idOf(rule)));
-    return [...addressesOf(rule)].flatMap((ip) =>
-      kept.has(ip) ? [] : filters.map((one) => [...one, "--reply-src", ip]),
-    );
-  });
 }
