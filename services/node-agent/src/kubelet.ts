@@ -201,7 +201,7 @@ export class Kubelet {
       ...this.subjects(),
       settings,
       readSignals: () => readSignals(config.dir),
-      usage: new PodUsage({ cri, index, memory, cgroups, host, volumeRoot }),
+      usage: new PodUsage({ cri, index, memory, cgroups, host, volumeRoot, log: this.options.log }),
       collectImages: () => collector.collect(),
     });
   }

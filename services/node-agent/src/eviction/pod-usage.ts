@@ -1,7 +1,9 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
-import type { EvictionSignal, Pod } from "@trireme/api";
+import { type EvictionSignal, type Pod, keyOf } from "@trireme/api";
+import { errorFrom } from "@trireme/base";
 import type { Cri } from "@trireme/cri";
+import type { Logger } from "@trireme/telemetry";
 import type { UsageReader } from "../metrics/measured.ts";
 import type { PodCgroups } from "../pods/pod-cgroups.ts";
 import type { PodHost } from "../pods/pod-host.ts";
@@ -17,6 +19,8 @@ export interface PodUsageOptions {
   readonly host: Pick<PodHost, "logDirectory">;
   /** Directory of the volumes of all pods. */
   readonly volumeRoot: string;
+  readonly log: Logger;
+  readonly sizeOf?: typeof diskUsage;
 }
 
 /** Measures each running pod's usage of the starved resource. */
@@ -28,7 +32,7 @@ export class PodUsage {
   }
 
   async measure(signal: EvictionSignal, pods: readonly Pod[]): Promise<PodUse[]> {
-    const { cgroups, index, memory } = this.options;
+    const { cgroups, index, log, memory } = this.options;
     // Relist first: a pod that has just started may be causing the pressure.
     await index.relist();
     const running = new Set(index.running().map(({ pod }) => pod.uid));
@@ -49,7 +53,15 @@ export class PodUsage {
     const isInodes = signal === "nodefs.inodesFree";
     const layers = await this.writableLayers(isInodes);
     const uses: PodUse[] = [];
-    for (const pod of candidates) uses.push(sumOf(pod, layers, await this.filesOf(pod, isInodes)));
+    for (const pod of candidates) {
+      try {
+        uses.push(sumOf(pod, layers, await this.filesOf(pod, isInodes)));
+      } catch (thrown) {
+        // A timeout for one pod must not block all evictions.
+        log.warn("failed to measure disk usage of pod", { pod: keyOf(pod), err: errorFrom(thrown) });
+        uses.push({ ...sumOf(pod, layers, 0), isIncomplete: true });
+      }
+    }
     return uses;
   }
 
@@ -64,12 +76,11 @@ export class PodUsage {
 
   /** Returns the size of a pod's emptyDirs and logs on the node's disk. */
   private async filesOf({ metadata }: Pod, isInodes: boolean): Promise<number> {
-    const { host, volumeRoot } = this.options;
+    const { host, sizeOf = diskUsage, volumeRoot } = this.options;
     const { namespace = "default", name, uid = "" } = metadata;
     const paths = [join(volumeRoot, uid, "volumes"), host.logDirectory(namespace, name, uid)].filter(existsSync);
     if (paths.length === 0) return 0;
-    // A timeout for one pod must not block all evictions.
-    return diskUsage(paths, isInodes ? "inodes" : "bytes").catch(() => 0);
+    return sizeOf(paths, isInodes ? "inodes" : "bytes");
   }
 }
 

@@ -7,6 +7,8 @@ import type { Shortage } from "./pressure.ts";
 export interface PodUse {
   readonly pod: Pod;
   readonly used: number;
+  /** Set if `used` lacks files that could not be measured, usually because there are too many. */
+  readonly isIncomplete?: true;
   /** Usage by container name, where it is known. */
   readonly containers: ReadonlyMap<string, number>;
 }
@@ -21,13 +23,16 @@ export const RESOURCES: Readonly<Record<EvictionSignal, readonly [name: string, 
 
 /**
  * Returns the pod to evict. Like kubelet, ranks by whether usage exceeds requests, then by priority, then by the
- * excess. Critical pods are never evicted. Pure.
+ * excess, which is the largest for an incomplete measurement. Critical pods are never evicted. Pure.
  */
 export function victimOf({ signal }: Pick<Shortage, "signal">, uses: readonly PodUse[]): PodUse | undefined {
   const [resource] = RESOURCES[signal];
   const ranked = uses
     .filter(({ pod }) => !isCritical(pod))
-    .map((use) => ({ use, excess: use.used - (podRequests(use.pod)[resource] ?? 0) }))
+    .map((use) => ({
+      use,
+      excess: use.isIncomplete ? Number.MAX_SAFE_INTEGER : use.used - (podRequests(use.pod)[resource] ?? 0),
+    }))
     .toSorted(
       (a, b) =>
         Number(b.excess > 0) - Number(a.excess > 0) ||

@@ -80,7 +80,7 @@ export class SizeLimits {
         if ((await diskUsage([path], "bytes")) > maxBytes) exceeded();
         else this.reported.delete(path);
       } catch (error) {
-        this.options.log.debug("failed to measure volume", { path, err: errorFrom(error) });
+        this.options.log.warn("failed to measure volume", { path, err: errorFrom(error) });
       }
     }
   }

@@ -1,0 +1,24 @@
+import type { Pod } from "@trireme/api";
+import { expect, it, vi } from "vitest";
+import { PodUsage, type PodUsageOptions } from "./pod-usage.ts";
+import { exceededStorage } from "./storage-limit.ts";
+import { victimOf } from "./victim.ts";
+
+it("a pod whose files cannot be measured is evicted first under pressure, but not for its limit", async () => {
+  const sizeOf = vi.fn().mockResolvedValueOnce(1000).mockRejectedValueOnce(new Error("timeout"));
+  const containers = [{ name: "c", resources: { limits: { "ephemeral-storage": "1Gi" } } }];
+  const pods = ["small", "huge"].map((name): Pod => ({ metadata: { name, uid: name }, spec: { containers } }));
+  const warn = vi.fn();
+  const usage = new PodUsage({
+    cri: { listContainerStats: () => [] },
+    index: { relist: vi.fn(), running: () => pods.map(({ metadata }) => ({ pod: metadata, container: {} })) },
+    host: { logDirectory: () => import.meta.dirname },
+    volumeRoot: import.meta.dirname,
+    sizeOf,
+    log: { warn },
+  } as unknown as PodUsageOptions);
+  const uses = await usage.measure("nodefs.available", pods);
+  expect(victimOf({ signal: "nodefs.available" }, uses)?.pod.metadata.name).toBe("huge");
+  expect(uses.map(exceededStorage)).toEqual([undefined, undefined]);
+  expect(warn).toHaveBeenCalledOnce();
+});
