@@ -223,11 +223,11 @@ describe("unusual requests", () => {
   }
 
   it.each([
-    ["GET //", 404],
-    ["GET ///", 404],
+    ["GET //", 400],
+    ["GET ///", 400],
     ["GET /api//", 404],
-    ["GET //api/v1/pods", 404],
-    ["GET //evil.test/api/v1/pods", 404],
+    ["GET //api/v1/pods", 400],
+    ["GET //evil.test/api/v1/pods", 400],
     ["GET /api/v1//pods", 404],
     ["GET /api/v1/namespaces//pods", 404],
     ["GET /%", 404],

@@ -35,7 +35,8 @@ export function targetOfRequest(method: string, target: string): RequestTarget {
   const origin = /^https?:\/\/[^/?]*/i.exec(target)?.[0] ?? "";
   const [path = "", ...query] = target.slice(origin.length).split("?");
   if (path === "" && origin !== "") return { path: "/", query: new URLSearchParams(query.join("?")) };
-  if (!path.startsWith("/")) throw new TriremeError("BadRequest", "the request target is not a path");
+  if (!path.startsWith("/") || path.startsWith("//"))
+    throw new TriremeError("BadRequest", "the request target is not a path");
   const parameters = new URLSearchParams(query.join("?"));
   if (method !== "GET" || !WATCH.test(path)) return { path, query: parameters };
   parameters.set("watch", "true");
