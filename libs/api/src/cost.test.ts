@@ -17,6 +17,7 @@ import {
   nextStart,
   parseCronSchedule,
   parseLabelSelector,
+  podAmounts,
   serverSideApply,
   strategicMergePatch,
   timeZoneOffsets,
@@ -192,6 +193,12 @@ describe("validation", () => {
       "more than 100000 elements",
     );
   });
+});
+
+it("sums the requests of a pod in linear time", () => {
+  const containers = many(10_000, (i) => ({ name: `c${i}`, resources: { requests: { [`example.com/r${i}`]: "1" } } }));
+  const large = { metadata: { name: "a" }, spec: { containers, initContainers: containers } };
+  expect(inLinearTime(() => podAmounts(large, "requests")).size).toBe(10_000);
 });
 
 it("aggregates the rules of roles in linear time", () => {

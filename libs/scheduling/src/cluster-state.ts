@@ -1,5 +1,5 @@
 import { type Node, type Pod, isPodTerminal, keyOf } from "@trireme/api";
-import { controllerUid, hostPortsOf } from "./pod-context.ts";
+import { controllerUid, hostPortKeys } from "./pod-context.ts";
 import { addTo, amountsOf, podRequests, podRequestsForScoring } from "./resources.ts";
 import type { NodeState, Snapshot } from "./snapshot.ts";
 
@@ -103,7 +103,7 @@ export class ClusterState {
   private count(state: MutableNodeState, pod: Pod, sign: 1 | -1): void {
     addTo(state.requested, podRequests(pod), sign);
     addTo(state.requestedForScoring, podRequestsForScoring(pod), sign);
-    for (const port of hostPortsOf(pod)) bump(state.hostPorts, `${port.protocol}/${port.ip}/${port.port}`, sign);
+    for (const key of hostPortKeys(pod)) bump(state.hostPorts, key, sign);
     const owner = controllerUid(pod);
     if (owner !== undefined && pod.metadata.deletionTimestamp === undefined) bump(state.podsByOwner, owner, sign);
   }

@@ -1,5 +1,5 @@
 import { matchesNodeSelector } from "./node-affinity.ts";
-import type { HostPort, PodContext } from "./pod-context.ts";
+import { type PodContext, isPortFree } from "./pod-context.ts";
 import type { NodeState } from "./snapshot.ts";
 import { untoleratedTaint } from "./taints.ts";
 import { canHaveVolumeOn, nodeCanAccessVolume } from "./volumes.ts";
@@ -59,7 +59,7 @@ const nodeAffinity: Filter = {
 const nodePorts: Filter = {
   name: "NodePorts",
   applies: ({ hostPorts }) => hostPorts.length > 0,
-  check: ({ hostPorts }, node) => hostPorts.every((port) => isPortFree(node, port)),
+  check: ({ hostPorts }, node) => hostPorts.every((port) => isPortFree(node.hostPorts, port)),
   explain: () => ["node(s) didn't have free ports for the requested pod ports"],
 };
 
@@ -115,15 +115,4 @@ function shortages({ requests }: PodContext, { allocatable, requested }: NodeSta
   return Object.entries(requests)
     .filter(([name, amount]) => amount > 0 && (requested[name] ?? 0) + amount > (allocatable[name] ?? 0))
     .map(([name]) => name);
-}
-
-function isPortFree({ hostPorts }: NodeState, requested: HostPort): boolean {
-  const isUsed = (ip: string): boolean => hostPorts.has(`${requested.protocol}/${ip}/${requested.port}`);
-  // The wildcard address conflicts with all addresses.
-  if (requested.ip !== "0.0.0.0") return !isUsed(requested.ip) && !isUsed("0.0.0.0");
-  for (const key of hostPorts.keys()) {
-    const [protocol, , port] = key.split("/");
-    if (protocol === requested.protocol && Number(port) === requested.port) return false;
-  }
-  return true;
 }

@@ -11,7 +11,7 @@
 export { ClusterState } from "./cluster-state.ts";
 export { FILTERS, type Filter } from "./filters.ts";
 export { matchesNodeSelector } from "./node-affinity.ts";
-export { type HostPort, type PodContext, controllerUid, hostPortsOf, podContext } from "./pod-context.ts";
+export { type PodContext, controllerUid, hostPortKeys, hostPortsOf, isPortFree, podContext } from "./pod-context.ts";
 export { type Preemption, preempt } from "./preemption.ts";
 export { type ResourceAmounts, addTo, amountsOf, podRequests } from "./resources.ts";
 export { type NodeScore, type Placement, type ScheduleResult, type Unschedulable, schedule } from "./schedule.ts";

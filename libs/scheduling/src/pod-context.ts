@@ -4,7 +4,7 @@ import { type VolumeNeeds, volumeNeeds } from "./volumes.ts";
 import { type ResourceAmounts, podRequests, podRequestsForScoring } from "./resources.ts";
 
 /** A host port that a pod requests. */
-export interface HostPort {
+interface HostPort {
   readonly protocol: string;
   readonly ip: string;
   readonly port: number;
@@ -42,6 +42,17 @@ export function hostPortsOf(pod: Pod): HostPort[] {
     }
   }
   return ports;
+}
+
+/** Returns the keys that {@link isPortFree} looks up: each host port of the pod with and without its address. */
+export function hostPortKeys(pod: Pod): string[] {
+  return hostPortsOf(pod).flatMap(({ ip, port, protocol }) => [`${protocol}/${port}`, `${protocol}/${port}/${ip}`]);
+}
+
+/** Whether a host port conflicts with none in `used`. The wildcard address conflicts with all addresses. */
+export function isPortFree(used: { has(key: string): boolean }, { ip, port, protocol }: HostPort): boolean {
+  const key = `${protocol}/${port}`;
+  return ip === "0.0.0.0" ? !used.has(key) : !used.has(`${key}/${ip}`) && !used.has(`${key}/0.0.0.0`);
 }
 
 /** Returns the uid of the owner reference with `controller: true`. */

@@ -48,9 +48,9 @@ function combine(pod: Pod, requestsOf: (container: Container) => ResourceAmounts
     if (isSidecar) {
       addTo(running, needed);
       addTo(sidecars, needed);
-      raiseTo(starting, sidecars);
     } else {
-      const beside = { ...sidecars };
+      // For resources that this container does not request, `running` already includes the sidecars.
+      const beside = Object.fromEntries(Object.keys(needed).map((name) => [name, sidecars[name] ?? 0]));
       addTo(beside, needed);
       raiseTo(starting, beside);
     }

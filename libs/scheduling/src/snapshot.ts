@@ -13,7 +13,7 @@ export interface NodeState {
   readonly pods: ReadonlyMap<string, Pod>;
   /** Number of pods per controlling owner (uid), except terminating ones. */
   readonly podsByOwner: ReadonlyMap<string, number>;
-  /** Number of pods per host port, by `protocol/ip/port`. */
+  /** Number of pods per host port, by the keys of `hostPortKeys`. */
   readonly hostPorts: ReadonlyMap<string, number>;
 }
 

@@ -55,7 +55,7 @@ export function volumeNeeds(pod: Pod, { storage = NO_STORAGE, nodes }: Snapshot)
   const unbound: UnboundClaim[] = [];
   let hasConflict = false;
   const failed = (error: string): VolumeNeeds => ({ error, bound: [], unbound: [], hasConflict });
-  for (const name of claimNamesOf(pod)) {
+  for (const name of new Set(claimNamesOf(pod))) {
     const claim = storage.claim(pod.metadata.namespace ?? "", name);
     if (claim === undefined) return failed(`persistentvolumeclaim "${name}" not found`);
     if (claim.metadata.deletionTimestamp !== undefined) {

@@ -16,8 +16,11 @@ export function formatAmounts(amounts: Amounts): Record<string, string> {
 
 /** Returns the per-resource sum of `a` and `b`. */
 export function addAmounts(a: Amounts, b: Amounts): Map<string, Quantity> {
-  const total = new Map(a);
-  for (const [name, amount] of b) total.set(name, total.get(name)?.add(amount) ?? amount);
+  return addTo(new Map(a), b);
+}
+
+function addTo(total: Map<string, Quantity>, more: Amounts): Map<string, Quantity> {
+  for (const [name, amount] of more) total.set(name, total.get(name)?.add(amount) ?? amount);
   return total;
 }
 
@@ -26,10 +29,8 @@ export function maskAmounts(amounts: Amounts, names: { has(name: string): boolea
   return new Map([...amounts].filter(([name]) => names.has(name)));
 }
 
-function larger(a: Amounts, b: Amounts): Map<string, Quantity> {
-  const out = new Map(a);
-  for (const [name, amount] of b) if ((out.get(name)?.cmp(amount) ?? -1) < 0) out.set(name, amount);
-  return out;
+function raiseTo(total: Map<string, Quantity>, least: Amounts): void {
+  for (const [name, amount] of least) if ((total.get(name)?.cmp(amount) ?? -1) < 0) total.set(name, amount);
 }
 
 /**
@@ -37,18 +38,22 @@ function larger(a: Amounts, b: Amounts): Map<string, Quantity> {
  * containers and sidecars and (b) the peak of any init container plus the sidecars started before it.
  */
 export function podAmounts({ spec }: Pod, part: "requests" | "limits"): Map<string, Quantity> {
-  const of = ({ resources }: Container): Amounts => parseAmounts(resources?.[part]);
-  let running = spec.containers.map(of).reduce(addAmounts, new Map());
-  let sidecars: Amounts = new Map();
-  let starting: Amounts = new Map();
+  const of = ({ resources }: Container): Map<string, Quantity> => parseAmounts(resources?.[part]);
+  const total = spec.containers.map(of).reduce(addTo, new Map());
+  const sidecars = new Map<string, Quantity>();
+  const starting = new Map<string, Quantity>();
   for (const container of spec.initContainers ?? []) {
+    const own = of(container);
     if (container.restartPolicy === "Always") {
-      running = addAmounts(running, of(container));
-      sidecars = addAmounts(sidecars, of(container));
-      starting = larger(starting, sidecars);
-    } else starting = larger(starting, addAmounts(sidecars, of(container)));
+      addTo(total, own);
+      addTo(sidecars, own);
+    } else {
+      // For resources that this container does not have, `total` already includes the sidecars.
+      for (const [name, amount] of own) own.set(name, sidecars.get(name)?.add(amount) ?? amount);
+      raiseTo(starting, own);
+    }
   }
-  const total = larger(running, starting);
+  raiseTo(total, starting);
   const overhead = [...parseAmounts(spec.overhead)].filter(([name]) => part === "requests" || total.has(name));
   return addAmounts(total, new Map(overhead));
 }

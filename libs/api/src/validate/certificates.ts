@@ -18,10 +18,12 @@ export function validateCertificateSigningRequest({ spec }: CertificateSigningRe
   if (spec === undefined) return;
   const { usages = [], signerName, expirationSeconds } = spec;
   if (usages.length === 0) problems.required("spec.usages");
+  const seen = new Set<string>();
   for (const [index, usage] of usages.entries()) {
     const at = `spec.usages[${index}]`;
     if (!USAGES.includes(usage)) problems.notSupported(at, usage, USAGES);
-    else if (usages.indexOf(usage) < index) problems.duplicate(at, usage);
+    else if (seen.has(usage)) problems.duplicate(at, usage);
+    seen.add(usage);
   }
   if (signerName === LEGACY) {
     problems.invalid("spec.signerName", signerName, "the legacy signerName is not allowed via this API version");

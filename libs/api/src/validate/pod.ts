@@ -256,6 +256,7 @@ const NOT_EPHEMERAL = ["ports", "livenessProbe", "readinessProbe", "startupProbe
 function validateEphemeral(spec: PodSpec, old: PodSpec, problems: Problems): void {
   const path = "spec.ephemeralContainers";
   const names = new Set([...spec.containers, ...(spec.initContainers ?? [])].map((container) => container.name));
+  const existing = new Set(old.ephemeralContainers?.map((container) => container.name));
   const targets = new Set(spec.containers.map((container) => container.name));
   const volumes = new Set((spec.volumes ?? []).map((volume) => volume.name));
   for (const [index, container] of (spec.ephemeralContainers ?? []).entries()) {
@@ -263,7 +264,7 @@ function validateEphemeral(spec: PodSpec, old: PodSpec, problems: Problems): voi
     if (names.has(container.name)) problems.duplicate(`${at}.name`, container.name);
     names.add(container.name);
     validateContainer(container, at, { volumes, hostNetwork: spec.hostNetwork === true, init: false }, problems);
-    if (!(old.ephemeralContainers ?? []).some((before) => before.name === container.name)) {
+    if (!existing.has(container.name)) {
       validateContainerSecurity(container, spec, at, problems);
     }
     for (const field of NOT_EPHEMERAL) {

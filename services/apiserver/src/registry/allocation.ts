@@ -14,7 +14,6 @@ import type { Compare, TxnOp } from "@trireme/store-client";
 import { type RangeKind, rangeKey } from "../storage/keys.ts";
 import {
   type ClusterAddresses,
-  type ExternalPort,
   addsExternalPorts,
   reservedError,
   countExternalPorts,

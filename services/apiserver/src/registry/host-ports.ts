@@ -49,7 +49,7 @@ export function hostPortErrors(
 ): FieldError[] {
   const [path, spec] = podSpecOf(resource, next);
   if (spec === undefined || spec.hostNetwork === true) return [];
-  const old = podSpecOf(resource, current)[1]?.containers ?? [];
+  const old = new Map(podSpecOf(resource, current)[1]?.containers?.map(({ name, ports }) => [name, ports]));
   const errors: FieldError[] = [];
   const invalid = (field: string, value: unknown, problem: string): void =>
     void errors.push({
@@ -59,7 +59,7 @@ export function hostPortErrors(
     });
   for (const [index, { name, ports = [] }] of (spec.containers ?? []).entries()) {
     if (!ports.some(({ hostPort }) => hostPort)) continue;
-    if (deepEqual(old.find((container) => container.name === name)?.ports, ports)) continue;
+    if (deepEqual(old.get(name), ports)) continue;
     for (const [portIndex, { hostIP = "", hostPort = 0 }] of ports.entries()) {
       const at = `${path}.containers[${index}].ports[${portIndex}]`;
       if (hostPort >= nodePorts.from && hostPort <= nodePorts.to) {

@@ -1,4 +1,5 @@
 import type { Node, Pod } from "@trireme/api";
+import { inLinearTime } from "@trireme/testkit";
 import { describe, expect, it } from "vitest";
 import { rejectionOf } from "./rejection.ts";
 
@@ -45,4 +46,14 @@ describe("rejectionOf", () => {
     expect(rejectionOf(subject, admitting)?.reason).toBe(reason);
     expect(rejectionOf(subject, { ...admitting, isShuttingDown: true })?.reason).toBe("NodeShutdown");
   });
+});
+
+it("checks resources and host ports in linear time", () => {
+  const names = Array.from({ length: 10_000 }, (_, i) => [`example.com/r${i}`, "1"]);
+  const sidecar = { name: "s", restartPolicy: "Always", ...requests(Object.fromEntries(names)) };
+  const initContainers = [sidecar, ...Array.from({ length: 1000 }, () => ({ name: "i" }))];
+  const ports = (protocol: string) => ({ ports: names.map((_, i) => ({ hostPort: i + 1, protocol })) });
+  const admitting = { node: node({}), others: [pod({}, ports("UDP"))], allowedSysctls: [], isShuttingDown: false };
+  expect(inLinearTime(() => rejectionOf(pod({ initContainers }, ports("TCP")), admitting))).toBeUndefined();
+  expect(rejectionOf(pod({}, ports("UDP")), admitting)?.reason).toBe("NodePorts");
 });

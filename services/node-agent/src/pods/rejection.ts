@@ -1,9 +1,10 @@
 import { type Node, type Pod, qosClassOf } from "@trireme/api";
 import {
-  type HostPort,
   addTo,
   amountsOf,
+  hostPortKeys,
   hostPortsOf,
+  isPortFree,
   matchesNodeSelector,
   podRequests,
   untoleratedTaint,
@@ -62,7 +63,8 @@ function pressure(pod: Pod, node: Node | undefined): Rejection | undefined {
 function portConflict(pod: Pod, others: readonly Pod[]): Rejection | undefined {
   const wanted = hostPortsOf(pod);
   if (wanted.length === 0) return undefined;
-  const isTaken = others.some((other) => hostPortsOf(other).some((held) => wanted.some((port) => collide(held, port))));
+  const used = new Set(others.flatMap(hostPortKeys));
+  const isTaken = wanted.some((port) => !isPortFree(used, port));
   return isTaken ? predicate("NodePorts", "node(s) didn't have free ports for the requested pod ports") : undefined;
 }
 
@@ -82,9 +84,4 @@ function shortage(pod: Pod, others: readonly Pod[], node: Node | undefined): Rej
 
 function predicate(name: string, why: string): Rejection {
   return { reason: name, message: `Predicate ${name} failed: ${why}` };
-}
-
-function collide(a: HostPort, b: HostPort): boolean {
-  const isWildcard = a.ip === "0.0.0.0" || b.ip === "0.0.0.0";
-  return a.port === b.port && a.protocol === b.protocol && (isWildcard || a.ip === b.ip);
 }

@@ -47,7 +47,8 @@ export function staleFlows(before: readonly PortRule[], after: readonly PortRule
   const now = new Map(after.map((rule) => [idOf(rule), rule]));
   const stale = before.flatMap((rule) => {
     if (rule.protocol !== "udp") return [];
-    const removed = [...addressesOf(rule).difference(addressesOf(now.get(idOf(rule))))];
+    const kept = addressesOf(now.get(idOf(rule)));
+    const removed = [...addressesOf(rule)].filter((ip) => !kept.has(ip));
     return removed.length === 0 ? [] : [{ removed, filters: destinationsOf(rule) }];
   });
   if (stale.reduce((sum, { filters, removed }) => sum + filters.length * removed.length, 0) > MAX_RUNS) {
