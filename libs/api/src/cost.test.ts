@@ -228,10 +228,11 @@ describe("protobuf", () => {
       field(2, field(2, spec)),
     );
 
-  it("decodes a packed list of two million elements", () => {
-    const groups = field(14, field(4, new Uint8Array(2_000_000).fill(1)));
-    const { spec } = inLinearTime(() => decodeProtobuf(podOf(groups))) as Pod;
-    expect(spec.securityContext!.supplementalGroups).toHaveLength(2_000_000);
+  it("decodes a packed list up to the limit, and rejects one of two million elements as a bad request", () => {
+    const decode = (count: number): Pod =>
+      inLinearTime(() => decodeProtobuf(podOf(field(14, field(4, new Uint8Array(count).fill(1)))))) as Pod;
+    expect(decode(100_000).spec.securityContext!.supplementalGroups).toHaveLength(100_000);
+    expect(() => decode(2_000_000)).toThrow(expect.objectContaining({ code: "BadRequest" }));
   });
 
   it("rejects a million empty messages", () => {

@@ -67,6 +67,9 @@ function decodeMessage(message: Message, bytes: Uint8Array, above: Nesting): Rec
       const list = (result[name] ??= []) as unknown[];
       // Avoid `push(...elements)`: the engine limits the number of arguments.
       for (const element of decodeElements(of, wire, within)) list.push(element);
+      if (list.length > MAX_ELEMENTS) {
+        throw new TriremeError("BadRequest", `the protobuf list ${name} has more than ${MAX_ELEMENTS} elements`);
+      }
     } else if (shape === "map") {
       const map = (result[name] ??= {}) as Record<string, unknown>;
       const [key, value] = decodeEntry(of, bytesOf(wire.value), within);
