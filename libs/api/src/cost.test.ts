@@ -17,6 +17,7 @@ import {
   nextStart,
   parseCronSchedule,
   parseLabelSelector,
+  podAmounts,
   serverSideApply,
   strategicMergePatch,
   timeZoneOffsets,
@@ -194,6 +195,12 @@ describe("validation", () => {
   });
 });
 
+it("sums the requests of a pod in linear time", () => {
+  const containers = many(10_000, (i) => ({ name: `c${i}`, resources: { requests: { [`example.com/r${i}`]: "1" } } }));
+  const large = { metadata: { name: "a" }, spec: { containers, initContainers: containers } };
+  expect(inLinearTime(() => podAmounts(large, "requests")).size).toBe(10_000);
+});
+
 it("aggregates the rules of roles in linear time", () => {
   const rules = many(50_000, (i): PolicyRule => ({ verbs: ["get"], apiGroups: [""], resources: [`r${i}`] }));
   const metadata = { labels: { aggregate: "yes" } };
@@ -221,10 +228,11 @@ describe("protobuf", () => {
       field(2, field(2, spec)),
     );
 
-  it("decodes a packed list of two million elements", () => {
-    const groups = field(14, field(4, new Uint8Array(2_000_000).fill(1)));
-    const { spec } = inLinearTime(() => decodeProtobuf(podOf(groups))) as Pod;
-    expect(spec.securityContext!.supplementalGroups).toHaveLength(2_000_000);
+  it("decodes a packed list up to the limit, and rejects one of two million elements as a bad request", () => {
+    const decode = (count: number): Pod =>
+      inLinearTime(() => decodeProtobuf(podOf(field(14, field(4, new Uint8Array(count).fill(1)))))) as Pod;
+    expect(decode(100_000).spec.securityContext!.supplementalGroups).toHaveLength(100_000);
+    expect(() => decode(2_000_000)).toThrow(expect.objectContaining({ code: "BadRequest" }));
   });
 
   it("rejects a million empty messages", () => {
