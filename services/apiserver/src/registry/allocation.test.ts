@@ -202,7 +202,7 @@ describe("allocation", () => {
     };
     await fixture.create({ ...podNamed("p"), metadata: { name: "p", namespace: "b" }, spec } as KubeObject);
     const use = (port: number) => patch(at(SERVICES, "older"), { spec: { ports: [{ port }] } });
-    await expect.soft(use(82)).rejects.toThrow("TCP port 82 of it is already allocated to a Service");
+    await expect.soft(use(82)).rejects.toThrow("TCP port 82 of this address is already allocated to a Service");
     await expect(use(83)).rejects.toThrow("TCP port 83 is in use as a pod's host port");
     await use(84);
   });
