@@ -126,7 +126,7 @@ export class ObjectStore {
         current = newest;
         if (!wasPresent || change === undefined) continue;
       }
-      assert(change !== undefined, "a rejection based on fresh state must be thrown");
+      assert(change !== undefined, "decide must return a change or throw after a fresh read");
       if (change === "unchanged") return { before: current, after: current, changed: false };
       if (!writes) return { before: current, after: toDryRunResult(at, change.next, current), changed: true };
       const result = await this.commit(at, current, guard.fence, change);

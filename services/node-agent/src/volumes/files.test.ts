@@ -50,7 +50,7 @@ describe("a path inside a volume", () => {
 
   it("has a bounded number of directories", async () => {
     const deep = "d/".repeat(300);
-    await expect(opened(deep, { mode: 0o755 })).rejects.toThrow("more than 256 directories");
+    await expect(opened(deep, { mode: 0o755 })).rejects.toThrow("maximum depth of 256");
   });
 
   it.each([

@@ -32,7 +32,7 @@ export async function giveToGroup(root: string, gid: number, options: GroupOptio
 
 async function giveTree(directory: FileHandle, gid: number, readOnly: boolean, level = 0): Promise<void> {
   if (level > MAX_LEVELS) {
-    throw new TriremeError("Invalid", `fsGroup: a path in the volume has more than ${MAX_LEVELS} directories`);
+    throw new TriremeError("Invalid", `fsGroup: volume path exceeds the maximum depth of ${MAX_LEVELS}`);
   }
   for (const name of await readdir(`/proc/self/fd/${directory.fd}`)) {
     const at = childOf(directory, name);

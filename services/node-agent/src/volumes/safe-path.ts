@@ -25,7 +25,7 @@ export async function openInside(root: string, path: string, make?: { readonly m
   try {
     while (parts.length > 0) {
       if (stack.length > MAX_LEVELS) {
-        throw new TriremeError("Invalid", `a path in a volume has more than ${MAX_LEVELS} directories`);
+        throw new TriremeError("Invalid", `volume path exceeds the maximum depth of ${MAX_LEVELS}`);
       }
       const part = parts.shift()!;
       if (part === "..") {
