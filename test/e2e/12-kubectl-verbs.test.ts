@@ -46,7 +46,7 @@ async function sessionOf(cluster: ClusterStatus, file: string, index: number): P
   mkdirSync(join(dir, "bin"), { recursive: true });
   const kubectl = await kubectlPath(release);
   symlinkSync(kubectl, join(dir, "bin/kubectl"));
-  symlinkSync(join(dirname(kubectl), "../helm/helm"), join(dir, "bin/helm"));
+  symlinkSync(join(dirname(kubectl), "helm"), join(dir, "bin/helm"));
   const config = parse(readFileSync(cluster.kubeconfig, "utf8")) as Any;
   config.contexts[0].context.namespace = namespace;
   writeFileSync(join(dir, "kubeconfig"), stringify(config));
