@@ -2,7 +2,7 @@ import { once } from "node:events";
 import type { Socket } from "node:net";
 import { PassThrough } from "node:stream";
 import { setImmediate } from "node:timers/promises";
-import { afterEach, beforeEach, expect, it } from "vitest";
+import { afterEach, beforeEach, expect, it, onTestFinished, vi } from "vitest";
 import { HandshakeQueue } from "./handshake-queue.ts";
 
 let started: Socket[];
@@ -59,4 +59,18 @@ it("closes a silent connection after the timeout", async () => {
   queue = new HandshakeQueue((socket) => started.push(socket), 1);
   await once(connect("silent"), "close");
   expect(started).toEqual([]);
+});
+
+it.each([
+  ["does not rest during a burst", 1000, 20],
+  ["rests during a flood", 2000, 4],
+])("on a busy server, %s", async (_, silent, expected) => {
+  vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout", "performance"] });
+  onTestFinished(() => void vi.useRealTimers());
+  let now = 0;
+  vi.spyOn(performance, "now").mockImplementation(() => (now += 50));
+  flood(silent, () => "");
+  flood(20, () => "x");
+  for (let i = 0; i < 10; i++) await setImmediate();
+  expect(started.length).toBe(expected);
 });

@@ -7,6 +7,9 @@ const HANDSHAKES_PER_TURN = 4;
 /** At this limit, the oldest connection of the address with the most connections is closed. */
 const MAX_WAITING = 4096;
 
+/** Up to this many waiting connections, the queue does not rest: on a busy server, most of a burst would time out. */
+const MAX_BURST = 1024;
+
 /** Maximum size of a ClientHello: one TLS record with its header (RFC 8446, 5.1). */
 const MAX_HELLO_BYTES = 2 ** 14 + 5;
 
@@ -76,7 +79,8 @@ export class HandshakeQueue {
   private schedule(): void {
     if (this.isScheduled || this.ready.isEmpty) return;
     this.isScheduled = true;
-    nextBacklogTurn(() => {
+    const nextTurn = this.waiting.size > MAX_BURST ? nextBacklogTurn : setImmediate;
+    nextTurn(() => {
       this.isScheduled = false;
       for (let i = 0; i < HANDSHAKES_PER_TURN; i++) this.ready.pop()?.();
       this.schedule();
