@@ -173,6 +173,9 @@ class Client implements StoreClient, Connections {
       const connection = this.usable() ?? (await this.connect(this.callSignal(deadline)));
       // Retry only if enough time remains for the member to return a definite "no leader" error.
       if (lastError !== undefined && performance.now() + NO_LEADER_MS >= deadline) throw lastError;
+      // A request sent now would time out at once, which makes a write Unknown and discards the connection of a read.
+      if (performance.now() >= deadline)
+        throw new TriremeError("ServiceUnavailable", "timed out connecting to the store");
       try {
         return await connection.send(request, write, deadline);
       } catch (thrown) {
