@@ -64,7 +64,7 @@ afterAll(async () => {
 
 describe("a single member", () => {
   it("is reached by a client whose handshakes take longer than a second", async () => {
-    const proxy = createServer((socket) => {
+    const proxy = createServer({ pauseOnConnect: true }, (socket) => {
       socket.on("error", () => undefined);
       setTimeout(() => pipeline(socket, connectTcp(config.clientPort, ADDRESS), socket, () => undefined), 1200);
     });
