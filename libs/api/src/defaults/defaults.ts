@@ -49,6 +49,7 @@ export function applyDefaults<T extends KubeObject>(resource: Resource<T>, objec
 /** Kinds that are valid with an empty spec, which manifests may omit. */
 const OPTIONAL_SPEC: ReadonlySet<string> = new Set([
   "CSIDriver",
+  "CSINode",
   "Lease",
   "LimitRange",
   "NetworkPolicy",

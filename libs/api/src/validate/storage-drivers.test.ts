@@ -16,6 +16,7 @@ const attachment = { spec: { attacher: "d", nodeName: "n", source: { persistentV
 const VALID: readonly [string, string, object, string, unknown[]][] = [
   [STORAGE, "CSIDriver", { spec: {} }, "a", ["true", "false", "false", "<unset>", "false", "Persistent"]],
   [STORAGE, "CSINode", { spec: { drivers: [{ name: "d", nodeID: "n" }] } }, "a", [1]],
+  [STORAGE, "CSINode", {}, "a", [0]],
   [STORAGE, "CSIStorageCapacity", { storageClassName: "c", capacity: "1Gi" }, "a", ["c", "1Gi"]],
   [STORAGE, "VolumeAttachment", attachment, "a", ["d", "v", "n", "false"]],
   [STORAGE, "VolumeAttributesClass", { driverName: "d", parameters: { iops: "1" } }, "a", ["d"]],
