@@ -47,6 +47,21 @@ describe("allocation", () => {
     expect(((await fixture.create(taken)) as Service).spec?.ports?.[0]?.nodePort).toBe(nodePort);
   });
 
+  it("shares a node port between the protocols of one port", async () => {
+    const nodePortsOf = async (name: string, ...given: object[]) => {
+      const ports = given.map((one, i) => ({ name: `p${i}`, port: 53, ...one }));
+      const { spec } = (await fixture.create(service(name, { type: "NodePort", ports }))) as Service;
+      return spec.ports!.map(({ nodePort }) => nodePort);
+    };
+    const udp = { protocol: "UDP" };
+    expect(await nodePortsOf("a", udp, { nodePort: 30_053 })).toEqual([30_053, 30_053]);
+    const [separate] = await nodePortsOf("b", udp, { nodePort: 30_054 }, { ...udp, port: 54, nodePort: 30_054 });
+    expect(separate).not.toBe(30_054);
+    const [first, other, second] = await nodePortsOf("c", {}, { port: 54 }, udp);
+    expect(second).toBe(first);
+    expect(other).not.toBe(first);
+  });
+
   it("checks and keeps requested node ports of a load balancer that allocates none", async () => {
     const spec = { type: "LoadBalancer", allocateLoadBalancerNodePorts: false };
     const ports = [

@@ -259,19 +259,20 @@ function assignService(
   }
   const chosen = new Map<number, string>();
   if (spec.type === "NodePort" || spec.type === "LoadBalancer") {
+    const requested = (spec.ports ?? []).filter(({ nodePort }) => nodePort);
+    const used = new Set(requested.map(({ nodePort, protocol = "TCP" }) => `${nodePort}/${protocol}`));
+    // As in Kubernetes, the protocols of one port share a node port.
+    const byPort = new Map(requested.map(({ nodePort, port }) => [port, nodePort]));
+    // An allocation must not pick a node port that a later entry requests.
+    for (const { nodePort } of requested) chosen.set(nodePort!, "");
     spec.ports = (spec.ports ?? []).map((port, i) => {
       if (!port.nodePort && !needsNodePorts(service)) return port;
-      const field = `spec.ports[${i}].nodePort`;
-      const nodePort = portFor(
-        port.nodePort ?? 0,
-        field,
-        claims,
-        before,
-        ranges,
-        errors,
-        chosen,
-        port.protocol ?? "TCP",
-      );
+      const { protocol = "TCP" } = port;
+      const shared = byPort.get(port.port) ?? 0;
+      const given = port.nodePort || (used.has(`${shared}/${protocol}`) ? 0 : shared);
+      const nodePort = portFor(given, `spec.ports[${i}].nodePort`, claims, before, ranges, errors, chosen, protocol);
+      byPort.set(port.port, nodePort);
+      used.add(`${nodePort}/${protocol}`);
       return { ...port, nodePort };
     });
   }
