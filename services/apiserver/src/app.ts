@@ -240,7 +240,7 @@ function createRoutes(context: Context, metrics: ApiMetrics, tls: LiveIdentity):
   const reserved = reservedIn(core.ranges, tls.cert);
   const discovery = new Discovery(authorize, core.catalog, (own) => aggregated.withOthers(own, availability.versions));
   const routes = [
-    ...healthRoutes(readiness),
+    ...healthRoutes(authorize, readiness),
     ...new JoinHandler({ ...core, config, store, clock, log, reserved }).routes(),
     ...discovery.routes(),
     ...openIdRoutes(authorize, tokenKeys),

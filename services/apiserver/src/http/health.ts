@@ -4,7 +4,7 @@ import { ANONYMOUS } from "../request/user.ts";
 import type { ConsistentReads } from "../storage/consistent-reads.ts";
 import type { WatchCache } from "../storage/watch-cache.ts";
 import { sendBytes } from "./exchange.ts";
-import { type Route, get } from "./routes.ts";
+import { type Authorize, type Route, get } from "./routes.ts";
 
 /** Interval between store probes. Each costs one round of Raft heartbeats. */
 const PROBE_EVERY_MS = 1000;
@@ -74,17 +74,31 @@ export class Readiness {
   }
 }
 
-/** Routes of `/livez`, `/readyz` and `/healthz`. */
-export function healthRoutes(readiness: Readiness): Route[] {
-  const route = (path: string, problemsOf: () => string[]): Route =>
-    get(path, "public", ({ caller, response }) => {
+/** The names of each check in URLs, including those of Kubernetes. `ping` never fails. */
+const CHECKS = {
+  ping: ["ping"],
+  shutdown: ["shutdown"],
+  store: ["store", "etcd", "etcd-readiness"],
+  "watch-cache": ["watch-cache", "informer-sync"],
+};
+
+/** Routes of `/livez`, `/readyz` and `/healthz`, which are public, and of the individual checks below them. */
+export function healthRoutes(authorize: Authorize, readiness: Pick<Readiness, "problems">): Route[] {
+  const route = (path: string, problemsOf: () => string[], access: Route["authorize"] = "public"): Route =>
+    get(path, access, ({ caller, response }) => {
       const problems = problemsOf();
       // Unauthenticated clients do not see the reasons.
       const shown = caller.user === ANONYMOUS ? ["not ready"] : problems;
       const text = problems.length === 0 ? "ok" : `${shown.map((one) => `[-]${one}`).join("\n")}\n`;
       sendBytes(response, problems.length === 0 ? 200 : 500, text, "text/plain; charset=utf-8");
     });
+  const checks = Object.entries(CHECKS).flatMap(([check, names]) => {
+    const problemsOf = (): string[] => readiness.problems().filter((one) => one.startsWith(`${check}:`));
+    const paths = names.flatMap((name) => [`/livez/${name}`, `/readyz/${name}`, `/healthz/${name}`]);
+    return paths.map((path) => route(path, problemsOf, authorize));
+  });
   return [
+    ...checks,
     route("/livez", () => []),
     route("/readyz", () => readiness.problems()),
     route("/healthz", () => readiness.problems()),

@@ -21,7 +21,7 @@ describe("authentication", () => {
   it("is only optional for health checks", async () => {
     expect((await send("/livez", { as: "" })).text).toBe("ok");
     expect((await send("/readyz", { as: "" })).status).toBe(200);
-    for (const path of ["/api", "/version", "/metrics", "/api/v1/pods"]) {
+    for (const path of ["/api", "/version", "/metrics", "/api/v1/pods", "/readyz/store"]) {
       expect((await send(path, { as: "" })).json).toMatchObject({ code: 401, reason: "Unauthorized" });
     }
   });
