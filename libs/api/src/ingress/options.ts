@@ -145,12 +145,18 @@ const PARSERS: Readonly<Record<string, Parser>> = {
   "cors-allow-headers": header("corsHeaders"),
   "cors-expose-headers": header("corsExposedHeaders"),
   "cors-max-age": seconds("corsSeconds", Infinity),
+  // No-op: there is no global authentication to disable.
+  "enable-global-auth": (text) => (text === "false" ? {} : undefined),
   // No-op: unsupported regular expressions are reported when the paths are parsed.
   "use-regex": () => ({}),
 };
 
 /** Annotations that restrict access. Ignoring them would expose the application. */
-const RESTRICTS = /^(?:auth-|enable-global-auth$|whitelist-|allowlist-|denylist-)/;
+const RESTRICTS = /^(?:(?:basic-)?auth-|enable-global-auth$|(?:white|allow|deny)-?list)/;
+/** Directives of nginx that require authentication. */
+const AUTH_DIRECTIVE = /\bauth_(?:basic|request)\s/;
+/** Annotation prefixes of ingress controllers that use these names. */
+const CONTROLLERS = /(?:ingress\.kubernetes\.io|nginx\.org|haproxy\.org|haproxy-ingress\.github\.io)\//;
 
 export interface ParsedOptions {
   readonly options: IngressOptions;
@@ -171,14 +177,16 @@ export function parseIngressOptions(annotations: Readonly<Record<string, string>
   const ignored: string[] = [];
   let isUnsafe = false;
   for (const [key, text] of Object.entries(annotations)) {
-    if (!key.startsWith(PREFIX)) continue;
-    const name = key.slice(PREFIX.length);
-    const parse = Object.hasOwn(PARSERS, name) ? PARSERS[name] : undefined;
+    const name = key.slice(key.indexOf("/") + 1);
+    const isNginx = key.startsWith(PREFIX);
+    const restricts = CONTROLLERS.test(key) && (RESTRICTS.test(name) || AUTH_DIRECTIVE.test(text));
+    if (!isNginx && !restricts) continue;
+    const parse = isNginx && Object.hasOwn(PARSERS, name) ? PARSERS[name] : undefined;
     const found = parse?.(text.trim());
     options = { ...options, ...found };
     if (found !== undefined) continue;
     ignored.push(parse === undefined ? `${key} is not supported` : `${key} has an invalid or unsupported value`);
-    isUnsafe ||= RESTRICTS.test(name);
+    isUnsafe ||= restricts;
     // Fail closed: the default would allow all origins.
     if (name === "cors-allow-origin") options = { ...options, corsOrigins: [] };
   }

@@ -135,6 +135,8 @@ describe("annotations", () => {
 
   it.each([
     ["denylist-source-range", "all"],
+    ["auth-type", "basic"],
+    ["configuration-snippet", "auth_request /check;"],
     ["auth-url", "https://auth.example"],
     ["whitelist-source-range", "10.0.0.0/8; deny"],
   ])("serves no Ingress whose access would be unrestricted without %s", (key, text) => {
@@ -142,6 +144,28 @@ describe("annotations", () => {
     expect(plan.targets[0]).not.toHaveProperty("backend");
     expect(plan.problems.map(({ reason }) => reason)).toEqual(["AnnotationIgnored", "AccessNotRestricted"]);
   });
+});
+
+it.each([
+  ["ingress.kubernetes.io/auth-type", "basic", false],
+  ["ingress.kubernetes.io/whitelist-source-range", "10.0.0.0/8", false],
+  ["alb.ingress.kubernetes.io/auth-type", "oidc", false],
+  ["haproxy.org/auth-secret", "users", false],
+  ["nginx.org/basic-auth-secret", "users", false],
+  ["haproxy.org/timeout-server", "5s", true],
+  ["example.com/auth-team", "a", true],
+  ["nginx.ingress.kubernetes.io/enable-global-auth", "false", true],
+])("%s: %s, Ingress served: %s", (key, text, isServed) => {
+  const one = ingress("x");
+  const { problems, targets } = planOf({ ...one, metadata: { ...one.metadata, annotations: { [key]: text } } });
+  expect(targets[0]?.backend !== undefined).toBe(isServed);
+  expect(problems.map(({ reason }) => reason)).toEqual(isServed ? [] : ["AnnotationIgnored", "AccessNotRestricted"]);
+});
+
+it("selects the TCP port of a Service that has the same number for UDP", () => {
+  const ports = [{ name: "quic", port: 80, protocol: "UDP" }, ...web.spec.ports!];
+  const { targets } = planIngresses([ingress("x")], () => ({ ...web, spec: { ports } }));
+  expect(targets[0]?.backend?.port.name).toBe("http");
 });
 
 it("reports missing Services and ports", () => {

@@ -206,7 +206,8 @@ class Planner {
     const known = this.targets.get(id);
     if (known !== undefined) return known;
     const service = this.serviceOf(namespace, wanted.name);
-    const port = service?.spec.ports?.find((one) => one.name === wantedPort || String(one.port) === wantedPort);
+    const ports = service?.spec.ports?.filter((one) => one.name === wantedPort || String(one.port) === wantedPort);
+    const port = ports?.find(({ protocol = "TCP" }) => protocol === "TCP") ?? ports?.[0];
     const problem =
       service === undefined
         ? "not found"
