@@ -129,6 +129,12 @@ describe("policyRules", () => {
       ],
     ],
     [
+      "a named port without peers includes the DNS of the nodes",
+      { policyTypes: ["Egress"], egress: [{ ports: [{ port: "dns", protocol: "UDP" }] }] },
+      undefined,
+      [`meta l4proto udp ${PORT} 53 ${SERVER} (192.0.2.21) accept`],
+    ],
+    [
       "the proxies for Ingresses are selected like pods",
       { ingress: [{ from: [proxy], ports: [{ port: 8080 }] }] },
       [

@@ -209,7 +209,9 @@ class Builder {
     namespace: string,
   ): string[][] {
     const pods = peers.filter(({ ipBlock }) => ipBlock === undefined);
-    if (!this.peers.isSelected(pods, namespace, DNS)) return [];
+    // A rule without peers matches the nodes by port number, but its named ports resolve to pods only.
+    const isNamedForAll = peers.length === 0 && ports.some(({ port }) => typeof port === "string");
+    if (!isNamedForAll && !this.peers.isSelected(pods, namespace, DNS)) return [];
     const allows = (protocol: string, name: string): boolean =>
       ports.length === 0 ||
       ports.some((port) => {
