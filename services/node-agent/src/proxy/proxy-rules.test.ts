@@ -244,12 +244,15 @@ describe("proxyTable", () => {
     expect(text).toMatchSnapshot();
   });
 
-  it("limits the clients of a load balancer to its source ranges", () => {
+  it.each([
+    [["192.0.2.9/24", " 10.0.0.0/8", "fd00::/8"], "0.0.0.0/0"],
+    [[], "192.0.2.9/24, 10.0.0.0/8,invalid"],
+  ])("limits the clients of a load balancer to its source ranges %j, or else %s", (ranges, annotated) => {
+    const web = service("web", { type: "LoadBalancer", loadBalancerSourceRanges: ranges });
+    const annotations = { "service.beta.kubernetes.io/load-balancer-source-ranges": annotated };
     const balancer = {
-      ...service("web", {
-        type: "LoadBalancer",
-        loadBalancerSourceRanges: ["192.0.2.9/24", " 10.0.0.0/8", "fd00::/8"],
-      }),
+      ...web,
+      metadata: { ...web.metadata, annotations },
       status: { loadBalancer: { ingress: [{ ip: "172.30.0.21" }] } },
     };
     const text = render([balancer], [slice("web", [at("10.244.1.2", "n1")])]);

@@ -121,9 +121,16 @@ function loadBalancerAddresses({ spec, status }: Service): string[] {
   return (status?.loadBalancer?.ingress ?? []).flatMap(({ ip, ipMode }) => (ip && ipMode !== "Proxy" ? [ip] : []));
 }
 
+/** The older form of `loadBalancerSourceRanges`, which applies if the field is empty. */
+const SOURCE_RANGES = "service.beta.kubernetes.io/load-balancer-source-ranges";
+/** Maximum number of (range, port) pairs, which the API enforces only for the field. Further ranges are ignored. */
+const MAX_SOURCE_RULES = 5000;
+
 /** Returns the IPv4 entries of `loadBalancerSourceRanges`, or undefined if all clients are allowed. */
-function sourceRangesOf({ spec }: Service): Ipv4Cidr[] | undefined {
-  const ranges = spec.loadBalancerSourceRanges ?? [];
+function sourceRangesOf({ metadata, spec }: Service): Ipv4Cidr[] | undefined {
+  const annotation = metadata.annotations?.[SOURCE_RANGES]?.trim();
+  const annotated = annotation ? annotation.split(",", Math.ceil(MAX_SOURCE_RULES / (spec.ports?.length || 1))) : [];
+  const ranges = spec.loadBalancerSourceRanges?.length ? spec.loadBalancerSourceRanges : annotated;
   return ranges.length === 0 ? undefined : ranges.flatMap((text) => ipv4RangeOf(text) ?? []);
 }
 
