@@ -12,9 +12,9 @@ import { filesBelow, readSourceFiles } from "./source-files.ts";
 import type { TarEntry } from "./tar.ts";
 
 /**
- * `node build-folder.ts FOLDER CACHE` builds the images that `FOLDER/images.ts` describes (see recipe.ts) into
- * `CACHE/images.tar` and `CACHE/images.txt`, unless their inputs are unchanged. The versions of Debian packages are
- * those of the first build, until CACHE is removed or the mirror no longer has them.
+ * `node build-folder.ts FOLDER CACHE` builds the images defined in `FOLDER/images.ts` (see recipe.ts) and writes
+ * `CACHE/images.tar` and `CACHE/images.txt`. The build is skipped if no input changed. Debian package versions stay
+ * pinned after the first build, until CACHE is deleted or the mirror drops those versions.
  */
 const [folderArgument, cacheArgument] = process.argv.slice(2);
 if (folderArgument === undefined || cacheArgument === undefined) {
@@ -24,7 +24,7 @@ const folder = resolve(folderArgument);
 const cache = resolve(cacheArgument);
 const root = join(import.meta.dirname, "../..");
 
-/** Sources of this program that affect the content of layers. */
+/** Builder source files that affect layer contents. */
 const LAYER_SOURCES = ["debian.ts", "debian-files.ts", "layer-cache.ts", "source-files.ts", "tar.ts"] as const;
 
 const module = (await import(join(folder, "images.ts"))) as { readonly images: readonly ImageRecipe[] };
@@ -50,7 +50,10 @@ if (!existsSync(join(cache, "images.tar")) || !existsSync(stamp) || readFileSync
   }
 }
 
-/** Hashes all inputs but Debian packages: sources, this program, package-lock.json, architecture and Debian release. */
+/**
+ * Hashes the build inputs: source files, the builder itself, package-lock.json, architecture and Debian release. Debian
+ * packages are not included.
+ */
 function hashInputs(recipes: readonly ImageRecipe[]): string {
   const hash = createHash("sha256").update(process.arch);
   const sources = [
@@ -117,7 +120,7 @@ function versionOf(versions: ReadonlyMap<string, DebFile>, name: string): DebFil
 
 interface PlannedLayer {
   readonly layer: LayerRecipe;
-  /** Debian packages of this layer that lower layers do not contain. */
+  /** Debian packages that this layer adds on top of the lower layers. */
   readonly packages: readonly string[];
 }
 
@@ -143,7 +146,7 @@ function bundle(layer: BundleLayer): TarEntry {
     platform: "node",
     format: "cjs",
     target: layer.target,
-    // An optional native module of pg, which handles its absence.
+    // pg-native is an optional dependency; pg works without it.
     external: ["pg-native"],
     minifySyntax: true,
     legalComments: "none",

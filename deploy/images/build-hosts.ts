@@ -41,7 +41,7 @@ if (base === undefined && context === undefined) {
 /** `manifest.json` of a Docker archive. */
 type Manifest = readonly { readonly RepoTags: readonly string[]; readonly Layers: readonly string[] }[];
 
-/** Extracts the layers above the base of each image, and writes a Dockerfile that adds them to another base. */
+/** Writes a build context for each image: its non-base layers, and a Dockerfile that adds them to a custom base. */
 function writeContexts(dir: string): { name: string; folder: string }[] {
   const read = execFileSync("tar", ["-xOf", archive, "manifest.json"], { encoding: "utf8" });
   const manifest = JSON.parse(read) as Manifest;

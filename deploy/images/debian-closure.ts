@@ -1,6 +1,6 @@
 /**
- * Dependencies of packages, as printed by `apt-cache depends`: a list of alternatives, each with the preferred package
- * first. Virtual packages are replaced by their providers.
+ * Maps each package to its dependencies, as reported by `apt-cache depends`. Each dependency is a list of alternatives
+ * in order of preference. Virtual packages are replaced by their providers.
  */
 export type Dependencies = ReadonlyMap<string, readonly (readonly string[])[]>;
 
@@ -10,7 +10,7 @@ export function parseDepends(text: string): Dependencies {
   let choices: string[][] = [];
   /** Whether the previous dependency was marked with `|`, which makes the next dependency an alternative to it. */
   let open = false;
-  /** Whether the previous line was a virtual package, whose providers follow indented. */
+  /** Whether the last dependency was a virtual package. Its providers are listed on the following indented lines. */
   let virtual = false;
   for (const line of text.split("\n")) {
     const depends = /^ ([ |])(?:Pre)?Depends: (<?)([^\s:<>]+)(?::\w+)?>?$/.exec(line);
@@ -26,7 +26,7 @@ export function parseDepends(text: string): Dependencies {
     } else if (/^\S+$/.test(line)) {
       choices = [];
       open = false;
-      // Virtual packages have an entry of their own without dependencies.
+      // Skip the empty entries that apt-cache prints for virtual packages (`<name>`).
       if (!line.startsWith("<")) out.set(line, choices);
     }
   }
@@ -45,7 +45,7 @@ export function closureOf(
 ): string[] {
   const found = new Set<string>();
   const queue = [...packages];
-  /** Alternatives, resolved once all mandatory dependencies are known. */
+  /** Dependencies with several alternatives. They are resolved after all other dependencies. */
   const open: (readonly string[])[] = [];
   for (;;) {
     const name = queue.shift() ?? open.shift()?.reduce(preferring(found, without));

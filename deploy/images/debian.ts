@@ -16,17 +16,17 @@ import { type Dependencies, parseDepends } from "./debian-closure.ts";
 import { isIncluded, mergedPath } from "./debian-files.ts";
 import type { TarEntry } from "./tar.ts";
 
-/** File name of a package version: `nginx_1.22.1-9_amd64.deb`. */
+/** A .deb file name, such as `nginx_1.22.1-9_amd64.deb`. */
 export type DebFile = string;
 
 /**
- * Access to the Debian archive through the sources of this machine's apt, but with separate package lists, status and
- * downloads. Needs no root.
+ * Debian archive client. Uses the host's apt sources but keeps its own package lists, status file and downloads, so it
+ * does not require root.
  */
 export interface DebianArchive {
   /** Returns the transitive dependencies of the packages. */
   dependencies(packages: readonly string[]): Dependencies;
-  /** Returns the file of each package's newest version. */
+  /** Returns the .deb file name for the latest version of each package. */
   files(packages: readonly string[]): Map<string, DebFile>;
   /** Downloads missing files. apt verifies their hashes. */
   fetch(packages: readonly string[], files: ReadonlyMap<string, DebFile>): void;
@@ -34,7 +34,7 @@ export interface DebianArchive {
   unpack(file: DebFile, drop: readonly string[]): TarEntry[];
 }
 
-/** Timeout of apt-get update and download, which take seconds. */
+/** Timeout for `apt-get update` and `apt-get download`, which normally take a few seconds. */
 const APT_MS = 300_000;
 const MAX_OUTPUT_BYTES = 64 * 1024 * 1024;
 
@@ -63,7 +63,7 @@ export function openDebianArchive(dir: string, log: (text: string) => void): Deb
     `Dir::State::status=${join(dir, "status")}`,
     `Dir::Cache=${join(dir, "cache")}`,
   ].flatMap((option) => ["-o", option]);
-  // Run outside of the download directory, where apt-get omits files that already exist.
+  // `cwd` must not default to the download directory, because apt-get skips files that already exist in `cwd`.
   const apt = (program: "apt-get" | "apt-cache", args: readonly string[], cwd = dir): string =>
     execFileSync(program, ["-q", ...options, ...args], {
       cwd,

@@ -4,8 +4,8 @@ import type { ImageConfig } from "./image.ts";
 export type DockerConfig = Pick<ImageConfig, "entrypoint" | "env" | "exposedPorts" | "volumes" | "healthcheck">;
 
 /**
- * Returns a Dockerfile that adds layers, tar archives in its directory, to the base image `--build-arg BASE=...`. Its
- * build runs no commands and needs no network.
+ * Generates a Dockerfile that adds `layers` (tar files in the build context) to the image given by
+ * `--build-arg BASE=...`. Building it runs no commands and needs no network access.
  */
 export function dockerfileOf(base: string, layers: readonly string[], config: DockerConfig): string {
   const { entrypoint, env = [], exposedPorts = [], volumes = [], healthcheck } = config;

@@ -5,7 +5,7 @@ const PROGRAM_LOAD = 1;
 const TAG_NEEDED = 1n;
 const TAG_STRING_TABLE = 5n;
 
-/** Returns the shared libraries that a 64-bit little-endian ELF file needs; none for other files. */
+/** Returns the shared library dependencies of a 64-bit little-endian ELF file, or an empty list for any other file. */
 export function neededLibraries(content: Uint8Array): string[] {
   const elf = Buffer.from(content.buffer, content.byteOffset, content.byteLength);
   if (elf.length < 64 || elf.readUInt32BE(0) !== 0x7f454c46 || elf[4] !== 2 || elf[5] !== 1) return [];
@@ -38,13 +38,13 @@ export function neededLibraries(content: Uint8Array): string[] {
   });
 }
 
-/** A library that the program or library at `path` needs. */
+/** A shared library dependency of the ELF file at `path`. */
 export interface Need {
   readonly path: string;
   readonly library: string;
 }
 
-/** Returns the libraries that the files need. */
+/** Returns the shared library dependencies of all given files. */
 export function needsOf(files: readonly TarEntry[]): Need[] {
   return files.flatMap((file) =>
     file.type !== "file" ? [] : neededLibraries(file.content).map((library) => ({ path: file.path, library })),

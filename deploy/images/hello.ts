@@ -3,7 +3,7 @@ import { readFileSync } from "node:fs";
 import { type Image, layerOf } from "./image.ts";
 import type { TarEntry } from "./tar.ts";
 
-/** Paths of busybox in Debian's package busybox-static. */
+/** Locations where Debian's busybox-static package may install the binary. */
 const BUSYBOX_PATHS = ["/bin/busybox", "/usr/bin/busybox"];
 
 /** Listen backlog. busybox nc derives it from the number of `-l` flags. */
@@ -12,14 +12,14 @@ const BACKLOG = 64;
 /** Idle timeout of keep-alive connections, in seconds. */
 const IDLE_SECONDS = 5;
 
-/** File that exists once the container received SIGTERM. */
+/** Marker file created when the container receives SIGTERM. */
 const CLOSING = "/tmp/closing";
 
 /**
- * Serves the pod's name on port 8080. `/readyz` and `/livez` are files: delete one (`rm /www/readyz`, or request
- * `/cgi-bin/fail?readyz`) to make that probe fail. The shell is process 1. After SIGTERM it drains: it accepts the
- * connections in the kernel's queue but no new ones, responds with `Connection: close`, and exits after the last
- * connection.
+ * Entrypoint script that serves the pod name on port 8080. `/readyz` and `/livez` are plain files: delete one
+ * (`rm /www/readyz`, or request `/cgi-bin/fail?readyz`) to make that probe fail. The shell runs as PID 1. On SIGTERM it
+ * serves the connections already in the accept queue, responds with `Connection: close`, and exits once the last
+ * connection has closed.
  */
 const START = `#!/bin/sh
 mkdir -p /www/cgi-bin
@@ -41,7 +41,7 @@ echo "hello: version $VERSION on $(hostname) listens on 8080"
 wait $server
 `;
 
-/** Handles the requests of one connection, with static text files and CGI programs. Starts no process per request. */
+/** Script that serves static text files and CGI programs on one connection. It avoids forking for each request. */
 const RESPOND = `#!/bin/sh
 cr='\r'
 newline='
@@ -103,7 +103,7 @@ printf 'Content-Type: text/plain\\r\\n\\r\\n'
 env
 `;
 
-/** The example web server, also used by tests. In two versions, for rolling updates. */
+/** Returns the example web server images, which tests also use. There are two versions, to allow rolling updates. */
 export function helloImages(): Image[] {
   const layers = [layerOf(rootFilesystem())];
   return ["1", "2"].map((version) => ({
@@ -146,7 +146,7 @@ function findBusybox(): { path: string; content: Buffer } {
   for (const path of BUSYBOX_PATHS) {
     try {
       const content = readFileSync(path);
-      // Only a static busybox runs without libraries; a dynamic one names an interpreter in its ELF header.
+      // The image has no shared libraries, so busybox must be static. A dynamically linked binary references ld-linux.
       if (!content.subarray(0, 4096).includes("ld-linux")) return { path, content };
     } catch (thrown) {
       if ((thrown as NodeJS.ErrnoException).code !== "ENOENT") throw thrown;

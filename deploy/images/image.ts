@@ -1,13 +1,13 @@
 import { createHash } from "node:crypto";
 import { type TarEntry, packTar, tarChunks } from "./tar.ts";
 
-/** Configuration of an image's containers. */
+/** Default settings for containers started from an image. */
 export interface ImageConfig {
   readonly entrypoint: readonly string[];
   readonly env?: readonly string[];
   readonly workingDir?: string;
   readonly exposedPorts?: readonly string[];
-  /** `uid:gid` of the process. Default: root. */
+  /** The `uid:gid` to run as. Defaults to root. */
   readonly user?: string;
   /** Signal that stops the process. Default: SIGTERM. */
   readonly stopSignal?: string;
@@ -16,7 +16,7 @@ export interface ImageConfig {
   readonly healthcheck?: Healthcheck;
 }
 
-/** Docker's health check. */
+/** A Docker HEALTHCHECK configuration. */
 export interface Healthcheck {
   /** `CMD` and a command that exits with 0 if the container is healthy. */
   readonly test: readonly string[];
@@ -37,12 +37,12 @@ export interface Layer {
 export interface Image {
   /** Repository and tag, e.g. `trireme.local/pause:1`. */
   readonly name: string;
-  /** Base layer first. */
+  /** Layers in order, starting with the base layer. */
   readonly layers: readonly Layer[];
   readonly config: ImageConfig;
 }
 
-/** Returns a layer that is held in memory. For small layers. */
+/** Builds a layer in memory. Only suitable for small layers. */
 export function layerOf(files: Iterable<TarEntry>): Layer {
   const tar = packTar(files);
   return { digest: digestOf(tar), size: tar.length, read: () => tar };
@@ -61,8 +61,8 @@ export function packImages(images: readonly Image[], arch: string): Buffer {
 }
 
 /**
- * Returns one archive of the images in both Docker's (`manifest.json`) and OCI's format (`index.json`) with shared
- * blobs, which `ctr`, `docker load` and skopeo read. Only one layer at a time is in memory.
+ * Streams the images as one archive that `ctr`, `docker load` and skopeo can read. The archive is valid in both Docker
+ * (`manifest.json`) and OCI (`index.json`) format, with shared blobs. Holds one layer in memory at a time.
  */
 export function archiveChunks(images: readonly Image[], arch: string): Generator<Uint8Array> {
   const blobs = new Map<string, () => Uint8Array>();

@@ -5,7 +5,7 @@ import { type Need, needsOf } from "./elf.ts";
 import { type Layer, digestOf } from "./image.ts";
 import { type TarEntry, packTar } from "./tar.ts";
 
-/** A layer in the cache, with its paths and the libraries that its programs need. */
+/** A cached layer, along with its file paths and shared library dependencies. */
 export interface CachedLayer extends Layer {
   readonly paths: readonly string[];
   readonly needs: readonly Need[];
@@ -13,7 +13,7 @@ export interface CachedLayer extends Layer {
 
 /** On-disk layer cache, keyed by the hash of each layer's inputs. */
 export interface LayerCache {
-  /** Returns the layer for `inputs` (any JSON value), or creates it. */
+  /** Returns the cached layer for `inputs` (any JSON value), calling `create` on a cache miss. */
   get(inputs: unknown, create: () => readonly TarEntry[]): CachedLayer;
   /** Deletes the layers that were not used since the cache was opened. */
   prune(): void;
@@ -33,7 +33,7 @@ export function openLayerCache(dir: string): LayerCache {
         const paths = entries.map((entry) => entry.path);
         const metadata = { digest: digestOf(tar), size: tar.length, paths, needs: needsOf(entries) };
         writeAtomically(tarFile, tar);
-        // Written last: the layer is complete if this file exists.
+        // Write the metadata file last: its presence marks the layer as complete.
         writeAtomically(metadataFile, JSON.stringify(metadata));
       }
       const metadata = JSON.parse(readFileSync(metadataFile, "utf8")) as Omit<CachedLayer, "read">;

@@ -1,11 +1,11 @@
 import { type Image, layerOf } from "./image.ts";
 
-/** Address of the only segment, which contains headers and code. */
+/** Load address of the single ELF segment, which holds both headers and code. */
 const BASE = 0x400000n;
 const HEADER_BYTES = 64;
 const PROGRAM_HEADER_BYTES = 56;
 
-/** The argument of rt_sigaction, which follows the headers: the handler SIG_IGN, no flags and an empty mask. */
+/** Size of the sigaction struct stored after the headers (handler SIG_IGN, no flags, empty mask). */
 const SIGACTION_BYTES = 32;
 const SIG_IGN = 1n;
 
@@ -37,14 +37,14 @@ const CODE: Readonly<Record<string, { readonly machine: number; readonly code: r
   },
 };
 
-/** Returns an ELF program that waits forever. Written by hand, so that no compiler is needed. */
+/** Returns an ELF executable that sleeps forever. It is hand-assembled so that the build needs no compiler. */
 export function pauseBinary(arch: string): Buffer {
   const target = CODE[arch];
   if (target === undefined) throw new Error(`no pause program for ${arch}, only for ${Object.keys(CODE).join(", ")}`);
   const start = HEADER_BYTES + PROGRAM_HEADER_BYTES + SIGACTION_BYTES;
   const size = start + target.code.length;
   const elf = Buffer.alloc(size);
-  // ELF, 64 bits, little endian, version 1; executable file for the machine.
+  // ELF header: magic, 64-bit, little-endian, version 1, then file type (executable) and target machine.
   elf.set([0x7f, 0x45, 0x4c, 0x46, 2, 1, 1]);
   elf.writeUInt16LE(2, 16);
   elf.writeUInt16LE(target.machine, 18);
@@ -54,7 +54,7 @@ export function pauseBinary(arch: string): Buffer {
   elf.writeUInt16LE(HEADER_BYTES, 52);
   elf.writeUInt16LE(PROGRAM_HEADER_BYTES, 54);
   elf.writeUInt16LE(1, 56);
-  // One loadable segment, readable and executable: the whole file.
+  // Program header: a single readable, executable segment that maps the whole file.
   elf.writeUInt32LE(1, 64);
   elf.writeUInt32LE(5, 68);
   elf.writeBigUInt64LE(BASE, 80);
@@ -67,7 +67,7 @@ export function pauseBinary(arch: string): Buffer {
   return elf;
 }
 
-/** The image of a pod's sandbox container, which holds its namespaces. */
+/** Returns the pause image. The pause container holds a pod's Linux namespaces. */
 export function pauseImage(arch: string): Image {
   return {
     name: "trireme.local/pause:1",

@@ -16,15 +16,15 @@ export interface ImageRecipe {
 export type LayerRecipe = DebianLayer | BundleLayer | FilesLayer;
 
 /**
- * The files of Debian packages and their dependencies, except those in lower layers. Packages are unpacked, not
- * installed: their scripts do not run. Documentation, translations and service files are omitted.
+ * A layer of Debian packages and their dependencies, excluding any already in lower layers. Packages are only unpacked,
+ * so maintainer scripts do not run. Documentation, translations and service files are omitted.
  */
 export interface DebianLayer {
   readonly from: "debian";
   readonly packages: readonly string[];
   /** Dependencies to exclude, along with any packages that only they depend on. */
   readonly without?: readonly string[];
-  /** Patterns (`*`) of files that the image does not need. */
+  /** Files to exclude from the layer. Patterns may use `*` as a wildcard. */
   readonly drop?: readonly string[];
 }
 
@@ -33,11 +33,11 @@ export interface BundleLayer {
   readonly from: "bundle";
   readonly entry: string;
   readonly to: string;
-  /** esbuild's target for the image's Node, e.g. `node18`. */
+  /** esbuild target matching the Node.js version in the image, e.g. `node18`. */
   readonly target: string;
 }
 
-/** Files, directories and links. */
+/** A layer built from explicitly listed files, directories and symlinks. */
 export interface FilesLayer {
   readonly from: "files";
   /** Maps a path in the image to the source file or directory to copy there. */

@@ -49,7 +49,7 @@ function header(entry: TarEntry, size: number): Buffer {
   block.write("00", 263);
   block.write("root", 265);
   block.write("root", 297);
-  // The checksum is computed with spaces in its own field.
+  // The checksum field is filled with spaces while the checksum is computed.
   block.write("        ", 148);
   let sum = 0;
   for (const byte of block) sum += byte;
@@ -57,7 +57,7 @@ function header(entry: TarEntry, size: number): Buffer {
   return block;
 }
 
-/** Splits a path longer than the name field: the prefix field holds the first directories. */
+/** Splits a path into the ustar `prefix` and `name` fields. The prefix is empty if the whole path fits in `name`. */
 function splitPath(path: string): [string, string] {
   if (Buffer.byteLength(path) <= 100) return ["", path];
   for (let slash = path.indexOf("/"); slash > 0 && slash < path.length - 1; slash = path.indexOf("/", slash + 1)) {

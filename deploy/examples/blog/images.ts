@@ -1,11 +1,11 @@
 import type { BundleLayer, DebianLayer, FilesLayer, ImageRecipe } from "../../images/recipe.ts";
 
 /**
- * The blog's images, from Debian packages and the programs in app/. All share the base layer; the ICU layer, larger
- * than the programs themselves, is shared as well.
+ * Image recipes for the blog, built from Debian packages and the programs in app/. The images share the base layer and
+ * the ICU layer, which is larger than the programs themselves.
  */
 
-/** User of the programs, also set in the manifests. */
+/** The `uid:gid` that the apps run as. Must match the manifests. */
 const APP = "10001:10001";
 const POSTGRES = "10002:10002";
 
@@ -35,7 +35,7 @@ const base: DebianLayer = {
   from: "debian",
   packages: ["busybox-static", "libc6", "libgcc-s1", "libstdc++6", "libssl3", "zlib1g"],
   without: ["debconf"],
-  // Character set conversions.
+  // Drop the unused gconv (character set conversion) and Perl modules.
   drop: ["usr/lib/*/gconv/*", "usr/lib/*/perl/*"],
 };
 
@@ -51,7 +51,7 @@ const redis: DebianLayer = { from: "debian", packages: ["redis-server"], without
 const postgres: DebianLayer = {
   from: "debian",
   packages: ["postgresql-15"],
-  // Just-in-time compilation requires LLVM, which is larger than everything else; the queries are short.
+  // Leave out LLVM: it is very large and only used for JIT compilation, which short queries do not need.
   without: [...INSTALLERS, "postgresql-common", "postgresql-client-common", "ssl-cert", "locales", "libllvm14"],
   drop: ["usr/lib/postgresql/*/lib/bitcode/*", "usr/lib/postgresql/*/lib/llvmjit*"],
 };
@@ -88,7 +88,7 @@ export const images: readonly ImageRecipe[] = [
       stopSignal: "SIGQUIT",
     },
   },
-  // Two versions, for a rolling update.
+  // Build two versions to demonstrate a rolling update.
   nodeImage("backend", "1", ["8080/tcp"]),
   nodeImage("backend", "2", ["8080/tcp"]),
   nodeImage("worker", "1", ["8080/tcp"]),

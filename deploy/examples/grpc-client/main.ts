@@ -1,13 +1,13 @@
 /**
- * Applies a manifest with gRPC, watches its Deployment until it is available, reads a pod's log and scales. README.md
- * contains the commands to run it.
+ * Example gRPC client. Applies a manifest, waits for its Deployment to become available, reads a pod log and scales the
+ * Deployment. See README.md for how to run it.
  */
 import { readFileSync } from "node:fs";
 import { DEPLOYMENTS, PODS } from "@trireme/api";
 import { type GrpcClient, StatusError, createGrpcClient } from "@trireme/grpc-client";
 import { readAccess } from "./access.ts";
 
-/** Timeout of a rollout. */
+/** How long to wait for a rollout to complete. */
 const ROLLOUT_MS = 60_000;
 
 /** Applies the manifest and returns the name of its first Deployment. */
@@ -32,7 +32,7 @@ async function untilAvailable(client: GrpcClient, namespace: string, name: strin
   let printed = "";
   for await (const { type, object } of changes) {
     if (type === "DELETED") throw new Error(`deployment ${name} was deleted`);
-    // Typed: `object` is a Deployment.
+    // `object` is statically typed as a Deployment.
     const desired = object.spec?.replicas ?? 1;
     const { observedGeneration, replicas = 0, updatedReplicas = 0, availableReplicas = 0 } = object.status ?? {};
     const line = `${name}: ${availableReplicas} of ${desired} available`;
@@ -65,7 +65,7 @@ async function run(client: GrpcClient, manifestFile: string, namespace: string):
   await untilAvailable(client, namespace, name);
 }
 
-/** Returns details of an error and how to proceed. */
+/** Formats an error's details, with a hint on how to resolve it. */
 function advice(error: StatusError): string {
   const fields = error.fields.map(({ field, message }) => `\n  ${field}: ${message}`).join("");
   if (error.code === "Unknown") return `${fields}\n  the request may have taken effect: check before you retry`;

@@ -2,11 +2,11 @@ import { relative } from "node:path";
 import type { DebianLayer, FilesLayer, ImageRecipe } from "../recipe.ts";
 
 /**
- * Servers and nodes as containers, on a base image of Debian packages. Any Debian 12 image can replace the base; see
- * README.md.
+ * Images for running servers and nodes as containers. The base image is built from Debian packages and can be replaced
+ * with any Debian 12 image; see README.md.
  */
 
-/** The base image, unless `docker build --build-arg BASE=` selects another. */
+/** Default base image. Override it with `docker build --build-arg BASE=...`. */
 export const BASE = "trireme.local/debian:12";
 
 const APPLETS =
@@ -52,11 +52,11 @@ const base: DebianLayer = {
   from: "debian",
   packages: ["busybox-static", "libc6", "libgcc-s1", "libstdc++6", "zlib1g"],
   without: INSTALLERS,
-  // Character set conversions.
+  // Drop the unused gconv (character set conversion) and Perl modules.
   drop: ["usr/lib/*/gconv/*", "usr/lib/*/perl/*"],
 };
 
-/** Packages of servers and nodes: tini as process 1, and tools for mounts and network interfaces. */
+/** Packages common to servers and nodes: tini (PID 1), and mount and network tools. */
 const common: DebianLayer = {
   from: "debian",
   packages: ["tini", "iproute2", "mount", "util-linux"],
@@ -100,7 +100,7 @@ const alternatives: FilesLayer = {
   ),
 };
 
-/** The Node.js binary that runs this build. */
+/** Layer that contains a copy of the Node.js binary running this build. */
 const node: FilesLayer = {
   from: "files",
   copy: { "usr/local/bin/node": relative(import.meta.dirname, process.execPath) },
@@ -145,7 +145,7 @@ const nodeFiles: FilesLayer = {
 
 const SECOND = 1_000_000_000;
 
-/** Docker's health check. A machine may take half a minute to start. */
+/** Docker health check. Startup can take up to 30 seconds. */
 const healthcheck = {
   test: ["CMD", "host-healthy"],
   intervalNs: 10 * SECOND,
@@ -154,7 +154,7 @@ const healthcheck = {
   retries: 3,
 };
 
-/** Directory with all data of a machine. */
+/** Data directory for a server or node. */
 const DATA = "/var/lib/trireme";
 
 export const images: readonly ImageRecipe[] = [

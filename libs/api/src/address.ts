@@ -8,7 +8,7 @@ type Parsed<T, Name extends string> = T & { readonly [parsed]: Name };
 
 /** An IPv4 address in dotted decimal, without leading zeros. */
 export type Ipv4 = Parsed<string, "Ipv4">;
-/** An IPv4 range without host bits, such as `10.244.1.0/24`. */
+/** An IPv4 CIDR with no host bits set, such as `10.244.1.0/24`. */
 export type Ipv4Cidr = Parsed<string, "Ipv4Cidr">;
 /** A port number from 1 to 65535. */
 export type Port = Parsed<number, "Port">;
@@ -24,7 +24,7 @@ export function parseIpv4(value: unknown): Ipv4 | undefined {
   return typeof value === "string" && IPV4.test(value) ? (value as Ipv4) : undefined;
 }
 
-/** Returns the value if it is an IPv4 range without host bits, otherwise undefined. */
+/** Returns the value if it is an IPv4 CIDR with no host bits set, otherwise undefined. */
 export function parseIpv4Cidr(value: unknown): Ipv4Cidr | undefined {
   if (typeof value !== "string") return undefined;
   const [text = "", length = "", ...rest] = value.split("/");

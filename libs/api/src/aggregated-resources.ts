@@ -1,7 +1,7 @@
 import type { DiscoveredResource, DiscoveredVersion, ServedGroups } from "./catalog.ts";
 import { isObject } from "./patch/value.ts";
 
-/** Maximum number of resources of an aggregated API. Metrics adapters have one for each metric. */
+/** Maximum number of resources per aggregated API. Metrics adapters expose one resource per metric. */
 const MAX_RESOURCES = 10_000;
 
 const text = (value: unknown): string => (typeof value === "string" ? value : "");

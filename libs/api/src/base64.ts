@@ -1,4 +1,4 @@
-/** Bytes per call of `fromCharCode`. The engine limits the number of arguments. */
+/** Chunk size for `fromCharCode` calls, since V8 limits the number of function arguments. */
 const SLICE = 8192;
 
 /** Encodes standard base64 with padding, like Go's encoding/json. */

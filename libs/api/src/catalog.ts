@@ -1,7 +1,7 @@
 import { compareVersions } from "./custom-resources/version-order.ts";
 import { type Resource, SERVED_RESOURCES, apiVersionOf, resourceFor, resourceForKind } from "./resources.ts";
 
-/** Discovery information of a resource. */
+/** The subset of a resource's properties that API discovery uses. */
 export type DiscoveredResource = Omit<Resource, "schema" | "conversion" | "custom" | "phantom">;
 
 /** A group version in discovery, served locally or by an aggregated API server. */
@@ -13,17 +13,17 @@ export interface DiscoveredVersion {
   readonly isStale?: boolean;
 }
 
-/** The versions of each group, the preferred one first. The core group is "". */
+/** Served versions by API group, preferred version first. The core group's name is "". */
 export interface ServedGroups {
   readonly groups: ReadonlyMap<string, readonly DiscoveredVersion[]>;
 }
 
-/** The resources of one version of a group. */
+/** An API group version and its resources. */
 export interface GroupVersion extends DiscoveredVersion {
   readonly resources: readonly Resource[];
 }
 
-/** The resources that a server serves: the built-in ones and those of CustomResourceDefinitions. Immutable. */
+/** Immutable catalog of all served resources, both built-in and custom. */
 export class ResourceCatalog {
   readonly custom: readonly Resource[];
   private readonly byPlural: ReadonlyMap<string, Resource>;
@@ -46,7 +46,7 @@ export class ResourceCatalog {
     return resourceForKind(apiVersion, kind) ?? this.byKind.get(`${apiVersion}/${kind}`);
   }
 
-  /** The versions of each group, the preferred one first. The core group is "". */
+  /** Served versions by API group, preferred version first. The core group's name is "". */
   get groups(): ReadonlyMap<string, readonly GroupVersion[]> {
     this.versions ??= groupsOf([
       ...SERVED_RESOURCES,
@@ -56,7 +56,7 @@ export class ResourceCatalog {
   }
 }
 
-/** The built-in resources. */
+/** Catalog containing only the built-in resources. */
 export const BUILT_IN = new ResourceCatalog();
 
 function groupsOf(resources: readonly Resource[]): ReadonlyMap<string, readonly GroupVersion[]> {

@@ -6,7 +6,7 @@ import { type Ipv4, type Port, isUnicastIpv4 } from "./address.ts";
 
 /** UDP port for VXLAN traffic between nodes. */
 export const VXLAN_PORT = 4789;
-/** UDP port for WireGuard traffic between nodes. Not WireGuard's default, which a user's VPN may occupy. */
+/** UDP port for WireGuard traffic between nodes. Avoids the default WireGuard port, which a VPN may already use. */
 export const WIREGUARD_PORT = 51_871;
 
 export interface ProtocolPort {
@@ -17,12 +17,12 @@ export interface ProtocolPort {
 const tcp = (port: number): ProtocolPort => ({ protocol: "tcp", port });
 const udp = (port: number): ProtocolPort => ({ protocol: "udp", port });
 
-/** Internal ports on servers: store clients and peers, NATS clients and routes. Closed to pods. */
+/** Internal server ports: store client and peer ports, NATS client and route ports. Pods cannot reach them. */
 export const PRIVATE_SERVER_PORTS = [2379, 2380, 4222, 6222].map(tcp);
-/** Internal ports on nodes: the agent's gRPC API and the tunnels. Closed to pods. */
+/** Internal node ports: the agent's gRPC API and the overlay tunnels. Pods cannot reach them. */
 export const PRIVATE_NODE_PORTS = [tcp(10_251), udp(VXLAN_PORT), udp(WIREGUARD_PORT)];
 
-/** TCP ports of nodes on which the ingress proxy listens. Clients use the ports of its Service, 80 and 443. */
+/** TCP ports that the ingress proxy listens on. Clients connect through its Service, on ports 80 and 443. */
 export const INGRESS_PORTS = { http: 10_880, https: 10_843 } as const;
 
 /** Metrics and health ports that are used only on servers. */
@@ -43,7 +43,7 @@ export function includesPort(list: readonly ProtocolPort[], protocol: string, po
   return list.some((one) => one.port === port && one.protocol === name);
 }
 
-/** Returns whether processes of the cluster may listen on the port. */
+/** Returns whether the port is used by a cluster component. */
 export function isClusterPort(protocol: string, port: number): boolean {
   return includesPort(CLUSTER_PORTS, protocol, port);
 }

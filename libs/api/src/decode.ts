@@ -11,9 +11,9 @@ export type FieldValidation = "Strict" | "Warn" | "Ignore";
 
 /** Duplicate keys found in a request body. The last value wins. */
 export interface RepeatedKeys {
-  /** Paths in JSON, such as `spec.replicas`. */
+  /** Paths of duplicate JSON keys, such as `spec.replicas`. */
   readonly fields?: ReadonlySet<string>;
-  /** Duplicate YAML keys with line numbers, worded as by Go's YAML decoder. */
+  /** Error messages for duplicate YAML keys, with line numbers. The wording matches Go's YAML decoder. */
   readonly lines?: readonly string[];
 }
 
@@ -22,11 +22,11 @@ export interface Decoded<T> {
   readonly warnings: readonly string[];
 }
 
-/** Maximum nesting depth, which bounds recursion. No kind comes near it. */
+/** Maximum nesting depth, to bound recursion. Far deeper than any built-in kind. */
 const MAX_DEPTH = 100;
 /**
- * Maximum number of messages, list items and map entries in one object. Each is defaulted, validated and compared. An
- * object with more exceeds the store's 1.4 MB, unless they are nearly empty.
+ * Maximum number of nested objects, list items and map entries per object, to bound processing time. A realistic object
+ * reaches the store's 1.4 MB size limit first.
  */
 export const MAX_ELEMENTS = 100_000;
 /** A map entry counts as this many elements, since it is also a field in `managedFields`. */
@@ -88,7 +88,7 @@ function checkKind(schema: Message, value: Record<string, unknown>): void {
     const given = value[key];
     // As in Kubernetes, the request path determines apiVersion and kind if the body omits them.
     if (given === undefined || given === null || given === "" || given === expected[key]) continue;
-    // Options and Status may have the group-version of the resource in the path.
+    // Clients may send meta/v1 kinds (options, Status) with the target resource's apiVersion.
     if (schema.package.endsWith("meta.v1") && key === "apiVersion") continue;
     const words = typeof given === "string" ? JSON.stringify(given) : describeValue(given);
     throw new TriremeError("BadRequest", `the ${key} in the data (${words}) is not the expected "${expected[key]}"`);
@@ -228,7 +228,7 @@ class Decoder {
   }
 }
 
-/** Returns the 413 for an object with more than {@link MAX_ELEMENTS}. */
+/** Returns the 413 error for an object that exceeds {@link MAX_ELEMENTS}. */
 export function tooManyElements(): TriremeError {
   const counted = `elements (list items, and map keys that count as ${ELEMENTS_PER_ENTRY})`;
   const message = `the object has more than ${MAX_ELEMENTS} ${counted}; split it into several objects`;

@@ -92,7 +92,7 @@ export function apiResourceList(
       name: `${name}/${sub.name}`,
       singularName: "",
       namespaced,
-      // Omitted if equal to the list's group and version.
+      // Include the subresource's group and version only if they differ from the list's.
       ...(sub.group === group && sub.version === version ? {} : { group: sub.group, version: sub.version }),
       kind: sub.kind,
       verbs: sub.verbs,

@@ -1,6 +1,6 @@
 import type { EndpointSlice, Service } from "./kinds.ts";
 
-/** Annotation on a Service. With the value `least-busy`, pods with a lower CPU usage get more connections. */
+/** Service annotation. If set to `least-busy`, pods with lower CPU usage receive more connections. */
 export const LOAD_BALANCING = "trireme.dev/load-balancing";
 /** Annotation on an EndpointSlice with the weights of its endpoints, such as `10.244.1.2=100,10.244.2.2=40`. */
 export const ENDPOINT_WEIGHTS = "trireme.dev/endpoint-weights";
@@ -12,7 +12,7 @@ export function prefersLeastBusy({ metadata }: Pick<Service, "metadata">): boole
   return metadata.annotations?.[LOAD_BALANCING] === "least-busy";
 }
 
-/** Returns the weights of a slice's endpoints by their address. Invalid ones are ignored. */
+/** Returns an EndpointSlice's weights, keyed by endpoint address. Invalid entries are ignored. */
 export function endpointWeights({ metadata }: Pick<EndpointSlice, "metadata">): ReadonlyMap<string, number> {
   const text = metadata.annotations?.[ENDPOINT_WEIGHTS] ?? "";
   return new Map(

@@ -1,6 +1,6 @@
 /**
- * Parses ascending ranges of Job indexes, such as `0-2,5`, into their first and last index. Returns undefined if the
- * text is invalid.
+ * Parses an ascending list of Job index ranges, such as `0-2,5`, and returns the inclusive bounds of each. Returns
+ * undefined if the text is invalid.
  */
 export function indexRanges(text: string): (readonly [first: number, last: number])[] | undefined {
   const ranges: (readonly [number, number])[] = [];

@@ -1,4 +1,4 @@
-/** All declared messages. A schema and its type have the same name. */
+/** Re-exports all API types. Each name refers to both a runtime schema and its TypeScript type. */
 export * from "./schema/admission-policies.ts";
 export * from "./schema/apiregistration.ts";
 export * from "./schema/apiextensions.ts";

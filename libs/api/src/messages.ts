@@ -13,11 +13,11 @@ const OTHERS: readonly Message[] = [
   ...REVIEW_RESOURCES.map((resource) => resource.schema),
 ];
 
-/** Returns the schema of an apiVersion and kind, including those of subresources and options. */
+/** Looks up a schema by apiVersion and kind. Includes subresource and request option kinds. */
 export function messageForKind(apiVersion: string, kind: string): Message | undefined {
   const resource = resourceForKind(apiVersion, kind);
   if (resource !== undefined) return resource.schema;
-  // Clients send options with the group-version of the resource in the path.
+  // Ignore apiVersion here: clients send DeleteOptions with the target resource's apiVersion.
   if (kind === "DeleteOptions") return DeleteOptions;
   return OTHERS.find((message) => message.name === kind && apiVersionOf(message.kind!) === apiVersion);
 }

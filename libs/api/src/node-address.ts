@@ -1,7 +1,7 @@
 import { type Ipv4, isUnicastIpv4, parseIpv4 } from "./address.ts";
 import type { Node } from "./kinds.ts";
 
-/** Annotation on a Node: the public key of its WireGuard device. Only the node itself can write it. */
+/** Node annotation that holds the node's WireGuard public key. Only the node itself can set it. */
 export const WIREGUARD_KEY = "trireme.dev/wireguard-public-key";
 
 /** Returns the node's InternalIP, or undefined if it has none that other machines can reach. */

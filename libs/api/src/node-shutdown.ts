@@ -8,7 +8,7 @@ export function isShuttingDown({ status }: Node): boolean {
   return ready?.status === "False" && ready.message === NODE_SHUTTING_DOWN;
 }
 
-/** Annotation of a Node whose agent is about to be restarted. The new agent removes it when it registers. */
+/** Node annotation set just before the agent restarts. The new agent removes it when it registers. */
 export const AGENT_RESTARTING = "trireme.dev/agent-restarting";
 
 export function isAgentRestarting({ metadata }: Node): boolean {

@@ -1,12 +1,12 @@
 import type { Container, Pod } from "./kinds.ts";
 
 /**
- * Field selector with which nodes list and watch the pods of all nodes. They receive only the {@link addressView} of
- * each pod, which NetworkPolicies need.
+ * Field selector that nodes use to list and watch pods cluster-wide for NetworkPolicy enforcement. Nodes receive only
+ * the {@link addressView} of each pod.
  */
 export const PODS_WITH_ADDRESS = "status.podIP!=";
 
-/** Returns a pod with its labels, address and named ports only. */
+/** Returns a copy of the pod stripped down to what NetworkPolicies need: labels, IP address and named ports. */
 export function addressView({ apiVersion, kind, metadata, spec, status = {} }: Pod): Pod {
   const containers = [...(spec.containers ?? []), ...(spec.initContainers ?? [])];
   return {

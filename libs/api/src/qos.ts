@@ -1,7 +1,10 @@
 import type { Pod } from "./kinds.ts";
 import { isQuantity, parseQuantity } from "./quantity.ts";
 
-/** Guaranteed if the limits of CPU and memory equal the requests in all containers, BestEffort if there are none. */
+/**
+ * Returns the pod's QoS class: Guaranteed if every container has CPU and memory limits equal to its requests,
+ * BestEffort if no container has CPU or memory requests or limits, and Burstable otherwise.
+ */
 export function qosClassOf(pod: Pod): "Guaranteed" | "Burstable" | "BestEffort" {
   const containers = [...(pod.spec?.containers ?? []), ...(pod.spec?.initContainers ?? [])];
   let isGuaranteed = true;
@@ -18,7 +21,7 @@ export function qosClassOf(pod: Pod): "Guaranteed" | "Burstable" | "BestEffort" 
   return isGuaranteed ? "Guaranteed" : "Burstable";
 }
 
-/** Returns 0 for a missing or malformed quantity: the class of a new pod is computed before validation. */
+/** Returns 0 for a missing or malformed quantity, because a new pod's QoS class is computed before validation. */
 function nanosOf(quantity: string | number | undefined): bigint {
   return quantity !== undefined && isQuantity(quantity) ? parseQuantity(quantity).nanos : 0n;
 }

@@ -7,17 +7,17 @@ import { TriremeError } from "@trireme/base";
 /** The suffix family of a quantity, which is preserved when it is serialized. */
 export type QuantityFormat = "DecimalSI" | "BinarySI" | "DecimalExponent";
 
-// Kubernetes keeps nine decimal places and rounds finer ones up, so an integer count of 10^-9 is exact.
+// Kubernetes rounds quantities up to nine decimal places, so they can be stored exactly as integer nano-units.
 const NANO = 1_000_000_000n;
 // Kubernetes caps quantities at the range of a signed 64-bit integer.
 const MAX_NANOS = (2n ** 63n - 1n) * NANO;
 const DECIMAL = ["n", "u", "m", "", "k", "M", "G", "T", "P", "E"];
 const BINARY = ["", "Ki", "Mi", "Gi", "Ti", "Pi", "Ei"];
 const PATTERN = /^([+-]?)(\d*)(?:\.(\d*))?(?:([eE])([+-]?\d+)|(n|u|m|k|M|G|T|P|E|Ki|Mi|Gi|Ti|Pi|Ei)?)$/;
-// Enough for 64 bits. Longer text is rejected before it reaches BigInt.
+// Maximum input length, to bound BigInt parsing time. Ample for any 64-bit value.
 const MAX_TEXT_LENGTH = 64;
 
-/** An exact amount. Immutable. */
+/** An immutable resource quantity with exact arithmetic. */
 export class Quantity {
   static readonly zero = new Quantity(0n, "DecimalSI");
   /** The amount in units of 10^-9. */
@@ -29,7 +29,7 @@ export class Quantity {
     this.format = format;
   }
 
-  /** Creates a quantity from units, e.g. bytes or pods. */
+  /** Creates a quantity from a value in base units, such as bytes or pods. */
   static of(value: number, format: QuantityFormat = "DecimalSI"): Quantity {
     return new Quantity(BigInt(Math.ceil(value * 1000)) * 1_000_000n, format);
   }
@@ -39,7 +39,7 @@ export class Quantity {
     return new Quantity(BigInt(Math.ceil(milli)) * 1_000_000n, format);
   }
 
-  /** The amount in units, rounded away from zero so that requests are never understated. */
+  /** The value in base units, rounded away from zero so that requests are never understated. */
   get value(): number {
     return Number(divideAway(this.nanos, NANO));
   }
@@ -94,7 +94,7 @@ export class Quantity {
   }
 }
 
-/** Parses a quantity. Throws BadRequest, quoting the text. */
+/** Parses a quantity. Throws BadRequest if it is malformed. */
 export function parseQuantity(quantity: string | number): Quantity {
   const text = typeof quantity === "number" ? String(quantity) : quantity;
   const match = text.length <= MAX_TEXT_LENGTH ? PATTERN.exec(text) : null;
@@ -123,7 +123,7 @@ function signed(sign: string, nanos: bigint, format: QuantityFormat): Quantity {
   return new Quantity(sign === "-" ? -nanos : nanos, format);
 }
 
-/** Returns `digits` x 10^`power`, rounded up. The power is clamped, since larger ones are capped or rounded anyway. */
+/** Returns `digits * 10^power`, rounded up. `power` is clamped, since extreme values are capped or rounded anyway. */
 function scale(digits: bigint, power: number): bigint {
   if (digits === 0n) return 0n;
   if (power >= 0) return digits * 10n ** BigInt(Math.min(power, 100));

@@ -21,7 +21,7 @@ export function aggregatedRules(role: ClusterRole, roles: readonly ClusterRole[]
   return [...gathered.values()];
 }
 
-/** ServiceAccounts of the controllers in kube-system, named as in Kubernetes where it has the same controller. */
+/** Controller ServiceAccounts in kube-system. Controllers that also exist in Kubernetes use the upstream name. */
 export const CONTROLLER_ACCOUNTS = [
   "acme-controller",
   "cluster-dns-controller",

@@ -20,11 +20,11 @@ export interface Subresource {
   readonly verbs: readonly string[];
 }
 
-/** A resource of the API. `T` is the type of its objects. */
+/** Describes an API resource whose objects have type `T`. */
 export interface Resource<T extends KubeObject = KubeObject> {
   readonly group: string;
   readonly version: string;
-  /** The plural name in paths, such as `pods`. */
+  /** The plural name used in URL paths, such as `pods`. */
   readonly resource: string;
   readonly kind: string;
   readonly namespaced: boolean;
@@ -36,11 +36,11 @@ export interface Resource<T extends KubeObject = KubeObject> {
   /** The object schema. For custom resources, it covers only apiVersion, kind and metadata. */
   readonly schema: Message;
   /**
-   * Set if this version is served but not stored, and for custom resources, whose stored objects may predate the
-   * schema.
+   * Converts to and from the stored form. Set for non-storage versions, and for all custom resources, since their
+   * stored objects may predate the current schema.
    */
   readonly conversion?: Conversion;
-  /** Set for resources of a CustomResourceDefinition. */
+  /** Set only for custom resources. */
   readonly custom?: CustomKind;
   /** Type-level only; never set. */
   readonly phantom?: T;
@@ -53,7 +53,7 @@ export interface CustomKind {
   readonly listKind: string | undefined;
   /** All served versions of the resource. */
   readonly versions: readonly Resource[];
-  /** Whether the definition is being deleted, and no objects can be created. */
+  /** Whether the CRD is being deleted. If so, new custom objects are rejected. */
   readonly isTerminating: boolean;
   /** Deprecation warning sent with every response, if this version is deprecated. */
   readonly warning: string | undefined;
@@ -62,10 +62,10 @@ export interface CustomKind {
   /** Returns the object with schema defaults applied. */
   withDefaults(object: KubeObject): KubeObject;
   validate(object: KubeObject, old?: KubeObject): readonly FieldError[];
-  /** Merge rules of server-side apply. */
+  /** Returns the merge strategy for server-side apply. */
   shape(): Shape;
   readonly printer: PrinterOf<KubeObject>;
-  /** Fields that field selectors support, by name. */
+  /** Getters for the fields that can be used in field selectors, keyed by field name. */
   readonly selectable: ReadonlyMap<string, (object: KubeObject) => string | undefined>;
   readonly scale: ScalePaths | undefined;
   /** The conversion webhook. Undefined if the conversion strategy is `None`. */
@@ -98,17 +98,17 @@ export interface ScalePaths {
   readonly selector: readonly string[] | undefined;
 }
 
-/** Converts between a served version and the stored one, without loss. */
+/** Lossless conversion between a served version and the storage version. */
 export interface Conversion {
   readonly stored: Resource;
-  /** The result may contain unchecked values from annotations: decode it before use. */
+  /** Converts to the storage version. Decode the result before use: it may hold unvalidated data from annotations. */
   readonly toStored: (served: KubeObject) => KubeObject;
   readonly fromStored: (stored: KubeObject) => KubeObject;
   /** Extra create validation specific to the served version. Receives the object in the storage version. */
   readonly validateNew?: (stored: KubeObject) => readonly FieldError[];
 }
 
-/** Returns `v1` for the core group, `apps/v1` for others. */
+/** Returns the apiVersion: `<group>/<version>`, or just the version for the core group. */
 export function apiVersionOf(of: { readonly group: string; readonly version: string }): string {
   return of.group === "" ? of.version : `${of.group}/${of.version}`;
 }

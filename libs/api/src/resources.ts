@@ -260,7 +260,7 @@ export const COMPONENTSTATUSES = define<ComponentStatus>(ComponentStatus, "compo
 /** Resources that are computed per request. They cannot be stored, watched or cached. */
 export const COMPUTED_RESOURCES: readonly Resource[] = [NODE_METRICS, POD_METRICS, COMPONENTSTATUSES];
 
-/** Stored resources. */
+/** Built-in resources that are persisted in the store. */
 export const RESOURCES: readonly Resource[] = [
   NAMESPACES,
   PODS,
@@ -339,11 +339,11 @@ export function storedResource(served: Resource): Resource {
 /** Converts a stored object to the served version of a resource. */
 export function servedForm(served: Resource, stored: KubeObject): KubeObject {
   const { conversion } = served;
-  // Responses of subresources, such as a Scale, are the same in all versions.
+  // Subresource responses such as Scale need no conversion.
   return conversion === undefined || stored.kind !== served.kind ? stored : conversion.fromStored(stored);
 }
 
-/** Returns the name of a resource in errors and permissions: `deployments.apps`, or `pods` in the core group. */
+/** Returns the group-qualified resource name, such as `deployments.apps`, or just `pods` for the core group. */
 export function groupResource(resource: Pick<Resource, "group" | "resource">): string {
   return resource.group === "" ? resource.resource : `${resource.resource}.${resource.group}`;
 }
@@ -353,7 +353,7 @@ export function keyOf(object: { metadata: { namespace?: string; name: string } }
   return `${object.metadata.namespace ?? ""}/${object.metadata.name}`;
 }
 
-/** Splits a key of {@link keyOf}. */
+/** Splits a key returned by {@link keyOf} into namespace and name. */
 export function splitKey(key: string): { namespace: string; name: string } {
   const slash = key.indexOf("/");
   return { namespace: key.slice(0, slash), name: key.slice(slash + 1) };

@@ -11,7 +11,7 @@ const BASE64 = /^[A-Za-z0-9+/]*={0,2}$/;
 /** Length limit for quoted values in errors. */
 const QUOTED_LENGTH = 60;
 
-/** Reads a scalar from JSON. */
+/** Validates and normalizes a scalar JSON value. */
 export function readScalar(type: Exclude<Scalar, "any">, value: unknown): ScalarResult {
   switch (type) {
     case "string":

@@ -16,7 +16,7 @@ export type Labels = Readonly<Record<string, string>> | undefined | null;
 interface KeyRequirements {
   isPresent: boolean;
   isAbsent: boolean;
-  /** Undefined allows any value. */
+  /** Allowed label values, or undefined if any value is allowed. */
   allowed: Set<string> | undefined;
   readonly denied: Set<string>;
   above: number;

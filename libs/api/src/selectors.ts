@@ -21,7 +21,7 @@ export interface FieldRequirement {
   readonly value: string;
 }
 
-/** Parses a label selector. Empty text selects everything. Throws BadRequest, quoting the text. */
+/** Parses a label selector. The empty string selects everything. Throws BadRequest if the selector is malformed. */
 export function parseLabelSelector(text: string): LabelRequirement[] {
   return new LabelSelectorParser(text).parse();
 }
@@ -123,7 +123,7 @@ class LabelSelectorParser {
   }
 }
 
-/** Compiled selectors by selector object. Invariant: selectors are not changed after their first use. */
+/** Cache of compiled selectors, keyed by object identity. Selectors must not be mutated after first use. */
 const matchers = new WeakMap<object, SelectorMatcher>();
 
 function matcherOf(selector: object, requirementsOf: () => readonly LabelRequirement[]): SelectorMatcher {
@@ -165,7 +165,7 @@ export function formatLabelSelector(
   return requirements.map(formatRequirement).join(",");
 }
 
-/** Parses a field selector such as `spec.nodeName=a,status.phase!=Failed`. Throws BadRequest, quoting the text. */
+/** Parses a field selector such as `spec.nodeName=a,status.phase!=Failed`. Throws BadRequest if it is malformed. */
 export function parseFieldSelector(text: string): FieldRequirement[] {
   return splitEscaped(text).map((term) => {
     const match = /^\s*([A-Za-z0-9_.[\]/-]+)\s*(!=|==|=)(.*)$/s.exec(term);

@@ -29,11 +29,11 @@ export const HTTP_STATUS: Readonly<Record<ErrorCode, number>> = {
   Timeout: 504,
 };
 
-/** Size limits for errors, so that a response is not larger than its request. */
+/** Limits on error response size, so that a request cannot trigger a huge response. */
 const MAX_MESSAGE_LENGTH = 32 * 1024;
 const MAX_CAUSES = 100;
 
-/** Converts an error to the `Status` object of its response. */
+/** Converts an error to a `Status` response body. */
 export function statusOf(thrown: unknown): Status {
   const error = errorFrom(thrown);
   const { causes, continue: continueToken, ...details } = error.details;
@@ -52,7 +52,7 @@ export function statusOf(thrown: unknown): Status {
   };
 }
 
-/** Returns the 422 for an object with invalid fields. */
+/** Returns a 422 Invalid error that lists the invalid fields. */
 export function invalidObject(
   resource: Pick<Resource, "group" | "kind">,
   name: string,
@@ -71,21 +71,21 @@ export function invalidObject(
   });
 }
 
-/** Returns the 404 for a missing object. */
+/** Returns a 404 NotFound error for the named object. */
 export function notFound(resource: Resource, name: string): TriremeError {
   return new TriremeError("NotFound", `${groupResource(resource)} "${name}" not found`, {
     details: { name, group: resource.group, kind: resource.resource },
   });
 }
 
-/** Returns the 409 for a name in use. */
+/** Returns a 409 AlreadyExists error for the named object. */
 export function alreadyExists(resource: Resource, name: string): TriremeError {
   return new TriremeError("AlreadyExists", `${groupResource(resource)} "${name}" already exists`, {
     details: { name, group: resource.group, kind: resource.resource },
   });
 }
 
-/** Returns the 409 for a failed precondition. */
+/** Returns a 409 Conflict error for a failed precondition. */
 export function conflict(resource: Resource, name: string, why?: string): TriremeError {
   const reason = why ?? "the object has been modified; please apply your changes to the latest version and try again";
   return new TriremeError(

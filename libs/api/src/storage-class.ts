@@ -4,12 +4,12 @@ import type { KubeObject } from "./resource.ts";
 /** Annotations that mark a StorageClass as the default. The second is the legacy beta annotation. */
 const IS_DEFAULT = ["storageclass.kubernetes.io/is-default-class", "storageclass.beta.kubernetes.io/is-default-class"];
 
-/** Returns whether this is the default StorageClass. */
+/** Returns whether the StorageClass is annotated as a default class. */
 export function isDefaultClass({ metadata }: StorageClass): boolean {
   return IS_DEFAULT.some((key) => metadata.annotations?.[key] === "true");
 }
 
-/** Returns the default StorageClass. */
+/** Returns the default StorageClass. If several are marked as the default, the newest wins. */
 export function defaultClassOf(classes: readonly StorageClass[]): StorageClass | undefined {
   return newestOf(classes.filter(isDefaultClass));
 }
@@ -23,7 +23,7 @@ export function newestOf<T extends KubeObject>(objects: readonly T[]): T | undef
   })[0];
 }
 
-/** Provisioner of the built-in class: volumes are directories on the node that the scheduler selected. */
+/** The built-in provisioner. It creates each volume as a directory on the node selected by the scheduler. */
 export const LOCAL_PATH_PROVISIONER = "trireme.dev/local-path";
 /** Finalizer on local-path volumes. The agent removes it after deleting the volume's directory. */
 export const LOCAL_PATH_FINALIZER = "trireme.dev/local-path";
@@ -33,5 +33,5 @@ export const LOCAL_PATH_ROOT = "trireme.dev/local-path-root";
 export const HOSTNAME_LABEL = "kubernetes.io/hostname";
 /** Annotation on a claim: the node that the scheduler selected for its first consumer. */
 export const SELECTED_NODE = "volume.kubernetes.io/selected-node";
-/** Provisioner of classes whose volumes are created by an administrator. */
+/** Placeholder provisioner name for statically provisioned StorageClasses. */
 export const NO_PROVISIONER = "kubernetes.io/no-provisioner";

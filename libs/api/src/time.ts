@@ -40,7 +40,7 @@ function daysIn(year: number, month: number): number {
   return [4, 6, 9, 11].includes(month) ? 30 : 31;
 }
 
-/** Returns the days since 1970-01-01 of a Gregorian date. Years start in March, so that leap days come last. */
+/** Converts a Gregorian date to days since 1970-01-01. Internally, years start in March so that leap days come last. */
 export function daysFromCivil(year: number, month: number, day: number): number {
   const y = month <= 2 ? year - 1 : year;
   const era = Math.floor(y / 400);

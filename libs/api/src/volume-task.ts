@@ -1,7 +1,7 @@
 import type { PersistentVolume } from "./kinds.ts";
 import { parseTime } from "./time.ts";
 
-/** Annotation on a claim: any new value requests a backup. */
+/** PVC annotation. Setting it to a new value triggers a backup. */
 export const BACKUP_REQUEST = "backup.trireme.dev/request";
 /** Annotation on a claim that requests a restore from the given snapshot, or `latest`. Removed on completion. */
 export const RESTORE_REQUEST = "backup.trireme.dev/restore";
@@ -13,11 +13,11 @@ export const MOVE_REQUEST = "trireme.dev/move-to";
  */
 export const MOVED_FROM = "trireme.dev/moved-from";
 
-/** Annotation on a volume through which the volume controller assigns a task to the agent on the volume's node. */
+/** PV annotation that the volume controller sets to assign a task to the agent on the volume's node. */
 export const VOLUME_TASK = "trireme.dev/volume-task";
-/** Annotation on a volume: the last completed task. */
+/** PV annotation that records the last completed task. */
 export const VOLUME_TASK_DONE = "trireme.dev/volume-task-done";
-/** Annotation on a volume: its newest snapshots, see {@link snapshotsOf}. */
+/** PV annotation that lists the most recent snapshots. See {@link snapshotsOf}. */
 export const SNAPSHOTS = "backup.trireme.dev/snapshots";
 /** Admin-only annotation that allows a volume to be restored from snapshots of the claim `NAMESPACE/NAME`. */
 export const RESTORE_SOURCE = "backup.trireme.dev/restore-source";
@@ -28,11 +28,11 @@ export const AGENT_VOLUME_ANNOTATIONS: readonly string[] = [VOLUME_TASK_DONE, SN
 /** An operation that the node agent performs on a volume. */
 export type VolumeTask =
   | { readonly type: "backup"; readonly request: string }
-  /** The last backup before the volume moves. No pod may use the volume from now on. */
+  /** Takes a final backup before the volume is moved. Pods cannot use the volume once this task is assigned. */
   | { readonly type: "archive"; readonly request: string }
   | { readonly type: "restore"; readonly snapshot: string };
 
-/** Parses the volume's task annotation. Also returns a completed task. */
+/** Returns the task in the volume's annotation, even if it has already been completed. */
 export function volumeTaskOf({ metadata }: PersistentVolume): VolumeTask | undefined {
   const [type, ...rest] = (metadata.annotations?.[VOLUME_TASK] ?? "").split(" ");
   const argument = rest.join(" ");

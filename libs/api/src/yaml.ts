@@ -14,7 +14,7 @@ function numberIn(text: string): number | string {
   if (sign !== undefined)
     return Number(prefixed === undefined ? `0o${octal}` : `0${prefixed}`) * (sign === "-" ? -1 : 1);
   const value = NUMBER.test(plain) ? Number(plain) : Number.NaN;
-  // JSON has no negative zero for integers, and numbers that overflow a double stay strings.
+  // Normalize -0 to 0. Keep the value as a string if it is not numeric or overflows a double.
   return Number.isFinite(value) ? value || 0 : text;
 }
 
@@ -49,7 +49,7 @@ const SCALARS: ScalarTag[] = [
 ];
 
 /**
- * Options of `parseAllDocuments`. The package checks for duplicate keys in quadratic time; use {@link repeatedKeys}.
+ * Options for `parseAllDocuments`. The built-in duplicate key check is quadratic, so use {@link repeatedKeys} instead.
  */
 export const YAML_OPTIONS = {
   version: "1.1",
@@ -59,7 +59,7 @@ export const YAML_OPTIONS = {
   customTags: SCALARS,
 } as const;
 
-/** A node as parsed by the package `yaml`: a scalar, or a map or sequence with items. */
+/** An AST node from the `yaml` package: a scalar, map or sequence. */
 interface YamlNode {
   readonly value?: unknown;
   readonly range?: readonly number[] | null;
@@ -90,7 +90,7 @@ export function repeatedKeys(contents: unknown): readonly RepeatedYamlKey[] {
         continue;
       }
       const { value: name, range } = item.key;
-      // Merge keys may repeat. Maps and sequences as keys do not occur in manifests.
+      // The merge key `<<` may be repeated. Non-scalar keys are not checked, since manifests do not use them.
       if (name !== "<<" && seen.has(name)) repeated.push({ name: String(name), offset: range?.[0] ?? 0 });
       if (name !== undefined) seen.add(name);
       left.push(item.value);

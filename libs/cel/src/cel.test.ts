@@ -196,7 +196,7 @@ describe("the estimated cost", () => {
   };
 
   it.each([
-    // cel-go's costs: 1 for variables and fields, 0.1 per character, and the steps of loops.
+    // Expected costs follow cel-go: 1 per variable or field access, 0.1 per character, plus per-iteration overhead.
     ["self.short == 'abcde'", 3],
     ["self.short.size() > 0", 4],
     ["self.texts.all(x, x.startsWith('a'))", 2 + 100 * (3 + 2) + 1],

@@ -8,7 +8,7 @@ const CACHED_SIZE = 1000;
 /** Maximum number of cached compiled patterns. Each takes about 20 kB. */
 const CACHED_PATTERNS = 256;
 
-/** A regular expression in RE2 syntax. Matching takes time linear in the text, for every pattern. */
+/** A compiled RE2 regular expression. Matching time is always linear in the input length. */
 export class Pattern {
   /** Relative cost per input character. A character takes about 100 ns, or up to 800 ns for complex patterns. */
   readonly weight: number;
@@ -42,7 +42,7 @@ export class Pattern {
   }
 }
 
-/** Least recently used first. */
+/** LRU cache of compiled patterns, oldest entry first. */
 const cache = new Map<string, Pattern>();
 
 /** Compiles a regular expression, or returns the reason why it is invalid. Recently used patterns are cached. */
@@ -71,7 +71,7 @@ const PART = /\\[pP]\{[^}]*\}|\\.|\[\^?\]?(?:\\.|[^\]\\])*\]|\{(\d+)(,?)(\d*)\}|
 
 /** Returns the number of characters and classes in a pattern after expanding repetitions such as `a{1,63}`. */
 function expandedLength(source: string): number {
-  // The lengths of the open groups, and of the part that a repetition applies to.
+  // `groups` is a stack of lengths, one per open group. `last` is the length of the most recent repeatable item.
   const groups = [0];
   let last = 0;
   for (const [part, least, , most] of source.matchAll(PART)) {

@@ -51,11 +51,11 @@ export function compile(source: string, environment: Environment): Program | str
 
 export type Evaluation = { readonly cost: number } & (
   | { readonly value: Value }
-  /** `isExhausted`: the evaluation was cancelled since its cost exceeded the budget. */
+  /** `isExhausted` is true if evaluation was aborted because it exceeded the cost budget. */
   | { readonly error: string; readonly isExhausted: boolean }
 );
 
-/** Evaluates a program with the values of its variables. `budget` is its maximum cost, in cel-go's units. */
+/** Evaluates a program with the given variable bindings. `budget` is the cost limit, in cel-go units. */
 export function evaluate(program: Program, variables: ReadonlyMap<string, unknown>, budget: number): Evaluation {
   const evaluator = new Evaluator(variables, budget);
   try {

@@ -1,16 +1,16 @@
 /** The parts of an absolute URI or an absolute path, as Go's `net/url` splits them. Absent parts are empty. */
 export interface Url {
   readonly scheme: string;
-  /** Includes the port, and the brackets around an IPv6 address. */
+  /** The host, including any port and IPv6 brackets. */
   readonly host: string;
   readonly hostname: string;
   readonly port: string;
   readonly escapedPath: string;
-  /** Without the question mark. */
+  /** The query string, without the leading `?`. */
   readonly query: string;
 }
 
-/** Characters that a host may contain unescaped. Those beyond ASCII are allowed as well. */
+/** Matches a host made of valid ASCII host characters, percent escapes and non-ASCII characters. */
 const HOST = /^(?:[\w!$&'()*+,;=:[\]<>".~\u0080-\uffff-]|%[\da-fA-F]{2})*$/;
 const USER = /^[\w.:~!$&'()*+,;=%@-]*$/;
 const INVALID_ESCAPE = /%(?![\da-fA-F]{2})/;
@@ -57,7 +57,7 @@ function hostOf(authority: string): { host: string; hostname: string; port: stri
   return { host, hostname: name.replaceAll(/^\[|\]$/g, ""), port: suffix.slice(1) };
 }
 
-/** Decodes a key or value of a query. Bytes that are not valid UTF-8 become U+FFFD. */
+/** Decodes a query parameter name or value. Invalid UTF-8 is replaced with U+FFFD. */
 function decode(text: string): string {
   return new URLSearchParams(`k=${text}`).get("k") ?? "";
 }

@@ -19,7 +19,7 @@ const CATALOG = "catalog";
 const RETRY_MS = 2_000;
 const MERGE_PATCH = setHeaderOptions("Content-Type", PatchStrategy.MergePatch);
 
-/** Keeps the objects, the status and the catalog entry of each Website up to date. */
+/** Reconciles each Website's child objects, status and catalog entry. */
 export class WebsiteController {
   private readonly namespace: string;
   private readonly log: (message: string) => void;
@@ -97,7 +97,7 @@ export class WebsiteController {
       this.log(`removed website ${namespace}/${name} from the catalog`);
       return;
     }
-    // The finalizer must exist before the catalog entry that it protects.
+    // Add the finalizer before creating the catalog entry, so that the entry is always cleaned up.
     if (!finalizers.includes(FINALIZER)) {
       await this.setFinalizers(website, [...finalizers, FINALIZER]);
       return;
@@ -116,7 +116,7 @@ export class WebsiteController {
     await this.custom.patchNamespacedCustomObject({ ...pathOf(website), body: { metadata } }, MERGE_PATCH);
   }
 
-  /** Sets a website's entry in the catalog, or removes it with null. */
+  /** Sets a website's catalog entry, or removes it if `address` is null. */
   private async setInCatalog({ spec }: Website, address: string | null): Promise<void> {
     const catalog = { apiVersion: "v1", kind: "ConfigMap", metadata: { name: CATALOG, namespace: this.namespace } };
     await this.apply(catalog);

@@ -2,12 +2,12 @@ import { ApiException, CoordinationV1Api, type KubeConfig, V1MicroTime } from "@
 
 const LEASE_SECONDS = 15;
 const RENEW_MS = 5_000;
-/** Shorter than the Lease, so that this process stops before another one can lead. */
+/** Must be shorter than the lease duration, so that this process stops before another can become leader. */
 const RENEW_DEADLINE_MS = 13_000;
 
 /**
- * Waits until this process holds the Lease, then renews it. Calls `onLost` if another process could have taken it: the
- * caller must stop working at once.
+ * Blocks until this process acquires the Lease, then keeps renewing it in the background. Calls `onLost` if leadership
+ * may have been lost, in which case the caller must stop immediately.
  */
 export async function lead(
   config: KubeConfig,
@@ -60,7 +60,7 @@ export async function lead(
       },
     );
   }, RENEW_MS);
-  // Requests have no timeout, so a renewal may neither succeed nor fail.
+  // Requests have no timeout and can hang, so enforce the renew deadline with a separate timer.
   const watchdog = setInterval(() => {
     if (Date.now() - renewedAt > RENEW_DEADLINE_MS) onLost("timed out renewing the Lease");
   }, 1_000);

@@ -9,7 +9,7 @@ import type {
 
 export const GROUP = "example.com";
 export const API_VERSION = `${GROUP}/v1`;
-/** Label of the objects that the operator creates. Its value is the website's name. */
+/** Label set on every object that the operator creates. The value is the Website's name. */
 export const WEBSITE_LABEL = `${GROUP}/website`;
 /** Finalizer that blocks deletion of a Website until its catalog entry is removed. */
 export const FINALIZER = `${GROUP}/catalog`;
@@ -35,7 +35,7 @@ export interface WebsiteStatus {
 
 const STYLES = { light: "body{color:#222;background:#fff}", dark: "body{color:#eee;background:#222}" };
 
-/** Returns the objects that serve a website. The garbage collector deletes them with it. */
+/** Returns the desired child objects for a Website. They are garbage-collected when the Website is deleted. */
 export function objectsOf(website: Website): [V1ConfigMap, V1Deployment, V1Service] {
   const { name, namespace, uid } = website.metadata;
   const labels = { [WEBSITE_LABEL]: name };

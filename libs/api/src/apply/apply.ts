@@ -7,7 +7,7 @@ import { type FieldTree, LEAF, difference, intersection, isEmpty, pathsIn, sameT
 import { type Manager, readManagers, sameManager, writeManagers } from "./ownership.ts";
 import { mergeApplied, prune } from "./merge.ts";
 
-/** A server-side apply. `now` is RFC 3339; `live` is undefined if the object does not exist. */
+/** A server-side apply request. `now` is an RFC 3339 timestamp. `live` is undefined if the object does not exist. */
 export interface ApplyRequest<T extends KubeObject> {
   readonly resource: Resource<T>;
   readonly live: T | undefined;
@@ -18,7 +18,7 @@ export interface ApplyRequest<T extends KubeObject> {
   readonly subresource?: string;
 }
 
-/** A write other than apply. */
+/** Any write request other than server-side apply. */
 export interface UpdateRequest<T extends KubeObject> {
   readonly resource: Resource<T>;
   readonly live: T | undefined;
@@ -28,7 +28,7 @@ export interface UpdateRequest<T extends KubeObject> {
   readonly subresource?: string;
 }
 
-/** Metadata fields without an owner: they identify the object, or only the server writes them. */
+/** Metadata fields that managedFields does not track, because they identify the object or are set by the server. */
 const UNOWNED_METADATA: ReadonlySet<string> = new Set([
   "name",
   "generateName",
@@ -108,8 +108,8 @@ function shapeOf(resource: Resource): Shape {
 }
 
 /**
- * Returns the part of the object that the request applies: status and metadata for the subresource `status`, otherwise
- * everything except the status.
+ * Returns the part of the applied configuration that takes effect. A request to the status subresource keeps only
+ * status and metadata. Other requests drop status if the resource has a status subresource.
  */
 function ownPart<T extends KubeObject>(applied: T, resource: Resource, subresource: string): T {
   const { status, ...rest } = applied as T & { status?: unknown };
@@ -120,7 +120,7 @@ function ownPart<T extends KubeObject>(applied: T, resource: Resource, subresour
   return (hasStatus(resource) ? rest : applied) as T;
 }
 
-/** Returns the part of the object that a write can own. Only writes of the subresource `status` own the status. */
+/** Returns the fields that a write can take ownership of. Status is owned only through the status subresource. */
 function writablePart(object: KubeObject, resource: Resource, subresource: string): object {
   const { status: _, ...rest } = ownable(object) as { status?: unknown };
   return subresource === "status" || !hasStatus(resource) ? ownable(object) : rest;
@@ -140,7 +140,7 @@ function ownable(object: KubeObject): object {
 /** Metadata is never pruned, since it contains the object's name. */
 const NEVER_PRUNED: FieldTree = { [fieldElement("metadata")]: LEAF };
 
-/** Maximum number of fields listed in a conflict. */
+/** Maximum number of fields listed in a conflict error. */
 const MAX_LISTED_FIELDS = 100;
 
 function conflictError(conflicts: readonly { other: Manager; fields: FieldTree }[]): TriremeError {

@@ -10,7 +10,7 @@ export interface Difference {
   readonly removed: FieldTree;
 }
 
-/** Compares two objects of one shape. Builds trees only for differences, since most writes change few fields. */
+/** Diffs two objects of the same shape. Allocates tree nodes only for differences, since most writes change little. */
 export function compare(shape: Shape, before: unknown, after: unknown): Difference {
   const { changed = LEAF, removed = LEAF } = valuesDiffer(shape, before, after, false) ?? {};
   return { changed, removed };

@@ -5,11 +5,11 @@ import { shorten } from "../shorten.ts";
 import { type FieldTree, LEAF, nodeOf } from "./field-tree.ts";
 
 /**
- * Path elements of fields (sigs.k8s.io/structured-merge-diff `fieldpath`): `f:spec` is a field or map entry,
- * `k:{"name":"a"}` an element of a keyed list, `v:"x"` a member of a set.
+ * Field path elements, as in sigs.k8s.io/structured-merge-diff `fieldpath`: `f:spec` selects a field or map entry,
+ * `k:{"name":"a"}` a keyed list element, and `v:"x"` a set member.
  */
 
-/** Defaults for absent keys of list elements, as in Kubernetes. */
+/** Values assumed when a list element omits one of its key fields, as in Kubernetes. */
 const KEY_DEFAULTS: Readonly<Record<string, unknown>> = { protocol: "TCP" };
 
 export const fieldElement = (name: string): string => `f:${name}`;
@@ -21,7 +21,7 @@ export function keyElement(item: JsonObject, keys: readonly string[]): string {
   return `k:${JSON.stringify(Object.fromEntries(entries))}`;
 }
 
-/** How a value merges: `leaf` as a whole, `object` by field, lists by element. */
+/** Merge strategy for a value. Leaves are replaced, objects merge field by field, and lists element by element. */
 export type Shape =
   | { readonly type: "leaf" }
   | { readonly type: "object"; readonly child: (key: string) => Shape; readonly isMap: boolean }

@@ -2,17 +2,17 @@ import { ownValue } from "@trireme/base";
 import { type JsonObject, isObject } from "../patch/value.ts";
 
 /**
- * A set of fields in the form of `fieldsV1`: a tree of path elements (`field-set.ts`). An empty node is a member; the
- * child `.` marks an inner node as a member. Trees are immutable. Operations take linear time.
+ * An immutable field set in `fieldsV1` format: a tree keyed by path elements (see `field-set.ts`). A path is in the set
+ * if its node is empty or has a `.` child. All operations run in linear time.
  */
 export type FieldTree = Readonly<JsonObject>;
 
-/** Marks an inner node as a member. */
+/** Key indicating that a node with children is itself in the set. */
 const SELF = ".";
-/** A member without children. As a root, the empty set. */
+/** A node that is in the set and has no children. At the root, it represents the empty set. */
 export const LEAF: FieldTree = {};
 
-/** Reads `fieldsV1`. An invalid value is read as the empty set. */
+/** Converts `fieldsV1` to a tree, treating an invalid value as the empty set. */
 export function treeOf(fieldsV1: unknown): FieldTree {
   return isObject(fieldsV1) ? fieldsV1 : LEAF;
 }
@@ -22,7 +22,6 @@ export function isEmpty(tree: FieldTree): boolean {
   return true;
 }
 
-/** Returns the child of a node, or undefined. */
 export function childOf(node: FieldTree, element: string): FieldTree | undefined {
   const child = ownValue(node, element);
   return isObject(child) ? child : undefined;
@@ -51,12 +50,12 @@ function unionOfNodes(a: FieldTree, b: FieldTree): FieldTree | undefined {
   return nodeOf(isMember(a) || isMember(b), children);
 }
 
-/** Returns the members of `a` that are not in `b`. The time is linear in the size of `a`. */
+/** Returns the fields in `a` that are not in `b`. Linear in the size of `a`. */
 export function difference(a: FieldTree, b: FieldTree): FieldTree {
   return isEmpty(a) || isEmpty(b) ? a : (nodeDifference(a, b) ?? LEAF);
 }
 
-/** Like {@link difference}, for nodes below a root. Returns undefined if no members are left. */
+/** Like {@link difference}, but for non-root nodes. Returns undefined if the result is empty. */
 export function nodeDifference(a: FieldTree, b: FieldTree): FieldTree | undefined {
   const children: JsonObject = {};
   for (const element of elementsOf(a)) {
@@ -67,7 +66,7 @@ export function nodeDifference(a: FieldTree, b: FieldTree): FieldTree | undefine
   return nodeOf(isMember(a) && !isMember(b), children);
 }
 
-/** Returns the members of both sets. The time is linear in the size of `a`. */
+/** Returns the fields that are in both `a` and `b`. Linear in the size of `a`. */
 export function intersection(a: FieldTree, b: FieldTree): FieldTree {
   return isEmpty(a) || isEmpty(b) ? LEAF : (intersectionOfNodes(a, b) ?? LEAF);
 }
@@ -82,9 +81,7 @@ function intersectionOfNodes(a: FieldTree, b: FieldTree): FieldTree | undefined 
   return nodeOf(isMember(a) && isMember(b), children);
 }
 
-/**
- * Returns a node with these children, or undefined if the node and its children contain no member. Modifies `children`.
- */
+/** Builds a node, mutating `children`. Returns undefined if there are no children and `isMember` is false. */
 export function nodeOf(isMember: boolean, children: JsonObject): FieldTree | undefined {
   delete children[SELF];
   if (isEmpty(children)) return isMember ? LEAF : undefined;
@@ -96,7 +93,7 @@ export function sameTree(a: FieldTree, b: FieldTree): boolean {
   return isEmpty(difference(a, b)) && isEmpty(difference(b, a));
 }
 
-/** Returns the paths of all members. */
+/** Yields the path of every field in the set. */
 export function* pathsIn(tree: FieldTree, above: readonly string[] = []): Generator<readonly string[]> {
   if (above.length > 0 && isMember(tree)) yield above;
   for (const element of elementsOf(tree)) yield* pathsIn(childOf(tree, element)!, [...above, element]);

@@ -11,9 +11,9 @@ export interface Manager {
   readonly fields: FieldTree;
 }
 
-/** Maximum number of update managers of an object, as in Kubernetes. The oldest ones are merged into one. */
+/** Maximum number of Update entries in managedFields, as in Kubernetes. Beyond that, the oldest entries are merged. */
 const MAX_UPDATE_MANAGERS = 10;
-/** Name of the merged manager, as in Kubernetes. */
+/** Manager name given to the merged oldest entries, as in Kubernetes. */
 const ANCIENT = "ancient-changes";
 
 export function readManagers(entries: readonly ManagedFieldsEntry[] | undefined): Manager[] {

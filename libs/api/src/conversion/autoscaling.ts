@@ -48,7 +48,7 @@ const Source = autoscalingV1("MetricSource", {
 });
 type Source = Infer<typeof Source>;
 
-/** A metric or its status in an annotation. */
+/** A metric spec or metric status, as serialized in a v1 annotation. */
 const Annotated = autoscalingV1("Metric", {
   type: str(1).required(),
   resource: ref(2, Source),
@@ -61,7 +61,7 @@ type Annotated = Infer<typeof Annotated>;
 
 /** Converts v1 to v2. Throws BadRequest for invalid annotations. */
 export function autoscalerToV2({ metadata, spec, status }: HorizontalPodAutoscalerV1): HorizontalPodAutoscaler {
-  // Validation rejects a missing spec later.
+  // Tolerate a missing spec here; validation rejects it later.
   const { targetCPUUtilizationPercentage: cpu, ...plain } = spec ?? { maxReplicas: 0, scaleTargetRef: described({}) };
   const others = listIn(metadata, METRICS, Annotated)?.map(metricToV2) ?? [];
   const metrics = cpu === undefined ? others : [...others, cpuMetric(cpu)];
@@ -82,7 +82,7 @@ export function autoscalerToV2({ metadata, spec, status }: HorizontalPodAutoscal
 export function autoscalerToV1({ metadata, spec, status }: HorizontalPodAutoscaler): HorizontalPodAutoscalerV1 {
   const { metrics = [], behavior, ...plain } = spec;
   const { currentMetrics = [], conditions = [], ...counts } = status ?? { desiredReplicas: 0 };
-  // v1 has a field for one CPU utilization metric. Others are kept in the annotation.
+  // v1 can represent only one CPU utilization metric. All other metrics are stored in an annotation.
   const own = metrics.find(isCpuUtilization);
   const others = metrics.filter((metric) => metric !== own);
   const next: HorizontalPodAutoscalerV1 = {
@@ -103,7 +103,7 @@ export function autoscalerToV1({ metadata, spec, status }: HorizontalPodAutoscal
   return { ...next, status: defined({ ...counts, currentReplicas, currentCPUUtilizationPercentage }) };
 }
 
-/** Replaces the conversion's annotations in metadata. Undefined values and empty lists are omitted. */
+/** Replaces the round-trip annotations with `own`, omitting undefined values and empty lists. */
 function withAnnotations(metadata: ObjectMeta, own: Readonly<Record<string, unknown>>): ObjectMeta {
   const { annotations = {}, ...rest } = metadata;
   const foreign = Object.entries(annotations).filter(([key]) => !OWN_ANNOTATIONS.includes(key));

@@ -14,7 +14,7 @@ type Step =
   | { readonly type: "all" }
   | { readonly type: "filter"; readonly path: readonly string[]; readonly equal: boolean; readonly value: string };
 
-/** Maximum number of steps, which bounds the time of an evaluation. */
+/** Maximum number of path segments, to bound evaluation time. */
 const MAX_STEPS = 100;
 
 const FIELD = /\.((?:[^.[\]\\{}\s]|\\.)+)/y;

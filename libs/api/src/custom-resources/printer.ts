@@ -14,7 +14,7 @@ const AGE: CustomResourceColumnDefinition = {
   jsonPath: ".metadata.creationTimestamp",
 };
 
-/** Returns the printer for the columns of a CustomResourceDefinition. */
+/** Returns a table printer for a CRD's `additionalPrinterColumns`. */
 export function printerOf(definitions: readonly CustomResourceColumnDefinition[] = [AGE]): PrinterOf<KubeObject> {
   const columns = definitions.map(({ jsonPath, type }) => ({ path: parseJsonPath(jsonPath), type }));
   return {

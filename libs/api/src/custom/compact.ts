@@ -1,5 +1,5 @@
 type Shared = readonly [value: unknown, key: string];
-/** How to interpret a JSON object: as a schema, a map of named schemas, or literal data such as a default. */
+/** How to interpret a JSON object: as a schema, a map of named schemas, or literal data such as a default value. */
 type Context = "schema" | "schemas" | "data";
 
 const TEXTS: ReadonlySet<string> = new Set(["description", "title", "example", "externalDocs"]);

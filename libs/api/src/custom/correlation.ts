@@ -30,7 +30,7 @@ export class Correlation {
   }
 }
 
-/** Returns a function that finds the previous value of a list's item. */
+/** Returns a function that maps a list item to the corresponding item in the old list, if any. */
 export function itemCorrelation(schema: JsonSchema, old: unknown): (item: unknown) => unknown {
   if (schema["x-kubernetes-list-type"] !== "map" || !Array.isArray(old)) return () => undefined;
   const keys = schema["x-kubernetes-list-map-keys"] ?? [];

@@ -18,7 +18,7 @@ const scalarSchema = fc.oneof(
   fc.record({ type: fc.constant("boolean"), nullable: fc.boolean() }),
 );
 
-/** Structural schemas with few field names, so that objects often have declared fields. */
+/** Generates structural schemas. Field names come from a small pool, so generated objects often match the schema. */
 const { node: schemas } = fc.letrec<{ node: JsonSchema }>((tie) => ({
   node: fc.oneof(
     { maxDepth: 4, withCrossShrink: true },

@@ -3,7 +3,7 @@ import { isObject, type JsonObject } from "../patch/value.ts";
 import type { JsonSchema } from "./json-schema.ts";
 import { type SchemaNode, fieldSchemaOf } from "./schema-node.ts";
 
-/** Maximum JSON size of all defaults in one object: the store rejects larger objects. */
+/** Maximum total size of the defaults added to one object, as JSON. The store would reject anything larger. */
 const MAX_DEFAULTED = 1_500_000;
 
 /**

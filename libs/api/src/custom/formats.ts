@@ -26,7 +26,7 @@ const isHostname: Check = (text) => {
 const WORD = "[\\w!#$%&'*+/=?^`{|}~\\u0080-\\uffff-]+";
 const ADDRESS = new RegExp(`^(?:${WORD}(?:\\.${WORD})*|"[^"\\\\]*")@${WORD}(?:\\.${WORD})*$`);
 
-/** An address such as `a@example.com` or `Ada <a@example.com>`. */
+/** Accepts email addresses such as `a@example.com` or `Ada <a@example.com>`. */
 const isEmail: Check = (text) => {
   const open = text.endsWith(">") ? text.lastIndexOf("<") : -1;
   return ADDRESS.test(open === -1 ? text : text.slice(open + 1, -1));
@@ -83,7 +83,7 @@ const isUuid = (version: string, variant: string): Check => {
   return (text) => pattern.test(text);
 };
 
-/** Hardware addresses of 6, 8 or 20 bytes. */
+/** Accepts hardware (MAC) addresses of 6, 8 or 20 bytes. */
 const isMac: Check = (text) => {
   const groups = text.split(text.includes(".") ? "." : text.includes("-") ? "-" : ":");
   const digits = text.includes(".") ? 4 : 2;

@@ -12,7 +12,7 @@ export interface ValidationRule {
   readonly optionalOldSelf?: boolean;
 }
 
-/** A `JSONSchemaProps` of a CustomResourceDefinition. {@link checkTypes} checks that a value has this type. */
+/** A CRD's `JSONSchemaProps`. Use {@link checkTypes} to verify that untrusted input has this type. */
 export interface JsonSchema {
   readonly type?: string;
   readonly format?: string;
@@ -128,7 +128,7 @@ const RULE_SHAPES: ReadonlyMap<string, Shape> = new Map([
 /** Maximum nesting depth of schemas, which bounds recursion. */
 const MAX_DEPTH = 100;
 
-/** Reports all fields of a schema with a wrong type. Unknown fields are ignored, as in Kubernetes. */
+/** Reports schema keywords whose values have the wrong type. Unknown keywords are ignored, as in Kubernetes. */
 export function checkTypes(schema: unknown, path: string, problems: Problems, depth = 0): void {
   if (!isObject(schema)) {
     problems.invalid(path, schema, "must be an object");
@@ -181,12 +181,12 @@ export function unknownSchemaFields(schema: unknown, path: string): string[] {
 }
 
 /**
- * Maximum total weight of a schema's distinct regular expressions. At this limit, compilation takes
- * up to 100 ms. The schemas of widely used operators stay below 50.
+ * Limit on the combined complexity (`Pattern.weight`) of a schema's distinct regular expressions. At this limit,
+ * compilation takes up to 100 ms. Popular operators' schemas stay below 50.
  */
 const MAX_PATTERN_WEIGHT = 500;
 
-/** Validates the schema's regular expressions and enforces the limit on their total weight. Yields after each. */
+/** Validates the schema's regular expressions and enforces {@link MAX_PATTERN_WEIGHT}. Yields after each pattern. */
 export function* checkPatterns(root: JsonSchema, path: string, problems: Problems): Generator<void> {
   let weight = 0;
   const valid = new Set<string>();

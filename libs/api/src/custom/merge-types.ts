@@ -42,7 +42,7 @@ function checkType(schema: JsonSchema, type: string, path: string, reason: strin
   else if (schema.type !== type) problems.invalid(path, schema.type, reason);
 }
 
-/** Items of sets are compared as a whole, so they must be atomic. */
+/** Checks that set items are atomic, which is required because they are compared as whole values. */
 function checkSetItems(items: JsonSchema, path: string, problems: Problems): void {
   const reason = `must be atomic as item of a list with ${LIST_TYPE}=set`;
   const listType = items[LIST_TYPE] ?? "atomic";

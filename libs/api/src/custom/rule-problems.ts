@@ -5,7 +5,7 @@ import { MAX_REQUEST_BYTES, minSize } from "./rule-types.ts";
 import { type CompiledRule, compileRules } from "./rules.ts";
 import { valueSchemaOf } from "./schema-node.ts";
 
-/** Limits on the estimated costs of a rule, and of all rules of a schema, as in Kubernetes. */
+/** Per-rule and per-schema limits on estimated CEL cost, as in Kubernetes. */
 const RULE_COST_LIMIT = 10_000_000;
 const SCHEMA_COST_LIMIT = 100_000_000;
 /**
@@ -22,7 +22,7 @@ interface Position {
   /** Maximum cardinality of this schema node; Infinity if unbounded. */
   readonly count: number;
   readonly isResource: boolean;
-  /** The enclosing list whose items cannot be correlated with old values. */
+  /** Path of the enclosing list, if its items cannot be correlated with their old values. */
   readonly uncorrelated?: string;
 }
 
@@ -133,7 +133,7 @@ function describeExcess(name: string, cost: number, limit: number): string {
   return `${name} exceeds budget by factor of ${factor}x (try simplifying the rule, or ${remedy})`;
 }
 
-/** Checks the string fields of a rule. Returns whether it can be compiled. */
+/** Validates a rule's string fields. Returns whether the rule should be compiled. */
 function checkTexts(schema: JsonSchema, rule: ValidationRule, path: string, problems: Problems): boolean {
   const hasLines = (text: string | undefined): boolean => /[\n\r]/.test(text?.trim() ?? "");
   const isBlank = (text: string | undefined): boolean => Boolean(text) && text!.trim() === "";

@@ -7,7 +7,7 @@ import { valueSchemaOf } from "./schema-node.ts";
 /** Kubernetes' maximum request size, which bounds lists and strings that declare no maximum. */
 export const MAX_REQUEST_BYTES = 3 * 1024 * 1024;
 
-/** Kubernetes estimates no cost for comparing scalars and objects, and for the keys of maps. */
+/** Size bound for types that Kubernetes' cost estimator treats as free to compare: scalars, objects and map keys. */
 const FREE = { maxSize: 0 };
 const NAME: Type = { ...STRING, maxSize: MAX_REQUEST_BYTES - 2 };
 const metadata = objectType((name) => (name === "name" || name === "generateName" ? NAME : undefined));
@@ -88,7 +88,7 @@ function textType(schema: JsonSchema): Type {
 
 function textSize(schema: JsonSchema): number {
   const { maxLength, enum: values } = schema;
-  // A character has up to 4 bytes.
+  // A character takes up to 4 bytes in UTF-8.
   if (typeof maxLength === "number") return Math.max(0, maxLength) * (schema.format === "byte" ? 1 : 4);
   if (values?.length) return Math.max(...values.map((value) => (typeof value === "string" ? value.length : 0)));
   return MAX_REQUEST_BYTES - 2;

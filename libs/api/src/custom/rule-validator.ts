@@ -8,7 +8,7 @@ import { type CompiledRule, type RuleTree, compileRules, errorField } from "./ru
 const MAX_MESSAGE_BYTES = 5 * 1024;
 const OUT_OF_BUDGET = "running out of cost budget, no further validation rules will be run";
 
-/** Evaluates the rules of a schema on an object, with Kubernetes' messages. */
+/** Evaluates a schema's CEL rules against an object. Error messages match Kubernetes. */
 export class RuleValidator {
   private readonly budget = new RuleBudget();
   private readonly correlation: Correlation;

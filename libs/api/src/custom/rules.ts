@@ -13,7 +13,7 @@ export interface CompiledRule {
   readonly usesOldSelf: boolean;
 }
 
-/** Number of schemas whose compiled rules are cached. A rule takes about 10 kB. */
+/** Maximum number of schema nodes in the compiled rule cache. Each compiled rule uses about 10 kB. */
 const CACHED_SCHEMAS = 500;
 /** LRU cache of compiled rules, oldest entry first. */
 const cache = new Map<JsonSchema, readonly CompiledRule[]>();
@@ -76,7 +76,7 @@ export interface RuleTree {
 
 const trees = new WeakMap<JsonSchema, { readonly tree: RuleTree | undefined }>();
 
-/** Returns the rules of an object's schema, or undefined if it has none. */
+/** Returns the rule tree for a root schema, or undefined if the schema has no CEL rules. */
 export function rulesOf(root: JsonSchema): RuleTree | undefined {
   const known = trees.get(root);
   if (known !== undefined) return known.tree;

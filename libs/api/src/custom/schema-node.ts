@@ -4,13 +4,11 @@ import type { JsonSchema } from "./json-schema.ts";
 const NO_NODES: ReadonlyMap<string, SchemaNode> = new Map();
 
 /**
- * A structural schema of a CustomResourceDefinition, or a part of it. Immutable.
- *
- * A view of the definition's JSON, which the watch cache holds anyway. Nodes are created on first use, so an unused
- * schema takes no memory.
+ * An immutable node in a CRD's structural schema. It wraps the CRD's JSON, which is already in the watch cache. Child
+ * nodes are created lazily, so unused schemas cost no extra memory.
  */
 export class SchemaNode {
-  /** Internal to this folder. */
+  /** The underlying JSON schema. Intended for use only within `custom/`. */
   readonly source: JsonSchema;
   private fields: ReadonlyMap<string, SchemaNode> | undefined;
   private values: SchemaNode | undefined;
@@ -82,5 +80,5 @@ export function fieldSchemaOf(schema: JsonSchema, key: string): JsonSchema | und
   return ownValue(schema.properties, key) ?? valueSchemaOf(schema);
 }
 
-/** Fields that every Kubernetes object has. They are not part of a schema. */
+/** Fields common to all Kubernetes objects, which a CRD schema does not need to declare. */
 export const META_FIELDS: ReadonlySet<string> = new Set(["apiVersion", "kind", "metadata"]);

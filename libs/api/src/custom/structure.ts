@@ -11,14 +11,14 @@ interface Position {
   readonly level: Level;
   /** Whether the node is under apiVersion, kind or metadata of the root or of an embedded resource. */
   readonly inMetadata: boolean;
-  /** Why defaults are not allowed here. */
+  /** If set, defaults are forbidden at this position, and this is the reason. */
   readonly noDefaults?: string;
 }
 
 const TYPES = ["array", "boolean", "integer", "number", "object", "string"];
 const INT_OR_STRING: readonly JsonSchema[] = [{ type: "integer" }, { type: "string" }];
 
-/** Reports why a schema is not structural, with Kubernetes' wording. */
+/** Reports violations of the structural schema rules. Error messages match Kubernetes. */
 export function checkStructural(schema: JsonSchema, path: string, problems: Problems): void {
   if (schema.nullable) problems.forbidden(`${path}.nullable`, "nullable cannot be true at the root");
   checkNode(schema, path, { level: "root", inMetadata: false }, problems);
@@ -30,7 +30,8 @@ function checkNode(schema: JsonSchema, path: string, position: Position, problem
   checkResourceFields(schema, path, position, problems);
   checkMapType(schema, path, problems);
   checkListType(schema, path, problems);
-  // Only at the root does Kubernetes require fields used in allOf, anyOf, oneOf and not to be declared outside them.
+  // Fields used in `allOf`, `anyOf`, `oneOf` or `not` must also be declared outside them. Kubernetes enforces this only
+  // at the root.
   checkJunctors(schema, position.level === "root" ? schema : "any", path, path, problems);
   const { items, properties, additionalProperties } = schema;
   const next: Position = { ...position, level: "field" };
@@ -131,7 +132,7 @@ function checkResourceFields(schema: JsonSchema, path: string, position: Positio
   }
 }
 
-/** Validates allOf, anyOf, oneOf and not. `spine` is the structural schema that must declare the fields they use. */
+/** Validates `allOf`, `anyOf`, `oneOf` and `not`. Any fields they use must be declared in the outer schema, `spine`. */
 function checkJunctors(
   schema: JsonSchema,
   spine: JsonSchema | "any",
@@ -140,7 +141,7 @@ function checkJunctors(
   problems: Problems,
 ): void {
   for (const name of ["anyOf", "allOf", "oneOf"] as const) {
-    // `anyOf: [{type: integer}, {type: string}]` is allowed, alone or as the first of `allOf`.
+    // `anyOf: [{type: integer}, {type: string}]` is allowed, either directly or in the first `allOf` entry.
     if (name === "anyOf" && jsonEqual(schema.anyOf, INT_OR_STRING)) continue;
     for (const [index, alternative] of (schema[name] ?? []).entries()) {
       checkRestriction(alternative, spine, `${path}.${name}[${index}]`, spinePath, problems);
@@ -165,7 +166,7 @@ const FORBIDDEN = new Map<keyof JsonSchema, string>([
   ["x-kubernetes-validations", "empty"],
 ]);
 
-/** Validates a subschema of allOf, anyOf, oneOf or not. It may only constrain fields declared in `spine`. */
+/** Validates a subschema of `allOf`, `anyOf`, `oneOf` or `not`. It may only constrain fields declared in `spine`. */
 function checkRestriction(
   schema: JsonSchema,
   spine: JsonSchema | "any" | undefined,

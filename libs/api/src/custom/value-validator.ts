@@ -12,7 +12,7 @@ import { fieldSchemaOf } from "./schema-node.ts";
  */
 const MAX_STEPS = 1_000_000;
 
-/** Checks values against the validations of a schema, with Kubernetes' wording. */
+/** Validates values against a schema's OpenAPI constraints. Error messages match Kubernetes. */
 export class ValueValidator {
   private steps = 0;
   private readonly correlation: Correlation;
@@ -21,7 +21,7 @@ export class ValueValidator {
     this.correlation = correlation;
   }
 
-  /** Whether the validation was too expensive and stopped. */
+  /** Whether validation was aborted because it exceeded the work limit. */
   get isExhausted(): boolean {
     return this.steps > MAX_STEPS;
   }
@@ -114,12 +114,12 @@ export class ValueValidator {
     for (const key of required ?? []) if (!Object.hasOwn(object, key)) problems.required(prefix + key);
   }
 
-  /** Checks allOf, anyOf, oneOf and not. */
+  /** Checks `allOf`, `anyOf`, `oneOf` and `not`. */
   private checkJunctors(schema: JsonSchema, value: unknown, old: unknown, path: string, problems: Problems): void {
     const errorsOf = (alternative: JsonSchema): Problems => {
       const own = new Problems();
       this.checkChanged(alternative, value, old, path, own);
-      // Building an error costs more than a check.
+      // Charge extra for each error, since building one is much slower than a passing check.
       this.steps += 5 + own.list.length * 20;
       return own;
     };

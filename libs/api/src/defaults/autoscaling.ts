@@ -1,6 +1,6 @@
 import type { HPAScalingRules, HorizontalPodAutoscaler } from "../kinds.ts";
 
-/** Target CPU utilization in percent of requests for autoscalers without metrics. */
+/** Target CPU utilization, as a percentage of requested CPU, used when an autoscaler specifies no metrics. */
 const DEFAULT_CPU_UTILIZATION = 80;
 
 /** Default rules for scaling up. */

@@ -4,7 +4,7 @@ import { defaultPodSpec } from "./pod.ts";
 /** With `backoffLimitPerIndex`, the overall backoff limit defaults to unlimited. */
 const NO_BACKOFF_LIMIT = 2 ** 31 - 1;
 
-/** Kubernetes' SetDefaults_Job. */
+/** Equivalent to SetDefaults_Job in Kubernetes. */
 export function defaultJob(job: Job): void {
   const { spec } = job;
   if (!spec) return;
@@ -14,7 +14,8 @@ export function defaultJob(job: Job): void {
 }
 
 function defaultJobSpec(spec: JobSpec): void {
-  // If neither is set, the Job runs a single pod. With only parallelism it is a work queue, which has no completions.
+  // If neither field is set, the Job runs one pod. If only `parallelism` is set, `completions` stays unset (work
+  // queue).
   if (spec.completions === undefined && spec.parallelism === undefined) spec.completions = 1;
   spec.parallelism ??= 1;
   spec.backoffLimit ??= spec.backoffLimitPerIndex === undefined ? 6 : NO_BACKOFF_LIMIT;
@@ -30,7 +31,7 @@ function defaultJobSpec(spec: JobSpec): void {
   if (spec.template?.spec) defaultPodSpec(spec.template.spec);
 }
 
-/** Kubernetes' SetDefaults_CronJob. Jobs get their defaults when they are created. */
+/** Equivalent to SetDefaults_CronJob in Kubernetes. The job template is not defaulted until a Job is created. */
 export function defaultCronJob({ spec }: CronJob): void {
   if (!spec) return;
   if (!spec.concurrencyPolicy) spec.concurrencyPolicy = "Allow";

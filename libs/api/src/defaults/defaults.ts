@@ -35,8 +35,8 @@ import { defaultCsiDriver } from "./storage-drivers.ts";
 import { defaultPersistentVolume, defaultPersistentVolumeClaim, defaultStorageClass } from "./storage.ts";
 
 /**
- * Sets Kubernetes' defaults, in place for built-in kinds, and returns the object. Idempotent. Runs before validation,
- * so required fields may be missing.
+ * Applies Kubernetes defaults and returns the result. Built-in objects are mutated in place. Idempotent. Runs before
+ * validation, so required fields may be missing.
  */
 export function applyDefaults<T extends KubeObject>(resource: Resource<T>, object: T): T {
   object.metadata ??= { name: "" };
@@ -46,7 +46,7 @@ export function applyDefaults<T extends KubeObject>(resource: Resource<T>, objec
   return object;
 }
 
-/** Kinds that are valid with an empty spec, which manifests may omit. */
+/** Kinds whose `spec` may be omitted, because an empty spec is valid. */
 const OPTIONAL_SPEC: ReadonlySet<string> = new Set([
   "CSIDriver",
   "Lease",

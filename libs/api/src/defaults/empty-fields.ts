@@ -2,8 +2,8 @@ import type { KubeObject, Resource } from "../resource.ts";
 import type { Field, Message, Presence } from "../schema/message.ts";
 
 /**
- * Returns the object with the empty fields that Kubernetes always sends, such as `resources` of containers, `status`,
- * and required numbers, strings and booleans of the status. Typed clients reject objects without them.
+ * Fills in the zero-valued fields that Kubernetes always serializes, such as container `resources`, `status`, and
+ * required scalar status fields. Typed clients reject objects that lack them.
  */
 export function withEmptyFields<T extends KubeObject>(resource: Pick<Resource, "schema">, object: T): T {
   return complete(resource.schema, object as unknown as Value, false) as unknown as T;

@@ -1,8 +1,8 @@
 import type { LimitRange, LimitRangeItem } from "../kinds.ts";
 
 /**
- * Kubernetes' SetDefaults_LimitRangeItem: for containers, `default` falls back to `max`, and `defaultRequest` falls
- * back to `default`, then `min`.
+ * Equivalent to SetDefaults_LimitRangeItem in Kubernetes: for containers, `default` falls back to `max`, and
+ * `defaultRequest` falls back to `default`, then `min`.
  */
 export function defaultLimitRange({ spec }: LimitRange): void {
   for (const item of spec?.limits ?? []) {

@@ -1,11 +1,11 @@
 import type { IngressClass, NetworkPolicy } from "../kinds.ts";
 
-/** Kubernetes' SetDefaults_IngressClass. */
+/** Equivalent to SetDefaults_IngressClass in Kubernetes. */
 export function defaultIngressClass({ spec }: IngressClass): void {
   if (spec?.parameters) spec.parameters.scope ??= "Cluster";
 }
 
-/** Kubernetes' SetDefaults_NetworkPolicy. */
+/** Equivalent to SetDefaults_NetworkPolicy in Kubernetes. */
 export function defaultNetworkPolicy({ spec }: NetworkPolicy): void {
   if (!spec) return;
   // An empty selector matches all pods.

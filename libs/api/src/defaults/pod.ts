@@ -1,6 +1,6 @@
 import type { Container, EphemeralContainer, LifecycleHandler, Probe, PodSpec, Pod, Volume } from "../kinds.ts";
 
-/** Kubernetes' SetDefaults_Pod. Applies to Pods only, not to pod templates. */
+/** Equivalent to SetDefaults_Pod in Kubernetes. Applies to Pods only, not to pod templates. */
 export function defaultPod(pod: Pod): void {
   defaultPodSpec(pod.spec);
   const { spec } = pod;
@@ -11,14 +11,14 @@ export function defaultPod(pod: Pod): void {
   for (const container of [...spec.containers, ...(spec.initContainers ?? [])]) requestsFromLimits(container);
 }
 
-/** Kubernetes' SetDefaults_PodSpec, for Pods and templates. */
+/** Equivalent to SetDefaults_PodSpec in Kubernetes, for Pods and templates. */
 export function defaultPodSpec(spec: PodSpec): void {
   spec.containers ??= [];
   if (!spec.dnsPolicy) spec.dnsPolicy = "ClusterFirst";
   if (!spec.restartPolicy) spec.restartPolicy = "Always";
   if (!spec.schedulerName) spec.schedulerName = "default-scheduler";
   spec.terminationGracePeriodSeconds ??= 30;
-  // `kubectl debug` requires the field.
+  // `kubectl debug` expects `securityContext` to be present.
   spec.securityContext ??= {};
   if (!spec.serviceAccountName && spec.serviceAccount) spec.serviceAccountName = spec.serviceAccount;
   else if (spec.serviceAccountName) spec.serviceAccount = spec.serviceAccountName;
@@ -49,7 +49,7 @@ function defaultContainer(container: Container | EphemeralContainer, hostNetwork
 }
 
 function pullPolicyOf(image: string): string {
-  // The tag follows the last slash. With a digest the tag is irrelevant.
+  // A digest overrides the tag. Look for the tag only after the last slash, to skip any registry port.
   if (image.includes("@")) return "IfNotPresent";
   const name = image.slice(image.lastIndexOf("/") + 1);
   const colon = name.indexOf(":");

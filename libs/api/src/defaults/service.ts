@@ -1,9 +1,12 @@
 import type { Service } from "../kinds.ts";
 
-/** Timeout of ClientIP affinity: three hours, as in Kubernetes. */
+/** Default ClientIP session affinity timeout: three hours, as in Kubernetes. */
 const AFFINITY_TIMEOUT_SECONDS = 10_800;
 
-/** Kubernetes' SetDefaults_Service, and the IP family of a single-stack cluster, which Kubernetes' allocator sets. */
+/**
+ * Equivalent to SetDefaults_Service in Kubernetes. Also sets the single-stack IP family fields, which Kubernetes does
+ * in its allocator.
+ */
 export function defaultService(service: Service): void {
   const spec = (service.spec ??= {});
   if (!spec.type) spec.type = "ClusterIP";

@@ -2,7 +2,7 @@ import type { DaemonSet, StatefulSet } from "../kinds.ts";
 import { defaultPodSpec } from "./pod.ts";
 import { defaultClaimSpec } from "./storage.ts";
 
-/** Kubernetes' SetDefaults_DaemonSet. */
+/** Equivalent to SetDefaults_DaemonSet in Kubernetes. */
 export function defaultDaemonSet({ spec }: DaemonSet): void {
   if (!spec) return;
   spec.revisionHistoryLimit ??= 10;
@@ -16,7 +16,7 @@ export function defaultDaemonSet({ spec }: DaemonSet): void {
   if (spec.template?.spec) defaultPodSpec(spec.template.spec);
 }
 
-/** Kubernetes' SetDefaults_StatefulSet. */
+/** Equivalent to SetDefaults_StatefulSet in Kubernetes. */
 export function defaultStatefulSet({ spec }: StatefulSet): void {
   if (!spec) return;
   spec.replicas ??= 1;

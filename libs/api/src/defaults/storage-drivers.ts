@@ -1,6 +1,6 @@
 import type { CSIDriver } from "../kinds.ts";
 
-/** Kubernetes' SetDefaults_CSIDriver. */
+/** Equivalent to SetDefaults_CSIDriver in Kubernetes. */
 export function defaultCsiDriver({ spec }: CSIDriver): void {
   if (!spec) return;
   spec.attachRequired ??= true;

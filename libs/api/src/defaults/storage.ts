@@ -6,7 +6,7 @@ import type {
   TypedObjectReference,
 } from "../kinds.ts";
 
-/** Kubernetes' SetDefaults_PersistentVolume. */
+/** Equivalent to SetDefaults_PersistentVolume in Kubernetes. */
 export function defaultPersistentVolume({ spec }: PersistentVolume): void {
   if (!spec) return;
   if (!spec.persistentVolumeReclaimPolicy) spec.persistentVolumeReclaimPolicy = "Retain";
@@ -14,12 +14,12 @@ export function defaultPersistentVolume({ spec }: PersistentVolume): void {
   if (spec.hostPath) spec.hostPath.type ??= "";
 }
 
-/** Kubernetes' SetDefaults_PersistentVolumeClaim. Admission sets the default storage class. */
+/** Equivalent to SetDefaults_PersistentVolumeClaim in Kubernetes. Admission sets the default storage class. */
 export function defaultPersistentVolumeClaim({ spec }: PersistentVolumeClaim): void {
   if (spec) defaultClaimSpec(spec);
 }
 
-/** Sets the defaults of a claim's or claim template's spec. */
+/** Applies defaults to a PVC spec or volume claim template spec. */
 export function defaultClaimSpec(spec: PersistentVolumeClaimSpec): void {
   if (!spec.volumeMode) spec.volumeMode = "Filesystem";
   const { dataSource, dataSourceRef } = spec;
@@ -38,7 +38,7 @@ function isVolumeSource({ apiGroup = "", kind }: TypedObjectReference): boolean 
   );
 }
 
-/** Kubernetes' SetDefaults_StorageClass. */
+/** Equivalent to SetDefaults_StorageClass in Kubernetes. */
 export function defaultStorageClass(storageClass: StorageClass): void {
   if (!storageClass.reclaimPolicy) storageClass.reclaimPolicy = "Delete";
   if (!storageClass.volumeBindingMode) storageClass.volumeBindingMode = "Immediate";

@@ -3,7 +3,7 @@ import type { ConfigMap } from "../kinds.ts";
 /** ConfigMap that lists the images pushed to the nodes. Each value is `NAME@DIGEST`, using the manifest digest. */
 export const PUSHED_IMAGES_CONFIGMAP = { namespace: "kube-system", name: "trireme-images" } as const;
 
-/** Path of the agent's API for images. The apiserver forwards requests to it (`nodes/proxy`). */
+/** URL path of the agent's image API, which clients reach through the `nodes/proxy` subresource. */
 export const IMAGES_PATH = "/images/";
 
 /** Maximum size of a blob upload chunk, in bytes. Small enough to send within 15 s on a slow connection. */

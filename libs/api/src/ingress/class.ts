@@ -8,7 +8,7 @@ export const IS_DEFAULT_INGRESS_CLASS = "ingressclass.kubernetes.io/is-default-c
 /** Legacy annotation that selects an Ingress's class. Superseded by `spec.ingressClassName`. */
 export const INGRESS_CLASS_ANNOTATION = "kubernetes.io/ingress.class";
 
-/** The Service through which clients reach the proxies. */
+/** The Service that exposes the ingress proxies. */
 export const INGRESS_SERVICE = { namespace: "kube-system", name: "ingress" } as const;
 
 /**

@@ -12,7 +12,7 @@ import {
 
 const PREFIX = "nginx.ingress.kubernetes.io/";
 
-/** Target of a rewritten path. */
+/** A parsed `rewrite-target` annotation. */
 export interface Rewrite {
   readonly path: PlainPath;
   /** Regex capture group to append to `path`: 2 for `/v2/$2`. */
@@ -23,9 +23,9 @@ export interface Rewrite {
 export interface IngressOptions {
   readonly protocol?: "HTTP" | "HTTPS" | "GRPC" | "GRPCS";
   readonly rewrite?: Rewrite;
-  /** Redirects HTTP to HTTPS for hosts with TLS. Default: true. */
+  /** Whether to redirect HTTP to HTTPS for hosts that have TLS configured. Defaults to true. */
   readonly redirectsTls?: boolean;
-  /** Redirects HTTP to HTTPS for all hosts. */
+  /** Whether to redirect HTTP to HTTPS even for hosts without TLS configured. */
   readonly redirectsAll?: boolean;
   readonly connectSeconds?: number;
   readonly readSeconds?: number;
@@ -41,7 +41,7 @@ export interface IngressOptions {
   readonly deniedSources?: readonly Ipv4Cidr[];
   /** Redirects all requests. With `keepsPath`, the request's path and query are appended to the URL. */
   readonly redirect?: { readonly url: HeaderValue; readonly code: 301 | 302; readonly keepsPath: boolean };
-  /** Redirects requests for `/`. */
+  /** Redirect target for requests to `/`. */
   readonly appRoot?: HeaderValue;
   readonly upstreamHost?: HeaderValue;
   readonly forwardedPrefix?: HeaderValue;
@@ -165,7 +165,7 @@ export function isCanary(annotations: Readonly<Record<string, string>> = {}): bo
   return annotations[`${PREFIX}canary`] === "true";
 }
 
-/** Reads the annotations of ingress-nginx. */
+/** Parses ingress-nginx annotations. */
 export function parseIngressOptions(annotations: Readonly<Record<string, string>> = {}): ParsedOptions {
   let options: IngressOptions = {};
   const ignored: string[] = [];

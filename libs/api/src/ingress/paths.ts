@@ -1,15 +1,18 @@
 import type { HTTPIngressPath } from "../kinds.ts";
 import { type PlainPath, ROOT, type UrlPath, parsePlainPath, parseUrlPath } from "./text.ts";
 
-/** A path of an Ingress. */
+/** A parsed Ingress path. */
 export interface MatchedPath {
   readonly path: UrlPath;
   readonly isExact: boolean;
-  /** Literal prefix, and the capture group for the rest of the path: 2 for `/api(/|$)(.*)`, 1 for `/api/(.*)`. */
+  /**
+   * Set for regex paths. `prefix` is the literal part, and `group` is the capture group that matches the remainder: 2
+   * for `/api(/|$)(.*)`, 1 for `/api/(.*)`.
+   */
   readonly rest?: { readonly prefix: PlainPath; readonly group: 1 | 2 };
 }
 
-/** Regex suffixes that capture the rest of a path, with the number of their last group. */
+/** Supported regex suffixes, each with the index of the group that captures the rest of the path. */
 const REST: readonly (readonly [end: string, group: 1 | 2])[] = [
   ["(/|$)(.*)", 2],
   ["/()(.*)", 2],

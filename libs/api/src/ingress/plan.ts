@@ -12,7 +12,7 @@ import {
   wildcardOf,
 } from "./text.ts";
 
-/** Routes requests to a backend. */
+/** A route from a host and path to a backend. */
 export interface IngressRoute {
   readonly host: HostPattern;
   readonly path: UrlPath;
@@ -23,8 +23,7 @@ export interface IngressRoute {
 }
 
 /**
- * A Service port with Ingress options. Ingresses with equal options share a target, which reduces the number of
- * backends.
+ * A proxy backend: a Service port plus Ingress options. Ingresses that use the same port and options share a target.
  */
 export interface IngressTarget {
   /** Unique name made of letters, digits and `.:-_`. Includes the name of the oldest Ingress that uses the target. */
@@ -36,7 +35,7 @@ export interface IngressTarget {
   readonly prefix?: PlainPath;
 }
 
-/** The Secret with the certificate of a host. */
+/** A reference to the TLS Secret for a host. */
 export interface IngressCertificate {
   readonly host: HostPattern;
   readonly namespace: string;
@@ -54,7 +53,7 @@ export interface IngressProblem {
 /** Annotations that enable automatic ACME certificates for an Ingress. */
 const TLS_ACME = ["kubernetes.io/tls-acme", "trireme.dev/tls-acme"];
 
-/** Annotation that, if "true", restricts the default backend of an Ingress to the hosts of its rules. */
+/** If this annotation is "true", an Ingress's default backend only applies to the hosts listed in its rules. */
 export const OWN_HOSTS_ONLY = "trireme.dev/own-hosts-only";
 
 /** Maximum number of TLS Secrets per namespace. Each needs a watch on every node, and watches per node are limited. */
@@ -198,7 +197,7 @@ class Planner {
     const { namespace = "", name } = ingress.metadata;
     const wantedPort = wanted.port?.name || String(wanted.port?.number);
     const parts = [namespace, name, wanted.name, wantedPort, ...(prefix?.split("/").filter(Boolean) ?? [])];
-    // As in ingress-nginx, a rule whose path is the rewrite target leaves its requests unchanged.
+    // As in ingress-nginx, skip the rewrite if the rule's path equals the rewrite target.
     const { rewrite, ...others } = annotated;
     const keepsPath = rewrite?.path === path && rewrite.group === undefined;
     const options = keepsPath ? others : annotated;

@@ -10,7 +10,7 @@ export type UrlPath = Parsed<"UrlPath">;
 /** A path without characters that are special in the proxy configuration. */
 export type PlainPath = UrlPath & Parsed<"PlainPath">;
 export type CookieName = Parsed<"CookieName">;
-/** The value of a header, without quotes, backslashes, variables and brackets. */
+/** An HTTP header value that contains no quotes, backslashes, variables or brackets. */
 export type HeaderValue = Parsed<"HeaderValue">;
 /** A CORS origin: scheme, host or wildcard host, and optional port. */
 export type Origin = Parsed<"Origin">;

@@ -72,12 +72,12 @@ const STATUS: Readonly<Record<string, string>> = {
   observedGeneration: "Generation of the object to which this status applies.",
 };
 
-/** Returns the description of a message in `kubectl explain`. */
+/** Returns the type description shown by `kubectl explain`. */
 export function describeMessage(message: Message): string | undefined {
   return texts.get(message)?.about;
 }
 
-/** Returns the description of a field in `kubectl explain`. */
+/** Returns the field description shown by `kubectl explain`. */
 export function describeField(message: Message, field: string): string | undefined {
   const isCondition = message.name.endsWith("Condition");
   const common = message.kind !== undefined ? OBJECT : isCondition ? { ...CONDITION, ...STATUS } : STATUS;

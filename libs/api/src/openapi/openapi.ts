@@ -35,14 +35,14 @@ const SUBRESOURCE_KINDS: readonly Message[] = [
 ];
 
 interface Document {
-  /** The document except `components`. */
+  /** All top-level fields except `components`. */
   readonly head: OpenApiObject;
   /** The schemas by name. */
   readonly schemas: OpenApiObject;
   readonly hash: string;
 }
 
-// Built on first use, since a document has hundreds of kilobytes and most processes never serve it.
+// Cache of built-in OpenAPI documents. Filled lazily, since each is hundreds of kilobytes and rarely needed.
 const builtIn = new Map<string, Document>();
 
 /**

@@ -2,7 +2,7 @@ import { type Resource, type Subresource, apiVersionOf } from "../resources.ts";
 import type { Message } from "../schema/message.ts";
 import { type OpenApiObject, schemaRef } from "./schema.ts";
 
-/** Messages that the paths of a group-version refer to. */
+/** Schemas referenced by a group version's OpenAPI paths. */
 export interface PathContext {
   readonly status: Message;
   readonly deleteOptions: Message;
@@ -50,7 +50,7 @@ export function rootPath(of: { readonly group: string; readonly version: string 
   return `${of.group === "" ? "/api" : "/apis"}/${apiVersionOf(of)}`;
 }
 
-/** Returns the paths of a resource and its subresources. */
+/** Returns the OpenAPI paths for a resource and its subresources. */
 export function pathsOf(resource: Resource, context: PathContext): OpenApiObject {
   const root = rootPath(resource);
   const scope = resource.namespaced ? "/namespaces/{namespace}" : "";

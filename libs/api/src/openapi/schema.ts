@@ -1,7 +1,7 @@
 import type { Field, Message, Presence, Scalar } from "../schema/message.ts";
 import { describeField, describeMessage } from "./descriptions.ts";
 
-/** A JSON object of an OpenAPI document. */
+/** Any JSON object within an OpenAPI document. */
 export type OpenApiObject = Record<string, unknown>;
 
 /** Returns the schema name of a message, such as `io.k8s.api.core.v1.Pod`. */
@@ -13,7 +13,7 @@ export function schemaRef(message: Message): OpenApiObject {
   return { $ref: `#/components/schemas/${schemaName(message)}` };
 }
 
-/** Returns the schemas of messages and of all messages that they contain, by name. */
+/** Returns the OpenAPI schemas for `roots` and every type that they reference, keyed by name. */
 export function schemasOf(roots: readonly Message[]): OpenApiObject {
   const seen = new Map<string, Message>();
   const visit = (message: Message): void => {
@@ -68,7 +68,7 @@ function propertyOf(message: Message, name: string, field: Field<unknown, Presen
   }
   if (shape === "one") {
     const strategy = retainKeys || replace ? { "x-kubernetes-patch-strategy": replace ? "replace" : "retainKeys" } : {};
-    // OpenAPI 3.0 ignores siblings of $ref, so the reference is in allOf.
+    // OpenAPI 3.0 ignores siblings of `$ref`, so wrap the reference in `allOf`.
     if (typeof of !== "string") return { ...about, allOf: [item], default: {}, ...mapType(atomic), ...strategy };
     if (Object.hasOwn(NAMED, of)) return { ...about, allOf: [item] };
     return { ...about, ...item, ...(values === undefined ? {} : { enum: values }) };

@@ -94,7 +94,7 @@ function fail(index: number, why: string): never {
   throw new TriremeError("Invalid", `the JSON patch cannot be applied: operation ${index}: ${why}`);
 }
 
-/** A JSON pointer, resolved to the container of its last segment. */
+/** A JSON pointer, resolved to its parent container and final key. */
 class Pointer {
   private readonly root: Root;
   private readonly container: unknown;
@@ -126,10 +126,7 @@ class Pointer {
     return this.child(this.container, this.key);
   }
 
-  /**
-   * Returns null for a missing field of an object. Kubernetes deviates from the RFC in this way, and clients rely on
-   * it.
-   */
+  /** Returns the value, or null for a missing object field. This follows Kubernetes rather than RFC 6902. */
   getOrNull(): unknown {
     return isObject(this.container) && !Object.hasOwn(this.container, this.key) ? null : this.get();
   }

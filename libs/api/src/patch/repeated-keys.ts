@@ -1,8 +1,8 @@
 import { type JsonObject, jsonEqual } from "./value.ts";
 
-/** An element of a patch for a list with a merge key. */
+/** One patch entry for a list that has a merge key. */
 export interface ListChange {
-  /** Identity of the element by its merge key. */
+  /** The element's merge key value. */
   readonly key: unknown;
   readonly isDeletion: boolean;
   /** The element with any `$patch: delete` directive removed. */
@@ -14,7 +14,7 @@ interface ElementFunctions {
   merge(item: unknown, change: JsonObject): unknown;
   /** Creates a new element from a change that matches no existing element. */
   add(change: JsonObject): unknown;
-  /** Returns the values of all list map keys, or undefined if the merge key is the only one. */
+  /** Returns the element's combined list-map keys, or undefined if the list has no keys besides the merge key. */
   mapKeyOf(item: unknown): string | undefined;
 }
 

@@ -2,7 +2,7 @@ import { TriremeError } from "@trireme/base";
 
 export type JsonObject = Record<string, unknown>;
 
-/** Maximum nesting depth, as for objects. Bounds recursion. */
+/** Maximum nesting depth of a patch, to bound recursion. Same as the limit for API objects. */
 export const MAX_DEPTH = 100;
 
 export function isObject(value: unknown): value is JsonObject {

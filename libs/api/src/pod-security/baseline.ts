@@ -114,7 +114,7 @@ function privileged(pod: PodLike): Violation | undefined {
   return { reason: "privileged", detail: `${containerList(bad)} must not set securityContext.privileged=true` };
 }
 
-/** Returns whether the pod has a user namespace, in which root is an unprivileged user of the node. */
+/** Returns whether the pod runs in a user namespace, where root maps to an unprivileged host user. */
 export function hasUserNamespace({ spec }: PodLike): boolean {
   return spec.hostUsers === false;
 }
@@ -153,7 +153,7 @@ function seLinuxOptions(types: readonly string[]): (pod: PodLike) => Violation |
 const SECCOMP_POD = "seccomp.security.alpha.kubernetes.io/pod";
 const SECCOMP_CONTAINER = "container.seccomp.security.alpha.kubernetes.io/";
 
-/** Rejects seccomp profiles in annotations, which were used before 1.19. */
+/** Checks the legacy seccomp annotations used before Kubernetes 1.19. */
 function seccompAnnotations(pod: PodLike): Violation | undefined {
   const keys = [SECCOMP_POD, ...containersOf(pod).map((one) => `${SECCOMP_CONTAINER}${one.name}`)];
   const isAllowed = (value: string): boolean =>
@@ -227,7 +227,7 @@ function windowsHostProcess(pod: PodLike): Violation | undefined {
   return { reason: "hostProcess", detail: `${by} must not set securityContext.windowsOptions.hostProcess=true` };
 }
 
-/** The checks of the baseline level, in the order of Kubernetes' messages. */
+/** Baseline checks, in the order in which Kubernetes reports violations. */
 export const BASELINE: readonly Check[] = [
   { id: "appArmorProfile", versions: [{ since: 0, check: appArmorProfile }] },
   { id: "capabilities_baseline", versions: [{ since: 0, check: capabilities }] },

@@ -14,10 +14,10 @@ export interface Violation {
 
 export type CheckPod = (pod: PodLike) => Violation | undefined;
 
-/** A check of the Pod Security Standards in all its versions. */
+/** A Pod Security Standards check, with an implementation for each policy version that changed it. */
 export interface Check {
   readonly id: string;
-  /** Oldest first. Each version applies from Kubernetes 1.`since` on. */
+  /** Implementations, oldest first. `since` is the Kubernetes minor version that introduced each one. */
   readonly versions: readonly { readonly since: number; readonly check: CheckPod }[];
   /** The baseline check that this one replaces. */
   readonly overrides?: string;
@@ -25,7 +25,7 @@ export interface Check {
 
 type AnyContainer = Container | EphemeralContainer;
 
-/** Returns all containers of a pod in the order of Kubernetes' messages. */
+/** Returns all of a pod's containers, in the order in which Kubernetes lists them in violations. */
 export function containersOf({ spec }: PodLike): AnyContainer[] {
   return [...(spec.initContainers ?? []), ...(spec.containers ?? []), ...(spec.ephemeralContainers ?? [])];
 }

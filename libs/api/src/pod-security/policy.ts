@@ -2,7 +2,7 @@
 import { ownValue } from "@trireme/base";
 import { type FieldError, Problems } from "../validate/field-error.ts";
 
-/** In ascending order of strictness. */
+/** Pod Security levels, from least to most restrictive. */
 export const POD_SECURITY_LEVELS = ["privileged", "baseline", "restricted"] as const;
 export type PodSecurityLevel = (typeof POD_SECURITY_LEVELS)[number];
 
@@ -37,8 +37,8 @@ export function isStricter(a: PodSecurityLevel, b: PodSecurityLevel): boolean {
 }
 
 /**
- * Returns the policy of a namespace and errors for its labels. With an invalid level, `enforce` uses `restricted`, and
- * `warn` and `audit` are off.
+ * Parses a namespace's Pod Security labels and returns the policy along with any errors. An invalid level falls back to
+ * `restricted` for `enforce`, and to `privileged` for `warn` and `audit`.
  */
 export function podSecurityPolicy(
   labels: Readonly<Record<string, string>> | undefined,

@@ -89,7 +89,7 @@ function seccompRequired(pod: PodLike): Violation | undefined {
   return { reason: "seccompProfile", detail: `pod or ${containerList(silent)} ${wanted}` };
 }
 
-/** Skips a check for Windows pods, which do not have these fields. Agents reject pods of another operating system. */
+/** Wraps a Linux-only check so that it skips Windows pods. This is safe because agents refuse to run such pods. */
 const onLinux =
   (check: CheckPod): CheckPod =>
   (pod) =>
@@ -100,7 +100,7 @@ const withHostUsers =
   (pod) =>
     hasUserNamespace(pod) ? undefined : check(pod);
 
-/** Checks that the restricted level adds, in the order of Kubernetes' messages. */
+/** Additional checks for the restricted level, in the order in which Kubernetes reports violations. */
 export const RESTRICTED: readonly Check[] = [
   {
     id: "allowPrivilegeEscalation",

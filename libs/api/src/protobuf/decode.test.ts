@@ -30,7 +30,7 @@ const bytes = (...parts: (number | string | Uint8Array)[]): Uint8Array =>
       typeof part === "number" ? [part] : [...(part instanceof Uint8Array ? part : encoder.encode(part))],
     ),
   );
-/** A length-delimited field of less than 128 bytes. */
+/** Encodes a length-delimited field. The content must be shorter than 128 bytes. */
 const field = (number: number, content: string | Uint8Array): Uint8Array => {
   const body = bytes(content);
   return bytes((number << 3) | 2, body.length, body);

@@ -8,17 +8,17 @@ import { formatMicroTime, formatTime } from "../time.ts";
 import { type WireField, readFields, readPacked, toNumber } from "./reader.ts";
 import { slotsOf } from "./slots.ts";
 
-/** Maximum nesting depth, which bounds recursion. No kind comes near it. */
+/** Maximum nesting depth, to bound recursion. Far deeper than any built-in kind. */
 const MAX_DEPTH = 60;
 
-/** Returns whether a body starts with the magic bytes of Kubernetes' protobuf. */
+/** Returns whether the body starts with the Kubernetes protobuf magic bytes. */
 export function isProtobuf(body: Uint8Array): boolean {
   return body.length >= 4 && body[0] === 0x6b && body[1] === 0x38 && body[2] === 0x73 && body[3] === 0;
 }
 
 /**
- * Decodes a body of type `application/vnd.kubernetes.protobuf` to the JSON form of its object. Omits zero values of
- * fields that are not pointers in Go, like Go's JSON encoder. Call decodeStrict on the result.
+ * Decodes an `application/vnd.kubernetes.protobuf` body into its JSON representation. Like Go's JSON encoder, omits
+ * zero values in non-pointer fields. Callers must pass the result to `decodeStrict`.
  */
 export function decodeProtobuf(body: Uint8Array): KubeObject {
   if (!isProtobuf(body)) {
@@ -39,7 +39,7 @@ export function decodeProtobuf(body: Uint8Array): KubeObject {
   return { ...object, apiVersion, kind } as unknown as KubeObject;
 }
 
-/** Depth of a message, and the number of messages decoded so far. */
+/** State for enforcing decoder limits: the current nesting depth and the number of messages decoded so far. */
 interface Nesting {
   readonly depth: number;
   readonly seen: { messages: number };

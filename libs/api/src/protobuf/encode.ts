@@ -47,7 +47,7 @@ export function protobufListHead(list: Typed & { readonly metadata: object }, it
   return writer.finish();
 }
 
-/** Encodes a watch event: its length as 4 bytes, then a `WatchEvent` with the encoded object. */
+/** Encodes a watch event frame: a 4-byte length prefix followed by a `WatchEvent` that wraps `object`. */
 export function protobufWatchEvent(type: string, object: Uint8Array): Uint8Array {
   const writer = new BackwardWriter();
   writer.nested(2, () => writer.bytesField(1, object));

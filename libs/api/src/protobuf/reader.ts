@@ -75,7 +75,7 @@ class Reader {
   varint(): bigint {
     let low = 0;
     let shift = 0;
-    // Tags, lengths and most values fit into 28 bits, which need no BigInt.
+    // Avoid BigInt for the first 28 bits, which is enough for tags, lengths and most values.
     while (shift < 28) {
       const byte = this.byte();
       low |= (byte & 0x7f) << shift;

@@ -5,7 +5,7 @@ type Slot = { readonly name: string; readonly field: Field<unknown, Presence> } 
 
 const slotsByMessage = new WeakMap<Message, ReadonlyMap<number, Slot>>();
 
-/** Returns the fields of a message by protobuf number. */
+/** Returns a message's fields, keyed by protobuf field number. */
 export function slotsOf(message: Message): ReadonlyMap<number, Slot> {
   const known = slotsByMessage.get(message);
   if (known !== undefined) return known;

@@ -10,7 +10,7 @@ export class BackwardWriter {
     return this.buffer.length - this.start;
   }
 
-  /** Returns the written bytes, a view of the buffer. */
+  /** Returns the written bytes without copying them. */
   finish(): Uint8Array {
     return this.buffer.subarray(this.start);
   }

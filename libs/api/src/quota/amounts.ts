@@ -48,7 +48,7 @@ export function podAmounts({ spec }: Pod, part: "requests" | "limits"): Map<stri
       addTo(total, own);
       addTo(sidecars, own);
     } else {
-      // For resources that this container does not have, `total` already includes the sidecars.
+      // Only this container's resources need checking. For all others, `total` already covers the sidecars.
       for (const [name, amount] of own) own.set(name, sidecars.get(name)?.add(amount) ?? amount);
       raiseTo(starting, own);
     }

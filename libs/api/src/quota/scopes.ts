@@ -65,7 +65,7 @@ function matches(scope: ScopedResourceSelectorRequirement, pod: Pod): boolean {
   }
 }
 
-/** Computed from the spec, since the pod's creator does not set the status. */
+/** Computes the QoS class from the spec, since a new pod may not have `status.qosClass` yet. */
 function isBestEffort(pod: Pod): boolean {
   return qosClassOf(pod) === "BestEffort";
 }

@@ -43,7 +43,10 @@ export const ACCESS_VARIABLES: readonly (readonly [string, Type])[] = [
   ["authorizer.requestResource", RESOURCE_CHECK],
 ];
 
-/** Returns the values of {@link ACCESS_VARIABLES}. `requested`: the resource of the admitted request. */
+/**
+ * Returns the bindings for {@link ACCESS_VARIABLES}. `requested` is the resource that the request being admitted
+ * targets.
+ */
 export function accessValues(check: CheckAccess, requested: Query["access"]): readonly (readonly [string, unknown])[] {
   return [
     ["authorizer", queryOf(AUTHORIZER, { check, access: {} })],
@@ -76,7 +79,7 @@ export const ACCESS_FUNCTIONS: readonly Overload[] = [
   adding("subresource", RESOURCE_CHECK, RESOURCE_CHECK, "subresource"),
   adding("namespace", RESOURCE_CHECK, RESOURCE_CHECK, "namespace"),
   adding("name", RESOURCE_CHECK, RESOURCE_CHECK, "name"),
-  // RBAC ignores selectors.
+  // These are no-ops because RBAC ignores selectors.
   method("fieldSelector", [RESOURCE_CHECK, STRING], RESOURCE_CHECK, ([query]) => query),
   method("labelSelector", [RESOURCE_CHECK, STRING], RESOURCE_CHECK, ([query]) => query),
   ...delayed(CHECK_COST, [

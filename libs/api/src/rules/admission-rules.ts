@@ -6,7 +6,7 @@ import { RULE_FUNCTIONS } from "./functions.ts";
 import { messageType } from "./message-type.ts";
 import { objectType } from "./object-type.ts";
 
-/** An expression of a webhook or an admission policy. */
+/** A compiled CEL expression from a webhook configuration or admission policy. */
 export interface CompiledExpression {
   /** Field path of the expression. */
   readonly path: string;

@@ -1,13 +1,13 @@
 import { type Evaluation, type Program, evaluate } from "@trireme/cel";
 
 /**
- * Cost limits for one expression and for all rules of an object: about 15 and 50 ms. Lower than Kubernetes' 1 and 10
- * million, since evaluation blocks the event loop. Enough for a pairwise comparison of 200 list items.
+ * CEL cost limits per expression (about 15 ms) and per object (about 50 ms). They are lower than in Kubernetes (1
+ * million and 10 million) because evaluation blocks the event loop, but still allow comparing 200 items pairwise.
  */
 const EXPRESSION_BUDGET = 300_000;
 const OBJECT_BUDGET = 1_000_000;
 
-/** Limits the cost of a set of rules. */
+/** A runtime cost budget shared by a set of CEL rules. */
 export class RuleBudget {
   private remaining: number;
   private readonly whole: RuleBudget | undefined;

@@ -13,13 +13,13 @@ const MAX_MESSAGE_LENGTH = 5 * 1024;
 /** A validation that evaluated to false or resulted in an error. */
 export interface PolicyViolation {
   readonly message: string;
-  /** The reason of the Status, by default Invalid. */
+  /** The `Status.reason` to return. Defaults to Invalid. */
   readonly reason?: string;
 }
 
 export interface PolicyResult {
   readonly violations: readonly PolicyViolation[];
-  /** The values of audit annotations by key. */
+  /** Audit annotations produced by the policy. */
   readonly annotations: Readonly<Record<string, string>>;
 }
 

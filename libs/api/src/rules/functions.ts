@@ -52,7 +52,7 @@ const ofInteger = (value: bigint): Quantity => new Quantity(value * NANO, "Decim
 const QUANTITIES: readonly Overload[] = [
   define("quantity", [STRING], QUANTITY, ([text]) => parse(text), READS),
   define("isQuantity", [STRING], BOOL, ([text]) => isQuantity(text), READS),
-  // Kubernetes documents a method and implements a function.
+  // Kubernetes documents `sign` as a method but implements it as a function, so support both.
   ...[define, method].map((declare) =>
     declare("sign", [QUANTITY], INT, ([{ content }]: [Amount]) => BigInt(content.cmp(Quantity.zero))),
   ),

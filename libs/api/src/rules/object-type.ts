@@ -3,7 +3,7 @@ import type { Field, Type } from "@trireme/cel";
 const RESERVED =
   "true false null in as break const continue else for function if import let loop package namespace return var void while";
 const IS_RESERVED: ReadonlySet<string> = new Set(RESERVED.split(" "));
-/** Character sequences that CEL field names escape. */
+/** Escape sequences for characters that cannot appear literally in CEL field names. */
 const ESCAPES = new Map([
   ["__", "__underscores__"],
   [".", "__dot__"],
@@ -18,7 +18,7 @@ export function objectType(typeOf: (key: string) => Type | undefined): Type {
     const type = typeOf(key);
     return type === undefined ? undefined : { key, type };
   };
-  // Kubernetes estimates no cost for comparing objects.
+  // Kubernetes' cost estimator treats object comparisons as free.
   return { kind: "object", name: "object", field, maxSize: 0 };
 }
 

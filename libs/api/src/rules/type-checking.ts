@@ -7,8 +7,8 @@ import { messageType } from "./message-type.ts";
 import { objectType } from "./object-type.ts";
 
 /**
- * Kubernetes' limit on the number of checked kinds, and a limit on the total length of compiled expressions (about 20
- * ms).
+ * Type checking limits: the number of kinds (as in Kubernetes) and the total expression length (about 20 ms of compile
+ * time).
  */
 const MAX_KINDS = 10;
 const MAX_LENGTH = 100_000;

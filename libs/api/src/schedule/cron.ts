@@ -1,4 +1,4 @@
-/** Parses the schedules of CronJobs like Kubernetes (robfig/cron, standard parser). */
+/** CronJob schedule parser, compatible with the robfig/cron standard parser that Kubernetes uses. */
 
 /** A schedule that fires when the local time matches all fields. */
 export interface CalendarSchedule {
@@ -6,11 +6,11 @@ export interface CalendarSchedule {
   readonly minutes: ReadonlySet<number>;
   readonly hours: ReadonlySet<number>;
   readonly daysOfMonth: ReadonlySet<number>;
-  /** 1 is January. */
+  /** Matching months, where 1 is January. */
   readonly months: ReadonlySet<number>;
-  /** 0 is Sunday. */
+  /** Matching weekdays, where 0 is Sunday. */
   readonly daysOfWeek: ReadonlySet<number>;
-  /** If both day fields are restricted, a day matches if either field matches. Otherwise both must match. */
+  /** Whether it is enough for either day-of-month or day-of-week to match. True if both fields are restricted. */
   readonly eitherDay: boolean;
 }
 
@@ -89,7 +89,7 @@ export function parseCronSchedule(text: string): CronSchedule | string {
 
 interface ParsedField {
   readonly values: ReadonlySet<number>;
-  /** The field contains `*` or `?` without a step. */
+  /** Whether the field is unrestricted: it contains `*` or `?` without a step. */
   readonly isAny: boolean;
 }
 
@@ -117,7 +117,7 @@ function parsePart(part: string, range: Range): { start: number; end: number; st
   if (typeof end === "string") return end;
   const step = stepText === undefined ? 1 : parseNumber(stepText);
   if (typeof step === "string") return step;
-  // `5/15` ranges from 5 to the maximum.
+  // `5/15` is shorthand for `5-<max>/15`.
   if (stepText !== undefined && high === undefined) end = range.max;
   if (start < range.min) return `beginning of range (${start}) below minimum (${range.min}): ${part}`;
   if (end > range.max) return `end of range (${end}) above maximum (${range.max}): ${part}`;
@@ -148,7 +148,7 @@ const UNITS_MS: Readonly<Record<string, number>> = {
   m: 60_000,
   h: 3_600_000,
 };
-// The maximum of Go's time.Duration.
+// Largest value that a Go time.Duration can hold.
 const MAX_DURATION_MS = 2 ** 63 / 1e6;
 
 /** Parses `@every <duration>` with a duration in Go's format. */

@@ -61,7 +61,7 @@ export interface PassedStarts {
   readonly isMore: boolean;
 }
 
-/** Returns the most recent scheduled time in (`after`, `now`], and whether that range contains more than `limit`. */
+/** Returns the latest scheduled time in (`after`, `now`], and whether more than `limit` runs fall in that range. */
 export function passedStarts(
   schedule: CronSchedule,
   offsetAt: OffsetAt,

@@ -1,13 +1,13 @@
 import { formatTime } from "../time.ts";
 
-/** Returns the offset of a zone from UTC at an instant, in milliseconds. */
+/** Returns a time zone's UTC offset at the given instant, in milliseconds. */
 export type OffsetAt = (instant: number) => number;
 
 const IN_UTC: OffsetAt = () => 0;
 
 /**
- * Returns the offsets of a zone in the IANA database, such as `Europe/Vienna`, or undefined if it does not exist. Uses
- * the database of the JavaScript engine, not the machine's.
+ * Returns the UTC offset function for an IANA time zone such as `Europe/Vienna`, or undefined if the zone is unknown.
+ * Uses the time zone data bundled with Node.js rather than the host's.
  */
 export function timeZoneOffsets(name: string): OffsetAt | undefined {
   if (name === "UTC") return IN_UTC;

@@ -41,7 +41,7 @@ export const CustomResourceDefinitionNames = apiextensions("CustomResourceDefini
 });
 export interface CustomResourceDefinitionNames extends Infer<typeof CustomResourceDefinitionNames> {}
 
-/** The schema is kept as written. `custom/` compiles it. */
+/** The schema is stored verbatim and compiled by the code in `custom/`. */
 const CustomResourceValidation = apiextensions("CustomResourceValidation", { openAPIV3Schema: anything(1) });
 
 export const CustomResourceSubresourceScale = apiextensions("CustomResourceSubresourceScale", {

@@ -1,4 +1,4 @@
-/** Access reviews of group authorization.k8s.io. */
+/** Access review types (authorization.k8s.io). */
 import { type Infer, bool, list, packageOf, ref, str } from "./message.ts";
 import { FieldSelectorRequirement, LabelSelectorRequirement, ObjectMeta } from "./meta.ts";
 

@@ -1,4 +1,4 @@
-/** HorizontalPodAutoscalers of autoscaling/v2. */
+/** HorizontalPodAutoscaler types (autoscaling/v2). */
 import { type Infer, int32, int64, list, packageOf, quantity, ref, str, time } from "./message.ts";
 import { LabelSelector, ObjectMeta } from "./meta.ts";
 

@@ -1,4 +1,4 @@
-/** Scale, and HorizontalPodAutoscalers of autoscaling/v1. */
+/** Scale and HorizontalPodAutoscaler types (autoscaling/v1). */
 import { type Infer, int32, int64, packageOf, ref, str, time } from "./message.ts";
 import { ObjectMeta } from "./meta.ts";
 

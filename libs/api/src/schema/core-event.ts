@@ -1,4 +1,4 @@
-/** Events of the core group. */
+/** Event types (core/v1). */
 import { type Infer, int32, microTime, packageOf, ref, str, time } from "./message.ts";
 import { ObjectReference } from "./core-reference.ts";
 import { ObjectMeta } from "./meta.ts";

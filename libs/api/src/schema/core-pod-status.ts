@@ -1,4 +1,4 @@
-/** Status of Pods. */
+/** Pod status types. */
 import { type Infer, bool, int32, int64, list, map, packageOf, ref, str, time } from "./message.ts";
 import { ResourceRequirements } from "./core-reference.ts";
 

@@ -1,4 +1,4 @@
-/** References and selectors that several kinds of the core group use. */
+/** Reference and selector types shared by several core/v1 kinds. */
 import { type Infer, int32, list, map, packageOf, quantity, str } from "./message.ts";
 
 const core = packageOf("io.k8s.api.core.v1", "", "v1");

@@ -1,4 +1,4 @@
-/** Events of the group events.k8s.io, another version of the core group's Events. */
+/** Event types (events.k8s.io/v1), an alternative representation of core/v1 Events. */
 import { type Infer, int32, microTime, packageOf, ref, str, time } from "./message.ts";
 import { EventSource } from "./core-event.ts";
 import { ObjectReference } from "./core-reference.ts";

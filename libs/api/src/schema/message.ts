@@ -13,7 +13,7 @@
  * ```
  */
 
-/** A value without fields. `quantity`, `time` and `bytes` are strings in JSON and messages in protobuf. */
+/** Leaf value types. Some, such as `quantity` and `time`, are strings in JSON but messages in protobuf. */
 export type Scalar =
   | "string"
   | "bool"
@@ -43,14 +43,12 @@ interface ScalarTypes {
 }
 
 /**
- * Whether an object has the field. `required`: validation rejects an object without it. `always`: manifests may omit
- * it, but each stored object has it, so its TypeScript type is not optional.
+ * Whether a field must be present. Validation rejects objects that lack a `required` field. An `always` field may be
+ * omitted in manifests but is set on every stored object, so it is not optional in TypeScript.
  */
 export type Presence = "optional" | "required" | "always";
 
-/**
- * How lists merge. `keys` identify an element of a map list; `patchKey` is the merge key of strategic merge patches.
- */
+/** List merge strategy. `keys` lists the fields that identify an element in a map list. */
 export interface ListRule {
   readonly type: "atomic" | "set" | "map";
   readonly keys: readonly string[];
@@ -72,7 +70,7 @@ interface FieldDefinition {
   readonly values: readonly string[] | undefined;
   readonly explicit: boolean;
   readonly neverOmitted: boolean;
-  /** Set on fields that JSON inlines and protobuf nests in a message with this number. */
+  /** Set if the field is inlined in JSON but nested in protobuf: the enclosing message and its field number. */
   readonly embedded: { readonly number: number; readonly message: Message } | undefined;
 }
 
@@ -104,7 +102,7 @@ export class Field<T, N extends Presence = "optional"> {
     return this.with({ values });
   }
 
-  /** Zero, false and "" differ from an absent field (a pointer in Go), so protobuf decoding keeps them. */
+  /** Marks the field as a Go pointer: 0, false and "" are distinct from unset, so protobuf decoding preserves them. */
   explicit(): Field<T, N> {
     return this.with({ explicit: true });
   }
@@ -129,22 +127,22 @@ export class Field<T, N extends Presence = "optional"> {
     return this.with({ rule: { ...this.definition.rule, patchKey } });
   }
 
-  /** A list of distinct scalars. */
+  /** Marks the list as a set of unique scalars. */
   set(): Field<T, N> {
     return this.with({ rule: { ...this.definition.rule, type: "set" } });
   }
 
-  /** A map or message with a single owner in server-side apply. */
+  /** Marks a map or message as atomic: server-side apply replaces it as a whole. */
   atomic(): Field<T, N> {
     return this.with({ atomic: true });
   }
 
-  /** Strategic merge patches may contain `$retainKeys` here, which clears the other members of a union. */
+  /** Allows the `$retainKeys` directive, which strategic merge patches use to clear the other members of a union. */
   retainKeys(): Field<T, N> {
     return this.with({ retainKeys: true });
   }
 
-  /** Strategic merge patches replace this message instead of merging its fields. */
+  /** Makes strategic merge patches replace this message instead of merging its fields. */
   replace(): Field<T, N> {
     return this.with({ replace: true });
   }
@@ -168,21 +166,20 @@ export class Field<T, N extends Presence = "optional"> {
 
 export type Fields = Readonly<Record<string, Field<unknown, Presence>>>;
 
-/** The group, version and kind of an API object. */
 export interface GroupVersionKind {
   readonly group: string;
   readonly version: string;
   readonly kind: string;
 }
 
-/** A declared message: an API object or a part of one. */
+/** The schema of an API kind or nested type. "Message" is meant in the protobuf sense. */
 export interface Message<F extends Fields = Fields> {
   /** The package, such as `io.k8s.api.core.v1`; OpenAPI names are `<package>.<name>`. */
   readonly package: string;
   readonly name: string;
   readonly fields: F;
   readonly kind?: GroupVersionKind;
-  /** Has a single owner in server-side apply (`x-kubernetes-map-type: atomic`). */
+  /** Whether server-side apply replaces the message as a whole (`x-kubernetes-map-type: atomic`). */
   readonly atomic: boolean;
 }
 
@@ -237,22 +234,24 @@ export function ref<M extends Message>(number: number, message: M): Field<ValueO
   return field(number, "one", message);
 }
 
-/** Metadata of a template. Like {@link ref}, but all fields are optional. */
+/** Like {@link ref}, but makes all nested fields optional. Used for template metadata. */
 export function templateOf<M extends Message>(number: number, message: M): Field<Partial<ValueOf<M>>> {
   return field<Partial<ValueOf<M>>>(number, "one", message).neverOmitted();
 }
 
-/** A list. Atomic by default. */
+/** Declares a list field. Lists are atomic by default. */
 export function list<const O extends Scalar | Message>(number: number, of: O): Field<ValueOf<O>[]> {
   return field(number, "list", of);
 }
 
-/** A map with string keys. */
+/** Declares a map field with string keys. */
 export function map<const O extends Scalar | Message>(number: number, of: O): Field<Record<string, ValueOf<O>>> {
   return field(number, "map", of);
 }
 
-/** Returns the fields of a message that JSON inlines and protobuf nests under `number`. */
+/**
+ * Embeds a message, like an embedded Go struct. Its fields are inlined in JSON and nested under `number` in protobuf.
+ */
 export function inline<F extends Fields>(number: number, message: Message<F>): F {
   const entries = Object.entries(message.fields).map(([name, f]) => [name, f.within(number, message)]);
   return Object.fromEntries(entries) as F;
@@ -260,10 +259,10 @@ export function inline<F extends Fields>(number: number, message: Message<F>): F
 
 const typeMeta = { apiVersion: str(0), kind: str(0) };
 
-/** Declares messages of one package. */
+/** Factory for declaring the messages in one API package. */
 export interface Package {
   <F extends Fields>(name: string, fields: F): Message<F>;
-  /** A message with a single owner in server-side apply. */
+  /** Declares an atomic message, which server-side apply replaces as a whole. */
   atomic<F extends Fields>(name: string, fields: F): Message<F>;
   kind<F extends Fields>(name: string, fields: F): Message<typeof typeMeta & F>;
 }

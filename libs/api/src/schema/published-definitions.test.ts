@@ -36,7 +36,7 @@ function publishedFolder(): string | undefined {
   return undefined;
 }
 
-/** Maps of lists, which the declarations do not support and nothing reads. */
+/** Fields deliberately left undeclared. They are unused, and the schema cannot express maps of lists. */
 const UNDECLARED: ReadonlySet<string> = new Set([
   "UserInfo.extra",
   "SubjectAccessReviewSpec.extra",
@@ -44,7 +44,7 @@ const UNDECLARED: ReadonlySet<string> = new Set([
 ]);
 
 const META = "apimachinery.pkg.apis.meta.v1";
-/** Types that are definitions in OpenAPI and scalars here. */
+/** Types that have their own OpenAPI definition upstream but are modeled as scalars here. */
 const SPECIAL: Record<string, Scalar> = {
   [`${META}.Time`]: "time",
   [`${META}.MicroTime`]: "microTime",
@@ -190,7 +190,7 @@ if (folder !== undefined) {
       const inPackage = message.package.slice("io.k8s.".length);
       const numbers = protobuf[`k8s.io.${inPackage}.${message.name}`];
       expect(numbers, "known to protobuf").toBeDefined();
-      // The case of some names differs, such as uID and uid.
+      // Compare case-insensitively, since some names differ in case (uID vs. uid).
       const byName = new Map(Object.entries(numbers!).map(([name, [number]]) => [name.toLowerCase(), number]));
       const byNumber = new Map(
         Object.values(numbers!).map(([number, type]) => [number, protobufType(type, inPackage)]),

@@ -27,7 +27,7 @@ export const EVICTION_SETTING: Setting<string> = pattern(
   "Thresholds of available resources below which a node evicts pods. A percentage for nodefs.available is capped at 5Gi.",
 );
 
-/** Parses the value of the setting. */
+/** Parses the eviction thresholds setting. Returns an empty list if it is invalid. */
 export function evictionThresholds(text: string): readonly EvictionThreshold[] {
   return parseThresholds(text) ?? [];
 }

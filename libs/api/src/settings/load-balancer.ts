@@ -35,7 +35,7 @@ export const LOAD_BALANCER_SETTING = pattern(
   "Addresses of Services of type LoadBalancer without a class: those of the Ready nodes, those of a pool in the nodes' subnet, or none if another controller assigns them.",
 );
 
-/** Condition of a Service whose address is from the pool. Its message names the node that announces the address. */
+/** Condition set on Services with a pool-allocated address. The message names the node that announces the address. */
 export const ANNOUNCED = "trireme.io/Announced";
 
 export function announcedBy(node: string): string {

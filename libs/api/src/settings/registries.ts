@@ -5,7 +5,7 @@ export interface RegistrySetting {
   /** Host and port. */
   readonly host: string;
   readonly scheme: "https" | "http";
-  /** URLs of mirrors, in the order in which they are tried before the registry itself. */
+  /** Mirror URLs, tried in order before the registry itself. */
   readonly mirrors: readonly string[];
   /** PEM-encoded CA certificates to trust for this host, in addition to the system roots. May be empty. */
   readonly ca: string;

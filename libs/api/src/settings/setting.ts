@@ -1,10 +1,10 @@
-/** A cluster setting, which is a key of the settings ConfigMap. */
+/** Definition of a cluster setting. Each setting is one key in the settings ConfigMap. */
 export interface Setting<T> {
   /** Value if the key is absent. */
   readonly default: T;
   /** One sentence, shown in help output. */
   readonly help: string;
-  /** Description of valid values. Completes "must be ...". */
+  /** Describes the valid values. Appended to "must be " in error messages. */
   readonly format: string;
   /** Returns undefined for an invalid value. */
   readonly parse: (text: string) => T | undefined;
@@ -24,7 +24,7 @@ export function pattern(
   return { default: fallback, help, format, parse: (text) => (matches(text) ? text : undefined) };
 }
 
-/** A comma-separated list of distinct names. */
+/** Defines a setting that holds a comma-separated list of unique names. */
 export function names(isName: (text: string) => boolean, format: string, help: string): Setting<readonly string[]> {
   return {
     default: [],
@@ -38,7 +38,7 @@ export function names(isName: (text: string) => boolean, format: string, help: s
   };
 }
 
-/** An integer within bounds, or -1 for no limit. */
+/** Defines an integer setting that accepts `min` to `max`, or -1 for unlimited. */
 export function limit(min: number, max: number, fallback: number, help: string): Setting<number> {
   return {
     default: fallback,
@@ -52,7 +52,7 @@ export function limit(min: number, max: number, fallback: number, help: string):
   };
 }
 
-/** A duration in whole seconds. */
+/** Defines a setting that holds a duration in whole seconds. */
 export function seconds(max: number, fallback: number, help: string): Setting<number> {
   return {
     default: fallback,

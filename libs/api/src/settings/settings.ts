@@ -22,7 +22,7 @@ export const SETTINGS_CONFIGMAP = { namespace: "kube-system", name: "trireme-set
 const MIN_PIDS = 64;
 /** The Linux kernel's PID_MAX_LIMIT. */
 const MAX_PIDS = 4_194_304;
-/** Enough for JVMs and databases with thousands of threads; one eighth of a small node's 32,768 process ids. */
+/** Default PID limit. Enough for heavily threaded JVMs and databases, but only 1/8 of a small node's 32,768 PIDs. */
 const DEFAULT_PIDS = 4096;
 
 const MAX_TRANSITION_SECONDS = 86_400;

@@ -5,7 +5,7 @@ import type { Setting } from "./setting.ts";
 /** A domain with dedicated name servers. */
 export interface StubDomain {
   readonly domain: string;
-  /** In order of preference. */
+  /** Name servers, in order of preference. */
   readonly servers: readonly { readonly address: Ipv4; readonly port: Port }[];
 }
 

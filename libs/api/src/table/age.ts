@@ -1,15 +1,15 @@
 import { parseTime } from "../time.ts";
 
 /**
- * Formats the time since an RFC 3339 time like kubectl, such as `5m` or `3d4h`. `<unknown>` if it is undefined or
- * invalid.
+ * Formats the age of an RFC 3339 timestamp as kubectl does (`5m`, `3d4h`). Returns `<unknown>` if the timestamp is
+ * missing or invalid.
  */
 export function humanAge(since: string | undefined, now: number): string {
   const start = since === undefined ? undefined : parseTime(since);
   return start === undefined ? "<unknown>" : humanDuration(now - start);
 }
 
-/** Kubernetes' HumanDuration: two units for small values, otherwise one. */
+/** Formats a duration with at most two units, like HumanDuration in Kubernetes. */
 export function humanDuration(ms: number): string {
   const seconds = Math.trunc(ms / 1000);
   // Allow for clock skew of less than two seconds.

@@ -51,7 +51,6 @@ function targetsText({ spec, status }: HorizontalPodAutoscaler): string {
   return shown.length === 0 ? "<none>" : `${shown.join(", ")}${more > 0 ? ` + ${more} more...` : ""}`;
 }
 
-/** Prints HorizontalPodAutoscalers. */
 export const autoscalerPrinter = printer<HorizontalPodAutoscaler>([
   NAME,
   text(
@@ -70,7 +69,7 @@ export const autoscalerPrinter = printer<HorizontalPodAutoscaler>([
   AGE,
 ]);
 
-/** Prints Scales (`kubectl get --subresource=scale`). */
+/** Table printer for `kubectl get --subresource=scale`. */
 export const scalePrinter = printer<Scale>([
   NAME,
   count("Desired", "Desired number of replicas.", ({ spec }: Scale) => spec.replicas ?? 0),

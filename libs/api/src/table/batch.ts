@@ -31,7 +31,6 @@ function duration({ status }: Job, now: number): string {
   return humanDuration((ended === undefined ? now : (parseTime(ended) ?? now)) - start);
 }
 
-/** Prints Jobs. */
 export const jobPrinter = printer<Job>([
   NAME,
   text("Status", "Status of the Job.", jobState),
@@ -41,13 +40,12 @@ export const jobPrinter = printer<Job>([
   ...TEMPLATE,
 ]);
 
-/** Wide columns for the pod template, which is in the job template. */
+/** The `-o wide` pod template columns, adapted to read from `spec.jobTemplate`. */
 const JOB_TEMPLATE: readonly ColumnOf<CronJob>[] = TEMPLATE.map((column) => ({
   ...column,
   cell: ({ spec }: CronJob, now: number) => column.cell(spec.jobTemplate, now),
 }));
 
-/** Prints CronJobs. */
 export const cronJobPrinter = printer<CronJob>([
   NAME,
   text("Schedule", "Schedule in cron format.", ({ spec }: CronJob) => spec.schedule),

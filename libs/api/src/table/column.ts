@@ -9,7 +9,7 @@ export interface ColumnOf<V> extends Column {
   readonly cell: (of: V, now: number) => Cell;
 }
 
-/** Prints objects of one kind. */
+/** Converts objects of one kind to table rows. */
 export interface Printer extends PrinterOf<KubeObject> {}
 
 export function text<V>(name: string, description: string, cell: ColumnOf<V>["cell"]): ColumnOf<V> {
@@ -54,7 +54,7 @@ export function headerOf<V>({ name, type, format, description, priority }: Colum
   return { name, type, format, description, priority };
 }
 
-/** Formats labels as `a=b,c=d` in order of keys, or `<none>`. */
+/** Formats labels as `a=b,c=d`, sorted by key. Returns `<none>` if there are no labels. */
 export function formatLabels(labels: Record<string, string> | undefined): string {
   const entries = Object.entries(labels ?? {}).toSorted(([a], [b]) => (a < b ? -1 : 1));
   return entries.length === 0 ? "<none>" : entries.map(([key, value]) => `${key}=${value}`).join(",");

@@ -3,7 +3,7 @@ import { parseTime } from "../time.ts";
 import { humanAge, humanDuration } from "./age.ts";
 import { type Printer, headerOf, orNone, text, wide } from "./column.ts";
 
-/** Values of the first columns of a Pod. Also used outside of tables. */
+/** The values behind a Pod's READY, STATUS and RESTARTS columns. Also used outside table output. */
 export interface PodSummary {
   readonly ready: number;
   readonly total: number;
@@ -38,7 +38,7 @@ export function summarizePod(pod: Pod): PodSummary {
   if (init.reason === undefined || initialized) {
     restarts = init.sidecarRestarts;
     let running = false;
-    // In reverse order, so that the first container's reason is displayed.
+    // Iterate in reverse so that the first container's reason takes precedence.
     for (const container of (status.containerStatuses ?? []).toReversed()) {
       addRestarts(restarts, container);
       const { waiting, terminated } = container.state ?? {};

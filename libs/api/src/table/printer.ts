@@ -1,17 +1,17 @@
-/** A column of a table. Clients display columns of priority 1 only with `-o wide`. */
+/** A table column definition. Clients show priority 1 columns only with `-o wide`. */
 export interface Column {
   readonly name: string;
-  /** An OpenAPI type. */
+  /** The OpenAPI type of the column's values, such as `string`. */
   readonly type: string;
   readonly format: string;
   readonly description: string;
   readonly priority: number;
 }
 
-/** A cell of a table. Null if a custom resource has no value for the column. */
+/** A table cell. Null if a custom resource has no value for the column. */
 export type Cell = string | number | boolean | null;
 
-/** Prints objects of one kind. */
+/** Converts objects of one kind to table rows. */
 export interface PrinterOf<T> {
   readonly columns: readonly Column[];
   cells(object: T, now: number): Cell[];

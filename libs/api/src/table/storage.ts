@@ -37,7 +37,7 @@ export const persistentVolumePrinter = printer<PersistentVolume>([
   wide(text("VolumeMode", "Mode of the volume.", ({ spec }: PersistentVolume) => spec.volumeMode ?? "<unset>")),
 ]);
 
-/** Capacity and access modes are those of the bound volume. */
+/** Table printer for PVCs. The capacity and access mode columns describe the bound volume, not the request. */
 export const persistentVolumeClaimPrinter = printer<PersistentVolumeClaim>([
   NAME,
   text("Status", "Phase of the claim.", ({ metadata, status }: PersistentVolumeClaim) => {

@@ -66,8 +66,8 @@ export interface Table {
 }
 
 /**
- * `now` is in milliseconds. `includeObject` selects the content of rows (default: `Metadata`), and `shown` converts
- * objects to the served version.
+ * Table rendering options. `now` is in epoch milliseconds. `includeObject` controls how much of each object is embedded
+ * in its row (default: `Metadata`). `shown` converts an object to the served version.
  */
 export interface TableOptions {
   readonly now: number;

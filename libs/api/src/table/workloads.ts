@@ -16,7 +16,7 @@ interface Workload {
   spec: { selector?: LabelSelector; template: PodTemplateSpec };
 }
 
-/** Wide columns for the pod template and the selector. */
+/** Pod template and selector columns, shown with `-o wide`. */
 export const TEMPLATE: readonly ColumnOf<Workload>[] = [
   text<Workload>("Containers", "Names of the containers.", ({ spec }) => containersOf(spec.template, "name")),
   text<Workload>("Images", "Images of the containers.", ({ spec }) => containersOf(spec.template, "image")),

@@ -1,4 +1,4 @@
-// Addresses, ports and names of objects are passed to tools on every node, so they are validated, also in status.
+// Addresses, ports and names are passed to system tools on every node, so they must be validated even in `status`.
 import { describe, expect, it } from "vitest";
 import {
   DEPLOYMENTS,

@@ -98,7 +98,7 @@ export function validateJobUpdate({ spec }: Job, { spec: old, status }: Job, pro
   immutable("spec.template", template, before, problems);
 }
 
-/** Returns a template without the fields that a queue controller may set before it starts the Job. */
+/** Strips the scheduling fields from a pod template. Queue controllers may change these before the Job starts. */
 function withoutScheduling({ metadata, spec }: Partial<PodTemplateSpec> = {}): object {
   const affinity = { ...spec?.affinity, nodeAffinity: {} };
   return {

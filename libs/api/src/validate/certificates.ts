@@ -9,7 +9,7 @@ const USAGES = [
   ...["server auth", "signing", "timestamping"],
 ];
 
-/** Kubernetes' minimum. */
+/** Minimum `spec.expirationSeconds`, as in Kubernetes. */
 const MIN_EXPIRATION_SECONDS = 600;
 const LEGACY = "kubernetes.io/legacy-unknown";
 

@@ -11,11 +11,11 @@ import {
   qualifiedNameProblems,
 } from "./names.ts";
 
-/** The parts of a pod that a container refers to. */
+/** Pod-level context needed to validate a container. */
 export interface ContainerContext {
   readonly volumes: ReadonlySet<string>;
   readonly hostNetwork: boolean;
-  /** Only init containers with restartPolicy Always (sidecars) may have probes and lifecycle hooks. */
+  /** Whether this is an init container. If so, probes and lifecycle hooks require restartPolicy Always (a sidecar). */
   readonly init: boolean;
 }
 
@@ -105,7 +105,7 @@ function validateEnv(c: Container, path: string, problems: Problems): void {
   }
 }
 
-/** Fields of the pod that environment variables can refer to. */
+/** Pod fields that an environment variable can reference with `fieldRef`. */
 const ENV_FIELDS = [
   "metadata.name",
   "metadata.namespace",
@@ -162,7 +162,7 @@ export function validateRelativePath(value: string, path: string, problems: Prob
   if (value.split("/").includes("..")) problems.invalid(path, value, "must not contain '..'");
 }
 
-/** Limit on user and group ids, as in Kubernetes. */
+/** Maximum UID or GID, as in Kubernetes. */
 const MAX_ID = 2 ** 31 - 1;
 
 /** Validates a user or group id. */

@@ -9,7 +9,7 @@ import { configKeyProblems, dnsSubdomainProblems, qualifiedNameProblems } from "
 
 /** Maximum data size of a ConfigMap or Secret: 1 MiB, as in Kubernetes. */
 const CONFIG_BYTES = 1024 * 1024;
-/** Limit for the message of an Event with `eventTime`, as in Kubernetes. */
+/** Maximum message size for Events that set `eventTime`, as in Kubernetes. */
 const EVENT_MESSAGE_BYTES = 1024;
 
 export function validateConfigMap({ data = {}, binaryData = {} }: ConfigMap, problems: Problems): void {

@@ -18,10 +18,10 @@ export interface FieldError {
 
 /** Maximum number of errors per object. */
 const MAX_ERRORS = 100;
-/** Length limit for details, which may quote values twice. */
+/** Maximum length of an error's detail text, which may include client-supplied values. */
 const DETAIL_LENGTH = 1000;
 
-/** Collects field errors in the wording of Kubernetes' `field.Error`. */
+/** Collects field errors, formatted like `field.Error` in Kubernetes. */
 export class Problems {
   readonly list: FieldError[] = [];
 

@@ -78,7 +78,7 @@ export function validateApiService({ metadata, spec }: APIService, problems: Pro
   if (service === undefined && spec.insecureSkipTLSVerify === true) {
     problems.invalid("spec.insecureSkipTLSVerify", true, "local APIServices may not have insecureSkipTLSVerify");
   }
-  // metrics-server may serve the resource metrics API.
+  // metrics.k8s.io is exempt so that metrics-server can replace the built-in implementation.
   if (service !== undefined && BUILT_IN_GROUPS.has(group) && group !== "metrics.k8s.io") {
     problems.forbidden("spec.service", "the group is reserved for built-in resources");
   }

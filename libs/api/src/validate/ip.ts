@@ -2,11 +2,11 @@ import ipaddr from "ipaddr.js";
 import { parseIpv4 } from "../address.ts";
 import type { Problems } from "./field-error.ts";
 
-/** Error for an invalid address range. */
+/** Error message for an invalid CIDR. */
 export const NOT_A_CIDR = "must be a valid CIDR value, (e.g. 10.9.8.0/24 or 2001:db8::/64)";
 const NOT_AN_IP = "must be a valid IP address, (e.g. 10.9.8.7 or 2001:db8::ffff)";
 
-/** Returns whether the text is a canonical IPv4 address. Shorthand and octal forms are ambiguous. */
+/** Returns whether the text is a canonical IPv4 address. Shorthand and octal forms are rejected as ambiguous. */
 export function isIpv4(text: string): boolean {
   return parseIpv4(text) !== undefined;
 }

@@ -35,7 +35,7 @@ export function validateMetadata(resource: Resource, { metadata }: KubeObject, p
 }
 
 function nameCheckOf({ group, kind }: Resource): (name: string) => string[] {
-  // Names of roles may contain colons, as in `system:node`.
+  // RBAC object and CSR names may contain colons, as in `system:node`.
   if (group === "rbac.authorization.k8s.io" || group === "certificates.k8s.io") return pathSegmentProblems;
   // Kind-specific validation checks that these names are an IP address or `<version>.<group>`.
   if (kind === "IPAddress" || kind === "APIService") return pathSegmentProblems;

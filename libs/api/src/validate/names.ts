@@ -1,6 +1,6 @@
 /**
- * Name formats (apimachinery `util/validation`). The functions return errors in Kubernetes' wording, or an empty list
- * for a valid name.
+ * Name validators, equivalent to apimachinery's `util/validation`. Each returns the same error messages as Kubernetes,
+ * or an empty list if the name is valid.
  */
 
 const LABEL = "[a-z0-9]([-a-z0-9]*[a-z0-9])?";

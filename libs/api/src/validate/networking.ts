@@ -26,7 +26,7 @@ import { validateLoadBalancer } from "./service.ts";
 const AMBIGUOUS = ["//", "/./", "/../", "%2f", "%2F"];
 const AMBIGUOUS_ENDS = ["/..", "/."];
 
-/** Maximum length of an IngressClass's controller, as in Kubernetes. */
+/** Maximum length of `spec.controller` in an IngressClass, as in Kubernetes. */
 const CONTROLLER_LENGTH = 250;
 const CONTROLLER_PATH = "[A-Za-z0-9/\\-._~%!$&'()*+,;=:]+";
 const IS_CONTROLLER_PATH = new RegExp(`^${CONTROLLER_PATH}$`);

@@ -9,7 +9,7 @@ import { dnsLabelProblems, dnsSubdomainProblems, qualifiedNameProblems } from ".
 import { validateContainerSecurity, validateSecurity } from "./security-context.ts";
 import { validateVolumes } from "./volume.ts";
 
-/** resolv.conf limit in glibc and musl. */
+/** glibc and musl use at most this many name servers from resolv.conf. */
 const MAX_NAMESERVERS = 3;
 
 export function validatePod(pod: Pod, problems: Problems): void {
@@ -94,7 +94,7 @@ function validateHostPorts(spec: PodSpec, path: string, problems: Problems): voi
         const key = `${hostIP}:${hostPort}/${protocol}`;
         if (list === "containers" && taken.has(key)) problems.duplicate(at, hostPort);
         taken.add(key);
-        // With hostNetwork the pod shares the node's ports, and fails to listen if one is in use.
+        // hostNetwork pods are exempt: they bind the port directly, which simply fails if it is already in use.
         if (spec.hostNetwork !== true && isReservedHostPort(protocol, hostPort)) {
           problems.invalid(at, hostPort, `${protocol} port ${hostPort} of a node is reserved for the cluster itself`);
         }
@@ -150,7 +150,7 @@ function validateDns({ dnsConfig, dnsPolicy }: PodSpec, path: string, problems: 
     validateIp(server, `${path}.dnsConfig.nameservers[${index}]`, problems);
   }
   for (const [index, search] of (dnsConfig?.searches ?? []).entries()) {
-    // Domains may end in a dot. A single dot is the root.
+    // A trailing dot is allowed, and "." alone is the root domain.
     if (search === ".") continue;
     problems.each(`${path}.dnsConfig.searches[${index}]`, search, searchProblems(search.replace(/\.$/, "")));
   }
@@ -215,7 +215,7 @@ export function validateTemplate(
   }
 }
 
-/** Validates an update of a Pod, whose spec is mostly immutable. */
+/** Validates a Pod update. Most of the spec is immutable. */
 export function validatePodUpdate(pod: Pod, old: Pod, problems: Problems): void {
   validateEphemeral(pod.spec, old.spec, problems);
   const kept = new Set((pod.spec.tolerations ?? []).map(tolerationKey));

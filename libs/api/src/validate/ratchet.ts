@@ -2,8 +2,8 @@ import { jsonEqual } from "../patch/value.ts";
 import type { FieldError } from "./field-error.ts";
 
 /**
- * Returns the errors of `object` that `old` does not have. An error is the same if its message and the field's value
- * are equal. List indexes are ignored, so that inserting an item does not make errors of other items new.
+ * Returns only the errors introduced by an update. An error is pre-existing if `old` has one with the same message and
+ * field value. List indexes are ignored, so inserting an item does not make existing errors look new.
  */
 export function newErrors(
   object: object,

@@ -75,7 +75,7 @@ function isSysctlName(name: string): boolean {
   return name.length <= MAX_SYSCTL_NAME && name.split(/[./]/).every((segment) => SYSCTL_SEGMENT.test(segment));
 }
 
-/** Validates a profile. Only `Localhost` profiles have a name, which is a path below the agent's profile directory. */
+/** Validates a seccomp or AppArmor profile. `localhostProfile` may be set only if the type is `Localhost`. */
 function validateProfile(
   profile: SeccompProfile | AppArmorProfile | undefined,
   what: "seccomp" | "AppArmor",

@@ -3,7 +3,7 @@ import type { Problems } from "./field-error.ts";
 import { NOT_A_CIDR, isCidr, validateIp } from "./ip.ts";
 import { immutable } from "./metadata.ts";
 
-/** One range per IP family. */
+/** A ServiceCIDR has at most one CIDR per IP family. */
 const CIDRS_MAX = 2;
 
 export function validateServiceCidr({ spec }: ServiceCIDR, problems: Problems): void {

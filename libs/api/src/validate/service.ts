@@ -4,14 +4,14 @@ import { NOT_A_CIDR, isCidr, isIp, isIpv4, isIpv6, validateEndpointIp, validateI
 import { immutable, validateLabels } from "./metadata.ts";
 import { dnsLabelProblems, dnsSubdomainProblems, portNameProblems, portNumberProblems } from "./names.ts";
 
-/** Maximum timeout of ClientIP affinity: one day, as in Kubernetes. */
+/** Maximum ClientIP session affinity timeout: one day, as in Kubernetes. */
 const AFFINITY_SECONDS_MAX = 86_400;
 /** Maximum number of endpoints per slice, as in Kubernetes. */
 const ENDPOINTS_MAX = 1000;
 /** Maximum addresses per endpoint and ports per slice, as in Kubernetes. */
 const ADDRESSES_MAX = 100;
 const PORTS_MAX = 20_000;
-/** Limit on the ports of a Service, since each node has rules for each port and endpoint. */
+/** Maximum number of ports per Service, since every node installs rules for each port and endpoint. */
 const SERVICE_PORTS_MAX = 500;
 /** Maximum number of (source range, port) pairs, since every node installs a rule for each pair. */
 const SOURCE_RULES_MAX = 5000;

@@ -9,7 +9,7 @@ const LIFECYCLE_MODES = ["Ephemeral", "Persistent"];
 /** Limits from the CSI specification. */
 const DRIVER_NAME_LENGTH = 63;
 const NODE_ID_LENGTH = 192;
-/** Same bounds as for ServiceAccount tokens. */
+/** Minimum token lifetime, the same as for ServiceAccount tokens. */
 const MIN_TOKEN_SECONDS = 600;
 
 function validateDriverName(name: string | undefined, path: string, problems: Problems): void {

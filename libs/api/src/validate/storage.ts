@@ -99,7 +99,7 @@ function validateDataSource(
   }
 }
 
-/** Rejects changes to a claim's spec, except for setting `volumeName` or `storageClassName` for the first time. */
+/** Rejects PVC spec changes, except for filling in an unset `volumeName` or `storageClassName` on an unbound claim. */
 export function validatePersistentVolumeClaimUpdate(
   { spec }: PersistentVolumeClaim,
   { spec: old }: PersistentVolumeClaim,

@@ -87,11 +87,11 @@ import {
 import { withoutZeroValues } from "./zero-values.ts";
 
 interface Rules {
-  /** Rules for creates and updates. */
+  /** Validation that runs on both create and update. */
   readonly always: (object: KubeObject, problems: Problems) => void;
-  /** Additional rules for creates. */
+  /** Additional validation on create. */
   readonly create?: (object: KubeObject, problems: Problems) => void;
-  /** Additional rules for updates. */
+  /** Additional validation on update. */
   readonly update?: (object: KubeObject, old: KubeObject, problems: Problems) => void;
   /** See {@link validationSteps}. */
   readonly steps?: (object: KubeObject) => Iterable<void>;

@@ -59,7 +59,7 @@ function validateWebhook(webhook: ValidatingWebhook | MutatingWebhook, at: strin
   if (webhook.clientConfig !== undefined) validateClient(webhook.clientConfig, `${at}.clientConfig`, problems);
 }
 
-/** Validates a rule that selects requests. */
+/** Validates an admission rule, which matches requests by operation and resource. */
 export function validateRule(rule: RuleWithOperations, at: string, problems: Problems): void {
   for (const key of ["operations", "apiGroups", "apiVersions", "resources"] as const) {
     const values = rule[key] ?? [];
@@ -74,7 +74,7 @@ export function validateRule(rule: RuleWithOperations, at: string, problems: Pro
   }
 }
 
-/** Reports expressions that do not compile, in Kubernetes' wording. Missing ones are reported as required fields. */
+/** Reports CEL compilation errors. Skips empty expressions, which are reported separately as required fields. */
 export function validateExpressions(expressions: readonly CompiledExpression[], problems: Problems): void {
   for (const { path, source, program } of expressions) {
     if (source && typeof program === "string") problems.invalid(path, source, program);

@@ -44,12 +44,12 @@ const LITERAL_TYPES: ReadonlyMap<string, Type> = new Map([
   ["null_type", NULL],
 ]);
 
-/** Type-checks an expression. Throws a {@link SourceError}. */
+/** Type checker for CEL expressions. Throws a {@link SourceError} on the first error. */
 export class Checker implements ExpressionChecker {
   /** Declared variables that the expression references. */
   readonly used = new Set<string>();
   private readonly functions: FunctionTable;
-  /** Whether literals may have items of different types, as in the arguments of `format`. */
+  /** Whether list and map literals may mix element types, which is allowed in `format` arguments. */
   private allowsMixed = false;
   private readonly scopes: ReadonlyMap<string, Type>[];
 
@@ -120,7 +120,7 @@ export class Checker implements ExpressionChecker {
       return this.identifier(qualified, at);
     }
     const operand = this.check(expression.operand);
-    // Fields of an optional value are optional.
+    // Selecting a field on an optional value yields an optional.
     const isOptional = operand.type.kind === "optional";
     const { type, key } = fieldOf(isOptional ? operand.type.of![0]! : operand.type, field, at);
     if (mode === "test") return { op: "field", mode, operand, key, type: BOOL };
@@ -223,7 +223,7 @@ export class Checker implements ExpressionChecker {
     if (first === undefined) throw noOverload(name, nodes, overloads[0]!.isMethod, at);
     const isUnambiguous = matching.every(({ type }) => formatType(type) === formatType(first.type));
     const type = isUnambiguous ? first.type : DYN;
-    // `dyn(x)` only changes the type.
+    // `dyn(x)` only changes the static type and has no runtime effect.
     if (name === "dyn") return { ...nodes[0]!, type: DYN };
     const special = nodes[0]?.type.identity === undefined ? undefined : identityOperator(name, nodes[0].type);
     if (special !== undefined) {
@@ -235,7 +235,7 @@ export class Checker implements ExpressionChecker {
   }
 }
 
-/** Reports invalid patterns, durations and timestamps in literals, like Kubernetes. */
+/** Rejects invalid regex, duration and timestamp literals at compile time, as Kubernetes does. */
 function checkLiterals(name: string, overload: Overload, nodes: readonly Node[], args: readonly Expression[]): void {
   const position = { matches: 1, find: 1, findAll: 1, duration: 0, timestamp: 0 }[name];
   if (position === undefined || nodes[position]?.op !== "constant") return;

@@ -109,7 +109,7 @@ function isIndex(node: Node): boolean {
 function estimateFold(node: Node & { readonly op: "fold" }, variables: ReadonlyMap<string, number>): Estimate {
   const range = estimate(node.range, variables);
   const inner = new Map(variables);
-  // cel-go does not know the sizes of items in computed lists, and Kubernetes estimates them as 0.
+  // cel-go has no size bound for the items of a computed list, so Kubernetes assumes a size of 0.
   const isDeclared = node.range.op === "variable" || node.range.op === "field" || isIndex(node.range);
   for (const { name } of node.variables) {
     if (isDeclared) inner.delete(name);

@@ -54,7 +54,7 @@ export function method(
   return { name, isMethod: true, parameters, result, run, ...costs };
 }
 
-/** Cost of reading a string of this size once. */
+/** Returns the cost of scanning a string of the given length once. */
 export const readText = (size: number): number => Math.ceil(size * 0.1);
 
 /** Costs for a function that scans its first argument once and returns a string no longer than that argument. */
@@ -66,7 +66,7 @@ export const MATCHES_TEXT: Costs = {
   size: ([size = 0]) => size,
 };
 
-/** Functions by name. */
+/** Registry of CEL function overloads, indexed by name. */
 export class FunctionTable {
   private readonly byName: ReadonlyMap<string, readonly Overload[]>;
 

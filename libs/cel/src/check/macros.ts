@@ -3,7 +3,7 @@ import { SourceError } from "../syntax/problem.ts";
 import type { Macro, Node } from "./node.ts";
 import { BOOL, DYN, INT, type Type, formatType, listOf, mapOf, optionalOf } from "./types.ts";
 
-/** The functions of the checker that macros need. */
+/** The subset of the type checker that macros use. */
 export interface ExpressionChecker {
   check(expression: Expression): Node;
   within(variables: readonly { readonly name: string; readonly type: Type }[], expression: Expression): Node;

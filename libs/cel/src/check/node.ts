@@ -20,7 +20,7 @@ export interface CheckedEntry {
   readonly isOptional: boolean;
 }
 
-/** A checked expression, which the evaluator runs. */
+/** A type-checked AST node, ready for evaluation. */
 export type Node = { readonly type: Type } & (
   | { readonly op: "constant"; readonly value: Value }
   | { readonly op: "variable"; readonly name: string }

@@ -89,7 +89,7 @@ export type Bindings = Map<string, Type>;
 export function isAssignable(given: Type, expected: Type, bindings: Bindings): boolean {
   if (expected.kind === "parameter") {
     const bound = bindings.get(expected.name!);
-    // Literals such as [] have items of an unknown type, which later arguments determine.
+    // The element type of a literal such as `[]` is unknown, so let a later argument refine the binding.
     if (bound === undefined || bound.kind === "dyn" || isUnknown(bound)) {
       bindings.set(expected.name!, given);
       return true;

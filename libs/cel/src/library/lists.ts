@@ -28,7 +28,7 @@ const COMPARABLE: readonly Type[] = [INT, UINT, DOUBLE, BOOL, DURATION, TIMESTAM
 /** Costs for a function that traverses a list once. */
 const READS_LIST = { cost: ([size = 0]: readonly number[]) => size, size: ([size = 0]: readonly number[]) => size };
 
-/** Returns the minimum or maximum item. */
+/** Returns the smallest or largest item, depending on `sign`. */
 function extreme(list: List, name: string, sign: 1 | -1): Value {
   if (list.length === 0) throw new EvaluationError(`${name} called on empty list`);
   return list.reduce((best, item) => ((compare(item, best) ?? 0) * sign < 0 ? item : best)) as Value;
@@ -53,7 +53,7 @@ function distinct(list: List, spend: Spend): List {
   const scalars = new Set<unknown>();
   const others: unknown[] = [];
   return list.filter((item) => {
-    // Numbers of different types may be equal, and objects need pairwise comparison.
+    // Only strings and booleans can use a Set. Compare the rest pairwise, since e.g. 1 equals 1.0.
     if (typeof item === "string" || typeof item === "boolean") return !scalars.has(item) && scalars.add(item);
     spend(others.length);
     if (others.some((other) => equal(item, other, spend))) return false;

@@ -56,7 +56,7 @@ function nonZero(value: bigint, error: string): bigint {
   return value;
 }
 
-/** Cost and size of concatenating two values. */
+/** Cost and result size estimates for concatenation. */
 const JOINS = {
   cost: ([a = 0, b = 0]: readonly number[]) => readText(a + b),
   size: ([a = 0, b = 0]: readonly number[]) => a + b,

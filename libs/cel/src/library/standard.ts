@@ -42,14 +42,14 @@ const B = parameter("B");
 
 /** Compiles a pattern. Throws an {@link EvaluationError} if it is invalid. */
 export function patternOf(source: string, spend: (cost: number) => void): Pattern {
-  // Compiling takes longer than matching, unless the pattern is cached.
+  // Always charge for compilation, which is slower than matching on a cache miss.
   spend(source.length);
   const pattern = compilePattern(source);
   if (typeof pattern === "string") throw new EvaluationError(pattern);
   return pattern;
 }
 
-/** Returns the number of characters in a string. */
+/** Returns the number of Unicode code points in a string. */
 function characters(text: string, spend: (cost: number) => void): bigint {
   spend(text.length / 50);
   let count = text.length;
@@ -57,7 +57,7 @@ function characters(text: string, spend: (cost: number) => void): bigint {
   return BigInt(count);
 }
 
-/** `size(x)` and `x.size()`. */
+/** Overloads for `size(x)` and `x.size()`. */
 const SIZES: readonly Overload[] = [STRING, BYTES, listOf(A), mapOf(A, B)].flatMap((type) => {
   const run: Overload["run"] = ([value], spend, [size]) =>
     typeof value === "string" ? characters(value, spend) : BigInt(size!);
@@ -186,7 +186,7 @@ const TIMES: readonly Overload[] = [
   ...Object.entries(DATE_PARTS).map(([name, part]) =>
     method(name, [TIMESTAMP], INT, ([time]: [Timestamp]) => BigInt(part(inZone(time, "UTC")))),
   ),
-  // The time zone database is slow.
+  // Charge extra because time zone lookups are slow.
   ...delayed(
     1000,
     Object.entries(DATE_PARTS).map(([name, part]) =>

@@ -6,7 +6,7 @@ import { formatDouble, patternOf } from "./standard.ts";
 
 type Spend = (cost: number) => void;
 
-/** CEL indexes strings by code point. Without surrogates, the common case, these equal UTF-16 indexes. */
+/** CEL indexes strings by code point. If a string has no surrogates, UTF-16 indexes can be used directly. */
 const hasSurrogates = (text: string): boolean => /[\ud800-\udfff]/.test(text);
 
 function slice(text: string, start: bigint, end: bigint | undefined, spend: Spend): string {
@@ -34,7 +34,7 @@ const ascii = (text: string, pattern: RegExp, change: (letters: string) => strin
 function replace(text: string, from: string, to: string, limit: bigint, spend: Spend): string {
   const parts = from === "" ? ["", ...Array.from(text), ""] : text.split(from);
   const count = limit < 0n ? parts.length - 1 : Math.min(Number(limit), parts.length - 1);
-  // The result may be much longer than the text.
+  // Charge for the output size, which may be much larger than the input.
   spend(readText(text.length + count * to.length));
   return (
     parts.slice(0, count + 1).join(to) +
@@ -100,7 +100,7 @@ function formatNumber(verb: string, precision: number, value: unknown): string {
     const real = typeof whole === "number" || typeof whole === "bigint" ? Number(whole) : fail();
     if (verb === "f") return real.toFixed(precision);
     const [digits, exponent = ""] = real.toExponential(precision).split("e");
-    // As in cel-go: 3.14×10⁰⁰.
+    // Use cel-go's scientific notation, e.g. 3.14×10⁰⁰.
     const power = exponent.replace("+", "").replace(/^(-?)(\d)$/, "$10$2");
     return `${digits}×10${Array.from(power, (digit) => (digit === "-" ? "⁻" : "⁰¹²³⁴⁵⁶⁷⁸⁹"[Number(digit)])).join("")}`;
   }
@@ -139,7 +139,7 @@ function format(template: string, args: readonly unknown[], spend: Spend): strin
 
 function findAll(text: string, source: string, limit: number, spend: Spend): string[] {
   const pattern = patternOf(source, spend);
-  // Finding matches takes several times as long as testing for one.
+  // Extracting matches is several times slower than testing for a match.
   spend(pattern.costOf(text) * 10);
   const matches: string[] = [];
   if (limit === 0) return matches;

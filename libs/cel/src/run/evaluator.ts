@@ -15,17 +15,17 @@ import {
 /** Thrown once an evaluation has spent its budget. */
 export const BUDGET_EXCEEDED = new EvaluationError("operation cancelled: actual cost limit exceeded");
 
-/** Types that are strings in JSON. */
+/** List element types that are encoded as strings in JSON and must be converted. */
 const CONVERTED_ITEMS: ReadonlySet<Type["kind"]> = new Set(["bytes", "duration", "timestamp"] as const);
 const NO_SIZES: readonly number[] = [];
 const LIST_COST = 10;
 const MAP_COST = 30;
-/** Cost of an error that short-circuiting may discard: throwing is slow. */
+/** Cost charged for each caught operand error, since exceptions are slow. */
 const ERROR_COST = 100;
 
 type Fold = Node & { readonly op: "fold" };
 
-/** Evaluates a checked expression. Throws an {@link EvaluationError}. */
+/** Evaluator for type-checked expressions. Throws an {@link EvaluationError} on runtime errors. */
 export class Evaluator {
   spent = 0;
   private readonly budget: number;
@@ -94,7 +94,7 @@ export class Evaluator {
     return !decisive;
   }
 
-  /** Returns an operand's error, which short-circuiting may discard. */
+  /** Charges for a caught operand error and returns it. Rethrows errors that short-circuiting must not suppress. */
   private absorb(error: unknown): EvaluationError {
     if (!(error instanceof EvaluationError) || error === BUDGET_EXCEEDED) throw error;
     this.spend(ERROR_COST);
@@ -126,7 +126,7 @@ export class Evaluator {
     return result.value;
   }
 
-  /** Converts a JSON value. Strings in lists are converted too if they have another declared type, such as duration. */
+  /** Converts a JSON value to its CEL type, including list elements that are encoded as strings, such as durations. */
   private convert(value: unknown, type: Type): Value {
     const item = type.kind === "list" ? type.of![0]! : undefined;
     if (item === undefined || !CONVERTED_ITEMS.has(item.kind) || !Array.isArray(value)) return convert(value, type);
@@ -232,7 +232,7 @@ export class Evaluator {
     return node.macro === "optMap" ? new Optional(result) : result!;
   }
 
-  /** Returns the elements of a list or map: items, or pairs of key and value. */
+  /** Returns a list's items or a map's key-value pairs. */
   private elements(range: Value): readonly unknown[] {
     if (Array.isArray(range)) return range;
     if (typeNameOf(range) !== "map") throw new EvaluationError("no such overload");

@@ -13,7 +13,7 @@ export function parseTimestamp(text: string): bigint | undefined {
   return BigInt(ms) * 1_000_000n + BigInt(fraction.padEnd(9, "0"));
 }
 
-/** Units in nanoseconds, as in Go. */
+/** Nanoseconds per duration unit. The unit names match Go's. */
 const UNITS: Readonly<Record<string, bigint>> = {
   ns: 1n,
   us: 1000n,

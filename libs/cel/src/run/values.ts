@@ -1,6 +1,6 @@
 /**
- * CEL values as JavaScript values. An int is a bigint, a double a number. JSON objects and lists are used unchanged:
- * their numbers and strings get the declared type when they are read ({@link ../check/types.ts}).
+ * JavaScript representation of CEL values. CEL ints are bigints and doubles are numbers. JSON objects and arrays are
+ * not copied; their contents are converted to the declared type on access ({@link ../check/types.ts}).
  */
 export type Value =
   | null
@@ -75,7 +75,7 @@ export class Lazy {
 
 type Computed = { readonly cost: number } & ({ readonly value: Value } | { readonly error: string });
 
-/** A type as a value, as in `type(x) == int`. */
+/** The runtime representation of a type, such as the result of `type(x)`. */
 export class TypeValue {
   readonly name: string;
 
@@ -143,7 +143,7 @@ export function lookUp(map: unknown, key: unknown): unknown {
   return typeof plain === "string" && Object.hasOwn(record, plain) ? record[plain] : undefined;
 }
 
-/** The size of a value, as in the function `size`. 1 for scalars. */
+/** Returns the length of a string, bytes value or collection. Numbers, booleans and similar values have size 1. */
 export function sizeOf(value: unknown): number {
   if (typeof value === "string" || Array.isArray(value) || value instanceof Uint8Array) return value.length;
   if (typeof value !== "object" || value === null) return 1;
@@ -158,7 +158,10 @@ function numberOf(value: unknown): bigint | number | undefined {
   return value instanceof Uint ? value.value : undefined;
 }
 
-/** CEL equality: numbers are equal across types, other values of different types are not. `spend` counts the work. */
+/**
+ * Implements CEL equality. Values of different types are unequal, except that numbers compare by value. The cost is
+ * charged through `spend`.
+ */
 export function equal(a: unknown, b: unknown, spend: (cost: number) => void): boolean {
   if (a === b) return true;
   if (typeof a === "string" || typeof b === "string") return false;
@@ -211,7 +214,7 @@ export function compare(a: unknown, b: unknown): number | undefined {
 
 const order = <T>(x: T, y: T): number => (x < y ? -1 : x > y ? 1 : 0);
 
-/** Orders strings by code points, as Go orders their UTF-8. JavaScript's `<` orders UTF-16 units. */
+/** Compares strings by code point, matching Go. JavaScript's `<` compares UTF-16 code units instead. */
 function compareTexts(a: string, b: string): number {
   if (a === b) return 0;
   const length = Math.min(a.length, b.length);

@@ -1,6 +1,6 @@
 import type { Token } from "./lexer.ts";
 
-/** An item of a list or an entry of a map. An optional one is omitted if its value is absent. */
+/** An element of a list or map literal. Optional elements (`?x`) are omitted if they have no value. */
 export interface Entry {
   readonly key?: Expression;
   readonly value: Expression;
@@ -18,7 +18,7 @@ export type Expression =
       readonly isOptional: boolean;
       readonly at: number;
     }
-  /** Operators are calls of functions such as `_+_`. */
+  /** A function or method call. Operators are represented as calls to functions such as `_+_`. */
   | {
       readonly kind: "call";
       readonly target?: Expression;

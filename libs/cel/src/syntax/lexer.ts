@@ -19,7 +19,7 @@ const LITERALS = new Map<string, boolean | null>([
   ["null", null],
 ]);
 
-// The alternatives start with different characters, so each expression takes linear time.
+// Token patterns, written so that each regular expression matches in linear time.
 const BLANK = /(?:[ \t\r\n\f]|\/\/[^\n]*)+/y;
 const WORD = /[A-Za-z_][A-Za-z0-9_]*/y;
 const ESCAPED_WORD = /`[A-Za-z0-9_.\-/ ]+`/y;
@@ -29,7 +29,7 @@ const SYMBOL = /&&|\|\||[<>=!]=|\.\?|\[\?|[-+*/%<>!?:.,()[\]{}]/y;
 
 const MAX_INT = 2n ** 63n;
 
-/** Splits an expression into tokens. Throws a {@link SourceError}. */
+/** Splits an expression into tokens. Throws a {@link SourceError} on an invalid token. */
 export function tokenize(source: string): Token[] {
   const tokens: Token[] = [];
   const match = (pattern: RegExp, at: number): string | undefined => {
@@ -102,7 +102,7 @@ const ESCAPES: Readonly<Record<string, string>> = {
   v: "\v",
 };
 const ESCAPE = /\\(?:([xX][0-9a-fA-F]{2}|[0-3][0-7]{2})|(u[0-9a-fA-F]{4}|U[0-9a-fA-F]{8})|([\s\S]?))/g;
-/** First of the Unicode private-use code points that represent escaped bytes. */
+/** Start of the Unicode private-use range that represents escaped bytes. */
 const BYTE = 0xf700;
 
 function unescape(body: string, at: number, isBytes: boolean): string {

@@ -15,7 +15,7 @@ const LEVELS: readonly (readonly string[])[] = [
   ["*", "/", "%"],
 ];
 
-/** Parses an expression. Throws a {@link SourceError}. */
+/** Parses an expression. Throws a {@link SourceError} on a syntax error. */
 export function parse(source: string): Expression {
   if (source.length > MAX_SOURCE) {
     throw new SourceError(`expression code point size exceeds limit: size: ${source.length}, limit ${MAX_SOURCE}`, 0);
@@ -139,7 +139,7 @@ class Parser {
     }
   }
 
-  /** Reads a name. Names of fields may be reserved words. */
+  /** Consumes an identifier. Reserved words are allowed if `isField` is set. */
   private name(isField = false): string {
     const { type, text, at } = this.token;
     if (type !== "identifier" || (text.startsWith("`") && !isField)) this.unexpected("identifier");

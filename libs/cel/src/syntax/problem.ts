@@ -11,7 +11,7 @@ export class SourceError extends Error {
 /** Maximum length of a source line quoted in an error message. */
 const MAX_LINE = 500;
 
-/** Describes an error with its position and source line, in the form of cel-go, which Kubernetes prints. */
+/** Formats an error with its position and source line, in the cel-go format that Kubernetes uses. */
 export function describeSourceError(source: string, { message, at }: SourceError): string {
   const start = source.lastIndexOf("\n", at - 1) + 1;
   const end = source.indexOf("\n", at);

@@ -11,7 +11,7 @@ export interface NewComment {
   readonly body: string;
 }
 
-/** Limits in characters, also set in the page's form. */
+/** Maximum field lengths in characters. The HTML form enforces the same limits. */
 export const LIMITS = { title: 150, author: 60, body: 20_000, comment: 2_000 } as const;
 
 /** Validates a new article. Throws a RequestError with a message per invalid field. */
@@ -27,7 +27,6 @@ export function toNewArticle(input: unknown): NewArticle {
   return article;
 }
 
-/** Validates a new comment. */
 export function toNewComment(input: unknown): NewComment {
   const problems: Record<string, string> = {};
   const fields = record(input);
@@ -51,7 +50,7 @@ function text(
   problems: Record<string, string>,
 ): string {
   const value = fields[name];
-  // PostgreSQL's type text does not support NUL characters.
+  // PostgreSQL's `text` type cannot store NUL characters.
   const trimmed = typeof value === "string" ? value.replaceAll("\0", "").trim() : "";
   if (trimmed === "") problems[name] = "Please fill this in.";
   else if (trimmed.length > limit) problems[name] = `At most ${limit} characters, currently ${trimmed.length}.`;

@@ -28,7 +28,7 @@ const PAGE = 20;
 const MAX_COMMENTS = 500;
 
 export interface Articles {
-  /** Returns a page of articles, the newest first, optionally only those older than `before`. */
+  /** Returns a page of articles, newest first. If `before` is given, only older articles are included. */
   list(before?: string): Promise<{ articles: ArticleSummary[]; more: boolean }>;
   find(id: string): Promise<Article | undefined>;
   /** Stores the article and its pending notification in one transaction. */

@@ -13,7 +13,7 @@ const STEPS = [
      author text not null, body text not null,
      created_at timestamptz not null default now());
    create index on comments (article_id);`,
-  // Pending mails are stored with the articles; Redis only wakes the worker.
+  // Pending emails are stored in the database. Redis is only used to wake up the worker.
   `create table mails (
      id bigint generated always as identity primary key,
      article_id bigint not null references articles on delete cascade,
@@ -28,7 +28,7 @@ const LOCK = 4_242;
 const TIMEOUT_MS = 120_000;
 const RETRY_MS = 500;
 
-/** Migrates the database schema. May run concurrently. */
+/** Migrates the database schema. Safe to run from several pods at once. */
 export async function migrate(): Promise<void> {
   const database = openDatabase();
   const deadline = Date.now() + TIMEOUT_MS;

@@ -6,7 +6,7 @@ import { runUntilSignal } from "../shared/run.ts";
 import { numberSetting } from "../shared/settings.ts";
 import { type ReceivedMail, mailPage } from "./page.ts";
 
-/** Number of mails kept in memory, newest first. */
+/** Maximum number of emails kept in memory. The oldest are dropped first. */
 const MAX_MAILS = 200;
 const MAX_MAIL_BYTES = 1024 * 1024;
 
@@ -31,7 +31,7 @@ runUntilSignal(async () => {
     size: MAX_MAIL_BYTES,
     authOptional: true,
     disabledCommands: ["STARTTLS", "AUTH"],
-    // A slow name server must not delay mail.
+    // Skip reverse DNS lookups so that a slow name server cannot delay delivery.
     disableReverseLookup: true,
     onData(stream, _, done) {
       const chunks: Buffer[] = [];

@@ -7,7 +7,7 @@ export interface ReceivedMail {
   readonly receivedAt: string;
 }
 
-/** Renders the mailbox in the blog's design. */
+/** Renders the inbox page, styled like the blog. */
 export function mailPage(mails: readonly ReceivedMail[]): string {
   const items = mails.map(
     (mail) => `<li class="card">

@@ -20,7 +20,7 @@ const PASSWORD_POLL_MS = 1_000;
 const MAX_CONNECTIONS = 5;
 const CONNECT_MS = 3_000;
 const QUERY_MS = 5_000;
-/** How long to retry a rejected password: the database may have received the new one earlier than this pod. */
+/** How long to retry after an authentication failure. A rotated password may reach the database before this pod. */
 const NEW_PASSWORD_WITHIN_MS = 10_000;
 const INVALID_PASSWORD = "28P01";
 
@@ -55,7 +55,7 @@ export function openDatabase(): Database {
       log("switched to new database password");
       await old.end();
     } catch (error) {
-      // Log each reason only once.
+      // Avoid logging the same error repeatedly.
       if (messageOf(error) !== lastError) log("new database password not accepted yet", { error: messageOf(error) });
       lastError = messageOf(error);
     } finally {

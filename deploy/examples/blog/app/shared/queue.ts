@@ -2,17 +2,17 @@ import { createClient } from "@redis/client";
 import { log, messageOf } from "./log.ts";
 import { setting } from "./settings.ts";
 
-/** Key of the Redis list of mails to send. Losing it is harmless: the database is the source of truth. */
+/** Redis key for the outgoing email queue. Losing the queue is harmless: the database is the source of truth. */
 const LIST = "mails";
-/** Maximum length of the list. The worker finds further mails in the database. */
+/** Maximum queue length. The worker picks up any overflow by polling the database. */
 const MAX_WAITING = 10_000;
 const RECONNECT_MS = 500;
 const COMMAND_MS = 2_000;
 
 export interface Queue {
-  /** Queues a pending mail. Returns false if Redis is unavailable. */
+  /** Enqueues an email ID. Returns false if Redis is unavailable. */
   add(mail: string): Promise<boolean>;
-  /** Returns the next mail, or undefined after the timeout. */
+  /** Dequeues the next email ID. Returns undefined on timeout. */
   take(seconds: number): Promise<string | undefined>;
   isReady(): boolean;
   close(): void;

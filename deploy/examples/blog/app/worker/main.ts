@@ -7,7 +7,7 @@ import { runUntilSignal } from "../shared/run.ts";
 import { numberSetting, setting } from "../shared/settings.ts";
 import { type DueMail, toMessage } from "./message.ts";
 
-/** How long to wait for Redis before querying the database for pending mails. */
+/** How long to block on the Redis queue before polling the database for pending emails. */
 const POLL_SECONDS = 5;
 /** The liveness probe fails if one iteration of the work loop takes longer than this. */
 const ITERATION_TIMEOUT_MS = 60_000;
@@ -30,8 +30,8 @@ runUntilSignal(async () => {
   let iterationStart = Date.now();
 
   /**
-   * Sends a pending mail: the given one or the oldest. Its row is locked meanwhile, so that other workers skip it. A
-   * crash between sending and committing sends the mail twice, with the same Message-ID.
+   * Sends the pending email with this ID, or the oldest one if no ID is given. The row stays locked while sending, so
+   * other workers skip it. A crash before the commit causes the email to be resent with the same Message-ID.
    */
   async function sendOne(id: string | undefined): Promise<boolean> {
     return database.transaction(async (query) => {
@@ -77,7 +77,7 @@ runUntilSignal(async () => {
   const working = work();
   return async () => {
     stopping = true;
-    // Interrupts a wait for Redis; a mail being sent is finished.
+    // Closing the queue unblocks the worker. An email that is already being sent is allowed to finish.
     queue.close();
     await working;
     smtp.close();

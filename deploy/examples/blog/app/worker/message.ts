@@ -1,4 +1,4 @@
-/** A pending mail and the article that it announces. */
+/** A pending email notification about a new article. */
 export interface DueMail {
   readonly id: string;
   readonly articleId: string;
@@ -15,7 +15,7 @@ export interface Message {
   readonly messageId: string;
 }
 
-/** Returns the mail about a new article. Its Message-ID is stable. */
+/** Builds the notification email for a new article. The Message-ID stays the same across retries. */
 export function toMessage(mail: DueMail, addresses: { readonly from: string; readonly to: string }): Message {
   return {
     ...addresses,

@@ -1,6 +1,6 @@
 import type { Fields, Message } from "../../schema/message.ts";
 
-/** Descriptions of a message and its fields in `kubectl explain`. */
+/** Documentation for an API type and its fields, as shown by `kubectl explain`. */
 export interface Text {
   readonly message: Message;
   readonly about: string;
