@@ -18,16 +18,16 @@ export interface ActorRuntime {
   onStopped(id: string): void;
 }
 
-/** An entry of the run queue. */
+/** A run queue entry. */
 export interface Runnable {
   /** Handles up to `budget` messages. Returns how many it handled and whether more are queued. */
   run(budget: number): { handled: number; more: boolean };
 }
 
-/** Mailbox capacity unless the spec sets one. A healthy actor stays far below it. */
+/** Default mailbox capacity. A healthy actor stays far below it. */
 const DEFAULT_CAPACITY = 1024;
 
-/** One actor. The system runs it in turns, never re-entrantly. */
+/** A running actor. The system schedules it in turns and never re-enters it. */
 export class Actor<S, M, E> implements Runnable, ActorRef<M> {
   readonly id: string;
   private readonly spec: ActorSpec<S, M, E>;

@@ -21,5 +21,5 @@ export class FaultInjector {
   }
 }
 
-/** The fault injector configured by the environment. All systems of the process share it: each actor throws once. */
+/** Process-wide fault injector, configured from the environment. Shared so that each actor throws only once. */
 export const processFaults = new FaultInjector(process.env["TRIREME_PLANT_THROW"]);

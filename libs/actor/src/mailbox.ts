@@ -55,7 +55,7 @@ export class Mailbox<M> {
     return true;
   }
 
-  /** Removes and returns the next message and the incarnation that sent it. */
+  /** Dequeues the next message, along with the incarnation that sent it, if any. */
   shift(): { message: M; from: number | undefined } | undefined {
     const slot = this.slots[this.head];
     if (slot === undefined) return undefined;

@@ -1,6 +1,5 @@
 import { type Counter, type Gauge, type Registry, noopMetric } from "@trireme/telemetry";
 
-/** Metrics of an actor system. */
 export interface ActorMetrics {
   readonly restarts: Counter<"behaviour">;
   readonly decisions: Counter<"behaviour" | "directive">;

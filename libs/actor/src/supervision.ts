@@ -11,7 +11,7 @@ export interface Supervision {
 /** Maximum delay before a restart. */
 const MAX_BACKOFF_MS = 30_000;
 
-/** Sets the defaults of {@link SupervisionPolicy}. */
+/** Fills in defaults for the unset fields of a {@link SupervisionPolicy}. */
 export function supervisionOf(policy: SupervisionPolicy = {}): Supervision {
   return {
     decide: policy.decide ?? (() => "restart"),

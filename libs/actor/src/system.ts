@@ -5,7 +5,6 @@ import { actorMetrics } from "./metrics.ts";
 import { type FaultInjector, processFaults } from "./fault-injector.ts";
 import type { ActorRef, ActorSpec, SupervisionDecision } from "./types.ts";
 
-/** Settings of an {@link ActorSystem}. */
 export interface ActorSystemOptions {
   /** The component that the actors belong to, e.g. `agent`. */
   readonly component: string;

@@ -3,7 +3,7 @@
  * synchronous, without clock, randomness or I/O.
  */
 export interface Behaviour<S, M, E> {
-  /** Name of this kind of actor, a label in logs and metrics. Use a small fixed set. */
+  /** Name of this actor type. Used as a log and metric label, so it must come from a small, fixed set. */
   readonly name: string;
   initial(): S;
   receive(state: S, message: M): Transition<S, E>;
@@ -17,7 +17,7 @@ export interface Transition<S, E> {
 
 /**
  * What a supervisor does after a failure: `resume` keeps the state and drops the message, `restart` starts again from
- * `initial()` after a delay, `stop` stops the actor, `escalate` stops it and calls `onEscalate` of the system.
+ * `initial()` after a delay, `stop` stops the actor, `escalate` stops it and calls the system's `onEscalate`.
  */
 export type Directive = "resume" | "restart" | "stop" | "escalate";
 
@@ -43,15 +43,15 @@ export type MailboxPolicy<M> =
   | {
       readonly capacity: number;
       /**
-       * Replaces a queued message that has the same key, at its place in the queue. When the mailbox is full, drops
-       * messages with a new key like `rejectNewest`.
+       * A message replaces any queued message with the same key and takes its position. If the mailbox is full,
+       * messages with a new key are dropped, as with `rejectNewest`.
        */
       readonly overflow: "coalesceByKey";
       /** Returns undefined for messages that must not be coalesced. */
       readonly keyOf: (message: M) => string | undefined;
     };
 
-/** Reference to an actor. Stays valid after it stopped; messages sent then are dead letters. */
+/** A reference to an actor. Safe to use after the actor stops: further messages become dead letters. */
 export interface ActorRef<M> {
   readonly id: string;
   /** Queues a message. Returns false if it was dropped. Never runs the actor synchronously. */
@@ -62,9 +62,9 @@ export interface ActorRef<M> {
   readonly depth: number;
 }
 
-/** Definition of an actor. */
+/** Describes an actor to spawn. */
 export interface ActorSpec<S, M, E> {
-  /** Unique in the system. */
+  /** Must be unique within the actor system. */
   readonly id: string;
   readonly behaviour: Behaviour<S, M, E>;
   /**
@@ -75,7 +75,7 @@ export interface ActorSpec<S, M, E> {
   /** Default: capacity 1024, `rejectNewest`. */
   readonly mailbox?: MailboxPolicy<M>;
   readonly supervision?: SupervisionPolicy;
-  /** Returns the first message after each start and restart; it precedes all others. */
+  /** Returns a message to handle before all others each time the actor starts or restarts. */
   readonly started?: () => M;
 }
 

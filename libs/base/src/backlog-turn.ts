@@ -1,12 +1,12 @@
 import { type Clock, systemClock } from "./clock.ts";
 
-/** An event loop iteration of this length indicates overload. */
+/** An event loop iteration that takes at least this long indicates overload. */
 const LONG_ITERATION_MS = 20;
 const MAX_REST_MS = 250;
 
 /**
- * Runs the next portion of a backlog in the next event loop iteration, or after a rest if this one is long. A request
- * takes several iterations, so it only completes quickly if short ones follow each other.
+ * Schedules the next batch of backlog work for the next event loop iteration, or after a delay if the current iteration
+ * is slow. A request spans several iterations, so it needs a run of fast ones to complete quickly.
  */
 export function nextBacklogTurn(run: () => void, clock: Clock = systemClock): void {
   const started = clock.monotonic();

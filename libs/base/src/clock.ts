@@ -8,7 +8,7 @@ export interface Clock {
   after(ms: number, callback: () => void): () => void;
 }
 
-/** Node fires a timer of more than 2^31 - 1 ms (24.8 days) immediately. */
+/** Maximum timer delay (24.8 days). Node fires timers with a longer delay immediately. */
 export const MAX_TIMEOUT_MS = 2 ** 31 - 1;
 
 /** The system clock. Its timers do not keep the process alive. */
@@ -30,8 +30,8 @@ export const systemClock: Clock = {
 };
 
 /**
- * Resolves after `ms`, at most {@link MAX_TIMEOUT_MS}; rejects with the signal's reason once it aborts. The timer keeps
- * the process alive.
+ * Resolves after `ms` (capped at {@link MAX_TIMEOUT_MS}), or rejects with the signal's reason once it aborts. The timer
+ * keeps the process alive.
  */
 export function sleep(ms: number, signal?: AbortSignal): Promise<void> {
   return new Promise((resolve, reject) => {

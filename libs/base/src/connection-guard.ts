@@ -8,31 +8,31 @@ export interface Connection {
   readonly localPort?: number | undefined;
 }
 
-/** The socket of a server's `connection` event. */
+/** A socket emitted by a server's `connection` event. */
 export interface AcceptedSocket extends Connection {
   destroy(): unknown;
   once(event: "close", listener: () => void): unknown;
 }
 
-/** A connection after its TLS handshake. */
+/** A connection that has completed its TLS handshake. */
 export interface SecuredSocket extends Connection {
   /** Whether the client presented a certificate signed by a trusted CA. */
   readonly authorized: boolean;
   getPeerCertificate(): { readonly subject?: { readonly CN?: unknown } };
 }
 
-/** The events of a TLS server. Servers of `node:tls`, `node:https` and `node:http2` are assignable to it. */
+/** The server events that the guard listens to. Satisfied by `node:tls`, `node:https` and `node:http2` servers. */
 export interface TlsServer {
   on(event: "connection", listener: (socket: AcceptedSocket) => void): unknown;
   on(event: "secureConnection", listener: (socket: SecuredSocket) => void): unknown;
 }
 
-/** Limits on the open connections of a process. */
+/** Per-process limits on open connections. */
 export interface ConnectionBounds {
-  /** Unauthenticated connections, including those in their TLS handshake. */
+  /** Maximum number of unauthenticated connections, including those still in the TLS handshake. */
   readonly unauthenticated: number;
   readonly authenticated: number;
-  /** Authenticated connections of one user. */
+  /** Maximum number of authenticated connections per user. */
   readonly perUser: number;
 }
 
@@ -69,7 +69,7 @@ export class ConnectionGuard {
     });
   }
 
-  /** Adds a connection before its TLS handshake. */
+  /** Starts tracking a newly accepted connection, before its TLS handshake. */
   accept(socket: AcceptedSocket): void {
     const key = connectionKey(socket);
     this.accepted.set(key, socket);

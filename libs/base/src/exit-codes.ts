@@ -1,2 +1,2 @@
-/** Exit code of a state store whose member was removed from the cluster. Its supervisor must not restart it. */
+/** Exit code used by a store that has been removed from the cluster. The supervisor must not restart it. */
 export const EXIT_REMOVED = 3;

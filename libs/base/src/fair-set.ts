@@ -8,12 +8,12 @@ export interface FairSetBounds {
 }
 
 /**
- * A bounded set whose members belong to groups. At a limit the least recently used member of the largest group is
- * evicted, so a growing group displaces its own members and never those of a smaller group.
+ * A bounded set whose members belong to groups. When the set is full, it evicts the least recently used member of the
+ * largest group, so a large group cannot displace smaller ones.
  */
 export class FairSet<T> {
   private readonly bounds: Required<FairSetBounds>;
-  /** Members in the order of their last use, oldest first. */
+  /** Each group's members, least recently used first. */
   private readonly groups = new Map<string, Set<T>>();
   private readonly groupOf = new Map<T, string>();
 

@@ -1,6 +1,6 @@
 /**
- * Members that wait for their turn, grouped by a path of keys. Groups take turns at each level, so a group gains nothing
- * by creating more subgroups. Within a group the newest member is first.
+ * A stack that is fair across nested groups, each identified by a key path. Groups are served round-robin at every
+ * level, so creating more subgroups does not increase a group's share. Within a group, order is LIFO.
  */
 export class FairStack<T> {
   private readonly groups = new Map<string | number, FairStack<T>>();
@@ -10,7 +10,7 @@ export class FairStack<T> {
     return this.groups.size === 0 && this.members.length === 0;
   }
 
-  /** Returns the new size of the member's group. */
+  /** Adds a member to the group at the given key path and returns the group's new size. */
   push(member: T, [key, ...rest]: readonly (string | number)[]): number {
     if (key === undefined) return this.members.push(member);
     if (!this.groups.has(key)) this.groups.set(key, new FairStack());

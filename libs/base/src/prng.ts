@@ -1,8 +1,8 @@
 /** A seeded random number generator: the same seed yields the same sequence. */
 export interface Prng {
-  /** Uniform in [0, 1). */
+  /** Returns a uniformly distributed number in [0, 1). */
   next(): number;
-  /** Uniform integer in [min, max], both ends included. */
+  /** Returns a uniformly distributed integer between `min` and `max`, inclusive. */
   int(min: number, max: number): number;
 }
 

@@ -8,7 +8,7 @@ const BASE_PORT = 24_000;
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 const text = (payload: Uint8Array): string => new TextDecoder().decode(payload);
 
-/** Polls until the condition holds, limited by the test's timeout. */
+/** Polls until the condition holds or the test times out. */
 async function until(condition: () => boolean): Promise<void> {
   while (!condition()) await new Promise((resolve) => setTimeout(resolve, 2));
 }

@@ -22,10 +22,13 @@ export interface Subscription {
 
 /**
  * At-most-once publish and subscribe. Subjects are dot-separated tokens; in a pattern `*` matches one token and a final
- * `>` all remaining ones. No method but `flush` waits for a server, so callers work while NATS is down.
+ * `>` all remaining ones. Publishing and subscribing never block, so callers keep working while NATS is down.
  */
 export interface Bus {
-  /** Publishes if connected, otherwise drops and counts the message. At most {@link MAX_PAYLOAD_BYTES}. */
+  /**
+   * Publishes a message. Drops and counts it if the bus is disconnected, the send buffer is full, or the payload
+   * exceeds {@link MAX_PAYLOAD_BYTES}.
+   */
   publish(subject: string, payload: Uint8Array): void;
   /** Subscribes now and after each reconnect. May be called while disconnected. */
   subscribe(subject: string, handler: BusHandler, options?: SubscribeOptions): Subscription;
@@ -43,8 +46,8 @@ export interface Bus {
 }
 
 /**
- * Payload limit, well below the server's 1 MiB. Fits a stream message with an object of {@link MAX_STREAM_OBJECT_BYTES}
- * and the batched samples or acknowledgements of one node.
+ * Maximum payload size, well below the server's 1 MiB limit. Large enough for a stream event with an object of
+ * {@link MAX_STREAM_OBJECT_BYTES}, or for one node's batch of samples or acknowledgements.
  */
 export const MAX_PAYLOAD_BYTES = 256 * 1024;
 

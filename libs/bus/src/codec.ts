@@ -4,7 +4,7 @@ import { Packr } from "msgpackr";
 // Disable msgpackr records: they require shared structures, without which a peer silently decodes wrong values.
 const packr = new Packr({ useRecords: false, moreTypes: false, int64AsType: "number" });
 
-/** Payload version of this release. */
+/** Payload format version used by this release. */
 export const PAYLOAD_VERSION = 1;
 
 /** Returns why a decoded message is invalid, or undefined if it is valid. */
@@ -22,7 +22,7 @@ function isRecord(value: unknown): value is Record<string, unknown> {
   return typeof value === "object" && value !== null && !Array.isArray(value);
 }
 
-/** Creates the codec of messages `{v: 1, ...}` that pass `check`. */
+/** Creates a codec for version 1 messages that validates them with `check`. */
 export function createCodec<T extends { readonly v: 1 }>(name: string, check: Check): Codec<T> {
   return {
     name,

@@ -3,7 +3,7 @@
  *
  * Callers must:
  * - build subjects with the functions of this package, and encode and decode payloads with its codecs;
- * - treat every message as a hint that may be lost, duplicated, late or out of order, and read the API for the truth;
+ * - treat every message as a hint that may be lost, duplicated, late or out of order, and rely on the API for state;
  * - not depend on delivery: `publish` drops messages while disconnected.
  */
 export {

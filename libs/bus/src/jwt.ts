@@ -11,7 +11,7 @@ export interface NatsSigner {
   readonly jwt: string;
 }
 
-/** Credentials of a client: signed claims and the seed of their key. Stored as `nats-creds/<identity>.json`. */
+/** Client credentials: a user JWT and the matching nkey seed. Stored as `nats-creds/<identity>.json`. */
 export interface NatsCredentials {
   readonly jwt: string;
   readonly seed: string;
@@ -21,7 +21,7 @@ export interface NatsCredentials {
 export interface NatsUserClaims extends BusPermissions {
   /** The identity, e.g. `relay` or `node:node1`. */
   readonly name: string;
-  /** Expiry in seconds since the epoch, after which the server disconnects the client. Absent: never. */
+  /** Expiry in seconds since the epoch, after which the server disconnects the client. Default: no expiry. */
   readonly expires?: number;
 }
 
@@ -48,7 +48,7 @@ function signClaims(claims: Claims, issuerSeed: string, nowMs: number): string {
   return `${unsigned}.${toBase64Url(signWithSeed(issuerSeed, new TextEncoder().encode(unsigned)))}`;
 }
 
-/** Creates the operator, the trust anchor of a cluster's NATS. */
+/** Creates the NATS operator, the root of trust for all of the cluster's NATS credentials. */
 export function createOperator(name: string, nowMs = Date.now()): NatsSigner {
   const keys = createNatsKeys("operator");
   const jwt = signClaims({ sub: keys.publicKey, name, nats: { type: "operator", version: 2 } }, keys.seed, nowMs);

@@ -120,7 +120,7 @@ class MemoryBus implements Bus {
       });
       return;
     }
-    // Copy like a network would: the publisher may reuse its buffer.
+    // Copy the payload, as a real network would, since the publisher may reuse its buffer.
     this.send({ subject, payload: payload.slice() });
   }
 

@@ -3,20 +3,23 @@ import { type Codec, createCodec, isCount, isMap, isText } from "./codec.ts";
 /** Kubernetes watch event types. */
 export type EventType = "ADDED" | "MODIFIED" | "DELETED";
 
-/** A change of one object on a stream. */
+/** A stream message that reports a change to one object. */
 export interface StreamEvent {
   readonly v: 1;
   readonly kind: "event";
   /** Identifies one leadership term of the relay. Sequence numbers are comparable only within an epoch. */
   readonly epoch: string;
-  /** Consecutive per subject, starting at 1. A gap means lost messages. */
+  /** Per-subject sequence number, starting at 1. A gap means that messages were lost. */
   readonly seq: number;
   /** resourceVersion of this event. */
   readonly revision: number;
   readonly type: EventType;
   /** `<namespace>/<name>`; the namespace is empty for cluster-scoped objects. */
   readonly key: string;
-  /** The object, for DELETED its last state. Absent if too large or a Secret: the consumer reads it from the API. */
+  /**
+   * The object (its final state for DELETED). Omitted for Secrets and oversized objects, which consumers must fetch
+   * from the API.
+   */
   readonly object?: Readonly<Record<string, unknown>>;
 }
 
@@ -27,7 +30,7 @@ export interface StreamBookmark {
   readonly epoch: string;
   /** Sequence number of the stream's last event, or 0 if none. Bookmarks do not consume sequence numbers. */
   readonly seq: number;
-  /** Revision of the last event of this stream, or the revision at which the relay started. */
+  /** Revision of the stream's last event or, if there is none, the revision at which the stream was opened. */
   readonly revision: number;
   /**
    * Number of events on this stream at `revision`. A transaction may change several objects, so receiving one event
@@ -62,7 +65,7 @@ export const streamCodec: Codec<StreamMessage> = createCodec<StreamMessage>("str
   return undefined;
 });
 
-/** Periodic heartbeat of a node. `sequence` restarts when the agent restarts, at `startedAtMs` (wall clock). */
+/** A node's periodic heartbeat. `sequence` resets on agent restart; `startedAtMs` is the wall-clock start time. */
 export interface Heartbeat {
   readonly v: 1;
   readonly node: string;
@@ -82,7 +85,7 @@ export interface Usage {
   readonly memoryBytes: number;
 }
 
-/** Usage of a pod and of its containers by name. `windowMs` is the window of the CPU average. */
+/** Resource usage of a pod and each of its containers. CPU usage is averaged over `windowMs`. */
 export interface PodUsage extends Usage {
   readonly windowMs: number;
   readonly containers: Readonly<Record<string, Usage>>;
@@ -120,7 +123,7 @@ export const sampleCodec: Codec<Sample> = createCodec<Sample>("sample", (m) => {
 export interface Ack {
   readonly v: 1;
   readonly node: string;
-  /** `<namespace>/<name>` to resourceVersion. */
+  /** Applied resourceVersions, keyed by `<namespace>/<name>`. */
   readonly applied: Readonly<Record<string, number>>;
 }
 
@@ -138,7 +141,7 @@ export const ackCodec: Codec<Ack> = createCodec<Ack>("ack", (m) => {
   return undefined;
 });
 
-/** A supervision decision of an actor system. */
+/** Reports how an actor's supervisor handled a failure. */
 export interface ActorDecision {
   readonly v: 1;
   readonly component: string;

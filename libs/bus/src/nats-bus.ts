@@ -30,7 +30,7 @@ export interface NatsBusOptions {
   /** Read before each connection attempt, so that renewed certificates and credentials need no restart. */
   readonly tls: () => BusTls;
   readonly credentials: () => NatsCredentials;
-  /** Client name in the server's log. */
+  /** Client name, as shown in the server's log. */
   readonly name: string;
   readonly log?: Logger;
   readonly registry?: Registry;
@@ -238,7 +238,7 @@ class NatsBus implements Bus {
     });
   }
 
-  /** Serves one connection until it closes. Returns the reason. */
+  /** Uses a connection until it closes, then returns the reason it closed. */
   private async serve(connection: NatsConnection, server: string): Promise<unknown> {
     if (this.closed) {
       await connection.close();

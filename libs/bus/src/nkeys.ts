@@ -3,7 +3,7 @@ import { TriremeError, assert } from "@trireme/base";
 
 /**
  * An nkey pair: Ed25519 keys in base32 with a role prefix and a checksum. Uses node:crypto, which signs in less than a
- * millisecond; the JavaScript implementation of the client library takes about 50 ms, at every connection.
+ * millisecond; the client library's pure JavaScript signing would add about 50 ms to every connect.
  */
 export interface NatsKeys {
   readonly publicKey: string;

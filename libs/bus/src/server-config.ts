@@ -2,7 +2,7 @@ import { TriremeError } from "@trireme/base";
 import { MAX_PAYLOAD_BYTES } from "./bus.ts";
 import type { NatsSigner } from "./jwt.ts";
 
-/** Paths of PEM files: a certificate, its key, and the authorities that sign the peers' certificates. */
+/** Paths to the PEM-encoded certificate, private key, and CA bundle for verifying peers. */
 export interface NatsTlsFiles {
   readonly certFile: string;
   readonly keyFile: string;
@@ -27,7 +27,7 @@ export interface NatsServerOptions extends NatsTlsFiles {
   readonly routeTls?: NatsTlsFiles;
   readonly operator: Pick<NatsSigner, "jwt">;
   readonly account: Pick<NatsSigner, "jwt" | "publicKey">;
-  /** Port of the monitoring endpoints, on loopback only since they have no authentication. 0 disables them. */
+  /** Monitoring port, or 0 to disable monitoring. Bound to loopback only, since it is unauthenticated. */
   readonly monitorPort?: number;
   readonly pidFile?: string;
   readonly logFile?: string;
@@ -39,7 +39,7 @@ const WRITE_DEADLINE = "2s";
 /** Detects dead peers. Two missed pings disconnect a client after about six seconds. */
 const PING_INTERVAL = "2s";
 
-/** Maximum number of buffered bytes per slow consumer, after which it is disconnected. */
+/** A slow consumer is disconnected once this many bytes are buffered for it. */
 const MAX_PENDING_BYTES = 16 * 1024 * 1024;
 
 /** Enough for clusters of several hundred nodes, with room for reconnects. */
@@ -59,8 +59,8 @@ export const NATS_ROUTE_PORT = 6222;
 export const NATS_MONITOR_PORT = 8222;
 
 /**
- * Renders the configuration file of a server: operator mode (no identity is listed, so joining nodes need no reload),
- * TLS with client certificates for clients and routes, no JetStream.
+ * Renders a nats-server configuration file with mutual TLS for clients and routes, and JetStream disabled. Uses
+ * operator mode, so users are not listed in the file and adding a node does not require a reload.
  */
 export function natsServerConfig(options: NatsServerOptions): string {
   const { monitorPort = NATS_MONITOR_PORT } = options;

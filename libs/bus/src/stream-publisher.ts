@@ -26,7 +26,7 @@ interface Stream {
   atRevision: number;
 }
 
-/** Size of an event without its object. */
+/** Bytes reserved for an event's fields other than the object. */
 const ENVELOPE_BYTES = 2048;
 
 /** Maximum number of streams. A cluster has one per resource (dozens) and one per node (hundreds). */
@@ -34,7 +34,7 @@ const MAX_STREAMS = 10_000;
 
 /**
  * Publishes the event streams of one leadership term. Callers must:
- * - `open` a stream before its first event, with the revision from which consumers have to rely on it;
+ * - `open` a stream before its first event, passing the revision after which it carries every change;
  * - pass events in the order of their revisions;
  * - call `bookmarks` every second, but not between two events of the same revision;
  * - create a new publisher with a new epoch for each term.
@@ -74,7 +74,7 @@ export class StreamPublisher {
     if (this.streams.delete(subject)) this.gauge?.remove({ stream: streamName(subject) });
   }
 
-  /** Publishes one event, with its object unless that is a Secret or too large. */
+  /** Publishes an event. The object is included unless it is a Secret or too large. */
   event(subject: string, change: StreamChange): void {
     const stream = this.streams.get(subject);
     assert(stream !== undefined, `stream ${subject} must be opened before its first event`);

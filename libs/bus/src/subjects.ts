@@ -91,7 +91,7 @@ export function nodeOfSubject(subject: string): string {
   return subject.slice(subject.lastIndexOf(".") + 1).replaceAll("_", ".");
 }
 
-/** Whether `subject` matches `pattern`, by the rules of NATS. */
+/** Whether `subject` matches `pattern` under NATS wildcard rules. */
 export function subjectMatches(pattern: string, subject: string): boolean {
   const want = pattern.split(".");
   const have = subject.split(".");

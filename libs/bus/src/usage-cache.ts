@@ -5,7 +5,7 @@ import { listen } from "./listen.ts";
 import { type PodUsage, type Sample, sampleCodec } from "./messages.ts";
 import { ALL, nodeOfSubject } from "./subjects.ts";
 
-/** Samples expire after this time, which is seven missed samples. */
+/** How long a sample stays valid: about seven sampling intervals. */
 export const SAMPLE_TTL_MS = 15_000;
 
 /** Maximum number of cached nodes, above the size of any supported cluster. */

@@ -30,7 +30,7 @@ export interface Outgoing {
 /** A request in flight. */
 export interface OpenedRequest {
   readonly response: Promise<IncomingMessage>;
-  /** Cancels the request. `response` rejects with `reason`, or the body's stream fails. */
+  /** Cancels the request. Rejects `response` with `reason` or, if it has already resolved, fails the body stream. */
   abort(reason: Error): void;
   /** Returns the abort reason, or undefined if the request was not aborted. */
   aborted(): Error | undefined;
@@ -73,8 +73,8 @@ export class ApiServer {
   private secureContext: SecureContext;
   private certificate: ClientTls["cert"];
   /**
-   * The latest session ticket, which makes handshakes cheap: without the bus, each informer opens a watch on its own
-   * connection.
+   * Latest TLS session ticket. Resumption matters when the bus is down, because every informer then opens a separate
+   * connection for its watch.
    */
   private session: Buffer | undefined;
   private readonly timing: ClientTiming;
@@ -123,7 +123,7 @@ export class ApiServer {
     this.probing = this.createAgent(true);
   }
 
-  /** Sends a request. `exclusive` uses a separate connection, as for watches. */
+  /** Sends a request. If `exclusive` is set, it gets a dedicated connection (used for watches). */
   open(outgoing: Outgoing, exclusive: boolean): OpenedRequest {
     this.reloadIdentity();
     let sent = false;
@@ -330,8 +330,8 @@ function secureContextOf({ ca, cert, key }: ClientTls): SecureContext {
 }
 
 /**
- * Runs Node's identity check and rejects user certificates. In older releases the API's CA signed serving certificates
- * for nodes, which must not be accepted for an apiserver.
+ * Runs Node's server identity check and also rejects `system:` common names. Older releases signed node serving
+ * certificates with the cluster CA, and a node must not be able to impersonate an apiserver.
  */
 function checkServer(host: string, certificate: PeerCertificate): Error | undefined {
   const name = String(certificate.subject?.CN ?? "");

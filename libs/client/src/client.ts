@@ -20,7 +20,6 @@ import type {
 } from "./types.ts";
 import { runWatch } from "./watch.ts";
 
-/** Servers and credentials of a client. */
 export type ClientOptions = TransportOptions & {
   /** `host:port` of every apiserver, the preferred one first. */
   readonly servers: readonly string[];

@@ -7,7 +7,7 @@ import type { ApiClient } from "./types.ts";
 const ADMIN = { CN: "admin", O: ["system:masters", "others"] };
 const SCRAPER = { CN: "prometheus", O: "scrapers" };
 
-/** Returns a socket with this client certificate, or without one. */
+/** Returns a fake socket. It presents a client certificate only if `subject` is given. */
 function socketOf(subject?: object, authorized = true, remoteAddress = "10.0.0.1"): TLSSocket {
   const certificate = subject === undefined ? {} : { subject };
   const socket = {

@@ -49,7 +49,7 @@ export function delegatedAuthorizer(client: ApiClient, now: () => number): Metri
   const allowed = new Map<string, Decision>();
   const rejected = new Map<string, Decision>();
   let second = 0;
-  /** Reviews in the current second by source. */
+  /** Number of reviews per source in the current second. */
   const reviews = new Map<string, number>();
 
   /** Throws if a source exceeds its limit. */
@@ -103,7 +103,7 @@ export function delegatedAuthorizer(client: ApiClient, now: () => number): Metri
   };
 }
 
-/** Returns the user of a verified client certificate, or a bearer token. */
+/** Identifies the caller: returns the user from a verified client certificate, or else the bearer token. */
 function callerOf(socket: TLSSocket, authorization: string | undefined): User | string {
   const certificate = socket.getPeerCertificate();
   if (Object.keys(certificate ?? {}).length > 0) {

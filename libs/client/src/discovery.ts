@@ -1,7 +1,7 @@
 import { TriremeError } from "@trireme/base";
 import type { ApiClient, ResourceRef } from "./types.ts";
 
-/** A resource in one version, as in API discovery. */
+/** One version of a resource, as reported by API discovery. */
 export interface DiscoveredResource extends ResourceRef {
   readonly kind: string;
   readonly singular: string;

@@ -1,10 +1,10 @@
 import { Agent, type AgentOptions, type RequestOptions } from "node:https";
 import type { Duplex } from "node:stream";
 
-/** Limit on the TLS handshakes in progress with one server. */
+/** Maximum number of concurrent TLS handshakes per server. */
 const MAX_HANDSHAKES = 8;
 
-/** Fields of a request's options that {@link LimitedAgent} reads. */
+/** The request options that {@link LimitedAgent} reads. */
 export interface ConnectionRequest {
   /** Whether the request still needs a connection when it leaves the queue. */
   readonly isWaiting?: () => boolean;

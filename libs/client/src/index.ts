@@ -1,10 +1,10 @@
 /**
- * Typed client of the API with failover between apiservers.
+ * Typed API client with failover between apiservers.
  *
  * Callers must:
  *
  * - create one client per identity and process, and `close()` it;
- * - branch on `code` of errors, which is the reason of the Status;
+ * - branch on an error's `code`, which is the Status reason;
  * - read the object before repeating a write after `Unknown`: the write was sent, but no response arrived. The client
  *   retries only reads and requests that were never sent.
  */

@@ -1,6 +1,6 @@
 import type { Counter, Histogram, Registry } from "@trireme/telemetry";
 
-/** Metrics of a client, with the names that stock dashboards use. */
+/** Client metrics, named to work with standard Kubernetes dashboards. */
 export interface ClientMetrics {
   readonly requests: Counter<"code" | "method" | "host">;
   readonly seconds: Histogram<"verb" | "host">;

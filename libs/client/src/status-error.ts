@@ -1,6 +1,6 @@
 import { type ErrorCause, type ErrorCode, type ErrorDetails, TriremeError } from "@trireme/base";
 
-/** Status reasons that are error codes. */
+/** Status reasons that map directly to an {@link ErrorCode}. */
 const REASONS: ReadonlySet<string> = new Set<ErrorCode>([
   "BadRequest",
   "Unauthorized",
@@ -25,7 +25,7 @@ const REASONS: ReadonlySet<string> = new Set<ErrorCode>([
   "Unknown",
 ]);
 
-/** Error codes for responses without a Status, e.g. of a proxy. */
+/** Fallback error codes for responses without a Status body, e.g. from a proxy. */
 const BY_HTTP_STATUS: Readonly<Record<number, ErrorCode>> = {
   400: "BadRequest",
   401: "Unauthorized",
@@ -44,7 +44,7 @@ const BY_HTTP_STATUS: Readonly<Record<number, ErrorCode>> = {
   504: "Timeout",
 };
 
-/** Length limit for quoted response bodies. */
+/** Maximum length of a response body quoted in an error message. */
 const MAX_QUOTE = 200;
 
 type Json = Readonly<Record<string, unknown>>;
@@ -70,7 +70,7 @@ function toCauses(value: unknown): readonly ErrorCause[] | undefined {
   });
 }
 
-/** Converts a `Status` object of a response or a watch's ERROR event to an error. */
+/** Converts a `Status` object, from a response or a watch ERROR event, to an error. */
 export function errorFromStatus(value: unknown, httpStatus: number): TriremeError {
   const status = asRecord(value) ?? {};
   const code = typeof status["code"] === "number" ? status["code"] : httpStatus;
@@ -91,7 +91,7 @@ export function errorFromStatus(value: unknown, httpStatus: number): TriremeErro
   return new TriremeError(known ?? "InternalError", message, { details });
 }
 
-/** Converts a response with status 400 or above to an error. Quotes a body that is not a Status. */
+/** Converts a 4xx or 5xx response to an error. If the body is not a Status, the message quotes it. */
 export function errorFromResponse(httpStatus: number, body: Buffer): TriremeError {
   let parsed: unknown;
   try {

@@ -1,4 +1,4 @@
-/** Timeouts of a client. Tests use shorter ones. */
+/** Client timeouts. Configurable so that tests can shorten them. */
 export interface ClientTiming {
   /** Total timeout for the TCP and TLS handshakes. Short enough to skip two unreachable servers within 3 s. */
   readonly connectMs: number;

@@ -10,7 +10,7 @@ import type { RawResponse } from "./types.ts";
 /** Client credentials. The fields of `tls` may change; new connections use the current ones. */
 export type ClientIdentity = ClientTls | { readonly tls: ClientTls };
 
-/** Options of the transport; see `ClientOptions`. */
+/** Transport options; see `ClientOptions`. */
 export type TransportOptions = ClientIdentity & {
   readonly servers: readonly string[];
   readonly log?: Logger;
@@ -248,12 +248,12 @@ export class Transport {
   }
 }
 
-/** State of a request with its retries. */
+/** State of one request, shared across its retries. */
 interface Attempt {
   current: OpenedRequest | undefined;
   server: string | undefined;
   stopped: "timeout" | "cancelled" | undefined;
-  /** Ends the delay before the next attempt. */
+  /** Cuts the retry delay short. */
   wake: (() => void) | undefined;
 }
 

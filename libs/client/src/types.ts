@@ -1,4 +1,4 @@
-/** Identifies a resource. `Resource` of libs/api is assignable to it. */
+/** Identifies a resource. Compatible with `Resource` from libs/api. */
 export interface ResourceRef {
   readonly group: string;
   readonly version: string;
@@ -7,7 +7,7 @@ export interface ResourceRef {
   readonly namespaced: boolean;
 }
 
-/** Fields of all API objects. The kinds of libs/api are assignable to it. */
+/** Fields common to all API objects. Compatible with every kind in libs/api. */
 export interface ApiObject {
   apiVersion?: string | undefined;
   kind?: string | undefined;
@@ -30,14 +30,14 @@ export interface ApiList<T> {
 export interface ListOptions {
   readonly labelSelector?: string;
   readonly fieldSelector?: string;
-  /** `"0"`: any version that the server has cached. Default: the latest. */
+  /** Pass `"0"` to accept possibly stale data from the server's cache. Defaults to the latest version. */
   readonly resourceVersion?: string;
   readonly limit?: number;
   readonly continue?: string;
   readonly signal?: AbortSignal;
 }
 
-/** One event of a watch. A BOOKMARK's object carries only `metadata.resourceVersion`. */
+/** A watch event. A BOOKMARK's object carries only `metadata.resourceVersion`. */
 export interface WatchEvent<T> {
   readonly type: "ADDED" | "MODIFIED" | "DELETED" | "BOOKMARK";
   readonly object: T;
@@ -48,7 +48,7 @@ export interface WatchOptions {
   readonly resourceVersion: string;
   readonly labelSelector?: string;
   readonly fieldSelector?: string;
-  /** Default: true. Bookmarks allow detecting a lost watch. */
+  /** Whether to request bookmarks, which let the client detect a dead watch. Default: true. */
   readonly allowBookmarks?: boolean;
   readonly signal?: AbortSignal;
   /** Called when the server has accepted the watch. */
@@ -109,13 +109,13 @@ export interface RawOptions {
   readonly timeoutMs?: number;
 }
 
-/** Allows replacing the server list. */
+/** A client whose server list can be replaced at runtime. */
 export interface ServerSwitch {
-  /** `host:port` of each server. An empty list is ignored. */
+  /** Replaces the server list (`host:port` entries). An empty list is ignored. */
   setServers(addresses: readonly string[]): void;
 }
 
-/** Client for all apiservers of a cluster. */
+/** An API client that fails over between a cluster's apiservers. */
 export interface ApiClient {
   /** If `namespace` is omitted, methods take it from the object or from a name of the form `ns/name`. */
   resource<T extends ApiObject>(resource: ResourceRef, namespace?: string): ResourceClient<T>;
@@ -129,7 +129,7 @@ export interface ApiClient {
    * either client closes both.
    */
   as(user: string): ApiClient;
-  /** Returns a client on the same connections whose reads return objects with metadata only. */
+  /** Returns a client that reads only object metadata. It shares this client's connections. */
   metadataOnly(): ApiClient;
   /** `host:port` of the preferred server. */
   readonly currentServer: string;

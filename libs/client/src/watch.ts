@@ -4,7 +4,7 @@ import { errorFromResponse, errorFromStatus } from "./status-error.ts";
 import type { OpenResponse, Transport } from "./transport.ts";
 import type { WatchEvent } from "./types.ts";
 
-/** Maximum size of one event. The store accepts values up to 1.5 MiB, which JSON encodes in a few times that size. */
+/** Maximum size of one event. The store accepts values up to 1.5 MiB, which can be several times larger as JSON. */
 const MAX_EVENT_BYTES = 8 * 1024 * 1024;
 
 /** Maximum size of the Status body returned for a rejected watch. */

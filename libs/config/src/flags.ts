@@ -35,7 +35,7 @@ function build<T>(options: Options<T>, placeholder: string, parse: (text: string
   return base;
 }
 
-/** An invalid value. {@link parseConfig} prefixes the message with the flag's name and the text. */
+/** Thrown for an invalid flag value. {@link parseConfig} prefixes the message with the flag name and value. */
 export class FlagValueError extends Error {}
 
 function stringFlag(options: Optional & { pattern?: RegExp; patternHelp?: string }): Flag<string | undefined>;
@@ -137,7 +137,7 @@ function hostPortsFlag(options: Common | Defaulted<readonly string[]>): Flag<rea
   return listFlag({ placeholder: "HOST:PORT,...", ...options, item: HOST_PORT, itemHelp: "HOST:PORT" });
 }
 
-/** Constructors of flags by type. A flag without `default` or `optional: true` is required. */
+/** Flag constructors, one per type. A flag without `default` or `optional: true` is required. */
 export const flag = {
   string: stringFlag,
   int: intFlag,
@@ -148,12 +148,12 @@ export const flag = {
   hostPorts: hostPortsFlag,
 } as const;
 
-/** Flag name of a setting: `heartbeatMs` -> `heartbeat-ms`. */
+/** Returns a setting's flag name: `heartbeatMs` -> `heartbeat-ms`. */
 export function flagName(key: string): string {
   return key.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`);
 }
 
-/** Environment variable of a setting: `heartbeatMs` -> `TRIREME_HEARTBEAT_MS`. */
+/** Returns a setting's environment variable: `heartbeatMs` -> `TRIREME_HEARTBEAT_MS`. */
 export function envName(key: string): string {
   return `TRIREME_${flagName(key).replaceAll("-", "_").toUpperCase()}`;
 }

@@ -103,7 +103,7 @@ function describeDefault(setting: Flag<unknown>): string {
   return `default ${String(value as string | number | boolean)}`;
 }
 
-/** {@link parseConfig} for main files: on `--help` prints the help and exits 0, on errors prints them and exits 2. */
+/** {@link parseConfig} for entry points. Prints help and exits 0 on `--help`; prints any errors and exits 2. */
 export function parseConfigOrExit<const S extends ConfigSpec>(program: string, spec: S): ConfigOf<S> {
   const argv = process.argv.slice(2);
   if (argv.includes("--help") || argv.includes("-h")) {

@@ -10,7 +10,7 @@ import { ServerDirectory } from "./server-directory.ts";
 import { type LeasePort, leasesOf } from "./election-lease.ts";
 
 export interface ComponentClientsOptions {
-  /** Name of the server, its identity in leader elections. */
+  /** Server name, used as the leader election identity. */
   readonly name: string;
   /** Directory with `ca.crt`, `<component>.crt`, `<component>.key` and `nats-creds/<component>.json`. */
   readonly pkiDir: string;
@@ -37,7 +37,7 @@ export const componentFlags = {
   }),
 };
 
-/** API and NATS clients of a component that runs under leader election (scheduler, controllers). */
+/** API and NATS clients for a leader-elected component (the scheduler or the controllers). */
 export interface ComponentClients {
   readonly identity: string;
   /** Creates an API client whose writes carry the fencing token. The caller closes it. */

@@ -9,7 +9,7 @@ export type Outcome =
   /** Do not retry until the object changes. */
   | { readonly result: "terminal" };
 
-/** Messages of a controller's actor. `now` is monotonic, in milliseconds. */
+/** Messages handled by a controller's actor. `now` is monotonic, in milliseconds. */
 export type ControllerMessage =
   | { readonly type: "started" }
   | { readonly type: "add"; readonly key: string; readonly now: number }
@@ -33,8 +33,8 @@ export interface ControllerState {
 }
 
 /**
- * Behaviour of a controller: an actor whose state is a work queue of keys. The queue is mutable and kept by reference,
- * like the Raft core; a restart begins with an empty queue and a resync.
+ * Returns a controller's actor behaviour. Its state is a work queue, which is mutated in place rather than copied.
+ * After a restart, the actor begins with an empty queue and resyncs.
  */
 export function controllerBehaviour(
   workers: number,

@@ -10,9 +10,7 @@ import { type Backoff, DEFAULT_BACKOFF } from "./work-queue.ts";
 /** Source of keys to reconcile, created by {@link keysFrom}. */
 export interface KeySource {
   readonly synced: Promise<void>;
-  /**
-   * Calls `add` for the keys of all existing objects and of each further change. Returns a function that unsubscribes.
-   */
+  /** Calls `add` with the keys for all existing objects, then for every change. Returns an unsubscribe function. */
   subscribe(add: (key: string) => void): () => void;
 }
 
@@ -22,7 +20,6 @@ export interface ReconcileResult {
   readonly requeueAfterMs?: number;
 }
 
-/** Definition of a controller. */
 export interface ControllerOptions {
   /** Controller name, e.g. `deployment`. */
   readonly name: string;
@@ -32,7 +29,7 @@ export interface ControllerOptions {
    * requeues the key with backoff, except {@link TerminalError} and `Fenced`.
    */
   readonly reconcile: (key: string, signal: AbortSignal) => Promise<ReconcileResult | void>;
-  /** Number of keys reconciled concurrently, default 4: reconcilers mostly wait for the API. */
+  /** Number of keys reconciled concurrently. Defaults to 4, since reconcilers mostly wait on the API. */
   readonly workers?: number;
   readonly backoff?: Backoff;
   readonly system?: ActorSystem;

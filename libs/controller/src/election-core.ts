@@ -6,7 +6,7 @@ export interface ObservedLease {
   readonly leaseDurationMs: number;
 }
 
-/** Durations of an election, as in client-go. */
+/** Leader election timing, as in client-go. */
 export interface ElectionTiming {
   /** Other candidates may acquire the Lease after observing no renewal for this long. */
   readonly leaseMs: number;

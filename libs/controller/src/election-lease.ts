@@ -27,7 +27,10 @@ export interface LeasePort {
 /** Namespace for leader election Leases. */
 export const ELECTION_NAMESPACE = "kube-system";
 
-/** Timeout of one call. A slow renewal is retried, probably on another server, before the renew deadline. */
+/**
+ * Per-call timeout. Short enough that a slow renewal can be retried, probably on another server, before the renew
+ * deadline.
+ */
 const CALL_TIMEOUT_MS = 1000;
 
 /** Returns a {@link LeasePort} that uses the API. */

@@ -28,16 +28,16 @@ export interface ElectionOptions {
  */
 export interface Election {
   start(): void;
-  /** Stops being a candidate and releases the Lease, so that another candidate can acquire it immediately. */
+  /** Leaves the election and releases the Lease, so that another candidate can acquire it immediately. */
   stop(): Promise<void>;
   readonly isLeader: boolean;
-  /** The fencing token `<election>=<revision>` while leader. */
+  /** Returns the fencing token, `<election>=<revision>`, or undefined if not leading. */
   fence(): string | undefined;
   /** Holder of the Lease when last read; empty if there was none. */
   readonly holder: string;
 }
 
-/** Interval between logged errors while calls keep failing. */
+/** Minimum interval between error logs while calls keep failing. */
 const LOG_EVERY_MS = 10_000;
 
 /** Maximum number of unacknowledged renewals to track. More than can be sent within one renew deadline. */
@@ -206,7 +206,7 @@ class LeaseElection implements Election {
   }
 
   /**
-   * Handles a conflict during renewal, which may stem from an earlier renewal of ours whose response was lost. The term
+   * Handles a renewal conflict, which can be caused by our own earlier renewal if its response was lost. Leadership
    * continues if the Lease still has our acquire time.
    */
   private async resolveConflict(term: Term): Promise<void> {

@@ -31,7 +31,7 @@ export interface EventRecorderOptions {
 const MAX_QUEUED = 1024;
 // Maximum concurrent event writes. Kept low so that events do not delay other writes.
 const MAX_WRITERS = 2;
-// Delay before writing, so that events do not delay the writes that they report.
+// Delay before events are written, so that they do not compete with the writes they describe.
 const WRITE_AFTER_MS = 100;
 // Maximum size of the event cache and of the per-object rate limiter cache.
 const MAX_CACHED = 2048;

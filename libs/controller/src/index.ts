@@ -1,10 +1,10 @@
 /**
- * Building blocks of controllers: informers, work queues, leader election and the reconcile loop.
+ * Building blocks for controllers: informers, work queues, leader election and the reconcile loop.
  *
  * Callers must:
  * - reconcile by key, level triggered, after all informers have synced;
  * - never mutate objects returned by an informer;
- * - write only while leading, with the fencing token of the election.
+ * - write only while leading, with the election's fencing token.
  *
  * ```ts
  * const factory = createInformerFactory({ client, bus, log, registry });

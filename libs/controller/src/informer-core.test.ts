@@ -16,7 +16,7 @@ function bookmark(seq: number, revision: number, more: { atRevision?: number; ep
   return { v: 1, kind: "bookmark", epoch: "7", seq, revision, ...more };
 }
 
-/** A core that follows the stream at seq 0 and is complete up to revision 10. */
+/** Returns a core in stream mode at seq 0, with every change up to revision 10 cached. */
 function streaming(objects: readonly ApiObject[] = []): InformerCore<ApiObject> {
   const core = new InformerCore<ApiObject>();
   core.start();
@@ -38,7 +38,7 @@ describe("InformerCore", () => {
     });
     expect(core.onStream(bookmark(3, 12), 0).commands).toEqual([]);
     expect(core.onWatchEvent(2, { type: "MODIFIED", object: pod("a", 12) }).changes[0]?.type).toBe("modified");
-    // One event of revision 12 has arrived; the count in the bookmark proves that it was the only one.
+    // One event at revision 12 has arrived. Switch to the stream only if the bookmark confirms there are no others.
     expect(core.onStream(bookmark(3, 12, { atRevision: 2 }), 0).commands).toEqual([]);
     expect(types(core.onStream(bookmark(3, 12, { atRevision: 1 }), 0).commands)).toEqual(["closeWatch"]);
     expect([core.mode, core.complete]).toEqual(["stream", 12]);

@@ -3,7 +3,7 @@ import type { ApiObject, WatchEvent } from "@trireme/client";
 import type { Change } from "./informer-types.ts";
 import { ObjectStore, keyOfObject, revisionOf } from "./object-store.ts";
 
-/** A command to the runtime. Results that carry the session of an earlier list or watch are ignored. */
+/** A command for the runtime to execute. `session` identifies the list or watch, so stale results can be ignored. */
 export type InformerCommand =
   | { readonly type: "list"; readonly session: number; readonly delayMs: number }
   | { readonly type: "watch"; readonly session: number; readonly delayMs: number; readonly from: number }
@@ -21,7 +21,7 @@ export interface InformerOutput<T> {
 /** Reason why the informer stopped following the stream. Used as a metric label. */
 export type LeaveReason = "gap" | "epoch" | "silence" | "disconnected" | "fetch" | "relist";
 
-/** The relay publishes a bookmark every second; after this time without a message it counts as dead. */
+/** The relay is presumed dead after this long without a message. It normally sends a bookmark every second. */
 export const STREAM_SILENCE_MS = 3000;
 
 const MIN_DELAY_MS = 50;
@@ -56,7 +56,10 @@ export class InformerCore<T extends ApiObject> {
   private seenCount = 0;
   private position: StreamPosition = { epoch: "", seq: 0 };
   private lastMessageAt = 0;
-  /** In-flight GETs by key. `revision` is the triggering event's; `since` is the oldest unapplied event's. */
+  /**
+   * In-flight GETs by key. `revision` is the revision of the event that triggered the GET; `since` is the revision of
+   * the key's oldest unapplied event.
+   */
   private readonly fetching = new Map<string, { readonly revision: number; readonly since: number }>();
 
   constructor(matches: (object: T) => boolean = () => true) {
@@ -116,7 +119,7 @@ export class InformerCore<T extends ApiObject> {
     return { changes: change === undefined ? [] : [change], commands: [] };
   }
 
-  /** Handles the end of the watch. `expired`: the server has compacted its revision. */
+  /** Handles the end of a watch. `expired` means that its revision has been compacted. */
   onWatchEnded(session: number, outcome: "ended" | "failed" | "expired"): InformerOutput<T> {
     if (session !== this.session || this.mode !== "watch") return NO_OUTPUT;
     if (outcome === "expired") return this.toListing(0);
@@ -153,7 +156,7 @@ export class InformerCore<T extends ApiObject> {
     return this.mode === "stream" ? this.leaveStream("disconnected") : NO_OUTPUT;
   }
 
-  /** Handles the result of a GET. `undefined`: the object does not exist. */
+  /** Handles the result of a GET. `object` is undefined if it was not found. */
   onFetched(session: number, key: string, revision: number, object: T | undefined): InformerOutput<T> {
     // A later event has superseded the GET, or the informer left the stream: the object may be older than the stored
     // one.

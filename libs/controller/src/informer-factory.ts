@@ -5,10 +5,10 @@ import type { Logger, Registry } from "@trireme/telemetry";
 import type { Informer, ListWatch } from "./informer-types.ts";
 import { createInformer } from "./informer.ts";
 
-/** Restricts an informer to some objects of a resource. */
+/** Restricts an informer to a subset of a resource's objects. */
 export interface InformerScope<T extends ApiObject> {
   readonly namespace?: string;
-  /** e.g. `spec.nodeName=node1`. Requires `matches`. */
+  /** Field selector, e.g. `spec.nodeName=node1`. If set, `matches` must be set too. */
   readonly fieldSelector?: string;
   readonly matches?: (object: T) => boolean;
   /**
@@ -16,7 +16,7 @@ export interface InformerScope<T extends ApiObject> {
    * resource's stream if the informer is unfiltered, and to no stream otherwise.
    */
   readonly subject?: string | null;
-  /** Caches only the metadata of the objects. */
+  /** Whether to cache only object metadata. */
   readonly metadataOnly?: boolean;
 }
 
@@ -30,7 +30,7 @@ export interface InformerFactoryOptions {
   readonly registry?: Registry;
 }
 
-/** Number of finished lists and watches of a resource, by result. A watch that expired counts as success. */
+/** Count of completed list and watch calls for one resource and result. An expired watch counts as a success. */
 export interface ApiReads {
   readonly resource: string;
   readonly result: "success" | "error";
@@ -38,7 +38,7 @@ export interface ApiReads {
   watches: number;
 }
 
-/** Creates and shares the informers of a process. */
+/** Creates informers and shares them within a process. */
 export interface InformerFactory {
   /**
    * Returns the informer for a resource and scope, shared between callers. Starts it if the factory has been started.
@@ -52,7 +52,7 @@ export interface InformerFactory {
   stop(): void;
 }
 
-/** Resources without a stream: their content must not be published. */
+/** Resources that are not streamed, because their contents must not be published on the bus. */
 const NOT_STREAMED: ReadonlySet<string> = new Set(["secrets", "configmaps"]);
 
 /** Returns a ListWatch for a resource, backed by an API client. */

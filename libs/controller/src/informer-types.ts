@@ -1,10 +1,10 @@
 import type { ApiList, ApiObject, ListOptions, WatchEvent, WatchOptions } from "@trireme/client";
 
-/** The API requests of an informer, created by `listWatchOf`. */
+/** The API calls that an informer makes. Created by `listWatchOf`. */
 export interface ListWatch<T extends ApiObject> {
   list(options: Pick<ListOptions, "fieldSelector" | "signal">): Promise<ApiList<T>>;
   watch(options: WatchOptions, onEvent: (event: WatchEvent<T>) => void): Promise<void>;
-  /** Gets one object. Throws `NotFound`. */
+  /** Gets one object. Throws `NotFound` if it does not exist. */
   get(namespace: string, name: string): Promise<T>;
 }
 
@@ -18,7 +18,7 @@ export interface Change<T> {
 }
 
 /**
- * A cache of the objects of one resource, kept up to date by an API watch or the relay's stream. Objects must not be
+ * A cache of one resource's objects, kept up to date by an API watch or the relay's stream. Objects must not be
  * mutated.
  */
 export interface Informer<T extends ApiObject> {

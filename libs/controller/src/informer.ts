@@ -11,7 +11,7 @@ export interface InformerOptions<T extends ApiObject> {
   readonly name: string;
   readonly listWatch: ListWatch<T>;
   readonly fieldSelector?: string;
-  /** The relay's stream of exactly these objects. Without it the informer uses the API watch only. */
+  /** A relay stream that carries exactly the objects to cache. If unset, the informer uses only the API watch. */
   readonly stream?: { readonly bus: Bus; readonly subject: string };
   /** Whether an object belongs in the cache. Required with a field selector, which streams and GETs do not apply. */
   readonly matches?: (object: T) => boolean;
@@ -28,7 +28,7 @@ const TICK_MS = 1000;
 /** Interval between relists, which correct any undetected cache drift. */
 const RELIST_MS = 600_000;
 
-/** Jitter of the interval, so that informers do not all list at once. */
+/** Jitter factor for the relist interval, so that informers do not all list at once. */
 const RELIST_SPREAD = 0.2;
 
 /** Creates an informer. Call `start` to run it. */

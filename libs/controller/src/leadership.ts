@@ -11,7 +11,7 @@ export interface LeadershipOptions {
   /** Identity of this candidate: the server name. */
   readonly identity: string;
   readonly leases: LeasePort;
-  /** Resolves once the caches hold all writes of earlier leaders; see {@link waitForFreshCaches}. */
+  /** Resolves once the caches reflect every write made by previous leaders; see {@link waitForFreshCaches}. */
   readonly catchUp: (signal: AbortSignal) => Promise<void>;
   /** Starts the leader-only work. */
   readonly onStartedLeading: () => void;
@@ -23,8 +23,9 @@ export interface LeadershipOptions {
 }
 
 /**
- * Starts a component when this server becomes the leader and its caches hold all writes of earlier leaders, and stops
- * it before another server may lead. After a fenced write it stops the component and becomes a candidate again.
+ * Runs a component only while this server is the leader. Starts it once the caches reflect every write made by previous
+ * leaders, and stops it before another server can take over. If a write is rejected as `Fenced`, stops the component
+ * and rejoins the election.
  */
 export class Leadership {
   private readonly options: LeadershipOptions;
@@ -47,7 +48,7 @@ export class Leadership {
     this.election.start();
   }
 
-  /** Stops leading, releases the Lease and stops being a candidate. */
+  /** Stops leading, releases the Lease and leaves the election. */
   async stop(): Promise<void> {
     this.stopped = true;
     this.stopLeading();
@@ -55,7 +56,7 @@ export class Leadership {
     await this.election.stop();
   }
 
-  /** Returns the value of the `Trireme-Fence` header, while leader. */
+  /** Returns the value of the `Trireme-Fence` header, or undefined if not leading. */
   fence(): string | undefined {
     return this.election.fence();
   }

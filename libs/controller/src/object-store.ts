@@ -18,7 +18,7 @@ interface Index<T> {
   readonly entries: Map<string, Map<string, T>>;
 }
 
-/** Indexed cache of objects. `put` and `remove` never replace an object by an older version. */
+/** Indexed cache of objects. `put` and `remove` never replace an object with an older version. */
 export class ObjectStore<T extends ApiObject> {
   private readonly objects = new Map<string, T>();
   private readonly indexes = new Map<string, Index<T>>();

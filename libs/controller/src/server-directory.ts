@@ -9,10 +9,10 @@ import type { Logger } from "@trireme/telemetry";
 const SLICE = { namespace: "default", name: "kubernetes" } as const;
 /** `resourceVersion=0` reads the apiserver's cache. */
 const SLICE_PATH = "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices/kubernetes?resourceVersion=0";
-/** Interval at which processes without an EndpointSlice informer read the slice, from the apiserver's cache. */
+/** How often processes without an EndpointSlice informer poll the slice. */
 const POLL_MS = 2_000;
 
-/** A server of the cluster. */
+/** A control plane server. */
 export interface Server {
   readonly name: string;
   readonly address: string;
@@ -30,8 +30,8 @@ export interface ServerDirectoryOptions {
 }
 
 /**
- * Current list of servers: at first from the configuration or the file, then from EndpointSlice `default/kubernetes`.
- * Passes changes to the registered clients.
+ * Tracks the cluster's servers and pushes changes to registered clients. The list is seeded from the configuration or
+ * the saved file, then updated from the `default/kubernetes` EndpointSlice.
  */
 export class ServerDirectory {
   private readonly options: ServerDirectoryOptions;

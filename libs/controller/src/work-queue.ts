@@ -1,4 +1,4 @@
-/** Exponential backoff of keys that fail repeatedly. */
+/** Exponential backoff for keys that fail repeatedly. */
 export interface Backoff {
   readonly baseMs: number;
   readonly maxMs: number;
@@ -7,7 +7,10 @@ export interface Backoff {
 /** Starts at 10 ms so that conflicts are retried quickly, and is capped at 30 s. */
 export const DEFAULT_BACKOFF: Backoff = { baseMs: 10, maxMs: 30_000 };
 
-/** Shortened backoff for a failed key that is re-added. Nonzero, since the failed attempt may have triggered it. */
+/**
+ * Shortened backoff for a failed key that is re-added. Nonzero to avoid a hot loop when the failed attempt itself
+ * caused the key to be re-added.
+ */
 const CHANGED_DELAY_MS = 100;
 
 interface Delayed {
@@ -29,7 +32,7 @@ export class WorkQueue {
   private readonly dirty = new Map<string, number>();
   private readonly failures = new Map<string, number>();
   private order = 0;
-  /** Lower bound of the time at which the next delayed key is due. */
+  /** No delayed key is due before this time. */
   private dueAt = Infinity;
 
   constructor(backoff: Backoff = DEFAULT_BACKOFF) {
@@ -84,7 +87,7 @@ export class WorkQueue {
     return undefined;
   }
 
-  /** Marks a key as processed successfully. `requeueAfterMs`: add it again after this time. */
+  /** Marks a key as successfully processed. If `requeueAfterMs` is set, requeues it after that delay. */
   succeeded(key: string, now: number, requeueAfterMs?: number): void {
     this.failures.delete(key);
     this.finish(key, now);
@@ -108,7 +111,7 @@ export class WorkQueue {
     this.finish(key, now);
   }
 
-  /** Time at which the next delayed key is due, or undefined if none is. */
+  /** Returns the earliest time at which a delayed key may be due, or undefined if there are no delayed keys. */
   nextDueAt(): number | undefined {
     return this.delayed.size === 0 ? undefined : this.dueAt;
   }

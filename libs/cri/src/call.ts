@@ -4,7 +4,7 @@ import { TriremeError } from "@trireme/base";
 import type { ErrorCode } from "@trireme/base";
 
 /**
- * Called after each CRI call with kubelet's name of the operation (`run_podsandbox`), its duration and whether it
+ * Called after each CRI call with the kubelet operation name (e.g. `run_podsandbox`), its duration and whether it
  * failed.
  */
 export type CallObserver = (operation: string, seconds: number, failed: boolean) => void;
@@ -27,7 +27,7 @@ export function fromServiceError(error: ServiceError): TriremeError {
   return new TriremeError(CODES[error.code] ?? "InternalError", error.details || error.message, { cause: error });
 }
 
-/** Timeout of reads (list, status). */
+/** Timeout for read-only calls (list, status). */
 export const READ_TIMEOUT_MS = 10_000;
 
 type Unary<Q, A> = (
@@ -46,7 +46,7 @@ export function methodsOf<C>(client: C): Methods<C> {
   return <K extends keyof C>(name: K): C[K] => (client[name] as unknown as { bind(self: unknown): C[K] }).bind(client);
 }
 
-/** Returns the metadata that containerd's own services require. `lease`: protects content from garbage collection. */
+/** Returns gRPC metadata for containerd's native APIs. `lease`, if set, protects content from garbage collection. */
 export function metadataOf(lease?: string): Metadata {
   const metadata = new Metadata();
   metadata.set("containerd-namespace", "k8s.io");

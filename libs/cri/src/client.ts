@@ -26,12 +26,12 @@ export type DeepPartial<T> = T extends Uint8Array | Date | bigint
 /** A layer that is being downloaded. Sizes are in bytes; `total` is 0 if unknown. */
 export type Download = Pick<Status, "offset" | "total">;
 
-/** Client of the container runtime, with one method per CRI call. All methods reject with a TriremeError. */
+/** Container runtime client, with one method per CRI call. All methods reject with a TriremeError. */
 export type Cri = ReturnType<typeof sandboxOperations> &
   ReturnType<typeof containerOperations> &
   ReturnType<typeof imageOperations> & { listDownloads(): Promise<readonly Download[]>; close(): void };
 
-/** Timeout of sandbox and container operations, which run CNI plugins and runc: seconds on a loaded machine. */
+/** Timeout for sandbox and container operations. They run CNI plugins and runc, which can be slow under load. */
 const OPERATION_TIMEOUT_MS = 120_000;
 const PULL_TIMEOUT_MS = 900_000;
 /** Lists of several hundred containers with annotations exceed gRPC's default of 4 MiB. */
@@ -136,7 +136,7 @@ function containerOperations(call: Call, method: Methods<RuntimeServiceClient>) 
       // The runtime enforces the timeout; this deadline covers a runtime that does not respond.
       return call("exec_sync", timeoutSeconds * 1000 + READ_TIMEOUT_MS, method("execSync"), request);
     },
-    /** `exec`, `attach` and `portForward` return a URL of the runtime's streaming server. */
+    /** `exec`, `attach` and `portForward` return a URL on the runtime's streaming server. */
     exec: async (request: DeepPartial<ExecRequest>) =>
       (await call("exec", READ_TIMEOUT_MS, method("exec"), ExecRequest.fromPartial(request as object))).url,
     attach: async (request: DeepPartial<AttachRequest>) =>

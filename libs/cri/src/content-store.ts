@@ -11,7 +11,7 @@ import { LeasesClient } from "@trireme/proto/containerd/services/leases/v1/lease
 import type { Descriptor } from "@trireme/proto/containerd/types/descriptor";
 import { READ_TIMEOUT_MS, createCall, fromServiceError, metadataOf, methodsOf } from "./call.ts";
 
-/** Time after which containerd deletes the content of an abandoned transfer. */
+/** Lease duration. Once it expires, containerd deletes any content left by an abandoned transfer. */
 const LEASE_MS = 24 * 60 * 60 * 1000;
 
 const EMPTY = Buffer.alloc(0);
@@ -67,8 +67,8 @@ export class ContentStore {
   }
 
   /**
-   * Starts or resumes the write of a blob. Returns undefined if the blob exists. In both cases the lease protects it.
-   * Throws ServiceUnavailable while another writer has the same blob open.
+   * Starts or resumes writing a blob, or returns undefined if it already exists. Either way, the blob is added to
+   * `lease`. Throws ServiceUnavailable while another writer has the same blob open.
    */
   async openWriter(digest: string, lease: string): Promise<BlobWriter | undefined> {
     const ref = `push-${digest}`;
@@ -100,7 +100,7 @@ export class ContentStore {
     await ignoreNotFound(this.call("delete", READ_TIMEOUT_MS, methodsOf(this.leases)("delete"), { id, sync: false }));
   }
 
-  /** Returns the manifest of an image name; undefined if it does not exist. */
+  /** Returns the named image's manifest descriptor, or undefined if there is no such image. */
   async manifestOf(name: string): Promise<Descriptor | undefined> {
     return (await ignoreNotFound(this.call("get", READ_TIMEOUT_MS, methodsOf(this.images)("get"), { name })))?.image
       ?.target;
@@ -125,7 +125,7 @@ export class ContentStore {
     }
   }
 
-  /** Removes a name. The runtime keeps the image under its id. Idempotent. */
+  /** Removes an image name. The image remains available by ID. Idempotent. */
   async untag(name: string): Promise<void> {
     await ignoreNotFound(this.call("delete", READ_TIMEOUT_MS, methodsOf(this.images)("delete"), { name, sync: false }));
   }

@@ -4,7 +4,7 @@ import { TaskDelete, TaskExit, TaskOOM, TaskStart } from "@trireme/proto/contain
 import { EventsClient } from "@trireme/proto/containerd/services/events/v1/events";
 import type { Envelope } from "@trireme/proto/containerd/services/events/v1/events";
 
-/** A lifecycle event of a container's main process. For the process of a sandbox, `containerId` is the sandbox's id. */
+/** A lifecycle event for a container's main process. For a sandbox, `containerId` is the sandbox ID. */
 export interface RuntimeEvent {
   readonly type: "start" | "exit" | "oom" | "delete";
   readonly containerId: string;

@@ -1,9 +1,9 @@
 /**
- * Client of the container runtime: CRI v1 and containerd's events, over the same unix socket.
+ * Container runtime client: CRI v1 and containerd's events, over the same unix socket.
  *
  * Callers must:
  * - treat events as hints, and relist with `listPodSandbox` and `listContainers` after each gap;
- * - limit concurrency (eight sandboxes at once are fastest on two cores);
+ * - limit concurrency (on two cores, throughput peaks at eight concurrent sandboxes);
  * - pass images by name.
  *
  * All methods reject with a TriremeError that has the runtime's message.

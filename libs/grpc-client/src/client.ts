@@ -29,7 +29,7 @@ export interface ApplyOptions extends CallSettings {
   readonly namespace?: string;
 }
 
-/** Result for one object of a manifest. */
+/** The result of applying one object from a manifest. */
 export interface Applied {
   /** Resource and group, e.g. `deployments.apps`. */
   readonly resource: string;
@@ -42,7 +42,7 @@ export interface Applied {
   readonly warnings: readonly string[];
 }
 
-/** Options of {@link ResourceClient.patch}. For type `apply`, `patch` is the object. */
+/** Options for {@link ResourceClient.patch}. For type `apply`, `patch` is the object. */
 export interface PatchOptions extends CallSettings {
   readonly type: "json" | "merge" | "strategic" | "apply";
   readonly patch: unknown;
@@ -60,21 +60,21 @@ export interface DeleteOptions extends CallSettings {
   readonly dryRun?: boolean;
 }
 
-/** Client of one resource, in one namespace if set. Rejects with StatusErrors. */
+/** Client for one resource, optionally scoped to a namespace. Methods reject with a StatusError. */
 export interface ResourceClient<T extends KubeObject> {
   get(name: string, settings?: CallSettings): Promise<T>;
   list(options?: ListOptions): Promise<ObjectList<T>>;
   watch(options?: WatchOptions): AsyncGenerator<WatchEvent<T>, void, undefined>;
   patch(name: string, options: PatchOptions): Promise<T>;
-  /** `gone`: the object has been deleted. Otherwise it is terminating. */
+  /** Deletes an object. `gone` is true if it was removed immediately, and false if it is still terminating. */
   delete(name: string, options?: DeleteOptions): Promise<{ readonly gone: boolean; readonly object: T }>;
   /** Sets and returns the replica count. If `current` is set, it must match the existing count. */
   scale(name: string, replicas: number, options?: CallSettings & { readonly current?: number }): Promise<number>;
 }
 
-/** gRPC client of all apiservers of a cluster. */
+/** A gRPC client that fails over between a cluster's apiservers. */
 export interface GrpcClient {
-  /** `resource` is a constant of @trireme/api such as DEPLOYMENTS and determines the type of the objects. */
+  /** Returns a typed client for `resource`, which is a constant from @trireme/api such as DEPLOYMENTS. */
   resource<T extends KubeObject>(resource: Resource<T>, namespace?: string): ResourceClient<T>;
   /** Applies all objects of a manifest (YAML or JSON). Rejects without writing anything if the manifest is invalid. */
   apply(manifest: string | Buffer, options?: ApplyOptions): Promise<Applied[]>;
@@ -83,7 +83,7 @@ export interface GrpcClient {
   exec(options: ExecOptions): Promise<number>;
   /** Returns the health of each server. */
   health(settings?: CallSettings): Promise<{ readonly server: string; readonly serving: boolean }[]>;
-  /** `host:port` of the server that calls go to first. */
+  /** `host:port` of the currently preferred server. */
   readonly currentServer: string;
   close(): void;
 }

@@ -18,8 +18,8 @@ export interface Channel {
 const MAX_RESPONSE_BYTES = 64 * 1024 * 1024;
 
 /**
- * Keepalive detects an unresponsive server, which sends no reset, within three seconds. A recovered server is
- * reconnected within a second instead of gRPC's default of up to two minutes.
+ * Channel options. Keepalive detects a silently failed server within three seconds. Reconnect backoff is capped at one
+ * second instead of gRPC's default of two minutes.
  */
 const CHANNEL: ChannelOptions = {
   "grpc.max_receive_message_length": MAX_RESPONSE_BYTES,
@@ -37,7 +37,7 @@ const CHANNEL: ChannelOptions = {
  */
 const SERVER_NAME = "kubernetes";
 
-/** Returns the channel settings for a server, `host:port`. */
+/** Returns the channel settings for the server at `address` (`host:port`). */
 export function channelTo(address: string, ca: string | Buffer, identity: Identity): Channel {
   const at = address.lastIndexOf(":");
   const host = address.slice(0, at).replace(/^\[(.*)\]$/, "$1");
@@ -61,8 +61,8 @@ export function channelTo(address: string, ca: string | Buffer, identity: Identi
 }
 
 /**
- * Runs Node's identity check and rejects user certificates. In older releases the API's CA signed serving certificates
- * for nodes, which must not be accepted for an apiserver.
+ * Runs Node's server identity check and also rejects `system:` common names. Older releases signed node serving
+ * certificates with the cluster CA, and a node must not be able to impersonate an apiserver.
  */
 function checkServer(host: string, certificate: PeerCertificate): Error | undefined {
   const name = String(certificate.subject?.CN ?? "");

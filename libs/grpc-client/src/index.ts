@@ -1,10 +1,10 @@
 /**
- * Typed gRPC client of the API with failover between apiservers.
+ * Typed gRPC API client with failover between apiservers.
  *
  * Callers must:
  * - create one client per identity and `close` it;
  * - break out of a watch or log, or abort its signal, to end it;
- * - branch on `code` of a StatusError, the Kubernetes reason. After `Unknown`, read the object before repeating the
+ * - branch on a StatusError's `code` (the Kubernetes reason). After `Unknown`, read the object before repeating the
  *   write: it was sent, but no response arrived. The client retries only reads and calls that were never sent.
  */
 export {

@@ -4,7 +4,7 @@ import { TriremeError } from "@trireme/base";
 import { parse } from "yaml";
 import type { Identity } from "./credentials.ts";
 
-/** The current context of a kubeconfig. */
+/** Connection settings from a kubeconfig's current context. */
 export type KubeconfigAccess = Identity & {
   readonly ca: Buffer;
   /** Host of the REST API. */

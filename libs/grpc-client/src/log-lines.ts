@@ -38,7 +38,8 @@ export class LogLines {
   }
 
   /**
-   * Call after a disconnect, before adding data of the next connection. Drops an incomplete line, which is sent again.
+   * Call after a disconnect, before pushing data from the new connection. Drops any partial line, which the server will
+   * resend.
    */
   restart(): void {
     this.rest = Buffer.alloc(0);
@@ -54,7 +55,7 @@ export class LogLines {
     const space = line.indexOf(" ");
     const time = padded(line.slice(0, space));
     const text = line.slice(space + 1);
-    // Timestamps never decrease, so earlier lines have been returned.
+    // Timestamps never decrease, so an older line must already have been returned.
     if (time < this.last) return;
     if (time === this.last) {
       this.seen += 1;

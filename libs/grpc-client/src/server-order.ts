@@ -12,7 +12,7 @@ export class ServerOrder {
     return Array.from({ length: this.count }, (_, i) => (this.current + i) % this.count);
   }
 
-  /** Selects the next server, unless a concurrent call has already done so. */
+  /** Fails over to the next server, unless a concurrent call has already done so. */
   failed(index: number): void {
     if (index === this.current) this.current = (this.current + 1) % this.count;
   }

@@ -17,7 +17,7 @@ export interface ErrorResource {
   readonly name: string;
 }
 
-/** The fields of a gRPC error that are decoded. */
+/** The gRPC error fields that {@link errorFromCall} reads. */
 export interface CallFailure {
   readonly code: number;
   readonly details: string;
@@ -124,7 +124,7 @@ export interface StatusLike {
   readonly code?: number;
 }
 
-/** Converts an error received as data: a watch's ERROR event, or the result for one object of a manifest. */
+/** Converts an in-band error: a watch ERROR event, or a per-object failure from applying a manifest. */
 export function errorFromStatus({ reason, message, code }: StatusLike): StatusError {
   const errorCode = (reason === undefined || reason === "" ? "InternalError" : reason) as ErrorCode;
   return new StatusError(errorCode, message ?? `the server returned ${code}`, {

@@ -17,23 +17,23 @@ import { StatusError, errorFromCall, isUnavailable } from "./status-error.ts";
 
 /** Addresses and credentials for the apiservers. */
 export type TransportOptions = Identity & {
-  /** `host:port` of the gRPC API of every apiserver (port 6444), the preferred one first. */
+  /** gRPC address (`host:port`, usually port 6444) of each apiserver, in order of preference. */
   readonly servers: readonly string[];
-  /** Certificate of the cluster's CA, PEM. */
+  /** PEM-encoded cluster CA certificate. */
   readonly ca: string | Buffer;
-  /** Default timeout of calls. */
+  /** Default per-call timeout. */
   readonly timeoutMs?: number;
   /** Impersonates another user, like `kubectl --as`. */
   readonly impersonate?: { readonly user: string; readonly groups?: readonly string[] };
 };
 
-/** Timeout and cancellation of one call. */
+/** Per-call timeout and cancellation. */
 export interface CallSettings {
   readonly timeoutMs?: number;
   readonly signal?: AbortSignal;
 }
 
-/** Default timeout of calls. */
+/** Default per-call timeout. */
 const TIMEOUT_MS = 10_000;
 
 /** Timeout for connecting to one server, including TLS. */
@@ -71,7 +71,7 @@ export class Transport {
     });
   }
 
-  /** `host:port` of the server that calls go to first. */
+  /** `host:port` of the currently preferred server. */
   get currentServer(): string {
     return this.servers[this.order.order()[0]!]!;
   }
@@ -81,7 +81,7 @@ export class Transport {
     for (const client of this.clients) client.close();
   }
 
-  /** A unary call. Reads are retried on other servers; writes only if they were never sent. */
+  /** Makes a unary call. Reads are retried on other servers; writes only if they were never sent. */
   async unary<A>(what: string, kind: "read" | "write", settings: CallSettings, run: Run<A>): Promise<A> {
     const deadline = Date.now() + (settings.timeoutMs ?? this.options.timeoutMs ?? TIMEOUT_MS);
     for (;;) {
@@ -101,7 +101,7 @@ export class Transport {
     }
   }
 
-  /** A server-streaming call. Ends when the server, the signal or the timeout ends it. Throws StatusErrors. */
+  /** Makes a server-streaming call, which runs until it completes, is aborted or times out. Throws StatusError. */
   async *stream<A>(
     what: string,
     settings: CallSettings,
@@ -130,8 +130,8 @@ export class Transport {
   }
 
   /**
-   * A bidirectional call. `run` writes and reads messages and returns the result. Never retried: after a disconnect the
-   * result is unknown, and the call throws `Unknown`.
+   * Makes a bidirectional streaming call. `run` writes and reads messages and returns the result. Never retried: after
+   * a disconnect the result is unknown, and the call throws `Unknown`.
    */
   async duplex<Q, A, T>(
     what: string,

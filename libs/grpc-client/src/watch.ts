@@ -4,7 +4,7 @@ import { sleep } from "@trireme/base";
 import { type StatusError, errorFromStatus, isUnavailable } from "./status-error.ts";
 import type { CallSettings, Transport } from "./transport.ts";
 
-/** Selectors of a list or watch. */
+/** Selectors for a list or watch. */
 export interface Selection {
   readonly labelSelector?: string;
   readonly fieldSelector?: string;
@@ -15,7 +15,7 @@ export interface WatchOptions extends Selection, CallSettings {
   readonly resourceVersion?: string;
 }
 
-/** A change. `resourceVersion` is the version to resume from. */
+/** A change to a watched object. `resourceVersion` is the version to resume from. */
 export interface WatchEvent<T> {
   readonly type: "ADDED" | "MODIFIED" | "DELETED";
   readonly object: T;
@@ -33,7 +33,7 @@ export interface ObjectList<T> {
 export interface ListOptions extends Selection, CallSettings {
   readonly limit?: number;
   readonly continueToken?: string;
-  /** `"0"`: any version that the server has cached. Default: the latest. */
+  /** Pass `"0"` to accept possibly stale data from the server's cache. Defaults to the latest version. */
   readonly resourceVersion?: string;
 }
 
@@ -78,9 +78,9 @@ export async function list<T extends KubeObject>(
 }
 
 /**
- * Yields the changes of a resource. After a disconnect it resumes after the last event, on another server if necessary.
- * Throws `Expired` if events were compacted meanwhile: list again. Ends when the signal aborts; throws `Timeout` at the
- * deadline.
+ * Yields watch events for a resource. After a disconnect it resumes after the last event, on another server if
+ * necessary. Throws `Expired` if events were compacted meanwhile: list again. Ends when the signal aborts; throws
+ * `Timeout` at the deadline.
  */
 export async function* watch<T extends KubeObject>(
   transport: Transport,
@@ -114,7 +114,7 @@ export async function* watch<T extends KubeObject>(
       namespace,
       ...selection,
       resourceVersion: version,
-      // Bookmarks advance the version to resume from while no watched object changes.
+      // Bookmarks keep the resume point current even when no watched object changes.
       allowBookmarks: true,
     });
     const messages = transport.stream(what, settings(), (client, metadata, callOptions) =>

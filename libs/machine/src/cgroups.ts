@@ -3,8 +3,8 @@ import { join } from "node:path";
 import { sleep } from "@trireme/base";
 
 /**
- * Returns the mount points of all cgroup hierarchies: one per version 1 controller, one for version 2. A hybrid machine
- * has both, and each process belongs to a group in each hierarchy.
+ * Returns the mount points of all cgroup hierarchies: one per v1 controller, plus the unified v2 hierarchy. A hybrid
+ * machine has both, and each process belongs to a group in each hierarchy.
  */
 export function cgroupRoots(mounts = readFileSync("/proc/self/mounts", "utf8")): string[] {
   const roots: string[] = [];
@@ -99,14 +99,14 @@ function collect(path: string, pids: Set<number>): void {
 const MAX_KILL_ROUNDS = 200;
 const KILL_ROUND_MS = 10;
 
-/** Sends a signal to every process of `group`, once. Returns the number of processes. */
+/** Sends a signal once to every process in `group`. Returns the number of processes found. */
 export function signalGroup(group: string, signal: NodeJS.Signals, roots = cgroupRoots()): number {
   const pids = processesIn(group, roots);
   for (const pid of pids) signalProcess(pid, signal);
   return pids.size;
 }
 
-/** Sends a signal to a process that may have exited. */
+/** Sends a signal to a process, ignoring the error if it has already exited. */
 export function signalProcess(pid: number, signal: NodeJS.Signals): void {
   try {
     process.kill(pid, signal);
@@ -115,7 +115,7 @@ export function signalProcess(pid: number, signal: NodeJS.Signals): void {
   }
 }
 
-/** Kills every process of `group` until it is empty. Returns the processes that are left after two seconds. */
+/** Kills processes in `group` until it is empty. Returns the pids of any that remain after two seconds. */
 export async function killGroup(group: string, roots = cgroupRoots()): Promise<readonly number[]> {
   for (let round = 0; round < MAX_KILL_ROUNDS; round++) {
     if (signalGroup(group, "SIGKILL", roots) === 0) return [];

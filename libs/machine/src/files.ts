@@ -25,12 +25,12 @@ export function knownServers(dir: string, file: HostFile): readonly ServerAddres
   return JSON.parse(readFileSync(path, "utf8")) as ServerAddress[];
 }
 
-/** Writes `host.json`. Invariant: the machine's keys and certificates are written first. */
+/** Writes `host.json`. The machine's keys and certificates must already be on disk. */
 export function writeHostFile(dir: string, file: HostFile): void {
   writePrivateFile(`${dir}/host.json`, `${JSON.stringify(file, null, 2)}\n`);
 }
 
-/** Returns the private key that identifies this machine; created at its first join. */
+/** Returns the private key that identifies this machine, creating it if necessary. */
 export async function ensureHostKey(dir: string): Promise<string> {
   const path = `${dir}/pki/host.key`;
   if (!existsSync(path)) writePrivateFile(path, await createSigningKey());
@@ -56,7 +56,7 @@ export function readSupervisorSpec(host: Machine): SupervisorSpec {
   return JSON.parse(readFileSync(specFileOf(host), "utf8")) as SupervisorSpec;
 }
 
-/** The spec file of a machine's supervisor. */
+/** Returns the path of the machine's supervisor spec file. */
 export function specFileOf(host: Machine): string {
   return `${host.dir}/supervisor.json`;
 }

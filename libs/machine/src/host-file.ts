@@ -3,7 +3,7 @@ import { DEFAULT_RANGES, type Machine, PORTS } from "./machine.ts";
 
 /** How a server's store is initialized at its first start, as with etcd's flags. */
 export interface StoreBootstrap {
-  /** `NAME=HOST:PORT,...` of the members. */
+  /** Initial members, as `NAME=HOST:PORT,...`. */
   readonly initialCluster: string;
   readonly initialState: "new" | "existing";
 }
@@ -23,7 +23,7 @@ export interface HostFile extends ClusterFacts {
   readonly replace?: string;
 }
 
-/** The first server's store starts as a cluster of one member. */
+/** Returns the store bootstrap settings for the first server: a new single-member cluster. */
 export function initialStore(host: Pick<Machine, "name" | "address">): StoreBootstrap {
   return { initialCluster: `${host.name}=${host.address}:${PORTS.storePeer}`, initialState: "new" };
 }
@@ -43,7 +43,10 @@ export function firstServerFile(host: Pick<Machine, "name" | "address">, cluster
   };
 }
 
-/** Returns the host file after a join request: a node has joined, a server still has to become a member. */
+/**
+ * Returns the host file for a newly admitted machine. A node is fully joined at this point; a server must still become
+ * a store member.
+ */
 export function admittedFile(host: Machine, facts: ClusterFacts, replace?: string): HostFile {
   const { name, role, address } = host;
   const { cluster, serviceCidr, podCidr, nodePortRange } = facts;
@@ -56,7 +59,7 @@ export function admittedFile(host: Machine, facts: ClusterFacts, replace?: strin
   return { ...shared, servers, phase: "admitted", store, ...(replace === undefined ? {} : { replace }) };
 }
 
-/** Returns the host file of a server whose store is a voting member. */
+/** Returns the host file marked as joined. Used once the server's store is a voting member. */
 export function joinedFile(file: HostFile): HostFile {
   const { replace: _, ...rest } = file;
   return { ...rest, phase: "joined" };

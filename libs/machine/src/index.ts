@@ -1,9 +1,8 @@
 /**
- * The parts of one host of a cluster: its host file, certificates, process specifications, cgroups, and joining a
- * cluster.
+ * Manages one cluster host: its host file, certificates, process specs and cgroups, and the join procedure.
  *
- * Callers must run as root, call {@link writeRunFiles} after each change of the host file, and send SIGHUP to the
- * host's supervisor when it returns true. gRPC and NATS are loaded at the first call that needs them.
+ * Callers must run as root, call {@link writeRunFiles} whenever the host file changes, and send SIGHUP to the host's
+ * supervisor if it returns true. gRPC and NATS are loaded lazily.
  */
 export {
   cgroupRoots,

@@ -1,13 +1,13 @@
 import type { HostRole } from "@trireme/pki";
 
-/** A host of a cluster: a real machine, or a network namespace of a local cluster. */
+/** A cluster host: either a real machine or, in a local cluster, a network namespace. */
 export interface Machine {
   readonly name: string;
   readonly role: HostRole;
   readonly address: string;
   /** The data directory (`--data-dir`): `host.json`, keys, data, logs. */
   readonly dir: string;
-  /** Path of the machine's cgroup in each hierarchy; pods are in its child `pods`. */
+  /** The machine's cgroup path, the same in every hierarchy. Pods run in its `pods` child cgroup. */
   readonly cgroup: string;
 }
 
@@ -27,7 +27,10 @@ export const PORTS = {
   dnsMetrics: 9153,
 } as const;
 
-/** Address ranges of a new cluster. All local clusters use the same ones, since each has its own network namespaces. */
+/**
+ * Default address ranges for a new cluster. All local clusters use the same ones, since each has its own network
+ * namespaces.
+ */
 export const DEFAULT_RANGES = {
   serviceCidr: "10.96.0.0/16",
   podCidr: "10.244.0.0/16",

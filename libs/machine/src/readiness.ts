@@ -9,7 +9,7 @@ const POLL_MS = 200;
 /** A TLS handshake alone can take seconds on an overloaded machine. */
 const REQUEST_TIMEOUT_MS = 10_000;
 
-/** Waits until `/readyz` of a server's store and apiserver, or of a node's agent, succeeds. */
+/** Waits until `/readyz` succeeds: for the store and apiserver on a server, or for the agent on a node. */
 export async function waitReady(host: Machine): Promise<void> {
   const deadline = performance.now() + READY_TIMEOUT_MS;
   while (!(await isReady(host))) {

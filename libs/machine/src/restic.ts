@@ -2,7 +2,7 @@ import { spawn } from "node:child_process";
 import { existsSync } from "node:fs";
 import { TriremeError } from "@trireme/base";
 
-/** Timeout of one restic run. An unfinished first backup resumes in the next run without uploading data again. */
+/** Timeout for one restic run. If the initial backup times out, the next run reuses the data already uploaded. */
 const TIMEOUT_MS = 12 * 3600_000;
 const MAX_OUTPUT_BYTES = 16 * 1024 * 1024;
 const MAX_ERROR_BYTES = 4096;
@@ -24,7 +24,7 @@ export interface Snapshot {
 export interface RepositoryOptions {
   /** Value of the cluster setting backup.repository. */
   readonly root: string;
-  /** Path below the root. */
+  /** Repository path, relative to `root`. */
   readonly path: string;
   /** The backup Secret's data, keyed by restic environment variable name. */
   readonly credentials: ReadonlyMap<string, Uint8Array> | undefined;
@@ -40,7 +40,7 @@ export class Repository {
 
   constructor({ root, path, credentials, cacheDir }: RepositoryOptions) {
     if (root === "") throw new TriremeError("Invalid", "the cluster setting backup.repository is not set");
-    // `restic init` would create a missing directory on the machine's own disk.
+    // If the backup volume is not mounted, `restic init` would create the repository on the local disk.
     if (root.startsWith("/") && !existsSync(root)) {
       throw new TriremeError("NotFound", `the backup repository ${root} does not exist on this machine: mount it`);
     }
@@ -75,7 +75,7 @@ export class Repository {
     const args = ["forget", "--quiet", "--prune", "--group-by", "host", ...keep];
     const { code } = await this.start(args);
     if (code === 0) return;
-    // Removes the locks of processes that no longer exist.
+    // Remove stale locks left by dead processes.
     await this.run(["unlock", "--quiet"]);
     await this.run(args);
   }
@@ -86,7 +86,7 @@ export class Repository {
     return listed.map(({ short_id: id, time }) => ({ id, time })).toReversed();
   }
 
-  /** Restores a snapshot, or the `latest` one, below the directory `target`. */
+  /** Restores a snapshot (an ID or `latest`) into the `target` directory. */
   async restore(snapshot: string, target: string): Promise<void> {
     if (!/^(?:latest|[0-9a-f]{8,64})$/.test(snapshot)) {
       throw new TriremeError("Invalid", `snapshot "${snapshot}" must be "latest" or the id of a snapshot`);

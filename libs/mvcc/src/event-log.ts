@@ -1,6 +1,6 @@
 import type { Version } from "./version.ts";
 
-/** All writes since the last compaction, oldest first. Unsynced watchers read it. */
+/** All writes since the last compaction, oldest first. Lagging watchers catch up from it. */
 export class EventLog {
   private events: (Version | undefined)[] = [];
   /** Index of the first valid event. Slots of dropped events are removed once they fill half of the array. */
@@ -40,7 +40,7 @@ export class EventLog {
     }
   }
 
-  /** Loads the events of a snapshot, in any order. */
+  /** Replaces the log with events from a snapshot. They need not be sorted. */
   fill(events: Version[]): void {
     this.events = events.sort((a, b) => a.modRevision - b.modRevision || a.sub - b.sub);
     this.head = 0;

@@ -2,7 +2,7 @@
  * The replicated state machine of the store: keys with their history, transactions, watches, leases, alarms and
  * members. Pure: no clock, no randomness, no I/O.
  *
- * Duties of the caller, in this order, for each batch of committed entries:
+ * For each batch of committed entries, call the following in order:
  * 1. `store.apply(index, command)` for every entry, without gaps;
  * 2. `hub.publish()`, which notifies the watchers;
  * 3. occasionally `store.trim(n)`, in small slices, to free compacted history.

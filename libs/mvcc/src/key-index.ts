@@ -7,10 +7,10 @@ import { Tree } from "./tree.ts";
 import type { RangeOp, RangeResult } from "./types.ts";
 import { type Version, isTombstone, keepLongTerm, versionAt } from "./version.ts";
 
-/** Estimated memory per version in addition to key and value (object, links, tree and log slots), for the quota. */
+/** Estimated per-version memory overhead (object, links, tree and log slots). Counts towards the quota. */
 const VERSION_OVERHEAD_BYTES = 200;
 
-/** The keys with their versions, the event log, and the size of both. */
+/** Holds each key's versions and the event log, and tracks their memory usage. */
 export class KeyIndex {
   readonly events = new EventLog();
   /** Estimated bytes of all versions. */
@@ -44,7 +44,7 @@ export class KeyIndex {
     return head === undefined || isTombstone(head) ? undefined : head;
   }
 
-  /** The existing keys in a range. */
+  /** Returns the latest version of each non-deleted key in the range. */
   liveKeys(key: string, rangeEnd: string): Version[] {
     if (rangeEnd === "") {
       const single = this.live(key);
@@ -62,7 +62,7 @@ export class KeyIndex {
     return readRange(this.tree, op);
   }
 
-  /** Visits the newest versions in key order, see {@link Tree.scan}. */
+  /** Visits the latest version of each key, in key order; see {@link Tree.scan}. */
   scan(from: string, to: string | undefined, visit: (key: string, head: Version) => boolean): boolean {
     return this.tree.scan(from, to, visit);
   }

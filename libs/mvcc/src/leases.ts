@@ -64,7 +64,7 @@ export class Leases {
     this.attached.delete(id);
   }
 
-  /** Updates the attachment of a key from lease `from` to lease `to`; 0 is no lease. */
+  /** Moves a key from lease `from` to lease `to`. An ID of 0 means no lease. */
   reattach(key: string, from: bigint, to: bigint): void {
     if (from === to) return;
     if (from !== 0n) this.attached.get(from)?.delete(key);

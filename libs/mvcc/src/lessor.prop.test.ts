@@ -91,7 +91,7 @@ class Cluster {
     }
     const member = byDeposed && this.deposed !== undefined ? this.deposed.member : this.leader;
     const exists = this.store.leases.has(id);
-    // A deposed leader also does not observe that the new one cleared a checkpoint.
+    // Nor does a deposed leader see that the new leader has cleared a checkpoint.
     if (member !== this.leader && this.deposed!.checkpointed.has(id)) return;
     if (this.lessors[member]!.hasCheckpoint(id)) {
       // Proposals of a deposed leader are lost, so it cannot clear a checkpoint.
@@ -198,7 +198,7 @@ describe("Lessor", () => {
       expect(lessor.takeCheckpoints(now)).toEqual([]);
       now += 300_400;
       const left = lessor.takeCheckpoints(now);
-      // Leases with little time left, initially or now, expire before the next checkpoint and are skipped.
+      // Leases that will expire before the next checkpoint are skipped.
       expect(left).toEqual(leader < 2 ? [{ id: 1n, remaining: 601 - 299 * leader }] : []);
       apply({ type: "leaseCheckpoint", leases: left });
     }

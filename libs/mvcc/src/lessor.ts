@@ -20,7 +20,7 @@ export const CHECKPOINT_MS = 300_000;
 /** Maximum leases per checkpoint entry, as in etcd. */
 const MAX_CHECKPOINTS = 1000;
 
-/** The expiry of one grant. A lease ID that is revoked and granted again gets a new timer. */
+/** Expiry timer for one lease grant. A lease ID that is revoked and granted again gets a new timer. */
 interface LeaseTimer {
   readonly id: bigint;
   expiresAt: number;
@@ -49,7 +49,7 @@ export class Lessor {
   private readonly expiring = new Set<bigint>();
   /** One item per timer. A renewal updates only the timer; an item popped before the new expiry is requeued. */
   private readonly queue = new ExpiryQueue();
-  /** Leases with a checkpoint by this leader that is not cleared yet. */
+  /** Leases that this leader has checkpointed and whose checkpoint has not been cleared yet. */
   private readonly checkpointed = new Set<bigint>();
   private toCheckpoint: bigint[] = [];
   private nextCheckpointAt = 0;
@@ -76,8 +76,8 @@ export class Lessor {
   }
 
   /**
-   * Starts tracking as the new leader. Leases are extended by their TTL plus `extendMs`; simultaneous expiries are
-   * spread.
+   * Starts tracking expiry on becoming leader. Each lease gets its checkpointed TTL (or else its full TTL) plus
+   * `extendMs`. Expiries are staggered if there are many leases.
    */
   promote(now: number, extendMs: number): void {
     this.demote();
@@ -98,7 +98,7 @@ export class Lessor {
     }
   }
 
-  /** Stops tracking: this member is no longer the leader. */
+  /** Stops tracking expiry. Called when this member loses leadership. */
   demote(): void {
     this.timers = undefined;
     this.expiring.clear();
@@ -107,7 +107,7 @@ export class Lessor {
     this.toCheckpoint = [];
   }
 
-  /** Reports an applied grant. */
+  /** Starts the lease's expiry timer. Called after its grant is applied. */
   granted(id: bigint, now: number): void {
     const lease = this.leases.get(id);
     if (lease !== undefined) this.startTimer(id, now + lease.ttl * SECOND_MS);
@@ -148,7 +148,7 @@ export class Lessor {
     });
   }
 
-  /** Whether a new leader could use a remaining TTL that is shorter than the full one. */
+  /** Whether the lease has a proposed or applied checkpoint, which a new leader would use instead of the full TTL. */
   hasCheckpoint(id: bigint): boolean {
     return this.checkpointed.has(id) || this.leases.get(id)?.remaining !== undefined;
   }
@@ -159,8 +159,8 @@ export class Lessor {
   }
 
   /**
-   * Reports an applied checkpoint of 0. It can come from the previous leader and be applied after this member became
-   * leader with the remaining TTL. The previous leader may have renewed the lease, so it gets its full TTL.
+   * Called after an entry that clears the lease's checkpoint is applied. The previous leader may have proposed it and
+   * renewed the lease after this member took over with the checkpointed TTL, so restore the full TTL.
    */
   checkpointCleared(id: bigint): void {
     const timer = this.timers?.get(id);
@@ -169,7 +169,10 @@ export class Lessor {
     timer.expiresAt = Math.max(timer.expiresAt, this.extendedFrom + lease.ttl * SECOND_MS);
   }
 
-  /** Reports that this leader's own checkpoint of 0, proposed after all its other checkpoints, is applied. */
+  /**
+   * Called once this leader's own entry clearing the checkpoint is applied. That entry must have been proposed after
+   * all of its other checkpoints for the lease.
+   */
   ownCheckpointCleared(id: bigint): void {
     if (this.leases.get(id)?.remaining === undefined) this.checkpointed.delete(id);
   }

@@ -12,7 +12,7 @@ export interface MemberInfo {
  * The cluster's members and their URLs. Changed only by applied commands, in the same entries that change Raft's
  * configuration.
  *
- * Invariant: the ID of a removed member is never reused.
+ * Invariant: a removed member's ID is never reused.
  */
 export class Members {
   private readonly members = new Map<bigint, MemberInfo>();
@@ -45,14 +45,14 @@ export class Members {
     return [...this.removedIds].sort((a, b) => (a < b ? -1 : 1));
   }
 
-  /** Returns false when the ID is or was in use. */
+  /** Adds a member. Returns false if its ID is in use or belonged to a removed member. */
   add(member: MemberInfo): boolean {
     if (this.members.has(member.id) || this.removedIds.has(member.id)) return false;
     this.members.set(member.id, member);
     return true;
   }
 
-  /** Returns false when the member does not exist. */
+  /** Removes a member. Returns false if it does not exist. */
   remove(id: bigint): boolean {
     if (!this.members.delete(id)) return false;
     this.removedIds.add(id);

@@ -48,7 +48,7 @@ const command: fc.Arbitrary<WriteOp | CompactBehind> = fc.oneof(
   { weight: 1, arbitrary: fc.nat(8).map((by): CompactBehind => ({ type: "compactBehind", by })) },
 );
 
-/** Creates a store with the leases that keys may be attached to. */
+/** Creates a store with the test leases already granted. */
 function withLeases(): MvccStore {
   const store = new MvccStore();
   for (const [at, id] of LEASES.entries()) store.apply(at + 1, { type: "leaseGrant", id, ttl: 60 });
@@ -91,7 +91,7 @@ function applyToModel(state: State, revision: number, ops: readonly Op[]) {
   return { state: next, wrote, results };
 }
 
-/** Converts the store's result to the format of the model. */
+/** Converts the store's result to the model's format. */
 function resultsOf(result: Outcome["result"]): unknown[] {
   switch (result?.type) {
     case "put":
@@ -143,7 +143,7 @@ function modelEvents(before: State, after: State, revision: number): string[] {
   return events.sort();
 }
 
-/** Returns the operations that the store executes. For a transaction, the compare selects the branch. */
+/** Returns the operations that the store executes. For a transaction, the comparison selects the branch. */
 function executedOps(each: WriteOp, state: State): readonly Op[] {
   if (each.type !== "txn") return [each];
   const compare = each.compare[0]!;
@@ -255,7 +255,8 @@ describe("MvccStore against the model", () => {
         for (const each of after) run(each);
         run({ type: "compactBehind", by: one.revision - compactTo });
         expect(digest(one)).toEqual(digest(two));
-        // The key written at the compacted revision is new. An older version would remain until the next compaction.
+        // Sizes match only because "z" is a new key: a version that it replaced would survive until the next
+        // compaction.
         while (one.trim(10));
         expect([sizes(one), sizes(two)]).toEqual([sizes(roundTrip(one)), sizes(one)]);
       }),
@@ -266,7 +267,7 @@ describe("MvccStore against the model", () => {
 
 describe("Tree against a map", () => {
   it("gets, deletes and scans like a sorted map", () => {
-    // Generate the steps from a seed: three levels of nodes need thousands of steps, which fast-check generates slowly.
+    // Generate the steps from a seed: a three-level tree needs thousands of steps, which fast-check generates slowly.
     fc.assert(
       fc.property(fc.integer(), (seed) => {
         const prng = createPrng(seed);

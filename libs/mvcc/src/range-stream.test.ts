@@ -40,7 +40,7 @@ describe("RangeStream", () => {
     expect(step).toBeGreaterThan(10);
     expect(kvs.map(({ key, value }) => ({ key, value }))).toEqual(expected);
     expect([slices.count, slices.more]).toEqual([100, false]);
-    // The pinned history is freed after the release.
+    // Once the stream is released, the history it pinned can be freed.
     store.trim(1000);
     expect(store.sizeBytes - store.liveBytes).toBeLessThan(1000);
   });

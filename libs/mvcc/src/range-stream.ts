@@ -21,9 +21,7 @@ export class RangeStream {
   private cursor: string | undefined;
   private taken = 0;
 
-  /**
-   * Throws the errors of {@link MvccStore.range}. Supports only unsorted and unfiltered ranges, see {@link supports}.
-   */
+  /** Throws the same errors as {@link MvccStore.range}. The range must satisfy {@link supports}. */
   constructor(store: MvccStore, op: RangeOp) {
     checkOp(op);
     checkReadable(op, { compacted: store.compactRevision, current: store.revision });
@@ -45,7 +43,7 @@ export class RangeStream {
     return this.op.limit > 0 && !this.op.countOnly && this.count > this.op.limit;
   }
 
-  /** Scans the next `keys` keys and returns those in the result, possibly none; undefined at the end. */
+  /** Scans up to `keys` more keys and returns the matches, which may be empty. Returns undefined when done. */
   next(keys: number): readonly KeyValue[] | undefined {
     const { op, store, revision } = this;
     if (this.cursor === undefined) return undefined;

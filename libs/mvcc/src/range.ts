@@ -12,14 +12,14 @@ export interface ReadableRevisions {
   readonly current: number;
 }
 
-/** Throws when the revision of the range is compacted or in the future. */
+/** Throws if the requested revision is compacted or in the future. */
 export function checkReadable(op: RangeOp, readable: ReadableRevisions): void {
   if (op.revision <= 0) return;
   if (op.revision > readable.current) throw storeError("futureRevision");
   if (op.revision < readable.compacted) throw storeError("compacted");
 }
 
-/** Reads a range. The caller has checked the revision. */
+/** Reads a range. The caller must have validated the revision. */
 export function readRange(tree: Tree<Version>, op: RangeOp): RangeResult {
   const revision = op.revision > 0 ? op.revision : Number.MAX_SAFE_INTEGER;
   const unsorted = isUnsorted(op);

@@ -8,8 +8,8 @@ import { MvccStore } from "./store.ts";
 import { type Version, isTombstone, versionAt } from "./version.ts";
 
 /**
- * First byte of the first frame. Increment it when the format changes; older formats stay readable. Format 1 held only
- * keys. Since format 2 each further frame starts with its kind.
+ * Snapshot format version, stored in the first byte. Increment it when the format changes, and keep older formats
+ * readable. Format 1 held only keys. From format 2 on, every frame after the first starts with its kind.
  */
 const FORMAT = 2;
 const KEYS_ONLY_FORMAT = 1;
@@ -47,8 +47,9 @@ export function takeSnapshot(store: MvccStore): StoreSnapshot {
 }
 
 /**
- * The snapshot frames with keys: everything readable at revisions in `[compactRevision, revision]`. They depend only on
- * these two revisions, so replicas can compare their hashes later, as long as both revisions are readable.
+ * Returns the snapshot frames that hold key data: every version readable at revisions in `[compactRevision, revision]`.
+ * They depend only on these two revisions, so replicas can compare their hashes later, as long as both revisions are
+ * readable.
  */
 export function keyFrames(store: MvccStore, revision: number, compactRevision: number): FrameSource {
   if (revision > store.revision) throw storeError("futureRevision");
@@ -86,7 +87,7 @@ function headFrame(...numbers: readonly number[]): Uint8Array {
   return writer.bytes();
 }
 
-/** All state except the keys, in frames of bounded size. */
+/** Encodes all state other than keys into frames of bounded size. */
 function systemFrames({ leases, alarms, members }: MvccStore): Uint8Array[] {
   return [
     ...framesOf(FRAME.leases, leases.list(), (writer, lease) => {

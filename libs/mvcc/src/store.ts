@@ -37,7 +37,7 @@ const DONE: DoneResult = { type: "done" };
 /** Revision of the empty store, as in etcd. */
 const FIRST_REVISION = 1;
 
-/** The state in a snapshot besides the keys. */
+/** A snapshot's non-key state. */
 export interface SystemState {
   readonly leases: readonly Lease[];
   readonly alarms: Alarms;
@@ -48,8 +48,8 @@ export interface SystemState {
  * The replicated state machine: keys with their history since the last compaction, leases, alarms, members, and the
  * index of the last applied entry.
  *
- * Invariants: the state depends only on the applied commands; every command that changes anything uses exactly one
- * revision.
+ * Invariants: the state depends only on the applied commands; every command that changes keys advances the revision by
+ * exactly one.
  */
 export class MvccStore {
   private currentRevision = FIRST_REVISION;
@@ -61,7 +61,7 @@ export class MvccStore {
   private alarmState = new Alarms();
   private memberState = new Members();
   private index = new KeyIndex(this.leaseState);
-  /** {@link writtenBytes} of indexes that snapshots have replaced. */
+  /** Running total of {@link writtenBytes} carried over from before the last snapshot restore. */
   private replacedWrittenBytes = 0;
 
   get leases(): Leases {
@@ -138,7 +138,7 @@ export class MvccStore {
       const result = this.run(command);
       return { revision: this.currentRevision, result };
     } catch (error) {
-      // Only checks throw a TriremeError, and all checks precede the first write.
+      // Only validation throws a TriremeError, and it runs before any write, so there is nothing to roll back.
       if (!(error instanceof TriremeError)) throw error;
       return { revision: this.currentRevision, error };
     }
@@ -211,8 +211,8 @@ export class MvccStore {
   }
 
   /**
-   * Frees compacted history, at most `maxEvents` events, and returns whether more is left. Separate from `apply`,
-   * because freeing minutes of history at once would block everything else. Does nothing while the history is pinned.
+   * Frees up to `maxEvents` compacted events and returns whether more remain. Separate from `apply`, because freeing
+   * minutes of history at once would block everything else. Does nothing while the history is pinned.
    */
   trim(maxEvents: number): boolean {
     if (this.pins > 0) return false;
@@ -235,7 +235,7 @@ export class MvccStore {
     };
   }
 
-  /** Visits the newest versions in key order in `[from, to)`, including deletions. See {@link KeyIndex.scan}. */
+  /** Visits the latest version of each key in `[from, to)`, including tombstones. See {@link KeyIndex.scan}. */
   scanHeads(from: string, visit: (key: string, head: Version) => boolean, to?: string): boolean {
     return this.index.scan(from, to, visit);
   }
@@ -298,7 +298,7 @@ export class MvccStore {
     return result;
   }
 
-  /** Evaluates all compares and rejects operations that would fail, before the first write. */
+  /** Evaluates all comparisons and rejects operations that would fail, before the first write. */
   private checkAgainstState(op: Op, branches: Map<TxnOp, boolean>): void {
     switch (op.type) {
       case "range":

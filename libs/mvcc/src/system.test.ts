@@ -277,7 +277,7 @@ describe("snapshots", () => {
     expect(() => load(Uint8Array.of(3, ...head!.subarray(1)))).toThrow("unknown snapshot format 3");
     expect(() => load(head!, Uint8Array.of(99, 0))).toThrow("kind 99");
     expect(() => load(head!, Uint8Array.of(1, 1, 97, 0))).toThrow("key without versions");
-    // An alarm of member 0 with an unknown type.
+    // An alarm for member 0 with an unknown type.
     expect(() => load(head!, Uint8Array.of(3, 0, 0, 0, 0, 0, 0, 0, 0, 9))).toThrow("unknown alarm type");
     for (const frame of [head!, ...rest]) {
       const cut = frame.subarray(0, -1);

@@ -76,7 +76,7 @@ export class Tree<V> {
       node.values.splice(at, 0, value);
       this.count += 1;
       if (node.keys.length <= NODE_CAPACITY) return undefined;
-      // Split off only the last key when keys are inserted in order, which leaves full nodes behind.
+      // When keys are inserted in order, split off only the last key so that nodes stay full.
       const half = at === node.keys.length - 1 ? node.keys.length - 1 : node.keys.length >> 1;
       const right: Leaf<V> = { leaf: true, keys: node.keys.splice(half), values: node.values.splice(half) };
       return { key: right.keys[0]!, right };

@@ -12,7 +12,7 @@ export class TxnWriter {
   private readonly branches: ReadonlyMap<TxnOp, boolean>;
   private sub = 0;
 
-  /** `branches` holds the result of the compares of each transaction, evaluated before the first write. */
+  /** `branches` records whether each transaction's comparisons succeeded, as evaluated before the first write. */
   constructor(index: KeyIndex, revision: number, branches: ReadonlyMap<TxnOp, boolean> = new Map()) {
     this.index = index;
     this.revision = revision;

@@ -2,7 +2,9 @@ import { compareBytes, inRange } from "./bytes.ts";
 import { storeError } from "./errors.ts";
 import type { Command, Compare, CompareResult, DeleteRangeOp, KeyValue, Op, TxnOp } from "./types.ts";
 
-/** Maximum number of compares, and of operations per branch, in a transaction (etcd's default). Bounds apply time. */
+/**
+ * Maximum number of comparisons, and of operations per branch, in a transaction (etcd's default). Bounds apply time.
+ */
 export const MAX_TXN_OPS = 128;
 
 /** Maximum depth of nested transactions. Limits the recursion. */
@@ -86,7 +88,7 @@ function writeSetOf(ops: readonly Op[]): WriteSet {
   return all;
 }
 
-/** Whether a key-value pair (undefined when the key does not exist) satisfies the compare. */
+/** Whether a key-value pair (undefined when the key does not exist) satisfies the comparison. */
 export function holds(compare: Compare, kv: KeyValue | undefined): boolean {
   if (compare.target === "value") {
     // A missing key has no value, so every comparison of its value fails.

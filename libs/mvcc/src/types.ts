@@ -27,15 +27,15 @@ export interface RangeOp {
   readonly key: string;
   /** Exclusive end of the range. If empty, only `key` is read. */
   readonly rangeEnd: string;
-  /** 0: no limit. */
+  /** Maximum number of keys to return, or 0 for no limit. */
   readonly limit: number;
-  /** 0: the newest revision. */
+  /** Revision to read at, or 0 for the latest. */
   readonly revision: number;
   readonly keysOnly: boolean;
   readonly countOnly: boolean;
   readonly sortOrder: "none" | "ascend" | "descend";
   readonly sortTarget: SortTarget;
-  /** Inclusive filters on the revisions of keys; 0: no filter. */
+  /** Inclusive bounds on a key's mod and create revisions. 0 disables a bound. */
   readonly minModRevision: number;
   readonly maxModRevision: number;
   readonly minCreateRevision: number;
@@ -61,7 +61,10 @@ export interface DeleteRangeOp {
 
 export type CompareResult = "=" | "!=" | ">" | "<";
 
-/** Must hold for every key in the range. A missing key compares as 0, and its value never matches. */
+/**
+ * A Txn comparison, which must hold for every key in the range. For a missing key, numeric targets are 0 and value
+ * comparisons fail.
+ */
 export type Compare =
   | {
       readonly target: "version" | "create" | "mod" | "lease";
@@ -92,7 +95,7 @@ export interface CompactOp {
   readonly revision: number;
 }
 
-/** Grants a lease with an unused ID. */
+/** Grants a lease. The ID must not be in use. */
 export interface LeaseGrantOp {
   readonly type: "leaseGrant";
   readonly id: bigint;
@@ -111,7 +114,7 @@ export interface LeaseRevokeOp {
 /** Stores the remaining TTL of leases, so that leader changes do not keep extending them. */
 export interface LeaseCheckpointOp {
   readonly type: "leaseCheckpoint";
-  /** Remaining seconds; 0 when the lease was renewed. */
+  /** Remaining TTL of each lease, in seconds. 0 clears the checkpoint when the lease is renewed. */
   readonly leases: readonly { readonly id: bigint; readonly remaining: number }[];
 }
 
@@ -121,19 +124,19 @@ export interface AlarmOp {
   readonly on: boolean;
 }
 
-/** Part of the log entry that adds the member to Raft's configuration. */
+/** Adds a member. Carried in the same log entry as the Raft configuration change. */
 export interface MemberAddOp {
   readonly type: "memberAdd";
   readonly member: MemberInfo;
 }
 
-/** Part of the log entry that removes the member from Raft's configuration. */
+/** Removes a member. Carried in the same log entry as the Raft configuration change. */
 export interface MemberRemoveOp {
   readonly type: "memberRemove";
   readonly id: bigint;
 }
 
-/** Updates the URLs of a member, or the name and client URLs that it publishes itself. */
+/** Updates a member's peer URLs, or its self-published name and client URLs. */
 export interface MemberUpdateOp {
   readonly type: "memberUpdate";
   readonly id: bigint;

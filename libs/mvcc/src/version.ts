@@ -1,6 +1,6 @@
 import type { KeyValue } from "./types.ts";
 
-/** A write of a key. The versions of a key are linked, newest first. */
+/** One version of a key. A key's versions form a linked list, newest first. */
 export interface Version extends KeyValue {
   /** Mutable so that {@link keepLongTerm} can replace it with a copy. */
   value: Uint8Array;

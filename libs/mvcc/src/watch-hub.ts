@@ -20,7 +20,7 @@ const MAX_SCANNED_EVENTS = 10_000;
 export interface WatchSpec {
   readonly key: string;
   readonly rangeEnd: string;
-  /** Inclusive; 0: the next revision. */
+  /** First revision to deliver, or 0 to start at the next revision. */
   readonly startRevision: number;
   readonly prevKv: boolean;
   readonly noPut: boolean;
@@ -36,7 +36,8 @@ export interface WatchEvent {
 /** Result of {@link Watcher.take}. */
 export type WatchBatch =
   /**
-   * Complete revisions, oldest first. All matching events up to `revision` are delivered. `more`: call `take` again.
+   * Events in revision order, never splitting a revision. All matching events up to `revision` have now been delivered.
+   * If `more` is set, call `take` again.
    */
   | {
       readonly type: "events";
@@ -44,10 +45,10 @@ export type WatchBatch =
       readonly revision: number;
       readonly more: boolean;
     }
-  /** The next events are compacted, and the watch is cancelled. */
+  /** The watch is cancelled because the events it needs have been compacted. */
   | { readonly type: "compacted"; readonly compactRevision: number };
 
-/** A watch. The transport takes events when it can write, so a slow client does not block others. */
+/** A registered watch. The transport pulls events when it is writable, so a slow client does not block others. */
 export interface Watcher {
   readonly spec: WatchSpec;
   /** Takes about `maxEvents` pending events without splitting a revision; undefined when there are none. */

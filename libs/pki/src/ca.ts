@@ -15,16 +15,16 @@ export interface Ca extends KeyPair {
   readonly name: string;
 }
 
-/** Content of a certificate. */
+/** Parameters for issuing a certificate. */
 export interface CertRequest {
   readonly ca: Ca;
-  /** Common name. For client certificates of the cluster's CA, the user name. */
+  /** Common name. In client certificates issued by the cluster CA, this is the user name. */
   readonly cn: string;
   /** Organizations, which are the user's groups. */
   readonly o?: string | readonly string[];
   /** Organizational unit. Holds the host id in host certificates. */
   readonly ou?: string;
-  /** DNS names and IP addresses of a server. */
+  /** Subject alternative names (DNS names and IP addresses). */
   readonly sans?: readonly string[];
   readonly server?: boolean;
   readonly client?: boolean;
@@ -42,7 +42,7 @@ const DAY_MS = 24 * 60 * 60_000;
 const EC_P256 = { name: "ECDSA", namedCurve: "P-256" } as const;
 const SIGNING = { name: "ECDSA", hash: "SHA-256" } as const;
 
-/** Loaded on first use, which takes 100 ms. Most processes only read certificates. */
+/** The X.509 library is imported lazily: loading takes 100 ms, and most processes only read certificates. */
 let loading: Promise<typeof x509> | undefined;
 
 function loadX509(): Promise<typeof x509> {
@@ -55,7 +55,7 @@ export async function createCa(name: string, days = CA_DAYS): Promise<Ca> {
   return selfSigned(name, await createSigningKey(), validity(days));
 }
 
-/** Creates the certificate of a CA for an existing key (PEM). */
+/** Creates a self-signed CA certificate for an existing PEM key. */
 export async function selfSigned(
   name: string,
   key: string,
@@ -99,8 +99,8 @@ export function validityOf(pem: string | Uint8Array): Validity {
 }
 
 /**
- * Renews a leaf certificate of `ca`: same subject, key and extensions, with a new serial number and validity. Throws
- * Invalid for certificates of other authorities and for CA certificates.
+ * Reissues a leaf certificate with the same subject, key and extensions, but a new serial number and validity period.
+ * Throws Invalid if it is a CA certificate or was not issued by `ca`.
  */
 export async function resign(cert: string, ca: Ca, days = LEAF_DAYS): Promise<string> {
   const before = new X509Certificate(cert);
@@ -161,12 +161,12 @@ export interface RequestSubject {
   readonly sans?: readonly string[];
 }
 
-/** Content of a certificate request with a valid signature. */
+/** A parsed CSR whose signature has been verified. */
 export interface ParsedRequest {
   readonly cn: string;
   readonly o: readonly string[];
   readonly sans: readonly string[];
-  /** SPKI, DER. */
+  /** DER-encoded SubjectPublicKeyInfo. */
   readonly publicKey: Buffer;
 }
 
@@ -190,9 +190,9 @@ export async function createRequest(subject: RequestSubject, key: string): Promi
  */
 const MAX_REQUEST_LENGTH = 8 * 1024;
 
-/** A request in the format of RFC 7468 without headers. Unambiguous, so matching takes linear time. */
+/** Matches a PEM-encoded CSR without headers (RFC 7468). The pattern is unambiguous, so it runs in linear time. */
 const REQUEST_PEM = /^\s*-----BEGIN CERTIFICATE REQUEST-----([\w+/=\s]*)-----END CERTIFICATE REQUEST-----\s*$/;
-/** Tag of an ASN.1 SEQUENCE, the first byte of each request. */
+/** ASN.1 SEQUENCE tag, the first byte of every DER-encoded CSR. */
 const SEQUENCE = 0x30;
 
 /**
@@ -206,8 +206,7 @@ export async function parseRequest(text: string, keys: "P-256" | "any" = "P-256"
   if (text.length > MAX_REQUEST_LENGTH) {
     refuse(`the certificate request has ${text.length} characters; at most ${MAX_REQUEST_LENGTH} are allowed`);
   }
-  // Decoded here, since the library's PEM parser takes exponential time for some inputs. The library uses it for
-  // everything that is not DER.
+  // Decode the PEM ourselves. The library passes any non-DER input to its PEM parser, which can take exponential time.
   const der = Buffer.from(REQUEST_PEM.exec(text)?.[1] ?? "", "base64");
   if (der[0] !== SEQUENCE) refuse("failed to parse the certificate request: it must be PKCS #10 in PEM format");
   const x509 = await loadX509();
@@ -235,7 +234,7 @@ export async function parseRequest(text: string, keys: "P-256" | "any" = "P-256"
   return parsed;
 }
 
-/** Returns the SHA-256 of a certificate's DER in hex, which join tokens contain. */
+/** Returns a certificate's SHA-256 fingerprint in hex, as used in join tokens. */
 export function fingerprintOf(cert: string | Uint8Array): string {
   return createHash("sha256")
     .update(new X509Certificate(typeof cert === "string" ? cert : Buffer.from(cert)).raw)

@@ -15,9 +15,9 @@ export interface Renewal {
 const RENEW_AT = 2 / 3;
 /** Cap on the retry backoff, as a fraction of the remaining lifetime. */
 const RETRY_AT = 1 / 10;
-/** Lower bound of the backoff cap, which limits the load on the control plane. */
+/** Minimum value for the backoff cap, so that retries near expiry do not overload the control plane. */
 const RETRY_MS = 10_000;
-/** Delay of the first retry. Most failures are temporary, such as a closed connection or a change of the leader. */
+/** Delay before the first retry. Most failures are transient, such as a closed connection or a leader change. */
 const FIRST_RETRY_MS = 2000;
 const RETRY_GROWTH = 4;
 /** Maximum delay between checks, to detect clock changes and replaced files. */

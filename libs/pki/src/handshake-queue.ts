@@ -4,19 +4,19 @@ import { FairSet, FairStack, nextBacklogTurn } from "@trireme/base";
 /** Handshakes started per event loop iteration. Each takes a millisecond or two of CPU time. */
 const HANDSHAKES_PER_TURN = 4;
 
-/** At this limit, the oldest connection of the address with the most connections is closed. */
+/** Maximum number of queued connections. When it is reached, the busiest address loses its oldest connection. */
 const MAX_WAITING = 4096;
 
 /** Maximum size of a ClientHello: one TLS record with its header (RFC 8446, 5.1). */
 const MAX_HELLO_BYTES = 2 ** 14 + 5;
 
 /**
- * Schedules the TLS handshakes of accepted connections, so that a flood delays neither established connections nor the
- * new connections of other clients. Silent and abandoned connections cost no handshake.
+ * Schedules TLS handshakes so that a connection flood does not delay established connections or other clients. No
+ * handshake is started for a connection that sends nothing or closes while queued.
  *
- * Client addresses take turns. All clients behind a load balancer share an address, so within an address the sizes of
- * the ClientHello take turns, which differ between TLS implementations. Among equal clients the newest is first, since
- * older ones are more likely to time out anyway (Maurer, "Fail at Scale", 2015).
+ * Client addresses are served round-robin. Clients behind a load balancer share an address, so each address is
+ * subdivided by ClientHello size, which varies between TLS implementations. Within a group the newest connection goes
+ * first, since older ones are more likely to time out anyway (Maurer, "Fail at Scale", 2015).
  */
 export class HandshakeQueue {
   private readonly handshake: (socket: Socket) => void;
@@ -67,7 +67,7 @@ export class HandshakeQueue {
     for (const socket of this.waiting) socket.destroy();
   }
 
-  /** Whether a connection without others of its kind waiting may start at once. Limited per event loop iteration. */
+  /** Tries to claim one of this event loop iteration's slots for starting a handshake without queueing. */
   private takeShortcut(): boolean {
     if (this.shortcuts === 0) setImmediate(() => (this.shortcuts = 0));
     return ++this.shortcuts <= HANDSHAKES_PER_TURN;

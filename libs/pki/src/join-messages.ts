@@ -1,12 +1,14 @@
-/** Messages of the join protocol, as JSON. Older versions ignore or omit newer fields. */
+/** JSON messages for the join protocol. Older releases ignore or omit newer fields. */
 
-/** Returns the cluster's CA certificate (PEM) without authentication. Join tokens contain its hash. */
+/**
+ * Unauthenticated endpoint that serves the cluster CA certificate (PEM). Join tokens contain the certificate's hash.
+ */
 export const CA_PATH = "/trireme/v1/ca";
-/** Returns the certificate of the node authority (PEM), by which nodes verify each other. */
+/** Endpoint that serves the node CA certificate (PEM), which nodes use to verify each other. */
 export const NODE_CA_PATH = "/trireme/v1/node-ca";
-/** Joins a machine to the cluster, authenticated by a join token. */
+/** Endpoint for joining the cluster. Requires a join token. */
 export const JOIN_PATH = "/trireme/v1/join";
-/** Renews the certificates and NATS JWTs of a node, which authenticates with its certificate. */
+/** Endpoint for renewing a node's certificates and NATS JWTs. Requires the node's client certificate. */
 export const RENEW_PATH = "/trireme/v1/renew";
 
 export type HostRole = "server" | "node";
@@ -18,7 +20,7 @@ export interface IdentityRequests {
 }
 
 export interface JoinRequest extends IdentityRequests {
-  /** `<id>.<secret>` of the token. */
+  /** The `<id>.<secret>` part of the join token. */
   readonly token: string;
   readonly role: HostRole;
   readonly name: string;
@@ -27,7 +29,7 @@ export interface JoinRequest extends IdentityRequests {
   readonly host: string;
   /** Name of the machine to replace. The join is rejected unless the token names the same machine. */
   readonly replace?: string;
-  /** Set by servers that accept certificates of the node authority. */
+  /** Set by a joining server if it trusts the node CA. */
   readonly nodeAuthority?: boolean;
 }
 
@@ -37,7 +39,7 @@ export interface ServerAddress {
   readonly address: string;
 }
 
-/** Settings of the cluster that every machine receives. */
+/** Cluster settings sent to every joining machine. */
 export interface ClusterFacts {
   readonly cluster: string;
   readonly servers: readonly ServerAddress[];
@@ -50,19 +52,19 @@ export interface ClusterFacts {
 export interface SignedIdentities {
   readonly certificates: Readonly<Record<string, string>>;
   readonly bus: Readonly<Record<string, string>>;
-  /** Whether the node CA signed the certificates. It is used once all servers trust it. */
+  /** Whether the node CA signed the certificates. The node CA is used only once all servers trust it. */
   readonly nodeAuthority?: boolean;
 }
 
 /** Response to a join: signed identities for a node, the shared directory for a server. */
 export interface JoinAnswer extends ClusterFacts, SignedIdentities {
-  /** Files by name, base64. For servers only. */
+  /** Base64-encoded shared files, keyed by name. Sent only to servers. */
   readonly shared?: Readonly<Record<string, string>>;
   /** Machine that this one replaces. */
   readonly replace?: string;
 }
 
-/** Returns the name of a machine's ConfigMap in kube-system. */
+/** Returns the name of the kube-system ConfigMap that records a machine. */
 export function hostRecordName(host: string): string {
   return `trireme-host-${host}`;
 }
@@ -72,13 +74,13 @@ export function tokenSecretName(id: string): string {
   return `bootstrap-token-${id}`;
 }
 
-/** Type of a token's Secret. */
+/** Secret type for join tokens. */
 export const TOKEN_SECRET_TYPE = "bootstrap.kubernetes.io/token";
 
-/** Label of machines' ConfigMaps. Its value is the role. */
+/** Label on each machine's ConfigMap. Its value is the machine's role. */
 export const HOST_LABEL = "trireme.io/host";
 
-/** Data of a token's Secret. All values are strings. */
+/** The data in a join token Secret. All values are strings. */
 export interface TokenData {
   readonly "token-id": string;
   /** {@link joinSecretHash} of the secret. */
@@ -97,7 +99,7 @@ export interface TokenData {
   readonly address?: string;
 }
 
-/** Data of a machine's ConfigMap. All values are strings. */
+/** The data in a machine's ConfigMap. All values are strings. */
 export interface HostData {
   readonly role: HostRole;
   readonly address: string;

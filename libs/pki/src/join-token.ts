@@ -12,7 +12,7 @@ export interface JoinToken {
 
 const VERSION = "tri1";
 const ALPHABET = "abcdefghijklmnopqrstuvwxyz0123456789";
-/** As in Kubernetes' bootstrap tokens. */
+/** Same length as a Kubernetes bootstrap token ID. */
 const ID_LENGTH = 6;
 /** 165 bits of entropy. */
 const SECRET_LENGTH = 32;

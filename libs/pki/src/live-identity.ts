@@ -3,10 +3,10 @@ import { readFileSync, unwatchFile, watchFile } from "node:fs";
 import { join } from "node:path";
 import { TriremeError, errorFrom } from "@trireme/base";
 
-/** Interval between `stat` calls per file. */
+/** How often each file is polled for changes. */
 const CHECK_EVERY_MS = 1_000;
 
-/** A certificate, its key, and the CA that signs the peers' certificates; PEM. */
+/** PEM-encoded certificate, private key, and CA for verifying peers. */
 export interface TlsFiles {
   readonly ca: Buffer;
   readonly cert: Buffer;
@@ -19,7 +19,7 @@ export interface TlsFiles {
 export interface IdentityFiles {
   readonly dir: string;
   readonly name: string;
-  /** Default: `ca`. */
+  /** Base name of the CA file. Default: `ca`. */
   readonly ca?: string;
 }
 
@@ -34,7 +34,7 @@ interface IdentityUpdate {
 /**
  * An identity on disk that is reloaded when its files change. Clients read the fields for each connection; servers
  * register with {@link onChange}. If the new files are invalid, the error is reported and the last valid identity is
- * kept. Also implements `CertificateProvider` of grpc-js. Does not keep the process alive.
+ * kept. Also implements the grpc-js `CertificateProvider` interface. Does not keep the process alive.
  */
 export class LiveIdentity implements TlsFiles {
   private readonly files: Required<IdentityFiles>;

@@ -6,7 +6,7 @@ import { type Ca, publicKeyOf, selfSigned } from "./ca.ts";
 import { readCa, writeKeyPair, writePrivateFile } from "./files.ts";
 import { sharedFolderOf } from "./shared-folder.ts";
 
-/** Common name of the authority that signs only certificates of nodes. */
+/** Common name of the node CA, which signs only node certificates. */
 export const NODE_AUTHORITY = "trireme-node-ca";
 
 /** Base name of the node CA's files: `.crt` in a server's PKI directory, `.key` in its shared directory. */
@@ -15,16 +15,16 @@ export const NODE_AUTHORITY_FILE = "node-ca";
 /** Base name of the client CA bundle for the API and NATS, which contains the cluster CA and the node CA. */
 export const CLIENT_AUTHORITIES_FILE = "client-ca";
 
-/** Context of the key derivation. Must never change, since all servers derive the same key. */
+/** Key derivation context. Must never change, because every server has to derive the same key. */
 const DERIVATION = "trireme node authority v1";
-/** FIPS 186-5 A.2.1 requires 64 bits more than the order of P-256. With 128 the bias is below 2^-128. */
+/** FIPS 186-5 A.2.1 requires at least 64 bits beyond the P-256 order. Using 128 keeps the bias below 2^-128. */
 const DERIVED_BYTES = 48;
 /** The order of P-256. */
 const ORDER = 0xffffffff00000000ffffffffffffffffbce6faada7179e84f3b9cac2fc632551n;
 
 /**
- * Derives the node authority from the cluster's CA. All servers derive the same key and subject, so that they accept
- * each other's signatures, and existing clusters get the authority without a key exchange.
+ * Derives the node CA from the cluster CA. Every server derives the same key and subject, so servers accept each
+ * other's signatures and existing clusters gain a node CA without exchanging keys.
  */
 export async function deriveNodeAuthority(ca: Ca): Promise<Ca> {
   const { validFromDate: notBefore, validToDate: notAfter } = new X509Certificate(ca.cert);
@@ -81,7 +81,7 @@ function writeChanged(path: string, content: string): void {
   if (!existsSync(path) || readFileSync(path, "utf8") !== content) writePrivateFile(path, content);
 }
 
-/** Returns whether the node authority signed a verified certificate. */
+/** Whether a certificate was issued by the node CA. The certificate must already have been verified. */
 export function isOfNodeAuthority(certificate: Partial<Pick<PeerCertificate, "issuer">>): boolean {
   return certificate.issuer?.CN === NODE_AUTHORITY;
 }

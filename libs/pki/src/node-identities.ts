@@ -1,6 +1,6 @@
 import { createHash } from "node:crypto";
 
-/** A certificate of a node, stored as `<file>.crt` and `<file>.key` and signed by the node authority. */
+/** A node certificate issued by the node CA, stored as `<file>.crt` and `<file>.key`. */
 export interface NodeIdentity {
   readonly file: "node" | "dns";
   readonly cn: string;
@@ -20,8 +20,8 @@ export function nodeIdentities(name: string, address: string): NodeIdentity[] {
 }
 
 /**
- * Returns the id of a machine: the hash of its host key's public part (SPKI, DER). The key is created at the first join
- * and kept, so a machine that joins again has the same id.
+ * Returns a machine's ID: a hash of its public host key (SPKI, DER). The key is created on first join and then kept, so
+ * a machine that rejoins has the same ID.
  */
 export function hostIdOf(publicKey: Uint8Array): string {
   return createHash("sha256").update(publicKey).digest("hex").slice(0, HOST_ID_LENGTH);

@@ -11,7 +11,7 @@ const SOCKETS = 64;
 /** Accept queue length per socket. When the queue is full, Linux drops new connections and clients retry after a second. */
 const BACKLOG = 128;
 
-/** Listens on a port for a server of `node:tls`, `node:https` or `node:http2`, and schedules its handshakes. */
+/** Listens on behalf of a `node:tls`, `node:https` or `node:http2` server, and schedules its TLS handshakes. */
 export class PortListener {
   private readonly server: Server;
   private readonly handshakes: HandshakeQueue;

@@ -38,18 +38,18 @@ export function createSealingKey(created: string): SealingKey {
   return { id: sealingKeyId(secret), created, secret };
 }
 
-/** Serializes a ring for its file. */
+/** Serializes a keyring to its file format. */
 export function renderSealingRing(ring: SealingRing): string {
   const keys = ring.keys.map(({ id, created, secret }) => ({ id, created, key: secret.toString("base64") }));
   return `${JSON.stringify({ version: 1, keys }, null, 2)}\n`;
 }
 
-/** Returns the file content of a new cluster's ring. */
+/** Generates and serializes the keyring for a new cluster. */
 export function createSealingRing(): string {
   return renderSealingRing({ keys: [createSealingKey(new Date().toISOString())] });
 }
 
-/** Parses the content of a ring's file. Throws Invalid, naming `source`. */
+/** Parses a keyring file. Throws Invalid, naming `source`, if it is malformed. */
 export function parseSealingRing(text: string, source: string): SealingRing {
   const refuse = (why: string): never => {
     throw new TriremeError(

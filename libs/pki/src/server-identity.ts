@@ -1,28 +1,25 @@
 import { type PeerCertificate, checkServerIdentity } from "node:tls";
 
 /**
- * Common name of all serving certificates of apiservers. The join endpoint never issues this CN, so a certificate that
+ * Common name of every apiserver serving certificate. The join endpoint never issues this CN, so a certificate that
  * carries it and chains to the cluster CA belongs to a server.
  */
 export const APISERVER_NAME = "kube-apiserver";
 
-/** Returns an error if a verified certificate does not belong to an apiserver. Ignores its addresses. */
+/** Returns an error if a verified certificate does not belong to an apiserver. Does not check SANs. */
 export function checkApiserverName({ subject }: Pick<PeerCertificate, "subject">): Error | undefined {
   if (subject?.CN === APISERVER_NAME) return undefined;
   return new Error(`its certificate belongs to "${subject?.CN ?? ""}", not to ${APISERVER_NAME}`);
 }
 
-/**
- * `checkServerIdentity` for connections to apiservers: Node's check of the host name or address, and
- * {@link checkApiserverName}.
- */
+/** `checkServerIdentity` for apiserver connections. Combines {@link checkApiserverName} with Node's host check. */
 export function checkApiserver(host: string, certificate: PeerCertificate): Error | undefined {
   return checkApiserverName(certificate) ?? checkServerIdentity(host, certificate);
 }
 
 /**
- * `checkServerIdentity` for connections to the agent of a node. Nodes report their own addresses, so another node could
- * otherwise receive the connection.
+ * `checkServerIdentity` for node agent connections. Also checks the node name, because addresses are self-reported and
+ * could point to a different node.
  */
 export function checkAgent(node: string, host: string, certificate: PeerCertificate): Error | undefined {
   const name = `system:node:${node}`;

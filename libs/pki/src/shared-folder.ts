@@ -14,14 +14,14 @@ export function sharedFolderOf(pkiDir: string): string {
   return join(pkiDir, "shared");
 }
 
-/** Returns all files of the shared directory by name, in base64. */
+/** Returns every file in the shared directory, base64-encoded and keyed by name. */
 export function readSharedFolder(pkiDir: string): Readonly<Record<string, string>> {
   const dir = sharedFolderOf(pkiDir);
   const names = readdirSync(dir).filter((name) => FILE_NAME.test(name));
   return Object.fromEntries(names.map((name) => [name, readFileSync(join(dir, name)).toString("base64")]));
 }
 
-/** Writes files from {@link readSharedFolder} of another server. Throws BadRequest for an invalid name. */
+/** Writes the files that {@link readSharedFolder} returned on another server. Throws BadRequest for an invalid name. */
 export function writeSharedFolder(pkiDir: string, files: Readonly<Record<string, string>>): void {
   for (const name of Object.keys(files)) {
     if (!FILE_NAME.test(name))

@@ -24,11 +24,11 @@ export function followTls(server: Pick<Server, "setSecureContext">, files: TlsFi
 export interface TlsListenerOptions {
   readonly files: TlsFiles;
   /**
-   * Whether clients without a certificate of the CA are rejected in the handshake. Otherwise their connections have
-   * `socket.authorized` false, so that the server can return an error.
+   * Whether the handshake fails for clients without a trusted certificate. If false, they connect with
+   * `socket.authorized` set to false, so that the server can respond with an error.
    */
   readonly rejectUnauthorized: boolean;
-  /** Receives connections after their handshake. */
+  /** Called with each connection once its handshake completes. */
   readonly onConnection: (socket: TLSSocket) => void;
   /** Reports failed connections and handshakes, which are normal, e.g. when a client resets a connection. */
   readonly onError: (message: string, error: Error) => void;
@@ -39,9 +39,9 @@ export interface TlsListenerOptions {
 }
 
 /**
- * Accepts TLS connections for a gRPC server. The TLS support of grpc-js can only reject invalid client certificates in
- * the handshake, does not distinguish certificates of other CAs from missing ones, and parses the certificate for each
- * call.
+ * Terminates TLS for a gRPC server. The built-in TLS in grpc-js is unsuitable: it can reject an invalid client
+ * certificate only by failing the handshake, cannot distinguish untrusted certificates from missing ones, and reparses
+ * the certificate on every call.
  */
 export class TlsListener {
   private readonly server: Server;

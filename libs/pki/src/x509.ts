@@ -1,4 +1,4 @@
-/** The library for creating certificates and its dependencies, loaded on first use. */
+/** The X.509 library and its dependencies, in a separate module so that they can be loaded lazily. */
 import "reflect-metadata";
 import { webcrypto } from "node:crypto";
 import * as x509 from "@peculiar/x509";

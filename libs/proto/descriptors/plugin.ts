@@ -1,5 +1,5 @@
 /**
- * A plugin of `buf generate`. Writes `descriptors.ts` for the reflection service: the serialized descriptors of the
+ * A `buf generate` plugin. Writes `descriptors.ts` for the reflection service: the serialized descriptors of the
  * served proto files and their imports. Includes comments, which `grpcurl describe` prints. The option
  * `files=<prefix>+<prefix>` selects the files by name.
  *
@@ -17,7 +17,7 @@ interface File {
   readonly bytes: Uint8Array;
 }
 
-/** Returns the values of all length-delimited fields of a message by number. */
+/** Returns a message's length-delimited field values, keyed by field number. */
 function fieldsOf(bytes: Uint8Array): Map<number, Uint8Array[]> {
   const fields = new Map<number, Uint8Array[]>();
   const reader = new BinaryReader(bytes);
@@ -37,7 +37,7 @@ function fieldsOf(bytes: Uint8Array): Map<number, Uint8Array[]> {
 const LENGTH_DELIMITED = 2;
 const REQUEST = { parameter: 2, protoFile: 15 } as const;
 const FILE = { name: 1, package: 2, dependency: 3, message: 4, enum: 5, service: 6, sourceInfo: 9 } as const;
-/** Fields of a message descriptor. */
+/** Field numbers in DescriptorProto. */
 const NESTED = { message: 3, enum: 4 } as const;
 const METHOD = 2;
 
@@ -45,7 +45,7 @@ function textOf(bytes: Uint8Array | undefined): string {
   return bytes === undefined ? "" : Buffer.from(bytes).toString("utf8");
 }
 
-/** Returns the name of a descriptor, which is field 1 in all kinds. */
+/** Returns a descriptor's name, which is field 1 in every descriptor type. */
 function nameOf(descriptor: Uint8Array): string {
   return textOf(fieldsOf(descriptor).get(1)?.[0]);
 }
@@ -119,7 +119,7 @@ function moduleOf(files: readonly File[]): string {
   ].join("\n");
 }
 
-/** Returns a CodeGeneratorResponse with one file. Declares support for optional fields of proto3. */
+/** Returns a CodeGeneratorResponse with one file. Declares support for proto3 optional fields. */
 function responseOf(name: string, content: string): Uint8Array {
   const writer = new BinaryWriter();
   writer.uint32(2 << 3).uint64(1);

@@ -47,8 +47,7 @@ export function applyConfChange(conf: ConfState, change: ConfChange): ConfResult
   const joint = forceJoint || symmetricDifference(new Set(conf.voters), draft.voters) > 1;
   if (draft.voters.size === 0) return { refused: "the change removes the last voter" };
   if (!joint) return { conf: finish(draft, [], false) };
-  // Run the operations again on the old voters: a demoted voter keeps voting in the outgoing configuration until that
-  // is left.
+  // Reapply the operations as a joint change: a demoted voter keeps voting until joint consensus ends.
   if (conf.voters.length === 0) return { refused: "joint consensus needs an outgoing configuration with voters" };
   const jointDraft: Draft = {
     voters: new Set(conf.voters),

@@ -7,7 +7,7 @@ export interface InitialState {
   readonly hardState: HardState;
   /** The newest durable snapshot. The caller loads the state machine from it before constructing the core. */
   readonly snapshot: SnapshotMeta;
-  /** The log without gaps. It may start before `snapshot.index`: older entries are kept for slow followers. */
+  /** Contiguous log entries. May start before `snapshot.index`, since older entries are kept for slow followers. */
   readonly entries: readonly Entry[];
 }
 
@@ -19,30 +19,30 @@ export interface RaftConfig {
   readonly prng: Prng;
   readonly electionTicks?: number;
   readonly heartbeatTicks?: number;
-  /** Appends in flight to one follower (etcd: 512). Limits what must be resent after a broken stream. */
+  /** Maximum in-flight appends per follower (etcd: 512). Limits how much is resent after a stream breaks. */
   readonly maxInflightMsgs?: number;
-  /** Bytes in flight to one follower. Limits the memory of transport queues. */
+  /** Maximum in-flight bytes per follower. Bounds the memory used by transport queues. */
   readonly maxInflightBytes?: number;
-  /** Bytes of entries in one append (etcd: 1 MiB), and in one batch of committed entries. */
+  /** Maximum total entry size per append (etcd: 1 MiB) and per batch of committed entries. */
   readonly maxMessageBytes?: number;
-  /** Proposals are rejected above this number of uncommitted bytes. */
+  /** Maximum total size of uncommitted entries. Further proposals are rejected. */
   readonly maxUncommittedBytes?: number;
-  /** Committed entries are held back above this number of bytes being applied. */
+  /** Maximum total size of entries being applied. Further committed entries are held back. */
   readonly maxApplyingBytes?: number;
-  /** Reads are rejected above this number of reads that wait for a quorum. */
+  /** Maximum number of reads waiting for a quorum. Further reads are rejected. */
   readonly maxPendingReads?: number;
   /**
    * Send a new commit index with the next entries, heartbeat or `broadcastCommit` instead of in a separate message.
    * Commits that another member is waiting for are still sent immediately.
    */
   readonly piggybackCommit?: boolean;
-  /** A leader steps down, and a member does not campaign, when a write is unacknowledged for this long. */
+  /** A leader steps down if a storage write remains unacknowledged for this many ticks. */
   readonly appendTimeoutTicks?: number;
 }
 
 export type ResolvedConfig = Required<RaftConfig>;
 
-/** Applies defaults and asserts the relations between the limits. */
+/** Applies defaults and asserts that the settings are consistent. */
 export function resolveConfig(config: RaftConfig): ResolvedConfig {
   const electionTicks = config.electionTicks ?? 10;
   const resolved: ResolvedConfig = {
@@ -70,9 +70,8 @@ export function resolveConfig(config: RaftConfig): ResolvedConfig {
 }
 
 /**
- * The initial state of the founding members: a snapshot of the empty state machine at index 1. A member that joins
- * later starts at index 0 ({@link joiningState}), so it receives a snapshot first and with it the founding
- * configuration.
+ * Returns the starting state for a new cluster's members: an empty snapshot at index 1. Members that join later start
+ * at index 0 ({@link joiningState}), so they always receive a snapshot first, which includes the configuration.
  */
 export function bootstrapState(voters: readonly NodeId[]): InitialState {
   const conf = { voters: [...voters], learners: [], votersOutgoing: [], learnersNext: [], autoLeave: false };

@@ -25,7 +25,7 @@ export class Core {
   role: Role = "follower";
   leader: NodeId = NONE;
   conf: ConfState;
-  /** Maintained on every member, used by the leader. */
+  /** Replication progress per member. Maintained in every role, but used only by the leader. */
   readonly progress = new Map<NodeId, Progress>();
   readonly votes = new Map<NodeId, boolean>();
   /** Ticks since the core was created. */
@@ -40,7 +40,7 @@ export class Core {
   uncommittedBytes = 0;
   /** Followers that need an append. The value is true when even an empty append must be sent. */
   readonly scheduledAppends = new Map<NodeId, boolean>();
-  /** Whether a follower lacks the current commit index and no message with it is scheduled. */
+  /** Whether some follower has not been sent the current commit index, and no message is scheduled to carry it. */
   commitUnsent = false;
   /**
    * Commits up to this index are broadcast immediately rather than piggybacked. Advanced by forwarded proposals,
@@ -74,7 +74,7 @@ export class Core {
     assert(this.term >= this.log.lastTerm, "the hard state's term is older than the log's");
     this.conf = initial.snapshot.conf;
     this.trackMembers();
-    // A random base keeps late responses to requests of an earlier run from matching new requests.
+    // Start from a random ID, so that late responses from before a restart do not match new requests.
     this.readIdNext = (BigInt(prng.int(0, 0x7fffffff)) << 32n) + 1n;
     this.proposalIdNext = this.readIdNext;
     this.resetElectionTimer();
@@ -89,9 +89,8 @@ export class Core {
   }
 
   /**
-   * Queues a message. Responses wait for the write that they depend on, and so do vote requests: a candidate that won,
-   * led, and lost its term in a crash could otherwise win the same term again and replace entries that it had already
-   * sent.
+   * Queues a message. Responses and vote requests are held until the state they depend on is durable. Otherwise a
+   * candidate could win, crash before persisting its term, win the same term again and overwrite entries it had sent.
    */
   send(message: Outgoing<Message>): void {
     const complete = { term: this.term, ...message, from: this.id } as Message;
@@ -155,7 +154,10 @@ export class Core {
     this.leader = leader;
   }
 
-  /** Keeps term and vote, so a pre-vote disturbs no other member. Clears earlier votes and the old leader (B32). */
+  /**
+   * Starts the pre-vote phase. Leaves the term and vote unchanged, so that other members are not disrupted. Clears the
+   * vote tally and the known leader (B32).
+   */
   becomePreCandidate(): void {
     assert(this.role !== "leader", "a leader must not campaign");
     this.role = "preCandidate";
@@ -172,7 +174,10 @@ export class Core {
     this.vote = this.id;
   }
 
-  /** Appends an empty entry: entries of earlier terms are committed only by committing one of the current term (S4). */
+  /**
+   * Becomes leader and appends an empty entry, because entries from earlier terms can be committed only by committing
+   * one from the current term (S4).
+   */
   becomeLeader(): void {
     assert(this.role === "candidate", "only a candidate can become leader");
     this.reset(this.term);
@@ -228,7 +233,7 @@ export class Core {
     for (const id of this.progress.keys()) if (id !== this.id) this.scheduleAppend(id, sendIfEmpty);
   }
 
-  /** Schedules sending the commit index to `to`, in a separate message or with the next one. */
+  /** Schedules a commit index update for `to`, either as a separate message or piggybacked on the next one. */
   scheduleCommit(to: NodeId, progress: Progress): void {
     const piggyback = this.config.piggybackCommit && this.eagerCommitIndex <= progress.sentCommit;
     this.commitUnsent ||= piggyback;
@@ -249,7 +254,8 @@ export class Core {
   }
 
   /**
-   * Advances the commit index to what a quorum has made durable, if that entry is of this term (figure 8 of the paper).
+   * Advances the commit index to the highest entry that is durable on a quorum, provided that the entry is from the
+   * current term (Raft paper, figure 8).
    */
   maybeCommit(): boolean {
     const index = quorumIndex(this.conf, (id) => this.progress.get(id)?.match ?? 0);

@@ -12,7 +12,7 @@ export function isPromotable(core: Core): boolean {
   return isVoter(core.conf, core.id) && core.log.incoming === undefined;
 }
 
-/** Starts a campaign unless this member must not campaign: see {@link isPromotable}, B22 and B27. */
+/** Starts a campaign if this member is eligible: see {@link isPromotable} and the checks below. */
 export function campaign(core: Core, kind: CampaignKind): void {
   if (core.role === "leader" || !isPromotable(core)) return;
   // With a committed but unapplied configuration change, votes would be counted in an outdated configuration (B22).
@@ -35,7 +35,7 @@ export function campaign(core: Core, kind: CampaignKind): void {
   }
 }
 
-/** Whether a leader contacted this follower within the election timeout, so that it ignores vote requests. */
+/** Whether a leader has been in contact within the election timeout. If so, vote requests are ignored. */
 export function hasRecentLeader(core: Core): boolean {
   return core.leader !== NONE && core.electionElapsed < core.config.electionTicks;
 }
@@ -48,7 +48,7 @@ export function handleVote(core: Core, message: VoteMessage): void {
     (message.type === "preVote" && message.term > core.term);
   const type = `${message.type}Resp` as const;
   if (canVote && core.log.isUpToDate(message.lastIndex, message.lastTerm)) {
-    // Use the term of the request: the sender ignores responses of a lower term.
+    // Respond with the request's term, since the sender ignores responses with a lower term.
     core.send({ type, to: message.from, term: message.term, reject: false });
     if (message.type === "vote") {
       core.electionElapsed = 0;
@@ -62,7 +62,7 @@ export function handleVote(core: Core, message: VoteMessage): void {
 /** Counts a response to this member's campaign. */
 export function handleVoteResp(core: Core, message: VoteRespMessage): void {
   if (core.role !== (message.type === "preVoteResp" ? "preCandidate" : "candidate")) return;
-  // A granted pre-vote carries the term of the future campaign; any other term belongs to an earlier one.
+  // A granted pre-vote carries the term we would campaign in. Any other term means that it is stale.
   if (message.type === "preVoteResp" && !message.reject && message.term !== core.term + 1) return;
   if (!core.votes.has(message.from)) core.votes.set(message.from, !message.reject);
   switch (quorumVote(core.conf, (id) => core.votes.get(id))) {

@@ -44,8 +44,8 @@ function restore(core: Core, snapshot: SnapshotMeta): boolean {
   assert(core.role === "follower", "only a follower can install a snapshot");
   if (snapshot.index <= log.committed) return false;
   if (log.matches(snapshot.index, snapshot.term)) {
-    // All entries of the snapshot are in the log, and the snapshot proves that they are committed. Replacing the log
-    // would drop later entries that may be acknowledged already (B14).
+    // The log already has every entry that the snapshot covers, and the snapshot proves that they are committed.
+    // Replacing the log would drop later entries that may be acknowledged already (B14).
     core.commitTo(snapshot.index);
     return false;
   }

@@ -3,7 +3,7 @@
  * follows etcd-io/raft: messages and ticks go in, {@link Ready} comes out. The core does no I/O and uses no clock or
  * promise.
  *
- * # Duties of the caller
+ * # Caller responsibilities
  *
  * Load the state machine from `initial.snapshot`, then construct {@link Raft} with the state on disk ({@link
  * InitialState}). A new cluster starts from {@link bootstrapState}, a member that joins later from {@link

@@ -111,7 +111,7 @@ export function startTransfer(core: Core, target: NodeId): void {
   else core.scheduleAppend(target, true);
 }
 
-/** Leader tick: CheckQuorum, transfer timeout, hung storage, heartbeat. */
+/** Handles a tick on the leader: checks for lost quorum, transfer timeout and hung storage, and sends heartbeats. */
 export function tickLeader(core: Core): void {
   core.electionElapsed += 1;
   core.heartbeatElapsed += 1;

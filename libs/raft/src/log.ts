@@ -5,7 +5,7 @@ import type { Entry, Message, SnapshotMeta } from "./types.ts";
 /** Overhead per entry (object, framing, indexes), so that empty entries count towards the byte limits. */
 const ENTRY_OVERHEAD_BYTES = 32;
 
-/** The size of an entry for all byte limits of the core. */
+/** Returns an entry's size as counted against the byte limits. */
 export function entryBytes(entry: Pick<Entry, "data">): number {
   return entry.data.length + ENTRY_OVERHEAD_BYTES;
 }
@@ -21,7 +21,7 @@ export interface PendingWrite {
   readonly seq: number;
   /** The tick at which `ready()` returned it. */
   readonly tick: number;
-  /** The last index of the write that is still part of the log. A later append that truncates the log lowers it. */
+  /** Highest index in this write that is still in the log. Lowered if a later append truncates the log. */
   last: number;
   readonly snapshot: SnapshotMeta | undefined;
   /** Messages to send once this write is durable. */
@@ -99,7 +99,7 @@ export class RaftLog {
     return this.term(index) === term;
   }
 
-  /** Entries from `from` to `to` inclusive, up to `maxBytes` but at least one. */
+  /** Returns entries in `[from, to]`, limited to `maxBytes`. The first entry is included even if it is larger. */
   slice(from: number, to: number, maxBytes: number): readonly Entry[] {
     assert(from > this.offset, `entry ${from} is compacted`);
     const start = from - this.offset - 1;
@@ -203,7 +203,7 @@ export class RaftLog {
     return this.handedOut < this.last || (this.incoming !== undefined && !this.incomingHandedOut);
   }
 
-  /** Removes the oldest write, which is durable now, and advances `stable`. */
+  /** Marks the oldest in-flight write as durable, removes it and advances `stable`. */
   acknowledge(seq: number): PendingWrite {
     const write = this.writes.shift();
     assert(write !== undefined && write.seq === seq, `write ${seq} acknowledged out of order`);
@@ -231,7 +231,7 @@ export class RaftLog {
     return entries;
   }
 
-  /** Advances `applied` and returns the entries in between; none when a newer snapshot replaced them. */
+  /** Advances `applied` and returns the newly applied entries, or none if a snapshot has superseded them. */
   appliedTo(index: number): readonly Entry[] {
     if (index <= this.applied || this.incoming !== undefined) return [];
     assert(index <= this.applying, `entry ${index} was applied before ready() returned it`);

@@ -8,14 +8,14 @@ import type { ConfChange, Entry, RefusalReason } from "./types.ts";
 
 /** Returns why a leader must not append this change now, or undefined if it may. */
 export function refuseConfChange(core: Core, change: ConfChange): RefusalReason | undefined {
-  // One change at a time, and none before the first commit of the term: changes of two leaders could otherwise lead to
-  // two disjoint quorums (Ongaro 2015).
+  // Allow one change at a time, and none before the term's first commit. Otherwise changes made by two different
+  // leaders could produce disjoint quorums (Ongaro 2015).
   if (core.pendingConfIndex > core.log.applied || !core.committedInTerm) return "confChangePending";
   if ("refused" in applyConfChange(core.conf, change)) return "invalidConfChange";
   return undefined;
 }
 
-/** Makes the configuration changes among newly applied entries take effect. */
+/** Activates any configuration changes in the newly applied entries. */
 export function applyConfEntries(core: Core, entries: readonly Entry[]): void {
   for (const entry of entries) {
     if (entry.type !== "confChange") continue;

@@ -3,7 +3,7 @@ import { Progress } from "./progress.ts";
 
 const BOUNDS = { messages: 3, bytes: 100 };
 
-/** A follower in state replicate with match 5 and two appends in flight. */
+/** Returns a follower's progress in the `replicate` state, with match index 5 and two appends in flight. */
 function replicating(): Progress {
   const progress = new Progress(1, BOUNDS);
   progress.maybeUpdate(5);
@@ -25,7 +25,7 @@ describe("Progress", () => {
     progress.sentAppend(1, 10, 3);
     expect([progress.maybeDecrement(4, 1), progress.next, progress.paused]).toEqual([false, 10, true]);
     expect([progress.maybeDecrement(9, 6), progress.next, progress.paused]).toEqual([true, 7, false]);
-    // The hint never moves next below match.
+    // The hint never lowers `next` below `match + 1`.
     progress.maybeUpdate(4);
     expect([progress.maybeDecrement(6, 0), progress.next]).toEqual([true, 5]);
   });

@@ -1,6 +1,6 @@
 import type { ProgressState, ProgressStatus } from "./types.ts";
 
-/** Limits on what is in flight to one follower. */
+/** Per-follower limits on in-flight appends. */
 export interface InflightBounds {
   readonly messages: number;
   readonly bytes: number;

@@ -15,7 +15,7 @@ function member(options: Partial<RaftConfig> = {}): Raft {
   return new Raft({ id: 1n, initial: base, prng: createPrng(1), ...options });
 }
 
-/** Handles all Readys, with immediate writes, and returns the sent messages. */
+/** Processes every Ready, completing writes immediately, and returns the messages sent. */
 function settle(raft: Raft): Message[] {
   const sent: Message[] = [];
   for (let ready = raft.ready(); ready !== undefined; ready = raft.ready()) {

@@ -89,8 +89,7 @@ export class Raft {
     }
     if (message.term === core.term) return true;
     if (message.type === "heartbeat" || message.type === "app") {
-      // A leader of a lower term must learn the current term. Otherwise it would ignore this member, and be ignored by
-      // it, forever.
+      // Send the current term to the stale leader. Otherwise the two members would ignore each other forever.
       core.send({ type: "appResp", to: message.from, index: 0, reject: false, hintIndex: 0, hintTerm: 0 });
     } else if (message.type === "preVote") {
       // Reject instead of dropping it: a pre-candidate with a lower term and a longer log must learn the term.
@@ -263,7 +262,7 @@ export class Raft {
     };
   }
 
-  /** Sends responses that depend on no write, because nothing changed and no write is in flight. */
+  /** Sends held responses immediately if there is no pending or in-flight write for them to wait for. */
   private sendUnblockedResponses(): void {
     const { core } = this;
     while (core.messagesAfterAppend.length > 0 && !this.needsWrite() && core.log.writes.length === 0) {
@@ -312,7 +311,7 @@ export class Raft {
   private release(messages: readonly Message[]): void {
     for (const message of messages) {
       if (message.to !== this.core.id) this.core.outbox.push(message);
-      // The member's own vote. The term rules also drop votes of an earlier campaign.
+      // Deliver our own vote locally. The term check drops it if it is from an earlier campaign.
       else if (this.admitTerm(message)) this.dispatch(message);
     }
   }
@@ -326,7 +325,7 @@ export class Raft {
     if (core.role === "leader" && own !== undefined) acknowledge(core, core.id, own, core.log.stable);
   }
 
-  /** Whether a follower lacks the current commit index. Only with `piggybackCommit`. */
+  /** Whether some follower has not been sent the current commit index. Always false without `piggybackCommit`. */
   get commitUnsent(): boolean {
     return this.core.commitUnsent;
   }
@@ -350,7 +349,7 @@ export class Raft {
   }
 
   /**
-   * Reports a new durable snapshot of this member. It can be sent to followers and allows compaction up to its index.
+   * Records a new durable local snapshot, which can then be sent to followers and allows compaction up to its index.
    */
   snapshotCreated(meta: SnapshotMeta): void {
     const { log } = this.core;
@@ -372,7 +371,7 @@ export class Raft {
     if (progress === undefined || progress.state !== "snapshot") return;
     if (!ok) progress.pendingSnapshot = 0;
     progress.becomeProbe();
-    // Resumes with the receiver's acknowledgement or, after a failure, with its next heartbeat response.
+    // Pause until the follower acknowledges the snapshot or, if sending failed, responds to a heartbeat.
     progress.paused = true;
   }
 
@@ -383,8 +382,8 @@ export class Raft {
   }
 
   /**
-   * Reports that the process of `id` is down, because its address refuses connections. If `id` is the leader, this
-   * follower campaigns soon, after a short delay in which the other followers notice as well.
+   * Reports that member `id` is down (it refuses connections). If it is the leader, this follower campaigns early,
+   * after a short delay that lets the other followers detect the failure too.
    */
   reportDown(id: NodeId): void {
     const { core } = this;

@@ -7,7 +7,7 @@ export interface PendingRead {
   readonly id: bigint;
   /** The member that received the read: the leader itself or a follower. */
   readonly from: NodeId;
-  /** The read needs state at this index or later. */
+  /** The read can be served once this index is applied. */
   readonly index: number;
 }
 
@@ -71,7 +71,7 @@ export class ReadQueue {
     return this.queue.splice(0, count === -1 ? this.queue.length : count);
   }
 
-  /** Removes and returns all reads, because this member no longer leads. */
+  /** Removes and returns all reads. Called when this member loses leadership. */
   takeAll(): readonly PendingRead[] {
     this.acks.clear();
     this.seq = 0;

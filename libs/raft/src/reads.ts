@@ -61,7 +61,7 @@ export function releaseReads(core: Core): void {
   }
 }
 
-/** Follower: handles the leader's response. Responses to dropped reads and to reads of an earlier run are ignored. */
+/** Follower: handles a ReadIndex response. Ignores it if the read was dropped or predates a restart. */
 export function handleReadIndexResp(core: Core, message: ReadIndexRespMessage): void {
   if (core.forwardedReads.delete(message.readId)) {
     core.readStates.push({ id: message.readId, index: message.index });

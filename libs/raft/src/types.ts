@@ -47,7 +47,9 @@ export interface SnapshotMeta {
   readonly conf: ConfState;
 }
 
-/** One configuration change. `addVoter` also promotes a learner, `addLearner` also demotes a voter. */
+/**
+ * One operation within a configuration change. `addVoter` also promotes a learner, `addLearner` also demotes a voter.
+ */
 export interface ConfOperation {
   readonly op: "addVoter" | "addLearner" | "remove";
   readonly id: NodeId;
@@ -97,7 +99,7 @@ export interface HeartbeatMessage extends Envelope {
   readonly readSeq: number;
 }
 
-/** Response to a heartbeat; returns its `readSeq`. */
+/** Response to a heartbeat. Echoes the heartbeat's `readSeq`. */
 export interface HeartbeatRespMessage extends Envelope {
   readonly type: "heartbeatResp";
   readonly readSeq: number;
@@ -230,7 +232,7 @@ export interface Ready {
   /** Committed and durable locally: apply in order, then call `applied(lastIndex)`. */
   readonly committedEntries: readonly Entry[];
   readonly readStates: readonly ReadState[];
-  /** Reads that will not be answered because the leader changed. Fail them, or retry with a new `readIndex` call. */
+  /** Reads dropped after a leader change or timeout. Fail them, or retry with a new `readIndex` call. */
   readonly readsDropped: readonly bigint[];
   readonly proposalsRefused: readonly RefusedProposal[];
 }

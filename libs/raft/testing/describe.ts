@@ -1,11 +1,11 @@
 import type { ConfState, Entry, Message, NodeId, Ready, StorageAppend } from "../src/types.ts";
 import { decodeConfChange } from "../src/conf-change-codec.ts";
 
-// Text output of the golden scripts: one stable line per item.
+// Formats Raft state for golden scripts, as one deterministic line per item.
 
 const decoder = new TextDecoder();
 
-/** `1/5 "data"`, `1/6 conf +v4`, `1/7 empty`. */
+/** Formats an entry, e.g. `1/5 "data"`, `1/6 conf +v4`, `1/7 empty`. */
 export function describeEntry(entry: Entry): string {
   const at = `${entry.term}/${entry.index}`;
   if (entry.type === "empty") return `${at} empty`;
@@ -18,7 +18,7 @@ export function describeEntry(entry: Entry): string {
   return `${at} conf ${operations.join(" ")}${change.transition === "auto" ? "" : ` ${change.transition}`}`;
 }
 
-/** `(1 2)&&(1 2 3) learners=(4) learnersNext=(3) autoLeave`. */
+/** Formats a configuration, e.g. `(1 2)&&(1 2 3) learners=(4) learnersNext=(3) autoLeave`. */
 export function describeConf(conf: ConfState): string {
   const list = (ids: readonly NodeId[]): string => `(${ids.join(" ")})`;
   let text = list(conf.voters);
@@ -32,7 +32,7 @@ function describeEntries(entries: readonly Entry[]): string {
   return `[${entries.map(describeEntry).join(", ")}]`;
 }
 
-/** `1->2 app term=1 prev=1/4 commit=4 entries=[1/5 "a"]`. */
+/** Formats a message, e.g. `1->2 app term=1 prev=1/4 commit=4 entries=[1/5 "a"]`. */
 export function describeMessage(message: Message): string {
   const head = `${message.from}->${message.to} ${message.type} term=${message.term}`;
   switch (message.type) {
@@ -72,7 +72,7 @@ export function describeMessage(message: Message): string {
   }
 }
 
-/** `write 3 term=1 vote=1 commit=4 entries=[...] sync`. */
+/** Formats a storage write, e.g. `write 3 term=1 vote=1 commit=4 entries=[...] sync`. */
 export function describeWrite(write: StorageAppend): string {
   const parts = [`write ${write.seq}`];
   if (write.hardState !== undefined) {
@@ -87,7 +87,7 @@ export function describeWrite(write: StorageAppend): string {
   return parts.join(" ");
 }
 
-/** A Ready, one line for each of its parts. */
+/** Formats a Ready, one line per item. */
 export function describeReady(ready: Ready): string[] {
   const lines: string[] = [];
   if (ready.softState !== undefined) lines.push(`${ready.softState.role} leader=${ready.softState.leader}`);

@@ -17,9 +17,9 @@ interface Member {
   raft: Raft;
   disk: InitialState;
   writes: StorageAppend[];
-  /** Writes wait for `ack` instead of being durable immediately. */
+  /** If set, writes become durable only when the script runs `ack`. */
   asyncStorage: boolean;
-  /** Committed entries wait for `apply`. */
+  /** If set, committed entries are applied only when the script runs `apply`. */
   holdApply: boolean;
   toApply: Entry[];
   bounds: Record<string, number>;
@@ -30,7 +30,7 @@ const MAX_STABILIZE_ROUNDS = 1000;
 const ELECTION_TICKS = 3;
 
 /**
- * Runs golden scripts: members, the messages in flight between them, and commands that perform one step at a time.
+ * Golden script runner. Holds the members and their in-flight messages, and advances them one command at a time.
  * Election timeouts are fixed: a member ignores vote requests for ELECTION_TICKS after the last message from its
  * leader, and campaigns after 2 * ELECTION_TICKS - 1.
  */
@@ -226,7 +226,7 @@ export class Interaction {
         this.member(message.to).raft.step(message);
       }
     }
-    // Drop vote requests to other members, which would disturb the next election of the script.
+    // Drop vote requests to other members, which would interfere with the script's next election.
     this.take(isVote);
     this.lines = [];
     this.state(candidate);

@@ -5,7 +5,7 @@ import type { InitialState } from "../src/config.ts";
 import { Raft } from "../src/raft.ts";
 import type { ConfState, Entry, HardState, Message, NodeId, SnapshotMeta, StorageAppend } from "../src/types.ts";
 
-/** Faults of a simulated run. Probabilities are per event, in [0, 1]. */
+/** Fault injection settings for a simulated run. Probabilities are per event, in [0, 1]. */
 export interface SimOptions {
   readonly nodes: number;
   readonly seed: number;
@@ -20,7 +20,7 @@ export interface SimOptions {
   readonly reconfigure: boolean;
 }
 
-/** Counts of events, so that a test can reject vacuous seeds. */
+/** Event counts, which let a test detect runs that exercised nothing. */
 export interface SimCoverage {
   elections: number;
   commits: number;
@@ -48,7 +48,7 @@ interface Node {
   writes: StorageAppend[];
   /** The state machine: one string per applied index, starting at index 2. */
   state: string[];
-  /** Pending reads: id to the index that was acknowledged when the read started. */
+  /** Maps each pending read's ID to the highest index acknowledged when the read started. */
   reads: Map<bigint, number>;
   waitingReads: { index: number; floor: number }[];
   /** The newest durable hard state, which must never decrease (S6). */
@@ -92,7 +92,7 @@ export class Sim {
   private network: Message[] = [];
   private cut = new Set<string>();
   private paused: NodeId = 0n;
-  /** S1: the leader of each term. A restarted process counts as a different one. */
+  /** S1: the leader of each term. A restarted process counts as a different leader. */
   private readonly leaders = new Map<number, Raft>();
   /** S5: the entries applied by all state machines; position i holds log index i + 2. */
   private readonly history: string[] = [];
@@ -162,7 +162,7 @@ export class Sim {
       else if (dice < 96 && this.options.reconfigure) this.reconfigure(node);
       if (this.chance(this.options.crash)) this.crash(node);
       if (this.chance(this.options.partition)) this.repartition();
-      // A pause is shorter than the interval between pauses.
+      // Resuming is three times as likely as pausing, which keeps pauses short.
       if (this.chance(this.options.pause * (this.paused === 0n ? 1 : 3))) this.pauseOrResume(all);
       // The caller may be slow to process a Ready.
       if (dice >= 5) this.drain(node);
@@ -217,7 +217,7 @@ export class Sim {
     const at = this.prng.int(0, Math.min(this.network.length - 1, 20));
     const message = this.network[at]!;
     if (message.to === this.paused) {
-      // Move messages to a paused member to the end, so that they do not block the others.
+      // Requeue messages addressed to a paused member, so that they do not block the others.
       this.network.push(...this.network.splice(at, 1));
       return;
     }
@@ -361,7 +361,7 @@ export class Sim {
     const term = node.raft.termAt(applied);
     // A snapshot is being installed, so its index is not applied yet.
     if (term === undefined || applied < firstIndex || node.state.length + 1 !== applied) return;
-    // The disk truncates its log at the snapshot, which would split pending writes of later entries.
+    // Do not take a local snapshot while one from the leader is still waiting to be written.
     if (node.writes.some((write) => write.snapshot !== undefined)) return;
     const meta: SnapshotMeta = { index: applied, term, conf };
     this.snapshots.set(applied, [...node.state]);

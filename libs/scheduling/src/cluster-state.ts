@@ -16,10 +16,10 @@ interface MutableNodeState extends NodeState {
 }
 
 /**
- * The scheduler's cache: nodes and pods from informers, and assumed placements whose bindings have not been observed
- * yet. Sums are updated incrementally, so a snapshot is cheap.
+ * The scheduler's cache: nodes and pods from informers, plus assumed pods whose bindings have not been observed yet.
+ * Per-node totals are maintained incrementally, so snapshots are cheap.
  *
- * Invariant: a pod counts on at most one node, and a node's sums are exactly the sums over its pods.
+ * Invariant: each pod is counted on at most one node, and a node's totals equal the sum over its pods.
  */
 export class ClusterState {
   private readonly nodes = new Map<string, MutableNodeState>();

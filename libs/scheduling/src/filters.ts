@@ -12,7 +12,7 @@ export interface Filter {
   applies(context: PodContext): boolean;
   /** Whether the node satisfies the constraint. */
   check(context: PodContext, node: NodeState): boolean;
-  /** Returns the reasons in Kubernetes' wording. Called after `check` returned false. */
+  /** Returns why the node was rejected, in Kubernetes' wording. Called only if `check` returned false. */
   explain(context: PodContext, node: NodeState): string[];
 }
 

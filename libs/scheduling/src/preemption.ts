@@ -6,7 +6,10 @@ import { type PodContext, podContext } from "./pod-context.ts";
 import type { Unschedulable } from "./schedule.ts";
 import type { NodeState, Snapshot } from "./snapshot.ts";
 
-/** A node on which the pod fits once the victims are evicted. `victims` is empty if terminating pods free enough. */
+/**
+ * A node on which the pod fits once the victims are evicted. `victims` is empty if terminating pods will free enough
+ * room.
+ */
 export interface Preemption {
   readonly node: string;
   readonly victims: readonly Pod[];

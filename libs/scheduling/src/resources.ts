@@ -66,7 +66,7 @@ function containerRequests(container: Container): ResourceAmounts {
   return amountsOf({ ...container.resources?.limits, ...container.resources?.requests });
 }
 
-/** Adds `more` to `total` in place. */
+/** Adds `more` to `total` in place, or subtracts it if `sign` is -1. */
 export function addTo(total: Record<string, number>, more: ResourceAmounts, sign: 1 | -1 = 1): void {
   for (const [name, amount] of Object.entries(more)) total[name] = (total[name] ?? 0) + sign * amount;
 }

@@ -24,7 +24,7 @@ export interface Placement {
 /** No node is feasible. */
 export interface Unschedulable {
   readonly kind: "unschedulable";
-  /** "0/3 nodes are available: 1 Insufficient cpu, 2 node(s) were unschedulable." */
+  /** Summary, e.g. "0/3 nodes are available: 1 Insufficient cpu, 2 node(s) were unschedulable." */
   readonly message: string;
   /** Number of nodes per reason. */
   readonly reasons: ReadonlyMap<string, number>;

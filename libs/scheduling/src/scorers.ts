@@ -10,7 +10,8 @@ export interface Scorer {
   /** Returns the raw score, which the caller scales according to `normalize`. */
   score(context: PodContext, node: NodeState): number;
   /**
-   * `percent`: the raw score is 0 (worst) to 100 (best). `most`, `least`: the greatest or smallest raw score is best.
+   * How to interpret the raw score. `percent`: 0 (worst) to 100 (best). `most`: higher is better. `least`: lower is
+   * better.
    */
   readonly normalize: "percent" | "most" | "least";
 }
@@ -41,7 +42,7 @@ const balancedAllocation: Scorer = {
   },
 };
 
-/** Spreads the replicas of an owner. Outweighs free resources: a lost node should cost only one replica. */
+/** Spreads a workload's replicas across nodes. Weighted above free resources, to limit the impact of losing a node. */
 const spread: Scorer = {
   name: "PodTopologySpread",
   weight: 10,

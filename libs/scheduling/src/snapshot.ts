@@ -9,15 +9,15 @@ export interface NodeState {
   readonly requested: ResourceAmounts;
   /** Sum of requests, with defaults substituted for missing CPU and memory requests. */
   readonly requestedForScoring: ResourceAmounts;
-  /** Pods bound or assumed to be bound to the node, except finished ones. */
+  /** Non-terminal pods that are bound to the node or assumed on it. */
   readonly pods: ReadonlyMap<string, Pod>;
-  /** Number of pods per controlling owner (uid), except terminating ones. */
+  /** Number of non-terminating pods, keyed by controller UID. */
   readonly podsByOwner: ReadonlyMap<string, number>;
-  /** Number of pods per host port, by the keys of `hostPortKeys`. */
+  /** Number of pods using each host port, keyed as in `hostPortKeys`. */
   readonly hostPorts: ReadonlyMap<string, number>;
 }
 
-/** Read access to the claims, volumes and storage classes of the cluster. */
+/** Read access to PVCs, PVs and StorageClasses. */
 export interface StorageView {
   claim(namespace: string, name: string): PersistentVolumeClaim | undefined;
   volume(name: string): PersistentVolume | undefined;
@@ -25,7 +25,7 @@ export interface StorageView {
   storageClass(name: string): StorageClass | undefined;
 }
 
-/** The state of the cluster that a decision is based on. */
+/** The cluster state that a scheduling decision is based on. */
 export interface Snapshot {
   readonly nodes: readonly NodeState[];
   /** Claims, volumes and storage classes. Default: none. */

@@ -24,13 +24,13 @@ const NO_STORAGE: StorageView = {
 
 /** Scheduling constraints imposed by a pod's PVCs. */
 export interface VolumeNeeds {
-  /** Why the pod cannot be scheduled on any node, in Kubernetes' wording. The other fields are empty then. */
+  /** Why the pod cannot be scheduled on any node, in Kubernetes' wording. If set, the other fields are empty. */
   readonly error?: string;
-  /** Volumes of the bound claims; undefined if the volume does not exist. */
+  /** The volume for each bound claim. An entry is undefined if its volume does not exist. */
   readonly bound: readonly (PersistentVolume | undefined)[];
   /** Unbound claims whose class binds volumes when the first consumer is scheduled. */
   readonly unbound: readonly UnboundClaim[];
-  /** Whether another pod uses a ReadWriteOncePod claim of this pod. */
+  /** Whether one of this pod's ReadWriteOncePod claims is in use by another pod. */
   readonly hasConflict: boolean;
 }
 

@@ -22,8 +22,8 @@ const CALL_TIMEOUT_MS = 8000;
 const NO_LEADER_MS = 3500;
 
 /**
- * Timeout of a connection attempt, since a packet filter could make it hang. It grows once all members have failed:
- * on an overloaded machine no handshake would ever complete in the short time.
+ * Connect timeouts, in case packets are silently dropped. The longer one applies once all members have failed, since an
+ * overloaded machine may never complete a handshake within the shorter one.
  */
 const CONNECT_TIMEOUT_MS = 1000;
 const SLOW_CONNECT_TIMEOUT_MS = 4000;
@@ -31,7 +31,7 @@ const SLOW_CONNECT_TIMEOUT_MS = 4000;
 /** Delay between connection attempts once all members have failed. */
 const REDIAL_MS = 250;
 
-/** Delay between attempts. */
+/** Delay before a failed request is retried. */
 const RETRY_MS = 50;
 
 type Request = NonNullable<SessionRequest["request"]>;
@@ -116,7 +116,7 @@ class Client implements StoreClient, Connections {
     );
   }
 
-  /** Concurrent calls share one connection attempt. */
+  /** Returns a usable connection, opening one if needed. Concurrent calls share one attempt. */
   async connect(signal: AbortSignal): Promise<Connection> {
     for (;;) {
       const usable = this.usable();

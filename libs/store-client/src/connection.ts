@@ -84,7 +84,7 @@ export class Connection {
     return this.error !== undefined || this.retired;
   }
 
-  /** Sends a request. A write without a response fails as `Unknown`. */
+  /** Sends a request. A write that gets no response fails with `Unknown`. */
   send(request: Request, write: boolean, deadline: number): Promise<Response> {
     if (this.error !== undefined) return Promise.reject(notSent(this.endpoint));
     if (this.pending.size >= MAX_PENDING) {
@@ -193,7 +193,7 @@ export class Connection {
     if (this.retired && this.pending.size === 0) this.close();
   }
 
-  /** Sends all requests of this event loop iteration in one message. */
+  /** Batches all requests made during this event loop iteration into one message. */
   private flushSoon(): void {
     if (this.flushing) return;
     this.flushing = true;
@@ -223,7 +223,7 @@ export class Connection {
   }
 }
 
-/** The connection management that watches use. */
+/** Provides connections to watches. */
 export interface Connections {
   /** Returns an open connection, waiting for one until `signal` aborts. */
   connect(signal: AbortSignal): Promise<Connection>;
@@ -231,7 +231,7 @@ export interface Connections {
   abandon(connection: Connection): void;
 }
 
-/** The error of a request that was not sent and can be retried on another member. */
+/** Returns the error for a request that was never sent, and so can safely be retried on another member. */
 export function notSent(endpoint: string): TriremeError {
   return new TriremeError("ServiceUnavailable", `lost connection to the store at ${endpoint}`);
 }

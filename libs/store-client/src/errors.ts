@@ -5,7 +5,7 @@ import type { SessionError } from "@trireme/proto/trireme/store/v1/session";
 /** etcd's error for compacted revisions. */
 export const COMPACTED = "etcdserver: mvcc: required revision has been compacted";
 
-/** Converts the error of a single request. */
+/** Converts a per-request session error to a TriremeError. */
 export function fromSessionError(error: SessionError): TriremeError {
   if (error.unknownOutcome) return new TriremeError("Unknown", error.message);
   if (error.message === COMPACTED) return new TriremeError("Expired", error.message);
@@ -30,7 +30,7 @@ export function fromSessionError(error: SessionError): TriremeError {
   }
 }
 
-/** Converts the error of a stream or unary call. */
+/** Converts a gRPC error from a stream or unary call to a TriremeError. */
 export function fromServiceError(error: { code?: number; details?: string; message: string }): TriremeError {
   return fromSessionError({ code: error.code ?? 2, message: error.details ?? error.message, unknownOutcome: false });
 }

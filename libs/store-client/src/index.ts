@@ -1,9 +1,8 @@
 /**
- * The client of the store, mainly for the API server.
+ * Store client, used mainly by the apiserver.
  *
- * Duties of the caller: branch on the error's `code`; after `Unknown`, read the state before retrying; pass
- * preconditions as compares of a transaction; keep watch handlers fast, and never throw in them; close clients and
- * watches.
+ * Callers must: branch on an error's `code`; re-read the state before retrying after `Unknown`; express preconditions
+ * as Txn comparisons; keep watch handlers fast and never throw from them; close clients and watches.
  */
 export { createStoreClient } from "./client.ts";
 export { createMemoryStore } from "./memory.ts";

@@ -16,8 +16,8 @@ import type {
 const MAX_BATCH_EVENTS = 256;
 
 /**
- * Creates a store in this process with the real state machine, for tests. Calls and watch handlers are asynchronous and
- * ordered, as with a remote store.
+ * Creates an in-process store backed by the real state machine, for tests. Calls and watch handlers are asynchronous
+ * and ordered, as with a remote store.
  */
 export function createMemoryStore(): StoreClient {
   const store = new mvcc.MvccStore();

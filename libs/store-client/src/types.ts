@@ -1,6 +1,6 @@
 /**
- * The interface of the store's clients, with the semantics of etcd's v3 API. Keys are strings (UTF-8 on the wire),
- * values are bytes, revisions are safe integers.
+ * Store client interface, with etcd v3 semantics. Keys are strings (UTF-8 on the wire), values are bytes, revisions are
+ * safe integers.
  */
 
 /** A key-value pair at some revision. */
@@ -13,13 +13,13 @@ export interface KeyValue {
   readonly version: number;
 }
 
-/** Reads `[key, rangeEnd)`, or a single key without `rangeEnd`. For prefixes see {@link prefixEnd}. */
+/** Reads `[key, rangeEnd)`, or just `key` if `rangeEnd` is omitted. For prefixes see {@link prefixEnd}. */
 export interface RangeRequest {
   readonly key: string;
   readonly rangeEnd?: string;
-  /** 0 or absent: no limit. */
+  /** Maximum number of keys to return. Unlimited if 0 or unset. */
   readonly limit?: number;
-  /** 0 or absent: the newest revision. A compacted revision fails with `Expired`. */
+  /** Revision to read at; the latest if 0 or unset. Reading a compacted revision fails with `Expired`. */
   readonly revision?: number;
   /** Read the local state of one member, which may be stale. Default: linearizable. */
   readonly serializable?: boolean;
@@ -77,8 +77,8 @@ export type TxnOp =
   | { readonly deleteRange: DeleteRangeRequest };
 
 /**
- * Executes `success` if all compares hold, otherwise `failure`, in order and at one revision. At most 128 operations
- * each.
+ * Runs `success` if all comparisons hold, and `failure` otherwise. Operations run in order at a single revision. Each
+ * branch is limited to 128 operations.
  */
 export interface TxnRequest {
   readonly compare: readonly Compare[];
@@ -102,14 +102,14 @@ export interface WatchEvent {
   readonly type: "put" | "delete";
   /** For a deletion only key and `modRevision` are set. */
   readonly kv: KeyValue;
-  /** With `prevKv`: the previous pair, unless it did not exist or is compacted. */
+  /** The previous key-value pair, if `prevKv` was requested. Absent if the key was new or the pair was compacted. */
   readonly prevKv?: KeyValue;
 }
 
 export interface WatchRequest {
   readonly key: string;
   readonly rangeEnd?: string;
-  /** Inclusive. 0 or absent: the next revision. */
+  /** First revision to deliver. If 0 or unset, the watch starts at the next revision. */
   readonly startRevision?: number;
   /** Whether to call `onProgress` about once per second while the watch is idle. */
   readonly progressNotify?: boolean;
@@ -118,9 +118,13 @@ export interface WatchRequest {
 
 /** Watch callbacks. Each event is delivered exactly once and in revision order, even across a failover. */
 export interface WatchHandlers {
-  /** The watch was created, or created again on another member. All events after `revision` will be delivered. */
+  /**
+   * Called when the watch is established, and again after a failover. All events after `revision` will be delivered.
+   */
   onCreated?(revision: number): void;
-  /** Events of one or more complete revisions, oldest first. `revision` is the last one. */
+  /**
+   * Called with the events from one or more whole revisions, oldest first. `revision` is the latest of those revisions.
+   */
   onEvents(events: readonly WatchEvent[], revision: number): void;
   /** All events up to `revision` have been delivered. */
   onProgress?(revision: number): void;
@@ -139,7 +143,7 @@ export interface StoreWatchEnd {
 }
 
 export interface Watch {
-  /** Requests a call of `onProgress` once all current events have been delivered. */
+  /** Requests an `onProgress` call once all current events have been delivered. */
   requestProgress(): void;
   /** Ends the watch. No handler is called afterwards. */
   close(): void;
@@ -158,9 +162,9 @@ export interface StoreStatus {
 }
 
 /**
- * A client of the store. Every call settles within about 8 s. Errors are `TriremeError`:
+ * Store client. Every call settles within about 8 s. Errors are `TriremeError`:
  * - `ServiceUnavailable`: not applied, because no member is reachable or there is no leader; retry later.
- * - `Timeout`: a read without a response in time.
+ * - `Timeout`: a read timed out.
  * - `Unknown`: a write that may or may not have been applied. It is never retried automatically.
  * - `Expired`: the revision is compacted. `BadRequest`, `Forbidden`, `TooManyRequests`, `RequestEntityTooLarge`.
  */
@@ -169,7 +173,10 @@ export interface StoreClient {
   put(request: PutRequest): Promise<PutResult>;
   deleteRange(request: DeleteRangeRequest): Promise<DeleteRangeResult>;
   txn(request: TxnRequest): Promise<TxnResult>;
-  /** The current revision, linearizable. A cache that has applied it includes all previously acknowledged writes. */
+  /**
+   * Returns the current revision using a linearizable read. A cache that has reached this revision reflects all
+   * previously acknowledged writes.
+   */
   readRevision(): Promise<number>;
   /** Compacts the history before `revision`. Reads and watches below it fail with `Expired`. */
   compact(revision: number): Promise<void>;
@@ -186,7 +193,7 @@ export interface StoreClientOptions {
   readonly tls: { readonly ca: Buffer; readonly cert: Buffer; readonly key: Buffer };
 }
 
-/** Returns the `rangeEnd` of all keys with `prefix`, which must be ASCII. */
+/** Returns the `rangeEnd` that selects all keys starting with `prefix`. The prefix must be ASCII. */
 export function prefixEnd(prefix: string): string {
   if (prefix === "") return "\0";
   return prefix.slice(0, -1) + String.fromCharCode(prefix.charCodeAt(prefix.length - 1) + 1);

@@ -9,7 +9,7 @@ import { fromEvent, revisionOf } from "./wire.ts";
 /** Delay between attempts to resume. */
 const RETRY_MS = 100;
 
-/** Each stream has one watch. */
+/** The ID can be constant because each stream carries only one watch. */
 const WATCH_ID = 1n;
 
 /** A watch that fails over to another member when its stream breaks, resuming after the last delivered revision. */
@@ -21,7 +21,7 @@ export class ResumingWatch implements Watch {
   private readonly closing = new AbortController();
   private stream: ClientDuplexStream<rpc.WatchRequest, rpc.WatchResponse> | undefined;
   private progressRequested = false;
-  /** The first revision not delivered yet; 0 until the watch was created. */
+  /** Next revision to deliver. If no start revision was requested, this is 0 until the watch is established. */
   private next: number;
 
   constructor(connections: Connections, request: WatchRequest, handlers: WatchHandlers, onClose: () => void) {

@@ -4,7 +4,7 @@ import { pino } from "pino";
 /** Structured fields of a log line. Use the common names: node, pod, key, term, index, revision, err. */
 export type LogKeys = Readonly<Record<string, unknown>>;
 
-/** Logger of one component. `info` is for state changes that an operator acts on, `debug` for everything else. */
+/** A component's logger. `info` is for state changes that an operator acts on, `debug` for everything else. */
 export interface Logger {
   debug(message: string, keys?: LogKeys): void;
   info(message: string, keys?: LogKeys): void;

@@ -31,7 +31,7 @@ export interface PageRequest {
  */
 export type MetricsAuthorizer = (request: PageRequest) => Promise<void>;
 
-/** The server's certificate and key, and the CA of client certificates; PEM. */
+/** PEM-encoded server certificate, private key, and CA for verifying clients. */
 export interface ServingTls {
   readonly ca: string | Buffer;
   readonly cert: string | Buffer;
@@ -47,7 +47,7 @@ export interface MetricsServerOptions {
   /** Reasons why this process is not ready; empty if it is. Served without authentication. */
   readonly problems: () => readonly string[];
   readonly authorize: MetricsAuthorizer;
-  /** Serves the paths below a prefix, with its own authorization. */
+  /** Optional handler for all paths under a prefix. It must do its own authorization. */
   readonly handler?: PathHandler;
   readonly log: Logger;
 }

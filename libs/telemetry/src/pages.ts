@@ -3,10 +3,10 @@ import type { Registry } from "./registry.ts";
 /** Renders a page: metrics in the Prometheus text format, or a JSON object. */
 export type Page = () => Promise<string>;
 
-/** Global under which the parent of a worker thread finds the thread's pages; see services/control. */
+/** Key of the global that exposes a worker thread's pages to its parent; see services/control. */
 const THREAD_PAGES = Symbol.for("trireme.pages");
 
-/** Registers a page of this worker thread, which its parent serves in addition to the thread's registry. */
+/** Registers a page for this worker thread. The parent serves it alongside the thread's registry. */
 export function registerPage(name: string, page: Page): void {
   const holder = globalThis as Record<symbol, unknown>;
   const pages = (holder[THREAD_PAGES] ?? new Map<string, Page>()) as Map<string, Page>;

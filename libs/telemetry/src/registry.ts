@@ -17,7 +17,7 @@ export interface Gauge<L extends string = never> {
   set(value: number, labels?: Labels<L>): void;
   inc(labels?: Labels<L>, by?: number): void;
   dec(labels?: Labels<L>, by?: number): void;
-  /** Removes a series, e.g. that of a removed member. */
+  /** Removes a series, e.g. when a member leaves the cluster. */
   remove(labels: Labels<L>): void;
 }
 
@@ -38,7 +38,7 @@ export interface HistogramFamily<L extends string = never> extends Histogram<L> 
 export interface Registry {
   readonly contentType: string;
   counter<L extends string = never>(name: string, help: string, labels?: readonly L[]): CounterFamily<L>;
-  /** `collect` runs before each scrape. */
+  /** Registers a gauge. `collect`, if given, runs before each scrape. */
   gauge<L extends string = never>(
     name: string,
     help: string,
@@ -60,15 +60,15 @@ export interface RegistryOptions {
   readonly processMetrics?: boolean;
 }
 
-/** Histogram buckets from 1 ms to 30 s. Stock alerting rules select the buckets 1, 5 and 30. */
+/** Histogram buckets from 1 ms to 30 s. Standard alerting rules rely on the 1, 5 and 30 s buckets. */
 export const DURATION_BUCKETS: readonly number[] = [
   0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30,
 ];
 
-/** Sampling interval of the event loop lag: precise enough for 100 ms heartbeats, without measurable cost. */
+/** Sampling interval for event loop lag: precise enough for 100 ms heartbeats, without measurable cost. */
 const EVENT_LOOP_PRECISION_MS = 20;
 
-/** Global under which the parent of a worker thread finds the thread's newest registry; see services/control. */
+/** Key of the global that exposes a worker thread's latest registry to its parent; see services/control. */
 const THREAD_REGISTRY = Symbol.for("trireme.registry");
 
 /** Discards all values. Used where a caller passes no registry. */

@@ -9,7 +9,7 @@ export interface Attacker {
   readonly ca: string | Buffer;
   readonly cert?: string | Buffer;
   readonly key?: string | Buffer;
-  /** A ServiceAccount's token. */
+  /** ServiceAccount bearer token. */
   readonly token?: string;
 }
 
@@ -35,14 +35,14 @@ const RECONNECT_MS = 5000;
 /** Streams or connections opened per event loop iteration, so that several attacks start at the same time. */
 const BATCH = 100;
 
-/** Opens all slots in batches. */
+/** Calls `open` for each index up to `count`, one batch per event loop iteration. */
 function openAll(count: number, open: (slot: number) => void, from = 0): void {
   const to = Math.min(count, from + BATCH);
   for (let slot = from; slot < to; slot++) open(slot);
   if (to < count) setImmediate(openAll, count, open, to);
 }
 
-/** Requests of an attack. */
+/** Describes the requests that an attack sends. */
 export interface StreamAttack {
   readonly method: string;
   readonly path: string;
@@ -51,7 +51,7 @@ export interface StreamAttack {
   readonly body?: string;
   /** Whether the body is complete. Such requests are sent again after {@link RETRY_MS}. */
   readonly isWhole?: boolean;
-  /** Whether responses are read. Otherwise the server can only send headers. */
+  /** Whether the attacker reads response bodies. If not, the server is blocked after sending the headers. */
   readonly reads?: boolean;
   /** Default: `application/json`. */
   readonly contentType?: string;
@@ -79,7 +79,7 @@ export function attackWithStreams(attacker: Attacker, attack: StreamAttack): Att
     const { host, port } = attacker;
     const settings = attack.reads === true ? {} : { settings: { initialWindowSize: 0 } };
     const session = connectHttp2(`https://${host}:${port}`, { secureContext, ...settings });
-    // The streams handle connection errors.
+    // Connection errors are handled per stream.
     session.on("error", () => undefined);
     sessions[index] = session;
     return session;
@@ -130,7 +130,7 @@ export function attackWithConnections(attacker: Attacker, layer: "tcp" | "tls", 
   const options = { host: attacker.host, port: attacker.port, secureContext: createSecureContext(attacker) };
   const sockets = new Set<{ destroy(): unknown }>();
   let stopped = false;
-  // Resume the TLS session of the first connection, so that handshakes do not limit the attack.
+  // Resume an earlier TLS session, so that handshakes do not limit the attack.
   let session: Buffer | undefined;
   const open = (): void => {
     if (stopped) return;

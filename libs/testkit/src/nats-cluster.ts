@@ -18,21 +18,21 @@ import { connect } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-/** Debian's path: a test process may run without `/usr/sbin` in PATH. */
+/** Prefer Debian's install path, since `/usr/sbin` may not be in the test process's PATH. */
 const BINARY = existsSync("/usr/sbin/nats-server") ? "/usr/sbin/nats-server" : "nats-server";
 
 /** A nats-server starts in about 10 ms; the margin is for a loaded machine. */
 const START_TIMEOUT_MS = 30_000;
 
-/** Real nats-servers as child processes of a test, on the loopback interface. */
+/** A cluster of real nats-server child processes, listening on loopback. */
 export interface NatsCluster {
   /** `host:port` of each server. */
   readonly servers: readonly string[];
   readonly tls: BusTls;
-  /** A client certificate of a CA that the cluster does not trust. */
+  /** A client certificate from a CA that the cluster does not trust. */
   readonly foreignTls: BusTls;
   credentials(permissions: BusPermissions, expires?: number): NatsCredentials;
-  /** Credentials of an account that the cluster does not trust. */
+  /** Returns credentials from an account that the cluster does not trust. */
   foreignCredentials(permissions: BusPermissions): NatsCredentials;
   connect(permissions: BusPermissions, options?: { servers?: readonly string[]; log?: Logger }): Bus;
   kill(index: number): Promise<void>;

@@ -11,7 +11,7 @@ import { createCa, issue } from "@trireme/pki";
 
 const START_TIMEOUT_MS = 20_000;
 
-/** An ACME issuer, as a child process of a test. */
+/** A Pebble ACME server, running as a child process of the test. */
 export interface Pebble {
   /** ACME directory URL. */
   readonly directory: string;
@@ -25,7 +25,7 @@ export interface Pebble {
 export interface PebbleOptions {
   /** IP address that every host name resolves to for HTTP-01 challenges (port 80). If unset, all challenges succeed. */
   readonly target?: string;
-  /** Lifetime of certificates. */
+  /** Lifetime of issued certificates. */
   readonly validitySeconds?: number;
 }
 

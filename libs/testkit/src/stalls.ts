@@ -18,8 +18,8 @@ export function startTickingClock(): ManualClock {
 }
 
 /**
- * Returns a directory for temporary files, in memory if there is enough space. Writes of other processes can delay a
- * sync to disk for seconds, after which a store's leader steps down.
+ * Returns a temporary directory, memory-backed if there is enough space. On disk, writes by other processes can stall
+ * fsync for seconds, causing the store leader to step down.
  */
 export function memoryTmpdir(): string {
   if (!existsSync(SHARED_MEMORY)) return tmpdir();

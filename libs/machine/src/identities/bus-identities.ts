@@ -20,7 +20,7 @@ import type { BusIdentityPlan } from "./certificates.ts";
 
 export { createUserSeed, publicKeyOfSeed };
 
-/** The signers of NATS credentials (`bus.json`), shared by all servers. */
+/** The keys that sign NATS credentials (`bus.json`). Shared by all servers. */
 export interface BusRoot {
   readonly operator: NatsSigner;
   readonly account: NatsSigner;
@@ -32,12 +32,12 @@ export function createBusRoot(cluster: string): BusRoot {
   return { operator, account: createAccount(cluster, operator) };
 }
 
-/** Issues NATS credentials with the permissions of the identity's role. Returns the file's content. */
+/** Issues NATS credentials with the permissions for the identity's role, and returns them as JSON. */
 export function createBusCredentials(identity: BusIdentityPlan, root: BusRoot): string {
   return JSON.stringify(createUser({ name: identity.name, ...permissionsOf(identity) }, root.account));
 }
 
-/** Renders `nats.conf` of a server. */
+/** Renders a server's `nats.conf`. */
 export function natsConfigOf(host: Machine, file: HostFile, servers: HostFile["servers"], root: BusRoot): string {
   const pki = `${host.dir}/pki`;
   return natsServerConfig({
@@ -48,7 +48,7 @@ export function natsConfigOf(host: Machine, file: HostFile, servers: HostFile["s
     certFile: `${pki}/nats.crt`,
     keyFile: `${pki}/nats.key`,
     caFile: `${pki}/${CLIENT_AUTHORITIES_FILE}.crt`,
-    // A route may read and publish every subject, so routes accept only certificates of store members.
+    // Routes can publish and subscribe to any subject, so require a store peer certificate.
     routeTls: { certFile: `${pki}/peer.crt`, keyFile: `${pki}/peer.key`, caFile: `${pki}/peer-ca.crt` },
     ...root,
   });

@@ -7,7 +7,7 @@ export type RootCaName = "ca" | "store-ca" | "peer-ca";
 /** The root CAs plus the node CA, which is separate so that a node certificate cannot impersonate a server. */
 export type CaName = RootCaName | typeof NODE_AUTHORITY_FILE;
 
-/** Common names of the root authorities. */
+/** Common names of the root CAs. */
 export const AUTHORITIES: Readonly<Record<RootCaName, string>> = {
   ca: "trireme-ca",
   "store-ca": "trireme-store-ca",
@@ -39,7 +39,7 @@ export interface BusIdentityPlan {
 /** SAN shared by all nats-server certificates. Clients connect by IP address and verify this name. */
 const NATS_NAME = "nats.trireme";
 
-/** The certificates of a host, each with the least privilege that its process needs. */
+/** Returns the certificates to issue for a host. Each grants only the privileges that its process needs. */
 export function certificatesOf(host: Machine): CertificatePlan[] {
   const dir = `${host.dir}/pki`;
   const cert = (file: string, rest: Omit<CertificatePlan, "dir" | "file">): CertificatePlan => ({ dir, file, ...rest });

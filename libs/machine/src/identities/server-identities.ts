@@ -26,7 +26,7 @@ import {
 } from "./certificates.ts";
 import { kubeconfigOf } from "./kubeconfig.ts";
 
-/** Creates the keys that all servers share: authorities, NATS signers, sealing and token keys. Idempotent. */
+/** Creates the keys that all servers share: CA, NATS signing, encryption and token keys. Idempotent. */
 export async function createSharedKeys(host: Machine, cluster: string): Promise<void> {
   const shared = sharedFolderOf(`${host.dir}/pki`);
   for (const [name, cn] of Object.entries(AUTHORITIES)) {
@@ -40,7 +40,7 @@ export async function createSharedKeys(host: Machine, cluster: string): Promise<
   if (!existsSync(`${shared}/sa.key`)) writePrivateFile(`${shared}/sa.key`, await createSigningKey());
 }
 
-/** Issues the missing certificates and credentials of a server from its shared folder. Idempotent. */
+/** Issues any certificates and credentials that a server is missing, using the shared keys. Idempotent. */
 export async function createServerIdentities(host: Machine, file: HostFile): Promise<void> {
   const pki = `${host.dir}/pki`;
   const shared = sharedFolderOf(pki);
@@ -60,7 +60,7 @@ export async function createServerIdentities(host: Machine, file: HostFile): Pro
     if (!existsSync(path)) writePrivateFile(path, createBusCredentials(identity, root));
   }
   const config = natsConfigOf(host, file, knownServers(host.dir, file), root);
-  // The supervisor sends SIGHUP to nats-server when the certificate's file changes.
+  // Touch the certificate file to reload the configuration: the supervisor then sends SIGHUP to nats-server.
   const now = new Date();
   if (writeIfChanged(`${host.dir}/nats/nats.conf`, config)) utimesSync(`${pki}/nats.crt`, now, now);
 }

@@ -67,7 +67,7 @@ export async function joinCluster(host: Machine, { join, token, replace }: JoinO
   return file;
 }
 
-/** Creates a node's keys unless they exist, and returns the signing requests. */
+/** Creates any missing node keys and returns signing requests for all of them. */
 async function requestsOf({ dir, name, address }: Machine): Promise<IdentityRequests> {
   const certificates: Record<string, string> = {};
   const bus: Record<string, string> = {};

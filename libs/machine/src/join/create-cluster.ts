@@ -9,7 +9,7 @@ export async function createCluster(host: Machine, cluster: string): Promise<Hos
   return initServer(host, firstServerFile(host, cluster));
 }
 
-/** Issues a server's identities from its shared folder and writes `host.json`. */
+/** Issues a server's certificates and credentials using the shared keys, then writes `host.json`. */
 export async function initServer(host: Machine, file: HostFile): Promise<HostFile> {
   await ensureHostKey(host.dir);
   await createServerIdentities(host, file);

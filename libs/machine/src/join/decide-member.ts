@@ -8,7 +8,7 @@ export interface Member {
   readonly isLearner: boolean;
 }
 
-/** The server that joins. */
+/** The server that is joining the store cluster. */
 export interface JoiningMember {
   readonly name: string;
   readonly peerUrl: string;
@@ -27,8 +27,8 @@ export type MemberStep =
   | { readonly step: "done" };
 
 /**
- * Returns the next step for the current member list; keeps no state between steps. `isRunning`: whether the joining
- * server's store runs. Throws Conflict if an operator has to decide.
+ * Decides the next join step from the current member list. Stateless. `isRunning` is whether the joining server's store
+ * is running. Throws Conflict if operator intervention is required.
  */
 export function decideMember(members: readonly Member[], self: JoiningMember, isRunning: boolean): MemberStep {
   const own = members.find((member) => member.peerUrl === self.peerUrl);
@@ -46,7 +46,7 @@ export function decideMember(members: readonly Member[], self: JoiningMember, is
     return { step: "add" };
   }
   if (own.name !== "" && !self.hasLog) {
-    // The member has lost its disk. Restarted under its old id it could vote twice in a term.
+    // The member has lost its disk. If it restarted under its old ID, it could vote twice in one term.
     if (self.replace === own.name) return { step: "remove", id: own.id, why: "lost its disk" };
     throw new TriremeError(
       "Conflict",

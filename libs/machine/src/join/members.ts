@@ -7,10 +7,10 @@ import type { Member } from "./decide-member.ts";
 /** The store's 7 s request timeout plus 1 s for network latency. */
 const CALL_TIMEOUT_MS = 8_000;
 
-/** Prefix of errors that a member returned, as in etcd. */
+/** Prefix that identifies errors returned by a store member, as in etcd. */
 const MEMBER_ERROR_PREFIX = "etcdserver: ";
 
-/** A client of the store's membership API. */
+/** Client for the store's membership API. */
 export class Members {
   private readonly clients: readonly ClusterClient[];
 

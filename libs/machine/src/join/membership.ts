@@ -18,8 +18,8 @@ export interface StoreStarter {
 }
 
 /**
- * Opens a client of the store's membership API with the apiserver's certificate in `pkiDir`. gRPC is loaded here
- * because it is a large part of a command's start-up time.
+ * Opens a store membership client using the apiserver certificate in `pkiDir`. Imports gRPC lazily, because loading it
+ * adds significantly to CLI startup time.
  */
 export async function openMembers(servers: readonly ServerAddress[], pkiDir: string): Promise<Members> {
   const { Members } = await import("./members.ts");

@@ -13,7 +13,7 @@ export interface JoinResponse {
   readonly body: string;
 }
 
-/** Parses `https://HOST:PORT`, `HOST:PORT` or `HOST` of a server. Throws BadRequest. */
+/** Parses a server address: `https://HOST:PORT`, `HOST:PORT` or `HOST`. Throws BadRequest if it is malformed. */
 export function serverUrl(text: string): URL {
   try {
     const url = new URL(text.includes("://") ? text : `https://${text}`);

@@ -1,7 +1,7 @@
 import type { Machine } from "../machine.ts";
 import { criSocketOf } from "./processes.ts";
 
-/** The image of pod sandboxes, built by deploy/images. */
+/** The pod sandbox image, built by deploy/images. */
 export const PAUSE_IMAGE = "trireme.local/pause:1";
 
 /**

@@ -4,15 +4,15 @@ import { signalProcess } from "../cgroups.ts";
 import { readLivePid } from "./process-id.ts";
 import type { ChildSpec, SupervisorSpec } from "./supervisor-spec.ts";
 
-/** A store transfers its leadership and an apiserver drains its requests before they exit. */
+/** Allows time for a store to transfer leadership, or an apiserver to drain requests, before exiting. */
 const RESTART_TIMEOUT_MS = 60_000;
 /** Grace period between SIGTERM and SIGKILL. */
 const STOP_TIMEOUT_MS = 20_000;
 const POLL_MS = 50;
 
 /**
- * Whether a child runs a command that differs from its spec, or a program that was replaced since its start. False if
- * it is not running: its next start uses the spec.
+ * Whether a child needs a restart because its command differs from its spec or its program was replaced after it
+ * started. False if the child is not running, since it will start with the current spec.
  */
 export function isOutdated(child: ChildSpec): boolean {
   const running = commandOf(readLivePid(child.pidFile)?.pid);
@@ -25,7 +25,7 @@ export function isOutdated(child: ChildSpec): boolean {
   return child.command.some((part) => part.endsWith(".mjs") && statSync(part).mtimeMs > startedAt);
 }
 
-/** Returns the command of a process; undefined if it has exited. */
+/** Returns a process's command line, or undefined if it has exited. */
 function commandOf(pid: number | undefined): string[] | undefined {
   if (pid === undefined) return undefined;
   try {
@@ -36,8 +36,8 @@ function commandOf(pid: number | undefined): string[] | undefined {
 }
 
 /**
- * Restarts the outdated processes of a supervisor one at a time, and waits for `ready` after each. The supervisor must
- * have been sent SIGHUP after the last change of the spec. Returns the names of the restarted processes.
+ * Restarts a supervisor's outdated children one at a time, waiting for `ready` after each, and returns their names. If
+ * the spec has changed, send SIGHUP to the supervisor first.
  */
 export async function restartOutdated(
   { children }: SupervisorSpec,
@@ -56,7 +56,7 @@ async function restart(child: ChildSpec): Promise<void> {
   const started = performance.now();
   const elapsed = (): number => performance.now() - started;
   let stopped: number | undefined;
-  // A supervisor that has not read its new spec yet starts the old command again.
+  // Loop, because the supervisor restarts the old command if it has not reloaded its spec yet.
   while (isOutdated(child) || readLivePid(child.pidFile) === undefined) {
     const pid = readLivePid(child.pidFile)?.pid;
     if (pid !== undefined && pid !== stopped) signalProcess(pid, "SIGTERM");

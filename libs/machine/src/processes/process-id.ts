@@ -1,7 +1,7 @@
 import { readFileSync, renameSync, writeFileSync } from "node:fs";
 import type { ProcessId } from "./supervisor-spec.ts";
 
-/** Returns the identity of a process; undefined once all of its threads have exited. */
+/** Returns a process's pid and start time, or undefined once all of its threads have exited. */
 export function processIdOf(pid: number): ProcessId | undefined {
   try {
     return parseStat(readFileSync(`/proc/${pid}/stat`, "latin1"));
@@ -10,7 +10,7 @@ export function processIdOf(pid: number): ProcessId | undefined {
   }
 }
 
-/** Like {@link processIdOf}, for the content of /proc/PID/stat (proc_pid_stat(5)). */
+/** Parses the contents of /proc/PID/stat for {@link processIdOf}; see proc_pid_stat(5). */
 export function parseStat(stat: string): ProcessId | undefined {
   // The command name may contain spaces and parentheses.
   const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");

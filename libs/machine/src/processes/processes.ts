@@ -5,11 +5,11 @@ import { type Machine, PORTS } from "../machine.ts";
 import { removedFileOf } from "./removed.ts";
 import type { ChildSpec } from "./supervisor-spec.ts";
 
-/** The binaries of a host. */
+/** Locations of the programs that a host runs. */
 export interface Programs {
   /** Path of the Node.js binary. */
   readonly node: string;
-  /** Path of the folder with the bundles (`.build`). */
+  /** Directory that contains the JavaScript bundles (`.build`). */
   readonly bundles: string;
 }
 
@@ -35,12 +35,12 @@ export const NODE_ENVIRONMENT = {
  */
 export const STORE_NODE_FLAGS = [...NODE_FLAGS, "--max-semi-space-size=2", "--heap-growing-percent=30"];
 
-/** The processes of a host, in start order. */
+/** Returns the processes to run on a host, in start order. */
 export function childrenOf(file: HostFile, host: Machine, programs: Programs): ChildSpec[] {
   return host.role === "server" ? serverChildren(file, host, programs) : nodeChildren(file, host, programs);
 }
 
-/** Processes that run before a host joins: a node's container runtime, which can load images meanwhile. */
+/** Returns the processes to run before a host has joined. Nodes start containerd early so that it can load images. */
 export function childrenBeforeJoin(host: Machine): ChildSpec[] {
   return host.role === "node" ? [containerd(host)] : [];
 }
@@ -70,7 +70,7 @@ function serverChildren(file: HostFile, host: Machine, programs: Programs): Chil
   return [
     {
       ...child(host, "nats", ["nats-server", "-c", `${host.dir}/nats/nats.conf`]),
-      // The control plane renews its certificate; a reload keeps routes and clients connected.
+      // Reload when the control plane renews the NATS certificate. Routes and clients stay connected.
       reloads: `${host.dir}/pki/nats.crt`,
     },
     {
@@ -123,7 +123,7 @@ function containerd(host: Machine): ChildSpec {
   return child(host, "containerd", ["containerd", "-c", `${host.dir}/containerd/config.toml`]);
 }
 
-/** The file in which a machine's processes store the current list of servers. */
+/** Returns the path of the file in which a machine's processes store the current list of servers. */
 export function serversFileOf(host: Pick<Machine, "dir">): string {
   return `${host.dir}/servers.json`;
 }

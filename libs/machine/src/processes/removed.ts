@@ -5,7 +5,7 @@ export function removedFileOf(host: { readonly dir: string }): string {
   return `${host.dir}/store/removed.json`;
 }
 
-/** Why a server's store is not started, and the remedy; undefined if it may start. */
+/** If the server was removed from the cluster, returns why its store cannot start and how to fix that. */
 export function removedReason(host: {
   readonly dir: string;
 }): { readonly reason: string; readonly remedy: string } | undefined {

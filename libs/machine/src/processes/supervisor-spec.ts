@@ -20,7 +20,7 @@ export interface ChildSpec {
   readonly nice?: number;
 }
 
-/** The spec file, read at start and at SIGHUP. */
+/** Contents of the supervisor's spec file, which is read at startup and on SIGHUP. */
 export interface SupervisorSpec {
   readonly name: string;
   readonly children: readonly ChildSpec[];
