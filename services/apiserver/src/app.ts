@@ -59,21 +59,21 @@ const DRAIN_MS = 5000;
 
 export interface ApiserverDeps {
   readonly store: StoreClient;
-  /** Without a bus no events are published, and consumers watch the API. */
+  /** The event bus. If unset, no events are published and consumers watch the API instead. */
   readonly bus?: Bus;
   /** Called whenever the EndpointSlice that lists the servers changes. */
   readonly onServers?: (slice: EndpointSlice) => void;
   readonly log: Logger;
   readonly clock?: Clock;
   readonly metrics?: MetricsRegistry;
-  /** Components of this server whose metrics the apiserver serves, each on a separate port. */
+  /** Metrics endpoints that the apiserver serves on behalf of other local components, each on its own port. */
   readonly metricsEndpoints?: readonly MetricsEndpoint[];
 }
 
 /** Metrics of another component, served here so that the same authorization applies. */
 export interface MetricsEndpoint {
   readonly name: string;
-  /** 0: disabled. */
+  /** Port to listen on; 0 disables the endpoint. */
   readonly port: number;
   readonly page: Page;
 }
@@ -90,7 +90,7 @@ export interface Apiserver {
   readonly readiness: Readiness;
   /** Starts listening. Resolves when the cache has synced and the default objects exist. */
   start(): Promise<ListeningPorts>;
-  /** Fails `/readyz`, waits for requests in flight, and closes everything except store and bus. */
+  /** Fails `/readyz`, drains in-flight requests, and closes everything except the store and bus connections. */
   stop(): Promise<void>;
 }
 
@@ -231,7 +231,7 @@ function createServers(context: Context, usage: UsageCache) {
   };
 }
 
-/** Creates the routes outside of the resource API. */
+/** Creates the non-resource routes. */
 function createRoutes(context: Context, metrics: ApiMetrics, tls: LiveIdentity): RouteTable {
   const { config, clock, log, core, encryption, tokenKeys, readiness, aggregated, availability } = context;
   const { keys, rotator, servers, store } = encryption;

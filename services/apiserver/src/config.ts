@@ -1,6 +1,6 @@
 import { type ConfigOf, flag } from "@trireme/config";
 
-/** Flags of the apiserver. `control` adds its own. */
+/** Command-line flags for the apiserver. The `control` service extends them. */
 export const apiserverFlags = {
   name: flag.string({ help: "Name of this server, unique in the cluster." }),
   address: flag.string({ help: "Address to listen on, which is also advertised to other machines." }),

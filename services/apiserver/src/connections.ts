@@ -15,7 +15,7 @@ export interface ConnectedApiserver {
   stop(): Promise<void>;
 }
 
-/** Creates an apiserver with connections to store and bus. Certificates and credentials are read from `pkiDir`. */
+/** Creates an apiserver connected to the store and the bus. Certificates and credentials are read from `pkiDir`. */
 export async function connectApiserver(
   config: ApiserverConfig,
   log: Logger,

@@ -33,7 +33,7 @@ export interface CoreOptions {
   readonly config: Pick<ApiserverConfig, "pkiDir" | "serviceCidr" | "podCidr" | "nodePortRange">;
   readonly store: StoreClient;
   readonly tokenKeys: SigningKeys;
-  /** The API's CA, PEM. */
+  /** The PEM-encoded cluster CA certificate. */
   readonly rootCa: string | undefined;
   readonly clock: Clock;
   readonly log: Logger;

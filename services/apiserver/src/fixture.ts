@@ -31,10 +31,10 @@ const KEY = tokenKeyFromPem(
   generateKeyPairSync("ec", { namedCurve: "P-256" }).privateKey.export({ type: "pkcs8", format: "pem" }) as string,
   "the fixture",
 );
-/** Keys that sign the tokens of all pipelines in this process. */
+/** Token signing keys shared by all test pipelines in this process. */
 export const KEYS: SigningKeys = { signing: KEY, verifying: new Map([[KEY.id, KEY]]) };
 
-/** Starts a pipeline. Several pipelines with one store act like several servers. */
+/** Starts a pipeline. Pass the same store to several pipelines to simulate multiple servers. */
 export async function startPipeline(
   store = createMemoryStore(),
   clock: Clock = systemClock,

@@ -1,8 +1,8 @@
 /**
  * The apiserver: Kubernetes REST API, gRPC API `trireme.api.v1`, watch cache and event relay. See DESIGN.md.
  *
- * Call `connectApiserver(config, log)`, which connects to store and bus, or `createApiserver(config, deps)` with existing
- * connections; then `start()` and `stop()`.
+ * Call `connectApiserver(config, log)`, which connects to store and bus, or `createApiserver(config, deps)` with
+ * existing connections; then `start()` and `stop()`.
  */
 export { type Apiserver, type ApiserverDeps, type MetricsEndpoint, createApiserver } from "./app.ts";
 export { type ApiserverConfig, apiserverFlags } from "./config.ts";

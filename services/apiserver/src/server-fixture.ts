@@ -39,7 +39,7 @@ export interface ServerFixture {
   stop(): Promise<void>;
 }
 
-/** Starts a server on free ports of the loopback address. */
+/** Starts a server on ephemeral loopback ports. */
 export async function startServer(bus?: Bus): Promise<ServerFixture> {
   const dir = mkdtempSync(join(tmpdir(), "apiserver-"));
   const ca = await createCa("test CA");
@@ -108,7 +108,7 @@ export interface SendOptions {
   readonly port?: number;
 }
 
-/** Sends a request with a certificate in `dir`. */
+/** Sends a request using a client certificate from `dir`. */
 export function sendTo(
   dir: string,
   restPort: number,

@@ -11,7 +11,7 @@ import { SupervisedWorker, type WorkerSpec } from "./worker.ts";
 /** Programs that run in worker threads. */
 const WORKERS = ["scheduler", "controllers"];
 
-/** How long the workers wait for the local apiserver, which takes a second or two if the store is available. */
+/** How long to wait for the local apiserver before starting the workers. It normally starts in a second or two. */
 const WORKERS_WAIT_MS = 3_000;
 
 /** The control plane of one server. */
@@ -34,8 +34,8 @@ export async function createControl(config: ControlConfig, log: Logger): Promise
   const apiserver = await connectApiserver(config, log.child({ part: "apiserver" }), metricsEndpoints);
   return {
     async start() {
-      // Workers need an apiserver, and threads that start concurrently slow each other down. If the local apiserver
-      // takes long, start them anyway: they can use another server's.
+      // Start the apiserver first: the workers need it, and threads that start concurrently slow each other down. If it
+      // is slow to start, launch the workers anyway, since they can use another server.
       const started = apiserver.start();
       await Promise.race([started, sleep(WORKERS_WAIT_MS)]);
       for (const worker of workers) worker.start();

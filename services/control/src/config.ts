@@ -1,12 +1,12 @@
 import { apiserverFlags } from "@trireme/apiserver";
 import { type ConfigOf, flag } from "@trireme/config";
 
-/** Default ports are those of Kubernetes' components and the usual exporters. */
+/** Defines a metrics port flag. The defaults match the corresponding Kubernetes components and Prometheus exporters. */
 function port(of: string, standard: number): ReturnType<typeof flag.int> {
   return flag.int({ help: `Metrics port of ${of}; 0 disables it.`, default: standard, min: 0, max: 65_535 });
 }
 
-/** Flags of the control plane: those of the apiserver, and of its workers and metrics endpoints. */
+/** Control plane flags: the apiserver flags, plus flags for the workers and metrics endpoints. */
 export const controlFlags = {
   ...apiserverFlags,
   workerDir: flag.string({

@@ -4,7 +4,7 @@ import { createLogger } from "@trireme/telemetry";
 import { createControl } from "./app.ts";
 import { controlFlags } from "./config.ts";
 
-/** Requests drain within 6 s. The remaining shutdown steps depend on other servers, which may be unresponsive. */
+/** Shutdown timeout. Requests drain within 6 s, but later steps depend on other servers, which may be unresponsive. */
 const STOP_TIMEOUT_MS = 15_000;
 
 const config = parseConfigOrExit("trireme-control", controlFlags);

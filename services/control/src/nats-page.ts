@@ -1,13 +1,13 @@
 import { get } from "node:http";
 import { Exposition, type Page } from "@trireme/telemetry";
 
-/** The endpoint is local and serves from memory, so a slower server is considered hung. */
+/** Timeout for `/varz`. It is local and served from memory, so a slower response means that NATS is hung. */
 const TIMEOUT_MS = 1000;
 
 /** Maximum response size. A typical response is about 2 KB. */
 const MAX_BYTES = 256 * 1024;
 
-/** Exported fields of nats-server's `/varz`, with the names of prometheus-nats-exporter. */
+/** The nats-server `/varz` fields to export. Metric names match prometheus-nats-exporter. */
 const VARZ: readonly (readonly [field: string, type: "counter" | "gauge", help: string])[] = [
   ["connections", "gauge", "Connected clients."],
   ["total_connections", "counter", "Clients that have connected since the start."],
@@ -27,7 +27,7 @@ const VARZ: readonly (readonly [field: string, type: "counter" | "gauge", help: 
 /** The decoded response of `/varz`. */
 export type Varz = Readonly<Record<string, unknown>>;
 
-/** Returns the metrics page of the local NATS server, which reads its monitoring endpoint at each scrape. */
+/** Returns a metrics page that queries the local NATS server's monitoring endpoint on each scrape. */
 export function natsPage(port: number): Page {
   return async () => renderNats(await readVarz(port));
 }
@@ -63,7 +63,7 @@ function readVarz(port: number): Promise<Varz | undefined> {
         try {
           resolve(response.statusCode === 200 ? (JSON.parse(text) as Varz) : undefined);
         } catch {
-          // A truncated response of a server that is shutting down: report it as down.
+          // A server that is shutting down may truncate its response. Report it as down.
           resolve(undefined);
         }
       });

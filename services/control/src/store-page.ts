@@ -9,9 +9,9 @@ import type { ControlConfig } from "./config.ts";
 const TIMEOUT_MS = 2000;
 
 /**
- * Returns the metrics page of the local store. The store's own endpoint accepts only certificates of the store's CA;
- * this page proxies it for clients with the RBAC permission. Rejects if the store does not respond, so that the target
- * is down.
+ * Returns a page that proxies the local store's metrics for RBAC-authorized clients, since the store's own endpoint
+ * accepts only certificates from the store CA. The page fails if the store does not respond, so that Prometheus marks
+ * the target as down.
  */
 export function storePage(config: Pick<ControlConfig, "address" | "pkiDir" | "storeMonitorPort">): Page {
   const read = (file: string): Buffer => readFileSync(join(config.pkiDir, file));

@@ -14,7 +14,7 @@ beforeAll(() => {
 });
 afterAll(() => rmSync(dir, { recursive: true }));
 
-/** A worker whose program writes to a file, through which the test observes it. */
+/** Creates a worker that writes its output to a file for the test to inspect. */
 function workerOf(name: string, body: string, argv: string[] = []): { worker: SupervisedWorker; output: () => string } {
   const program = join(dir, `${name}.mjs`);
   const out = join(dir, `${name}.out`);

@@ -101,8 +101,8 @@ export class SupervisedWorker {
   }
 
   /**
-   * Returns the metrics of the program's registry, or of one of its pages. Throws `ServiceUnavailable` if it does not
-   * run or respond, so that Prometheus marks the target as down.
+   * Returns the worker's default metrics, or the named metrics page. Throws `ServiceUnavailable` if the worker is not
+   * running or does not respond, so that Prometheus marks the target as down.
    */
   async metrics(page?: string): Promise<string> {
     const { worker } = this;
@@ -142,7 +142,7 @@ export class SupervisedWorker {
     });
   }
 
-  /** Stops the program, and terminates it after a timeout. */
+  /** Stops the worker gracefully, and terminates it if it does not exit in time. */
   async stop(): Promise<void> {
     this.stopping = true;
     this.cancelRestart?.();

@@ -23,11 +23,10 @@ import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { type Clients, StoreHarness, call } from "./app-harness.ts";
 import type { StoreConfig } from "./config.ts";
 
-/*
- * Goal: a cluster grows from one member to three, shrinks, and detects a member with different data.
- * Method: members in this process with real sockets, TLS and files; etcd's checks and error messages are expected. The
- * tests depend on each other and run in order. Killed members and broken networks are covered by
- * test/integration/store-members.
+/**
+ * Goal: a cluster grows from one member to three, shrinks, and detects a member whose data has diverged. Method: run
+ * in-process members with real sockets, TLS and files, and expect the same checks and errors as etcd. The tests depend
+ * on each other and run in order. Crashes and network faults are covered by test/integration/store-members.
  */
 
 const FAST = { heartbeatMs: 50, electionMs: 600 };
@@ -64,7 +63,7 @@ const details = async (work: Promise<unknown>): Promise<string> =>
     (error: { code: number; details: string }) => `${error.code} ${error.details}`,
   );
 
-/** The configuration of a member that joins the running ones. */
+/** Returns the configuration for a member that joins the running cluster. */
 async function joiningConfig(name: string, address: string): Promise<StoreConfig> {
   const config = await harness.config(name, address, FAST);
   const known = configs.map((each): [string, string] => [each.name, `${each.address}:${each.peerPort}`]);
@@ -113,7 +112,7 @@ describe("a cluster that grows and shrinks", () => {
 
   it("accepts membership requests on any member, and rejects changes that could lose the quorum", async () => {
     configs.push(await joiningConfig("three", "127.1.1.3"));
-    // Both voters must have been connected for a while.
+    // Poll, because the add is rejected until both voters are connected.
     await expect.poll(() => details(add([url(configs[2]!)], true, 1))).toBe("ok");
     await harness.start(configs[2]!);
     clients.push(harness.clients(configs[2]!));

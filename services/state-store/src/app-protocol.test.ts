@@ -22,10 +22,9 @@ import { type Clients, StoreHarness, call } from "./app-harness.ts";
 import type { StoreApp } from "./app.ts";
 import type { StoreConfig } from "./config.ts";
 
-/*
- * Goal: features beyond the recorded etcd scripts in testdata: leases in sessions, watch fragments, physical
- * compaction, clients that require a leader, and all metrics of etcd's dashboards. Method: one member with real
- * sockets.
+/**
+ * Goal: cover what the recorded etcd scripts in testdata do not: leases over sessions, watch fragments, physical
+ * compaction, require-leader clients, and the metrics that etcd dashboards use. Method: one member with real sockets.
  */
 
 const ADDRESS = "127.1.3.1";

@@ -28,9 +28,9 @@ import type { StoreApp } from "./app.ts";
 import type { StoreConfig } from "./config.ts";
 import { SnapshotParser } from "./snapshot/snapshot-file.ts";
 
-/*
- * Goal: a single member implements its API over real sockets, TLS and files, including after a restart. Method: etcd's
- * semantics are expected. Tests with three members are in app-cluster.test.ts and test/integration.
+/**
+ * Goal: a single member serves its API with etcd's semantics, including after a restart. Method: real sockets, TLS and
+ * files. Three-member tests are in app-cluster.test.ts and test/integration.
  */
 
 const ADDRESS = "127.1.0.9";

@@ -47,7 +47,7 @@ export interface StoreOptions {
   readonly clock?: Clock;
   /** Called when the WAL cannot be written. Must exit the process. */
   readonly onFatal: (error: unknown) => void;
-  /** Called when this member was removed from the cluster. Should stop it permanently. */
+  /** Called when this member has been removed from the cluster. The callback should stop the member permanently. */
   readonly onRemoved?: () => void;
 }
 
@@ -57,7 +57,7 @@ const SERVER_OPTIONS = {
   "grpc.max_send_message_length": -1,
   "grpc.keepalive_time_ms": 2000,
   "grpc.keepalive_timeout_ms": 2000,
-  // Channelz would keep statistics for each call.
+  // Disable channelz to avoid the overhead of per-call statistics.
   "grpc.enable_channelz": 0,
 };
 
@@ -107,7 +107,7 @@ export class StoreApp {
     log.info("serving client requests", { address: `${config.address}:${config.clientPort}`, member: config.name });
   }
 
-  /** Transfers the leadership, completes requests in flight and closes the WAL. */
+  /** Transfers leadership, drains in-flight requests and closes the WAL. */
   async stop(): Promise<void> {
     if (this.listeners === undefined) return;
     const { peers, clients, ops } = this.listeners;
@@ -117,7 +117,7 @@ export class StoreApp {
     membership.stop();
     await replica.transferBeforeStop();
     leases.stop();
-    // Requests in flight need the other members to complete.
+    // Close the client listener first: in-flight requests need the peer connections in order to finish.
     await clients.close();
     await peers.close();
     ops.close();

@@ -123,7 +123,9 @@ interface Recovered {
   readonly founding?: InitialCluster;
 }
 
-/** The state of a member without a snapshot: that of a new cluster, or the empty state of a joining member. */
+/**
+ * Returns the starting state when there is no snapshot: a new cluster's initial state, or empty for a joining member.
+ */
 function stateWithoutSnapshot(config: StoreConfig, identity: LogIdentity, contents: LogContents): Recovered {
   const joined = config.initialClusterState === "existing" && contents.entries.length === 0;
   if (joined) return { meta: joiningState().snapshot, store: MvccStore.empty(0) };
@@ -149,7 +151,7 @@ export async function writeInitialSnapshot(wal: Wal, dir: string, meta: Snapshot
   });
 }
 
-/** Combines the newest snapshot, the log after it, and the hard state into the initial state of Raft. */
+/** Builds Raft's initial state from the newest snapshot, the log entries after it, and the hard state. */
 function initialState({ meta, founding }: Recovered, contents: LogContents, trailingEntries: number): InitialState {
   const { entries } = contents;
   if (entries[0] !== undefined && entries[0].index > meta.index + 1) {

@@ -1,8 +1,8 @@
 import { type ErrorCode, TriremeError } from "@trireme/base";
 
 /**
- * etcd's errors about the state of the cluster or a member. Clients compare the messages. `Unknown` means that the
- * request may still take effect.
+ * etcd's cluster and member errors. Clients match on the exact message text. The `Unknown` code means that the request
+ * may still take effect.
  */
 export const SERVER_ERRORS = {
   noLeader: ["ServiceUnavailable", "etcdserver: no leader"],

@@ -1,4 +1,4 @@
-// Commands of the scripts in ../testdata: each sends a request to etcd's API and prints the response. For tests.
+// Implements the commands for the test scripts in ../testdata. Each sends an etcd API request and prints the response.
 import { type ClientDuplexStream, type ServiceError, status as codes } from "@grpc/grpc-js";
 import { sleep } from "@trireme/base";
 import * as rpc from "@trireme/proto/etcdserverpb/rpc";
@@ -34,7 +34,7 @@ const ENUMS: Readonly<Record<string, Readonly<Record<string, unknown>>>> = {
 const COMPARES = { "=": 0, ">": 1, "<": 2, "!=": 3 } as const;
 const TARGETS = { version: 0, create: 1, mod: 2, value: 3, lease: 4 } as const;
 
-/** Time to wait for unexpected responses after the expected ones. */
+/** How long to keep listening for unexpected responses once the expected ones have arrived. */
 const QUIET_MS = 15;
 /** Time to wait for responses while recording, when their number is unknown. */
 const RECORD_QUIET_MS = 400;
@@ -95,7 +95,7 @@ export class EtcdScript {
       case "revoke":
         return send(lease, "leaseRevoke", rpc.LeaseRevokeRequest.fromPartial(fields));
       case "time-to-live":
-        // The remaining time depends on the speed of the machine.
+        // Mask the remaining TTL, which depends on timing.
         return (await send(lease, "leaseTimeToLive", rpc.LeaseTimeToLiveRequest.fromPartial(fields))).replace(
           /^TTL=\d+$/m,
           "TTL",
@@ -105,7 +105,7 @@ export class EtcdScript {
       case "keep-alive":
         return this.keepAlive(rpc.LeaseKeepAliveRequest.fromPartial(fields));
       case "alarm":
-        // etcd's response has no header.
+        // Drop the revision, because etcd's alarm response has no header.
         return (await send(maintenance, "alarm", rpc.AlarmRequest.fromPartial(fields))).replace(/^revision=\d+\n?/, "");
       case "hash-kv":
         return (await send(maintenance, "hashKv", rpc.HashKVRequest.fromPartial(fields))).replace(/^hash=\d+\n/m, "");

@@ -1,7 +1,7 @@
 /**
  * A member of the store: the Raft core and the state machine with their disk, network and client API. See DESIGN.md.
  *
- * Duties of the caller: create a `StoreApp` with a parsed configuration and certificates, call `start()` and `stop()`,
+ * Callers must create a `StoreApp` with a parsed configuration and certificates, call `start()` and `stop()`,
  * and exit the process in `onFatal`.
  */
 export { StoreApp } from "./app.ts";

@@ -5,7 +5,7 @@ import type { Logger } from "@trireme/telemetry";
 /** Grace period for in-flight calls on shutdown. */
 const DRAIN_MS = 500;
 
-/** A gRPC server behind mutual TLS: clients need a certificate of the store's CA. */
+/** A gRPC server behind mutual TLS. Clients must present a certificate issued by the store CA. */
 export class GrpcListener {
   private readonly server: Server;
   private readonly tls: TlsListener;
@@ -26,7 +26,7 @@ export class GrpcListener {
     await this.tls.listen(port, address);
   }
 
-  /** Stops listening and closes the connections once their calls are complete, at the latest after {@link DRAIN_MS}. */
+  /** Stops listening, waits up to {@link DRAIN_MS} for in-flight calls, and closes the connections. */
   async close(): Promise<void> {
     this.tls.close();
     await new Promise<void>((resolve) => {

@@ -7,7 +7,7 @@ import { programFlags } from "./config.ts";
 import { restoreStore } from "./restore.ts";
 import { readStoreTls } from "./tls.ts";
 
-/** Above normal priority, because a delayed heartbeat causes an election. */
+/** Process nice value. The store runs at raised priority because delayed heartbeats trigger elections. */
 const PRIORITY = -10;
 
 const config = parseConfigOrExit("trireme-store", programFlags);
@@ -34,7 +34,7 @@ const app = new StoreApp({
   ),
   log,
   onFatal: (error) => {
-    // Unwritten entries must not be acknowledged, and a retried fsync can succeed without writing them.
+    // Exit rather than retry: a retried fsync can succeed without persisting the entries.
     log.error("failed to write the WAL, exiting", { err: errorFrom(error) });
     process.exit(1);
   },

@@ -1,6 +1,6 @@
 import type { Counter, CounterFamily, Gauge, Histogram, HistogramFamily, Registry } from "@trireme/telemetry";
 
-/** Values of the gauges, read at each scrape. */
+/** Gauge values, read on each scrape. */
 export interface StoreStats {
   readonly committed: number;
   readonly applied: number;
@@ -14,7 +14,7 @@ export interface StoreStats {
   readonly isLearner: boolean;
 }
 
-/** Peer metrics, labelled by the ID of the peer. */
+/** Peer metrics, labeled by peer ID. */
 export interface PeerMetrics {
   readonly sentBytes: CounterFamily<"To">;
   readonly sendFailures: Counter<"To">;
@@ -22,7 +22,7 @@ export interface PeerMetrics {
   readonly receivedBytes: CounterFamily<"From">;
 }
 
-/** The store's metrics. They have etcd's names, so that its dashboards and alerts work. */
+/** Store metrics. They use etcd's names so that etcd dashboards and alerts work unchanged. */
 export interface StoreMetrics {
   readonly walFsync: Histogram;
   /** Time to apply a batch of committed entries; corresponds to etcd's backend commit. */

@@ -9,7 +9,7 @@ const CONNECTION_BOUNDS = { unauthenticated: 64, authenticated: 192, perUser: 64
 /** Connections that do not complete the TLS handshake within this time are closed. */
 const HANDSHAKE_TIMEOUT_MS = 10_000;
 
-/** Serves metrics and health checks over HTTPS. Clients need a certificate of the store's CA. */
+/** Serves metrics and health checks over HTTPS. Clients must present a certificate issued by the store CA. */
 export function createOpsServer(options: {
   readonly tls: TlsFiles;
   readonly registry: Registry;

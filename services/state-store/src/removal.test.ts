@@ -15,8 +15,7 @@ beforeAll(async () => {
 
 afterAll(() => harness.close());
 
-// B24, found by the simulation. Normally the leader transfers its leadership before it is removed; here it removes
-// itself.
+// Regression test for bug B24. A leader normally transfers leadership before removal; here it removes itself directly.
 it("a removed leader keeps running until the remaining voter, which may need its vote, has applied the removal", async () => {
   const leaderOf = () => [...harness.apps].find(([, { replica }]) => replica.status().role === "leader");
   await expect.poll(() => leaderOf()?.[0]).toBeDefined();

@@ -1,6 +1,6 @@
 /**
- * Goal: restoring a backup creates a new cluster with every write acknowledged before the backup, and without the
- * members, revisions and fences of the lost cluster. Method: real members with sockets and files, and damaged backups.
+ * Goal: restoring a backup creates a new cluster that has every write acknowledged before the backup, but none of the
+ * old cluster's members, revisions or fences. Method: restore intact and corrupt backups onto real members.
  */
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import path from "node:path";
@@ -73,7 +73,7 @@ describe("a restored cluster", () => {
     expect(members.members.map((member) => member.name)).toEqual(["two"]);
     expect(members.header!.clusterId).not.toBe(oldMembers.header!.clusterId);
     expect(members.members[0]!.ID).not.toBe(oldMembers.members[0]!.ID);
-    // Restart from its own WAL.
+    // The restored member must be able to restart from its own WAL.
     await harness.stop("two");
     await harness.start(config);
     expect((await get(harness.clients(config), "new")).kvs[0]!.value.toString()).toBe("1");

@@ -17,8 +17,8 @@ import { Wal } from "./wal/wal.ts";
 const DIGEST_BYTES = 32;
 
 /**
- * Creates the data directory of a new cluster's first member from a backup, the output of `Maintenance.Snapshot`. The
- * cluster gets a new ID from its token, and other members join it. On an error no directory is created.
+ * Restores a backup (the output of `Maintenance.Snapshot`) into the data directory for a new cluster's first member.
+ * The new cluster ID is derived from the cluster token; other members join later. On failure, no directory is created.
  */
 export async function restoreStore(options: {
   readonly config: StoreConfig;
@@ -79,7 +79,7 @@ function expandMembers(patterns: readonly string[], { members }: MvccStore): str
   );
 }
 
-/** Reads a backup. Throws Invalid when it is incomplete or modified. */
+/** Reads a backup. Throws Invalid if it is truncated or corrupt. */
 async function readBackup(file: string): Promise<MvccStore> {
   const { size } = await stat(file);
   const reader = new SnapshotReader();

@@ -9,7 +9,7 @@ export interface StoreTls {
   readonly peer: TlsFiles;
 }
 
-/** Reads the certificates of `dir` and reloads them when they change. Later errors are passed to `onError`. */
+/** Loads the certificates in `dir` and reloads them when they change. Reload errors are passed to `onError`. */
 export function readStoreTls(dir: string, onError: (error: TriremeError) => void): StoreTls {
   return {
     client: new LiveIdentity({ dir, name: "store-server", ca: "store-ca" }, onError),

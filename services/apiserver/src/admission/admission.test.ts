@@ -1,4 +1,6 @@
-/** Goal: no write bypasses admission. Method: all kinds of writes through the pipeline, over an in-memory store. */
+/**
+ * Goal: no write bypasses admission. Method: send every kind of write through a pipeline backed by an in-memory store.
+ */
 import {
   CONFIGMAPS,
   DEPLOYMENTS,

@@ -2,7 +2,7 @@ import { ownValue } from "@trireme/base";
 import { type AppArmorProfile, type Container, type Pod, invalidObject } from "@trireme/api";
 import { type AdmissionPlugin, isCore } from "./plugin.ts";
 
-/** The deprecated annotation for AppArmor profiles. */
+/** Prefix of the deprecated AppArmor profile annotations. */
 const PREFIX = "container.apparmor.security.beta.kubernetes.io/";
 
 /** Copies AppArmor annotations into the `appArmorProfile` fields, which agents read and which are immutable. */

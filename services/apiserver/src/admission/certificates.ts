@@ -12,7 +12,7 @@ function isUpdateOf(subresource: string): AdmissionPlugin["appliesTo"] {
     request.resource.group === GROUP && request.subresource === subresource && request.old !== undefined;
 }
 
-/** Approving requires the verb `approve` on the signer. */
+/** Requires the `approve` verb on a CSR's signer to approve or deny it. */
 export function certificateApproval(authorizer: Authorizer): AdmissionPlugin {
   return {
     name: "CertificateApproval",
@@ -24,7 +24,7 @@ export function certificateApproval(authorizer: Authorizer): AdmissionPlugin {
   };
 }
 
-/** Issuing a certificate requires the verb `sign` on the signer. */
+/** Requires the `sign` verb on a CSR's signer to issue its certificate. */
 export function certificateSigning(authorizer: Authorizer): AdmissionPlugin {
   return {
     name: "CertificateSigning",

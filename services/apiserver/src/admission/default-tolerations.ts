@@ -1,7 +1,7 @@
 import type { Pod, Toleration } from "@trireme/api";
 import { type AdmissionPlugin, isCreateOf } from "./plugin.ts";
 
-/** Kubernetes' default is 300 s, which keeps the pods of a dead node for five minutes. */
+/** Much shorter than Kubernetes' 300 s, which leaves pods bound to a dead node for five minutes. */
 const DEFAULT_TOLERATION_SECONDS = 5;
 
 const TAINTS = ["node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable"];

@@ -1,4 +1,4 @@
-/** Goal: LimitRanges set defaults and bounds like in Kubernetes. Method: writes through the pipeline. */
+/** Goal: LimitRanges apply defaults and bounds as in Kubernetes. Method: send writes through the pipeline. */
 import { type KubeObject, type LimitRangeItem, type Pod, type PersistentVolumeClaim } from "@trireme/api";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { type Fixture, startPipeline } from "../fixture.ts";

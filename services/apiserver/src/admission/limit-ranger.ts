@@ -19,7 +19,7 @@ const ANNOTATION = "kubernetes.io/limit-ranger";
 
 const isPodCreate = isCreateOf("pods");
 
-/** Sets default requests and limits of containers, and enforces the LimitRanges of the namespace. */
+/** Enforces the namespace's LimitRanges and applies their default container requests and limits. */
 export const limitRanger: AdmissionPlugin = {
   name: "LimitRanger",
   appliesTo: (request) => isPodCreate(request) || isCore(request.resource, "persistentvolumeclaims"),

@@ -9,7 +9,7 @@ import {
 
 export type Operation = "CREATE" | "UPDATE" | "DELETE" | "CONNECT";
 
-/** The attributes of a request that rules match. */
+/** The request attributes that admission rules are matched against. */
 export interface Matched {
   readonly operation: Operation;
   /** The resource in its storage version. */
@@ -28,9 +28,9 @@ export interface Selection {
 }
 
 /**
- * Returns the API version in which the object is sent or evaluated, or undefined if no rule matches. With the
- * matchPolicy Equivalent, rules match all versions of a resource. Exact rules match the stored version, which all
- * servers convert requests to.
+ * Returns the API version in which the object is sent or evaluated, or undefined if no rule matches. With matchPolicy
+ * Equivalent, a rule may name any version of the resource. With Exact, it must name the storage version, because
+ * requests are converted to that version before admission.
  */
 export function matchedVersion({ matchPolicy, rules = [] }: Selection, request: Matched): Resource | undefined {
   const { resource } = request;

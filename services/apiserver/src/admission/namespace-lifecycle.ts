@@ -17,7 +17,7 @@ export const namespaceLifecycle: AdmissionPlugin = {
     checkNamespace(request);
     return request.object;
   },
-  // Checked again, with the transaction's preconditions.
+  // Check again here, so that the Namespace's revision becomes a precondition of the transaction.
   validate(request) {
     checkNamespace(request);
     return [];

@@ -48,7 +48,7 @@ export const nodeRestriction: AdmissionPlugin = {
   validateDeletion: ({ user, resource, object }) => restrictNode(user, resource, undefined, object),
 };
 
-/** `next` is undefined for a deletion, `current` for a create. Throws Forbidden. */
+/** Throws Forbidden if the write violates NodeRestriction. `next` is undefined on delete, `current` on create. */
 export function restrictNode(
   user: User,
   resource: Resource,
@@ -143,7 +143,7 @@ function mayLabel(label: string): boolean {
   return !isOf("kubernetes.io") && !isOf("k8s.io");
 }
 
-/** Loopback, link-local and unspecified addresses. */
+/** Whether an address is loopback, link-local or unspecified. */
 function isUnreachable(address: string): boolean {
   return /^(127\.|169\.254\.|0\.0\.0\.0$)/.test(address) || ["::", "::1"].includes(address) || /^fe80:/i.test(address);
 }

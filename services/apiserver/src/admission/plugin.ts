@@ -2,16 +2,16 @@ import type { KubeObject, Resource } from "@trireme/api";
 import type { Admission, AdmissionRequest, DeletionRequest, SubresourceRequest } from "../registry/admission.ts";
 import type { Location } from "../registry/object-store.ts";
 
-/** One admission rule. Pure, since it runs again when a write is retried after a conflict. */
+/** An admission plugin. It must be pure, because it runs again when a write is retried after a conflict. */
 export interface AdmissionPlugin {
   readonly name: string;
   /** Whether the plugin handles a create or update. */
   readonly appliesTo: (request: AdmissionRequest) => boolean;
   /** Objects that the plugin depends on, which must be fetched from the store on a cache miss. */
   readonly reads?: (request: AdmissionRequest) => readonly Location[];
-  /** Returns the changed object. Throws to reject. */
+  /** Returns the mutated object. Throws to reject the request. */
   readonly mutate?: (request: AdmissionRequest) => KubeObject;
-  /** Returns warnings for the client. Throws to reject. */
+  /** Returns warnings for the client. Throws to reject the request. */
   readonly validate?: (request: AdmissionRequest) => readonly string[];
   /** Returns warnings for the client. Throws to reject a deletion. */
   readonly validateDeletion?: (request: DeletionRequest) => readonly string[] | undefined;

@@ -23,11 +23,11 @@ import { defaultStorageClass, storageObjectInUseProtection } from "./storage.ts"
 import { unenforced } from "./unenforced.ts";
 
 export interface AdmissionParts extends PolicyParts {
-  /** Receives violations of Pod Security audit levels. */
+  /** Called when an object violates its namespace's Pod Security `audit` level. */
   readonly auditPodSecurity: (violation: AuditedViolation) => void;
 }
 
-/** Returns the admission plugins in order. */
+/** Builds the admission chain. Plugins run in the order listed. */
 export function createAdmission(parts: AdmissionParts): Admission {
   const { authorizer, auditPodSecurity } = parts;
   return admissionChain([

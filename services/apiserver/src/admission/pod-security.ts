@@ -49,7 +49,7 @@ export interface AuditedViolation {
   readonly violation: string;
 }
 
-/** Returns the policy of a namespace. */
+/** Returns the Pod Security policy that applies to a namespace. */
 export function policyOf(
   settings: ClusterSettings,
   name: string,
@@ -59,8 +59,8 @@ export function policyOf(
 }
 
 /**
- * Checks pods against the level of their namespace. `audit` receives violations of audit levels, possibly twice if a
- * write is retried after a conflict.
+ * Checks pods against their namespace's Pod Security level. `audit` is called for violations of the audit level, and
+ * again if the write is retried after a conflict.
  */
 export function podSecurity(audit: (violation: AuditedViolation) => void): AdmissionPlugin {
   return {

@@ -1,6 +1,6 @@
 import type { KubeObject, PodSpec, PodTemplateSpec, Resource } from "@trireme/api";
 
-/** Paths of the pod template per kind. */
+/** Path to the pod template in each workload resource. */
 const TEMPLATES: Readonly<Record<string, readonly string[]>> = {
   podtemplates: ["template"],
   replicationcontrollers: ["spec", "template"],

@@ -18,7 +18,7 @@ import type { User } from "../request/user.ts";
 
 const GROUP = "rbac.authorization.k8s.io";
 
-/** Required to set an aggregationRule, which can pull in arbitrary rules added later. */
+/** Permissions required to set an aggregationRule, since aggregation can later pull in arbitrary rules. */
 const FULL_AUTHORITY: readonly PolicyRule[] = [
   { verbs: [ALL], apiGroups: [ALL], resources: [ALL] },
   { verbs: [ALL], nonResourceURLs: [ALL] },

@@ -15,7 +15,7 @@ import { type AdmissionPlugin, isCreateOf } from "./plugin.ts";
 /** Clients in pods read the token, the API's CA and their namespace from this path. */
 const MOUNT_PATH = "/var/run/secrets/kubernetes.io/serviceaccount";
 const VOLUME_PREFIX = "kube-api-access-";
-/** Kubernetes' sentinel value, which distinguishes the default token from one with an explicit expiration. */
+/** Lifetime of the default token. Kubernetes uses this odd value to distinguish it from an explicit expiration. */
 const TOKEN_SECONDS = 3607;
 
 /** Sets a pod's ServiceAccount, its image pull secrets and, unless disabled, a token volume. */
@@ -48,7 +48,7 @@ function accountOf(pod: Pod): string {
   return (pod as Partial<Pod>).spec?.serviceAccountName || "default";
 }
 
-/** `suffix` makes the name of the token volume unique. */
+/** Applies a ServiceAccount's settings to a pod. `suffix` makes the token volume name unique. */
 function withServiceAccount(pod: Pod, account: ServiceAccount, suffix: string): Pod {
   const spec = { ...pod.spec };
   if ((spec.imagePullSecrets ?? []).length === 0 && account.imagePullSecrets !== undefined) {

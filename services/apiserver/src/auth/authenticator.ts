@@ -53,7 +53,7 @@ export class Authenticator {
     if (token === undefined) return user;
     const found = await this.tokens.authenticate(token);
     if (found.user !== undefined) return found.user;
-    // The client does not see the reason, which could help to forge a token.
+    // Do not return the reason to the client: it could help an attacker forge a token.
     this.log.debug("rejected bearer token", { reason: found.reason });
     throw new TriremeError("Unauthorized", "Unauthorized");
   }

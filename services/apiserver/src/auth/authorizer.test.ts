@@ -1,4 +1,6 @@
-/** Permissions in a new cluster. Method: requests through the pipeline with the default roles. */
+/**
+ * Goal: a new cluster grants the intended permissions. Method: send requests through a pipeline with the default roles.
+ */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import {
   CLUSTERROLEBINDINGS,
@@ -345,7 +347,7 @@ describe("a user that writes roles", () => {
       aggregationRule: { clusterRoleSelectors: [{}] },
     };
     await bindEverywhere("maker", [{ verbs: ["*"], apiGroups: [GROUP], resources: ["clusterroles"] }], "max");
-    // With `escalate` on roles Kubernetes requires no further permissions.
+    // As in Kubernetes, the `escalate` verb on roles is sufficient.
     await fixture.create(gatherer as KubeObject, callerNamed("max"));
     await bindEverywhere("creator", [{ verbs: ["create"], apiGroups: [GROUP], resources: ["clusterroles"] }], "moe");
     const other = { ...gatherer, metadata: { name: "h" } } as KubeObject;
@@ -367,7 +369,7 @@ describe("impersonation", () => {
     await expect(as("admin", "system:masters")).rejects.toThrow(
       'users "admin" is forbidden: User "ann" cannot impersonate resource "users" in API group "" at the cluster scope',
     );
-    // The role edit allows impersonating the ServiceAccounts of its namespace.
+    // The `edit` role allows impersonating ServiceAccounts in the namespace where it is bound.
     expect(await as("system:serviceaccount:default:robot")).toMatchObject({
       user: { groups: ["system:serviceaccounts", "system:serviceaccounts:default", "system:authenticated"] },
     });

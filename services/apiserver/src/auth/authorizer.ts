@@ -18,7 +18,7 @@ const EVERYTHING: readonly PolicyRule[] = [
   { verbs: [ALL], nonResourceURLs: [ALL] },
 ];
 
-/** `incomplete` explains why the list of rules may be incomplete. */
+/** A user's resolved rules. If set, `incomplete` explains why some rules may be missing. */
 export interface RulesOfUser extends Resolved {
   readonly incomplete?: string;
 }

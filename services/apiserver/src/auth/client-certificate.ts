@@ -3,11 +3,11 @@ import { TriremeError } from "@trireme/base";
 import { NODE_AUTHORITY, isOfNodeAuthority } from "@trireme/pki";
 import { ANONYMOUS, AUTHENTICATED, AUTHORITY, HOST_ID, type User } from "../request/user.ts";
 
-/** A TLS connection keeps its identity, so the certificate is parsed once. */
+/** Per-connection cache. A connection's client certificate never changes, so it is parsed only once. */
 const users = new WeakMap<TLSSocket, User>();
 const expiries = new WeakMap<TLSSocket, number>();
 
-/** Returns the expiration of the connection's certificate, ms since the epoch. */
+/** Returns when the connection's client certificate expires, in milliseconds since the epoch. */
 export function expiryOf(socket: TLSSocket): number | undefined {
   return expiries.get(socket);
 }
@@ -43,7 +43,7 @@ const NODE_USERS: readonly { readonly name: RegExp; readonly group: string }[] =
   { name: /^system:dns:./, group: "system:dns" },
 ];
 
-/** Returns the user of a verified certificate. Throws Unauthorized. */
+/** Returns the user that a verified certificate identifies. Throws Unauthorized. */
 export function userOfCertificate(
   certificate: Pick<PeerCertificate, "subject"> & Partial<Pick<PeerCertificate, "issuer">>,
 ): User {

@@ -4,7 +4,7 @@ import { ANONYMOUS } from "../request/user.ts";
 import type { Authenticator } from "./authenticator.ts";
 import type { Authorizer } from "./authorizer.ts";
 
-/** Authorizes clients of metrics endpoints as the API does. */
+/** Returns an authorizer for metrics endpoints that applies the API's authentication and authorization. */
 export function createMetricsAuthorizer(authenticator: Authenticator, authorizer: Authorizer): MetricsAuthorizer {
   return async ({ socket, authorization, path }) => {
     const user = await authenticator.userOf(socket, authorization);

@@ -17,7 +17,7 @@ it("an APIService exists for each built-in group, and is deleted with the group"
       spec,
     } as KubeObject;
   };
-  // As if an older release had served the group.
+  // Simulate an APIService left behind by an older release.
   await first.create(service("v1.removed.example.com", { "kube-aggregator.kubernetes.io/automanaged": "onstart" }));
   await first.create(service("v1.own.example.com", {}));
   first.cache.stop();

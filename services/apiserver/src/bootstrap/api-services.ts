@@ -19,7 +19,7 @@ export async function ensureApiServices(pipeline: RequestPipeline, cache: WatchC
   const wanted = new Map(versions.map((one) => [`${one.version}.${one.group}`, one]));
   const present = new Map([...cache.of(RESOURCE).range("")].map(({ path, object }) => [path, object.metadata]));
   const missing = [...wanted].filter(([name]) => !present.has(name));
-  // In parallel: the store batches the writes.
+  // Create them in parallel so that the store can batch the writes.
   await Promise.all(
     missing.map(async ([name, { group, version }]) => {
       const groupPriorityMinimum = group === "" ? CORE_PRIORITY : GROUP_PRIORITY;

@@ -53,7 +53,7 @@ export interface BootstrapOptions {
   /** `host:port` of every server's REST API. */
   readonly apiServers: readonly string[];
   readonly self: OwnHost | undefined;
-  /** The API's CA, PEM. */
+  /** The PEM-encoded cluster CA certificate. */
   readonly rootCa?: string;
   readonly log: Logger;
   readonly signal: AbortSignal;
@@ -92,7 +92,7 @@ async function ensureAll(options: BootstrapOptions): Promise<void> {
     await ensureEndpoints(pipeline, apiServers);
     if (self !== undefined) await recordFirstServer(pipeline, self.record, Date.now());
   }
-  // After an upgrade, record that this server trusts the node CA. It is used for signing once all servers do.
+  // After an upgrade, record that this server trusts the node CA. That CA is used only once all servers trust it.
   const own = hosts.find((host) => host.name === self?.record.name && host.hostId === self.record.hostId);
   if (own !== undefined && self?.nodeCa !== undefined && own.nodeAuthority !== true) {
     await markNodeAuthority(pipeline, own.name);
@@ -119,7 +119,7 @@ async function ensureAll(options: BootstrapOptions): Promise<void> {
   await ensureSettings(pipeline);
 }
 
-/** CAs and client names that aggregated API servers trust. They read them through k8s.io/apiserver. */
+/** Returns the ConfigMap from which extension API servers read the CAs and client names to trust. */
 function extensionAuthentication(ca: string): KubeObject {
   const data = {
     "client-ca-file": ca,

@@ -1,6 +1,6 @@
 /**
- * Goal: each controller has the permissions that it needs and no others (A34). Method: a list of requests, authorized
- * for each ServiceAccount with the default roles.
+ * Goal: each controller has exactly the permissions it needs (attack A34). Method: authorize a fixed list of requests
+ * for each ServiceAccount against the default roles.
  */
 import { CONFIGMAPS, CONTROLLER_ACCOUNTS, type ControllerAccount, type Resource, controllerUser } from "@trireme/api";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
@@ -8,7 +8,7 @@ import { type Fixture, callerNamed, startPipeline } from "../fixture.ts";
 import { impersonated, impersonationRights } from "../auth/impersonation.ts";
 import type { Attributes } from "../request/policy.ts";
 
-/** Allowed requests of each account as `<verb> <resource>[.<group>][/<subresource>] [@<namespace>]`. */
+/** Requests that each account may make, written as `<verb> <resource>[.<group>][/<subresource>] [@<namespace>]`. */
 const WORK: Readonly<Record<ControllerAccount, readonly string[]>> = {
   "acme-controller": ["create secrets", "get secrets", "update secrets"],
   "cluster-dns-controller": ["create services @kube-system", "update endpointslices.discovery.k8s.io @kube-system"],

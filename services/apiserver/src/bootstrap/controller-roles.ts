@@ -8,7 +8,7 @@ import { ruleFor } from "../auth/rbac/rules.ts";
 
 const CORE = "";
 
-/** Controllers create, adopt and delete the pods of their objects. */
+/** Lets a workload controller create, adopt and delete pods. */
 const PODS_OF_OWNER = ruleFor("create delete get patch", CORE, "pods");
 const REVISIONS = ruleFor("create delete get patch update", "apps", "controllerrevisions");
 
@@ -20,7 +20,7 @@ export const OWN_SERVICES_RULES: readonly PolicyRule[] = [
   { ...ruleFor("delete patch", CORE, "services"), resourceNames: [INGRESS_SERVICE.name] },
 ];
 
-/** Controllers that maintain these Services. Most have no other permissions. */
+/** Controllers that are granted {@link OWN_SERVICES_RULES}. Most have no other permissions. */
 export const OWN_SERVICES_ACCOUNTS = ["cluster-dns-controller", "ingress-controller", "monitoring-controller"] as const;
 
 type ClusterWide = Exclude<ControllerAccount, "cluster-dns-controller" | "monitoring-controller">;
@@ -54,7 +54,7 @@ const RULES: Readonly<Record<ClusterWide, readonly PolicyRule[]>> = {
   ],
   "endpoint-controller": [ruleFor("create delete get update", CORE, "endpoints")],
   "endpointslice-controller": [ruleFor("create delete get update", "discovery.k8s.io", "endpointslices")],
-  // All kinds, including future ones.
+  // The garbage collector handles every resource, including those defined later.
   "generic-garbage-collector": [ruleFor("delete get patch", "*", "*")],
   "namespace-controller": [
     ruleFor("delete deletecollection get list", "*", "*"),

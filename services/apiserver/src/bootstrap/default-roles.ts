@@ -249,7 +249,7 @@ const BINDINGS: readonly ClusterRoleBinding[] = [
   bindingOf("system:kube-controller-manager", user("system:kube-controller-manager")),
   ...CONTROLLER_RULES.map(([account]) => bindingOf(controllerRole(account), accountOf(account))),
   bindingOf("system:trireme-dns", group("system:dns")),
-  // Older clusters use the second name.
+  // Older clusters identify the balancer as `system:dns:balancer`.
   bindingOf("system:trireme-balancer", user("system:trireme-balancer"), user("system:dns:balancer")),
 ];
 
@@ -291,7 +291,7 @@ function grantsInKubeSystem(): (readonly [Role, Subject])[] {
   return [
     ...ELECTIONS.map((election) => [electionRole(election), user(election[1])] as const),
     [role("system::controller-accounts", [acting]), user("system:kube-controller-manager")],
-    // For the servers of aggregated APIs.
+    // Extension API servers bind to this role to read their authentication configuration.
     [role("extension-apiserver-authentication-reader", [clientAuthorities]), user("system:kube-controller-manager")],
     ...OWN_SERVICES_ACCOUNTS.map((account) => {
       return [role(controllerRole(account), [...OWN_SERVICES_RULES]), accountOf(account)] as const;
@@ -306,7 +306,7 @@ function boundInKubeSystem([{ metadata }, subject]: readonly [Role, Subject]): R
 /** Resolves aggregated roles, so that they are complete before the controller runs. */
 function resolveAggregated(roles: readonly ClusterRole[]): ClusterRole[] {
   const done = roles.filter((role) => role.aggregationRule === undefined);
-  // In order: edit aggregates view, admin aggregates edit.
+  // Order matters: `edit` aggregates `view`, and `admin` aggregates `edit`.
   for (const name of ["view", "edit", "admin"]) {
     const role = roles.find((one) => one.metadata.name === name)!;
     done.push({ ...role, rules: aggregatedRules(role, done) ?? [] });

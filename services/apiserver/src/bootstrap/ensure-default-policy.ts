@@ -22,7 +22,7 @@ export async function ensureDefaultPolicy(pipeline: RequestPipeline, caller: Cal
   const { clusterRoles, clusterRoleBindings, roles, roleBindings } = defaultPolicy();
   const role = (of: Resource) => (wanted: Role) => ensure(pipeline, caller, of, wanted, reconcileRole);
   const binding = (of: Resource) => (wanted: RoleBinding) => ensure(pipeline, caller, of, wanted, reconcileBinding);
-  // In parallel: the store batches the writes. A binding may be created before its role.
+  // Write in parallel so that the store can batch the writes. It is safe to create a binding before its role.
   await Promise.all([
     ...clusterRoles.map(role(CLUSTERROLES as Resource)),
     ...roles.map(role(ROLES as Resource)),

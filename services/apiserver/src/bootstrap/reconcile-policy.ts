@@ -4,7 +4,7 @@ import { deepEqual } from "../registry/equality.ts";
 import { uncovered } from "../auth/rbac/cover.ts";
 import { AUTOUPDATE } from "./default-roles.ts";
 
-/** `replace`: the object is deleted and created again, since a binding's role is immutable. */
+/** How to reconcile an object. `replace` deletes and recreates it, because a binding's `roleRef` is immutable. */
 export type Reconciliation<T> =
   | { readonly kind: "keep" }
   | { readonly kind: "update"; readonly object: T }

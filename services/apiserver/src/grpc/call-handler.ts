@@ -38,10 +38,10 @@ export interface CallContext {
   throwIfCancelled(): void;
 }
 
-/** Maximum time for a client to read the response after the request timeout. */
+/** Extra time, beyond the request timeout, that a client has to read the response. */
 const UNREAD_TIMEOUT_MS = 5000;
 
-/** Metric labels of manifest calls, which may contain any object. */
+/** Metric labels for ManifestService calls. A manifest can mix kinds, so a placeholder resource is used. */
 export const MANIFESTS = {
   verb: "",
   group: "trireme.api",
@@ -80,7 +80,7 @@ export class CallHandler {
       };
       const cancel = this.parts.clock.after(REQUEST_TIMEOUT_MS, () => answer(timedOut()));
       const { hold, reset } = this.receiver.of(call);
-      // Resets a call whose response is not read.
+      // Reset the stream if the client never reads the response.
       hold(this.parts.clock.after(REQUEST_TIMEOUT_MS + UNREAD_TIMEOUT_MS, reset));
       void this.run(method, seat, call, (context) => run(context, call.request)).then(
         (value) => answer(undefined, value),

@@ -17,10 +17,10 @@ import { toGrpcError } from "./errors.ts";
 /** Maximum time for a call's message to arrive, as for REST request bodies. */
 const MESSAGE_TIMEOUT_MS = 30_000;
 
-/** A client that reads nothing for this time is disconnected. */
+/** A client that reads nothing for this long is disconnected. */
 const STALL_TIMEOUT_MS = 60_000;
 
-/** Health checks are not authenticated. Their messages contain only the name of a service. */
+/** Size limit for health check messages, which are unauthenticated and contain only a service name. */
 const MAX_HEALTH_MESSAGE_BYTES = 4096;
 const HEALTH_SERVICE = "/grpc.health.v1.Health/";
 
@@ -55,7 +55,7 @@ export class CallReceiver {
     this.parts = parts;
   }
 
-  /** Intercepts all calls of the server. */
+  /** Interceptor applied to every call. */
   readonly interceptor: ServerInterceptor = ({ path, requestStream }, call) => {
     const stream = streamOf(call);
     stream.once("finish", () => resetHalfClosed(stream));

@@ -5,7 +5,7 @@ import type { Any } from "@trireme/proto/google/protobuf/any";
 import { BadRequest, ErrorInfo, ResourceInfo, RetryInfo } from "@trireme/proto/google/rpc/error_details";
 import { Status } from "@trireme/proto/google/rpc/status";
 
-/** Domain of the reasons in ErrorInfo. */
+/** The `domain` reported in google.rpc.ErrorInfo. */
 const DOMAIN = "trireme.dev";
 
 /**

@@ -1,6 +1,6 @@
 import { TriremeError } from "@trireme/base";
 
-/** Returns the exit code in the final Status of the error stream. */
+/** Extracts the exit code from the Status sent on the error stream. */
 export function exitCodeOf(text: string): number {
   let status: { status?: string; reason?: string; message?: string; details?: { causes?: Cause[] } };
   try {

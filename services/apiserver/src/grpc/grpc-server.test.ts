@@ -82,7 +82,7 @@ function apply(manifest: string, options: { deadline?: number } = {}) {
   );
 }
 
-/** Requests a ServiceAccount token by REST. */
+/** Requests a ServiceAccount token through the REST API. */
 async function tokenOf(namespace: string, name: string): Promise<string> {
   const body = JSON.stringify({ apiVersion: "authentication.k8s.io/v1", kind: "TokenRequest", spec: {} });
   const path = `/api/v1/namespaces/${namespace}/serviceaccounts/${name}/token`;

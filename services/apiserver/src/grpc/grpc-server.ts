@@ -18,7 +18,7 @@ const MAX_MESSAGE_BYTES = MAX_BODY_BYTES + 64 * 1024;
 /** Maximum response size. The default of 4 MiB is too small for lists of a thousand pods. */
 const MAX_RESPONSE_BYTES = 64 * 1024 * 1024;
 
-/** Concurrent calls per connection, as for REST. */
+/** Maximum concurrent calls per connection; the same as for REST. */
 const MAX_CALLS_PER_CONNECTION = 250;
 
 /** Keepalive interval. Detects unreachable clients, whose watches would otherwise stay open for hours. */
@@ -61,7 +61,7 @@ export class GrpcServer {
       "grpc.keepalive_time_ms": KEEPALIVE_MS,
       "grpc.keepalive_timeout_ms": KEEPALIVE_TIMEOUT_MS,
       "grpc.max_connection_idle_ms": IDLE_MS,
-      // Channelz would keep statistics for each call.
+      // Disable channelz to avoid the overhead of per-call statistics.
       "grpc.enable_channelz": 0,
       interceptors: [receiver.interceptor],
     });
@@ -81,7 +81,7 @@ export class GrpcServer {
     return this.listener.listen(port, address);
   }
 
-  /** Stops listening, ends streams, waits for calls in flight, and closes the rest after `graceMs`. */
+  /** Stops listening, ends streams and drains in-flight calls. Calls still open after `graceMs` are aborted. */
   async close(graceMs: number): Promise<void> {
     this.listener.close();
     this.health.close();

@@ -23,8 +23,8 @@ export interface ManifestObject {
 }
 
 /**
- * Parses a YAML or JSON manifest. Items of a `List` are separate objects. All objects are validated first, so an error
- * in the last one prevents all writes.
+ * Parses a YAML or JSON manifest, expanding each `List` into its items. The whole manifest is parsed up front, so
+ * nothing is written if any document is malformed.
  */
 export async function readManifest(
   text: string,

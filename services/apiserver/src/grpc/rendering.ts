@@ -4,7 +4,7 @@ import type { Target } from "../request/request.ts";
 import type { StoredObject } from "../request/stored-object.ts";
 import type { WatchItem } from "../registry/watch-session.ts";
 
-/** An object in a message: as JSON, or as a Struct that tools can print. */
+/** An API object encoded for a gRPC message: either JSON bytes, or a Struct that tools such as grpcurl can print. */
 interface Encoded {
   readonly json: Buffer;
   readonly object: { [field: string]: unknown } | undefined;

@@ -21,7 +21,7 @@ const OPENED = { $case: "opened", value: {} } as const;
 
 type StreamMethods = Pick<ManifestServiceServer, "exec" | "attach" | "portForward">;
 
-/** Returns the streaming methods. They use the same streams as REST. */
+/** Returns the exec, attach and port-forward handlers, which share their implementation with the REST API. */
 export function streamMethods(pipeline: RequestPipeline, calls: CallHandler): StreamMethods {
   return {
     exec: calls.stream<ServerDuplexStream<ExecRequest, ExecResponse>>("exec", async (context, call) => {
@@ -144,7 +144,7 @@ async function forwardCommand<Q extends ExecRequest | AttachRequest, A extends E
   });
 }
 
-/** Forwards the data of a connection until the pod closes it. */
+/** Relays a port-forward connection until the pod closes it. */
 async function forward(
   channels: PodChannels,
   requests: AsyncIterator<PortForwardRequest>,
@@ -167,7 +167,7 @@ async function forward(
   });
 }
 
-/** Runs both directions until the output ends or the input fails. */
+/** Runs `input` and `output` concurrently until `output` finishes or `input` fails. */
 async function runBoth<T>(channels: PodChannels, input: () => Promise<void>, output: () => Promise<T>): Promise<T> {
   const failure = new Promise<never>((_, reject) => void input().catch(reject));
   const result = output();

@@ -6,7 +6,7 @@ import type { User } from "../request/user.ts";
 import { parseYaml } from "../yaml/yaml-thread.ts";
 import { repeatedJsonKeys } from "./json-keys.ts";
 
-/** Larger bodies are parsed and decoded in separate time slices. */
+/** Bodies above this size are parsed in one time slice and decoded in another. */
 const LARGE_BODY_BYTES = 32 * 1024;
 
 /** Maximum request body size, as in Kubernetes. */
@@ -80,7 +80,7 @@ export async function readBody(
   });
 }
 
-/** A parsed body. `value` is undefined if it is empty. */
+/** A parsed request body. `value` is undefined if the body is empty. */
 export interface ParsedBody {
   readonly value: unknown;
   readonly repeated?: RepeatedKeys;
@@ -104,7 +104,7 @@ export async function parseAnyBody(body: Buffer, contentType: string | undefined
 
 async function parseText(text: string, type: string, user: User): Promise<ParsedBody> {
   if (type !== YAML_TYPE) return parseJson(text);
-  // kubectl sends JSON with the YAML media type. A YAML flow mapping also starts with a brace.
+  // Try JSON first, since kubectl sends JSON with the YAML media type. Fall back to YAML for flow mappings.
   const parsed = text.trimStart().startsWith("{") ? jsonIn(text) : undefined;
   if (parsed !== undefined) return parsed;
   const documents = await parseYaml(text, user);
@@ -113,7 +113,7 @@ async function parseText(text: string, type: string, user: User): Promise<Parsed
   return { value, repeated: { lines: repeated } };
 }
 
-/** Parses a body of JSON or protobuf. Returns undefined if it is empty. */
+/** Parses a JSON or protobuf body. Returns undefined if the body is empty. */
 export function parseBody(body: Buffer, contentType: string | undefined): unknown {
   if (body.length === 0) return undefined;
   const type = mediaTypeOf(contentType);

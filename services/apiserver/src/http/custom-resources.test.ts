@@ -18,7 +18,7 @@ interface Item {
   readonly versions: unknown;
 }
 
-/** The fields of responses that the tests read. */
+/** The response fields that these tests read. */
 interface Body extends Item {
   readonly items: readonly Item[];
   readonly spec: { readonly versions: readonly object[] };
@@ -188,7 +188,7 @@ it("applies, patches and shows objects by the schema of the definition", async (
   const apply = (manager: string, spec: object, query = ""): Promise<Answer> =>
     send("PATCH", `${path}/one?fieldManager=${manager}${query}`, backup("one", { spec }, "b.example.com/v1"), APPLY);
   expect(await apply("x", { targets: [{ name: "a", url: "u" }] })).toMatchObject({ code: 201 });
-  // Lists merge by their keys.
+  // List items are merged by key.
   expect((await apply("y", { schedule: "daily", targets: [{ name: "b" }] })).body.spec).toEqual({
     size: 3,
     schedule: "daily",

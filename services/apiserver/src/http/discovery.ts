@@ -16,7 +16,7 @@ import type { LiveCatalog } from "../storage/catalog.ts";
 import { noSuchPath } from "./request-info.ts";
 import { type Authorize, type Route, get } from "./routes.ts";
 
-/** The compatible Kubernetes release, as `kubectl version` prints it. */
+/** The Kubernetes release that this server is compatible with, as shown by `kubectl version`. */
 const VERSION = {
   major: "1",
   minor: "35",
@@ -34,8 +34,9 @@ const VERSION = {
 };
 
 /**
- * An empty OpenAPI v2 document as protobuf (gnostic's `openapi.v2.Document`): 1 swagger, 2 info {1 title, 2 version}. kubectl
- * requests it for a kind that is not in v3, and reports a broken server on 404 instead of an unknown kind.
+ * An empty OpenAPI v2 document in protobuf (gnostic's `openapi.v2.Document`), with only `swagger` (field 1) and `info`
+ * (field 2). kubectl falls back to v2 for kinds that are missing from v3. On a 404 it would report a server error
+ * instead of an unknown kind.
  */
 const OPENAPI_V2_PROTOBUF = Buffer.concat([
   field(1, "2.0"),
@@ -49,7 +50,7 @@ function field(number: number, value: string | Buffer): Buffer {
   return Buffer.concat([Buffer.from([(number << 3) | 2, bytes.length]), bytes]);
 }
 
-/** Serves discovery and OpenAPI of the current catalog. Documents are encoded on first use. */
+/** Serves discovery and OpenAPI documents for the current catalog. Each document is encoded on first use. */
 export class Discovery {
   private readonly authorize: Authorize;
   private readonly live: LiveCatalog;
@@ -133,7 +134,7 @@ export class Discovery {
   private async sendOpenApi({ response, query }: Exchange, groupVersion: string): Promise<void> {
     const parts = await this.live.find((catalog) => openApiV3(catalog, groupVersion));
     if (parts === undefined) throw noSuchPath();
-    // The index links to documents with their hashes, which makes them cacheable.
+    // URLs from the index include a content hash, so their responses can be cached indefinitely.
     const headers: Record<string, string> = query.has("hash") ? { "cache-control": "public, immutable" } : {};
     await sendPieces(response, encodeParts(parts), "application/json", headers);
   }

@@ -1,9 +1,11 @@
-/** Bodies of objects, lists and watch events in each encoding. */
+/** Encodes objects, lists and watch events as JSON, YAML or protobuf. */
 import { encodeProtobuf, protobufListHead, protobufListItem, protobufWatchEvent } from "@trireme/api";
 import { formatYaml } from "../yaml/format-yaml.ts";
 import type { Encoding } from "./negotiation.ts";
 
-/** Encodes an object, a Status or a Table. Throws NotAcceptable for kinds without protobuf. */
+/**
+ * Encodes an object, Status or Table. Throws NotAcceptable if protobuf is requested and the kind does not support it.
+ */
 export function encode(value: object, encoding: Encoding): Buffer {
   switch (encoding) {
     case "json":
@@ -18,7 +20,7 @@ export function encode(value: object, encoding: Encoding): Buffer {
 /** A list split up for streaming. `head` holds all fields except the items. */
 export interface ListParts<T> {
   readonly head: { readonly kind: string; readonly apiVersion: string; readonly metadata: object };
-  /** The name of the field with the items. */
+  /** Name of the field that holds the items. */
   readonly field: "items" | "rows";
   readonly items: readonly T[];
   /** Renders an item. For the `json` encoding it may return a Buffer of already serialized JSON. */

@@ -15,9 +15,12 @@ export type Response = ServerResponse | Http2ServerResponse;
 /** A connection whose client has requested a protocol upgrade. */
 export interface Upgrade {
   readonly socket: TLSSocket;
-  /** Bytes that arrived after the request's head. */
+  /** Bytes already received after the request headers. */
   readonly head: Buffer;
-  /** Detaches the connection from the HTTP server. No response can be sent afterwards. The exchange's signal still works. */
+  /**
+   * Detaches the connection from the HTTP server. No response can be sent afterwards. The exchange's signal still
+   * works.
+   */
   detach(): void;
 }
 
@@ -46,7 +49,7 @@ const SLICE_BYTES = 64 * 1024;
 /** A client that reads less than one slice in this time (2 KB/s) is disconnected. */
 const STALL_TIMEOUT_MS = 30_000;
 
-/** Write timeout for logs and streams into pods: `kubectl logs | less` reads nothing for minutes. */
+/** Write timeout for logs and pod streams. Generous, because `kubectl logs | less` may not read for minutes. */
 export const STREAM_STALL_TIMEOUT_MS = 10 * 60_000;
 
 /** Waits in the user's fair queue; see {@link paceWrites}. */
@@ -59,7 +62,7 @@ export function paceWrites(response: Response, turn: Turn): void {
   turns.set(response, turn);
 }
 
-/** Waits until another part of a response may be rendered. */
+/** Yields to other requests before the next part of a response is rendered. */
 export async function nextTurn(response: Response): Promise<void> {
   await (turns.get(response)?.() ?? new Promise((resolve) => setImmediate(resolve)));
 }
@@ -101,7 +104,7 @@ export function sendJson(
   sendBytes(response, code, JSON.stringify(value), "application/json", headers);
 }
 
-/** Sends the Status of an error. Closes the connection if the response has already started. */
+/** Sends an error as a Status. Aborts the response instead if its headers have already been sent. */
 export function sendError(response: Response, thrown: unknown): void {
   if (response.headersSent || response.destroyed) {
     response.destroy();
@@ -134,7 +137,7 @@ export async function sendPieces(
   }
 }
 
-/** Larger bodies are compressed for clients that accept it, as in Kubernetes. */
+/** Bodies above this size are compressed if the client accepts gzip, as in Kubernetes. */
 const COMPRESSED_FROM_BYTES = 128 * 1024;
 
 function acceptsGzip(response: Response): boolean {
@@ -189,7 +192,7 @@ export async function writeAll(
   await turn?.();
   for (const slice of slicesOf(pieces)) {
     await write(response, slice, stallMs);
-    // Only the last slice is shorter.
+    // A short slice is the last one, so there is no need to yield after it.
     if (slice.length === SLICE_BYTES) await turn?.();
   }
 }
@@ -214,8 +217,8 @@ function* slicesOf(pieces: Iterable<Buffer>): Generator<Buffer> {
 }
 
 /**
- * Writes and waits until the client can receive more. Rejects with Cancelled if it disconnects, and disconnects a client that
- * reads nothing for `stallMs`.
+ * Writes and waits until the client can receive more. Rejects with Cancelled if it disconnects, and disconnects a
+ * client that reads nothing for `stallMs`.
  */
 export function write(stream: Writable, bytes: Buffer | string, stallMs = STALL_TIMEOUT_MS): Promise<void> {
   // An HTTP/2 response has no `destroyed`, and emits no further event once it is closed.

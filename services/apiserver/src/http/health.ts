@@ -10,12 +10,12 @@ import { type Route, get } from "./routes.ts";
 const PROBE_EVERY_MS = 1000;
 
 /**
- * How long a successful probe remains valid. Longer than a leader election of the store, which would otherwise make all
+ * How long a successful probe remains valid. Must outlast a store leader election, which would otherwise make all
  * servers unready at once.
  */
 const PROBE_VALID_MS = 3500;
 
-/** The state of `/readyz`. Balancers request it several times a second, so it is computed from cached results. */
+/** Tracks readiness for `/readyz`. Load balancers poll it several times a second, so it uses cached probe results. */
 export class Readiness {
   private readonly cache: WatchCache;
   private readonly reads: ConsistentReads;
@@ -47,7 +47,7 @@ export class Readiness {
     void this.probe();
   }
 
-  /** Makes `/readyz` fail while requests in flight complete. */
+  /** Makes `/readyz` fail while in-flight requests drain. */
   beginShutdown(): void {
     this.isStopping = true;
   }
@@ -74,7 +74,7 @@ export class Readiness {
   }
 }
 
-/** Routes of `/livez`, `/readyz` and `/healthz`. */
+/** Returns the `/livez`, `/readyz` and `/healthz` routes. */
 export function healthRoutes(readiness: Readiness): Route[] {
   const route = (path: string, problemsOf: () => string[]): Route =>
     get(path, "public", ({ caller, response }) => {

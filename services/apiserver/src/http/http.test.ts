@@ -129,7 +129,7 @@ it("authorizes each request once", async () => {
   ] as const) {
     authorize.mockClear();
     expect((await send(url, options)).status).toBeLessThan(300);
-    // Background tasks of the server use the pipeline as well.
+    // Filter by user, because the server's background tasks also go through the pipeline.
     expect(authorize.mock.calls.filter(([{ user }]) => user.name === "admin")).toHaveLength(1);
   }
   authorize.mockRestore();

@@ -1,6 +1,6 @@
 import { TriremeError } from "@trireme/base";
 
-/** Maximum nesting depth: more than any real object needs, but too little to overflow the stack. */
+/** Maximum nesting depth. Deeper than any real object, but shallow enough not to overflow the stack. */
 const MAX_NESTING = 1000;
 
 /** Maximum number of duplicate keys reported, as in Kubernetes. */

@@ -218,7 +218,7 @@ const OBJECTS: readonly [string, string, object, object?][] = [
 const open = (method: string, path: string, type = "application/json"): ClientHttp2Stream =>
   session.request({ ":method": method, ":path": path, "content-type": type }, { endStream: false });
 
-/** Sends a request, expects a status code, and returns the response. The body of a PATCH is a merge patch. */
+/** Sends a request, asserts its status code and returns the response. PATCH bodies are sent as merge patches. */
 async function send(code: number, method: string, path: string, body?: unknown): Promise<KubeObject> {
   const stream = open(method, path, method === "PATCH" ? "application/merge-patch+json" : undefined);
   const status = once(stream, "response").then(([headers]) => (headers as IncomingHttpHeaders)[":status"]);

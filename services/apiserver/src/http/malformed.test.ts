@@ -7,11 +7,11 @@ import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { type ServerFixture, startServer } from "../server-fixture.ts";
 
 /**
- * Goal: any malformed request is rejected with a Status that names the error, and the server keeps running. Method:
- * bodies and parameters of all wrong types.
+ * Goal: every malformed request is rejected with a descriptive Status, and the server keeps running. Method: send
+ * bodies and parameters with incorrectly typed values.
  */
 
-/** Reuses connections: handshakes would take most of the time. */
+/** Reuse connections, or TLS handshakes would dominate the test's run time. */
 const keepAlive = new Agent({ keepAlive: true });
 let server: ServerFixture;
 beforeAll(async () => {
@@ -31,7 +31,7 @@ interface Answer {
 function send(method: string, path: string, body?: unknown, type = "application/json"): Promise<Answer> {
   const payload = body === undefined || body instanceof Buffer ? body : Buffer.from(JSON.stringify(body));
   const tls = { ca: readFileSync(join(server.dir, "ca.crt")), ...readKeyPair(server.dir, "admin") };
-  // Node sends no Content-Length for the body of a DELETE.
+  // Set Content-Length explicitly, because Node.js omits it for DELETE requests.
   const headers = payload === undefined ? {} : { "content-type": type, "content-length": payload.length };
   return new Promise((resolve, reject) => {
     const options = {

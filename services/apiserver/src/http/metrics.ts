@@ -14,7 +14,7 @@ export interface RequestLabels {
   readonly version: string;
   readonly resource: string;
   readonly subresource: string;
-  /** `resource` for one object, `namespace` or `cluster`. Empty for paths outside of the resource API. */
+  /** One of `resource` (a single object), `namespace` or `cluster`. Empty for non-resource paths. */
   readonly scope: string;
   /** `All` for a dry run, else empty. */
   readonly dry_run: string;
@@ -22,10 +22,10 @@ export interface RequestLabels {
 
 const LABELS = ["verb", "group", "version", "resource", "subresource", "scope"] as const;
 
-/** Kubernetes' buckets in seconds. The standard Prometheus rules depend on `le` 1, 5 and 30. */
+/** Request latency buckets in seconds, from Kubernetes. The standard Prometheus rules depend on `le` 1, 5 and 30. */
 const REQUEST_BUCKETS = [0.005, 0.025, 0.05, 0.1, 0.2, 0.4, 0.6, 0.8, 1, 2, 5, 10, 20, 30, 60];
 
-/** Kubernetes' buckets in seconds, up to one year. */
+/** Certificate expiry buckets in seconds (up to one year), from Kubernetes. */
 const EXPIRY_BUCKETS = [
   0, 1800, 3600, 7200, 21_600, 43_200, 86_400, 172_800, 345_600, 604_800, 2_592_000, 7_776_000, 15_552_000, 31_104_000,
 ];
@@ -51,7 +51,7 @@ const DURATION = "apiserver_request_duration_seconds";
 /** Kubernetes excludes webhook latency from this metric. Here it equals {@link DURATION}. */
 const SLI_DURATION = "apiserver_request_sli_duration_seconds";
 
-/** The apiserver's metrics, with Kubernetes' names. */
+/** Apiserver metrics, named as in Kubernetes. */
 export interface ApiMetrics {
   /** Records a request. `lasts` marks a long-running request such as a watch, whose latency is not recorded. */
   request(labels: RequestLabels, code: number, seconds: number, lasts?: boolean): void;
@@ -59,7 +59,7 @@ export interface ApiMetrics {
   watched(resource: Resource, events: number): void;
   /** Records the remaining lifetime of a request's client certificate. */
   certificate(remainingSeconds: number): void;
-  /** Sets the function that returns the requests in flight. */
+  /** Registers the callback that reports the number of in-flight requests. */
   observeInFlight(read: (seat: Seat) => number): void;
   rejected(level: PriorityLevel, seat: Seat): void;
   render(): Promise<string>;
@@ -141,7 +141,7 @@ export function metricsRoute(authorize: Authorize, metrics: ApiMetrics): Route {
   });
 }
 
-/** Copies the duration metric under the name of the SLI metric. They are equal, so the values are stored once. */
+/** Duplicates the request duration metric under the SLI metric's name, which avoids recording the same values twice. */
 export function withSliDurations(text: string): string {
   const from = text.indexOf(`# HELP ${DURATION} `);
   if (from < 0) return text;

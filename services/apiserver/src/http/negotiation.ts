@@ -1,6 +1,6 @@
 import { TriremeError } from "@trireme/base";
 
-/** Encoding of a response's body. */
+/** Response body encoding. */
 export type Encoding = "json" | "yaml" | "protobuf";
 
 export const MEDIA_TYPES: Readonly<Record<Encoding, string>> = {
@@ -15,7 +15,7 @@ type Conversion = "Table" | "PartialObjectMetadata" | "PartialObjectMetadataList
 /** Response format. */
 export interface Format {
   readonly encoding: Encoding;
-  /** Undefined: no conversion. */
+  /** The kind to convert the response to, if any. */
   readonly as: Conversion | undefined;
   /** apiVersion of the converted object. */
   readonly apiVersion: "meta.k8s.io/v1" | "meta.k8s.io/v1beta1";
@@ -24,8 +24,8 @@ export interface Format {
 const PLAIN: Format = { encoding: "json", as: undefined, apiVersion: "meta.k8s.io/v1" };
 
 /**
- * Returns the preferred supported format in `Accept`. Throws NotAcceptable. Clients that accept JSON get JSON, even if they prefer
- * protobuf: the JSON of stored objects is cached. `hasTable`: whether the response may be a Table.
+ * Negotiates the response format from `Accept`. Throws NotAcceptable. JSON is chosen over protobuf whenever the client
+ * accepts both, because stored objects cache their JSON. Tables are considered only if `hasTable` is true.
  */
 export function formatOf(accept: string | undefined, hasTable = true): Format {
   const formats = formatsIn(accept).filter(({ as }) => hasTable || as !== "Table");

@@ -11,7 +11,7 @@ const SWEEP_MS = 5000;
 interface Open {
   readonly socket: TLSSocket;
   session?: ServerHttp2Session;
-  /** Requests in flight. */
+  /** Number of in-flight requests. */
   requests: number;
   idleSince: number;
 }

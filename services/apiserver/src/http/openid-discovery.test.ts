@@ -1,7 +1,4 @@
-/**
- * Goal: other services can verify the tokens of ServiceAccounts. Method: a client that only has the published
- * documents.
- */
+/** Goal: external services can verify ServiceAccount tokens. Method: verify one using only the published documents. */
 import { type JsonWebKey, createPublicKey, verify } from "node:crypto";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { type ServerFixture, sendTo, startServer } from "../server-fixture.ts";

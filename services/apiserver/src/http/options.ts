@@ -1,4 +1,6 @@
-/** Options in query parameters, validated as in Kubernetes' `meta/v1` and `meta/internalversion`. */
+/**
+ * Parses request options from query parameters, validating them like Kubernetes' `meta/v1` and `meta/internalversion`.
+ */
 import { DeleteOptions, type FieldValidation, Problems, decodeStrict, invalidObject } from "@trireme/api";
 import { toDeletionOptions } from "../pipeline/deletion-options.ts";
 import { booleanOf, integerOf, isTrue } from "../request/query.ts";

@@ -1,7 +1,4 @@
-/**
- * Attacks on a server by a tenant's ServiceAccount and by unauthenticated clients. Requests of an administrator must
- * succeed meanwhile.
- */
+/** Goal: an administrator's requests succeed while a tenant ServiceAccount or anonymous clients overload the server. */
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { createServer as createHttpServer } from "node:http";
@@ -112,7 +109,7 @@ describe("one ServiceAccount", () => {
     await expect.poll(() => attack.counts["200"]).toBe(seats.readOnly * share);
     expect((await send("GET", "/api/v1/namespaces")).status).toBe(200);
     const used = process.memoryUsage();
-    // 100 lists of 4.5 MB, each buffering only one chunk at a time.
+    // Memory stays bounded because each of the 100 lists (4.5 MB each) buffers only one chunk at a time.
     expect(used.external + used.arrayBuffers - before.external - before.arrayBuffers).toBeLessThan(200e6);
   });
 
@@ -138,7 +135,7 @@ describe("one ServiceAccount", () => {
   it("does not affect other users by gRPC, which authenticates before it reads messages", async () => {
     const grpc = { method: "POST", count: 210, contentType: "application/grpc" };
     const service = "/trireme.api.v1.ManifestService";
-    // The header of a 4096-byte message without the message.
+    // A gRPC frame header that announces a 4096-byte message, which is never sent.
     const body = "\0\0\0\u0010\0";
     const at = { ...tenant, port: server.ports.grpc };
     const attack = begin(attackWithStreams(at, { ...grpc, path: `${service}/Apply`, body }));

@@ -20,8 +20,8 @@ import { CONNECTION_LOST } from "../pipeline/pod-channels.ts";
 import { SpdyClient } from "../pipeline/spdy-client.ts";
 import { responseHead } from "./tunnel.ts";
 
-// Goal: a client's connection is upgraded to a stream into a pod, or rejected with the reason. Method: a fake agent
-// that echoes, or acts as the runtime of a command.
+// Goal: a connection is either upgraded to a pod stream or rejected with a clear reason. Method: a fake agent that
+// echoes its input or simulates a container runtime.
 
 const NOTHING = Buffer.alloc(0);
 
@@ -56,7 +56,7 @@ function copy(call: ServerDuplexStream<TunnelRequest, TunnelResponse>, streams: 
   });
 }
 
-/** An agent that accepts, echoes, and ends the stream after the client's last message. */
+/** Fake agent handler that accepts the tunnel, echoes its data, and closes it after the client's last message. */
 function echo(call: ServerDuplexStream<TunnelRequest, TunnelResponse>): void {
   call.on("data", ({ open, data }: TunnelRequest) => {
     if (open === undefined) {
@@ -296,7 +296,7 @@ describe("a WebSocket into a pod", () => {
     const protocol = "SPDY/3.1+portforward.k8s.io";
     const { response, socket } = await upgrade("bound/portforward", handshake(protocol));
     expect(response.headers["sec-websocket-protocol"]).toBe(protocol);
-    // Binary messages of five bytes. Client frames are masked, here with zeros.
+    // Send a 5-byte binary frame. Client frames must be masked, so use an all-zero mask.
     socket!.write(Buffer.from("\x82\x85\0\0\0\0hello", "latin1"));
     const [echoed] = (await once(socket!, "data")) as [Buffer];
     expect(echoed.toString("latin1")).toBe("\x82\x05hello");

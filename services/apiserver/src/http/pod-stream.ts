@@ -15,15 +15,17 @@ const SPDY_IN_WEBSOCKET = "SPDY/3.1+portforward.k8s.io";
 /** A WebSocket protocol with the channel in the first byte of each message. */
 interface ChannelProtocol {
   readonly name: string;
-  /** Messages are text: the channel as a digit, and the data in base64. */
+  /** Whether messages are text frames that consist of a channel digit followed by base64 data. */
   readonly isBase64?: boolean;
-  /** The runtime protocol with the matching error format: plain text before v4, a Status since. */
+  /**
+   * The protocol to request from the runtime. It determines the error format: plain text before v4, a Status from v4.
+   */
   readonly command: string;
 }
 
 const TEXT_ERRORS = "v3.channel.k8s.io";
 
-/** In order of preference. */
+/** Supported channel protocols, in order of preference. */
 const CHANNEL_PROTOCOLS: readonly ChannelProtocol[] = [
   { name: "v5.channel.k8s.io", command: REMOTE_COMMAND },
   { name: "v4.channel.k8s.io", command: REMOTE_COMMAND },
@@ -36,8 +38,8 @@ const CHANNEL_PROTOCOLS: readonly ChannelProtocol[] = [
 const CLOSE = 255;
 
 /**
- * Serves exec, attach or port-forward. `open` opens the stream, offering the given protocols to the runtime. Called
- * without protocols, it rejects the request.
+ * Serves exec, attach or port-forward. `open` opens the stream, offering the given protocols to the runtime. If the
+ * request is not an upgrade, `open` is called without protocols and must throw.
  */
 export async function servePodStream(
   { request, upgrade, query }: Exchange,

@@ -8,7 +8,7 @@ import { type Format, MEDIA_TYPES } from "./negotiation.ts";
 
 type Include = "None" | "Metadata" | "Object";
 
-/** Returns the `includeObject` parameter of Tables. */
+/** Parses the `includeObject` query parameter of a Table request. */
 export function includeOf(query: URLSearchParams): Include {
   const requested = query.get("includeObject") || "Metadata";
   if (requested === "None" || requested === "Metadata" || requested === "Object") return requested;
@@ -28,13 +28,13 @@ export function tableOf(
 ): Table {
   const shown = (object: KubeObject): KubeObject => servedForm(served, object);
   const options = { now: nowMs, includeObject: includeOf(query), shown };
-  // The columns of a custom resource are paths in the served version.
+  // A custom resource's printer columns refer to fields of the served version.
   return served.custom === undefined
     ? tableFor(resource, objects, options)
     : tableFor(served, objects.map(shown), options);
 }
 
-/** Sends a stored object. Its JSON is shared by all responses. */
+/** Sends a stored object, reusing its cached JSON where possible. */
 export function sendStored(
   exchange: Exchange,
   of: Versions,

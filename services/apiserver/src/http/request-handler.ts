@@ -28,10 +28,13 @@ import { type ResourceHandler, hasBody, isLongRunning, verbOf } from "./resource
 import type { Route, RouteTable } from "./routes.ts";
 import { authorizationIn } from "./web-socket.ts";
 
-/** Maximum duration of a request, from its headers to the last byte of the response, unless it is long-running. As in Kubernetes. */
+/**
+ * Maximum duration of a request, from its headers to the last byte of the response, unless it is long-running. As in
+ * Kubernetes.
+ */
 export const REQUEST_TIMEOUT_MS = 60_000;
 
-/** Timeout of unauthenticated requests: health probes take milliseconds. */
+/** Timeout for unauthenticated requests. These are mostly health probes, which take milliseconds. */
 const UNAUTHENTICATED_TIMEOUT_MS = 10_000;
 
 /** Maximum body size of an unauthenticated request. A join request with its CSRs is about 4 KiB. */
@@ -60,7 +63,10 @@ export interface RequestHandlerParts {
   readonly log: Logger;
 }
 
-/** Authenticates and authorizes an HTTP request, then reads its body, takes a seat and runs it. Errors are returned as a Status. */
+/**
+ * Authenticates and authorizes an HTTP request, reads its body, acquires an in-flight seat and runs the handler. Errors
+ * are returned as a Status.
+ */
 export class RequestHandler {
   private readonly parts: RequestHandlerParts;
   private readonly arriving = new FairSet<Response>({ members: MAX_UNAUTHENTICATED_BODIES });
@@ -70,7 +76,7 @@ export class RequestHandler {
     parts.metrics.observeInFlight((seat) => parts.limits.inFlight(seat));
   }
 
-  /** Never rejects. */
+  /** Handles a request. Errors are sent to the client, so the returned promise never rejects. */
   async handle(request: Request, response: Response, upgrade?: Upgrade): Promise<void> {
     const { clock, metrics, pacer } = this.parts;
     const started = clock.monotonic();
@@ -96,7 +102,7 @@ export class RequestHandler {
       this.fail(request, response, thrown, closed.signal);
     } finally {
       metrics.request(labels.current, response.statusCode, (clock.monotonic() - started) / 1000);
-      // Resources stay in use until the client has read the response. An upgraded connection has ended by now.
+      // Hold seats and memory until the client has read the response. Upgraded connections have already ended here.
       if (closed.signal.aborted || upgrade !== undefined) resources.release();
       else closed.signal.addEventListener("abort", () => resources.release(), { once: true });
     }
@@ -148,7 +154,7 @@ export class RequestHandler {
     try {
       const limits = { maxBytes: MAX_UNAUTHENTICATED_BODY_BYTES };
       const body = await readBody(request, headerOf(request, "content-length"), limits);
-      // A join waits for the store, and may have to sign certificates.
+      // Extend the timeout: a join request waits for the store and may have to sign certificates.
       resources.limitTime(REQUEST_TIMEOUT_MS);
       return body;
     } finally {
@@ -225,7 +231,7 @@ export class RequestHandler {
     const { limits, resources: handler } = this.parts;
     const isLong = isLongRunning(verb, info);
     const seat = isLong ? "longRunning" : verb === "get" || verb === "list" ? "readOnly" : "mutating";
-    // Seats belong to the authenticated user: impersonation grants no additional ones.
+    // Charge seats to the authenticated user, so that impersonation cannot bypass per-user limits.
     const user = exchange.caller.actor ?? exchange.caller.user;
     const takeSeat = (): void => resources.add(limits.admit(user, seat));
     if (hasBody(verb, info)) {
@@ -254,7 +260,7 @@ export class RequestHandler {
   }
 }
 
-/** Returns the connection of a request. Throws Cancelled when it has closed. */
+/** Returns the request's socket. Throws Cancelled if the connection has closed. */
 function socketOf(request: Request): TLSSocket {
   const socket = "stream" in request ? request.stream.session?.socket : request.socket;
   if (socket === undefined) throw new TriremeError("Cancelled", "the connection is closed");

@@ -8,11 +8,11 @@ export interface RequestInfo {
   readonly namespace: string | undefined;
   readonly name: string | undefined;
   readonly subresource: string | undefined;
-  /** The part of the path after the subresource `proxy`, as the client encoded it. */
+  /** The part of the path after `/proxy`, still percent-encoded. */
   readonly proxyPath: string;
 }
 
-/** Path and query of a request's target. */
+/** The path and query of a request URL. */
 export interface RequestTarget {
   readonly path: string;
   readonly query: URLSearchParams;
@@ -24,14 +24,14 @@ const METHODS: ReadonlySet<string> = new Set(["GET", "HEAD", "POST", "PUT", "PAT
 /** Splits a path into the proxy prefix and the upstream path. */
 const PROXY = /^(\/api\/v1\/(?:namespaces\/[^/]+\/(?:pods|services)|nodes)\/[^/]+\/proxy)(\/.*)?$/s;
 
-/** Kubernetes' deprecated paths of watches, such as `/api/v1/watch/namespaces/default/pods`. */
+/** Matches Kubernetes' deprecated watch paths, such as `/api/v1/watch/namespaces/default/pods`. */
 const WATCH = /^(\/api\/[^/]+|\/apis\/[^/]+\/[^/]+)\/watch(?=\/)/;
 
 /** Parses a request target (RFC 9112, section 3.2). Throws BadRequest if it is not a path, or MethodNotAllowed. */
 export function targetOfRequest(method: string, target: string): RequestTarget {
   if (!METHODS.has(method) && !(method === "OPTIONS" && PROXY.test(target.split("?")[0]!)))
     throw new TriremeError("MethodNotAllowed", `the server does not allow the method ${method}`);
-  // Clients of a proxy send the absolute form. Its host is ignored.
+  // Accept absolute-form targets, which clients send to proxies, but ignore the host.
   const origin = /^https?:\/\/[^/?]*/i.exec(target)?.[0] ?? "";
   const [path = "", ...query] = target.slice(origin.length).split("?");
   if (path === "" && origin !== "") return { path: "/", query: new URLSearchParams(query.join("?")) };
@@ -47,8 +47,8 @@ export function targetOfRequest(method: string, target: string): RequestTarget {
 const NAMESPACE_SUBRESOURCES = new Set(["status", "finalize"]);
 
 /**
- * Parses a request path. Returns undefined for paths outside of the resource API. Throws NotFound for unknown resources and BadRequest
- * for invalid names.
+ * Parses a request path. Returns undefined for paths outside of the resource API. Throws NotFound for unknown resources
+ * and BadRequest for invalid names.
  */
 export async function resolveRequest(path: string, catalog: LiveCatalog): Promise<RequestInfo | undefined> {
   const [, ofProxy, proxyPath = ""] = PROXY.exec(path) ?? [];
@@ -93,7 +93,7 @@ export function noSuchPath(): TriremeError {
   });
 }
 
-/** Invalid in names: Kubernetes' rules for path segments, and control characters. */
+/** Matches invalid names: those that break Kubernetes' path segment rules or contain control characters. */
 // oxlint-disable-next-line no-control-regex
 const NOT_IN_NAMES = /^\.{1,2}$|[/%\u0000-\u001f\u007f]/;
 

@@ -44,7 +44,10 @@ export function verbOf(method: string, info: RequestInfo, query: URLSearchParams
   }
 }
 
-/** Whether a request is a watch, log, stream or proxied. These have no time limit and a separate in-flight limit. */
+/**
+ * Whether a request is long-running (watch, log, stream or proxy). These are exempt from the timeout and have their own
+ * in-flight limit.
+ */
 export function isLongRunning(verb: string, info: RequestInfo): boolean {
   return verb === "watch" || isLongRunningSubresource(info.subresource);
 }
@@ -56,7 +59,9 @@ export function hasBody(verb: string, info: RequestInfo): boolean {
   return BODY_VERBS.has(verb) && !isLongRunning(verb, info);
 }
 
-/** Resources whose deletion returns the object instead of a Status. Generated clients decode the response as that kind. */
+/**
+ * Resources whose deletion returns the object instead of a Status. Generated clients decode the response as that kind.
+ */
 const RETURNED_ON_DELETE: ReadonlySet<string> = new Set([
   ...[
     "persistentvolumeclaims",
@@ -244,8 +249,8 @@ async function patchOptions(exchange: Exchange): Promise<PatchOptions> {
 }
 
 /**
- * Returns the target of a read. Metadata is read in the stored version of a custom resource, so that garbage collection does
- * not depend on a conversion webhook.
+ * Returns the target of a read. Metadata-only reads of custom resources use the storage version, so that garbage
+ * collection does not depend on a conversion webhook.
  */
 function readTarget<T extends Target>(target: T, format: Format): T {
   return format.as?.startsWith("Partial") === true && target.resource.custom !== undefined
@@ -253,7 +258,7 @@ function readTarget<T extends Target>(target: T, format: Format): T {
     : target;
 }
 
-/** Reviews and other requests that store nothing have no Table, as in Kubernetes. */
+/** Whether the response can be a Table. As in Kubernetes, reviews, bindings, evictions and token requests cannot. */
 function hasTable({ resource, subresource = "" }: Target): boolean {
   return !isReview(resource) && !["binding", "eviction", "token"].includes(subresource);
 }

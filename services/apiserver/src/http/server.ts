@@ -19,13 +19,13 @@ const TIMEOUT_CHECK_MS = 5000;
  */
 const KEEP_ALIVE_MS = 120_000;
 
-/** Detects unreachable clients of upgraded connections. */
+/** TCP keepalive delay, used to detect unreachable clients on upgraded connections. */
 const TCP_KEEPALIVE_MS = 30_000;
 
-/** Concurrent requests per HTTP/2 connection, as in Kubernetes. */
+/** Maximum concurrent requests per HTTP/2 connection, as in Kubernetes. */
 const MAX_STREAMS_PER_CONNECTION = 250;
 
-/** Concurrent requests per HTTP/1.1 connection. Kubernetes clients do not pipeline. */
+/** Maximum pipelined requests per HTTP/1.1 connection. Kubernetes clients do not pipeline. */
 const MAX_PIPELINED = 16;
 
 const STATUS_OF_CLIENT_ERROR: Readonly<Record<string, number>> = {
@@ -54,16 +54,16 @@ export class HttpsServer {
       key,
       allowHTTP1: true,
       requestCert: true,
-      // Health checks send no certificate, and the handler rejects invalid ones with a descriptive error.
+      // Client certificates are optional. The handler rejects invalid ones with a descriptive error.
       rejectUnauthorized: false,
       minVersion: MIN_TLS_VERSION,
       handshakeTimeout: HANDSHAKE_TIMEOUT_MS,
       settings: { maxConcurrentStreams: MAX_STREAMS_PER_CONNECTION },
-      // Options for HTTP/1.1, some of which the types omit.
+      // HTTP/1.1 options. Some are missing from the type declarations.
       headersTimeout: HEADERS_TIMEOUT_MS,
       requestTimeout: 0,
       connectionsCheckingInterval: TIMEOUT_CHECK_MS,
-      // Node reads this option from `http1Options`, and the others for HTTP/1.1 from the top level.
+      // Unlike the other HTTP/1.1 options, Node.js reads this one from `http1Options`.
       http1Options: { keepAliveTimeout: KEEP_ALIVE_MS },
     } as Parameters<typeof createSecureServer>[0];
     const answer = (request: Request, response: Response, upgrade?: Upgrade): void => {
@@ -125,7 +125,7 @@ export class HttpsServer {
   private follow(log: Logger): void {
     this.server.on("secureConnection", (socket: TLSSocket) => {
       this.connections.add(socket);
-      // Clients often reset connections.
+      // Log at debug level, since connection resets are routine.
       socket.on("error", (error) => log.debug("connection failed", { err: error }));
     });
     this.server.on("session", (session) => {
@@ -138,7 +138,7 @@ export class HttpsServer {
     });
     this.server.on("tlsClientError", (error, socket) => {
       log.debug("tls handshake failed", { err: error });
-      // Node reports the timeout of a handshake but does not close the connection.
+      // Node.js reports a handshake timeout but leaves the connection open.
       socket.destroy();
     });
     this.server.on("clientError", rejectMalformed);

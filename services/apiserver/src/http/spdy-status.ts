@@ -1,7 +1,7 @@
 /**
- * Reports broken exec and attach streams over SPDY/3.1. SPDY clients treat a closed connection as the end of its streams, and an
- * error stream without data as success: kubectl would exit with 0. So the frames are parsed as they pass, and when the connection
- * to the runtime breaks, a status is written to the error stream.
+ * Reports broken exec and attach streams over SPDY/3.1. SPDY clients treat a closed connection as the end of its
+ * streams, and an error stream without data as success: kubectl would exit with 0. So the frames are parsed as they
+ * pass, and when the connection to the runtime breaks, a status is written to the error stream.
  *
  * Headers are not decompressed: in all versions of the protocol the client's first stream is the error stream.
  */
@@ -17,7 +17,7 @@ const FIN = 0x01;
 /** Maximum size of a buffered frame. Runtimes write about 10 KB at once. */
 const MAX_HELD_BYTES = 1024 * 1024;
 
-/** The first protocol version whose error stream has a Status instead of text. */
+/** First protocol version that sends a Status instead of plain text on the error stream. */
 const STATUS_SINCE = 4;
 
 interface Frame {
@@ -113,7 +113,7 @@ function frameAt(bytes: Buffer, at: number): Frame | undefined {
   return { control, type: bytes.readUInt16BE(at + 2), flags, length, streamId };
 }
 
-/** Returns the version of the protocol that the runtime has chosen. */
+/** Returns the stream protocol version negotiated by the runtime. */
 export function versionOf(opened: TunnelOpened): number {
   const value = opened.headers.find(({ name }) => name.toLowerCase() === "x-stream-protocol-version")?.value ?? "";
   return Number(/^v(\d+)\.channel\.k8s\.io$/.exec(value)?.[1] ?? 1);

@@ -5,10 +5,10 @@ import type { Tunnel } from "../pipeline/pod-streams.ts";
 import { STREAM_STALL_TIMEOUT_MS, type Upgrade } from "./exchange.ts";
 import type { SpdyStatus } from "./spdy-status.ts";
 
-/** Maximum time for a client to close after the end of the stream. */
+/** How long a client has to close its connection after the stream ends. */
 const CLOSE_TIMEOUT_MS = 5000;
 
-/** Headers of the runtime's response that are forwarded to the client. */
+/** Runtime response headers that are forwarded to the client. */
 const FORWARDED = new Set(["connection", "upgrade", "x-stream-protocol-version"]);
 
 /** Completes a client's SPDY upgrade, using the runtime's response headers. */
@@ -22,8 +22,8 @@ export function acceptSpdy({ socket, head, detach }: Upgrade, opened: TunnelOpen
 }
 
 /**
- * Forwards SPDY frames between a client and a stream into a pod until both are closed. `status` reports a broken stream if the
- * client's protocol does not.
+ * Relays SPDY frames between a client and a pod stream until both are closed. If the pod stream breaks, `status` is
+ * used to report the failure to the client.
  */
 export async function forwardStream(socket: Duplex, { call }: Tunnel, status?: SpdyStatus): Promise<void> {
   const closed = new Promise<void>((resolve) => socket.once("close", () => resolve()));
@@ -63,7 +63,7 @@ export async function forwardStream(socket: Duplex, { call }: Tunnel, status?: S
   await closed;
 }
 
-/** Returns the head of the 101 response with the headers of the runtime. */
+/** Returns the status line and headers of the 101 response, including those forwarded from the runtime. */
 export function responseHead(opened: TunnelOpened): string {
   const lines = opened.headers
     .filter(({ name, value }) => FORWARDED.has(name.toLowerCase()) && !/[\r\n]/.test(value))

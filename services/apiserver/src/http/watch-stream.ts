@@ -76,7 +76,7 @@ async function* messagesOf(
 
 type Encoder = (item: WatchItem) => readonly Buffer[];
 
-/** Encodes items as the client reads. */
+/** Encodes items lazily, as the client reads them. */
 function* encodeAll(items: readonly WatchItem[], encode: Encoder): Generator<Buffer> {
   for (const item of items) yield* encode(item);
 }
@@ -141,7 +141,7 @@ function rendererFor(of: Versions, format: Format, query: URLSearchParams, now: 
     bookmark(revision, ends) {
       const out = table([], String(revision));
       if (!ends) return out;
-      // Clients look for the annotation in a row's object.
+      // Clients look for the initial-events-end annotation on the row's object.
       const object = partialOf(bookmarkOf(revision, ends), format);
       return { ...out, rows: [{ cells: out.columnDefinitions.map(() => ""), object }] };
     },

@@ -4,7 +4,7 @@ import { TriremeError } from "@trireme/base";
 import { WebSocket, WebSocketServer, createWebSocketStream } from "ws";
 import { STREAM_STALL_TIMEOUT_MS, type Upgrade, write } from "./exchange.ts";
 
-/** Kubernetes' protocols for logs. The first is the default. */
+/** Kubernetes' WebSocket subprotocols for logs. Binary is the default. */
 const BINARY = "binary.k8s.io";
 const BASE64 = "base64.binary.k8s.io";
 
@@ -37,13 +37,13 @@ export function wantsWebSocket(request: IncomingMessage): boolean {
   return request.headers.upgrade?.toLowerCase() === "websocket";
 }
 
-/** Returns the protocols that a client offers, without its bearer token. */
+/** Returns the subprotocols that a client offers, excluding the one that carries its bearer token. */
 export function offeredProtocols(headers: IncomingHttpHeaders): string[] {
   const names = (headers["sec-websocket-protocol"] ?? "").split(",").map((name) => name.trim());
   return names.filter((name) => name !== "" && !name.startsWith(TOKEN_PROTOCOL));
 }
 
-/** Returns the `Authorization` header for the bearer token among the offered protocols. */
+/** Converts a bearer token passed as a WebSocket subprotocol into an `Authorization` header value. */
 export function authorizationIn(headers: IncomingHttpHeaders): string | undefined {
   const names = (headers["sec-websocket-protocol"] ?? "").split(",").map((name) => name.trim());
   const token = names.find((name) => name.startsWith(TOKEN_PROTOCOL))?.slice(TOKEN_PROTOCOL.length);
@@ -59,8 +59,8 @@ export function logProtocolOf(headers: IncomingHttpHeaders): string | undefined 
 }
 
 /**
- * Accepts a WebSocket with one of the offered protocols. Each chunk of the returned stream is a message: strings are text, buffers
- * are binary. Throws BadRequest for an invalid handshake.
+ * Accepts a WebSocket with one of the offered protocols. Each chunk of the returned stream is a message: strings are
+ * text, buffers are binary. Throws BadRequest for an invalid handshake.
  */
 export function acceptWebSocket(upgrade: Upgrade, request: IncomingMessage, protocol: string | undefined): Duplex {
   const server = new WebSocketServer({
@@ -75,7 +75,7 @@ export function acceptWebSocket(upgrade: Upgrade, request: IncomingMessage, prot
   });
   let problem = "the connection is closed";
   server.on("wsClientError", (error) => (problem = error.message));
-  // The library rejects Kubernetes' protocol names that contain a slash.
+  // Hide the header from `ws`, which rejects Kubernetes subprotocol names that contain a slash.
   delete request.headers["sec-websocket-protocol"];
   let accepted: ClientSocket | undefined;
   server.handleUpgrade(request, upgrade.socket, upgrade.head, (socket) => (accepted = socket));
@@ -93,7 +93,7 @@ function streamOf(socket: WebSocket): Duplex {
     readableHighWaterMark: 1,
     decodeStrings: false,
   });
-  // Errors close the stream.
+  // An error already closes the stream. The listener only prevents an uncaught exception.
   return stream.on("error", () => undefined);
 }
 

@@ -11,8 +11,8 @@ import { type AgentFixture, serviceAt, startAgent } from "../agent-fixture.ts";
 import { podNamed } from "../fixture.ts";
 import { type ServerFixture, startServer } from "../server-fixture.ts";
 
-// Goal: admission webhooks admit and deny writes as in Kubernetes. Method: an HTTPS server behind a Service, whose
-// responses the tests choose.
+// Goal: admission webhooks admit and deny writes as in Kubernetes. Method: an HTTPS server behind a Service returns
+// scripted responses.
 
 const MAPS = "/api/v1/namespaces/default/configmaps";
 const MERGE = "application/merge-patch+json";

@@ -22,7 +22,7 @@ export class AccessControl {
     this.reads = reads;
   }
 
-  /** Throws Forbidden unless the caller may use the verb. A field selector may narrow a list to objects that it may read. */
+  /** Throws Forbidden unless the request is authorized. A list may be allowed only because of its field selector. */
   async authorize(caller: Caller, verb: string, target: Target, fieldSelector?: string): Promise<void> {
     checkFenceIdentity(caller.actor ?? caller.user, caller.fence);
     if (isReview(target.resource) && !target.resource.verbs.includes(verb)) {
@@ -34,7 +34,7 @@ export class AccessControl {
     if (isStreamKind(target.subresource) && verb !== "create") await this.authorize(caller, "create", target);
   }
 
-  /** Authorizes a request now. Returns a function that throws Forbidden if it was denied. */
+  /** Authorizes a request ahead of time. Returns a function that throws Forbidden if the request was denied. */
   async prepare(user: User, verb: string, target: Target, fieldSelector?: string): Promise<() => void> {
     const attributes = attributesOf(verb, target, fieldSelector);
     const decision = await this.decide(user, attributes);
@@ -46,7 +46,7 @@ export class AccessControl {
     refuse(user, attributes, await this.decide(user, attributes));
   }
 
-  /** Throws Forbidden unless the user may use an HTTP method on a path outside of the resource API. */
+  /** Throws Forbidden unless the user may use an HTTP method on a non-resource path. */
   async authorizePath(user: User, method: string, path: string): Promise<void> {
     const verb = method === "HEAD" ? "get" : method.toLowerCase();
     if (!(await this.decidePath(user, verb, path)).allowed) throw forbiddenPath(user, verb, path);
@@ -60,7 +60,7 @@ export class AccessControl {
     return this.onFreshState(() => this.authorizer.authorizePath(user, verb, path));
   }
 
-  /** Returns the caller impersonating another user. Throws Forbidden. */
+  /** Returns a Caller that acts as `user`. Throws Forbidden unless the caller may impersonate that user. */
   async impersonate(caller: Caller, user: User): Promise<Caller> {
     for (const wanted of impersonationRights(user)) {
       await this.authorizeAttributes(caller.user, wanted);
@@ -94,7 +94,8 @@ function attributesOf(
     group: served.group,
     resource: resource.resource,
     subresource,
-    // As in Kubernetes, a Namespace is authorized within its own namespace, so a RoleBinding there may grant access to it.
+    // As in Kubernetes, a Namespace is authorized within its own namespace, so a RoleBinding there may grant access to
+    // it.
     namespace: resource.namespaced ? namespace : groupResource(resource) === "namespaces" ? name : undefined,
     name: name ?? fields.get("metadata.name"),
     nodeName: fields.get("spec.nodeName"),

@@ -15,7 +15,7 @@ const CONNECT_TIMEOUT_MS = 3000;
 /** Timeout for reading the certificate of a server that is not the expected agent. */
 const PROBE_TIMEOUT_MS = 1000;
 
-/** Reconnects to a restarted node within a second instead of minutes, and detects unreachable nodes while a stream is idle. */
+/** gRPC channel options: reconnect to a restarted node within a second, and detect dead nodes on idle streams. */
 const CHANNEL = {
   "grpc.initial_reconnect_backoff_ms": 100,
   "grpc.max_reconnect_backoff_ms": 1000,
@@ -23,7 +23,7 @@ const CHANNEL = {
   "grpc.keepalive_timeout_ms": 5000,
 };
 
-/** Cached connections, one per node. Beyond the limit the oldest is closed. */
+/** Maximum number of cached agent connections (one per node). The oldest is closed when the limit is exceeded. */
 const MAX_CONNECTIONS = 256;
 
 /** Connections to agents, shared by all logs and streams. */
@@ -42,8 +42,8 @@ export class Agents {
   }
 
   /**
-   * Returns a connected client for a node's agent. Throws ServiceUnavailable if it is unreachable, BadGateway if the certificate
-   * is another node's.
+   * Returns a connected client for a node's agent. Throws ServiceUnavailable if it is unreachable, BadGateway if the
+   * certificate is another node's.
    */
   async of(nodeName: string): Promise<NodeServiceClient> {
     const node = await this.objects.cachedOrFresh({
@@ -91,8 +91,8 @@ export class Agents {
   }
 
   private tls(): LiveIdentity {
-    // Certificates issued before the node authority existed are signed by the cluster's CA, so `checkAgent` compares the name as
-    // well.
+    // Also trust the cluster CA, which signed node certificates before the node CA existed. It signs other identities
+    // too, so `checkAgent` verifies the node name.
     const ca = clientAuthoritiesOf(this.pkiDir);
     this.identity ??= new LiveIdentity({ dir: this.pkiDir, name: "apiserver-client", ca }, (err) => {
       this.log.error("failed to reload the client certificate for agents, keeping the previous one", { err });
@@ -133,7 +133,7 @@ function certificateProblemAt(node: string, host: string, ca: Buffer): Promise<s
     socket.setTimeout(PROBE_TIMEOUT_MS, () => done());
     socket.once("error", () => done());
     socket.once("secureConnect", () => {
-      // The address is compared by `checkAgent`.
+      // Ignore a SAN mismatch here, because `checkAgent` verifies the address.
       const known = socket.authorized || String(socket.authorizationError) === "ERR_TLS_CERT_ALTNAME_INVALID";
       if (!known) return done(`its certificate is not valid in this cluster (${String(socket.authorizationError)})`);
       done(checkAgent(node, host, socket.getPeerCertificate())?.message);
@@ -184,7 +184,7 @@ export function fromAgent(node: string, error: ServiceError, action: string): Tr
   }
 }
 
-/** Returns the first message of a call, and pauses the call. */
+/** Waits for a call's first response message, then pauses the stream. */
 export function firstResponse<T>(call: ClientReadableStream<T>): Promise<T> {
   return new Promise((resolve, reject) => {
     call.once("data", (first: T) => {
@@ -198,7 +198,7 @@ export function firstResponse<T>(call: ClientReadableStream<T>): Promise<T> {
   });
 }
 
-/** Returns the requested or default container of a pod. Throws BadRequest with the available names. */
+/** Returns the name of the requested or default container. Throws BadRequest, listing the valid names. */
 export function containerOf(pod: Pod, requested: string): string {
   const spec = pod.spec!;
   const { containers, initContainers = [], ephemeralContainers = [] } = spec;

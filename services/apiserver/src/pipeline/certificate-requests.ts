@@ -9,13 +9,13 @@ const API_CLIENTS = "kubernetes.io/kube-apiserver-client";
 const ADMINISTRATORS = "system:masters";
 
 /**
- * Checks the content of a new CertificateSigningRequest before the write, since parsing is asynchronous. Includes Kubernetes' admission
- * plugin CertificateSubjectRestriction.
+ * Checks the content of a new CertificateSigningRequest before the write, since parsing is asynchronous. Includes
+ * Kubernetes' admission plugin CertificateSubjectRestriction.
  */
 export async function checkCertificateRequest({ resource, subresource }: Target, body: unknown): Promise<void> {
   if (resource.group !== RESOURCE.group || subresource !== undefined) return;
   const { metadata, spec } = (body ?? {}) as Partial<CertificateSigningRequest>;
-  // Validation reports a missing request.
+  // A missing `spec.request` is reported later by validation.
   if (typeof spec?.request !== "string" || spec.request === "") return;
   const name = metadata?.name ?? "";
   let parsed: ParsedRequest;

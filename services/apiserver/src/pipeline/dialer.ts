@@ -5,7 +5,7 @@ import { TriremeError } from "@trireme/base";
 import type { DialRequest, DialResponse } from "@trireme/proto/trireme/node/v1/node";
 import { type Agents, firstResponse, fromAgent } from "./agents.ts";
 
-/** A TCP address and the node that connects to it. */
+/** A TCP address, and the node to dial it from. */
 export interface DialTarget {
   readonly node: string;
   readonly address: string;
@@ -37,8 +37,8 @@ export class Dialer {
   }
 
   /**
-   * Connects to the first target that accepts. Throws ServiceUnavailable with the last target's error, or
-   * TooManyRequests. `signal` closes the connection.
+   * Tries each target in turn until one connects. Throws TooManyRequests, or ServiceUnavailable with the last error.
+   * Aborting `signal` closes the connection.
    */
   async dial(targets: readonly DialTarget[], signal: AbortSignal): Promise<Duplex> {
     let failure: unknown = new TriremeError("ServiceUnavailable", "no endpoints available");
@@ -57,7 +57,7 @@ export class Dialer {
     const client = await this.agents.of(target.node);
     signal.throwIfAborted();
     const call = client.dial();
-    // The connection reports errors. The listener prevents an uncaught exception.
+    // Errors surface on the returned connection. This listener only prevents an uncaught exception.
     call.on("error", () => undefined);
     const abort = (): void => call.cancel();
     signal.addEventListener("abort", abort, { once: true });
@@ -79,7 +79,7 @@ export class Dialer {
   }
 }
 
-/** Negotiates TLS on a connection. Throws ServiceUnavailable. Without `rejectUnauthorized: false` the certificate is verified. */
+/** Performs a TLS handshake over `connection`, verifying the certificate by default. Throws ServiceUnavailable. */
 export function secure(connection: Duplex, options: ConnectionOptions): Promise<TLSSocket> {
   return new Promise((resolve, reject) => {
     const socket = connectTls({ ...options, socket: connection });
@@ -104,7 +104,7 @@ export function secure(connection: Duplex, options: ConnectionOptions): Promise<
   });
 }
 
-/** The data of a `Dial` call as a stream. */
+/** Adapts a `Dial` gRPC call to a duplex byte stream. */
 class DialedConnection extends Duplex {
   private readonly call: ClientDuplexStream<DialRequest, DialResponse>;
 
@@ -144,13 +144,13 @@ class DialedConnection extends Duplex {
   }
 
   override _destroy(error: Error | null, done: (error: Error | null) => void): void {
-    // After both sides have ended, the agent still sends the last data, and then closes the call.
+    // Do not cancel after a clean shutdown: the agent flushes the remaining data and then closes the call itself.
     if (!this.readableEnded || !this.writableFinished) this.call.cancel();
     done(error);
   }
 }
 
-/** Go's descriptions of system errors, which users search for. */
+/** System error messages in Go's wording, so that they match the errors Kubernetes users search for. */
 const REASONS: Readonly<Record<string, string>> = {
   ECONNREFUSED: "connect: connection refused",
   ECONNRESET: "read: connection reset by peer",

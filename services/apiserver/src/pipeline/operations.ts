@@ -39,10 +39,10 @@ import type { PodStreams, StreamKind, Tunnel } from "./pod-streams.ts";
 import { answerReview } from "./reviews.ts";
 import { createToken } from "./token-requests.ts";
 
-/** Concurrent deletions of one `deletecollection`. */
+/** Maximum number of concurrent deletions per `deletecollection` request. */
 const COLLECTION_CONCURRENCY = 16;
 
-/** How long a write waits for the cache to reach the resourceVersion that it carries, which another server may have returned. */
+/** How long a write waits for the cache to reach the object's resourceVersion, which may come from another server. */
 const WRITE_CATCH_UP_MS = 100;
 
 /** Resources that an update creates if they are missing, as in Kubernetes. */
@@ -145,7 +145,7 @@ export class ResourceOperations {
     return session;
   }
 
-  /** Ends the matching watches. Their clients reconnect, here or to another server. */
+  /** Ends the matching watches. Their clients reconnect to this or another server. */
   endWatches(matches: (user: User, resource: Resource) => boolean): void {
     for (const [session, { user, resource }] of this.sessions) if (matches(user, resource)) session.close();
   }
@@ -268,7 +268,7 @@ export class ResourceOperations {
     return this.parts.logs.open(await this.readPod(target), query, signal);
   }
 
-  /** Opens a stream into a pod. `protocols` is undefined if the client requests no upgrade, which is rejected. */
+  /** Opens a pod stream. Throws if `protocols` is undefined, which means that the client did not request an upgrade. */
   async stream(
     caller: Caller,
     target: NamedTarget,
@@ -285,7 +285,7 @@ export class ResourceOperations {
     return this.parts.streams.open(pod, kind, query, protocols, signal);
   }
 
-  /** Admits a stream or a proxied request. Throws if a webhook rejects it. */
+  /** Runs admission for a pod stream or proxy request. Throws if the request is rejected. */
   connect(caller: Caller, target: NamedTarget, options: object): Promise<void> {
     return this.parts.registry.connect(caller, target, options);
   }
@@ -302,15 +302,15 @@ export class ResourceOperations {
     let isFresh: Promise<boolean> | undefined;
     return async ({ resource, namespace, name }) => {
       const at = { resource, namespace, name };
-      // Requested lazily: a request that fails earlier would leave an unhandled rejection.
+      // Start this lazily, or a request that fails before awaiting it could leave an unhandled rejection.
       isFresh ??= reads.fresh();
       return ((await isFresh) ? objects.cached(at) : await objects.fresh(at))?.object;
     };
   }
 
   /**
-   * Runs a write that admission may reject. The transaction of an accepted write verifies that admission used the
-   * newest policy. A rejection and a dry run have no transaction, so the cache has to catch up first.
+   * Runs a write against up-to-date admission policy. An accepted write verifies this in its transaction. Rejections
+   * and dry runs have no transaction, so they must wait for the cache to catch up.
    */
   private async onFreshPolicy(options: WriteOptions, write: () => Promise<Written>): Promise<Written> {
     const { reads } = this.parts;
@@ -379,7 +379,7 @@ const SUCCESS = {
   code: 201,
 } as unknown as KubeObject;
 
-/** Whether an update may create a missing object. With a uid or resourceVersion, it must not recreate one. */
+/** Whether an update may create a missing object. Never true if the body has a uid or resourceVersion. */
 function createsOnUpdate({ resource, subresource }: Target, body: unknown): boolean {
   const { uid, resourceVersion } = (body as Partial<KubeObject>).metadata ?? {};
   return subresource === undefined && !uid && !resourceVersion && CREATED_ON_UPDATE.has(api.groupResource(resource));

@@ -22,8 +22,8 @@ import { type OperationParts, ResourceOperations } from "./operations.ts";
 import type { StreamKind, Tunnel } from "./pod-streams.ts";
 
 /**
- * Authorizes a request and runs it: the entry point of gRPC and of components inside the apiserver. HTTP authorizes before it reads
- * the body, so it uses `access` and `operations` directly.
+ * Authorizes and runs requests from gRPC and from in-process components. The HTTP handler must authorize before reading
+ * the body, so it calls `access` and `operations` directly instead.
  */
 export class RequestPipeline {
   readonly access: AccessControl;
@@ -56,7 +56,7 @@ export class RequestPipeline {
     return this.operations.watch(caller, target, options);
   }
 
-  /** Ends the watches of the matching users and resources, by default all. Their clients reconnect, here or to another server. */
+  /** Ends the watches that `matches` selects (all by default). Their clients reconnect to this or another server. */
   endWatches(matches: (user: User, resource: Resource) => boolean = () => true): void {
     this.operations.endWatches(matches);
   }
@@ -81,7 +81,7 @@ export class RequestPipeline {
     return this.operations.delete(caller, target, options);
   }
 
-  /** Binds many pods in one fenced transaction. */
+  /** Binds pods to nodes in batched, fenced transactions. */
   async bindAll(caller: Caller, bindings: readonly PodBinding[]): Promise<BindingOutcome[]> {
     const subresource = { resource: PODS as Resource, subresource: "binding" };
     for (const { namespace, pod } of bindings) {

@@ -4,8 +4,8 @@ import type { Tunnel } from "./pod-streams.ts";
 import { SpdyClient } from "./spdy-client.ts";
 
 /**
- * Channels of exec and attach, with their numbers in Kubernetes' WebSocket protocols. For port-forward, port `i` has
- * channel `2i` for its data and `2i + 1` for an error.
+ * Channel numbers for exec and attach in Kubernetes' WebSocket protocols. In port-forward, the port at index `i` uses
+ * channel `2i` for data and `2i + 1` for errors.
  */
 export const CHANNEL = { stdin: 0, stdout: 1, stderr: 2, error: 3, resize: 4 } as const;
 
@@ -16,22 +16,22 @@ export interface ChannelData {
 
 const NOTHING = Buffer.alloc(0);
 
-/** Agents accept messages of up to 4 MiB. */
+/** Maximum size of one write, well below the agent's 4 MiB message limit. */
 const MAX_WRITE_BYTES = 1024 * 1024;
 
 /** Error message for a stream that is cut off prematurely. */
 export const CONNECTION_LOST =
   "the connection to the container was lost: the node agent or the container runtime has stopped";
 
-/** Runtimes report an error of a forwarded connection up to this long after its data has ended. */
+/** How long to wait for the runtime to report a port-forward error after the data stream has ended. */
 const ERROR_TIMEOUT_MS = 1000;
 
-/** The channels of exec, attach or port-forward for clients that do not use SPDY themselves: gRPC and WebSocket. */
+/** Exposes an exec, attach or port-forward SPDY session as numbered channels, for gRPC and WebSocket clients. */
 export class PodChannels {
   private readonly call: Tunnel["call"];
   private readonly isCommand: boolean;
   private readonly spdy = new SpdyClient();
-  /** SPDY streams by channel. */
+  /** Maps channel numbers to SPDY stream IDs. */
   private readonly streams = new Map<number, number>();
 
   constructor({ call, open: { exec, attach, portForward } }: Tunnel) {
@@ -115,7 +115,7 @@ export class PodChannels {
     throw connectionLost();
   }
 
-  /** Ends when all channels have ended. Runtimes end the data first and then report an error. */
+  /** Yields port-forward output until all channels have ended. An error may arrive after the data channel has ended. */
   private async *forwardedOutput(): AsyncGenerator<ChannelData, void, undefined> {
     const open = new Set(this.streams.keys());
     const hasData = (): boolean => [...open].some((channel) => channel % 2 === 0);
@@ -134,7 +134,7 @@ export class PodChannels {
     if (hasData()) throw connectionLost();
   }
 
-  /** Returns the data of all streams until the connection ends. `data` is undefined at the end of a stream. */
+  /** Yields data from all streams until the connection ends. An undefined `data` marks the end of a stream. */
   private async *read(): AsyncGenerator<{ channel: number; data: Buffer | undefined }, void, undefined> {
     const channels = new Map([...this.streams].map(([channel, stream]) => [stream, channel]));
     try {
@@ -151,7 +151,7 @@ export class PodChannels {
   }
 }
 
-/** Whether the Status is complete. */
+/** Whether the Status has been received in full, i.e. parses as JSON. */
 function isComplete(text: string): boolean {
   try {
     JSON.parse(text);

@@ -52,7 +52,7 @@ async function firstOf(pieces: AsyncIterator<{ data: Buffer }>, follow: boolean)
   else {
     const timeout = new Promise((resolve) => setTimeout(resolve, FIRST_CHUNK_MS).unref());
     await Promise.race([piece, timeout]);
-    // `flow` awaits it later. Until then an error must not be an unhandled rejection.
+    // Prevent an unhandled rejection until `flow` awaits this promise.
     piece.catch((thrown: unknown) => thrown);
   }
   return { piece };

@@ -17,7 +17,7 @@ export function isLongRunningSubresource(subresource: string | undefined): boole
   return subresource === "log" || subresource === "proxy" || isStreamKind(subresource);
 }
 
-/** The newest protocol of exec and attach that all runtimes support over SPDY. */
+/** The newest exec/attach protocol that all runtimes support over SPDY. */
 export const REMOTE_COMMAND = "v4.channel.k8s.io";
 export const PORT_FORWARD = "portforward.k8s.io";
 
@@ -25,7 +25,7 @@ export const PORT_FORWARD = "portforward.k8s.io";
 export interface Tunnel {
   readonly open: TunnelOpen;
   readonly opened: TunnelOpened;
-  /** Carries the SPDY/3.1 frames of both directions. */
+  /** Carries SPDY/3.1 frames in both directions. */
   readonly call: ClientDuplexStream<TunnelRequest, TunnelResponse>;
 }
 
@@ -35,7 +35,7 @@ const OPEN_TIMEOUT_MS = 15_000;
 /** Maximum number of ports per request. */
 const MAX_PORTS = 64;
 
-/** Opens streams into pods through the agents of their nodes. */
+/** Opens exec, attach and port-forward streams through the agent on the pod's node. */
 export class PodStreams {
   private readonly agents: Pick<Agents, "of">;
   private readonly openTimeoutMs: number;
@@ -45,7 +45,7 @@ export class PodStreams {
     this.openTimeoutMs = openTimeoutMs;
   }
 
-  /** Opens a stream with one of the protocols. Rejects before any data is sent if that fails. */
+  /** Opens a stream using one of the offered protocols. On failure, rejects before any data is sent. */
   async open(
     object: KubeObject,
     kind: StreamKind,
@@ -62,7 +62,7 @@ export class PodStreams {
     const client = await this.agents.of(nodeName);
     signal.throwIfAborted();
     const call = client.tunnel();
-    // The end of the stream reports the error. The listener prevents an uncaught exception.
+    // The failure surfaces when the stream ends. This listener prevents an uncaught exception.
     call.on("error", () => call.cancel());
     signal.addEventListener("abort", () => call.cancel(), { once: true });
     const timer = setTimeout(() => call.cancel(), this.openTimeoutMs);
@@ -136,8 +136,8 @@ function notRunning(pod: Pod, reason: string): TriremeError {
 }
 
 /**
- * The error for a runtime that rejects the upgrade. Redirects are not followed, and only the text of 4xx and 5xx responses is
- * passed on: a node must not choose what clients connect to or read.
+ * Returns the error for an upgrade that the runtime rejected. Redirects are not followed, and only 4xx and 5xx messages
+ * are passed on, so that a compromised node cannot redirect clients or feed them arbitrary responses.
  */
 function refused(node: string, { status: code, message }: TunnelOpened): TriremeError {
   const reason = message === "" ? "" : `: ${message}`;

@@ -5,7 +5,7 @@
 
 const HEADER_BYTES = 8;
 const CONTROL = 0x80;
-/** Version 3 with the control bit. */
+/** SPDY version 3, with the control bit set. */
 const VERSION = 0x80_03;
 const SYN_STREAM = 1;
 const RST_STREAM = 3;

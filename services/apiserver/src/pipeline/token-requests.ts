@@ -125,7 +125,7 @@ function nodeForbidden({ resource, name }: NamedTarget, problem: string): Trirem
   });
 }
 
-/** Answers a TokenReview. Unlike the token's bearer, the reviewer may see why it is invalid. */
+/** Evaluates a TokenReview. The result says why a token is invalid, which is never revealed to the token's bearer. */
 export async function reviewToken(
   authority: TokenAuthority,
   { spec }: TokenReview,

@@ -14,7 +14,7 @@ import type { Endpoints } from "./endpoints.ts";
 /** Maximum response size, enough for a list of converted objects. */
 const MAX_RESPONSE_BYTES = 16 * 1024 * 1024;
 
-/** Address of a webhook: a URL or a Service, and its CA in base64. */
+/** How to reach a webhook: a URL or Service reference, and a base64-encoded CA bundle. */
 export type WebhookConfig = ConversionWebhook["config"];
 
 export interface WebhookTransportParts {
@@ -31,8 +31,8 @@ export function webhookUrl({ url = "", service }: WebhookConfig): URL {
 }
 
 /**
- * Posts to admission and conversion webhooks: through a node for Service references, directly for URLs. Aggregated APIs
- * use its connections to Services.
+ * Sends requests to admission and conversion webhooks. URLs are dialed directly, and Services through a node. API
+ * aggregation also uses this class to connect to Services.
  */
 export class WebhookTransport {
   private readonly parts: WebhookTransportParts;

@@ -14,7 +14,7 @@ interface Attributes {
   readonly calls: ExternalResults;
 }
 
-/** A create or update. */
+/** An admission request for a create or update. */
 export interface AdmissionRequest extends Attributes {
   readonly subresource: string | undefined;
   readonly object: KubeObject;
@@ -26,7 +26,7 @@ export interface AdmissionRequest extends Attributes {
 
 export interface DeletionRequest extends Attributes {
   readonly object: KubeObject;
-  /** An eviction has already been admitted as a CREATE of an Eviction. */
+  /** Whether the deletion comes from an eviction, which has already passed admission as a CREATE of an Eviction. */
   readonly isEviction: boolean;
 }
 
@@ -41,15 +41,15 @@ export interface SubresourceRequest extends Attributes {
 }
 
 /**
- * Admits or rejects writes. Synchronous and pure, since it runs again when a write is retried after a conflict, and after each call of a
- * webhook ({@link ExternalResults}).
+ * Admits or rejects writes. Synchronous and pure, since it runs again when a write is retried after a conflict, and
+ * after each call of a webhook ({@link ExternalResults}).
  */
 export interface Admission {
   /** Returns the objects that admission depends on. Any that are not cached are read from the store first. */
   reads(request: AdmissionRequest): readonly Location[];
-  /** Sets fields before validation. Throws to reject. */
+  /** Mutates the object before validation. Throws to reject the request. */
   mutate(request: AdmissionRequest): KubeObject;
-  /** Checks the valid object as it will be stored. Returns warnings for the client. Throws to reject. */
+  /** Checks the final object after schema validation. Returns warnings for the client. Throws to reject the request. */
   validate(request: AdmissionRequest): readonly string[];
   /** Returns warnings for the client. Throws to reject a deletion. */
   validateDeletion(request: DeletionRequest): readonly string[];
@@ -67,7 +67,7 @@ export class ClusterReads {
   private readonly revisions = new Map<string, number>();
   private readonly updates = new Map<string, KubeObject>();
 
-  /** `observed`: objects that the cache lacks or holds in a stale version. */
+  /** `observed` holds values read from the store, which override missing or stale cache entries. */
   constructor(objects: ObjectStore, observed: Observed) {
     this.objects = objects;
     this.observed = observed;
@@ -92,7 +92,7 @@ export class ClusterReads {
     return this.objects.cachedIn(resource, namespace);
   }
 
-  /** Updates an object that {@link get} has returned, in the transaction of the write. */
+  /** Stages an update to an object returned by {@link get}. It commits in the same transaction as the write. */
   update(resource: Resource, object: KubeObject): void {
     this.updates.set(keyOfObject(resource, object.metadata.namespace, object.metadata.name), object);
   }

@@ -114,7 +114,7 @@ describe("allocation", () => {
     const winner = raced[0]!.status === "fulfilled" ? at(SERVICES, "a") : { ...at(SERVICES, "one"), namespace: "b" };
     await fixture.pipeline.delete(ADMIN, winner, {});
     await fixture.create(wanted("d", ["192.0.2.7"]));
-    // Addresses that a load balancer reports belong to the Service as well.
+    // Addresses in `status.loadBalancer` are claimed by the Service too.
     await fixture.create(service("lb", { type: "LoadBalancer", ports: [{ port: 80 }] }));
     const reported = (ip: string) =>
       fixture.pipeline.patch(
@@ -140,7 +140,7 @@ describe("allocation", () => {
       fixture.create(service(`s${port}`, { externalIPs: [ip], ports: [{ port }] }));
     await expect(external("10.96.0.1", 443)).rejects.toThrow("may not be in the range of Services (10.96.0.0/16)");
     await expect(external("10.244.3.4", 80)).rejects.toThrow("may not be in the range of pods (10.244.0.0/16)");
-    // 10.0.0.1 is the server of the fixture.
+    // 10.0.0.1 is the fixture's own server address.
     for (const [ip, port] of [
       ["192.0.2.21", 53],
       ["192.0.2.21", 30_080],

@@ -25,12 +25,15 @@ import {
 import { parseAddress } from "./ipv4.ts";
 import type { Observed } from "./object-store.ts";
 
-/** Random attempts before a linear search. In a half full range, 32 consecutive misses have a probability of 1 in 4 billion. */
+/**
+ * Number of random picks before falling back to a linear search. In a half-full range, the odds that all of them miss
+ * are 1 in 4 billion.
+ */
 const RANDOM_TRIES = 32;
 
 /**
- * The lower part of the Service range is reserved for addresses that users choose, such as `10.96.0.10` for DNS. Same bounds as
- * in Kubernetes.
+ * The lower part of the Service range is reserved for addresses that users choose, such as `10.96.0.10` for DNS. Same
+ * bounds as in Kubernetes.
  */
 const MIN_STATIC_BAND = 16;
 const MAX_STATIC_BAND = 256;
@@ -40,8 +43,8 @@ const NODE_BLOCK_BITS = 24;
 const NODE_BLOCK_SIZE = 256;
 
 /**
- * Maximum number of claims per Service, and of claims that one write allocates and releases. The store accepts 128
- * operations per transaction.
+ * Maximum number of claims (allocated IPs and ports) that a Service may hold or a single write may change. Each claim
+ * takes one operation, and the store allows 128 per transaction.
  */
 const MAX_CLAIMS = 120;
 
@@ -52,7 +55,7 @@ export interface AllocationRanges extends ClusterAddresses {
   definitions(): Iterable<CustomResourceDefinition>;
 }
 
-/** An object to write, with the other operations of its transaction. */
+/** An object to write, plus the additional preconditions and operations for its transaction. */
 export interface Effects<T = KubeObject | undefined> {
   readonly next: T;
   readonly preconditions: readonly Compare[];
@@ -80,14 +83,14 @@ class Claims {
     this.owner = Buffer.from(owner);
   }
 
-  /** Whether a value appears to be free. The state that a previous attempt has observed takes precedence over the cache. */
+  /** Whether a value appears to be free. Values read from the store by an earlier attempt override the cache. */
   isFree({ kind, value }: Claim): boolean {
     const key = rangeKey(kind, value);
     if (this.observed.has(key)) return this.observed.get(key) === undefined;
     return !this.ranges.claims(kind).has(key.slice(key.lastIndexOf("/") + 1));
   }
 
-  /** Whether the store has reported another owner. */
+  /** Whether an earlier attempt found the value already allocated in the store. */
   isTaken({ kind, value }: Claim): boolean {
     return this.observed.get(rangeKey(kind, value)) !== undefined;
   }
@@ -146,7 +149,7 @@ function claimsOf(service: Service | undefined): Claim[] {
   const { healthCheckNodePort = 0 } = service.spec ?? {};
   if (healthCheckNodePort !== 0) add("nodeports", String(healthCheckNodePort));
   for (const port of externalPorts(service)) {
-    // Only Services created before these claims existed exceed the limit.
+    // Only Services that predate external port claims can exceed the limit.
     if (out.size >= MAX_CLAIMS) break;
     add("externalports", externalPortKey(port));
   }
@@ -158,8 +161,8 @@ function sameClaim(a: Claim, b: Claim): boolean {
 }
 
 /**
- * Allocates the cluster IP and node ports of a Service, and releases those that it no longer uses. `next` is undefined for a
- * deletion.
+ * Allocates the cluster IP and node ports of a Service, and releases those that it no longer uses. `next` is undefined
+ * for a deletion.
  */
 export function allocateService(
   resource: Resource,
@@ -193,7 +196,7 @@ const TOO_MANY_CLAIMS: FieldError = {
   message: `Too many: one change may allocate and release at most ${MAX_CLAIMS} node ports and ports of external addresses`,
 };
 
-/** Keeps the cluster IP and node ports that an update omits. */
+/** Carries over the existing cluster IP and node ports if an update omits them. */
 function keepAllocated(next: Service, current: Service | undefined): Service {
   const spec = { ...next.spec };
   const old = current?.spec;
@@ -209,7 +212,7 @@ function keepAllocated(next: Service, current: Service | undefined): Service {
     spec.healthCheckNodePort = old.healthCheckNodePort;
   }
   const wantsPorts = needsNodePorts(next);
-  // A load balancer keeps requested node ports, except in the update that disables their allocation.
+  // A LoadBalancer Service keeps explicit node ports, except in the update that turns off node port allocation.
   const dropsPorts =
     !wantsPorts && (spec.type !== "LoadBalancer" || (current !== undefined && needsNodePorts(current)));
   const keyOf = (port: ServicePort): string => `${port.port}/${port.protocol ?? "TCP"}`;
@@ -289,7 +292,7 @@ function assignService(
   return { ...service, spec };
 }
 
-/** Validates the external addresses that the Service did not have before. */
+/** Validates a Service's newly added external addresses. */
 function externalErrors(
   service: Service,
   current: Service | undefined,

@@ -9,7 +9,7 @@ import type { StoredObject } from "../request/stored-object.ts";
 import { rfc3339 } from "./metadata.ts";
 import type { Location, ObjectStore } from "./object-store.ts";
 
-/** Pods per transaction: the store accepts 128 operations. */
+/** Maximum number of pods bound per transaction. The store allows 128 operations. */
 const BINDINGS_PER_TXN = 64;
 
 export interface PodBinding {

@@ -14,7 +14,7 @@ import {
 import type { DeletionOptions } from "../request/request.ts";
 import { rfc3339 } from "./metadata.ts";
 
-/** The effect of a delete request: removes the object, or marks it for deletion until finalizers and grace period are done. */
+/** The effect of a delete request. `mark` keeps the object as terminating while finalizers or a grace period remain. */
 export type Deletion =
   | { readonly kind: "remove" }
   | { readonly kind: "mark"; readonly next: KubeObject }
@@ -106,7 +106,10 @@ function finalizersOfPolicy(current: KubeObject, policy: string | undefined): st
   }
 }
 
-/** Only pods on a node have a grace period. The agent stops the containers and then deletes the pod with a period of 0. */
+/**
+ * Returns the grace period in seconds. Only scheduled, non-terminal pods have one: the agent stops their containers and
+ * then deletes the pod with a grace period of 0.
+ */
 function graceOf(resource: Resource, current: KubeObject, requested: number | undefined): number {
   if (groupResource(resource) !== "pods") return 0;
   const pod = current as Pod;
@@ -114,7 +117,7 @@ function graceOf(resource: Resource, current: KubeObject, requested: number | un
   if ((pod.spec?.nodeName ?? "") === "" || isOver) return 0;
   const grace = requested ?? pod.spec?.terminationGracePeriodSeconds ?? 30;
   if (!Number.isInteger(grace)) throw new TriremeError("BadRequest", "gracePeriodSeconds must be an integer");
-  // Kubernetes uses one second for negative periods.
+  // As in Kubernetes, a negative grace period is treated as one second.
   return grace < 0 ? 1 : Math.min(grace, MAX_GRACE_SECONDS);
 }
 

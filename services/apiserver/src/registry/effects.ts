@@ -32,7 +32,7 @@ import { hostPortErrors } from "./host-ports.ts";
 import type { Location, Observed } from "./object-store.ts";
 import { addressOps } from "./service-addresses.ts";
 
-/** The ConfigMap with the API's CA in every namespace. */
+/** Name of the ConfigMap that publishes the cluster CA in every namespace. */
 export const ROOT_CA_CONFIGMAP = "kube-root-ca.crt";
 
 /**
@@ -111,8 +111,8 @@ function serviceEffects(
 }
 
 /**
- * A new holder of a Lease writes the election's fence in the same transaction. The resourceVersion of the Lease is then the revision of
- * the fence, and all later writes of the previous holder fail.
+ * When an election Lease changes holder, writes the fence key in the same transaction. The Lease's resourceVersion
+ * becomes the new fencing token, so all later writes by the previous holder fail.
  */
 function fenceEffects(at: Location, next: Lease | undefined, current: Lease | undefined, user: User): Effects {
   const election = electionOfLease(at.namespace, at.name);
@@ -132,7 +132,7 @@ function termOf(lease: Lease): string {
   return `${lease.spec?.holderIdentity ?? ""} ${lease.spec?.acquireTime ?? ""}`;
 }
 
-/** Creates the default ServiceAccount and the CA's ConfigMap with the namespace, so that its first pod does not wait for them. */
+/** Creates the default ServiceAccount and root CA ConfigMap atomically with the namespace, so pods need not wait. */
 function newNamespace(namespace: Namespace, nowMs: number, rootCa: string | undefined): Effects {
   const name = namespace.metadata.name!;
   const create = (resource: Resource, object: string, content: object = {}): TxnOp => {

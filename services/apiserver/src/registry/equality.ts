@@ -16,8 +16,8 @@ export function deepEqual(a: unknown, b: unknown): boolean {
 }
 
 /**
- * Whether an update is a no-op, apart from the resourceVersion and times in managed fields. Such an update is not written, so it
- * causes no event.
+ * Whether two objects are equal, ignoring resourceVersion and managedFields timestamps. Used to skip no-op updates,
+ * which must not produce a watch event.
  */
 export function sameObject(current: KubeObject, next: KubeObject): boolean {
   return deepEqual(comparable(current), comparable(next));

@@ -22,8 +22,9 @@ const MAX_DISRUPTED_PODS = 2000;
 const RETRY_AFTER_SECONDS = 10;
 
 /**
- * Checks the disruption budget that covers a pod and decrements its allowed disruptions in the transaction that deletes the pod.
- * Throws TooManyRequests. Pure: `observed` has the budgets that changed since the previous attempt.
+ * Checks the PodDisruptionBudget that covers a pod, and decrements its allowed disruptions in the transaction that
+ * deletes the pod. Throws TooManyRequests. Performs no I/O: budgets that changed since the previous attempt are passed
+ * in `observed`.
  */
 export function permitEviction(
   pod: Pod,

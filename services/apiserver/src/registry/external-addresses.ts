@@ -19,9 +19,9 @@ import {
 import type { WatchCache } from "../storage/watch-cache.ts";
 import { type Block, formatBlock } from "./ipv4.ts";
 
-/** A port of an external address. Every node forwards its traffic to the Service. */
+/** An external IP and port of a Service. Every node forwards traffic for it to the Service. */
 export interface ExternalPort {
-  /** Path of the address in the Service. */
+  /** Field path of the address, for validation errors. */
   readonly field: string;
   readonly address: Ipv4;
   readonly protocol: string;
@@ -38,7 +38,7 @@ export interface ClusterAddresses {
   hostPorts(): ReadonlyMap<string, string>;
 }
 
-/** Returns `spec.externalIPs` and the reported addresses of a load balancer. IPv6 is not supported. */
+/** Returns the addresses in `spec.externalIPs` and `status.loadBalancer`. IPv6 is not supported. */
 function externalAddresses({ spec, status }: Service): { readonly field: string; readonly address: Ipv4 }[] {
   if (spec.type === "ExternalName" || spec.clusterIP === "None") return [];
   const ingress = spec.type === "LoadBalancer" ? (status?.loadBalancer?.ingress ?? []) : [];
@@ -84,8 +84,8 @@ export function machineAddresses(cache: WatchCache): ReadonlySet<string> {
 }
 
 /**
- * Returns the host ports of all running pods with their namespaces. All container ports of pods in the host network are host
- * ports.
+ * Maps each host port used by a scheduled, non-terminal pod to that pod's namespace. For `hostNetwork` pods, every
+ * container port counts as a host port.
  */
 export function hostPortsOf(cache: WatchCache): ReadonlyMap<string, string> {
   const out = new Map<string, string>();
@@ -108,9 +108,9 @@ export function externalPortKey({ address, protocol, port }: Omit<ExternalPort, 
 }
 
 /**
- * Returns the keys of the machines' ports that must be unused before a Service gets a new external port. A load balancer
- * moves between nodes, so a port that a user adds must be unused on all of them. The controller checks the addresses that
- * it adds.
+ * Returns the keys of the host ports that must be free before a Service can add an external port. A load balancer can
+ * move between nodes, so a port added to one must be free on every machine. Newly assigned load balancer addresses are
+ * skipped, because the controller checks them.
  */
 export function machinePortKeys(
   wanted: ExternalPort,
@@ -126,7 +126,7 @@ export function machinePortKeys(
     .map((address) => externalPortKey({ ...wanted, address }));
 }
 
-/** Returns an error if the Service claims an address or port of the cluster itself. */
+/** Returns an error if the address or port is reserved for the cluster's own use. */
 export function reservedError(wanted: ExternalPort, cluster: ClusterAddresses): FieldError | undefined {
   const { address, protocol, port } = wanted;
   for (const [name, block] of [

@@ -6,7 +6,7 @@ const MAX_WAIT_MS = 60_000;
 /** A call to another server, such as an admission webhook. Calls with the same key are the same request. */
 export interface ExternalCall<T> {
   readonly key: string;
-  /** Never rejects: a failure is a result. */
+  /** Performs the call. Failures are returned in the result; the promise never rejects. */
   readonly run: () => Promise<T>;
 }
 

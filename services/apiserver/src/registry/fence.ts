@@ -5,7 +5,7 @@ import { fenceKey } from "../storage/keys.ts";
 import { mayUseFence } from "../request/policy.ts";
 import type { User } from "../request/user.ts";
 
-/** Names of election Leases in {@link ELECTION_NAMESPACE}. */
+/** Matches the names of leader election Leases in {@link ELECTION_NAMESPACE}. */
 const ELECTION_LEASE = /^trireme-([a-z][a-z0-9-]*)$/;
 
 export const ELECTION_NAMESPACE = "kube-system";

@@ -38,8 +38,8 @@ function podSpecOf(of: Resource, object: KubeObject | undefined): [path: string,
 }
 
 /**
- * Validates host ports against the cluster's settings: they must not overlap with node ports, Services or pod addresses.
- * Unchanged ports are allowed.
+ * Validates host ports against the cluster's settings: they must not overlap with node ports, Services or pod
+ * addresses. Unchanged ports are allowed.
  */
 export function hostPortErrors(
   resource: Resource,

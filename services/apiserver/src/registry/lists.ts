@@ -10,10 +10,10 @@ import type { WatchCache } from "../storage/watch-cache.ts";
 import { parseRevision } from "./object-store.ts";
 import { type Selection, selectionOf } from "./selection.ts";
 
-/** Keys per page of a list from the store. */
+/** Page size, in keys, when listing from the store. */
 const STORE_PAGE = 500;
 
-/** Continues a list at the newest revision, once the first page's revision has expired. As in Kubernetes. */
+/** Sentinel revision that resumes a list at the latest revision after the original has expired, as in Kubernetes. */
 const NEWEST = -1;
 
 interface Continue {

@@ -13,7 +13,7 @@ import {
 import { withRequestScope } from "./certificate-requests.ts";
 import { deepEqual } from "./equality.ts";
 
-/** Kubernetes' characters for generated names, without vowels to avoid words. */
+/** Alphabet for generated names, as in Kubernetes. It has no vowels, to avoid spelling words. */
 const SUFFIX_LETTERS = "bcdfghjklmnpqrstvwxz2456789";
 const SUFFIX_LENGTH = 5;
 
@@ -60,7 +60,7 @@ const RESOURCES_WITH_GENERATION: ReadonlySet<string> = new Set([
   "validatingadmissionpolicybindings.admissionregistration.k8s.io",
 ]);
 
-/** Kinds whose `status` subresource changes no metadata, as in Kubernetes. */
+/** Resources whose status updates ignore metadata changes, as in Kubernetes. */
 const STATUS_WITHOUT_METADATA: ReadonlySet<string> = new Set([
   "apiservices.apiregistration.k8s.io",
   "customresourcedefinitions.apiextensions.k8s.io",
@@ -78,7 +78,7 @@ export function hasStatus(resource: Resource): boolean {
   return resource.subresources.some((one) => one.name === "status");
 }
 
-/** Checks the type, namespace and name of a body against the request path, and sets those that it omits. */
+/** Checks a body's type, namespace and name against the request path, and fills in any that are missing. */
 export function adoptPath<T extends KubeObject>(
   resource: Pick<Resource, "group" | "version" | "kind" | "namespaced">,
   object: T,
@@ -141,7 +141,9 @@ export function stampNew<T extends KubeObject>(
   };
 }
 
-/** Keeps the fields that clients cannot change, and increments the generation. Throws Conflict if a precondition fails. */
+/**
+ * Preserves server-managed fields, and bumps the generation on a spec change. Throws Conflict if a precondition fails.
+ */
 export function stampUpdate<T extends KubeObject>(
   resource: Resource,
   incoming: T,

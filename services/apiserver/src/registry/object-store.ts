@@ -16,7 +16,7 @@ import type { WatchCache } from "../storage/watch-cache.ts";
  */
 const MAX_ATTEMPTS = 32;
 
-/** The key of an object. */
+/** Identifies an object by resource, namespace and name. */
 export interface Location {
   readonly resource: Resource;
   readonly namespace: string | undefined;
@@ -39,8 +39,9 @@ export type Change =
   | "unchanged";
 
 /**
- * Computes a write from the current state. Must be pure, since it may be called again. Throws to reject the write. It is asynchronous only
- * to let other requests run: the transaction compares the revisions of all objects that it has read.
+ * Computes a write from the current state, or throws to reject it. Must be pure, because it may be retried. It may be
+ * async only in order to yield to other requests. That is safe because the transaction checks the revision of every
+ * object that was read.
  */
 export type Decide = (current: StoredObject | undefined, observed: Observed) => Change | Promise<Change>;
 
@@ -51,7 +52,7 @@ export interface WriteGuard {
   readonly observed?: Observed;
 }
 
-/** `after` is undefined once the object is deleted. */
+/** The object before and after a write. `after` is undefined if it was deleted. */
 export interface Outcome {
   readonly before: StoredObject | undefined;
   readonly after: StoredObject | undefined;
@@ -82,7 +83,7 @@ export class ObjectStore {
     for (const { object } of this.cache.of(resource).range(prefix)) yield object;
   }
 
-  /** Reads the objects that the cache lacks from the store: another server may have just created them. */
+  /** Reads uncached objects from the store, since another server may have just created them. */
   async observeMissing(locations: readonly Location[]): Promise<Observed> {
     const observed = new Map<string, KeyValue | undefined>();
     for (const at of locations) {
@@ -104,7 +105,7 @@ export class ObjectStore {
     return this.cached(at) ?? (await this.fresh(at));
   }
 
-  /** Creates, updates or deletes an object. `decide` receives undefined if there is none. */
+  /** Creates, updates or deletes an object. `decide` receives undefined if the object does not exist. */
   async write(at: Location, guard: WriteGuard, decide: Decide): Promise<Outcome> {
     let current = this.cached(at);
     let isFresh = false;
@@ -119,7 +120,7 @@ export class ObjectStore {
       }
       const writes = change !== undefined && change !== "unchanged" && guard.dryRun !== true;
       if (!writes && !isFresh) {
-        // A rejection, a no-op and a dry run have no transaction to verify the state, so the object is read from the store.
+        // Rejections, no-ops and dry runs have no transaction to detect a stale cache, so re-read from the store.
         const newest = await this.fresh(at);
         isFresh = true;
         const wasPresent = newest?.revision === current?.revision;
@@ -231,7 +232,7 @@ interface Found {
   readonly others: ReadonlyMap<string, KeyValue | undefined>;
 }
 
-/** Reads the failure branch of a write's transaction. Throws Fenced. */
+/** Parses the results from the failure branch of a write transaction. Throws Fenced. */
 function readFailure(
   result: TxnResult,
   key: string,

@@ -50,7 +50,7 @@ import {
   requestOf,
 } from "./write-context.ts";
 
-/** Attempts to generate a free name. There are 14 million suffixes, so a second attempt is rare. */
+/** Maximum attempts to generate an unused name. With 14 million suffixes, collisions are rare. */
 const GENERATED_NAME_TRIES = 8;
 
 /** Create, update, patch and delete for objects of every kind. The caller must have authorized the request. */
@@ -62,7 +62,7 @@ export class Registry {
   private readonly rootCa: string | undefined;
   private readonly quotas: QuotaQueue;
 
-  /** `rootCa` is the API's CA, PEM, which is published in every namespace. */
+  /** `rootCa` is the PEM-encoded cluster CA certificate, which is published in every namespace. */
   constructor(objects: ObjectStore, ranges: AllocationRanges, clock: Clock, admission: Admission, rootCa?: string) {
     this.objects = objects;
     this.ranges = ranges;
@@ -108,7 +108,7 @@ export class Registry {
     await write.slice.pause();
     const guard = { fence: caller.fence, dryRun: options.dryRun, observed: known };
     const decide = (current: StoredObject | undefined, observed: Observed): Change => {
-      // Admission first: a user that may not create the object must not learn that it exists.
+      // Run admission first, so that a rejected caller cannot find out whether the object exists.
       const insertion = this.insertion(write, object, observed);
       mustNotExist(at, current);
       return insertion;
@@ -134,7 +134,7 @@ export class Registry {
     return { object: result, created: false, warnings: [...warnings, ...write.admissionWarnings] };
   }
 
-  /** Patches an object. An apply that would create it calls `mayCreate`, which throws if the caller may not. */
+  /** Patches an object. Before an apply creates a missing object, it calls `mayCreate`, which throws if forbidden. */
   async patch(
     caller: Caller,
     target: NamedTarget,
@@ -221,7 +221,7 @@ export class Registry {
     await this.review(caller, target, "CONNECT", object);
   }
 
-  /** Admits a request to a subresource that stores no object. Returns warnings. Throws to reject it. */
+  /** Runs admission for a subresource that stores no object. Returns warnings, or throws if the request is rejected. */
   review(
     caller: Caller,
     target: NamedTarget,
@@ -316,7 +316,7 @@ export class Registry {
     await write.slice.pause();
     const cluster = new ClusterReads(this.objects, observed);
     const admitted = this.admission.mutate(requestOf(write, complete, undefined, cluster));
-    // After admission, which may set the requests that determine a pod's QoS class.
+    // Must run after admission, which may set the resource requests that determine a pod's QoS class.
     const prepared = prepareForCreate(resource, admitted);
     const object = withOwnSelector(resource, stampNew(resource, prepared, write.nowMs, write.newUid));
     await this.validate(write, object, undefined);
@@ -330,7 +330,7 @@ export class Registry {
   ): Promise<void> {
     for (const _ of validationSteps(resource, object)) await slice.pause();
     const errors = old === undefined ? validateCreate(resource, object) : validateUpdate(resource, object, old);
-    // Pause before a rejection too, since it is decided a second time on fresh state.
+    // Yield even if validation failed: a rejected write is retried on fresh state, so validation runs again.
     await slice.pause();
     mustBeValid(resource, object, errors);
   }

@@ -83,7 +83,7 @@ export async function replaceScale(
   return scaleOf(target.resource, object);
 }
 
-/** Patches the Scale of `current` and sets its replicas. */
+/** Applies a patch to the Scale of `current` and writes the resulting replica count. */
 export async function patchScale(
   registry: Registry,
   caller: Caller,
@@ -96,7 +96,7 @@ export async function patchScale(
   const type = options.type === "apply" ? "merge" : options.type;
   const view = scaleOf(target.resource, current);
   const { resourceVersion: _, ...metadata } = view.metadata;
-  // Without a resourceVersion, concurrent changes to other fields do not conflict.
+  // Omit the resourceVersion, so that concurrent changes to other fields do not cause a conflict.
   const after = patched(Scale, { ...view, metadata }, type, options.body);
   return replaceScale(registry, caller, target, after, options);
 }

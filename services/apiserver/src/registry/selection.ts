@@ -91,7 +91,7 @@ export function selectionOf(
   };
   for (const { field } of fields) {
     if (ownValue(getters, field) !== undefined) continue;
-    // kubectl adds the whole selector to the message.
+    // Name only the field, since kubectl already prints the whole selector.
     const known = Object.keys(getters).toSorted().join(", ");
     throw new TriremeError("BadRequest", `field label not supported: ${field}; supported fields: ${known}`);
   }

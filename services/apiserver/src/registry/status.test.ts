@@ -13,7 +13,7 @@ const selector = { matchLabels: labels };
 const pod = { metadata: { labels }, spec: { containers: [{ name: "c", image: "x" }] } };
 const claim = { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1Gi" } } };
 
-/** Kinds with their spec and the status of a new object. */
+/** Test cases: apiVersion, kind, spec and expected initial status. */
 const KINDS: [string, string, object, object][] = [
   ["v1", "Pod", pod.spec, { phase: "Pending", qosClass: "BestEffort" }],
   ["v1", "Service", { ports: [{ port: 80 }] }, { loadBalancer: {} }],

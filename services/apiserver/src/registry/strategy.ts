@@ -12,7 +12,7 @@ export function prepareForCreate(resource: Resource, object: KubeObject): KubeOb
     case "namespaces":
       return prepareNamespace(object as Namespace);
     case "nodes":
-      // An agent registers its node with a status.
+      // Keep the status, since agents set it when they register a Node.
       return object;
     default:
       return hasStatus(resource) ? withStatus(object, undefined) : object;

@@ -11,7 +11,7 @@ import type { WatchCache } from "../storage/watch-cache.ts";
 /** Approximate size of a batch of events. Bounds the memory held for a slow client. */
 const BATCH_BYTES = 64 * 1024;
 
-/** Objects per batch of the initial state. */
+/** Number of objects per batch when sending the initial state. */
 const INITIAL_BATCH = 100;
 
 /** Bookmark interval: the longest gap that a resuming client has to replay. */
@@ -28,7 +28,7 @@ export interface WatchScope {
   readonly selection: Selection;
   /** Transforms each object before it is sent. Selectors are evaluated on the original object. */
   readonly view?: View;
-  /** Called with objects before they are returned. */
+  /** Awaited before each batch of objects is returned, e.g. to run conversion webhooks. */
   readonly prepare?: (states: readonly StoredObject[]) => Promise<void>;
 }
 
@@ -41,7 +41,7 @@ export class WatchSession {
   private readonly clock: Clock;
   private readonly scope: WatchScope;
   private readonly prefix: string;
-  /** Objects of the initial state that are not sent yet, in reverse order. */
+  /** Initial-state objects that have not been sent yet, in reverse order. */
   private initial: StoredObject[] = [];
   private marksInitialEnd = false;
   /** The cursor: all matching events up to this revision have been consumed. */
@@ -107,12 +107,12 @@ export class WatchSession {
     }
   }
 
-  /** Sets the listener for the end of the watch. */
+  /** Registers a callback to run when the watch ends. */
   whenEnded(listener: () => void): void {
     this.onEnd = listener;
   }
 
-  /** Ends the watch. Events up to now can still be read. */
+  /** Ends the watch. Events that have already occurred can still be read. */
   close(): void {
     if (this.ended) return;
     this.ended = true;
@@ -177,7 +177,10 @@ export class WatchSession {
     return [{ type: "BOOKMARK", revision: this.after, endsInitial: false }];
   }
 
-  /** Returns the event type for the selector: an object that no longer matches is DELETED, one that starts to match is ADDED. */
+  /**
+   * Returns the event type as seen through the selector: an object that stops matching is reported as DELETED, and one
+   * that starts matching as ADDED.
+   */
   private typeOf(event: StoredEvent): EventType | undefined {
     if (!event.path.startsWith(this.prefix)) return undefined;
     const { selection } = this.scope;
@@ -198,7 +201,7 @@ export class WatchSession {
   private onEvent(event: StoredEvent): void {
     if (this.hasEvents) return;
     if (!this.mayMatch(event)) {
-      // Other events of the same revision may match.
+      // Advance only to the previous revision, since other events in this one may still match.
       this.after = Math.max(this.after, event.revision - 1);
       return;
     }

@@ -72,10 +72,10 @@ export const VERSION_REQUIRED: FieldError = {
   message: "Invalid value: 0: must be specified for an update",
 };
 
-/** `mode`: overrides the field validation of the request. */
+/** If set, `mode` overrides the request's `fieldValidation`. */
 type BodyOptions = WriteOptions & { readonly mode?: FieldValidation | "Apply" };
 
-/** Decodes a body and converts it to the stored version. */
+/** Decodes a body and converts it to the storage version. */
 export function readBody(target: Target, body: unknown, options: BodyOptions): Decoded<KubeObject> {
   const { resource, served = resource, namespace, name } = target;
   const { object, warnings } = decodeStrict(

@@ -13,7 +13,7 @@ const SWEEP_EVERY_MS = 60_000;
 /** Maximum number of deletions per sweep, which bounds the load on the store. */
 const MAX_PER_SWEEP = 500;
 
-/** All Events with at most this revision were written before `at`. */
+/** Maps a revision to a time: all Events at or below `revision` were written before `at`. */
 interface Sample {
   readonly revision: number;
   readonly at: number;
@@ -31,7 +31,7 @@ export class EventExpiry {
   private readonly log: Logger;
   private cancel: (() => void) | undefined;
   private stopped = false;
-  /** One per sweep, covering about the last hour. */
+  /** One sample per sweep, covering roughly the last hour. */
   private samples: readonly Sample[] = [];
 
   constructor(pipeline: RequestPipeline, cache: WatchCache, clock: Clock, log: Logger) {

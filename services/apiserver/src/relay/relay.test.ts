@@ -53,7 +53,7 @@ function listen(subject: string): StreamMessage[] {
   return received;
 }
 
-/** Polls a condition in real time: elections and caches use promises. */
+/** Polls a condition in real time, because the election and the cache make progress asynchronously. */
 async function until(condition: () => boolean): Promise<void> {
   for (let i = 0; i < 500; i++) {
     if (condition()) return;

@@ -9,7 +9,7 @@ import type { StoredEvent, StoredObject } from "../request/stored-object.ts";
 import type { WatchCache } from "../storage/watch-cache.ts";
 import { pipelineLeases } from "./pipeline-leases.ts";
 
-/** Bookmark interval. Consumers detect a loss after 3 s without a message. */
+/** Bookmark interval. Consumers treat a stream as lost after 3 s without a message. */
 const BOOKMARK_EVERY_MS = 1000;
 
 export interface RelayOptions {
@@ -86,7 +86,7 @@ export class Relay {
     for (const one of this.unsubscribe.splice(0)) one();
   }
 
-  /** The cache has skipped events, so the streams restart with a greater epoch. */
+  /** Restarts all streams with a higher epoch. Called when the cache may have skipped events. */
   private restart(): void {
     if (this.publisher === undefined) return;
     this.restarts += 1;
@@ -95,14 +95,15 @@ export class Relay {
 
   private openStreams(): void {
     const { bus, cache, log, metrics, resources } = this.options;
-    // Epochs increase across terms: every Lease renewal bumps the revision, so fences outpace restarts.
+    // The epoch increases across terms: `term` is a store revision, which grows faster than the restart count because
+    // every Lease renewal bumps it.
     const epoch = String(this.term + this.restarts);
     this.publisher = new StreamPublisher({
       epoch,
       publish: (subject, payload) => bus.publish(subject, payload),
       ...(metrics === undefined ? {} : { registry: metrics }),
     });
-    // Streams start after the last change, which consumers read from the API.
+    // Start each stream after its resource's latest change. Consumers fetch earlier state from the API.
     for (const resource of resources) this.publisher.open(eventSubject(resource), cache.of(resource).lastChange);
     this.publisher.open(podAddressesSubject(), cache.of(PODS).lastChange);
     for (const node of cache.of(NODES).range("")) this.openNode(node.path);

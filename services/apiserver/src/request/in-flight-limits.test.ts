@@ -8,7 +8,7 @@ const MANAGER = userOf("system:kube-controller-manager");
 const TENANT = userOf("system:serviceaccount:team:robot", "system:serviceaccounts", "system:serviceaccounts:team");
 const nodeNamed = (name: string): User => userOf(`system:node:${name}`, "system:nodes");
 
-/** Takes all available seats and returns their number. */
+/** Acquires every available seat and returns the count. */
 function exhaust(limits: InFlightLimits, user: User, seat: Seat): number {
   for (let taken = 0; ; taken++) {
     try {

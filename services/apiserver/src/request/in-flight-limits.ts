@@ -2,8 +2,8 @@ import { TriremeError } from "@trireme/base";
 import { type User, accountNamespace, flowOf } from "./user.ts";
 
 /**
- * The kinds of capacity that are limited. `receiving`: requests whose body is arriving. `bufferedBytes`: memory of
- * request bodies until the response is complete. `longRunning`: watches, logs and streams into pods.
+ * The kinds of capacity that are limited. `receiving` counts requests whose body is still arriving, `bufferedBytes` the
+ * request body bytes held until the response completes, and `longRunning` watches, logs and pod streams.
  */
 export type Seat = "readOnly" | "mutating" | "longRunning" | "receiving" | "bufferedBytes";
 
@@ -12,15 +12,15 @@ export type PriorityLevel = "system" | "controllers" | "nodes" | "others";
 
 interface Bounds {
   readonly seats: Readonly<Record<Seat, number>>;
-  /** The largest share of a level's seats for one user. */
+  /** Maximum fraction of a priority level's seats that one user may hold. */
   readonly share: number;
 }
 
 const MIB = 1024 * 1024;
 
 /**
- * Sized so that one server can carry the whole cluster: 100 nodes with 20 watches each, the controllers, and operators with
- * hundreds of watches. A watch costs about 20 KiB, a parsed request body several times its size.
+ * Sized so that one server can carry the whole cluster: 100 nodes with 20 watches each, the controllers, and operators
+ * with hundreds of watches. A watch costs about 20 KiB, a parsed request body several times its size.
  */
 export const LEVELS: Readonly<Record<PriorityLevel, Bounds>> = {
   system: {
@@ -41,7 +41,7 @@ export const LEVELS: Readonly<Record<PriorityLevel, Bounds>> = {
   },
 };
 
-/** Retry-After of rejected requests, as in Kubernetes. */
+/** Retry-After value for rejected requests, as in Kubernetes. */
 const RETRY_AFTER_SECONDS = 1;
 
 /**
@@ -62,8 +62,8 @@ export class InFlightLimits {
   }
 
   /**
-   * Takes seats for the authenticated user, not for an impersonated one. Returns an idempotent function that releases them.
-   * Throws TooManyRequests.
+   * Acquires seats and returns an idempotent release function. Throws TooManyRequests. `user` must be the authenticated
+   * user, not an impersonated one.
    */
   admit(user: User, seat: Seat, wanted = 1): () => void {
     const level = levelOf(user);

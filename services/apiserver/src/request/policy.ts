@@ -2,7 +2,7 @@
 import { TriremeError } from "@trireme/base";
 import type { User } from "./user.ts";
 
-/** Attributes of a request for authorizers. */
+/** The request attributes used for authorization. */
 export interface Attributes {
   readonly verb: string;
   readonly group: string;
@@ -17,7 +17,7 @@ export interface Attributes {
   readonly fieldSelector?: string | undefined;
 }
 
-/** `reason` may be empty. */
+/** An authorization decision. A denial's `reason` may be empty. */
 export type Decision = { readonly allowed: true } | { readonly allowed: false; readonly reason: string };
 
 /** Returns Kubernetes' message for a forbidden request. */
@@ -45,7 +45,7 @@ export function unauthenticated(): TriremeError {
   return new TriremeError("Unauthorized", message);
 }
 
-/** The user that may hold the Lease of an election and use its fence. */
+/** Maps each leader election to the user that may hold its Lease and use its fencing token. */
 const ELECTED: Readonly<Record<string, string>> = {
   scheduler: "system:kube-scheduler",
   controllers: "system:kube-controller-manager",

@@ -1,4 +1,7 @@
-/** Query parameters, read as Kubernetes does: the first value of a repeated parameter wins, and unknown ones are ignored. */
+/**
+ * Query parameters, read as Kubernetes does: the first value of a repeated parameter wins, and unknown ones are
+ * ignored.
+ */
 import { TriremeError } from "@trireme/base";
 
 /**

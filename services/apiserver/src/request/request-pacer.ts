@@ -3,14 +3,14 @@ import { levelOf } from "./in-flight-limits.ts";
 import { ANONYMOUS, type User, flowOf } from "./user.ts";
 
 /**
- * Steps per user and event loop iteration. A step starts a request or writes a slice of a response. 16 slices are 1
- * MiB, which takes a few milliseconds to encrypt.
+ * Maximum steps per user in one event loop iteration. A step either starts a request or writes one response slice. 16
+ * slices total 1 MiB, which takes a few milliseconds to encrypt.
  */
 const STEPS_PER_TURN = 16;
 
 /**
- * Maximum number of requests per user that are waiting to start. A single HTTP/2 connection cannot exceed it. Parsing
- * and authentication precede the first step, and take seconds for 10,000 requests that arrive together.
+ * Maximum number of requests per user that may be waiting to start; a single HTTP/2 connection cannot exceed it. The
+ * limit is needed because parsing and authentication are not paced, and take seconds for a burst of 10,000 requests.
  */
 const MAX_STARTING = 250;
 const MAX_STARTING_ANONYMOUS = 32;
@@ -18,8 +18,9 @@ const MAX_STARTING_ANONYMOUS = 32;
 type NextTurn = (run: () => void) => void;
 
 /**
- * Shares the event loop fairly among users. Hundreds of requests in one packet, or thousands of watches with pending events,
- * would otherwise block it for seconds. Under overload, tenants get fewer turns than administrators and components.
+ * Shares the event loop fairly among users. Hundreds of requests in one packet, or thousands of watches with pending
+ * events, would otherwise block it for seconds. Under overload, tenants get fewer turns than administrators and
+ * components.
  */
 export class RequestPacer {
   private readonly system = new Turns(setImmediate);
@@ -42,7 +43,7 @@ export class RequestPacer {
     return turn.then(() => void this.countStarting(flow, -1));
   }
 
-  /** Resolves when a request of the user may take its next step. Returns undefined if it need not wait. */
+  /** Resolves when the user's request may take its next step. Returns undefined if there is no need to wait. */
   turn(user: User): Promise<void> | undefined {
     return (levelOf(user) === "others" ? this.tenants : this.system).take(flowOf(user));
   }

@@ -2,7 +2,7 @@ import { type FieldValidation, type KubeObject, type RepeatedKeys, type Resource
 import type { User } from "./user.ts";
 import type { StoredObject } from "./stored-object.ts";
 
-/** The fencing token of an elected component. A write with a fence fails once another holder is elected. */
+/** A leader's fencing token. Writes that carry it fail once a new leader is elected. */
 export interface Fence {
   readonly election: string;
   readonly revision: number;
@@ -17,18 +17,18 @@ export interface Caller {
   readonly userAgent?: string | undefined;
 }
 
-/** The resource or object of a request. */
+/** The collection or object that a request addresses. */
 export interface Target {
   /** The resource in its storage version. */
   readonly resource: Resource;
-  /** The version of request and response bodies, if it is not the stored one. */
+  /** The API version of the request and response bodies, if it differs from the storage version. */
   readonly served?: Resource | undefined;
   readonly namespace?: string | undefined;
   readonly name?: string | undefined;
   readonly subresource?: string | undefined;
 }
 
-/** Returns the stored and the served version of a resource. */
+/** Returns a resource's storage and served versions. */
 export function versionsOf(served: Resource): Pick<Target, "resource" | "served"> {
   return served.conversion === undefined ? { resource: served } : { resource: storedResource(served), served: served };
 }
@@ -47,7 +47,7 @@ export interface WriteOptions {
 
 export type PatchType = "json" | "merge" | "strategic" | "apply";
 
-/** `body` is parsed JSON. */
+/** A patch and its options. `body` is the patch as parsed JSON. */
 export interface PatchOptions extends WriteOptions {
   readonly type: PatchType;
   readonly body: unknown;
@@ -55,7 +55,7 @@ export interface PatchOptions extends WriteOptions {
   readonly force?: boolean;
 }
 
-/** As `DeleteOptions` in meta/v1. */
+/** Mirrors `DeleteOptions` in meta/v1. */
 export interface DeletionOptions {
   readonly gracePeriodSeconds?: number | undefined;
   readonly propagationPolicy?: string | undefined;
@@ -97,7 +97,7 @@ export interface Written {
   readonly warnings: readonly string[];
 }
 
-/** `object` is the last state; `gone` is false while finalizers or a grace period remain. */
+/** The result of a delete. `object` is the last state; `gone` is false while finalizers or a grace period remain. */
 export interface Deleted {
   readonly object: KubeObject;
   readonly gone: boolean;

@@ -42,7 +42,7 @@ export class StoredObject {
   }
 }
 
-/** Allocated outside Node's buffer pool, where it would keep unrelated data alive. */
+/** Serializes to an unpooled buffer, since a long-lived pooled one would keep unrelated data alive. */
 function encode(object: KubeObject): Buffer {
   const text = JSON.stringify(object);
   const bytes = Buffer.allocUnsafeSlow(Buffer.byteLength(text));
@@ -50,7 +50,7 @@ function encode(object: KubeObject): Buffer {
   return bytes;
 }
 
-/** One change of an object. `current` is undefined after a deletion, `previous` before a creation. */
+/** A change to an object. `current` is undefined for a delete, and `previous` is undefined for a create. */
 export class StoredEvent {
   readonly revision: number;
   readonly path: string;
@@ -80,7 +80,8 @@ export class StoredEvent {
   }
 
   /**
-   * Returns the state to send with `type`. For DELETED it is the last state with the revision of the deletion, as in Kubernetes.
+   * Returns the state to send with `type`. For DELETED it is the last state with the revision of the deletion, as in
+   * Kubernetes.
    */
   stateFor(type: EventType): StoredObject {
     if (type !== "DELETED") return this.current!;

@@ -8,7 +8,7 @@ import { TimeSlice } from "./time-slice.ts";
 /** A clock that advances on every read. Its timers fire in the next event loop iteration. */
 class SteppingClock implements Clock {
   step = 0;
-  /** Durations of all timers. */
+  /** The delay of every timer scheduled so far. */
   readonly timers: number[] = [];
   private elapsed = 0;
   readonly now = systemClock.now;

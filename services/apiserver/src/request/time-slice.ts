@@ -6,15 +6,18 @@ import { type User, flowOf } from "./user.ts";
 const SLICE_MS = 20;
 
 /**
- * Maximum pause after a slice. Slices take this long only on a busy machine, where other requests need more time too: a
- * write takes several event loop iterations.
+ * Cap on the base pause after a slice, which otherwise equals the slice's duration. Slices get this long only on a busy
+ * machine, where other requests also need more time.
  */
 const MAX_REST_MS = 200;
 
-/** A tenant with several large requests at once gets a tenth of the event loop instead of half; other users a fifth. */
+/**
+ * Pause multiplier for a user with several large requests in flight. It cuts the user's share of the event loop from a
+ * half to a tenth for tenants, and to a fifth for everyone else.
+ */
 const concurrentRestFactor = (user: User): number => (levelOf(user) === "others" ? 9 : 4);
 
-/** Paused computations by flow. The queues belong to the process, like the event loop that they share. */
+/** Paused computations, keyed by flow. Process-wide, because they all share one event loop. */
 const queues = new Map<string, (() => void)[]>();
 
 /**
@@ -32,12 +35,12 @@ export class TimeSlice {
     this.started = clock.monotonic();
   }
 
-  /** Called after waiting for I/O, which does not count towards the slice. */
+  /** Restarts the slice timer. Call it after awaiting I/O, so that the wait is not counted. */
   restart(): void {
     this.started = this.clock.monotonic();
   }
 
-  /** Called between the steps of a computation. Returns undefined until the slice is used up. */
+  /** Yields if the slice is used up, and otherwise returns undefined. Call it between the steps of a computation. */
   pause(): Promise<void> | undefined {
     const elapsed = this.clock.monotonic() - this.started;
     return elapsed < SLICE_MS ? undefined : this.next(elapsed);

@@ -4,20 +4,20 @@ export interface User {
   readonly groups: readonly string[];
   /** Distinguishes users with the same name over time. */
   readonly uid?: string;
-  /** Other authenticated attributes, such as the pod of a token. */
+  /** Additional attributes from authentication, such as the pod that a token is bound to. */
   readonly extra?: Readonly<Record<string, readonly string[]>>;
 }
 
 /** The group of all authenticated users. */
 export const AUTHENTICATED = "system:authenticated";
 
-/** Key of {@link User.extra}: the id of the machine that the certificate was issued to. */
+/** {@link User.extra} key for the ID of the machine that the certificate was issued to. */
 export const HOST_ID = "trireme.io/host-id";
 
-/** Key of {@link User.extra}: the authority that signed the certificate, if it is the node authority. */
+/** {@link User.extra} key for the certificate's issuer. Set only if the issuer is the node CA. */
 export const AUTHORITY = "trireme.io/certificate-authority";
 
-/** The user of requests without credentials. */
+/** The identity assigned to requests without credentials. */
 export const ANONYMOUS: User = { name: "system:anonymous", groups: ["system:unauthenticated"] };
 
 /** The identity of the event relay, whose election runs inside the apiserver. */
@@ -29,7 +29,7 @@ export const APISERVER: User = { name: "system:apiserver", groups: ["system:mast
 /** Common name of the front-proxy client certificate. Reserved: users cannot obtain a certificate for it. */
 export const PROXY_USER = "system:trireme-aggregator";
 
-/** Returns the node name of an agent's user. */
+/** Returns the node name if the user is a node agent, otherwise undefined. */
 export function nodeOf(user: User): string | undefined {
   const prefix = "system:node:";
   if (!user.groups.includes("system:nodes") || !user.name.startsWith(prefix)) return undefined;
@@ -38,7 +38,7 @@ export function nodeOf(user: User): string | undefined {
 
 const ACCOUNT = /^system:serviceaccount:([^:]+):/;
 
-/** Returns the namespace of a ServiceAccount's user name. */
+/** Extracts the namespace from a ServiceAccount username. */
 export function accountNamespace(name: string): string | undefined {
   return ACCOUNT.exec(name)?.[1];
 }

@@ -33,7 +33,7 @@ export class LiveCatalog {
   private readonly cache: WatchCache;
   private readonly reads: ConsistentReads;
   private readonly clock: Clock;
-  /** Objects that webhooks have converted. */
+  /** Cache of conversion webhook results. */
   readonly conversions: Conversions;
   private readonly entries = new Map<string, Entry>();
   private built: ResourceCatalog | undefined;
@@ -54,13 +54,13 @@ export class LiveCatalog {
     this.onChange = listener;
   }
 
-  /** The resources of all established definitions in the cache. */
+  /** The catalog, including the resources of all established CRDs in the cache. */
   get current(): ResourceCatalog {
     this.built ??= new ResourceCatalog([...this.entries.values()].flatMap(({ resources }) => resources));
     return this.built;
   }
 
-  /** All definitions, without their schemas. */
+  /** Yields all CRDs, without their schemas. */
   *definitions(): Generator<CustomResourceDefinition> {
     for (const { definition } of this.entries.values()) yield definition;
   }
@@ -76,7 +76,7 @@ export class LiveCatalog {
     return isFresh ? look(this.current) : undefined;
   }
 
-  /** Returns the catalog with all acknowledged definitions, or the cached one if the store is slow. */
+  /** Returns a catalog that reflects all acknowledged CRD writes, or the cached catalog if the store is slow. */
   async newest(): Promise<ResourceCatalog> {
     let cancel = (): void => {};
     const timeout = new Promise((resolve) => {

@@ -2,10 +2,10 @@ import { TriremeError, assert } from "@trireme/base";
 import { Packr, Unpackr } from "msgpackr";
 import type { KubeObject } from "@trireme/api";
 
-/** Byte 0 of a stored value: the encoding of the rest. */
+/** Format marker in byte 0 of a stored value. It identifies the payload encoding. */
 export const FORMAT_MSGPACK = 1;
 
-/** Byte 1 of a stored value: whether the rest is encrypted (`trust/sealing/envelope.ts`). */
+/** Byte 1 of a stored value marks the payload as plaintext or encrypted (see `trust/sealing/envelope.ts`). */
 const OPEN = 0;
 export const SEALED = 1;
 
@@ -16,7 +16,7 @@ const unpackr = new Unpackr({ useRecords: false });
 /** Maximum size of a stored object. The store's limit for a request is 1.5 MiB, as in etcd. */
 export const MAX_OBJECT_BYTES = 1_400_000;
 
-/** Encodes an object for the store, without its resourceVersion: that is the revision of the write. */
+/** Encodes an object for the store. The resourceVersion is omitted, since it is derived from the key's mod revision. */
 export function encodeObject(object: KubeObject): Uint8Array {
   const { resourceVersion: _, ...metadata } = object.metadata;
   const body = packr.pack({ ...object, metadata });

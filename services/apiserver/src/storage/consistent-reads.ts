@@ -5,12 +5,12 @@ import type { WatchCache } from "./watch-cache.ts";
 /** How long a read waits for the cache to catch up before it reads from the store. */
 const CACHE_WAIT_MS = 1500;
 
-/** How long a request waits for the resourceVersion that it names, as in Kubernetes. */
+/** How long a request waits for the cache to reach the requested resourceVersion, as in Kubernetes. */
 const FUTURE_REVISION_WAIT_MS = 3000;
 
 /**
- * Linearizable reads from the cache. Concurrent reads share one ReadIndex request; a read that arrives after the request was sent
- * waits for the next one.
+ * Linearizable reads from the cache. Concurrent reads share one ReadIndex request; a read that arrives after the
+ * request was sent waits for the next one.
  */
 export class ConsistentReads {
   private readonly store: StoreClient;
@@ -25,7 +25,7 @@ export class ConsistentReads {
 
   /** Returns a revision that includes every write acknowledged before the call. */
   revision(): Promise<number> {
-    // Invariant: the request of `next` has not been sent, so its revision is recent enough for this call.
+    // Invariant: `next` has not sent its request yet, so its result will be recent enough for this caller.
     this.next ??= this.running.then(() => {
       this.next = undefined;
       const sent = this.store.readRevision();
@@ -37,7 +37,7 @@ export class ConsistentReads {
 
   /** Resolves to true once the cache is up to date, or to false if it lags and the store must be read. */
   async fresh(): Promise<boolean> {
-    // Filling the cache takes longer than a read from the store.
+    // Do not wait for the initial sync; reading from the store is faster.
     if (!this.cache.synced) return false;
     return this.cache.waitFor(await this.revision(), CACHE_WAIT_MS);
   }

@@ -2,10 +2,10 @@ import { createHash } from "node:crypto";
 import type { ConversionWebhook, KubeObject } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
 
-/** Objects per request to a webhook. */
+/** Maximum number of objects per conversion webhook request. */
 const BATCH = 500;
 
-/** Maximum JSON size of converted objects that are not in the watch cache, such as request bodies. */
+/** Size limit, in JSON bytes, for cached conversions of objects outside the watch cache, such as request bodies. */
 const RECENT_BYTES = 8 * 1024 * 1024;
 
 /** Maximum number of conversions per request. A write converts the body, the current object and the result. */
@@ -40,7 +40,7 @@ export class Conversions {
   private readonly convert: Convert;
   /** Results keyed by source object, then by webhook and apiVersion. Entries live as long as the source object. */
   private known = new WeakMap<KubeObject, Map<string, KubeObject>>();
-  /** Keyed by content, since reading an object from the store again creates a new instance. */
+  /** Recent results keyed by content, since re-reading an object from the store creates a new instance. */
   private readonly recent = new Map<string, { readonly object: KubeObject; readonly bytes: number }>();
   private recentBytes = 0;
 
@@ -56,7 +56,7 @@ export class Conversions {
     return found;
   };
 
-  /** Converts the objects that are not converted yet. */
+  /** Converts and caches any objects that have no cached conversion. */
   async prepare(webhook: ConversionWebhook, objects: readonly KubeObject[], apiVersion: string): Promise<void> {
     const missing = objects.filter(
       (object) => object.apiVersion !== apiVersion && this.find(webhook, object, apiVersion) === undefined,

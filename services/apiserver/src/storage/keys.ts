@@ -1,6 +1,6 @@
 import type { Resource } from "@trireme/api";
 
-/** The prefix of all keys of the apiserver. */
+/** Prefix of every store key that the apiserver writes. */
 export const REGISTRY_PREFIX = "/registry/";
 
 export type GroupResource = Pick<Resource, "group" | "resource">;
@@ -12,24 +12,24 @@ export interface ParsedKey {
   readonly path: string;
 }
 
-/** Returns the part of keys that identifies a resource, e.g. `core/pods`. All versions share it. */
+/** Returns the key segment that identifies a resource, e.g. `core/pods`. It is the same for all API versions. */
 export function resourceId(resource: GroupResource): string {
   return `${resource.group === "" ? "core" : resource.group}/${resource.resource}`;
 }
 
-/** Whether an id may belong to a custom resource: only their groups, and some built-in ones, have a dot. */
+/** Whether a resource ID could be that of a custom resource, i.e. its group contains a dot (as some built-ins do). */
 export function isCustomId(id: string): boolean {
   const dot = id.indexOf(".");
   return dot !== -1 && dot < id.indexOf("/");
 }
 
-/** Returns the key prefix of a resource, or of one namespace in it. */
+/** Returns the key prefix for a resource, optionally narrowed to one namespace. */
 export function prefixOf(resource: GroupResource, namespace?: string): string {
   const all = `${REGISTRY_PREFIX}${resourceId(resource)}/`;
   return namespace === undefined || namespace === "" ? all : `${all}${namespace}/`;
 }
 
-/** Returns the part of an object's key after the prefix of its resource. */
+/** Returns an object's key relative to its resource prefix. */
 export function pathOf(namespace: string | undefined, name: string): string {
   return namespace === undefined || namespace === "" ? name : `${namespace}/${name}`;
 }

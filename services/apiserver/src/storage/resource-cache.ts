@@ -1,12 +1,14 @@
 import { StoredEvent, type StoredObject } from "../request/stored-object.ts";
 
 /**
- * Events kept per resource for resuming watches: 8 s of history at 500 changes per second, minutes at usual rates. Clients that
- * missed more must list again.
+ * Events kept per resource for resuming watches: 8 s of history at 500 changes per second, minutes at usual rates.
+ * Clients that missed more must list again.
  */
 const HISTORY_EVENTS = 4096;
 
-/** Bytes of the events kept per resource, enough for {@link HISTORY_EVENTS} events of pods. Objects may exceed 1 MB. */
+/**
+ * Size limit on each resource's event history, since objects can exceed 1 MB. Fits {@link HISTORY_EVENTS} pod events.
+ */
 const HISTORY_BYTES = 16 * 1024 * 1024;
 
 /** The objects of one resource in key order, and their recent events. */
@@ -31,7 +33,7 @@ export class ResourceCache {
     return this.historyFloor;
   }
 
-  /** Revision of the newest event, or of the snapshot: an upper bound of the last change. */
+  /** Revision of the newest event, or of the snapshot if there is none. The resource has not changed since. */
   get lastChange(): number {
     return this.history.at(-1)?.revision ?? this.historyFloor;
   }
@@ -50,7 +52,7 @@ export class ResourceCache {
     }
   }
 
-  /** Adds an object of a snapshot without an event. */
+  /** Adds an object from the initial snapshot without recording an event. */
   addSnapshot(state: StoredObject): void {
     if (!this.byPath.has(state.path)) this.paths.push(state.path);
     this.byPath.set(state.path, state);
@@ -62,8 +64,8 @@ export class ResourceCache {
   }
 
   /**
-   * Applies a change and returns its event. Returns undefined for the deletion of a missing object. `bytes` is the size of the
-   * stored value.
+   * Applies a change and returns its event. Returns undefined for the deletion of a missing object. `bytes` is the size
+   * of the stored value.
    */
   apply(path: string, revision: number, next: StoredObject | undefined, bytes: number): StoredEvent | undefined {
     const previous = this.byPath.get(path);
@@ -99,15 +101,15 @@ export class ResourceCache {
     for (let bytes = 0; end < this.history.length; end++) {
       const event = this.history[end]!;
       if (bytes > maxBytes && event.revision !== this.history[end - 1]!.revision) break;
-      // Deletions have no value but take memory.
+      // Add 1 so that deletions, which have no value, still count toward the limit.
       bytes += event.bytes + 1;
     }
     return this.history.slice(low, end);
   }
 
   /**
-   * Removes the events up to revision `expired`, and frees the JSON of objects that were replaced up to revision `sent`. Keeps the
-   * newest event, since open watches may be at the revision before it.
+   * Removes the events up to revision `expired`, and frees the JSON of objects that were replaced up to revision
+   * `sent`. Keeps the newest event, since open watches may be at the revision before it.
    */
   expire(expired: number, sent: number): void {
     if (this.history.length > 1 && this.history[0]!.revision <= expired) this.trim(expired);

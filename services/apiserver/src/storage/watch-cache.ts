@@ -8,11 +8,12 @@ import { type ParsedKey, REGISTRY_PREFIX, type RangeKind, isCustomId, parseKey, 
 import { ResourceCache } from "./resource-cache.ts";
 import { type StoredEvent, StoredObject } from "../request/stored-object.ts";
 
-/** Keys per page of a snapshot: about 1 MB of pods, well below the message limit. */
+/** Page size, in keys, for the initial snapshot. About 1 MB of pods, well below the message size limit. */
 const SNAPSHOT_PAGE = 500;
 
 /**
- * The cache starts from a snapshot this many revisions in the past and replays them, so that watches can resume after a restart.
+ * The cache starts from a snapshot this many revisions in the past and replays them, so that watches can resume after a
+ * restart.
  */
 const START_BEHIND_REVISIONS = 1000;
 
@@ -49,7 +50,8 @@ export interface WatchCacheOptions {
 /**
  * Caches all objects under `/registry/` from a single store watch.
  *
- * Invariant: outside of `apply` the caches match the state at `revision`, and listeners have received all events up to it.
+ * Invariant: outside of `apply` the caches match the state at `revision`, and listeners have received all events up to
+ * it.
  */
 export class WatchCache {
   private readonly store: StoreClient;
@@ -68,7 +70,7 @@ export class WatchCache {
   private readonly stopped = new AbortController();
   private cancelProgress: (() => void) | undefined;
   private cancelExpiry: (() => void) | undefined;
-  /** The revisions at the last {@link EXPIRY_INTERVALS} expiries, newest first. */
+  /** The cache revision at each of the last {@link EXPIRY_INTERVALS} expiry runs, newest first. */
   private pastRevisions: number[] = [];
 
   constructor(options: WatchCacheOptions) {
@@ -109,7 +111,7 @@ export class WatchCache {
     return cache;
   }
 
-  /** Returns the allocations of one kind, as the last part of their keys. */
+  /** Returns the allocated values of one kind, each as the last segment of its store key. */
   claims(kind: RangeKind): ReadonlySet<string> {
     return this.claimed.get(kind) ?? new Set();
   }

@@ -4,8 +4,8 @@ import { decodeObject } from "../storage/codec.ts";
 import { keyOfObject } from "../storage/keys.ts";
 
 /**
- * Returns `host:port` of every server's REST API from EndpointSlice `default/kubernetes`, or the configured addresses if it does
- * not exist. Reads from the store, since it is needed before the cache is filled.
+ * Returns `host:port` of every server's REST API from EndpointSlice `default/kubernetes`, or the configured addresses
+ * if it does not exist. Reads from the store, since it is needed before the cache is filled.
  */
 export async function serverAddresses(store: StoreClient, configured: readonly string[]): Promise<readonly string[]> {
   const { kvs } = await store.range({ key: keyOfObject(ENDPOINTSLICES, "default", "kubernetes") });

@@ -4,15 +4,15 @@ import { join } from "node:path";
 import { TriremeError } from "@trireme/base";
 import { checkApiserver } from "@trireme/pki";
 
-/** Timeout of a call. Servers only read and write a few small files. */
+/** Timeout for a peer call, which only involves reading and writing a few small files. */
 const RESPONSE_TIMEOUT_MS = 5000;
 
-/** Responses contain a few keys. */
+/** Maximum response size. A response holds only a few keys. */
 const MAX_RESPONSE_BYTES = 64 * 1024;
 
 /**
- * Calls the REST API of other servers over mutual TLS. The calls transfer keys, so the other side must have an apiserver's
- * certificate for the called address.
+ * Calls other servers' REST APIs over mutual TLS. These calls carry keys, so the peer must present an apiserver
+ * certificate that is valid for the dialed address.
  */
 export class ServerPeers {
   private readonly pkiDir: string;
@@ -64,7 +64,7 @@ export class ServerPeers {
   }
 }
 
-/** Returns the message of a Status, or the beginning of other text. */
+/** Extracts the message from a Status body. A non-JSON body is returned truncated. */
 function messageOf(status: string): string {
   try {
     return (JSON.parse(status) as { message?: string }).message ?? status;

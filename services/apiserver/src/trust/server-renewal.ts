@@ -5,15 +5,15 @@ import { type Clock, errorFrom } from "@trireme/base";
 import { type Ca, decideRenewal, readCa, resign, sharedFolderOf, validityOf, writePrivateFile } from "@trireme/pki";
 import type { Logger } from "@trireme/telemetry";
 
-/** Delay of the first check, to keep the start of the server fast. */
+/** Delay before the first check, so that it does not slow down startup. */
 const FIRST_CHECK_MS = 5_000;
 
 /** The certificate for NATS routes, which the store's peers also use. */
 const ROUTE_CERTIFICATE = "peer";
 
 /**
- * Renews the certificates of this server's components (store, peers, NATS, API) before they expire, for the same keys and
- * subjects. The processes reload the files themselves. Returns a function that stops the renewal.
+ * Renews the certificates of this server's components (store, peers, NATS, API) before they expire, for the same keys
+ * and subjects. The processes reload the files themselves. Returns a function that stops the renewal.
  */
 export function startCertificateRenewal(pkiDir: string, clock: Clock, log: Logger): () => void {
   let stopped = false;
@@ -80,7 +80,7 @@ export async function renewCertificate(pkiDir: string, name: string, nowMs: numb
   return true;
 }
 
-/** Returns the authority that signed a certificate. */
+/** Returns the CA that signed a certificate. */
 function authorityOf(shared: string, leaf: X509Certificate): Ca | undefined {
   const names = readdirSync(shared)
     .filter((file) => file.endsWith(".crt") && existsSync(join(shared, file.replace(/crt$/, "key"))))

@@ -8,8 +8,8 @@ const RESERVED = /^(?:true|false|yes|no|on|off|y|n|null|nan|inf)$/i;
 const UNPRINTABLE = /[\u007f-\u009f\ufeff\ufffe\uffff]/g;
 
 /**
- * Formats a JSON value as YAML with sorted keys, as Kubernetes does. `indent` precedes all lines but the first. Much faster than
- * the package `yaml`, which would block the server for large objects.
+ * Formats a JSON value as YAML with sorted keys, as Kubernetes does. `indent` precedes all lines but the first. Much
+ * faster than the package `yaml`, which would block the server for large objects.
  */
 export function formatYaml(value: unknown, indent = ""): string {
   const parts: string[] = [];

@@ -4,8 +4,8 @@ import { errorFrom } from "@trireme/base";
 import { readDocuments } from "./read-documents.ts";
 
 /**
- * Maximum length of the returned JSON: twice the largest body, since quotes and braces are added. Aliases can multiply
- * a string a hundred times, and the server's own thread parses the result.
+ * Maximum length of the JSON output: twice the body limit, to allow for added quotes and braces. A limit is needed
+ * because aliases can expand a string a hundredfold, and the main thread has to parse the result.
  */
 const MAX_JSON_LENGTH = 6 * 1024 * 1024;
 

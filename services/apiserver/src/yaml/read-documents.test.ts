@@ -3,7 +3,7 @@ import { readDocuments } from "./read-documents.ts";
 
 const valueOf = (scalar: string): unknown => (readDocuments(`a: ${scalar}`)[0]!.value as { a: unknown }).a;
 
-// Values as kubectl 1.34 reads them.
+// The expected values match how kubectl 1.34 parses these scalars.
 it.each<[number | string | boolean | null, string]>([
   ["08:30", "08:30"],
   ["12:30:45", "12:30:45"],

@@ -11,7 +11,7 @@ export interface YamlDocument {
   readonly repeated: readonly string[];
 }
 
-/** Parses a YAML text. Throws BadRequest with the number of the invalid document. */
+/** Parses a multi-document YAML string. Throws BadRequest, identifying the invalid document by position. */
 export function readDocuments(text: string): YamlDocument[] {
   const lines = new LineCounter();
   const documents = parseAllDocuments(text, { ...YAML_OPTIONS, lineCounter: lines });

@@ -3,7 +3,7 @@ import { TriremeError } from "@trireme/base";
 import { type User, flowOf } from "../request/user.ts";
 import type { YamlDocument } from "./read-documents.ts";
 
-/** Parsing 1 MB takes one to two seconds, and ten times as long on a busy machine. */
+/** Parse timeout. Parsing 1 MB takes one to two seconds, or ten times as long on a busy machine. */
 const TIMEOUT_MS = 30_000;
 /** Heap limit of the thread. The syntax tree of the largest request takes about 200 MB. */
 const MAX_HEAP_MB = 512;
@@ -13,7 +13,10 @@ const IDLE_MS = 10_000;
 
 type Result = { readonly json: string } | { readonly problem: string };
 
-/** Parses YAML on a worker thread, since the parser reads less than 1 MB/s and would block the server. Users are served round-robin. */
+/**
+ * Parses YAML on a worker thread, since the parser reads less than 1 MB/s and would block the server. Users are served
+ * round-robin.
+ */
 export class YamlThread {
   private worker: Worker | undefined;
   /** Callbacks that start waiting tasks, by user in round-robin order. */
@@ -21,7 +24,7 @@ export class YamlThread {
   private isBusy = false;
   private idle: NodeJS.Timeout | undefined;
 
-  /** Returns all documents. Throws BadRequest for invalid YAML, and TooManyRequests. */
+  /** Parses all documents. Throws BadRequest for invalid YAML, or TooManyRequests if the user's queue is full. */
   async parse(text: string, user: User): Promise<YamlDocument[]> {
     if (this.isBusy) await this.turn(flowOf(user));
     this.isBusy = true;
@@ -90,7 +93,7 @@ export class YamlThread {
   }
 }
 
-/** The worker's program is next to this file, or next to the bundle. */
+/** Starts the worker from `main.ts` when running from source, or from `yaml.mjs` when bundled. */
 function start(): Worker {
   const program = new URL(import.meta.url.endsWith(".ts") ? "./main.ts" : "./yaml.mjs", import.meta.url);
   const worker = new Worker(program, { execArgv: [], resourceLimits: { maxOldGenerationSizeMb: MAX_HEAP_MB } });
@@ -102,5 +105,5 @@ function start(): Worker {
 
 const thread = new YamlThread();
 
-/** Parses YAML on the shared thread of the process. */
+/** Parses YAML on the process-wide worker thread. */
 export const parseYaml = (text: string, user: User): Promise<YamlDocument[]> => thread.parse(text, user);

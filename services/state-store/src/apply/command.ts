@@ -5,7 +5,7 @@ import { type Entry, decodeConfChange } from "@trireme/raft";
 import { entryMemory } from "../entry-memory.ts";
 import { type Request, toCommand } from "./convert.ts";
 
-/** Format of an entry's data: version u8 | instance of the proposer, 8 bytes | request counter u48 | Command. */
+/** Entry data layout: version (u8) | proposer instance ID (8 bytes) | request counter (u48) | Command. */
 const VERSION = 1;
 const INSTANCE_BYTES = 8;
 const HEADER_BYTES = 1 + INSTANCE_BYTES + 6;
@@ -16,7 +16,7 @@ export interface RequestId {
   readonly counter: number;
 }
 
-/** Encodes the data of an entry. */
+/** Encodes a request as log entry data. */
 export function encodeCommand(id: RequestId, request: Request): Buffer {
   const body = WireCommand.encode({ command: request }).finish();
   const data = entryMemory.allocate(HEADER_BYTES + body.length);
@@ -35,7 +35,7 @@ export function payloadOf(entry: Entry): Uint8Array | undefined {
   return context.length === 0 ? undefined : context;
 }
 
-/** The counter of the request, if `instance` proposed it. */
+/** Returns the entry's request counter if `instance` proposed it, otherwise undefined. */
 export function counterOf(data: Uint8Array, instance: Buffer): number | undefined {
   const bytes = asBuffer(data);
   if (bytes.compare(instance, 0, INSTANCE_BYTES, 1, 1 + INSTANCE_BYTES) !== 0) return undefined;

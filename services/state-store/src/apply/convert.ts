@@ -33,7 +33,7 @@ const ALARM_TYPES: Record<rpc.AlarmType, mvcc.AlarmType | undefined> = {
 /** The keys of API objects. Only API servers may write them, because they run authorization, admission and audit. */
 export const API_KEYS = { key: "/registry/", rangeEnd: "/registry0" } as const;
 
-/** Converts bytes to a key string of the state machine. */
+/** Converts key bytes to the Latin-1 string form that the state machine uses. */
 export function toKey(bytes: Uint8Array): string {
   return Buffer.isBuffer(bytes) ? bytes.toString("latin1") : Buffer.from(bytes).toString("latin1");
 }
@@ -132,7 +132,7 @@ function toCompare(compare: rpc.Compare): mvcc.Compare {
   }
 }
 
-/** Converts a client request to a command of the state machine. */
+/** Converts a client request to a state machine command. */
 export function toCommand(request: Request): mvcc.Command {
   switch (request.$case) {
     case "put":

@@ -7,7 +7,7 @@ import { serverError } from "../errors.ts";
 /** The role of a client, from its certificate. */
 export type Role = "apiserver" | "operator";
 
-/** Roles by the organization in the certificate's subject. */
+/** Maps a certificate subject's organization to a role. */
 const ROLES: ReadonlyMap<string, Role> = new Map([
   ["trireme:apiservers", "apiserver"],
   ["trireme:operators", "operator"],

@@ -25,7 +25,7 @@ export class ChunkedMessage {
     return at - targetStart;
   }
 
-  /** Returns the message as the result of a grpc-js serializer. */
+  /** Returns a value for a grpc-js serializer: a real Buffer for small messages, and this object for large ones. */
   toBuffer(): Buffer {
     if (this.byteLength > SMALL_BYTES) return this as unknown as Buffer;
     const whole = Buffer.allocUnsafe(this.byteLength);

@@ -6,7 +6,7 @@ import { ChunkedMessage } from "./chunked-message.ts";
 /** Number of keys to encode between clock checks; takes about 100 µs. */
 const KEYS_PER_SLICE = 64;
 
-/** Maximum time of encoding before yielding to the event loop, so that heartbeats are not delayed. */
+/** Maximum time spent encoding before yielding to the event loop, so that heartbeats are not delayed. */
 const TURN_MS = 2;
 
 /** Maximum size of a varint and of a field tag. */
@@ -39,7 +39,7 @@ export async function encodeRange(store: MvccStore, op: RangeOp, header: Respons
   }
 }
 
-/** A complete range result with the interface of RangeStream, for sorted and filtered ranges. */
+/** Adapts a fully loaded range result to the RangeStream interface. Used for sorted and filtered ranges. */
 class MaterializedRange {
   readonly count: number;
   readonly more: boolean;

@@ -7,7 +7,7 @@ import type { Requests } from "./requests.ts";
 import { toServiceError } from "./status.ts";
 import type { StreamCounter, Unary } from "./unary.ts";
 
-/** Maximum renewals in progress per stream. Beyond it the stream is paused. */
+/** Maximum number of in-flight renewals per stream. The stream is paused at this limit. */
 const MAX_IN_FLIGHT = 1024;
 
 const SERVICE = "etcdserverpb.Lease";
@@ -61,7 +61,7 @@ export async function timeToLive(
   return { header: requests.header(), ID, ...numbers, keys: keys.map(fromKey) };
 }
 
-/** Handles the renewals of a stream. An error ends the stream, and the client reconnects to another member. */
+/** Serves a LeaseKeepAlive stream. An error ends the stream, and the client reconnects to another member. */
 function keepAlive(stream: KeepAlive, requests: Requests, leases: LeaseKeeper): void {
   let inFlight = 0;
   let open = true;

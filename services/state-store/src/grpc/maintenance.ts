@@ -58,7 +58,7 @@ export function maintenanceService(
     ),
     alarm: unary(SERVICE, "Alarm", (request: rpc.AlarmRequest) => handleAlarm(requests, request)),
     defragment: unary(SERVICE, "Defragment", async () => {
-      // The state is in memory and has no free pages. A snapshot allows deleting older WAL segments.
+      // In-memory state needs no defragmentation. Take a snapshot instead, so that old WAL segments can be deleted.
       await replica.takeSnapshot();
       return { header: requests.header() };
     }),
@@ -78,7 +78,7 @@ export function maintenanceService(
       if (replica.currentLeader !== cluster.self) throw serverError("notLeader");
       if (!replica.status().conf.voters.includes(targetID)) throw serverError("badTransferee");
       replica.moveLeader(targetID);
-      // Raft aborts a transfer after an election timeout. Allow some time for learning the new leader.
+      // Raft aborts a transfer after one election timeout. Wait twice that, to allow time to discover the new leader.
       for (let waited = 0; replica.currentLeader !== targetID; waited += MOVE_CHECK_MS) {
         if (waited > 2 * electionMs) throw serverError("transferTimeout");
         await sleep(MOVE_CHECK_MS);

@@ -19,7 +19,7 @@ import type { ChunkedMessage } from "./chunked-message.ts";
 import { fromDeleteRangeResult, fromPutResult, fromRangeResult, fromTxnResult } from "./convert.ts";
 import { encodeRange } from "./encode-range.ts";
 
-/** Events trimmed at a time during a physical compaction, and the pause in between. */
+/** Number of events trimmed per batch during a physical compaction, and the pause between batches. */
 const TRIM_STEPS = 1000;
 const TRIM_PAUSE_MS = 1;
 

@@ -13,7 +13,7 @@ import type { Requests } from "./requests.ts";
 import { statusOf, toServiceError } from "./status.ts";
 import type { StreamCounter } from "./unary.ts";
 
-/** Maximum requests in progress per session. Beyond it the stream is paused. */
+/** Maximum number of in-flight requests per session. The stream is paused at this limit. */
 const MAX_IN_FLIGHT = 4096;
 
 type Stream = ServerDuplexStream<OpenRequest, OpenResponse>;

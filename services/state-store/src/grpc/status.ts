@@ -3,7 +3,7 @@ import { type ErrorCode, type TriremeError, errorFrom } from "@trireme/base";
 import { ERROR_TEXT } from "@trireme/mvcc";
 import { SERVER_ERRORS } from "../errors.ts";
 
-/** etcd's status codes by error message. */
+/** Maps etcd error messages to the gRPC status codes that etcd returns for them. */
 const BY_TEXT = new Map<string, status>([
   [ERROR_TEXT.compacted, status.OUT_OF_RANGE],
   [ERROR_TEXT.futureRevision, status.OUT_OF_RANGE],

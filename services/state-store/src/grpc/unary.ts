@@ -10,7 +10,7 @@ export type Unary = <Q, A>(
   method: string,
   handle: (request: Q, role: Role) => Promise<A>,
   options?: {
-    /** Whether learners handle the request, as in etcd. */
+    /** Whether a learner may serve the request. Follows etcd's rules. */
     readonly forLearners?: (request: Q) => boolean;
   },
 ) => handleUnaryCall<Q, A>;
@@ -36,7 +36,7 @@ export function createUnary(
       };
       try {
         const role = roleOf(call);
-        // Like etcd, fail immediately without a leader if the client requires one, even for serializable reads.
+        // As in etcd, a require-leader request fails immediately if there is no leader, even a serializable read.
         const requiresLeader = call.metadata.get("hasleader")[0] === "true";
         if (requiresLeader && member.currentLeader === 0n) throw serverError("noLeader");
         if (member.isLearner && options?.forLearners?.(call.request) !== true) throw serverError("notForLearners");
@@ -60,7 +60,7 @@ export class StreamCounter {
     this.metrics = metrics;
   }
 
-  /** Counts a new stream. The returned function records the code of an error and returns the error. */
+  /** Records the start of a stream. Returns a function that records an error's status code and returns the error. */
   begin(
     stream: NodeJS.EventEmitter,
     service: string,
@@ -93,7 +93,7 @@ export class StreamCounter {
   }
 }
 
-/** Formats a status code like the gRPC metrics, for example `OutOfRange`. */
+/** Formats a status code as a gRPC metric label, for example `OutOfRange`. */
 function codeName(code: status): string {
   if (code === status.OK) return "OK";
   return status[code]

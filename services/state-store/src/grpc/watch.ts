@@ -26,11 +26,11 @@ const PROGRESS_MS = 1000;
 /** Maximum watches per stream. */
 const MAX_WATCHERS = 10_000;
 
-/** A stream that requires a leader is closed when there has been none for this long. */
+/** A require-leader stream is closed once the member has had no leader for this long. */
 const NO_LEADER_MS = 2000;
 const LEADER_CHECK_MS = 250;
 
-/** Watch ID for all watchers of a stream, as in etcd. */
+/** Special watch ID that addresses every watcher on a stream, as in etcd. */
 const ALL_WATCHERS = -1n;
 
 type Stream = ServerDuplexStream<WatchRequest, WatchResponse>;

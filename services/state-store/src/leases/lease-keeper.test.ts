@@ -50,8 +50,8 @@ function startKeeper(barrier = () => Promise.resolve()): {
 }
 
 /**
- * Makes the keeper leader with a checkpoint of 100 s for lease 7. Returns a function that clears the checkpoint, as the
- * previous leader did.
+ * Makes the keeper the leader, with a 100 s checkpoint for lease 7. Returns a function that applies the previous
+ * leader's entry clearing that checkpoint.
  */
 function inheritCheckpoint(store: MvccStore, leases: LeaseKeeper): () => void {
   const apply = (command: Parameters<MvccStore["apply"]>[1]): void => {

@@ -7,7 +7,7 @@ import { serverError } from "../errors.ts";
 import type { PeerRequest, SendPeerRequest } from "../peers/requests.ts";
 import type { Replica } from "../replica/replica.ts";
 
-/** Interval between expiry checks; a lease can outlive its TTL by this time. */
+/** Interval between expiry checks. A lease can outlive its TTL by up to this long. */
 const CHECK_MS = 100;
 
 /** Maximum revocations in progress. Each is a log entry, so this leaves capacity for client writes. etcd allows 16. */
@@ -44,9 +44,9 @@ export class LeaseKeeper {
   private readonly lessor: Lessor;
   private replica: Replica | undefined;
   private timer: NodeJS.Timeout | undefined;
-  /** Checkpoints that are being cleared, by lease ID. */
+  /** In-flight proposals to clear a checkpoint, by lease ID. */
   private readonly clearing = new Map<bigint, Promise<void>>();
-  /** Settles when all checkpoints so far are applied or have failed. */
+  /** Settles once every checkpoint proposed so far has been applied or has failed. */
   private lastCheckpoint: Promise<void> = Promise.resolve();
   private revoking = 0;
   private expired: bigint[] = [];
@@ -134,7 +134,7 @@ export class LeaseKeeper {
     }
   }
 
-  /** Clears the checkpoint of a lease in the log before the lease is renewed. Concurrent calls share one entry. */
+  /** Commits an entry that clears a lease's checkpoint, ahead of a renewal. Concurrent calls share one entry. */
   private clearCheckpoint(id: bigint): Promise<void> {
     const running = this.clearing.get(id);
     if (running !== undefined) return running;
@@ -218,9 +218,7 @@ export class LeaseKeeper {
     while (this.revoking < MAX_REVOKING && this.expired.length > 0) void this.revoke(this.expired.shift()!);
   }
 
-  /**
-   * Revokes an expired lease after confirming the leadership: after a pause this member may have been deposed (B18).
-   */
+  /** Revokes an expired lease. Confirms leadership first, since a stalled member may have been deposed (B18). */
   private async revoke(id: bigint): Promise<void> {
     const { replica } = this;
     if (replica === undefined) return;
@@ -239,7 +237,7 @@ export class LeaseKeeper {
     }
   }
 
-  /** A random unused ID, positive like etcd's. */
+  /** Returns a random unused lease ID. As in etcd, IDs are positive. */
   private newLeaseId(): bigint {
     for (;;) {
       const id = randomBytes(8).readBigUInt64BE() >> 1n;

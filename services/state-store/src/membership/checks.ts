@@ -2,7 +2,7 @@ import type { MemberInfo } from "@trireme/mvcc";
 import type { ConfState } from "@trireme/raft";
 import { serverError } from "../errors.ts";
 
-/** Maximum learners, as in etcd. Each costs the leader bandwidth and is not part of the quorum. */
+/** Maximum number of learners, as in etcd. Learners use leader bandwidth without counting toward quorum. */
 const MAX_LEARNERS = 1;
 
 /** Fraction of the leader's log that a learner needs before promotion, so that it does not stall the new quorum. */
@@ -37,7 +37,7 @@ export function checkAdd(view: MembershipView, peerUrls: readonly string[], isLe
     const isRebuild = started === 1 && total === 2;
     if (!isRebuild && started < majority(total)) throw serverError("notEnoughStarted");
   }
-  // Unlike in etcd, a learner can be added while a voter has just connected, because it does not change the quorum.
+  // Unlike in etcd, adding a learner only requires voters to be connected, since it does not change the quorum.
   const isReady = (id: bigint): boolean => (isLearner ? view.isConnected(id) : view.isHealthy(id));
   if (!votersOf(view).every(({ id }) => id === view.self || isReady(id))) throw serverError("unhealthy");
 }
@@ -51,7 +51,7 @@ export function checkRemove(view: MembershipView, id: bigint): void {
   const rest = voters.filter((each) => each.id !== id);
   const started = rest.filter(isStarted).length;
   if (rest.length === 0 || started < majority(rest.length)) throw serverError("notEnoughStarted");
-  // A disconnected member is not part of the active quorum.
+  // Removing a disconnected member is safe, since it is not part of the active quorum.
   if (id !== view.self && !view.isConnected(id)) return;
   const active = voters.filter((each) => each.id === view.self || view.isHealthy(each.id)).length;
   if (active - 1 < 1 + Math.floor((voters.length - 1) / 2)) throw serverError("unhealthy");

@@ -35,7 +35,7 @@ export function deriveInitialCluster(options: {
   return { clusterId, self: self.id, members };
 }
 
-/** Creates the ID of an added member. The nonce makes it differ from earlier members with the same URLs. */
+/** Generates an ID for a new member. The nonce distinguishes it from earlier members with the same URLs. */
 export function newMemberId(clusterId: bigint, peerUrls: readonly string[], nonce: string): bigint {
   return hashId("added", String(clusterId), ...peerUrls, nonce);
 }

@@ -55,8 +55,8 @@ export function hasMember(running: readonly RunningCluster[], peerAddress: strin
 }
 
 /**
- * Finds the identity of a joining member by its peer address, under which it was added to the cluster. Throws when no
- * peer responds or none has such a member.
+ * Looks up a joining member's identity by the peer address it was added with. Throws if no peer responded or none lists
+ * that address.
  */
 export function findSelf(
   running: readonly RunningCluster[],

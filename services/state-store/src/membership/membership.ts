@@ -26,7 +26,7 @@ export type MembershipResponse = Extract<PeerResponse, { $case: MembershipCase }
 /** Why a configuration change is rejected; `pending` changes can be retried. */
 export type ConfChangeRejection = "notLeader" | "pending" | "invalid";
 
-/** The functions of the replica that membership changes use. */
+/** The subset of the replica that membership changes depend on. */
 export interface RaftNode {
   readonly store: MvccStore;
   readonly currentLeader: bigint;
@@ -42,7 +42,7 @@ export interface MembershipOptions {
   readonly replica: RaftNode;
   readonly transport: PeerTransport;
   readonly electionMs: number;
-  /** URL for clients, which is published when the member has started. */
+  /** This member's client URL, published to the cluster after startup. */
   readonly clientUrl: string;
   readonly clock: Clock;
   readonly log: Logger;
@@ -52,14 +52,15 @@ export interface MembershipOptions {
 interface Change {
   /** Checks the change immediately before it is proposed. */
   check(view: MembershipView): void;
-  /** Absent when only attributes change, and not Raft's configuration. */
+  /** The Raft configuration change. Absent if only member attributes change. */
   readonly operation?: ConfOperation;
   readonly request: Request;
 }
 
 /**
- * Changes the membership. Only the leader can check a change, because it has the connection state and progress of all
- * members. No other change can intervene between the check and the entry, because Raft accepts one at a time.
+ * Handles membership changes. Only the leader can validate a change, because only it tracks every member's connection
+ * state and progress. Raft allows one pending change at a time, so no other change can occur between validation and
+ * proposal.
  */
 export class Membership {
   private readonly options: MembershipOptions;
@@ -103,7 +104,7 @@ export class Membership {
     }
   }
 
-  /** Changes the membership on this member; throws "not leader" if it is not the leader. */
+  /** Runs a membership change without forwarding it. Throws "not leader" unless this member is the leader. */
   async changeLocally(change: MembershipRequest): Promise<MembershipResponse> {
     const header = undefined;
     switch (change.$case) {

@@ -14,8 +14,8 @@ export class Cluster {
   readonly peerUrls: readonly string[];
   private readonly store: MvccStore;
   /**
-   * Peers that the local state does not contain yet (etcd: remotes): those listed by the cluster that this member joins, and those
-   * that authenticated with a peer certificate. A member that lags behind needs them to catch up.
+   * Peers that the local state does not contain yet (etcd: remotes): those listed by the cluster that this member
+   * joins, and those that authenticated with a peer certificate. A member that lags behind needs them to catch up.
    */
   private readonly remotes = new Map<bigint, MemberInfo>();
 
@@ -51,7 +51,7 @@ export class Cluster {
     return this.store.members.get(id) ?? (this.isRemoved(id) ? undefined : this.remotes.get(id));
   }
 
-  /** Adds a peer that the local state does not contain. */
+  /** Registers a peer that is not yet in the local member list. */
   addRemote(peer: MemberInfo): void {
     if (peer.id === this.self || this.isKnown(peer.id)) return;
     for (const id of this.remotes.keys()) if (this.isKnown(id)) this.remotes.delete(id);
@@ -76,7 +76,7 @@ export function peerAddressOf(member: MemberInfo): string {
   return url.replace(/^https:\/\//, "");
 }
 
-/** Formats an ID like etcd. */
+/** Formats an ID in hexadecimal, as etcd does. */
 export function hex(id: bigint): string {
   return id.toString(16);
 }

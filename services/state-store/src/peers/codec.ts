@@ -35,7 +35,7 @@ type Body = NonNullable<wire.RaftMessage["body"]>;
 /** Approximate size of a message without its entries. */
 const MESSAGE_BYTES = 32;
 
-/** Approximate size of messages on the wire. Exact enough for metrics, and avoids encoding them twice. */
+/** Estimates the wire size of messages. Accurate enough for metrics, and avoids encoding them twice. */
 export function bytesOf(messages: readonly wire.RaftMessage[]): number {
   let bytes = 0;
   for (const { body } of messages) {

@@ -16,7 +16,7 @@ import { hex, peerAddressOf, splitHostPort } from "./cluster.ts";
 import { bytesOf, toWire } from "./codec.ts";
 import { type PeerRequest, type PeerResponse, sendPeerRequest } from "./requests.ts";
 
-// Backoff between connection attempts. A restarted peer is reconnected quickly.
+// Backoff between connection attempts. Kept short, to reconnect quickly after a peer restarts.
 const MIN_BACKOFF_MS = 50;
 const MAX_BACKOFF_MS = 500;
 
@@ -44,7 +44,7 @@ export const PEER_CHANNEL_OPTIONS = {
   "grpc.keepalive_time_ms": KEEPALIVE_MS,
   "grpc.keepalive_timeout_ms": KEEPALIVE_MS,
   "grpc.keepalive_permit_without_calls": 1,
-  // Each link has its own connection. A shared pool could return the broken one.
+  // Give each link its own connection. With the shared pool, a reconnect could reuse the broken one.
   "grpc.use_local_subchannel_pool": 1,
   "grpc.max_send_message_length": -1,
   "grpc.max_receive_message_length": -1,
@@ -59,7 +59,7 @@ export interface LinkOptions {
   readonly log: Logger;
   readonly clock: Clock;
   readonly metrics: PeerMetrics;
-  /** Called when sent messages may be lost. */
+  /** Called when previously sent messages may have been lost. */
   readonly onBroken: () => void;
   /** Called when the peer's address refuses connections, so its process is down. */
   readonly onDown: () => void;
@@ -107,7 +107,7 @@ export class PeerLink {
     this.connect();
   }
 
-  /** Milliseconds since the connection was established; undefined without one. */
+  /** Milliseconds since the connection was established, or undefined if disconnected. */
   get connectedMs(): number | undefined {
     return this.ready ? this.options.clock.monotonic() - this.readySince : undefined;
   }
@@ -142,7 +142,7 @@ export class PeerLink {
     this.disconnect();
   }
 
-  /** Updates the peer's attributes. Its name is verified from the next connection on. */
+  /** Updates the peer's attributes. Future connections verify its certificate against the new name. */
   update(member: MemberInfo): void {
     this.member = member;
   }
@@ -214,7 +214,7 @@ export class PeerLink {
       await this.request({ $case: "ping", value: {} }, PING_MS);
       metrics.roundTrip.observe((clock.monotonic() - started) / 1000, { To: this.label });
     } catch {
-      // The stream's keepalive detects a lost peer.
+      // Ignore failed pings; the stream's keepalive detects a lost peer.
     }
   }
 

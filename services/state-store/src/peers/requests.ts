@@ -28,7 +28,7 @@ export function sendPeerRequest(
   });
 }
 
-/** Encodes an error for a response, with the code and message that clients compare. */
+/** Encodes an error as a peer response, preserving the code and message that clients match on. */
 export function toErrorResponse(thrown: unknown): AskResponse {
   const { code, message } = errorFrom(thrown);
   return { answer: { $case: "error", value: { code, message } } };

@@ -9,7 +9,7 @@ import { peerAddressOf } from "./cluster.ts";
 import { toWire } from "./codec.ts";
 import { PEER_CHANNEL_OPTIONS, identityOptions } from "./link.ts";
 
-/** Timeout for a snapshot: 1 GiB at 2 MB/s. Keepalive pings detect a lost peer much earlier. */
+/** Timeout for sending a snapshot, enough for 1 GiB at 2 MB/s. Keepalive pings detect a lost peer much sooner. */
 const SEND_TIMEOUT_MS = 600_000;
 
 /**

@@ -31,25 +31,25 @@ import { PeerLink, REMOVED_TEXT } from "./link.ts";
 import { type PeerRequest, type PeerRequestHandler, type PeerResponse, toErrorResponse } from "./requests.ts";
 import { sendSnapshot } from "./snapshot-stream.ts";
 
-/** Receives the messages and events of the transport. */
+/** Callbacks for the transport's incoming messages and connection events. */
 export interface PeerHandler {
   /** Handles a message from an authenticated member. */
   receive(message: Message): void;
-  /** Messages recently sent to the member may be lost. */
+  /** Called when messages recently sent to the member may have been lost. */
   connectionLost(id: bigint): void;
-  /** The member's address refuses connections, so its process is down. */
+  /** Called when the member refuses connections, which means that its process is down. */
   processDown(id: bigint): void;
   /** Starts receiving a snapshot. */
   openSnapshot(message: SnapMessage): Promise<SnapshotSink>;
   /** Reports the result of sending a snapshot to `id`. */
   snapshotSent(id: bigint, ok: boolean): void;
-  /** The file of the snapshot in `message`, or undefined if it does not exist. */
+  /** Returns the path of the snapshot file for `message`, or undefined if it does not exist. */
   snapshotFile(message: SnapMessage): string | undefined;
-  /** A peer reports that this member was removed from the cluster. */
+  /** Called when a peer reports that this member has been removed from the cluster. */
   removedBy(peer: bigint): void;
 }
 
-/** Delay before disconnecting from a removed member, so that it still receives the commit index of its removal. */
+/** Delay before disconnecting from a removed member, so that it can still see its removal commit. */
 const REMOVED_LINGER_MS = 1000;
 
 interface Peer {
@@ -178,7 +178,7 @@ export class PeerTransport {
     return this.connectedMs(id) !== undefined;
   }
 
-  /** Milliseconds since the connection to the member was established; undefined without one. */
+  /** Milliseconds since the connection to the member was established, or undefined if disconnected. */
   connectedMs(id: bigint): number | undefined {
     return this.peers.get(id)?.link.connectedMs;
   }
@@ -197,7 +197,7 @@ export class PeerTransport {
 
   private async acceptRequest(call: ServerUnaryCall<AskRequest, AskResponse>): Promise<AskResponse> {
     const { hello, question } = call.request;
-    // A joining member has no ID yet. Any peer certificate is sufficient for the member list.
+    // A joining member has no ID yet, so any peer certificate may list members or ping.
     if (question?.$case !== "listMembers" && question?.$case !== "ping") this.authenticate(call, hello);
     if (question === undefined) throw new TriremeError("BadRequest", "unsupported request from peer");
     return { answer: await this.handleRequest(question) };
@@ -226,13 +226,13 @@ export class PeerTransport {
         reject(stream, errorFrom(error).message);
         return;
       }
-      // Outside the try block: an assertion in the core is a bug of this process, not an invalid message.
+      // Deliver outside the try block: a failed assertion in Raft is a local bug, not a malformed message.
       for (const message of messages) this.deliver(message, sender);
     });
   }
 
   private deliver(message: Message, sender: bigint): void {
-    // Forwarded requests keep the ID of the member that received them from its client.
+    // In a forwarded request, `from` is the originating member, which may differ from the sender.
     if (message.to !== this.cluster.self || this.cluster.peer(message.from) === undefined) return;
     const forwarded = message.type === "prop" || message.type === "readIndex" || message.type === "transferLeader";
     if (message.from === sender || forwarded) this.handler.receive(message);

@@ -15,7 +15,7 @@ const START_RETRY_MS = 1000;
 /** Timeout for fetching a hash from a peer. */
 const REQUEST_TIMEOUT_MS = 5000;
 
-/** Alarm member ID when the corrupt member cannot be determined, as in etcd. */
+/** The member ID used in an alarm when the corrupt member cannot be identified, as in etcd. */
 export const UNKNOWN_MEMBER = 0n;
 
 /**
@@ -44,7 +44,7 @@ export interface CorruptionOptions {
   readonly raiseAlarm: (member: bigint) => Promise<unknown>;
   /** Resolves when this member has caught up with the leader. */
   readonly ready: () => Promise<void>;
-  /** Called when the data of this member differs from the majority. The member must stop and rejoin. */
+  /** Called when this member's data differs from the majority's. The member must stop and rejoin. */
   readonly onSelfCorrupt: () => void;
 }
 
@@ -96,7 +96,7 @@ export class CorruptionCheck {
     return this.hashes.get(revision);
   }
 
-  /** The hash of the keys between two revisions, or undefined when one of them is not readable. */
+  /** Hashes the key history between two revisions. Returns undefined if either revision is unavailable. */
   async hashBetween(revision: number, compactRevision: number): Promise<number | undefined> {
     const { store } = this.options;
     if (revision > store.revision || compactRevision < store.compactRevision) return undefined;
@@ -138,10 +138,7 @@ export class CorruptionCheck {
     }
   }
 
-  /**
-   * Compares the members at the newest compaction that was not checked completely. Does nothing unless this member is
-   * the leader.
-   */
+  /** Compares hashes at the newest compaction that has not been verified on all members. No-op on followers. */
   async check(): Promise<void> {
     const { isLeader, log } = this.options;
     if (this.running || !isLeader()) return;
@@ -160,7 +157,7 @@ export class CorruptionCheck {
     }
   }
 
-  /** Compares the members at one compaction. Returns whether all members have responded. */
+  /** Compares the members' hashes at one compact revision. Returns whether all members responded. */
   private async compare(revision: number, own: number): Promise<boolean> {
     const { voters, log, raiseAlarm } = this.options;
     const ids = voters();

@@ -1,11 +1,11 @@
 import type { NodeId } from "@trireme/raft";
 
-/** Heartbeat intervals to wait for an existing leader after a majority became reachable. */
+/** Number of heartbeat intervals to wait for an existing leader once a majority is reachable. */
 const WAIT_TICKS = 3;
 
 /**
- * Speeds up the first election of a starting cluster: the member with the lowest ID campaigns as soon as it can reach a majority and no
- * leader appears. An existing leader is not disturbed, because its followers ignore the pre-vote.
+ * Speeds up the first election of a starting cluster: the member with the lowest ID campaigns as soon as it can reach a
+ * majority and no leader appears. An existing leader is not disturbed, because its followers ignore the pre-vote.
  */
 export class EarlyCampaign {
   /** Ticks since a majority became reachable; undefined when an early campaign is no longer possible. */

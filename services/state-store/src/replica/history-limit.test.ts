@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import { HistoryLimit } from "./history-limit.ts";
 
 /**
- * Writes `bytes` per revision, all of it history, and compacts as requested. Returns the history size after each write.
+ * Simulates adding `bytes` of history per revision, compacting on demand. Returns the history size after each write.
  */
 function write(limit: HistoryLimit, revisions: number, bytes: number, live = 0): number[] {
   const histories: number[] = [];

@@ -7,7 +7,7 @@ export interface HistorySample {
 /** The limit is raised to this fraction of the live data size, if that is larger. */
 const LIVE_FRACTION = 1 / 4;
 
-/** Number of samples per `limitBytes` written. A compaction shrinks the history to 3/8 to 1/2 of the limit. */
+/** Number of samples per `limitBytes` written. Compaction shrinks the history to between 3/8 and 1/2 of the limit. */
 const SAMPLES_PER_LIMIT = 8;
 
 /** Selects the revision to compact at when the history exceeds its size limit. */
@@ -32,7 +32,7 @@ export class HistoryLimit {
     if (newest !== undefined && now.writtenBytes - newest.writtenBytes < interval) return undefined;
     this.samples.push(now);
     const limit = Math.max(this.limitBytes, liveBytes * LIVE_FRACTION);
-    // The oldest sample with at most half of the limit written after it.
+    // Find the oldest sample that would leave at most half the limit after compaction.
     const target = this.samples.findIndex(({ writtenBytes }) => now.writtenBytes - writtenBytes <= limit / 2);
     if (historyBytes <= limit) {
       // Drop samples that are too old to be a target.

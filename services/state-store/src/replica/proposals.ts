@@ -11,7 +11,7 @@ const MAX_PENDING_PROPOSALS = 10_000;
 /** Capacity reserved for internal requests such as lease revocations, so that clients cannot starve them. */
 const URGENT_EXTRA = 1000;
 
-/** After a leader change, proposals sent to the old leader are applied within this time or are most likely lost. */
+/** How long to wait for proposals sent to the old leader after a leader change. After that they are presumed lost. */
 const OLD_LEADER_GRACE_MS = 1000;
 
 interface Pending {
@@ -30,7 +30,7 @@ interface Pending {
 /** A proposal that was sent to the leader. */
 interface Forwarded {
   readonly to: NodeId;
-  /** Raft's ID of this attempt. */
+  /** The ID that Raft assigned to this forwarding attempt. */
   readonly id: bigint;
   /** Called if the leader rejects the proposal without appending it. */
   readonly onRefused: (overloaded: boolean) => void;
@@ -38,7 +38,7 @@ interface Forwarded {
 
 /** Pending proposals of this member. Each is resolved when its entry is applied here. */
 export class Proposals {
-  /** Identifies this run of the process in log entries. */
+  /** Random per-process ID, used to recognize this process's proposals in the log. */
   readonly instance = randomBytes(8);
   private readonly clock: Clock;
   private readonly onFailed: () => void;
@@ -61,7 +61,7 @@ export class Proposals {
     return this.pending.size < MAX_PENDING_PROPOSALS + (urgent ? URGENT_EXTRA : 0);
   }
 
-  /** Registers a proposal. The caller has checked {@link hasCapacity}. */
+  /** Registers a proposal. The caller must check {@link hasCapacity} first. */
   begin(timeoutMs: number): { id: RequestId; outcome: Promise<Outcome> } {
     const counter = ++this.counter;
     const outcome = new Promise<Outcome>((resolve, reject) => {
@@ -136,8 +136,8 @@ export class Proposals {
   }
 
   /**
-   * Fails all proposals that Raft accepted, with a timeout: their outcome is unknown, because a snapshot skipped their
-   * entries or there has been no leader for a long time.
+   * Times out every proposal that Raft accepted. Called when their outcome cannot be determined: a snapshot skipped
+   * over their entries, or there has been no leader for a long time.
    */
   failProposed(): void {
     for (const [counter, pending] of this.pending) {

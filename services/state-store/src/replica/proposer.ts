@@ -26,7 +26,7 @@ export interface ProposerOptions {
   /** How long a request waits for a leader. */
   readonly noLeaderMs: number;
   readonly leader: () => NodeId;
-  /** Whether messages to this member can be delivered. */
+  /** Whether the given member is reachable. */
   readonly canReach: (id: NodeId) => boolean;
   readonly schedule: () => void;
 }
@@ -52,8 +52,8 @@ export class Proposer {
   }
 
   /**
-   * Proposes a configuration change on this member, which must be the leader: a forwarded one could be rejected without an error.
-   * Resolves when it is applied on this member, or immediately with the reason why it is rejected.
+   * Proposes a configuration change. This member must be the leader, because a forwarded change could be dropped
+   * silently. Resolves once the change is applied locally, or immediately with the rejection reason.
    */
   async changeMembers(operation: ConfOperation, request: Request): Promise<Outcome | ConfChangeRejection> {
     const { raft, proposals, schedule } = this.options;
@@ -111,7 +111,10 @@ export class Proposer {
     schedule();
   }
 
-  /** Proposes a request again after `refusing` rejected it: immediately if the new leader is known, otherwise through the queue. */
+  /**
+   * Retries a proposal that member `refusing` rejected: immediately if a new leader is known, otherwise through the
+   * queue. Fails it instead if the leader is overloaded.
+   */
   private refused(queued: Queued, refusing: NodeId, overloaded: boolean): void {
     const { proposals, leader } = this.options;
     if (overloaded) proposals.reject(queued.counter, serverError("tooManyRequests"));

@@ -24,15 +24,15 @@ interface Round {
 }
 
 /**
- * Linearizable reads of this member. They share ReadIndex rounds: one round is in progress, and new reads wait for the
- * next one, since a round only confirms state from before its start.
+ * Batches linearizable reads into ReadIndex rounds, one at a time. New reads wait for the next round, because a round
+ * only covers writes committed before it started.
  */
 export class Reads {
   private readonly raft: Pick<Raft, "readIndex">;
   private readonly clock: Clock;
   private waiting: Waiter[] = [];
   private round: Round | undefined;
-  /** Confirmed rounds that wait until their index is applied. */
+  /** Confirmed rounds that are waiting for their read index to be applied. */
   private confirmedRounds: { index: number; waiters: Waiter[] }[] = [];
 
   constructor(raft: Pick<Raft, "readIndex">, clock: Clock) {
@@ -80,13 +80,13 @@ export class Reads {
     const now = this.clock.monotonic();
     if (this.round !== undefined && now - this.round.startedAt > RETRY_MS) this.restartRound();
     this.waiting = rejectExpired(this.waiting, now, !hasLeader);
-    // A confirmed read needs no leader, but a member that is partitioned may never receive the index.
+    // Confirmed reads need no leader but can still time out: a partitioned member may never reach the read index.
     for (const round of this.confirmedRounds) round.waiters = rejectExpired(round.waiters, now, false);
     this.confirmedRounds = this.confirmedRounds.filter(({ waiters }) => waiters.length > 0);
   }
 
   private restartRound(): void {
-    // Keep the order: reads of the lost round are older.
+    // Requeue the lost round's reads first, to preserve arrival order.
     if (this.round !== undefined) this.waiting = [...this.round.waiters, ...this.waiting];
     this.round = undefined;
   }

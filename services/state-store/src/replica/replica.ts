@@ -48,12 +48,12 @@ const REMOVED_GRACE_ELECTIONS = 5;
 /** How long a stopping leader waits for the leadership transfer. */
 const TRANSFER_TIMEOUT_MS = 1000;
 
-/** Maximum time of one run of the Ready loop before it yields to the event loop. */
+/** Maximum time that the Ready loop runs before yielding to the event loop. */
 const MAX_RUN_MS = 10;
 
 /**
- * Delay before a new commit index is sent without entries. Under load the next entries carry it, which saves each follower a message
- * and a response per write. The delay only affects reads and watches on followers of an idle store.
+ * Delay before sending a message that only advances the commit index. Under load, the next append carries the index
+ * instead, saving a round trip per follower. Only follower reads and watches on an idle store see the delay.
  */
 const COMMIT_DELAY_MS = 2;
 
@@ -80,13 +80,13 @@ export interface ReplicaOptions {
   readonly onApplied: (command: Command | undefined, outcome: Outcome) => void;
   /** Called when this member gains or loses leadership. May be called repeatedly with the same value. */
   readonly onLeadership: (isLeader: boolean) => void;
-  /** Called once when this member was removed from the cluster and can stop. */
+  /** Called once, when this member has been removed from the cluster and can safely stop. */
   readonly onRemoved: () => void;
 }
 
 /**
- * Runs the Raft core: one loop that handles each Ready in the order that libs/raft documents. Only this class calls the core, and never
- * re-entrantly.
+ * Runs the Raft core: one loop that handles each Ready in the order that libs/raft documents. Only this class calls the
+ * core, and never re-entrantly.
  */
 export class Replica implements PeerHandler, RaftNode {
   readonly store: MvccStore;
@@ -256,7 +256,7 @@ export class Replica implements PeerHandler, RaftNode {
   snapshotFile(message: SnapMessage): string | undefined {
     const { newest } = this.snapshotter;
     if (newest === undefined || newest.index !== message.snapshot.index) {
-      // Clusters created by older releases have no file for their initial state.
+      // Take a snapshot now: clusters created by older releases have no initial snapshot file.
       this.snapshotter.request();
       return undefined;
     }
@@ -281,8 +281,8 @@ export class Replica implements PeerHandler, RaftNode {
   }
 
   /**
-   * Handles a peer's report that this member was removed. If the peer is a voter, it no longer needs this member's vote. Otherwise
-   * there may be voters that have not applied the removal and still need it (B24).
+   * Handles a peer's report that this member was removed. If the peer is a voter, it no longer needs this member's
+   * vote. Otherwise there may be voters that have not applied the removal and still need it (B24).
    */
   removedBy(peer: NodeId): void {
     if (this.stopped) return;
@@ -305,7 +305,7 @@ export class Replica implements PeerHandler, RaftNode {
     this.schedule();
   }
 
-  /** Detects a write that is not durable after an election timeout. Raft then hands over leadership by itself (B26, B27). */
+  /** Reports a hung disk if a write takes an election timeout. Raft hands over leadership on its own (B26, B27). */
   private checkDisk(): void {
     const { log, metrics, heartbeatMs, electionMs } = this.options;
     const hangs = this.raft.status().oldestUnackedAppendTicks * heartbeatMs >= electionMs;
@@ -316,7 +316,7 @@ export class Replica implements PeerHandler, RaftNode {
     else log.info("disk writes recovered");
   }
 
-  /** Schedules one run of the loop per event loop iteration. */
+  /** Schedules the Ready loop, at most once per event loop iteration. */
   private schedule(): void {
     if (this.scheduled || this.stopped) return;
     this.scheduled = true;
@@ -409,7 +409,7 @@ export class Replica implements PeerHandler, RaftNode {
     const { self, log } = this.options;
     const ids = this.store.members.list().map(({ id }) => id);
     const inRaft = membersOf(this.raft.confState());
-    // The members in the store must match Raft's (B20), except that a joint configuration includes those being removed.
+    // The store's member list, unless it is empty, must match the Raft configuration (B20).
     assert(
       ids.every((id) => inRaft.includes(id)) && (ids.length === inRaft.length || ids.length === 0),
       "the members in the store differ from those in Raft's configuration",

@@ -33,7 +33,7 @@ export interface SnapshotterOptions {
   readonly newest: SnapshotMeta | undefined;
   /** A snapshot is due after this many bytes of WAL, or the size of the state if larger. */
   readonly snapshotBytes: number;
-  /** Log entries kept after a snapshot. */
+  /** Number of log entries to retain after a snapshot. */
   readonly trailingEntries: number;
   readonly clock: Clock;
   readonly log: Logger;
@@ -49,7 +49,7 @@ export class Snapshotter {
   private running: Promise<void> | undefined;
   private bytesAtLast = 0;
   private takenAt: number;
-  /** Average bytes per entry before the newest snapshot. */
+  /** Average entry size, measured when the latest snapshot was taken. */
   private entryBytes = 0;
   private notBefore = 0;
   private stopped = false;

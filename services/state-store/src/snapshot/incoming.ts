@@ -7,7 +7,7 @@ import { SnapshotReceiver, snapshotName } from "./snapshot-file.ts";
 /** Maximum number of received snapshots awaiting installation: the current one and one from a newer leader. */
 const MAX_RECEIVED = 2;
 
-/** Receives the data of a snapshot. */
+/** Sink for the chunks of an incoming snapshot. */
 export interface SnapshotSink {
   push(piece: Uint8Array): Promise<void>;
   /** Verifies the snapshot, makes it durable, and passes its message to Raft. */
@@ -49,7 +49,7 @@ export class IncomingSnapshots {
     };
   }
 
-  /** Returns the state of a received snapshot. */
+  /** Returns the store that was restored from a received snapshot. */
   take(meta: SnapshotMeta): MvccStore {
     const store = this.received.get(meta.index);
     assert(store !== undefined, "cannot install a snapshot that was not received");

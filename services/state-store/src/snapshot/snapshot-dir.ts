@@ -39,7 +39,7 @@ export async function loadNewest(
   );
 }
 
-/** Deletes all but the newest snapshots. */
+/** Deletes all but the newest {@link KEPT_SNAPSHOTS} snapshots. */
 export async function pruneSnapshots(dir: string): Promise<void> {
   const names = (await readdir(dir)).filter((name) => name.endsWith(".snap")).sort();
   for (const name of names.slice(0, -KEPT_SNAPSHOTS)) await rm(path.join(dir, name));

@@ -10,7 +10,7 @@ import { syncDirectory } from "../wal/wal.ts";
 // previous bytes. A file gets its final name only once it is complete and durable.
 const MAGIC = Buffer.from("TRISNAP\x01", "latin1");
 const HASH_BYTES = 32;
-/** Frames are about 64 KiB, but the history of one key is never split. A larger frame is an error. */
+/** Maximum frame size. Frames are normally about 64 KiB, but can be far larger since a key's history is never split. */
 const MAX_FRAME_BYTES = 1024 * 1024 * 1024;
 /** Read size in bytes. */
 const READ_BYTES = 256 * 1024;
@@ -20,10 +20,7 @@ export function snapshotName(meta: Pick<SnapshotMeta, "index" | "term">): string
   return `${hex(meta.index)}-${hex(meta.term)}.snap`;
 }
 
-/**
- * Writes a snapshot file from the frames that `next` returns until undefined. The file is durable when the promise
- * resolves.
- */
+/** Writes a snapshot file, calling `next` for frames until it returns undefined. Resolves once the file is durable. */
 export async function writeSnapshotFile(
   dir: string,
   meta: SnapshotMeta,

@@ -2,7 +2,7 @@ import { crc32 } from "node:zlib";
 import { setImmediate } from "node:timers/promises";
 import { type FrameSource, type MvccStore, keyFrames, takeSnapshot } from "@trireme/mvcc";
 
-/** A hash for comparing replicas: equal for equal keys and history between the two revisions. */
+/** A hash of the keys and their history between two revisions, used to compare replicas. */
 export interface KeysHash {
   readonly hash: number;
   readonly revision: number;
@@ -19,7 +19,7 @@ export async function hashKeys(store: MvccStore, revision: number): Promise<Keys
 /** Hashes the whole state, including leases and members. */
 export async function hashState(store: MvccStore): Promise<number> {
   const snapshot = takeSnapshot(store);
-  // Skip the first frame. It contains the applied index, which also advances without changes.
+  // Skip the first frame. It holds the applied index, which can advance even if the data is unchanged.
   snapshot.next();
   return hashFrames(snapshot);
 }

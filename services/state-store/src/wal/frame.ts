@@ -15,9 +15,9 @@ export const FRAME = {
   segment: 1,
   entry: 2,
   hardState: 3,
-  /** A snapshot of this member became durable. */
+  /** Records that a locally taken snapshot is durable. */
   snapshotTaken: 4,
-  /** A snapshot from the leader replaced state and log. */
+  /** Records that a snapshot from the leader replaced the state and the log. */
   snapshotInstalled: 5,
   /** First frame of a batch: records the segment's synced offset. Can be located without following the CRC chain. */
   batch: 6,
@@ -80,7 +80,7 @@ export interface Frame {
   readonly crc: number;
 }
 
-/** `end`: no data was written here. `bad`: the data is not a frame that continues the CRC chain. */
+/** The result of reading a frame. `end` means unwritten space; `bad` means a malformed frame or a CRC mismatch. */
 export type FrameRead =
   | { readonly kind: "frame"; readonly frame: Frame }
   | { readonly kind: "end" }

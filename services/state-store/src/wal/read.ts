@@ -18,7 +18,7 @@ const SECTOR_BYTES = 512;
 export interface SegmentInfo {
   readonly sequence: number;
   readonly file: string;
-  /** The highest entry index in the segment; 0 without entries. */
+  /** The highest entry index in the segment, or 0 if it has no entries. */
   lastIndex: number;
 }
 
@@ -33,7 +33,7 @@ export interface LogContents {
   /** Offset of the next frame in the last segment, and the CRC to continue from. */
   readonly end: number;
   readonly crc: number;
-  /** Bytes of a torn record that were truncated. */
+  /** Number of bytes discarded from a torn record at the end of the log. */
   readonly tornBytes: number;
 }
 
@@ -97,7 +97,7 @@ class LogReader implements LogContents {
       const at = await this.readFrames(file, sequence, new SegmentWindow(handle));
       if (last) this.end = at.offset;
       if (at.stop !== undefined || (last && !(await isZeroFrom(handle, at.offset)))) {
-        // Rare: the whole segment is needed to distinguish a torn record from damage.
+        // Slow path: read the whole segment to distinguish a torn write from corruption.
         await this.repair(file, await readFile(file), at.offset, at.stop, last);
       }
     } finally {
@@ -165,7 +165,7 @@ class LogReader implements LogContents {
     }
   }
 
-  /** Each segment repeats the newest snapshot record at its start. */
+  /** Records a snapshot, skipping the duplicate record that each new segment starts with. */
   private addSnapshot(meta: SnapshotMeta): void {
     if (this.snapshots.at(-1)?.index !== meta.index) this.snapshots.push(meta);
   }

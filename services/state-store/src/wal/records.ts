@@ -128,8 +128,8 @@ export function writeBatch(writer: FrameWriter, synced: number): void {
 }
 
 /**
- * Whether a later batch recorded that the byte at `at` was durable. An invalid frame there is damage, not a torn write.
- * Does not follow the CRC chain, which ends at the invalid frame.
+ * Whether a later batch recorded offset `at` as durable. If so, an invalid frame there is corruption rather than a torn
+ * write. Scans for batch markers, since the CRC chain ends at the invalid frame.
  */
 export function wasSynced(segment: Buffer, at: number): boolean {
   for (let found = segment.indexOf(BATCH_MAGIC, at); found !== -1; found = segment.indexOf(BATCH_MAGIC, found + 8)) {

@@ -16,7 +16,7 @@ import {
 /** Maximum size of a batch, so that one sync takes at most a few heartbeat intervals. */
 const MAX_BATCH_BYTES = 8 * 1024 * 1024;
 
-/** A write to the WAL. `onDurable` is called after the sync that covers it, in order. */
+/** A write to the WAL. `onDurable` callbacks run in write order, after the covering sync. */
 export interface WalWrite {
   readonly entries: readonly Entry[];
   readonly hardState?: HardState | undefined;
@@ -29,7 +29,7 @@ export interface WalWrite {
 export interface WalOptions {
   readonly dir: string;
   readonly identity: LogIdentity;
-  /** Segments are preallocated with this size. A full segment is closed. */
+  /** Preallocated size of each segment. A new segment is started when the current one is full. */
   readonly segmentBytes: number;
   /** Called with the duration of each sync. */
   readonly onSync: (seconds: number) => void;
@@ -55,7 +55,7 @@ export class Wal {
   private running = false;
   private closed = false;
   private lastHardState: HardState | undefined;
-  /** Whether the last hard state is not written yet. */
+  /** Whether the latest hard state has yet to be written. */
   private deferred = false;
   private lastSnapshot: SnapshotMeta | undefined;
   private idle: (() => void)[] = [];

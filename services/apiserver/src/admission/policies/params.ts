@@ -13,8 +13,8 @@ import type { ReviewedRequest } from "../reviewed-request.ts";
 type Problem = { readonly problem: string };
 
 /**
- * Returns the parameters of a binding; its policy is evaluated once for each. `null` means that there is no parameter.
- * Errors have Kubernetes' wording.
+ * Returns the params that a binding selects; the policy is evaluated once for each. A `null` entry means no params.
+ * Error messages match Kubernetes.
  */
 export function paramsOf(
   { paramKind }: ValidatingAdmissionPolicySpec,

@@ -17,7 +17,7 @@ const rule = (resources: string, ...operations: string[]): object => {
   return { apiGroups: ["*"], apiVersions: ["*"], resources: [resources], operations };
 };
 
-/** Creates a policy for ConfigMaps and a binding that denies. */
+/** Creates a policy for ConfigMaps and a binding with the Deny action. */
 async function apply(spec: object, binding: object = {}, name = "p", caller = ADMIN): Promise<void> {
   const matchConstraints = { resourceRules: [rule("configmaps", "*")] };
   const objects = [

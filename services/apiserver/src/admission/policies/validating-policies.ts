@@ -31,10 +31,10 @@ import {
 import { ruleValues } from "../rule-values.ts";
 import { paramsOf } from "./params.ts";
 
-/** Maximum cost of all policies for one request, about 100 ms. */
+/** CEL cost budget per request, shared by all policies. Equivalent to about 100 ms. */
 const REQUEST_BUDGET = 2_000_000;
 
-/** Audit log entry of a policy. */
+/** An audit record produced by an admission policy. */
 export interface PolicyAudit {
   readonly policy: string;
   readonly binding: string;
@@ -50,7 +50,7 @@ export interface PolicyParts {
   readonly authorizer: Authorizer;
   /** Returns the catalog used to resolve `paramKind`. */
   readonly catalog: () => ResourceCatalog;
-  /** Called again if a write is retried after a conflict. */
+  /** Writes an audit record. Called again if the write is retried after a conflict. */
   readonly audit: (record: PolicyAudit) => void;
 }
 

@@ -1,7 +1,7 @@
 import { HTTP_STATUS, type MutatingWebhook, type ValidatingWebhook } from "@trireme/api";
 import { type ErrorCode, TriremeError } from "@trireme/base";
 
-/** A webhook of either kind. Only mutating ones have a `reinvocationPolicy`. */
+/** A mutating or validating webhook. Only mutating webhooks have a `reinvocationPolicy`. */
 export type Webhook = ValidatingWebhook & Pick<MutatingWebhook, "reinvocationPolicy">;
 
 /** A webhook's response, or the reason the call failed. */
@@ -11,7 +11,7 @@ export type ReviewResult =
       readonly failure?: undefined;
       /** Set if the request is rejected. */
       readonly denial: TriremeError | undefined;
-      /** Operations of a JSON patch. */
+      /** JSON Patch operations. */
       readonly patch: readonly unknown[];
       readonly warnings: readonly string[];
     };
@@ -57,7 +57,7 @@ export function resultOf(webhook: Webhook, uid: string, body: string): ReviewRes
     : { failure: "webhook returned a response.patch that is not a JSON patch" };
 }
 
-/** The error of a rejected request, in Kubernetes' wording. The webhook chooses the status code, by default 400. */
+/** Returns the error for a webhook denial, worded as in Kubernetes. The status code defaults to 400. */
 function denialOf(name: string, status: Response["status"]): TriremeError {
   const text = [status?.message, status?.reason].find((one) => typeof one === "string" && one !== "");
   const reason = text === undefined ? " without explanation" : `: ${text as string}`;

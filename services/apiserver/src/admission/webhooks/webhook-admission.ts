@@ -98,7 +98,7 @@ interface Mutations {
 /** Warnings from mutating webhooks per request, held until the validation phase returns them. */
 const mutationWarnings = new WeakMap<ExternalResults, readonly string[]>();
 
-/** Returns the webhooks that receive a request, in the order of their configurations' names. */
+/** Returns the webhooks that match a request, ordered by configuration name. */
 function matchesOf(
   kind: typeof MUTATINGWEBHOOKCONFIGURATIONS | typeof VALIDATINGWEBHOOKCONFIGURATIONS,
   request: ReviewedRequest,
@@ -191,7 +191,7 @@ interface WebhookCall extends ExternalCall<ReviewResult> {
   readonly webhook: Webhook;
 }
 
-/** Returns undefined if the webhook has failed and its failure is ignored. Throws if it rejects the request. */
+/** Returns the webhook's response, or undefined if the call failed under failurePolicy Ignore. Throws on rejection. */
 function accepted(
   { name, failurePolicy }: Webhook,
   result: ReviewResult,

@@ -14,7 +14,7 @@ export interface HostRecord {
   readonly role: HostRole;
   readonly address: string;
   readonly hostId: string;
-  /** On a server: it trusts the node CA. On a node: its certificates were issued by the node CA. */
+  /** For a server, whether it trusts the node CA. For a node, whether the node CA issued its certificates. */
   readonly nodeAuthority?: boolean;
 }
 
@@ -30,7 +30,7 @@ export function subscribeHosts(cache: WatchCache, listener: () => void): void {
   cache.subscribe(RESOURCE, { onEvent: ({ path }) => path.startsWith(prefix) && listener(), onReset: listener });
 }
 
-/** Returns the records of all machines from an up-to-date cache. Throws ServiceUnavailable if the cache lags. */
+/** Returns all host records once the cache is up to date. Throws ServiceUnavailable if the cache lags. */
 export async function freshHosts(cache: WatchCache, reads: ConsistentReads): Promise<HostRecord[]> {
   if (await reads.fresh()) return cachedHosts(cache);
   throw new TriremeError("ServiceUnavailable", "this server's cache has not caught up with the store yet; try again", {

@@ -21,7 +21,7 @@ export const DELEGATED_AUTH_RULES: readonly PolicyRule[] = [
   ruleFor("create", "authorization.k8s.io", "subjectaccessreviews"),
 ];
 
-/** Upper bound of an agent's permissions. {@link authorizeNode} narrows them to the node's own objects. */
+/** The most that an agent may do. {@link authorizeNode} further restricts these rules to the node's own objects. */
 export const NODE_RULES: readonly PolicyRule[] = [
   // The service proxy, DNS and node drains need cluster-wide read access.
   ruleFor(READ_VERBS, "", "services", "nodes", "namespaces"),
@@ -65,7 +65,7 @@ function refusalOf(references: NodeReferences, node: string, attributes: Attribu
       return references.isReferenced(node, kind, namespace, name) ? undefined : unrelated(node);
     }
     case "/persistentvolumes": {
-      // The NodeRestriction plugin checks the change itself.
+      // The content of a patch is checked by the NodeRestriction plugin.
       if (name === "" || verb === "patch") return undefined;
       const claim = references.claimOf(name);
       if (claim === undefined) return undefined;
@@ -82,7 +82,7 @@ function refusalOf(references: NodeReferences, node: string, attributes: Attribu
       return `node "${node}" is not allowed to modify node "${name}"`;
     case "/pods":
       if (verb !== "list" && verb !== "watch") return undefined;
-      // Restricted to the pods' addresses, labels and named ports by `viewFor`.
+      // Allowed because `viewFor` strips these pods down to their addresses, labels and named ports.
       if (attributes.fieldSelector === PODS_WITH_ADDRESS) return undefined;
       return attributes.nodeName === node ? undefined : "can only list/watch pods with spec.nodeName field selector";
     case "coordination.k8s.io/leases":

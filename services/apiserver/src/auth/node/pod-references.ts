@@ -1,4 +1,4 @@
-/** References of a pod to other objects (Kubernetes' `pkg/api/v1/pod` visitors). */
+/** Finds the objects that a pod references, like the visitors in Kubernetes' `pkg/api/v1/pod`. */
 import type { Container, Pod, PodSpec } from "@trireme/api";
 
 export type ReferencedKind = "configmaps" | "secrets" | "persistentvolumeclaims" | "serviceaccounts";

@@ -15,7 +15,7 @@ import { type PolicySource, type Resolved, rulesOf } from "./policies.ts";
 /** Maximum number of cached (user, namespace) entries. The cache is cleared when it is full. */
 const MAX_RESOLVED = 2048;
 
-/** Roles and bindings from the watch cache. The resolved rules of users are cached until a role or binding changes. */
+/** Reads roles and bindings from the watch cache. Caches each user's resolved rules until a role or binding changes. */
 export class CachedPolicies implements PolicySource {
   private readonly cache: WatchCache;
   private readonly resolved = new Map<string, Resolved>();
@@ -29,7 +29,7 @@ export class CachedPolicies implements PolicySource {
   }
 
   rulesOf(user: User, namespace: string): Resolved {
-    // NUL cannot occur in the names of users and groups.
+    // NUL is a safe separator: it cannot occur in user or group names.
     const key = [namespace, user.name, ...user.groups].join("\0");
     const known = this.resolved.get(key);
     if (known !== undefined) return known;

@@ -75,7 +75,7 @@ class HeldRule {
     this.urls = nonResourceURLs;
   }
 
-  /** Upper bound of the comparisons in {@link covers}. */
+  /** Returns an upper bound on the number of comparisons that {@link covers} makes for a rule. */
   costOf({ verbs, nonResourceURLs, apiGroups, resources, resourceNames }: PolicyRule): number {
     const onResources = lengthOf(apiGroups) + lengthOf(resources) + lengthOf(resourceNames);
     return verbs.length + onResources + lengthOf(nonResourceURLs) * this.urls.length;
@@ -101,7 +101,7 @@ function hasAll(values: ReadonlySet<string>, wanted: readonly string[]): boolean
   return values.has(ALL) || wanted.every((one) => values.has(one));
 }
 
-/** Formats rules as Kubernetes does, with the verbs of a resource combined. */
+/** Formats rules as Kubernetes does, merging the verbs for each resource. */
 export function describeRules(rules: readonly PolicyRule[]): string[] {
   const simple = new Map<string, PolicyRule>();
   const rest: PolicyRule[] = [];

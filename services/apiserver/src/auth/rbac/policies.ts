@@ -1,4 +1,4 @@
-/** Resolves the rules of a user from bindings and roles. */
+/** Resolves a user's RBAC rules from roles and bindings. */
 import type { ClusterRole, ClusterRoleBinding, PolicyRule, Role, RoleBinding, RoleRef, Subject } from "@trireme/api";
 import type { User } from "../../request/user.ts";
 
@@ -48,7 +48,7 @@ export function rulesOfRole(source: PolicySource, ref: RoleRef, namespace: strin
   return role === undefined ? undefined : (role.rules ?? []);
 }
 
-/** Returns the name of a role's kind in errors, e.g. `role.rbac.authorization.k8s.io`. */
+/** Returns the qualified role kind for error messages, e.g. `role.rbac.authorization.k8s.io`. */
 export function roleName(ref: RoleRef): string {
   return `${ref.kind.toLowerCase()}.rbac.authorization.k8s.io`;
 }

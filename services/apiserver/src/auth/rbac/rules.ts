@@ -40,7 +40,7 @@ function nameMatches(names: readonly string[], name: string): boolean {
   return names.length === 0 || names.includes(name);
 }
 
-/** Matches a path with a pattern that may end in `*`. */
+/** Matches a path against a pattern that may end in `*`. */
 export function pathMatches(pattern: string, path: string): boolean {
   if (pattern === ALL || pattern === path) return true;
   let end = pattern.length;

@@ -20,7 +20,7 @@ export interface TokenSubject extends Partial<Readonly<Record<BoundKind, Referen
   readonly serviceaccount: Reference;
 }
 
-/** Times are seconds since the epoch. */
+/** ServiceAccount token claims. Times are in seconds since the epoch. */
 export interface Claims {
   readonly aud: readonly string[];
   readonly exp: number;

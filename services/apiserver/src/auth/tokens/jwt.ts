@@ -1,6 +1,6 @@
 /**
- * Compact JWTs (RFC 7519) with ES256. The algorithm in a token's header must be ES256, so `none` and a MAC with our
- * public key as its secret are rejected.
+ * Signs and verifies compact JWTs (RFC 7519). Only ES256 is accepted, which rules out `alg: none` and algorithm
+ * confusion attacks that use the public key as an HMAC secret.
  */
 import { type KeyObject, createHash, createPrivateKey, createPublicKey, sign, verify } from "node:crypto";
 import { TriremeError } from "@trireme/base";
@@ -26,7 +26,7 @@ export interface TokenKey {
   readonly privateKey?: KeyObject;
 }
 
-/** Parses a private or public EC P-256 key. `origin` names it in errors. */
+/** Parses a private or public EC P-256 key. `origin` identifies the key's source in error messages. */
 export function tokenKeyFromPem(pem: string, origin: string): TokenKey {
   let privateKey: KeyObject | undefined;
   let publicKey: KeyObject;

@@ -7,10 +7,10 @@ import { type TokenKey, tokenKeyFromPem } from "./jwt.ts";
 
 const SIGNING_KEY = "sa.key";
 
-/** Keys that verify tokens: `sa.key`, and older or newer keys as `sa-<any>.pub` or `.key`. */
+/** File names of verification keys: `sa.key`, plus retired and pending keys named `sa-<any>.pub` or `sa-<any>.key`. */
 const VERIFYING_KEY = /^sa(-[a-z0-9-]+)?\.(key|pub)$/;
 
-/** A key that has been distributed to the servers but not yet promoted to signing key. */
+/** File name of a pending key, which has been distributed to the servers but is not yet used for signing. */
 const PENDING_KEY = /^sa-.+\.key$/;
 
 /** Retired keys remain valid for verification for one year, the maximum pod token lifetime in Kubernetes. */
@@ -21,26 +21,26 @@ export interface SigningKeys {
   readonly verifying: ReadonlyMap<string, TokenKey>;
 }
 
-/** The token keys of one server. Only sent to other servers. */
+/** A server's token keys. Contains private keys, so it must only be sent to other servers. */
 export interface TokenKeyRing {
   /** Id of the signing key. */
   readonly signing: string;
-  /** Ids of all verifying keys. */
+  /** IDs of all keys accepted for verification. */
   readonly verifying: readonly string[];
-  /** Private keys (PEM) that do not sign tokens yet, the newest last. */
+  /** PEM-encoded private keys that are not yet used for signing, oldest first. */
   readonly pending: readonly string[];
 }
 
 /**
- * Token keys in a server's shared folder. Every change is written to disk before it takes effect, in an order in which
- * a crash never loses a key.
+ * Token keys stored in a server's shared PKI directory. Every change is persisted before it takes effect, and writes
+ * are ordered so that a crash cannot lose a key.
  */
 export class SigningKeyFiles implements SigningKeys {
   private readonly dir: string;
   private readonly now: () => number;
   private keys: SigningKeys;
 
-  /** Throws an error that names the invalid or missing file. `now` returns milliseconds since the epoch. */
+  /** Loads the keys, and throws if a key file is missing or invalid. `now` returns milliseconds since the epoch. */
   constructor(dir: string, now: () => number) {
     this.dir = dir;
     this.now = now;
@@ -66,7 +66,7 @@ export class SigningKeyFiles implements SigningKeys {
     };
   }
 
-  /** Adds a private key for verification. Idempotent. */
+  /** Adds a private key as pending: it is accepted for verification but not yet used for signing. Idempotent. */
   add(pem: string): void {
     const key = tokenKeyFromPem(pem, "the request");
     if (key.privateKey === undefined) throw new TriremeError("Invalid", "the signing key must be a private key");

@@ -17,7 +17,7 @@ import {
 import { signToken, verifiedClaims } from "./jwt.ts";
 import type { SigningKeys } from "./signing-keys.ts";
 
-/** The issuer of tokens: the API's name inside the cluster, which also serves the discovery documents. */
+/** The token issuer: the apiserver's in-cluster URL, where the OIDC discovery documents are served. */
 export const ISSUER = "https://kubernetes.default.svc.cluster.local";
 
 /** The default audience of tokens, and the one that the API accepts. */
@@ -26,7 +26,7 @@ export const API_AUDIENCES: readonly string[] = [ISSUER];
 /** A token remains valid this long after the deletion of its pod, Secret or node has started, as in Kubernetes. */
 const DELETION_LEEWAY_MS = 60_000;
 
-/** `reason` is for logs and TokenReviews, not for the client. */
+/** The result of authenticating a token. `reason` is for logs and TokenReviews; the token's bearer must not see it. */
 export type Authentication =
   | { readonly user: User; readonly audiences: readonly string[] }
   | { readonly user: undefined; readonly reason: string };
@@ -45,7 +45,7 @@ export class TokenAuthority {
     this.clock = clock;
   }
 
-  /** Issues a token. The caller has checked that the subject exists. */
+  /** Issues a token. The caller must have checked that the subject exists. */
   issue(
     subject: TokenSubject,
     audiences: readonly string[],
@@ -98,7 +98,7 @@ export class TokenAuthority {
   }
 }
 
-/** Kinds of `boundObjectRef` and their names in claims. */
+/** Maps each supported `boundObjectRef` kind to its claim name and resource. */
 export const BOUND_KINDS: ReadonlyMap<string, { readonly kind: BoundKind; readonly resource: Resource }> = new Map([
   ["Pod", { kind: "pod", resource: PODS as Resource }],
   ["Secret", { kind: "secret", resource: SECRETS as Resource }],

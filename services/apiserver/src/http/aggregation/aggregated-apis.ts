@@ -111,7 +111,7 @@ function isAggregated(service: APIService): service is AggregatedApi {
 
 /** Returns the identity headers of Kubernetes' authenticating proxy. Keys of `extra` are percent-encoded. */
 export function identityHeaders({ name, uid, groups, extra = {} }: User): OutgoingHttpHeaders {
-  // Node writes headers as Latin-1, so pass each UTF-8 byte as one character.
+  // Node.js writes headers as Latin-1, so pass each UTF-8 byte as one character.
   const encoded = (value: string): string => Buffer.from(value).toString("latin1");
   const others = Object.entries(extra).map(([key, values]) => [
     `x-remote-extra-${encodeURIComponent(key)}`,

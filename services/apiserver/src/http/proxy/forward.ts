@@ -17,7 +17,7 @@ import { HtmlLinks } from "./html-links.ts";
 /** Idle timeout of an upgraded connection. The same as for other streams. */
 const IDLE_MS = 4 * 60 * 60 * 1000;
 
-/** Detects unreachable clients. */
+/** TCP keepalive delay, used to detect unreachable clients. */
 const TCP_KEEPALIVE_MS = 30_000;
 
 /** The parts of the requested path. */
@@ -129,7 +129,7 @@ const DECODERS: Readonly<Record<string, () => Transform>> = {
   zstd: createZstdDecompress,
 };
 
-/** Returns undefined for unknown encodings; links are then not rewritten. */
+/** Returns a decoder for the response's Content-Encoding, or undefined if it is unsupported. */
 function decoderOf({ headers }: IncomingMessage): Decoder | undefined {
   const encoding = (headers["content-encoding"] ?? "identity").trim().toLowerCase();
   if (encoding === "identity") return (incoming) => incoming;
@@ -148,7 +148,7 @@ async function* rewritten(pieces: AsyncIterable<Buffer>, prefix: string): AsyncG
   yield links.end();
 }
 
-/** Sends the response to an upgrade, and then forwards bytes until both sides have closed. */
+/** Relays the backend's upgrade response, then copies bytes in both directions until both sides have closed. */
 async function joinConnections(
   upgrade: Upgrade,
   connection: Duplex,

@@ -46,8 +46,8 @@ export function requestHeaders(headers: IncomingHttpHeaders, forwarded: Forwarde
 }
 
 /**
- * Returns the headers for the client. `prefix` is the path of the proxy, `hosts` are the names by which the client and
- * the proxy address the pod.
+ * Returns the response headers to send to the client. Redirects to any of `hosts` are rewritten to go through the proxy
+ * path `prefix`.
  */
 export function responseHeaders(
   headers: IncomingHttpHeaders,

@@ -1,6 +1,6 @@
 import { Tokenizer, type TokenizerCallbacks } from "htmlparser2";
 
-/** Attributes with URLs by element, from the index of attributes of the HTML standard and of HTML 4. */
+/** URL-valued attributes of each element, from the attribute indexes of the HTML standard and HTML 4. */
 const URL_ATTRIBUTES: ReadonlyMap<string, readonly string[]> = new Map([
   ["a", ["href"]],
   ["area", ["href"]],
@@ -27,7 +27,7 @@ const URL_ATTRIBUTES: ReadonlyMap<string, readonly string[]> = new Map([
   ["video", ["poster", "src"]],
 ]);
 
-/** Longest name of an element or attribute in {@link URL_ATTRIBUTES}. */
+/** Length of the longest element or attribute name in {@link URL_ATTRIBUTES}. */
 const MAX_NAME = 10;
 
 /**
@@ -43,7 +43,7 @@ export class HtmlLinks {
   private text = "";
   /** Offset of `text` in the document. Token offsets are also relative to the document. */
   private start = 0;
-  /** Position up to which the document has been returned. */
+  /** Document offset up to which output has been emitted. */
   private returned = 0;
   private element = "";
   private isUrl = false;
@@ -86,7 +86,7 @@ export class HtmlLinks {
     return this.take(this.url ?? end);
   }
 
-  /** Returns the rest of the document. */
+  /** Flushes the remaining buffered output. */
   end(): Buffer {
     return this.take(this.start + this.text.length);
   }

@@ -14,7 +14,10 @@ import { forwardRequest } from "./forward.ts";
 /** Port of the agent's HTTPS server, which implements a subset of the kubelet API. */
 const AGENT_HTTPS_PORT = 10_250;
 
-/** Limits on proxied connections from one apiserver to one node, in total and per user. An agent accepts four times the total. */
+/**
+ * Limits on proxied connections from one apiserver to one node, in total and per user. An agent accepts four times the
+ * total.
+ */
 const MAX_PER_NODE = 512;
 const MAX_PER_USER = 128;
 
@@ -23,7 +26,7 @@ interface Located {
   readonly tls: ConnectionOptions | undefined;
 }
 
-/** Serves the subresource `proxy` of pods, Services and nodes. */
+/** Serves the `proxy` subresource of pods, Services and nodes. */
 export class ResourceProxy {
   private readonly operations: Pick<ResourceOperations, "connect" | "get">;
   private readonly endpoints: Endpoints;

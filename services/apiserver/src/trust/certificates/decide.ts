@@ -11,7 +11,7 @@ const SIGNERS: Readonly<Record<string, { readonly usage: string; readonly author
 
 const COMMON_USAGES = ["digital signature", "key encipherment"];
 
-/** Users and groups of the cluster's own components. Their certificates come from joins and `tri`. */
+/** Matches user and group names reserved for cluster components, whose certificates are issued on join or by `tri`. */
 const RESERVED = /^(system:|nats:|kube-apiserver$)/;
 
 const DAY_SECONDS = 24 * 60 * 60;
@@ -22,7 +22,7 @@ export type Signing =
   | { readonly subject: Omit<CertRequest, "ca">; readonly authority: "ca" | "node-ca" }
   | { readonly refusal: string };
 
-/** Whether a signer of this cluster has to process the request. */
+/** Whether a CSR is waiting to be signed by one of the built-in signers. */
 export function needsSigning({ spec, status }: CertificateSigningRequest): boolean {
   if (!Object.hasOwn(SIGNERS, spec.signerName) || status?.certificate !== undefined) return false;
   return hasCondition(status, "Approved") && !hasCondition(status, "Denied") && !hasCondition(status, "Failed");
@@ -32,7 +32,7 @@ function hasCondition({ conditions = [] }: CertificateSigningRequestStatus = {},
   return conditions.some((condition) => condition.type === type);
 }
 
-/** Decides which certificate a request gets. `hosts`: the machines that have joined. */
+/** Decides which certificate, if any, to issue for a CSR. `hosts` lists the machines that have joined. */
 export function decideSigning(
   { spec }: CertificateSigningRequest,
   request: ParsedRequest,
@@ -86,7 +86,7 @@ export function isObsolete({ metadata, status }: CertificateSigningRequest, nowM
   const { conditions = [] } = status ?? {};
   const decided = conditions.filter(({ type }) => ["Approved", "Denied", "Failed"].includes(type));
   if (decided.length === 0) return since(undefined) > PENDING_MS;
-  // An approved request without a certificate still waits for its signer.
+  // An approved CSR without a certificate is still waiting for its signer.
   const isWaiting = status?.certificate === undefined && decided.every(({ type }) => type === "Approved");
   const limit = isWaiting ? PENDING_MS : DECIDED_MS;
   return decided.every(({ lastUpdateTime }) => since(lastUpdateTime) > limit);

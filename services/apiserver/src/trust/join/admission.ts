@@ -60,7 +60,7 @@ interface Token {
 export class JoinAdmission {
   private readonly parts: JoinAdmissionParts;
   private turn: Promise<unknown> = Promise.resolve();
-  /** Ids of tokens with a join in progress. One join per token bounds the queue. */
+  /** IDs of tokens with a join in progress. Allowing only one join per token bounds the queue. */
   private readonly joining = new Set<string>();
 
   constructor(parts: JoinAdmissionParts) {
@@ -96,7 +96,7 @@ export class JoinAdmission {
   private async admitInTurn(token: string, joiner: Joiner, sign: Sign): Promise<Admitted> {
     const { cache, clock, reads, reserved, store } = this.parts;
     for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
-      // Read first: any later join makes the transaction fail.
+      // Read this revision first, so that any join that commits afterwards fails the transaction.
       const joins = (await store.range({ key: JOINS_KEY })).kvs[0]?.modRevision ?? 0;
       const read = await this.read(token);
       const hosts = await freshHosts(cache, reads);

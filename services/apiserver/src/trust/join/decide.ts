@@ -9,24 +9,24 @@ export interface Joiner {
   readonly role: HostRole;
   readonly address: string;
   readonly hostId: string;
-  /** Source address of its connection. */
+  /** Source address of the join request. */
   readonly source: string;
   /** The machine that the request intends to replace. */
   readonly replace?: string | undefined;
 }
 
-/** Permissions of a token besides admitting one new machine. */
+/** Additional permissions of a join token. By default, a token only lets one new machine join. */
 export interface Grants extends Pick<TokenData, "replace" | "address"> {
-  /** The token has already admitted this machine, so it can no longer replace another one. */
+  /** Whether this machine has already joined with the token. If so, the token can no longer replace a machine. */
   readonly isUsed?: boolean;
 }
 
-/** A DNS label, as for names of nodes. */
+/** A machine name must be a DNS label. */
 const NAME = /^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$/;
 
 /**
- * Checks a token and returns its permissions. A token admits one machine, identified by its host key, which may repeat an
- * interrupted join. Throws Unauthorized.
+ * Validates a join token and returns its permissions. A token admits a single machine, identified by its host key; that
+ * machine may reuse it to retry an interrupted join. Throws Unauthorized.
  */
 export function checkToken(
   id: string,

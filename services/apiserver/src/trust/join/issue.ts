@@ -15,7 +15,9 @@ import {
   sign,
 } from "@trireme/pki";
 
-/** Lifetime of a node's NATS credentials. Nodes renew them earlier; a removed node keeps its access until they expire. */
+/**
+ * Lifetime of a node's NATS credentials. Nodes renew them earlier; a removed node keeps its access until they expire.
+ */
 export const BUS_CLAIMS_SECONDS = 24 * 60 * 60;
 
 export interface NodeHost {
@@ -24,13 +26,13 @@ export interface NodeHost {
   readonly hostId: string;
 }
 
-/** Older agents also request this address. It is ignored and not signed. */
+/** A SAN that older agents request. It is tolerated but left out of the certificate. */
 const IGNORED_SAN = "127.0.0.1";
 
 /**
- * Signs the certificates and NATS credentials of a node. Throws Forbidden if a request contains a name, group or
- * address that is not the node's (attack A24). Without `nodeAuthority` the cluster's CA signs, for servers that do not
- * accept the node authority yet.
+ * Issues a node's certificates and NATS credentials. Throws Forbidden if a CSR contains a name, group or address that
+ * does not belong to the node (attack A24). Unless `nodeAuthority` is set, signs with the cluster CA, because some
+ * servers do not trust the node CA yet.
  */
 export async function issueNode(
   pkiDir: string,
@@ -78,7 +80,7 @@ function checkFiles(host: NodeHost, files: readonly string[], wanted: readonly N
   throw new TriremeError("Forbidden", `node "${host.name}" may not request the certificate "${other}"`);
 }
 
-/** Throws Forbidden if a request differs from the node's identity. */
+/** Throws Forbidden if a CSR does not match the node's identity. */
 function checkRequest(host: NodeHost, request: ParsedRequest, identity: NodeIdentity): void {
   const refuse = (what: string, requested: string, allowed: string): never => {
     throw new TriremeError(

@@ -40,7 +40,7 @@ export interface JoinParts extends JoinAdmissionParts {
   readonly log: Logger;
 }
 
-/** Serves machines that join, which have no certificate yet, and nodes that renew their certificates. */
+/** Handles join requests from new machines, which have no certificate yet, and certificate renewals from nodes. */
 export class JoinHandler {
   private readonly parts: JoinParts;
   private readonly admission: JoinAdmission;

@@ -9,18 +9,18 @@ import type { RequestPipeline } from "../../pipeline/pipeline.ts";
 import type { Caller } from "../../request/request.ts";
 import { APISERVER } from "../../request/user.ts";
 
-/** Joins write as the apiserver: the machine has authenticated with its token. */
+/** Writes for a join use the apiserver's identity, once the machine has authenticated with its join token. */
 export const JOIN_CALLER: Caller = { user: APISERVER, userAgent: "trireme-join" };
 
 const RESOURCE = CONFIGMAPS as Resource;
 
-/** The host record of this server, and the node authority that it accepts (PEM). */
+/** This server's host record, and the PEM-encoded node CA certificate that it trusts. */
 export interface OwnHost {
   readonly record: HostRecord;
   readonly nodeCa: string | undefined;
 }
 
-/** Returns undefined without a host key, as in tests. */
+/** Reads this server's host identity. Returns undefined if there is no host key, as in tests. */
 export function readOwnHost({ name, address, pkiDir }: ApiserverConfig): OwnHost | undefined {
   const path = join(pkiDir, "host.key");
   if (!existsSync(path)) return undefined;
@@ -30,7 +30,7 @@ export function readOwnHost({ name, address, pkiDir }: ApiserverConfig): OwnHost
   return { record: { name, role: "server", address, hostId, nodeAuthority }, nodeCa };
 }
 
-/** Writes the host record of the cluster's first server. Joins write all others. */
+/** Writes the host record for the cluster's first server. All other records are written on join. */
 export async function recordFirstServer(pipeline: RequestPipeline, record: HostRecord, nowMs: number): Promise<void> {
   const object = hostObject(record, nowMs);
   const target = { resource: RESOURCE, namespace: JOIN_NAMESPACE };
@@ -43,7 +43,7 @@ export async function recordFirstServer(pipeline: RequestPipeline, record: HostR
   }
 }
 
-/** Records that a server accepts the node authority, or that a node uses it. Idempotent. */
+/** Records that a server trusts the node CA, or that a node uses a certificate issued by it. Idempotent. */
 export async function markNodeAuthority(pipeline: RequestPipeline, host: string): Promise<void> {
   const target = { resource: RESOURCE, namespace: JOIN_NAMESPACE, name: hostRecordName(host) };
   await pipeline.patch(JOIN_CALLER, target, { type: "merge", body: { data: { nodeAuthority: "true" } } });

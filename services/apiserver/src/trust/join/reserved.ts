@@ -26,7 +26,7 @@ const SPECIAL = [
 /** Hostnames of the apiserver that are reserved even if they are not among its certificate's SANs. */
 const NAMES = ["kubernetes", "localhost"];
 
-/** Returns the reserved names and addresses. `certificate` is the apiserver's, PEM. */
+/** Returns the reserved names and addresses. `certificate` is the apiserver's PEM-encoded serving certificate. */
 export function reservedIn(ranges: { services: Block; pods: Block }, certificate: string | Buffer): Reserved {
   const sans = new X509Certificate(certificate).subjectAltName?.split(", ") ?? [];
   const valuesOf = (kind: string): string[] =>
@@ -43,8 +43,8 @@ export function reservedIn(ranges: { services: Block; pods: Block }, certificate
 }
 
 /**
- * Throws unless a machine may have its name and address, which its certificates will contain. Applies to joins and renewals.
- * `replaced` is a machine whose address may be reused.
+ * Throws unless a machine may use this name and address in its certificates. Checked on join and on renewal. `replaced`
+ * is the machine being replaced, whose address may be reused.
  */
 export function checkIdentity(
   { name, address, role }: Pick<HostRecord, "name" | "address" | "role">,

@@ -18,13 +18,11 @@ import { JOIN_CALLER } from "./record-host.ts";
 
 /** Interval between Lease renewals. */
 const RENEW_MS = 4_000;
-/**
- * A server whose Lease has not changed for this time is not ready: three missed renewals and some tolerance for busy machines.
- */
+/** A server is marked not ready if its Lease is unchanged for this long: three missed renewals plus some slack. */
 const NOT_READY_AFTER_MS = 13_000;
 
 const NAMESPACE = "kube-system";
-/** Kubernetes' names and labels for Leases of apiservers. */
+/** Name prefix and labels for apiserver identity Leases, as in Kubernetes. */
 const LEASE_PREFIX = "apiserver-";
 const LEASE_LABELS = { "apiserver.kubernetes.io/identity": "kube-apiserver" };
 const SLICE = { resource: ENDPOINTSLICES as Resource, namespace: "default", name: "kubernetes" };
@@ -37,13 +35,13 @@ export interface ServerListParts {
   readonly log: Logger;
   readonly name: string;
   readonly restPort: number;
-  /** Called when this server was removed from the cluster. */
+  /** Called when this server has been removed from the cluster. */
   readonly onRemoved: () => void;
 }
 
 /**
- * Maintains EndpointSlice `default/kubernetes`: one endpoint per server, ready while its Lease is renewed. All servers reconcile
- * it. Nodes, components and pods discover the servers with it.
+ * Maintains the `default/kubernetes` EndpointSlice, which nodes, components and pods use to discover the servers. Each
+ * server has one endpoint, which is ready as long as the server renews its Lease. Runs on every server.
  */
 export class ServerList {
   private readonly parts: ServerListParts;
@@ -60,7 +58,7 @@ export class ServerList {
     void this.turn();
   }
 
-  /** Deletes this server's Lease, so that the endpoint is removed immediately. */
+  /** Deletes this server's Lease, so that its endpoint is marked not ready without waiting for the Lease to expire. */
   async stop(): Promise<void> {
     this.stopped = true;
     this.cancel?.();
@@ -103,7 +101,7 @@ export class ServerList {
   private async reconcile(): Promise<void> {
     const { cache, log, name, pipeline, reads, restPort } = this.parts;
     const servers = (await freshHosts(cache, reads)).filter((host) => host.role === "server");
-    // A server without a host record, as in tests, does not maintain the list.
+    // There is no list to maintain if no server has a host record, as in tests.
     if (servers.length === 0) return;
     if (!servers.some((server) => server.name === name)) {
       log.warn("this server was removed from the cluster; stop it", { server: name });
@@ -133,7 +131,10 @@ export class ServerList {
   }
 }
 
-/** Reports changes of the EndpointSlice that lists the servers. Reads the current state, since a new cache replays old events. */
+/**
+ * Subscribes to the EndpointSlice that lists the servers. Reports its current state rather than the event's, because a
+ * newly started cache replays old events.
+ */
 export function subscribeServers(
   cache: WatchCache,
   reads: ConsistentReads,

@@ -3,8 +3,8 @@ import { TriremeError } from "@trireme/base";
 import { FORMAT_MSGPACK, SEALED, isSealed } from "../../storage/codec.ts";
 
 /**
- * Format of an encrypted value. It contains its own wrapped data key, so any server with the key ring can decrypt it, also from
- * history, snapshots and backups.
+ * Format of an encrypted value. It contains its own wrapped data key, so any server with the key ring can decrypt it,
+ * including in history, snapshots and backups.
  *
  *   0   format byte, as in an unencrypted value
  *   1   SEALED
@@ -14,8 +14,8 @@ import { FORMAT_MSGPACK, SEALED, isSealed } from "../../storage/codec.ts";
  *   82  the object, AES-256-GCM                          n
  *       tag                                             16
  *
- * The associated data is everything before the object, and the value's store key: a value that is moved or has another data key cannot
- * be decrypted. The associated data of a wrapped key is the id of its key-encryption key.
+ * The associated data is everything before the object, and the value's store key: a value that is moved or has another
+ * data key cannot be decrypted. The associated data of a wrapped key is the id of its key-encryption key.
  */
 const KEY_ID_AT = 2;
 const WRAPPED_AT = 10;
@@ -36,7 +36,7 @@ export interface DataKey {
   readonly wrapped: Buffer;
 }
 
-/** Wraps a 32-byte data key. `nonce` has 12 random bytes and must not be reused with the wrapping key. */
+/** Wraps a 32-byte data key. `nonce` must be 12 random bytes and never be reused with the same wrapping key. */
 export function wrapDataKey(keyId: string, wrapping: Uint8Array, secret: Uint8Array, nonce: Uint8Array): DataKey {
   const cipher = createCipheriv(CIPHER, wrapping, nonce);
   cipher.setAAD(Buffer.from(keyId, "hex"));
@@ -44,7 +44,7 @@ export function wrapDataKey(keyId: string, wrapping: Uint8Array, secret: Uint8Ar
   return { keyId, key: createSecretKey(secret), wrapped };
 }
 
-/** Encrypts a value for the store key `path`. `nonce` has 12 bytes and must not be reused with the data key. */
+/** Encrypts a value for the store key `path`. `nonce` must be 12 bytes and never be reused with the same data key. */
 export function sealValue(path: string, value: Uint8Array, dataKey: DataKey, nonce: Uint8Array): Uint8Array {
   const head = Buffer.concat([
     Buffer.from([FORMAT_MSGPACK, SEALED]),
@@ -57,7 +57,7 @@ export function sealValue(path: string, value: Uint8Array, dataKey: DataKey, non
   return Buffer.concat([head, cipher.update(value.subarray(2)), cipher.final(), cipher.getAuthTag()]);
 }
 
-/** Returns the id of the key-encryption key of a value, or undefined if it is not encrypted. */
+/** Returns the ID of the key-encryption key that protects a value, or undefined if the value is plaintext. */
 export function sealingKeyOf(value: Uint8Array): string | undefined {
   if (!isSealed(value)) return undefined;
   return Buffer.from(value.subarray(KEY_ID_AT, WRAPPED_AT)).toString("hex");

@@ -30,8 +30,8 @@ export function parseChange(body: unknown): RingChange {
 }
 
 /**
- * Accesses the encryption keys of the other servers over mutual TLS. The keys are never in the store, on the bus or in responses
- * to other clients.
+ * Reads and updates other servers' encryption keys over mutual TLS. Keys are never written to the store, published on
+ * the bus or returned to other clients.
  */
 export class SealingPeers {
   private readonly servers: ServerPeers;

@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { TriremeError, errorFrom } from "@trireme/base";
 import { SEALING_FILE, type SealingRing, parseSealingRing, renderSealingRing, writePrivateFile } from "@trireme/pki";
 
-/** Returns the path of a server's encryption keys, in the folder that all servers share. */
+/** Returns the path of the encryption key file: in `<pkiDir>/shared` if that exists, otherwise in `pkiDir`. */
 export function sealingFileOf(pkiDir: string): string {
   const shared = join(pkiDir, "shared");
   return join(existsSync(shared) ? shared : pkiDir, SEALING_FILE);

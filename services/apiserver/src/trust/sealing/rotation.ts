@@ -15,8 +15,8 @@ export type RotationPlan =
   | { readonly type: "finish"; readonly key: string; readonly drop: readonly string[] };
 
 /**
- * Decides whether to start a rotation or to finish an interrupted one, and which keys to remove at its end. Depends only on the
- * current keys, so repeated rotations converge: all servers have one key, which encrypts all values.
+ * Decides whether to start a rotation or to finish an interrupted one, and which keys to remove at its end. Depends
+ * only on the current keys, so repeated rotations converge: all servers have one key, which encrypts all values.
  *
  * A key that is newer than the write key was distributed but never activated: the rotation continues with it. If the
  * write key is the newest and older keys exist, only their removal is missing. Unencrypted values do not indicate an

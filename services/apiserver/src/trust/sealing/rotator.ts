@@ -7,7 +7,7 @@ import type { SealingPeers } from "./peers.ts";
 import { decideRotation } from "./rotation.ts";
 import type { SealingKeys, WriteKey } from "./sealing-keys.ts";
 
-/** Concurrent re-encryptions: enough to fill the store's batches without blocking other writes. */
+/** Number of concurrent re-encryptions: enough to fill the store's batches without starving other writes. */
 const REWRITES_AT_ONCE = 8;
 
 /**
@@ -24,7 +24,7 @@ export interface RotationReport {
   readonly resumed: boolean;
   /** Number of re-encrypted values. */
   readonly rewritten: number;
-  /** Removed keys. */
+  /** IDs of the keys that were removed. */
   readonly dropped: readonly string[];
   /** Addresses of servers that still have the old keys. Repeat the rotation to remove them. */
   readonly stillHeldBy: readonly string[];
@@ -51,8 +51,9 @@ export interface RotatorParts {
 }
 
 /**
- * Replaces the key that encrypts Secrets: distributes a new key to all servers, activates it, re-encrypts all values, compacts
- * the history, and removes the old key. Each step is idempotent, and the next rotation finishes an interrupted one.
+ * Replaces the key that encrypts Secrets: distributes a new key to all servers, activates it, re-encrypts all values,
+ * compacts the history, and removes the old key. Each step is idempotent, and the next rotation finishes an interrupted
+ * one.
  */
 export class Rotator {
   private readonly parts: RotatorParts;
@@ -164,7 +165,7 @@ export class Rotator {
   private async rewriteOne(kv: KeyValue): Promise<boolean> {
     const opened = await this.parts.sealed.range({ key: kv.key });
     const now = opened.kvs[0];
-    // A concurrent write has used the new key.
+    // Skip values that were deleted or rewritten concurrently; a rewrite already uses the new key.
     if (now === undefined || now.modRevision !== kv.modRevision) return false;
     const { succeeded } = await this.parts.sealed.txn({
       compare: [{ key: kv.key, target: "mod", result: "=", value: kv.modRevision }],

@@ -17,11 +17,11 @@ import { SEALED_PREFIX, type SealingKeys, WRITE_KEY_PATH } from "./sealing-keys.
 const MAX_ATTEMPTS = 4;
 
 /**
- * Wraps a store so that Secrets are encrypted at rest: encrypts on writes below {@link SEALED_PREFIX}, and decrypts in reads,
- * transactions and watches.
+ * Wraps a store so that Secrets are encrypted at rest: encrypts on writes below {@link SEALED_PREFIX}, and decrypts in
+ * reads, transactions and watches.
  *
- * Invariant: a value is encrypted with the key that was active at its revision. Each transaction compares the revision of the
- * write key and is repeated with the new key after a rotation.
+ * Invariant: a value is encrypted with the key that was active at its revision. Each transaction compares the revision
+ * of the write key and is repeated with the new key after a rotation.
  */
 export function sealedStore(store: StoreClient, keys: SealingKeys): StoreClient {
   return {

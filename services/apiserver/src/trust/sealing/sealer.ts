@@ -11,7 +11,7 @@ import {
   wrappedKeyOf,
 } from "./envelope.ts";
 
-/** Values per data key. NIST SP 800-38D allows 2^32 random nonces per key; this is 1/256 of it. */
+/** Maximum number of values encrypted with one data key: 1/256 of the NIST SP 800-38D limit for random nonces. */
 export const SEALS_PER_DATA_KEY = 2 ** 24;
 
 /** Maximum number of cached data keys. Each server start adds a data key; a rotation retires the old ones. */
@@ -20,7 +20,7 @@ const MAX_OPEN_KEYS = 1024;
 /** The decrypted value, or the id of the missing key. */
 export type Opened = { readonly value: Uint8Array } | { readonly missing: string };
 
-/** Encrypts and decrypts values with the keys of a ring. */
+/** Encrypts and decrypts values using a key ring. */
 export class Sealer {
   private ring: SealingRing;
   private current: (DataKey & { left: number }) | undefined;
@@ -44,7 +44,7 @@ export class Sealer {
     return this.ring.keys.some((key) => key.id === keyId);
   }
 
-  /** Encrypts a value with a data key that the named key wraps. Returns undefined if the ring lacks that key. */
+  /** Encrypts a value with a data key wrapped by `keyId`. Returns undefined if that key is not in the ring. */
   seal(path: string, value: Uint8Array, keyId: string): Uint8Array | undefined {
     const wrapping = this.ring.keys.find((key) => key.id === keyId);
     if (wrapping === undefined) return undefined;
@@ -56,7 +56,7 @@ export class Sealer {
     return sealValue(path, value, this.current, this.random(12));
   }
 
-  /** Decrypts a value. Returns unencrypted ones unchanged. Throws InternalError if it is damaged. */
+  /** Decrypts a value, or returns it unchanged if it is plaintext. Throws InternalError if it is corrupt. */
   unseal(path: string, value: Uint8Array): Opened {
     const keyId = sealingKeyOf(value);
     if (keyId === undefined) return { value };

@@ -9,7 +9,7 @@ import { Sealer } from "./sealer.ts";
 /** Only Secrets are encrypted, as in Kubernetes' recommended configuration. */
 export const SEALED_PREFIX = "/registry/core/secrets/";
 
-/** The store key with the id of the write key. Its mod revision is a precondition of each encrypted write. */
+/** Store key that holds the active encryption key's ID. Every encrypted write is conditional on its mod revision. */
 export const WRITE_KEY_PATH = "/registry/sealing/writer";
 
 /** Placeholder key id for plaintext values, written by releases that predate encryption. */
@@ -30,8 +30,8 @@ export interface WriteKey {
 export type FetchPeerKeys = () => Promise<readonly SealingKey[]>;
 
 /**
- * The encryption keys of this server: their file, and the active write key in the store. A missing key is looked up in the file,
- * which another process may have updated, and then at the other servers.
+ * Manages this server's encryption key file and tracks the active write key, whose ID is kept in the store. A missing
+ * key is looked up first in the file, which another process may have updated, and then on the other servers.
  */
 export class SealingKeys {
   readonly sealer: Sealer;
@@ -51,9 +51,7 @@ export class SealingKeys {
     this.sealer = new Sealer(readRingFile(file));
   }
 
-  /**
-   * Checks before the server starts that it can decrypt all values. Waits for the store. Throws if no server has a required key.
-   */
+  /** Waits for the store, then verifies that all values can be decrypted. Throws if no server has a required key. */
   async begin(signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
       try {
@@ -96,7 +94,7 @@ export class SealingKeys {
     return succeeded;
   }
 
-  /** Returns the number of values per key. {@link OPEN_VALUES} counts unencrypted ones. */
+  /** Counts stored values by encryption key ID. Plaintext values are counted under {@link OPEN_VALUES}. */
   async usage(): Promise<Map<string, number>> {
     const counts = new Map<string, number>();
     for await (const { value } of this.values()) {
@@ -106,7 +104,7 @@ export class SealingKeys {
     return counts;
   }
 
-  /** Returns all values under {@link SEALED_PREFIX}, encrypted. */
+  /** Yields all values under {@link SEALED_PREFIX} without decrypting them. */
   async *values(): AsyncGenerator<KeyValue> {
     const rangeEnd = prefixEnd(SEALED_PREFIX);
     let key = SEALED_PREFIX;
@@ -140,7 +138,7 @@ export class SealingKeys {
     return this.change(withSealingKeys(this.sealer.keys, keys));
   }
 
-  /** Removes keys. Throws Conflict for the write key. */
+  /** Removes keys from the ring. Throws Conflict if one of them is the active write key. */
   async drop(ids: readonly string[]): Promise<SealingRing> {
     this.cached = undefined;
     const { keyId } = await this.writeKey();
@@ -159,7 +157,7 @@ export class SealingKeys {
     return ring;
   }
 
-  /** Activates the first key of this server in a new cluster, unless another server has done so. */
+  /** In a new cluster, makes this server's first key the write key, unless another server has already set one. */
   private async activateFirst(): Promise<void> {
     const first = this.sealer.keys.keys[0]!.id;
     const result = await this.store.txn({

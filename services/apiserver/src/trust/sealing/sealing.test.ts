@@ -1,7 +1,7 @@
 /**
- * Goal: Secrets in the store are unreadable without the keys, any change of their bytes is detected, and keys are
- * replaced without interruption. Method: all layers over an in-memory store, two servers with their own key files;
- * every bit flipped once; rotations interrupted at each step.
+ * Goal: stored Secrets are unreadable without the keys, tampering is detected, and keys rotate without downtime.
+ * Method: run two servers with separate key files over an in-memory store, flip each ciphertext bit in turn, and
+ * interrupt a rotation at each step.
  */
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";

@@ -7,11 +7,11 @@ import type { SigningKeyFiles, TokenKeyRing } from "../../auth/tokens/signing-ke
 /** An update to a peer's token signing keys. */
 export type TokenKeyChange = { readonly add: string } | { readonly promote: string };
 
-/** Accesses the token keys of the other servers. */
+/** Reads and updates other servers' token keys. */
 export interface TokenKeyPeers {
   others(): Promise<readonly string[]>;
   ring(address: string): Promise<TokenKeyRing>;
-  /** Changes the keys of a server. Resolves once they are durable. */
+  /** Updates a peer's keys. Resolves once the change is persisted. */
   change(address: string, change: TokenKeyChange): Promise<TokenKeyRing>;
 }
 
@@ -23,14 +23,14 @@ export interface TokenKeyRotation {
   readonly resumed: boolean;
   /** Ids of the non-signing keys that are still accepted for token verification. */
   readonly counting: readonly string[];
-  /** Addresses of servers that still sign with an older key. Repeat the rotation. */
+  /** Addresses of servers that still sign with an older key. Repeat the rotation to update them. */
   readonly behind: readonly string[];
 }
 
 /**
- * Replaces the key that signs ServiceAccount tokens. All servers first add the new key for verification, and then sign with it
- * one after the other, so no server receives a token that it cannot verify. The old key still verifies tokens. Each step is
- * idempotent, and the next rotation finishes an interrupted one.
+ * Replaces the key that signs ServiceAccount tokens. All servers first add the new key for verification, and then sign
+ * with it one after the other, so no server receives a token that it cannot verify. The old key still verifies tokens.
+ * Each step is idempotent, and the next rotation finishes an interrupted one.
  */
 export class TokenKeyRotator {
   private readonly keys: SigningKeyFiles;

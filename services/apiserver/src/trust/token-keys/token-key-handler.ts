@@ -26,7 +26,7 @@ export function tokenKeyRoutes(authorize: Authorize, keys: SigningKeyFiles, rota
   ];
 }
 
-/** Accesses the token keys of the other servers. */
+/** Returns a client for other servers' token keys. */
 export function tokenKeyPeers(servers: ServerPeers): TokenKeyPeers {
   const ringOf = async (answer: Promise<string>): Promise<TokenKeyRing> => JSON.parse(await answer) as TokenKeyRing;
   return {
