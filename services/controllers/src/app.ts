@@ -44,13 +44,13 @@ import { readState, statePage } from "./statemetrics/page.ts";
 
 export interface ControllersOptions {
   readonly identity: string;
-  /** Creates an API client whose writes carry the fencing token that the function returns. */
+  /** Creates an API client whose writes carry the fencing token returned by `fence`. */
   readonly connect: (fence: () => string | undefined) => ApiClient;
   /** Lease client for leader election. Its writes carry no fencing token. */
   readonly leases: LeasePort;
   readonly bus: Bus | undefined;
   readonly serviceCidr: string;
-  /** Certificate of the API's CA, PEM, published to pods. */
+  /** PEM-encoded apiserver CA certificate, which is published to pods. */
   readonly rootCa: string;
   readonly defaultTolerationSeconds: number;
   readonly clock: Clock;
@@ -66,11 +66,11 @@ export interface ControllersApp {
   readonly leadership: Pick<Leadership, "isLeader" | "holder">;
   /** Resolves once all informers have synced. */
   readonly synced: Promise<void>;
-  /** Metrics of the cluster's objects (kube_*); empty unless this server is the leader. */
+  /** Object state metrics (kube_*). Empty unless this server is the leader. */
   readonly state: Page;
 }
 
-/** Creates the controllers of a server, which run after `start`. */
+/** Creates a server's controllers. Call `start` to run them. */
 export function createControllersApp(options: ControllersOptions): ControllersApp {
   const { bus, clock, log, registry, identity, prng } = options;
   const client = options.connect(() => leadership.fence());

@@ -27,7 +27,7 @@ export interface Caches {
 }
 
 export interface ControllerContext {
-  /** Writes carry the fencing token. */
+  /** API client whose writes carry the fencing token. */
   readonly client: ApiClient;
   readonly caches: Caches;
   readonly clock: Clock;
@@ -36,7 +36,6 @@ export interface ControllerContext {
   readonly log: Logger;
 }
 
-/** An event to record. */
 export interface EventSpec {
   readonly type: "Normal" | "Warning";
   readonly reason: string;
@@ -53,7 +52,7 @@ export interface Outcome {
   readonly requeueAfterMs?: number;
 }
 
-/** Defines a controller, which the leader runs. */
+/** A controller definition. Controllers run only on the leader. */
 export interface ReconcilerSpec {
   readonly name: string;
   /** Number of keys reconciled concurrently. */
@@ -71,11 +70,11 @@ export function combineSubscriptions(...unsubscribes: readonly (() => void)[]): 
 
 /** Indexes objects by `<namespace>/<controller UID>`, or `<namespace>/orphan` if they have no controller. */
 const BY_CONTROLLER = "controller";
-/** Index of pods by their uid. */
+/** Indexes pods by UID. */
 export const BY_UID = "uid";
-/** Index of pods by the name of their node. */
+/** Indexes pods by node name. */
 export const BY_NODE = "node";
-/** Index of EndpointSlices by the key of their Service. */
+/** Indexes EndpointSlices by Service key. */
 export const BY_SERVICE = "service";
 
 /** Adds the indexes that controllers use. Idempotent. */
@@ -115,7 +114,7 @@ export function controllerKey(object: KubeObject, owner: Resource): string | und
   return `${object.metadata.namespace ?? ""}/${reference.name}`;
 }
 
-/** Adds the index {@link BY_CONTROLLER}. Idempotent. */
+/** Adds the {@link BY_CONTROLLER} index. Idempotent. */
 export function indexByController(informer: Informer<KubeObject>): void {
   informer.addIndex(BY_CONTROLLER, controllerIndex);
 }

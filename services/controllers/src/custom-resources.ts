@@ -28,7 +28,7 @@ const CHECKS_AT_ONCE = 4;
 /** A resource that cannot be listed must not block garbage collection. */
 const SYNC_TIMEOUT_MS = 10_000;
 
-/** Returns all versions of the served custom resources, the preferred one of each group first. */
+/** Returns all served versions of all custom resources. Each group's preferred version comes first. */
 export async function discoverCustomResources(client: Pick<ApiClient, "raw">): Promise<DiscoveredResource[]> {
   return (await discoverResources(client)).filter(({ group }) => !BUILT_IN.groups.has(group));
 }
@@ -36,7 +36,7 @@ export async function discoverCustomResources(client: Pick<ApiClient, "raw">): P
 export interface CustomResourcesOptions {
   /** Client with permission to list and watch all resources. */
   readonly client: ApiClient;
-  /** Metadata of the CustomResourceDefinitions. */
+  /** Metadata-only informer for CustomResourceDefinitions. */
   readonly definitions: Informer<KubeObject>;
   readonly clock: Clock;
   readonly log: Logger;
@@ -89,7 +89,7 @@ export class CustomResources {
     cancel();
   }
 
-  /** Resolves once the objects of a resource are cached and its changes are watched. */
+  /** Starts watching a resource if necessary, and waits for its informer to sync. */
   async watch(name: string): Promise<void> {
     const resource = this.unwatched.get(name);
     if (resource !== undefined) this.add(name, resource);

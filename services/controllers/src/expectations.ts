@@ -1,9 +1,9 @@
 import type { KubeObject } from "@trireme/api";
 
-/** Requeue delay while expectations are unmet. Usually the informer's event requeues the key earlier. */
+/** Requeue delay while expectations are unmet. An informer event usually requeues the key sooner. */
 export const STALE_CACHE_REQUEUE_MS = 250;
 
-/** The part of an informer that shows whether it has received a write. */
+/** The subset of an informer needed to check whether it has observed a write. */
 export interface WriteObserver {
   readonly revision: number;
   get(namespace: string, name: string): KubeObject | undefined;
@@ -40,7 +40,7 @@ export class Expectations {
     this.writes.set(key, writes);
   }
 
-  /** Expects the object with this uid to be deleted. */
+  /** Expects the object with this UID to be deleted. */
   deleting(key: string, uid: string): void {
     const uids = this.deletions.get(key) ?? new Set<string>();
     uids.add(uid);

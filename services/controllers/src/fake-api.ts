@@ -7,7 +7,7 @@ import { silentLogger } from "@trireme/telemetry";
 import { type ControllerContext, addIndexes } from "./context.ts";
 import { CustomResources } from "./custom-resources.ts";
 
-/** Result of a write: it succeeds, succeeds without a response, or fails. */
+/** Simulated outcome of a write: success, success with the response lost, or an error. */
 export type WriteResult = "ok" | "lost response" | TriremeError;
 
 interface Entry {
@@ -103,11 +103,11 @@ export class FakeCluster {
   informer<T extends KubeObject>(resource: string): Informer<T> {
     const informer = this.informers.get(resource) ?? new FakeInformer();
     this.informers.set(resource, informer);
-    // The test is responsible for the type.
+    // Unchecked cast: the test must pass the type that matches the resource.
     return informer as unknown as Informer<T>;
   }
 
-  /** Returns the objects of a resource in the API. */
+  /** Lists the objects stored in the fake API, bypassing the informers. */
   list(resource: string): KubeObject[] {
     return [...this.objects].filter(([key]) => key.startsWith(`${resource}/`)).map(([, object]) => object);
   }
@@ -126,7 +126,7 @@ export class FakeCluster {
     this.addChange(resource.resource, { type: "deleted", key: `${namespace}/${name}`, object });
   }
 
-  /** Delivers the next events to the informers, by default all. */
+  /** Delivers the next `count` pending events to the informers. Delivers all of them by default. */
   deliver(count = this.undelivered.length): void {
     for (const entry of this.undelivered.splice(0, count)) this.informers.get(entry.resource)?.apply(entry);
     // Advance all informers to the latest revision, as a watch bookmark would.
@@ -196,7 +196,7 @@ export class FakeCluster {
           const current = checked({ metadata: { ...metadata, name } });
           return this.store(plural, { ...current, metadata: { ...current.metadata, ...metadata } });
         }),
-      /** Returns the request as the token, so that tests see its content. */
+      /** Echo the request back as the token, so that tests can inspect it. */
       subresource: (method, name, subresource, body) =>
         write(`${method.toLowerCase()} ${plural}/${subresource}`, () => {
           find(name);
@@ -214,7 +214,7 @@ export class FakeCluster {
   }
 }
 
-/** A server with the custom resource `backups.example.com`, of which there are no objects. */
+/** Returns CustomResources backed by a fake server that serves `backups.example.com` and has no such objects. */
 export function customResources(): CustomResources {
   const resources = [{ resource: "backups", responseKind: { kind: "Backup" }, scope: "Namespaced" }];
   const document = { items: [{ metadata: { name: "example.com" }, versions: [{ version: "v1", resources }] }] };

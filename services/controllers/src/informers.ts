@@ -38,7 +38,7 @@ export type Informers = ReturnType<typeof createInformers>;
 
 const CRDS = CUSTOMRESOURCEDEFINITIONS as Resource;
 
-/** Creates the informers of all controllers. */
+/** Creates the informers shared by all controllers. */
 export function createInformers(factory: InformerFactory) {
   const informer = <T extends KubeObject>(resource: Resource<T>): Informer<T> => factory.informer<T>(resource);
   // Metadata only: CRD schemas can be megabytes in size, and no controller needs them.
@@ -76,7 +76,7 @@ export function createInformers(factory: InformerFactory) {
       resource,
       informer: resource === CRDS ? definitions : informer<KubeObject>(resource),
     })),
-    /** Metadata of the CustomResourceDefinitions. */
+    /** Metadata-only informer for CustomResourceDefinitions. */
     definitions,
   };
 }

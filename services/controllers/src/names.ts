@@ -3,7 +3,7 @@ import type { Prng } from "@trireme/base";
 /** Kubernetes' alphabet for generated names. Vowels are omitted to avoid forming words. */
 export const SAFE_ALPHABET = "bcdfghjklmnpqrstvwxz2456789";
 
-/** Length of the suffix of generated names. */
+/** Length of a generated name's suffix. */
 export const SUFFIX_LENGTH = 5;
 
 /** Returns a random suffix for a generated name. */

@@ -36,7 +36,7 @@ export function withKind<T extends KubeObject>(resource: Resource<T>, object: T)
 export interface Claim<T> {
   /** Controlled by the owner and matched by its selector. */
   readonly owned: readonly T[];
-  /** Matched by the selector, without a controller. */
+  /** Orphans that match the selector. */
   readonly adopt: readonly T[];
   /** Controlled by the owner, but no longer matched by its selector. */
   readonly release: readonly T[];
@@ -90,7 +90,7 @@ export function msUntilAvailable(pod: Pod, minReadySeconds: number, now: number)
   return Math.max(0, Date.parse(ready.lastTransitionTime) + minReadySeconds * 1000 - now);
 }
 
-/** Orders objects by creation time, the oldest first, then by name. */
+/** Orders objects by creation time, oldest first, and then by name. */
 export function byAge({ metadata: a }: KubeObject, { metadata: b }: KubeObject): number {
   const [left = "", right = ""] = [a.creationTimestamp, b.creationTimestamp];
   if (left !== right) return left < right ? -1 : 1;

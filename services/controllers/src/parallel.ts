@@ -1,6 +1,6 @@
 import { type ErrorCode, type TriremeError, errorFrom, hasCode } from "@trireme/base";
 
-/** Maximum number of concurrent writes per object: hides the latency of commits without delaying other objects. */
+/** Maximum concurrent writes per reconciled object. Enough to hide commit latency without starving other objects. */
 export const MAX_PARALLEL_WRITES = 16;
 
 // Size of the first batch. If all writes are rejected (quota, invalid template), few requests are wasted.
@@ -45,7 +45,7 @@ export async function inParallel<T>(items: readonly T[], task: (item: T) => Prom
   return failures;
 }
 
-/** Resolves to undefined if the promise rejects with this code. */
+/** Awaits `promise`, returning undefined instead of throwing if it rejects with `code`. */
 export async function ignoring<T>(code: ErrorCode, promise: Promise<T>): Promise<T | undefined> {
   try {
     return await promise;

@@ -34,7 +34,7 @@ export interface PodOwner extends KubeObject {
 /** Result of {@link PodController.sync}. */
 export interface SyncResult {
   readonly status: object;
-  /** Thrown after the status has been written. */
+  /** An error to throw once the status has been written. */
   readonly failure: TriremeError | undefined;
   readonly requeueAfterMs: number | undefined;
 }
@@ -59,7 +59,7 @@ export abstract class PodController<T extends PodOwner> implements ReconcilerSpe
     this.informer = informer;
   }
 
-  /** Creates, deletes, adopts and releases the pods of `owner`. `pods` are its pods and those without a controller. */
+  /** Creates, deletes, adopts and releases pods for `owner`. `pods` contains its own pods and any orphans. */
   protected abstract sync(owner: T, pods: readonly Pod[]): Promise<SyncResult>;
 
   async reconcile(key: string): Promise<Outcome | void> {

@@ -11,7 +11,7 @@ import {
 import { isLost, isReady } from "./ownership.ts";
 import type { EndpointGroup } from "./service-pods.ts";
 
-/** Input of {@link endpointGroups}. */
+/** Input to {@link endpointGroups}. */
 export interface EndpointSources {
   readonly service: Service;
   /** Pods that the Service selects. */

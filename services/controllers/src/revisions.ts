@@ -12,7 +12,7 @@ import type { ApiClient } from "@trireme/client";
 import { templateHash } from "./deployment/template.ts";
 import { controllerOf, controllerReference } from "./ownership.ts";
 
-/** Label on a pod with the revision it was created from. */
+/** Pod label that identifies the revision the pod was created from. */
 export const REVISION_LABEL = "controller-revision-hash";
 
 /** An object with a template history. */

@@ -13,7 +13,7 @@ import { canonical } from "./canonical.ts";
 import type { ControllerContext, Outcome } from "./context.ts";
 import { Expectations, STALE_CACHE_REQUEUE_MS } from "./expectations.ts";
 
-/** Maintains Services without selector, each with one EndpointSlice that the caller computes. */
+/** Maintains selectorless Services, each with a single EndpointSlice that the caller computes. */
 export class ServiceEndpoints {
   private readonly context: ControllerContext;
   private readonly expectations = new Expectations();
@@ -64,8 +64,8 @@ export function sliceUpdate(slice: EndpointSlice, present: EndpointSlice | undef
 }
 
 /**
- * Maximum endpoints per slice, Kubernetes' default. Omitting further nodes does not affect pods, which use the instance
- * on their own node.
+ * Maximum endpoints per slice, as in Kubernetes. Nodes beyond the limit are omitted. Their pods are unaffected, because
+ * pods use the node-local instance.
  */
 const MAX_ENDPOINTS = 100;
 

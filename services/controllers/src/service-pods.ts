@@ -7,7 +7,7 @@ export interface EndpointGroup {
   readonly endpoints: readonly Endpoint[];
 }
 
-/** Whether the controllers maintain the endpoints of a Service. */
+/** Whether a Service selects pods, in which case the controllers manage its endpoints. */
 export function hasSelector(service: Service): boolean {
   return service.spec.type !== "ExternalName" && Object.keys(service.spec.selector ?? {}).length > 0;
 }
@@ -44,7 +44,7 @@ function selects(service: Service, pod: Pod): boolean {
   return Object.entries(service.spec.selector ?? {}).every(([key, value]) => labels[key] === value);
 }
 
-/** Returns the fields of a pod that determine its endpoint. */
+/** Serializes the pod fields that affect its endpoint, for change detection. */
 function endpointFields({ metadata, spec, status }: Pod): string {
   const ready = status?.conditions?.find((one) => one.type === "Ready")?.status;
   return JSON.stringify([

@@ -23,7 +23,7 @@ import { DnsMetrics } from "./metrics.ts";
 import { DnsServer } from "./server.ts";
 import { type Zone, buildZone } from "./zone.ts";
 
-/** The cluster DNS of one node. */
+/** The cluster DNS server that runs on each node. */
 export class ClusterDns {
   private readonly config: DnsConfig;
   private readonly log: Logger;

@@ -21,7 +21,7 @@ interface Response {
   readonly name?: string;
 }
 
-/** Stores a response at time 0. */
+/** Returns a cache that holds one response, stored at time 0. */
 function cacheWith({ code = RCODE.NOERROR, flags = 0, name = "example.org", ...records }: Response): ResponseCache {
   const cache = new ResponseCache();
   const query = queryFor("example.org");

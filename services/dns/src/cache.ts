@@ -1,6 +1,6 @@
 import type { Query } from "./message.ts";
 
-/** Cache size limits. Beyond them the least recently used responses are removed. */
+/** Cache size limits, enforced by evicting the least recently used responses. */
 const MAX_ENTRIES = 10_000;
 const MAX_BYTES = 4 * 1024 * 1024;
 
@@ -25,7 +25,7 @@ interface Entry {
   readonly expiresAtMs: number;
 }
 
-/** Caches responses of upstream servers, negative ones included (RFC 2308), for the TTL of their records. */
+/** Caches upstream responses, including negative ones (RFC 2308), until their TTL expires. */
 export class ResponseCache {
   /** Ordered from least to most recently used. */
   private readonly entries = new Map<string, Entry>();
@@ -47,7 +47,7 @@ export class ResponseCache {
     return response;
   }
 
-  /** Stores a response unless it is truncated, an error or invalid, or must not be cached. */
+  /** Caches a response unless it is truncated, malformed, an error, or otherwise uncacheable. */
   set(query: Query, bytes: Buffer, response: Buffer, nowMs: number): void {
     const lifetime = lifetimeOf(bytes, response);
     if (lifetime === undefined || lifetime.seconds === 0) return;

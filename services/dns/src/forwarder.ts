@@ -16,7 +16,7 @@ const TIMEOUT_MS = 1500;
 const MAX_ATTEMPTS = 2;
 const DNS_PORT = parsePort(53)!;
 
-/** Returns the nameservers of a resolv.conf, without the server's own addresses, which would cause a loop. */
+/** Returns the nameservers in a resolv.conf, excluding this server's own addresses to avoid a forwarding loop. */
 export function nameserversOf(resolvConf: string, own: readonly string[]): Upstream[] {
   return resolvConf
     .split("\n")
@@ -35,7 +35,7 @@ export function stubServersOf(stubDomains: readonly StubDomain[], name: string):
   return found.toSorted((a, b) => b.domain.length - a.domain.length)[0]?.servers;
 }
 
-/** Resolves names outside of the cluster's zone with upstream servers, and caches their responses. */
+/** Forwards queries for names outside the cluster zone to upstream servers and caches the responses. */
 export class Forwarder {
   private readonly servers: readonly Upstream[];
   private readonly now: () => number;
@@ -60,7 +60,7 @@ export class Forwarder {
     this.cache = new ResponseCache();
   }
 
-  /** Returns the response to a query from the cache. */
+  /** Returns the cached response to a query, if there is a usable one. */
   cached(query: Query, bytes: Buffer, protocol: "udp" | "tcp"): Buffer | undefined {
     const response = this.cache.get(query, bytes, this.now());
     return protocol === "tcp" || (response?.length ?? 0) <= query.maxBytes ? response : undefined;

@@ -1,8 +1,8 @@
 /**
  * Cluster DNS: one process per node.
  *
- * Callers must start main.ts in the node's network namespace with the permission to bind port 53, and configure pods to
- * use the address of their node first and that of another node second.
+ * Run main.ts in the node's network namespace with permission to bind port 53. Pods must use their own node as the
+ * primary nameserver and another node as the fallback.
  */
 export { ClusterDns } from "./app.ts";
 export { type DnsConfig, dnsFlags } from "./config.ts";

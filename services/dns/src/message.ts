@@ -93,7 +93,7 @@ function optOf(query: Query): Answer[] {
   return [{ ...opt, flag_do: false, options: [] } as unknown as Answer];
 }
 
-/** The smallest record: a compression pointer, type, class, TTL, length and an IPv4 address. */
+/** Size of the smallest record: a compression pointer, type, class, TTL, length and IPv4 address. */
 const RECORD_BYTES = 16;
 
 /** Encodes a response of at most `maxBytes`. Answers that do not fit are left out, and the truncation flag is set. */

@@ -174,7 +174,7 @@ describe("Forwarder", () => {
   });
 
   it("drops a query of the client with the most when there are too many", async () => {
-    // An upstream that responds over UDP only.
+    // An upstream that answers over UDP, and accepts TCP connections but never answers on them.
     const silent = createServer();
     await new Promise<void>((done) => void silent.listen(0, HOST, done));
     const { port } = silent.address() as AddressInfo;

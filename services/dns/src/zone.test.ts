@@ -35,7 +35,7 @@ const zone = buildZone(
   7,
 );
 
-/** Returns the type of the result, or the data of its records. */
+/** Looks up a name and returns the record data, or the result type if there are no records. */
 function lookup(name: string, type = "A"): string {
   const result = resolve(zone, { name, type });
   if (result.type !== "records") return result.type;

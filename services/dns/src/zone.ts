@@ -1,6 +1,6 @@
 import { type Endpoint, type EndpointSlice, type Ipv4, type Service, parseIpv4 } from "@trireme/api";
 
-/** A record, in the format of dns-packet. */
+/** A DNS record in dns-packet's format. */
 export type ZoneRecord =
   | { readonly name: string; readonly type: "A" | "CNAME" | "PTR" | "NS"; readonly ttl: number; readonly data: string }
   | { readonly name: string; readonly type: "TXT"; readonly ttl: number; readonly data: string }
@@ -33,13 +33,13 @@ export type Resolution =
   /** The name is not in the zone. */
   | { readonly type: "notzone" };
 
-/** CoreDNS' default. Short, since endpoints change. */
+/** Record TTL, the same as in CoreDNS. Kept short because endpoints change often. */
 export const TTL_SECONDS = 5;
 const SERVICE_LABEL = "kubernetes.io/service-name";
 
 interface Backend {
   readonly ip: string;
-  /** First label of the endpoint's name: its host name, or its address with dashes. */
+  /** First DNS label of the endpoint: its hostname, or its IP with dots replaced by dashes. */
   readonly label: string;
   readonly ports: readonly { readonly name: string; readonly protocol: string; readonly port: number }[];
   readonly ready: boolean;
@@ -53,7 +53,7 @@ interface Entry {
 /** The DNS zone of the cluster. Immutable. */
 export interface Zone {
   readonly domain: string;
-  /** Serial of the SOA record: the revision of the Services and slices. */
+  /** SOA serial number, taken from the revision of the Services and EndpointSlices. */
   readonly serial: number;
   readonly entries: ReadonlyMap<string, Entry>;
   readonly namespaces: ReadonlySet<string>;
@@ -156,7 +156,7 @@ const found = (answers: readonly ZoneRecord[], additionals: readonly ZoneRecord[
   additionals,
 });
 
-/** Returns undefined if the name does not exist, and no answers if it has no record of this type. */
+/** Returns undefined if the name does not exist, or an empty answer list if it has no record of this type. */
 function lookup(zone: Zone, name: string, qname: string, type: string): Found | undefined {
   const labels = name === zone.domain ? [] : name.slice(0, -zone.domain.length - 1).split(".");
   const kind = labels.at(-1);

@@ -47,7 +47,7 @@ interface Component<T = unknown> {
 /** Maximum length of a failure message on the bus. */
 const MAX_REASON = 1024;
 
-/** The agent of one node: kubelet, Service proxy and node registration. */
+/** The node agent: kubelet, Service proxy and node registration. */
 export class Agent {
   private readonly config: AgentConfig;
   private readonly log: Logger;
@@ -98,7 +98,7 @@ export class Agent {
     this.metricsServer = this.createMetricsServer(registry, proxyRegistry);
   }
 
-  /** Resolves once all servers listen. The node is registered later. */
+  /** Resolves once all servers are listening. Node registration continues in the background. */
   async start(): Promise<void> {
     const { cluster, config, cri, kubelet, log, metricsServer, network } = this;
     const { address, cgroupParent, dir, grpcPort: port, name } = config;

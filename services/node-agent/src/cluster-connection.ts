@@ -16,7 +16,7 @@ import type { AgentConfig } from "./config.ts";
 import { type AgentInformers, informersOf } from "./informers.ts";
 import { CertificateRenewal } from "./node/renewal.ts";
 
-/** The agent's connections to the cluster: API, bus and informers, with the node's certificate. */
+/** The agent's API client, bus connection and informers, authenticated as the node. */
 export class ClusterConnection {
   readonly tls: LiveIdentity;
   readonly servers: ServerDirectory;

@@ -52,7 +52,7 @@ export function informersOf(factory: InformerFactory, node: string): AgentInform
     volumes: factory.informer<PersistentVolume>(PERSISTENTVOLUMES),
     policies: factory.informer<NetworkPolicy>(NETWORKPOLICIES),
     namespaces: factory.informer<Namespace>(NAMESPACES),
-    // They change rarely, so a watch is cheaper than a stream.
+    // These resources rarely change, so an API watch is cheaper than a bus stream.
     ingresses: factory.informer<Ingress>(INGRESSES, { subject: null }),
     ingressClasses: factory.informer<IngressClass>(INGRESSCLASSES, { subject: null }),
     peers: () =>

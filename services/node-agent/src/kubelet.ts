@@ -58,8 +58,8 @@ import type { TokenSource } from "./volumes/tokens.ts";
 import { Volumes } from "./volumes/volumes.ts";
 
 /**
- * Default of `--parallel-starts`. On two CPUs, eight concurrent starts are no faster than three, and the first pods
- * start later.
+ * Used to derive the default for `--parallel-starts`. On two CPUs, eight concurrent starts take as long overall as
+ * three, and delay the first pods.
  */
 const STARTS_PER_CPU = 2;
 const MAX_STARTS = 8;
@@ -181,7 +181,7 @@ export class Kubelet {
     return { pressures: this.evictions.pressures, isShuttingDown: this.shutdown.isActive };
   }
 
-  /** The node and its pods, for components that terminate pods. */
+  /** Returns the callbacks shared by the components that terminate pods. */
   private subjects(): Pick<EvictionManagerOptions, "pods" | "node" | "end"> {
     const { api, config } = this.options;
     return {
@@ -224,7 +224,7 @@ export class Kubelet {
       onGap: () => this.pods.relist(),
     });
     await this.pods.start();
-    // The node's pod list is complete only at this point.
+    // These components need the node's complete pod list, so they cannot start earlier.
     this.collector.start();
     this.evictions.start();
     this.shutdown.start();

@@ -4,7 +4,7 @@ import type { Clock } from "@trireme/base";
 import type { Registry } from "@trireme/telemetry";
 import type { RuntimeIndex } from "./pods/runtime-index.ts";
 
-/** Metrics of the agent with the names of kubelet and kube-proxy, so that existing dashboards work. */
+/** Agent metrics, named as in kubelet and kube-proxy so that existing dashboards work. */
 export class AgentMetrics {
   private readonly clock: Clock;
   private readonly operations;
@@ -19,7 +19,7 @@ export class AgentMetrics {
   private readonly evictions;
   private lastRelist: number | undefined;
 
-  /** `proxy`: registry of the Service proxy's metrics, which have a separate endpoint. */
+  /** `proxy` is the registry for Service proxy metrics, which are served on a separate endpoint. */
   constructor(registry: Registry, proxy: Registry, clock: Clock) {
     this.clock = clock;
     const type = ["operation_type"] as const;
@@ -83,9 +83,7 @@ export class AgentMetrics {
   }
 }
 
-/**
- * Registers the gauges that are read at each scrape. `tls.cert` is the certificate of the agent's server and client.
- */
+/** Registers gauges that are computed at scrape time. `tls.cert` is both the serving and the client certificate. */
 export function registerGauges(
   registry: Registry,
   node: string,

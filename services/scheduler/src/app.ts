@@ -48,7 +48,7 @@ export interface SchedulerApp {
   readonly synced: Promise<void>;
 }
 
-/** Creates the scheduler, which runs after `start`. */
+/** Creates the scheduler. Call `start` to run it. */
 export function createSchedulerApp(options: SchedulerAppOptions): SchedulerApp {
   const { bus, clock, log, registry, identity, prng } = options;
   const client = options.connect(() => leadership.fence());

@@ -13,7 +13,7 @@ export interface PendingPods {
   readonly unschedulable: number;
 }
 
-/** The scheduler's metrics. They have Kubernetes' names, so that stock dashboards work. */
+/** Scheduler metrics, named as in kube-scheduler so that existing dashboards work. */
 export interface SchedulerMetrics {
   readonly algorithmSeconds: Histogram;
   attempt(result: "scheduled" | "unschedulable" | "error", seconds: number): void;

@@ -14,7 +14,7 @@ interface Entry {
   readonly order: number;
   /** When a pod in `backoff` or `unschedulable` becomes active. */
   readyAt: number;
-  /** The cluster changed during the attempt, so its failure may be outdated. */
+  /** Whether the cluster changed during the current attempt, in which case a failure may already be outdated. */
   clusterEvent: boolean;
   queue: "active" | "backoff" | "unschedulable" | "inFlight";
 }
@@ -44,7 +44,7 @@ export class SchedulingQueue {
     return counts;
   }
 
-  /** Adds or updates a pod without a node. An unschedulable pod whose spec changed becomes active. */
+  /** Adds or updates an unscheduled pod. An unschedulable pod becomes active if its spec changed. */
   add(pod: Pod): void {
     const key = keyOf(pod);
     const entry = this.entries.get(key);
@@ -65,7 +65,9 @@ export class SchedulingQueue {
     this.entries.delete(key);
   }
 
-  /** Returns the active pod with the highest priority, then the oldest. It is in flight until `failed` or `remove`. */
+  /**
+   * Pops the highest-priority active pod, oldest first. The pod stays in flight until `failed` or `remove` is called.
+   */
   pop(now: number): Pod | undefined {
     let best: Entry | undefined;
     for (const entry of this.entries.values()) {
@@ -110,7 +112,7 @@ export class SchedulingQueue {
     }
   }
 
-  /** When the next pod in backoff or unschedulable becomes active; undefined if there is none. */
+  /** Returns when the next backed-off or unschedulable pod becomes active, or undefined if there is none. */
   nextReadyAt(): number | undefined {
     let next: number | undefined;
     for (const { queue, readyAt } of this.entries.values()) {

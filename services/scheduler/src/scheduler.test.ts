@@ -23,7 +23,7 @@ interface Patch {
   readonly status?: { readonly conditions: readonly { readonly message: string }[] };
 }
 
-/** A scheduler with caches that the test fills and an API whose responses it chooses. */
+/** A scheduler with fake caches and a fake API, both controlled by the test. */
 class Fixture {
   readonly clock = new ManualClock();
   readonly bindings: string[] = [];
@@ -123,7 +123,7 @@ class Fixture {
     return object;
   }
 
-  /** Creates or updates a claim of the storage class `late`. With a volume name it is bound to a volume on `node`. */
+  /** Creates or updates a claim with StorageClass `late`. If `volume` is set, binds it to that volume on `node`. */
   claim(name: string, change: { annotations?: Record<string, string>; volume?: string; node?: string } = {}): void {
     const { annotations = {}, volume, node = "" } = change;
     const object: PersistentVolumeClaim = {
@@ -153,7 +153,7 @@ class Fixture {
 
   async settle(ms = 0): Promise<void> {
     this.clock.advance(ms);
-    // Alternate between promises and event loop iterations until nothing changes.
+    // Flush microtasks and zero-delay timers for enough rounds that the scheduler settles.
     for (let i = 0; i < 20; i++) {
       await Promise.resolve();
       this.clock.advance(0);

@@ -186,7 +186,7 @@ export class Scheduler {
     const { clock, prng, metrics } = this.options;
     const key = keyOf(pod);
     const started = clock.monotonic();
-    // A pod that waits for its volumes or for evictions is still assumed. Schedule it again: it may fit now.
+    // A pod waiting for volumes or preemption is still assumed. Release that reservation before scheduling it again.
     this.state.forget(key);
     const snapshot = { ...this.state.snapshot(), storage: this.storage };
     const result = schedule(snapshot, pod, clock.now(), prng);
@@ -214,7 +214,7 @@ export class Scheduler {
     const { client, clock, events, metrics } = this.options;
     const { name, namespace, uid } = pod.metadata;
     const key = keyOf(pod);
-    // Read before the binding, after which the informer may remove the pod from the queue.
+    // Read this first: once the pod is bound, an informer event may remove it from the queue.
     const attempts = this.queue.attempts(key);
     const body = {
       apiVersion: "v1",
@@ -351,7 +351,7 @@ function isSchedulable(pod: Pod): boolean {
   );
 }
 
-/** Whether a node may now accept pods that it rejected before. Heartbeats in its status do not count. */
+/** Whether a node update may make pending pods schedulable. Heartbeat-only updates are ignored. */
 function mayAcceptMore(before: Node, after: Node): boolean {
   const view = ({ metadata, spec, status }: Node): string =>
     JSON.stringify([metadata.labels, spec?.taints, spec?.unschedulable, status?.allocatable, status?.capacity]);

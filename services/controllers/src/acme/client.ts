@@ -8,19 +8,19 @@ const TIMEOUT_MS = 15_000;
 /** Maximum response size. A certificate chain is only a few kilobytes. */
 const MAX_RESPONSE = 256 * 1024;
 const POLL_MS = 1_000;
-/** Validations and issuance take seconds. A certificate that takes longer is ordered again later. */
+/** Validation and issuance normally take seconds. After this many polls, the order fails and is retried later. */
 const MAX_POLLS = 60;
 
 /** Maximum attempts per request when the server returns `badNonce`. */
 const MAX_ATTEMPTS = 5;
 
 export interface AcmeOptions {
-  /** URL of the issuer's directory. */
+  /** ACME directory URL. */
   readonly directory: string;
   /** PEM CA bundle trusted for the directory URL, in addition to the default roots. */
   readonly ca: string;
   readonly email: string;
-  /** The account's key, PEM, EC P-256. */
+  /** PEM-encoded EC P-256 account key. */
   readonly key: string;
   readonly sleep: (ms: number) => Promise<void>;
 }
@@ -106,7 +106,7 @@ export class AcmeClient {
     await this.poll(directory, url);
   }
 
-  /** Returns an order or authorization once it is valid. Throws its error if it becomes invalid. */
+  /** Polls an order or authorization until it is valid. Throws the server's error if it becomes invalid. */
   private async poll(directory: Directory, url: string): Promise<Progress> {
     for (let polls = 0; polls < MAX_POLLS; polls++) {
       const progress = JSON.parse((await this.post(directory, url)).body) as Progress;

@@ -32,7 +32,7 @@ const PROXY_TIMEOUT_MS = 1_000;
 /** Exponential backoff after a failed order. Issuers allow only a few failures per hour. */
 const MIN_RETRY_MS = 60_000;
 const MAX_RETRY_MS = 6 * 3_600_000;
-/** Longer delays overflow Node's timers. */
+/** Maximum requeue delay. Node's timers overflow after about 25 days. */
 const MAX_DELAY_MS = 24 * 3_600_000;
 
 export interface AcmeInformers {
@@ -43,8 +43,8 @@ export interface AcmeInformers {
 }
 
 /**
- * Orders and renews the certificates of Ingresses with an annotation for ACME, from the issuer in the cluster's
- * settings. Keyed by Secret.
+ * Orders and renews certificates for ACME-annotated Ingresses, using the issuer in the cluster settings. Queue keys
+ * identify Secrets.
  */
 export class AcmeController implements ReconcilerSpec {
   readonly name = "acme";
@@ -189,7 +189,7 @@ function presentCertificate({ data = {} }: Secret): PresentCertificate | undefin
   return { hosts, fromMs: Date.parse(validFrom), toMs: Date.parse(validTo) };
 }
 
-/** Returns the response of a node's proxy to a challenge. */
+/** Sends a test challenge request to a node's ingress proxy and returns the response. */
 function probe(address: string, host: string): Promise<string> {
   return new Promise((resolve) => {
     const path = "/.well-known/acme-challenge/probe";

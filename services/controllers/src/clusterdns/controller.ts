@@ -5,7 +5,7 @@ import { dnsService, dnsSlice } from "./decide.ts";
 
 const KEY = `${DNS_NAMESPACE}/${DNS_SERVICE}`;
 
-/** Maintains the Service kube-dns, through which clients find the cluster DNS, with all nodes as endpoints. */
+/** Maintains the kube-dns Service, which clients use to discover cluster DNS. Its endpoints are the nodes. */
 export class ClusterDnsController implements ReconcilerSpec {
   readonly name = "clusterdns";
   readonly workers = 1;

@@ -15,7 +15,7 @@ const PORTS = [
   { name: "dns-tcp", protocol: "TCP", port: 53 },
 ];
 
-/** Returns the DNS Service, with the tenth address of the Service range. */
+/** Returns the DNS Service. Its cluster IP is the tenth address in the Service CIDR. */
 export function dnsService(serviceCidr: string): Service {
   return {
     apiVersion: "v1",
@@ -33,7 +33,7 @@ export function dnsService(serviceCidr: string): Service {
   };
 }
 
-/** Returns the EndpointSlice of the DNS Service with all nodes, or undefined if `present` is up to date. */
+/** Returns the DNS Service's EndpointSlice, which lists the nodes, or undefined if `present` is up to date. */
 export function dnsSlice(
   service: Service,
   nodes: readonly Node[],

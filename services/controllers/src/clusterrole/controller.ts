@@ -6,7 +6,7 @@ import type { ControllerContext, Outcome, ReconcilerSpec } from "../context.ts";
 import { Expectations, STALE_CACHE_REQUEUE_MS } from "../expectations.ts";
 import { withKind } from "../ownership.ts";
 
-/** Writes the rules of matching ClusterRoles into ClusterRoles with an aggregationRule. */
+/** Fills in each aggregated ClusterRole with the rules of the ClusterRoles that its aggregationRule selects. */
 export class AggregationController implements ReconcilerSpec {
   readonly name = "clusterrole-aggregation";
   readonly workers = 1;

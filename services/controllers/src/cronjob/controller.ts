@@ -25,7 +25,7 @@ export interface CronJobOptions {
   readonly jobs: Informer<Job>;
 }
 
-/** Creates Jobs on the schedules of CronJobs. */
+/** Creates Jobs according to each CronJob's schedule. */
 export class CronJobController implements ReconcilerSpec {
   readonly name = "cronjob";
   readonly workers = 4;

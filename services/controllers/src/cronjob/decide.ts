@@ -38,7 +38,7 @@ export interface CronJobDecision {
   readonly replaced: readonly Job[];
   /** The Job to create and its scheduled time. */
   readonly start: { readonly job: Job; readonly scheduled: number } | undefined;
-  /** Finished Jobs beyond the history limits, to delete. */
+  /** Finished Jobs to delete because they exceed the history limits. */
   readonly outdated: readonly Job[];
   /** The status if no Job is created; otherwise see {@link withStarted}. */
   readonly status: CronJobStatus;
@@ -86,7 +86,7 @@ export function decideCronJob({ cronJob, jobs }: CronJobObserved, now: number): 
   };
 }
 
-/** Returns the status after the Job of `start` was created or found. */
+/** Returns the status updated to record that `job` was started for the `scheduled` time. */
 export function withStarted(status: CronJobStatus, job: Job, scheduled: number): CronJobStatus {
   const active = status.active ?? [];
   const hasEnded = endOf(job.status) !== undefined;
@@ -145,7 +145,7 @@ function timetableOf({ spec: { schedule: text, timeZone = "UTC" } }: CronJob): T
 }
 
 interface Due {
-  /** The latest missed start; earlier ones are skipped. */
+  /** The most recent start time that is due. Earlier missed starts are skipped. */
   readonly scheduled: number | undefined;
   readonly events: readonly EventSpec[];
   readonly requeueAfterMs: number;

@@ -73,7 +73,7 @@ export class DaemonSetController extends PodController<DaemonSet> {
   }
 }
 
-/** Returns the fields of a node that affect the placement of pods. */
+/** Serializes the node fields that affect pod placement, for change detection. */
 function placement({ metadata, spec }: Node): string {
   return canonical([metadata.labels, spec?.taints, spec?.unschedulable]);
 }

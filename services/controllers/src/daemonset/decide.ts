@@ -9,7 +9,7 @@ const REPLACE_FINISHED_AFTER_MS = 10_000;
 /** Observed state of a DaemonSet, reflecting all of the controller's own writes. */
 export interface DaemonSetObserved {
   readonly daemonSet: DaemonSet;
-  /** Hash of the template. */
+  /** Hash of the current pod template. */
   readonly revision: string;
   /** Pods in the namespace that the set controls or may adopt. */
   readonly pods: readonly Pod[];
@@ -67,7 +67,7 @@ interface NodePods {
   readonly pod: Pod | undefined;
   /** Pods to delete regardless of their template. */
   readonly surplus: readonly Pod[];
-  /** Time since the terminated pod that awaits replacement finished. */
+  /** How long ago the terminated pod finished, if one is awaiting replacement. */
   readonly finishedForMs: number | undefined;
   readonly isCurrent: boolean;
   readonly isReady: boolean;

@@ -40,7 +40,7 @@ export function specFor(template: PodSpec, node: string): PodSpec {
   return { ...template, affinity: { ...template.affinity, nodeAffinity }, tolerations: tolerationsOf(template) };
 }
 
-/** Returns the node that a DaemonSet's pod is bound or assigned to. */
+/** Returns the node that a DaemonSet pod is bound to or, if it is unscheduled, pinned to by node affinity. */
 export function nodeOf({ spec }: Pod): string {
   if (spec.nodeName !== undefined && spec.nodeName !== "") return spec.nodeName;
   const required = spec.affinity?.nodeAffinity?.requiredDuringSchedulingIgnoredDuringExecution;

@@ -1,12 +1,12 @@
 import type { Deployment, ReplicaSet } from "@trireme/api";
 import { replicasOf, rollingLimits } from "./limits.ts";
 
-/** Annotations of a rollout, which kubectl and the controller read. */
+/** Rollout annotations, read by both kubectl and this controller. */
 export const REVISION = "deployment.kubernetes.io/revision";
 const REVISION_HISTORY = "deployment.kubernetes.io/revision-history";
 const DESIRED_REPLICAS = "deployment.kubernetes.io/desired-replicas";
 const MAX_REPLICAS = "deployment.kubernetes.io/max-replicas";
-// Kubernetes' limit for the revision history of a ReplicaSet, in characters.
+// Maximum length of the revision-history annotation, as in Kubernetes.
 const MAX_HISTORY_LENGTH = 2000;
 
 const NOT_COPIED = new Set([

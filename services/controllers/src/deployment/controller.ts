@@ -171,7 +171,7 @@ export class DeploymentController implements ReconcilerSpec {
       const present = await sets.get(set.metadata.name);
       const isOurs = controllerOf(present)?.uid === deployment.metadata.uid;
       if (isOurs && templatesEqual(present.spec.template, deployment.spec.template)) {
-        // Created earlier; the informer has not received it yet.
+        // An earlier attempt created the ReplicaSet, but the informer has not observed it yet.
         this.expectations.wrote(key, this.context.caches.replicaSets, present);
         return undefined;
       }

@@ -33,7 +33,7 @@ export interface DeploymentObserved {
 export type DeploymentAction =
   | { readonly type: "adopt"; readonly replicaSet: ReplicaSet }
   | { readonly type: "release"; readonly replicaSet: ReplicaSet }
-  /** Increments the collision count if the name is in use by a set with another template. */
+  /** Creates a ReplicaSet. Increments the collision count if a set with a different template has the same name. */
   | { readonly type: "create"; readonly replicaSet: ReplicaSet }
   | { readonly type: "update"; readonly replicaSet: ReplicaSet; readonly before: ReplicaSet }
   | { readonly type: "delete"; readonly replicaSet: ReplicaSet }
@@ -87,7 +87,7 @@ function planFor(observed: DeploymentObserved, { newSet, old }: Plan): Plan {
     return { newSet: kept, old: old.map((set) => scaled.get(set)!), rolling: false, ...(condition && { condition }) };
   }
   const plan = isRollingUpdate(deployment) ? rollingUpdate(deployment, newSet, old) : recreate(observed, newSet, old);
-  // Resuming restarts the progress deadline. So does a condition of the plan, which takes precedence.
+  // The "resumed" condition restarts the progress deadline. If the plan sets its own condition, that one wins.
   return { ...(condition && { condition }), ...plan };
 }
 
@@ -161,7 +161,7 @@ function nextRevision(old: readonly ReplicaSet[]): number {
   return old.reduce((most, set) => Math.max(most, revisionOf(set)), 0) + 1;
 }
 
-/** Returns the ReplicaSet of the current template, with 0 replicas. */
+/** Builds a ReplicaSet with zero replicas for the current template. */
 function newReplicaSet(deployment: Deployment, revision: number): ReplicaSet {
   const { metadata, spec, status } = deployment;
   const hash = templateHash(spec.template, status?.collisionCount);
@@ -238,7 +238,7 @@ function update(before: ReplicaSet, after: ReplicaSet): DeploymentAction[] {
   return before === after ? [] : [{ type: "update", replicaSet: after, before }];
 }
 
-/** Deletes the oldest empty sets beyond revisionHistoryLimit. */
+/** Returns actions that delete the oldest empty ReplicaSets beyond revisionHistoryLimit. */
 function cleanup(deployment: Deployment, plan: Plan, status: DeploymentStatus): DeploymentAction[] {
   if (!isComplete(deployment, status) && deployment.spec.paused !== true) return [];
   const candidates = plan.old.filter((set) => set.metadata.deletionTimestamp === undefined);

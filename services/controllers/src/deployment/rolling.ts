@@ -3,7 +3,7 @@ import { byAge } from "../ownership.ts";
 import { maxReplicasOf, withReplicas } from "./annotations.ts";
 import { availableOf, availableTotal, desiredTotal, replicasOf, rollingLimits } from "./limits.ts";
 
-/** Returns the replicas of the new set in a rolling update. The total never exceeds the replicas plus maxSurge. */
+/** Returns the new ReplicaSet's size during a rolling update, keeping the total within replicas + maxSurge. */
 export function newSetReplicas(deployment: Deployment, newReplicas: number, others: readonly ReplicaSet[]): number {
   const desired = replicasOf(deployment);
   const surge = desired + rollingLimits(deployment).maxSurge - desiredTotal(others) - newReplicas;
@@ -13,8 +13,8 @@ export function newSetReplicas(deployment: Deployment, newReplicas: number, othe
 }
 
 /**
- * Scales down the old sets of a rolling update as far as maxUnavailable allows: unavailable pods first, then as many
- * available ones as new pods have replaced.
+ * Scales down the old ReplicaSets as far as maxUnavailable allows. Removes unavailable replicas first, then available
+ * replicas that new pods have replaced.
  */
 export function scaleDownOldSets(deployment: Deployment, newSet: ReplicaSet, old: readonly ReplicaSet[]): ReplicaSet[] {
   const minAvailable = replicasOf(deployment) - rollingLimits(deployment).maxUnavailable;

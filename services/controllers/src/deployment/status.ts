@@ -13,7 +13,7 @@ const NO_DEADLINE_SECONDS = 2 ** 31 - 1;
 /** State of a rollout, from which the status is computed. */
 export interface Rollout {
   readonly deployment: Deployment;
-  /** All sets as they are after the reconciliation. */
+  /** All of the Deployment's ReplicaSets, with the planned changes applied. */
   readonly replicaSets: readonly ReplicaSet[];
   readonly newSet: ReplicaSet | undefined;
   /** A condition to set because of this reconciliation: a set was created or found, or the Deployment was paused. */

@@ -1,7 +1,7 @@
 import type { PodTemplateSpec } from "@trireme/api";
 import { SAFE_ALPHABET, fnv1a } from "../names.ts";
 
-/** Label with the hash of the pod template. */
+/** Label that holds the pod template hash. */
 export const POD_TEMPLATE_HASH = "pod-template-hash";
 
 /** Whether two templates define the same pods. Ignores the hash label, which the controller adds. */

@@ -25,7 +25,7 @@ export interface DisruptionObserved {
   readonly pods: readonly Pod[];
   /** Whether a node's agent has stopped reporting. */
   readonly isLost: (node: string) => boolean;
-  /** Returns the workload of a pod's controller; undefined if it is unknown or not scalable. */
+  /** Returns the scale of the workload that controls a pod, or undefined if it is unknown or not scalable. */
   readonly scaleOf: (controller: OwnerReference) => Scale | undefined;
 }
 
@@ -40,7 +40,7 @@ export interface DisruptionDecision {
   readonly requeueAfterMs: number | undefined;
 }
 
-/** Computes how many pods of a budget may be evicted, by Kubernetes' rules. */
+/** Computes how many pods of a budget may be evicted, following Kubernetes' rules. */
 export function decideDisruptions(observed: DisruptionObserved, now: number): DisruptionDecision {
   const { budget, pods, isLost } = observed;
   const events: DisruptionEvent[] = [];
@@ -61,7 +61,7 @@ export function decideDisruptions(observed: DisruptionObserved, now: number): Di
       "CalculateExpectedPodCountFailed",
       `Failed to calculate the number of expected pods: ${failure}`,
     );
-    // The expected number is unknown, so no disruption is allowed.
+    // The expected pod count is unknown, so allow no disruptions.
     const status = { ...budget.status, disruptedPods, disruptionsAllowed: 0, ...observedGeneration(budget) };
     return { status: withCondition(budget, status, "SyncFailed", failure, now), events, requeueAfterMs };
   }
@@ -100,7 +100,7 @@ interface PendingEvictions {
   readonly requeueAfterMs: number | undefined;
 }
 
-/** Returns the allowed evictions whose pods are not terminating yet. */
+/** Returns the evictions that were granted but whose pods are not terminating yet. */
 function pendingEvictions({ status }: PodDisruptionBudget, pods: readonly Pod[], now: number): PendingEvictions {
   const disruptedPods: Record<string, string> = {};
   const late: Pod[] = [];

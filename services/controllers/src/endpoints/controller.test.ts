@@ -1,6 +1,6 @@
 /**
- * Goal: Endpoints and EndpointSlices of a Service agree, even if a user writes the Endpoints. Method: both controllers
- * and the fake API.
+ * Goal: a Service's Endpoints and EndpointSlices agree, even if a user writes the Endpoints. Method: run both
+ * controllers against the fake API.
  */
 import {
   ENDPOINTS,

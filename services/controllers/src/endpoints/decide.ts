@@ -7,7 +7,7 @@ export const MANAGED_ENDPOINTS = "endpoints.kubernetes.io/managed-by";
 const HEADLESS = "service.kubernetes.io/headless";
 const OVER_CAPACITY = "endpoints.kubernetes.io/over-capacity";
 
-/** Kubernetes' limit on addresses in an object. Clients that need all of them read EndpointSlices. */
+/** Maximum addresses per Endpoints object, as in Kubernetes. Clients that need more must read EndpointSlices. */
 const MAX_ADDRESSES = 1000;
 
 /** Returns the Endpoints to write for a Service, or undefined if `present` is up to date. */

@@ -25,7 +25,7 @@ import { type EndpointSliceObserved, decideEndpointSlices, serviceOwner } from "
 import { isMirrored, mirrorOwner, mirroredGroups } from "./mirror.ts";
 import { decideWeights, withWeights } from "./weights.ts";
 
-/** Interval between updates of the weights. Samples average the CPU usage over up to 6 s. */
+/** Interval between weight updates. Each usage sample is a CPU average over up to 6 s. */
 const WEIGHING_MS = 10_000;
 
 type Desired = Omit<EndpointSliceObserved, "slices">;
@@ -38,7 +38,7 @@ export class EndpointSliceController implements ReconcilerSpec {
   private readonly endpoints: Informer<Endpoints>;
   private readonly usage: Pick<UsageCache, "pod">;
   private readonly expectations = new Expectations();
-  /** When the weights of a Service were last computed. */
+  /** When each Service's weights were last computed. */
   private readonly weighedAt = new Map<string, number>();
 
   constructor(context: ControllerContext, endpoints: Informer<Endpoints>, usage: Pick<UsageCache, "pod">) {

@@ -11,7 +11,7 @@ import { stableSuffix } from "../names.ts";
 import { controllerReference } from "../ownership.ts";
 import type { EndpointGroup } from "../service-pods.ts";
 
-/** Label with the name of a slice's Service. */
+/** EndpointSlice label that names the owning Service. */
 const SERVICE_NAME = "kubernetes.io/service-name";
 const MANAGED_BY_LABEL = "endpointslice.kubernetes.io/managed-by";
 /** The managed-by values that this controller owns. Slices are reused when a Service gains or loses its selector. */
@@ -50,13 +50,13 @@ export function serviceOwner(service: Service): SliceOwner {
 export interface EndpointSliceObserved {
   readonly owner: SliceOwner;
   readonly groups: readonly EndpointGroup[];
-  /** Existing slices. Those with another managed-by label are ignored. */
+  /** Existing slices. Slices managed by other controllers are ignored. */
   readonly slices: readonly EndpointSlice[];
 }
 
 /**
  * Returns the writes that update the slices. Endpoints stay in their slice, so that a changed pod changes only one
- * slice. Names are derived from the Service's uid, so that a repeated creation fails instead of creating a duplicate.
+ * slice. Names are derived from the Service's UID, so that a repeated creation fails instead of creating a duplicate.
  */
 export function decideEndpointSlices({ owner, groups, slices }: EndpointSliceObserved): EndpointSliceAction[] {
   const ours = slices.filter(

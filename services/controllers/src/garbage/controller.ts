@@ -13,7 +13,7 @@ const MAX_ANCESTORS = 1_000;
 /** Fallback requeue delay for an object that is waiting for its dependents. */
 const WAITING_REQUEUE_MS = 5_000;
 
-/** Deletes objects whose owners are gone, and handles the finalizers of foreground deletion and orphaning. */
+/** Deletes objects whose owners are gone, and handles the `foregroundDeletion` and `orphan` finalizers. */
 export class GarbageCollector implements ReconcilerSpec {
   readonly name = "garbage";
   readonly workers = 16;
@@ -182,7 +182,7 @@ export class GarbageCollector implements ReconcilerSpec {
     return waits === true && owner.blockOwnerDeletion === true ? "waiting" : "solid";
   }
 
-  /** Reports an owner reference across namespaces, with the same event as Kubernetes. */
+  /** Reports an invalid cross-namespace owner reference, using the same event as Kubernetes. */
   private reportNamespace({ apiVersion, kind, name, uid }: OwnerReference, dependent: KubeObject): void {
     const { namespace = "" } = dependent.metadata;
     const owner = `[${apiVersion}/${kind}, namespace: ${namespace}, name: ${name}, uid: ${uid}]`;
@@ -263,7 +263,7 @@ function ownerIndex({ apiVersion, kind, uid }: OwnerReference, namespace: string
   return isNamespaced === false || namespace === undefined ? clusterScoped : [...clusterScoped, `${namespace}/${uid}`];
 }
 
-/** Returns whether an object is being deleted and has a finalizer of the garbage collector. */
+/** Whether an object is terminating and still has a garbage collector finalizer. */
 function isHeld(object: KubeObject | undefined): boolean {
   if (object?.metadata.deletionTimestamp === undefined) return false;
   return object.metadata.finalizers?.some((one) => one === FOREGROUND || one === ORPHAN) ?? false;

@@ -1,8 +1,8 @@
 import type { KubeObject, OwnerReference } from "@trireme/api";
 
-/** Finalizer of an object that is deleted after its dependents. */
+/** Finalizer that delays an object's deletion until its dependents are gone. */
 export const FOREGROUND = "foregroundDeletion";
-/** Finalizer of an object whose dependents are kept when it is deleted. */
+/** Finalizer that orphans an object's dependents instead of deleting them. */
 export const ORPHAN = "orphan";
 
 /**
@@ -31,8 +31,8 @@ export interface GarbageObserved {
 }
 
 /**
- * Returns the writes that garbage collection makes for an object. It is deleted if none of its owners exists, with the
- * propagation policy that its finalizers request.
+ * Returns the garbage collection actions for an object. If all its owners are gone, the object is deleted with the
+ * propagation policy implied by its finalizers.
  */
 export function decideGarbage({ object, owners, dependents, circular }: GarbageObserved): GarbageAction[] {
   const { uid, deletionTimestamp, finalizers = [], ownerReferences = [] } = object.metadata;

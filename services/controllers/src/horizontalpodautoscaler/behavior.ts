@@ -11,7 +11,7 @@ const SCALE_DOWN_WINDOW_SECONDS = 300;
 /** Maximum window or period that the API accepts. */
 const MAX_WINDOW_MS = 3600_000;
 
-/** Maximum number of recommendations in the history, more than any window holds at the sync interval. */
+/** Cap on stored recommendations. At the sync interval, even the longest window holds fewer. */
 const MAX_HISTORY = 4096;
 
 /** A timestamped recommendation or scale event. */
@@ -20,10 +20,7 @@ export interface Entry {
   readonly replicas: number;
 }
 
-/**
- * Past recommendations and changes of an autoscaler. Kept in memory only, so each new leader starts with an empty
- * history.
- */
+/** An autoscaler's past recommendations and scale events. Kept only in memory, so a new leader starts with none. */
 export interface History {
   readonly recommended: readonly Entry[];
   readonly added: readonly Entry[];
@@ -140,7 +137,7 @@ function applyLimits(
   return { replicas, limited: { status: "False", reason: "DesiredWithinRange", message } };
 }
 
-/** Returns the number of replicas that the policies for one direction allow now. */
+/** Returns the furthest replica count that the scaling policies currently allow in `direction`. */
 function limitOf(rules: Rules, direction: "up" | "down", current: number, history: History, now: number): number {
   if (rules.selectPolicy === "Disabled") return current;
   const limits = rules.policies.map(({ type, value, periodSeconds }) => {

@@ -38,7 +38,7 @@ interface AutoscalerState {
   writtenMs: number;
 }
 
-/** Scales workloads so that the usage of their pods stays near the targets of HorizontalPodAutoscalers. */
+/** Scales workloads to keep pod resource usage near each HorizontalPodAutoscaler's targets. */
 export class AutoscalerController implements ReconcilerSpec {
   readonly name = "horizontalpodautoscaler";
   readonly workers = 2;

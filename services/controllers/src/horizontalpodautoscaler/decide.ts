@@ -19,7 +19,7 @@ import {
 /** Observed state of an autoscaler's target. */
 export interface ObservedTarget {
   readonly autoscaler: HorizontalPodAutoscaler;
-  /** Replicas in the spec and in the status of the target's scale. */
+  /** `spec.replicas` and `status.replicas` from the target's scale subresource. */
   readonly specReplicas: number;
   readonly statusReplicas: number;
   readonly pods: readonly MeasuredPod[];
@@ -33,13 +33,13 @@ export interface AutoscalerDecision {
   readonly reason: string;
   readonly status: HorizontalPodAutoscalerStatus;
   readonly history: History;
-  /** Why a metric could not be read, for the event. */
+  /** Why a metric could not be read. Reported as an event. */
   readonly failure: { readonly reason: string; readonly message: string } | undefined;
 }
 
 type ConditionUpdate = Omit<HorizontalPodAutoscalerCondition, "lastTransitionTime">;
 
-/** Computes the number of replicas, by Kubernetes' algorithm. */
+/** Computes the desired replica count using Kubernetes' HPA algorithm. */
 export function decideAutoscaler(observed: ObservedTarget, now: number): AutoscalerDecision {
   const { autoscaler, specReplicas: current, history } = observed;
   const { minReplicas = 1, maxReplicas } = autoscaler.spec;
@@ -161,7 +161,7 @@ function decisionOf(
   return { replicas: isRescale ? replicas : undefined, reason, status, history, failure: undefined };
 }
 
-/** Returns the status if the target's scale could not be read. */
+/** Returns the status to report when the target's scale subresource cannot be read. */
 export function unscalable(
   autoscaler: HorizontalPodAutoscaler,
   message: string,

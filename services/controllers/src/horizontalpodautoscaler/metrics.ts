@@ -21,17 +21,17 @@ export interface MeasuredPod {
   readonly usage: (PodUsage & { readonly atMs: number }) | undefined;
 }
 
-/** Relative deviations from the target that cause no scaling. */
+/** How far usage may deviate from the target, as a fraction, without triggering scaling. */
 export interface Tolerances {
   readonly up: number;
   readonly down: number;
 }
 
-/** Recommendation of one metric. */
+/** The replica count recommended by one metric. */
 export interface Recommendation {
   readonly replicas: number;
   readonly status: MetricStatus;
-  /** Name for messages: `cpu resource utilization (percentage of request)`. */
+  /** Metric name used in messages, e.g. `cpu resource utilization (percentage of request)`. */
   readonly name: string;
 }
 
@@ -41,13 +41,13 @@ interface Source {
   readonly target: MetricTarget;
 }
 
-/** Why a metric has no recommendation, for a condition. */
+/** Why a metric produced no recommendation. Reported as a status condition. */
 export interface MetricFailure {
   readonly failure: string;
   readonly message: string;
 }
 
-/** Returns the recommendation of a metric, by Kubernetes' algorithm, or the reason why it could not be read. */
+/** Computes a metric's recommended replica count as Kubernetes does, or returns why the metric is unavailable. */
 export function recommend(
   metric: MetricSpec,
   replicas: number,
@@ -157,7 +157,7 @@ function requestOf(pod: Pod, name: string, only: string | undefined): number | s
   return sum > 0 ? sum : `missing request for ${name} in Pod ${pod.metadata.name}`;
 }
 
-/** Parses a quantity, in millicores for CPU, otherwise in bytes. */
+/** Parses a quantity into millicores for CPU, or bytes for other resources. */
 function amountOf(name: string, text: string): number {
   const quantity = parseQuantity(text);
   return name === "cpu" ? quantity.milli : quantity.value;

@@ -38,7 +38,7 @@ export function ingressService(): Service {
   };
 }
 
-/** Returns the EndpointSlice with the proxies of all nodes, or undefined if `present` is up to date. */
+/** Returns the EndpointSlice that lists the nodes' ingress proxies, or undefined if `present` is up to date. */
 export function ingressSlice(
   service: Service,
   nodes: readonly Node[],
@@ -63,12 +63,12 @@ export function ingressSlice(
   return sliceUpdate(slice, present);
 }
 
-/** Maximum wait for the first backend. An Ingress that only redirects never has one. */
+/** How long to wait for a backend Service before publishing the address anyway. Redirect-only Ingresses have none. */
 export const BACKEND_WAIT_MS = 20_000;
 
 /**
- * Whether a new Ingress has none of its backend Services yet. Its address is not published meanwhile: clients and DNS
- * controllers take it as a sign that the Ingress serves requests.
+ * Whether a new Ingress is still waiting for its first backend Service. Its address is withheld until then, because
+ * clients and DNS controllers treat a published address as a sign of readiness.
  */
 export function awaitsBackend(
   { metadata, spec }: Ingress,

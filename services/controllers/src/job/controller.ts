@@ -7,7 +7,7 @@ import { PodController, type SyncResult } from "../pod-controller.ts";
 import { podFromTemplate } from "../replicaset/pod-from-template.ts";
 import { INDEX_KEY, decideJob } from "./decide.ts";
 
-/** Runs the pods of Jobs until enough have succeeded or too many have failed. */
+/** Runs each Job's pods until enough have succeeded or too many have failed. */
 export class JobController extends PodController<Job> {
   readonly name = "job";
   readonly workers = 8;

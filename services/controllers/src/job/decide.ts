@@ -6,11 +6,11 @@ import { matchFailurePolicy, satisfiedRule } from "./policies.ts";
 
 // Kubernetes' limit on pods created per reconciliation.
 const MAX_CREATES_PER_RECONCILE = 500;
-// Kubernetes' backoff after failed pods: doubled by each failure since the last success.
+// Pod failure backoff, as in Kubernetes. Doubles with each failure since the last success.
 const FIRST_BACKOFF_MS = 10_000;
 const MAX_BACKOFF_MS = 600_000;
 
-/** Annotation and label with the index of a pod of an Indexed Job. */
+/** Annotation and label key that holds a pod's completion index in an Indexed Job. */
 export const INDEX_KEY = "batch.kubernetes.io/job-completion-index";
 /** Value of `managedBy` for the built-in controller. */
 const BUILT_IN_CONTROLLER = "kubernetes.io/job-controller";
@@ -28,7 +28,7 @@ export type JobAction =
   | { readonly type: "adopt" | "release" | "delete"; readonly pod: Pod }
   /** Creates one pod per entry. Each entry is a completion index, or undefined for a NonIndexed Job. */
   | { readonly type: "create"; readonly indexes: readonly (number | undefined)[] }
-  /** Deletes the Job after its ttlSecondsAfterFinished. */
+  /** Deletes the Job because its ttlSecondsAfterFinished has elapsed. */
   | { readonly type: "expire" };
 
 export interface JobDecision {
@@ -191,12 +191,12 @@ function finishReason(job: Job, counts: Counts, now: number): FinishReason | und
 }
 
 function isComplete({ spec }: Job, { succeeded, active }: Counts): boolean {
-  // A work queue is complete when one pod has succeeded and all others have finished.
+  // A work-queue Job (no `completions`) is complete once any pod has succeeded and none are active.
   if (spec.completions === undefined) return succeeded > 0 && active.length === 0;
   return succeeded >= spec.completions;
 }
 
-/** Container restarts within a pod count towards the backoff limit. */
+/** Whether container restarts under restartPolicy OnFailure have exhausted the backoff limit. */
 function hasRestartedTooOften({ spec }: Job, active: readonly Pod[]): boolean {
   if (spec.template.spec.restartPolicy !== "OnFailure") return false;
   const { backoffLimit = 6 } = spec;
@@ -206,7 +206,7 @@ function hasRestartedTooOften({ spec }: Job, active: readonly Pod[]): boolean {
   return backoffLimit === 0 ? restarts > 0 : restarts >= backoffLimit;
 }
 
-/** Returns the actions that create missing and delete surplus pods. */
+/** Returns the actions that create missing pods and delete surplus ones. */
 function balance(
   job: Job,
   counts: Counts,

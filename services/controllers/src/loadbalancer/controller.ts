@@ -32,7 +32,7 @@ export class LoadBalancerController implements ReconcilerSpec {
   readonly workers = 1;
   private readonly context: ControllerContext;
   private readonly configMaps: Informer<ConfigMap>;
-  /** The last reported reason why a Service is pending, by its uid. */
+  /** The last reported reason why each Service is pending, keyed by UID. */
   private reported = new Map<string, string>();
 
   constructor(context: ControllerContext, configMaps: Informer<ConfigMap>) {

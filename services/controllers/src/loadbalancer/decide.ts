@@ -21,11 +21,11 @@ const MAX_ADDRESS_PORTS = 60;
 export interface LoadBalancerState {
   readonly services: readonly Service[];
   readonly nodes: readonly Node[];
-  /** The setting `services.load-balancer`: `nodes`, `none` or a pool of addresses. */
+  /** The `services.load-balancer` setting: `nodes`, `none` or an address pool. */
   readonly setting: string;
-  /** Returns the names of the nodes with ready endpoints of a Service. */
+  /** Returns the names of the nodes on which a Service has ready endpoints. */
   readonly endpointNodes: (service: Service) => ReadonlySet<string>;
-  /** Returns the key of a pod in another namespace that has one of the Service's ports as host port. */
+  /** Returns the key of a pod in another namespace whose hostPort conflicts with one of the Service's ports. */
   readonly hostPortOwner: (service: Service) => string | undefined;
 }
 
@@ -66,7 +66,7 @@ function useNodes(services: readonly Service[], state: LoadBalancerState): LoadB
     const addresses = reason === undefined ? nodeAddresses(service, state) : [];
     if (reason === undefined) for (const port of portsOf(service)) owners.set(port, keyOf(service));
     if (addresses.length === 0) waiting.push({ service, reason: reason ?? "no node is Ready" });
-    // While no node is Ready, the last addresses are kept: nodes may serve without the control plane.
+    // If no node is Ready, keep the previous addresses: nodes can still serve traffic without the control plane.
     const isKept = reason === undefined && addresses.length === 0;
     const isCurrent = isEqual(addresses, addressesOf(service)) && announcerOf(service) === undefined;
     if (!isKept && !isCurrent) updates.push({ service, addresses });
@@ -109,7 +109,7 @@ function usePool(services: readonly Service[], state: LoadBalancerState): LoadBa
   return { updates, waiting };
 }
 
-/** Returns the message of the condition {@link ANNOUNCED}. */
+/** Returns the message of the {@link ANNOUNCED} condition, which identifies the announcing node. */
 const announcerOf = ({ status }: Service): string | undefined =>
   status?.conditions?.find(({ type }) => type === ANNOUNCED)?.message;
 
@@ -144,7 +144,9 @@ function byPrecedence(a: Service, b: Service): number {
   return left < right ? -1 : left > right ? 1 : 0;
 }
 
-/** Returns the Ready nodes; with `externalTrafficPolicy: Local`, those with endpoints if there are any. */
+/**
+ * Returns the Ready nodes. With `externalTrafficPolicy: Local`, keeps only nodes with endpoints, unless none has any.
+ */
 function readyNodes(service: Service, { endpointNodes, nodes }: LoadBalancerState): readonly Node[] {
   const ready = nodes.filter(
     ({ metadata, status }) =>

@@ -2,10 +2,10 @@ import { type ControllerContext, type Outcome, type ReconcilerSpec, combineSubsc
 import { ServiceEndpoints } from "../service-endpoints.ts";
 import { COMPONENTS, MONITORING_NAMESPACE, serviceOf, sliceName, sliceOf } from "./decide.ts";
 
-/** EndpointSlice of the servers, which the apiservers maintain. */
+/** The EndpointSlice that lists the servers. The apiservers maintain it. */
 const SERVERS = { namespace: "default", name: "kubernetes" };
 
-/** Maintains the Services through which Prometheus discovers the control plane. Keys are names of components. */
+/** Maintains the Services through which Prometheus discovers the control plane. Queue keys are component names. */
 export class MonitoringController implements ReconcilerSpec {
   readonly name = "monitoring";
   readonly workers = 1;
@@ -21,7 +21,7 @@ export class MonitoringController implements ReconcilerSpec {
     const all = (): void => COMPONENTS.forEach(({ name }) => enqueue(name));
     all();
     return combineSubscriptions(
-      // Ignore modified nodes: only their number and addresses matter here.
+      // Reconcile only when a node is added or deleted. Node updates are ignored.
       this.context.caches.nodes.onChange(({ type }) => type !== "modified" && all()),
       this.context.caches.services.onChange(({ object }) => {
         if (object.metadata.namespace === MONITORING_NAMESPACE) enqueueIfOurs(object.metadata.name, enqueue);

@@ -8,7 +8,7 @@ export const MONITORING_NAMESPACE = "kube-system";
 /** A component whose metrics are discovered through a headless Service. */
 export interface Component {
   readonly name: string;
-  /** Value of the labels `app.kubernetes.io/name` and `k8s-app`, which stock monitors and dashboards select. */
+  /** Value of the `app.kubernetes.io/name` and `k8s-app` labels, on which standard monitors and dashboards select. */
   readonly app: string;
   readonly portName: string;
   readonly port: number;
@@ -16,7 +16,7 @@ export interface Component {
   readonly on: "servers" | "nodes";
 }
 
-/** Components and the ports of their metrics, see libs/telemetry/DESIGN.md. */
+/** The monitored components and their metrics ports. See libs/telemetry/DESIGN.md. */
 export const COMPONENTS: readonly Component[] = [
   { name: "kube-scheduler", app: "kube-scheduler", portName: "https-metrics", port: 10_259, on: "servers" },
   {
@@ -35,7 +35,6 @@ export const COMPONENTS: readonly Component[] = [
 /** Maximum number of endpoints in the slice. */
 const MAX_ENDPOINTS = 1000;
 
-/** Returns the headless Service of a component. */
 export function serviceOf({ name, app, portName, port }: Component): Service {
   return {
     apiVersion: "v1",
@@ -54,8 +53,8 @@ export function serviceOf({ name, app, portName, port }: Component): Service {
 }
 
 /**
- * Returns the EndpointSlice of a component, or undefined if `present` is up to date. `api` is the slice of Service
- * `default/kubernetes`, which lists the servers.
+ * Returns a component's EndpointSlice, or undefined if `present` is up to date. `api` is the `default/kubernetes`
+ * EndpointSlice, which lists the servers.
  */
 export function sliceOf(
   component: Component,
@@ -88,12 +87,11 @@ export function sliceOf(
   return sliceUpdate(slice, present);
 }
 
-/** Returns the name of a component's EndpointSlice. */
 export function sliceName({ name }: Component): string {
   return `${name}-hosts`;
 }
 
-/** Always ready: monitoring must discover and report unavailable targets, too. */
+/** Returns an endpoint that is always marked ready, so that monitoring also discovers targets that are down. */
 function endpointOfServer({ addresses }: Endpoint): Endpoint {
   return { addresses, conditions: { ready: true } };
 }

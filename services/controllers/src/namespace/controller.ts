@@ -15,7 +15,7 @@ import { withKind } from "../ownership.ts";
 import { inParallel } from "../parallel.ts";
 import { type Remaining, conditionsOf } from "./decide.ts";
 
-// Requeue delay while objects terminate. Deleted pods requeue the namespace earlier.
+// Requeue delay while the namespace still has objects. A pod deletion requeues it sooner.
 const EMPTYING_REQUEUE_MS = 1_000;
 const FINALIZER = "kubernetes";
 
@@ -104,7 +104,7 @@ export class NamespaceController implements ReconcilerSpec {
       const api = this.context.client.resource<Namespace>(NAMESPACES);
       await api.updateStatus({ ...withKind(NAMESPACES, namespace), status: { ...status, conditions } });
     } catch (thrown) {
-      // The next reconciliation, a second later, writes newer conditions.
+      // Safe to ignore: the namespace is reconciled again in a second.
       if (!hasCode(thrown, "Conflict") && !hasCode(thrown, "NotFound")) throw thrown;
     }
   }

@@ -12,7 +12,7 @@ export interface Remaining {
 
 type ConditionUpdate = Omit<NamespaceCondition, "lastTransitionTime">;
 
-/** Returns Kubernetes' conditions of a terminating namespace: remaining objects, finalizers and failures. */
+/** Returns the standard conditions for a terminating namespace, covering remaining objects, finalizers and errors. */
 export function conditionsOf(
   remaining: readonly Remaining[],
   before: readonly NamespaceCondition[],

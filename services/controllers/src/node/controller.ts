@@ -19,11 +19,11 @@ import { type NodeAction, decideNode } from "./decide.ts";
 import { MASS_LOSS_SHARE, NodeHealth } from "./health.ts";
 
 const LEASE_NAMESPACE = "kube-node-lease";
-// Requeue delay before pods of a missing node are deleted: the informer may not have received the Node object yet.
+// Delay before deleting pods bound to a missing node, in case the informer has not observed the Node yet.
 const DELETE_STRANDED_AFTER_MS = 20_000;
 
 export interface NodeControllerOptions {
-  /** Without a bus, health depends on Leases and node status only. */
+  /** Source of node heartbeats. If undefined, health is based only on Leases and node status. */
   readonly bus: Bus | undefined;
   readonly leases: Informer<Lease>;
   readonly defaultTolerationSeconds: number;
@@ -36,7 +36,7 @@ export class NodeController implements ReconcilerSpec {
   private readonly context: ControllerContext;
   private readonly options: NodeControllerOptions;
   private readonly health = new NodeHealth();
-  /** When each NoExecute taint was first observed, by `<node>/<key>`, in wall-clock time of this process. */
+  /** Local wall-clock time at which each NoExecute taint was first observed, keyed by `<node>/<taint key>`. */
   private readonly tainted = new Map<string, number>();
   private readonly strandedSince = new Map<string, number>();
   private termStart: number;
@@ -93,7 +93,7 @@ export class NodeController implements ReconcilerSpec {
     const stops = [
       this.context.caches.nodes.onChange(({ key }) => enqueue(key)),
       this.context.caches.pods.onChange(({ object, old }) => {
-        // Evict new pods on a tainted node, and pods of nodes that do not exist.
+        // Reconcile the node when a pod is bound to it, in case the node is tainted or does not exist.
         const node = object.spec.nodeName ?? "";
         if (node !== "" && (old?.spec.nodeName ?? "") !== node) enqueue(`/${node}`);
       }),
@@ -135,7 +135,7 @@ export class NodeController implements ReconcilerSpec {
     const [statusError] = await inParallel(unready, (action) => this.markUnready(action));
     const toEvict = decision.actions.flatMap((action) => (action.type === "evict" ? [action.pod] : []));
     const [failure = statusError] = await inParallel(toEvict, (pod) => this.evict(pod));
-    // A failed status update must not prevent evictions, so throw after both.
+    // Throw only now, so that a failed status update does not prevent evictions.
     if (failure !== undefined) throw failure;
     return decision.requeueAfterMs === undefined ? undefined : { requeueAfterMs: Math.ceil(decision.requeueAfterMs) };
   }
@@ -161,7 +161,7 @@ export class NodeController implements ReconcilerSpec {
       const body = { metadata: { uid, resourceVersion }, status: { conditions: action.conditions } };
       return await nodes.patch(name, { type: "strategic", subresource: "status", body });
     }
-    // Replace the whole list, with the resourceVersion it was computed from as precondition.
+    // This replaces the whole taint list, so use the observed resourceVersion as a precondition.
     const taints = action.taints.length === 0 ? null : action.taints;
     return await nodes.patch(name, { type: "merge", body: { metadata: { uid, resourceVersion }, spec: { taints } } });
   }
@@ -188,7 +188,7 @@ export class NodeController implements ReconcilerSpec {
     if (wait > 0) return { requeueAfterMs: wait };
     try {
       await this.context.client.resource<Node>(NODES).get(name);
-      // The node exists; the informer will receive it.
+      // The node exists but is not in the cache yet.
       return { requeueAfterMs: DELETE_STRANDED_AFTER_MS };
     } catch (thrown) {
       if (!hasCode(thrown, "NotFound")) throw thrown;

@@ -28,7 +28,7 @@ export interface NodeObserved {
   readonly pods: readonly Pod[];
   /** Milliseconds until the node is considered unreachable. Zero or negative if it already is. */
   readonly msUntilLost: number;
-  /** Whether most nodes are unreachable or not ready, which suspends evictions for those taints. */
+  /** Whether most nodes are unreachable or not ready. If so, the unreachable and not-ready taints evict no pods. */
   readonly massLoss: boolean;
   /** Returns the wall-clock time at which this leader first observed a NoExecute taint. */
   readonly taintedSince: (taint: Taint) => number;
@@ -37,7 +37,7 @@ export interface NodeObserved {
 }
 
 export type NodeAction =
-  /** Sets these conditions of the node. */
+  /** Sets the given node conditions. */
   | { readonly type: "conditions"; readonly conditions: readonly NodeCondition[] }
   | { readonly type: "taints"; readonly taints: readonly Taint[] }
   /** Sets the pod's Ready condition to False until the node's agent reports again. */
@@ -46,12 +46,12 @@ export type NodeAction =
 
 export interface NodeDecision {
   readonly actions: readonly NodeAction[];
-  /** Whether this reconciliation found the node unreachable. */
+  /** Whether the node transitioned to unreachable in this reconciliation. */
   readonly becameLost: boolean;
   readonly requeueAfterMs?: number;
 }
 
-/** Conditions that the agent reports. They become Unknown when it stops. */
+/** Conditions that the agent reports. They are set to Unknown when it stops reporting. */
 const REPORTED = ["Ready", "MemoryPressure", "DiskPressure", "PIDPressure"];
 
 /**

@@ -6,8 +6,8 @@ export const UNREACHABLE = "node.kubernetes.io/unreachable";
 export const NOT_READY = "node.kubernetes.io/not-ready";
 
 /**
- * Returns how long a pod may stay on a node with this NoExecute taint: 0 means immediate eviction, undefined no limit.
- * Pods without a toleration for an unready node stay for `defaultSeconds`.
+ * Returns how many seconds a pod may stay on a node with this NoExecute taint, or undefined if there is no limit. For
+ * the not-ready and unreachable taints, pods without a matching toleration get `defaultSeconds`.
  */
 export function tolerationSeconds(pod: Pod, taint: Taint, defaultSeconds: number): number | undefined {
   const matching = (pod.spec.tolerations ?? []).filter((toleration) => tolerates(toleration, taint));

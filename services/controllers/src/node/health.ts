@@ -1,6 +1,6 @@
 /** Grace period for nodes that send heartbeats over the bus: five heartbeats. */
 export const HEARTBEAT_GRACE_MS = 5_000;
-/** Grace period for nodes that only renew their Lease, every 10 s, and their status. */
+/** Grace period for nodes without bus heartbeats, which rely on Lease renewals (every 10 s) and status updates. */
 export const LEASE_GRACE_MS = 40_000;
 /** Fraction of unreachable nodes at which evictions stop, since the fault is probably elsewhere. */
 export const MASS_LOSS_SHARE = 0.55;
@@ -9,9 +9,9 @@ export const MASS_LOSS_SHARE = 0.55;
 const BUS_SILENCE_MS = 2_500;
 
 interface NodeEntry {
-  /** Last heartbeat since the bus connected. Missing heartbeats count only after one has been received. */
+  /** Time of the last heartbeat since the bus connected. While undefined, missed heartbeats are not counted. */
   beatMs: number | undefined;
-  /** Last update of the Lease or status, or the start of the grace period. */
+  /** Time of the last Lease or status update, or of the start of the grace period. */
   apiMs: number;
   renewTime: string | undefined;
   statusTime: string | undefined;
@@ -37,7 +37,7 @@ export class NodeHealth {
     entry.beatMs = now;
   }
 
-  /** Records the node's Lease. */
+  /** Records a Lease renewal if `renewTime` has changed. */
   lease(node: string, renewTime: string | undefined, now: number): void {
     const entry = this.nodes.get(node);
     if (entry === undefined || renewTime === undefined || entry.renewTime === renewTime) return;
@@ -45,7 +45,7 @@ export class NodeHealth {
     entry.apiMs = now;
   }
 
-  /** Records the agent's timestamp in the node status. */
+  /** Records a node status update if the agent's timestamp has changed. */
   status(node: string, statusTime: string | undefined, now: number): void {
     const entry = this.entry(node, now);
     if (statusTime === undefined || entry.statusTime === statusTime) return;
@@ -73,7 +73,7 @@ export class NodeHealth {
     }
   }
 
-  /** Restarts all grace periods when a term as leader begins. */
+  /** Restarts all grace periods. Called when this server becomes the leader. */
   restartGracePeriods(now: number): void {
     for (const entry of this.nodes.values()) {
       if (entry.beatMs !== undefined) entry.beatMs = now;
@@ -93,8 +93,8 @@ export class NodeHealth {
   }
 
   /**
-   * Whether most nodes stopped sending heartbeats at once. The bus or this server is then faulty, and only Leases and
-   * status updates determine the health of nodes.
+   * Whether most nodes stopped sending heartbeats at once, which suggests a fault in the bus or this server. Node
+   * health is then based only on Leases and status updates.
    */
   private isBusFaulty(now: number): boolean {
     const heartbeats = [...this.nodes.values()].flatMap(({ beatMs }) => (beatMs === undefined ? [] : [beatMs]));

@@ -21,7 +21,7 @@ export interface ClaimObserved {
   readonly pods: readonly Pod[];
 }
 
-/** Updates carry the observed resourceVersion as a precondition. */
+/** An action for a claim. Updates carry the observed resourceVersion as a precondition. */
 export type ClaimAction =
   | { readonly type: "writeVolume"; readonly volume: PersistentVolume }
   | { readonly type: "writeClaim"; readonly claim: PersistentVolumeClaim }
@@ -35,9 +35,9 @@ export type ClaimAction =
 
 export interface ClaimDecision {
   readonly actions: readonly ClaimAction[];
-  /** Undefined if the status is unchanged. */
+  /** The new status, or undefined if it is unchanged. */
   readonly status?: PersistentVolumeClaimStatus;
   readonly event?: EventSpec;
-  /** Whether a volume request is in progress, so the claim should be requeued shortly. */
+  /** Whether a backup, restore or move is in progress, in which case the claim is requeued shortly. */
   readonly isWaiting?: boolean;
 }

@@ -30,20 +30,20 @@ import type { ClaimAction } from "./claim-decision.ts";
 import { CLAIM_PROTECTION, decideClaim } from "./decide-claim.ts";
 import { type VolumeAction, decideVolume } from "./decide-volume.ts";
 
-/** Requeue interval for a claim while a volume request is in progress. */
+/** Requeue interval for a claim while a backup, restore or move is in progress. */
 const WAITING_REQUEUE_MS = 1_000;
 
-/** Index of pods by the keys of their claims. */
+/** Indexes pods by the claims they use. */
 const BY_CLAIM = "claim";
 
-/** Informers of the volume controllers. */
+/** Informers used by the volume controllers. */
 export interface StorageCaches {
   readonly claims: Informer<PersistentVolumeClaim>;
   readonly volumes: Informer<PersistentVolume>;
   readonly classes: Informer<StorageClass>;
 }
 
-/** Binds claims to volumes, provisions volumes of the built-in class, and deletes released ones. */
+/** Creates the controllers that bind claims, provision local-path volumes and delete released volumes. */
 export function createVolumeControllers(
   context: ControllerContext,
   storage: StorageCaches,
@@ -114,7 +114,7 @@ class ClaimController implements ReconcilerSpec {
     return outcome;
   }
 
-  /** Executes an action. Returns the claim if it was written, since the status update needs its version. */
+  /** Executes an action. Returns the updated claim, if any, since the status update needs its resourceVersion. */
   private async act(
     key: string,
     claim: PersistentVolumeClaim,

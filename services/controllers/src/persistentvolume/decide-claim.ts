@@ -30,7 +30,7 @@ import { decideRequests } from "./decide-requests.ts";
 
 /** Finalizer that blocks deletion of a claim while a pod uses it. */
 export const CLAIM_PROTECTION = "kubernetes.io/pvc-protection";
-/** Annotations that Kubernetes' binder sets and tools read. */
+/** Standard PV binder annotations, which external tools read. */
 export const BOUND_BY_CONTROLLER = "pv.kubernetes.io/bound-by-controller";
 const STORAGE_PROVISIONER = "volume.kubernetes.io/storage-provisioner";
 
@@ -47,7 +47,7 @@ export function decideClaim(observed: ClaimObserved): ClaimDecision {
     return claim.metadata.annotations?.[BIND_COMPLETED] ? checkBinding(observed) : bindByName(observed);
   if (claim.spec.storageClassName === undefined) {
     const storageClassName = defaultClassOf(classes)?.metadata.name;
-    // A default class that is created later applies to unbound claims, too.
+    // A default StorageClass applies retroactively to existing unbound claims.
     if (storageClassName !== undefined) {
       return { actions: [{ type: "writeClaim", claim: { ...claim, spec: { ...claim.spec, storageClassName } } }] };
     }
@@ -55,7 +55,7 @@ export function decideClaim(observed: ClaimObserved): ClaimDecision {
   return bindOrProvision(observed);
 }
 
-/** Checks that a bound claim is still bound. */
+/** Verifies that a bound claim's volume still exists and is still bound to it. */
 function checkBinding(observed: ClaimObserved): ClaimDecision {
   const { claim, volumes } = observed;
   const volume = named(volumes, claim.spec.volumeName);
@@ -175,7 +175,7 @@ function localPathProblem({ spec }: PersistentVolumeClaim, storageClass: Storage
     : `access mode ${unsupported} is not supported, use ReadWriteOnce or ReadWriteOncePod`;
 }
 
-/** Returns the volume for a claim: a directory that the node's agent creates when it is first mounted. */
+/** Builds a local-path volume for a claim. The node agent creates its directory on first mount. */
 function localPathVolume(claim: PersistentVolumeClaim, storageClass: StorageClass, node: Node): PersistentVolume {
   const { uid = "", name, namespace = "" } = claim.metadata;
   const volumeName = `pvc-${uid}`;

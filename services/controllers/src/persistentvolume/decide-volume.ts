@@ -15,14 +15,14 @@ export const VOLUME_PROTECTION = "kubernetes.io/pv-protection";
 /** Observed state of a volume. */
 export interface VolumeObserved {
   readonly volume: PersistentVolume;
-  /** The claim that claimRef names. */
+  /** The claim referenced by `spec.claimRef`, if it exists. */
   readonly claim: PersistentVolumeClaim | undefined;
   /** Whether the node of a local volume exists. True for other volumes. */
   readonly hasNode: boolean;
 }
 
 export type VolumeAction =
-  /** Removes claimRef: the volume was never bound. */
+  /** Updates the volume to release a claimRef reservation that never resulted in a binding. */
   | { readonly type: "write"; readonly volume: PersistentVolume }
   /** Deletes the volume once a live read confirms that it is unclaimed. */
   | { readonly type: "delete" }
@@ -53,7 +53,7 @@ function releaseFinalizers(volume: PersistentVolume, isBound: boolean, hasNode: 
   const present = volume.metadata.finalizers ?? [];
   const removable = [
     ...(isBound ? [] : [VOLUME_PROTECTION]),
-    // The directory was lost with its node, whose agent would otherwise remove this finalizer.
+    // If the node is gone, so is the directory, and no agent is left to remove this finalizer.
     ...(isBound || hasNode ? [] : [LOCAL_PATH_FINALIZER]),
   ].filter((one) => present.includes(one));
   if (removable.length === 0) return {};
@@ -81,7 +81,7 @@ function reclaim(volume: PersistentVolume): VolumeDecision {
     case "Delete": {
       const provisioner = volume.metadata.annotations?.[PROVISIONED_BY];
       if (provisioner === LOCAL_PATH_PROVISIONER) return { action: { type: "delete" }, status: { phase: "Released" } };
-      // An external provisioner handles volumes in this phase.
+      // The external provisioner deletes the volume once it is Released.
       if (provisioner !== undefined) return { status: { phase: "Released" } };
       return failed(
         "VolumeFailedDelete",

@@ -66,7 +66,7 @@ export class ReplicaSetController extends ReplicasController<ReplicaSet> {
   }
 }
 
-/** Controller of ReplicationControllers. They differ from ReplicaSets only in the form of their selector. */
+/** The ReplicationController controller. Same as for ReplicaSets, except for the selector format. */
 export class ReplicationManager extends ReplicasController<ReplicationController> {
   readonly name = "replicationcontroller";
 

@@ -26,7 +26,7 @@ export type ReplicaSetAction =
 export interface ReplicaSetDecision {
   readonly actions: readonly ReplicaSetAction[];
   readonly status: ReplicaSetStatus;
-  /** When the next ready pod becomes available. */
+  /** Time until the next ready pod becomes available. */
   readonly requeueAfterMs?: number;
 }
 

@@ -6,8 +6,8 @@ import { SUFFIX_LENGTH, randomSuffix } from "../names.ts";
 const MAX_BASE_LENGTH = 63 - SUFFIX_LENGTH;
 
 /**
- * Creates a pod from a template. Generates the name here instead of in the API, so that the pod can be looked up if the
- * response to its creation is lost.
+ * Builds a pod from a template. The name is generated client-side, so that the pod can be looked up if the create
+ * response is lost.
  */
 export function podFromTemplate(
   owner: { readonly name: string; readonly namespace: string; readonly reference: OwnerReference },

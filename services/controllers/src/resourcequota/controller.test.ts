@@ -50,7 +50,7 @@ it("waits until the caches have the objects that the quota includes", async () =
   cluster.deliver();
   await controller.reconcile(KEY);
   cluster.deliver();
-  // The apiserver charges the quota in the transaction that creates the pod, and the event of the pod arrives later.
+  // The apiserver charges the quota in the transaction that creates the pod, but the pod's watch event arrives later.
   const charged = cluster.list("resourcequotas")[0] as ResourceQuota;
   const used = { ...charged.status?.used, pods: "2", cpu: "1" };
   cluster.put(RESOURCEQUOTAS, { ...charged, status: { ...charged.status, used } } as ResourceQuota);

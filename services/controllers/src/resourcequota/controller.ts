@@ -9,8 +9,8 @@ import { ignoring } from "../parallel.ts";
 import { countUsage, mayCount, releasesQuota } from "./decide.ts";
 
 /**
- * Delay before usage is recounted after new limits take effect. The recount includes objects that were created,
- * uncharged, during the first count.
+ * Delay before recounting usage after new limits take effect. The recount picks up objects that were created during the
+ * first count and were therefore not charged.
  */
 const RECOUNT_MS = 2_000;
 

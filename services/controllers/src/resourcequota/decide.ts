@@ -25,14 +25,14 @@ export function mayCount({ spec }: ResourceQuota, resource: ServedResource): boo
   return MEASURED.has(name) || Object.hasOwn(hard, name) || Object.hasOwn(hard, `count/${name}`);
 }
 
-/** Whether the change of an object may reduce its usage. The apiserver charges quotas for new objects. */
+/** Whether an update may reduce an object's quota usage. The apiserver charges for new objects. */
 export function releasesQuota(resource: ServedResource, object: KubeObject, old: KubeObject): boolean {
   if (!MEASURED.has(groupResource(resource))) return false;
   const usage = (of: KubeObject): string => JSON.stringify(formatAmounts(quotaUsage(resource, of)));
   return usage(object) !== usage(old);
 }
 
-/** Returns the status of a quota for the objects of its namespace. */
+/** Computes a quota's status from the objects in its namespace. */
 export function countUsage(
   quota: ResourceQuota,
   counted: readonly (readonly [ServedResource, readonly KubeObject[]])[],

@@ -27,7 +27,7 @@ export function createServiceAccountController(context: Context, accounts: Infor
   return maintainInNamespaces(context, "serviceaccount", SERVICEACCOUNTS, accounts, desired, () => true);
 }
 
-/** Maintains the ConfigMap with the API's CA certificate in every namespace. */
+/** Publishes the apiserver CA certificate as a ConfigMap in every namespace. */
 export function createRootCaController(context: Context, maps: Informer<ConfigMap>, ca: string): ReconcilerSpec {
   const desired = (namespace: string): ConfigMap => ({
     metadata: { name: ROOT_CA, namespace, annotations: { "kubernetes.io/description": DESCRIPTION } },

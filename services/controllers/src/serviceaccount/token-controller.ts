@@ -9,7 +9,7 @@ const TOKEN_SECRET = "kubernetes.io/service-account-token";
 const ACCOUNT_NAME = "kubernetes.io/service-account.name";
 const ACCOUNT_UID = "kubernetes.io/service-account.uid";
 const BY_ACCOUNT = "account";
-/** The longest lifetime of a requested token, 136 years. Tokens in Secrets are valid while the Secret exists. */
+/** Maximum TokenRequest lifetime (136 years). In practice, the token is valid for as long as its Secret exists. */
 const LIFETIME_SECONDS = 2 ** 32;
 
 /**
@@ -65,7 +65,7 @@ export class TokenController implements ReconcilerSpec {
         await this.fill(secrets, secret, account);
       }
     } catch (thrown) {
-      // The Secret or its account changed concurrently. The event requeues the key.
+      // The Secret or its ServiceAccount changed concurrently. The resulting watch event requeues the key.
       if (!hasCode(thrown, "Conflict") && !hasCode(thrown, "NotFound")) throw thrown;
     }
   }
@@ -77,7 +77,7 @@ export class TokenController implements ReconcilerSpec {
       found !== undefined && [undefined, "", found.metadata.uid].includes(annotations[ACCOUNT_UID]);
     const cached = this.accounts.get(namespace, name);
     if (isSame(cached)) return cached;
-    // The cache may lack an account that was created together with its Secret.
+    // Do a live read: a ServiceAccount created together with its Secret may not be cached yet.
     const api = this.context.client.resource<ServiceAccount>(SERVICEACCOUNTS, namespace);
     const found = await api.get(name).catch((thrown: unknown) => {
       if (hasCode(thrown, "NotFound")) return undefined;

@@ -44,8 +44,8 @@ function claimName({ metadata }: StatefulSet, template: string, ordinal: number)
 }
 
 /**
- * Returns the owner references of a claim by the set's persistentVolumeClaimRetentionPolicy, or undefined if they are
- * up to date. The garbage collector deletes the claim with its owner: the set, or the pod that is scaled down.
+ * Returns the owner references that persistentVolumeClaimRetentionPolicy requires on a claim, or undefined if they are
+ * up to date. The claim is garbage collected with its owner: either the set or a pod removed by scale-down.
  */
 export function ownersOf(
   set: StatefulSet,

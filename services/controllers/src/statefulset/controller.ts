@@ -26,7 +26,7 @@ import {
 import { claimsOf, ownersOf, volumesOf } from "./claims.ts";
 import { decideStatefulSet, ordinalOf, rangeOf } from "./decide.ts";
 
-/** Label on a StatefulSet's ControllerRevision. */
+/** Label that holds a ControllerRevision's hash. */
 const HASH_LABEL = "controller.kubernetes.io/hash";
 
 /** Runs the pods of each StatefulSet, with stable names and claims. */
@@ -55,7 +55,7 @@ export class StatefulSetController extends PodController<StatefulSet> {
       await this.updateClaimOwners(set, pods);
     }
     await this.updateOwnerReferences(set, actions);
-    // Several actions at once occur only with podManagementPolicy Parallel.
+    // There are multiple actions only with `podManagementPolicy: Parallel`.
     const [failure] = await inParallel(actions, async (action) => {
       if (action.type === "delete") await this.deletePod(set, action.pod);
       if (action.type === "create") await this.create(set, action.ordinal, action.revision);
@@ -94,7 +94,7 @@ export class StatefulSetController extends PodController<StatefulSet> {
     this.context.events.normal(withKind(STATEFULSETS, set), "SuccessfulCreate", message);
   }
 
-  /** Sets the owner references of claims before pods are scaled down. */
+  /** Updates PVC owner references. Must run before scale-down deletes any pods. */
   private async updateClaimOwners(set: StatefulSet, pods: readonly Pod[]): Promise<void> {
     if ((set.spec.volumeClaimTemplates ?? []).length === 0) return;
     const { start, end } = rangeOf(set);

@@ -137,7 +137,7 @@ function isOutdated(member: Member | undefined, updateRevision: string, from: nu
   return member.ordinal >= from && member.revision !== updateRevision;
 }
 
-/** Returns the ordinals of the set: `start` inclusive, `end` exclusive. */
+/** Returns the set's ordinal range [start, end) and its rolling update partition. */
 export function rangeOf({ spec }: StatefulSet): { start: number; end: number; partition: number } {
   const start = spec.ordinals?.start ?? 0;
   return {

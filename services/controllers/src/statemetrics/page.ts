@@ -12,7 +12,7 @@ export interface StateSource extends Workloads, ClusterObjects {
   readonly reads: readonly ApiReads[];
 }
 
-/** Returns the objects in the informers' caches. `reads`: number of finished lists and watches per resource. */
+/** Snapshots the informer caches. `reads` counts the completed lists and watches per resource. */
 export function readState(informers: Informers, reads: readonly ApiReads[]): StateSource {
   return {
     pods: informers.pods.list(),
@@ -35,8 +35,8 @@ export function readState(informers: Informers, reads: readonly ApiReads[]): Sta
 }
 
 /**
- * Returns the metrics of kube-state-metrics. Only the leader of the controllers exports them, so that each series
- * exists once; on other servers the page is empty.
+ * Returns a metrics page compatible with kube-state-metrics. It is empty except on the leader, to avoid duplicate
+ * series.
  */
 export function statePage(isLeader: () => boolean, read: () => StateSource): Page {
   return async () => (isLeader() ? renderState(read()) : "");

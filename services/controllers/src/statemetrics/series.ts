@@ -29,7 +29,7 @@ export function sanitized(name: string): string {
   return name.replaceAll(/[^a-zA-Z0-9_]/g, "_");
 }
 
-/** Returns a quantity's unit and value; CPU in cores. */
+/** Returns a quantity's unit and value. CPU is measured in cores. */
 export function measured(
   resource: string,
   quantity: string | number,

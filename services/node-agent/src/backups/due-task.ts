@@ -22,7 +22,7 @@ export function dueTask(
   if (volume.spec.claimRef?.uid === undefined) return undefined;
   const task = volumeTaskOf(volume);
   if (task !== undefined && !isVolumeTaskDone(volume)) return task;
-  // The controller is about to replace a volume that was archived.
+  // Skip scheduled backups of an archived volume, since the controller is about to replace it.
   if (schedule === undefined || task?.type === "archive") return undefined;
   const last = snapshotsOf(volume)[0]?.at ?? parseTime(creationTimestamp);
   const next = last === undefined ? undefined : nextStart(schedule, () => 0, last);

@@ -25,7 +25,7 @@ afterEach(() => {
   rmSync(work, { recursive: true });
 });
 
-/** Starts the agent of a node with one volume, whose annotations contain a task. Returns the volume's directory. */
+/** Starts backups on a node that has one volume annotated with `task`. Returns the volume and its directory. */
 function start(node: string, task: string, inUse: Set<string> = new Set()): { path: string; volume: PersistentVolume } {
   const localPathRoot = join(work, node);
   const path = join(localPathRoot, NAME);

@@ -38,7 +38,7 @@ const RETRY_LAST_MS = 600_000;
 /** Retry interval for a task that cannot start yet, and the number of attempts before a warning event is emitted. */
 const START_CHECK_MS = 1_000;
 const CHECKS_BEFORE_EVENT = 30;
-/** Number of snapshots listed in a volume's annotation. The repository keeps all of them. */
+/** Maximum number of snapshots listed in a volume's annotation. Unlisted snapshots remain in the repository. */
 const MAX_LISTED = 20;
 
 export interface VolumeBackupsOptions {
@@ -51,7 +51,7 @@ export interface VolumeBackupsOptions {
   readonly settings: () => ClusterSettings;
   readonly config: ConfigSource;
   readonly events: Pick<EventRecorder, "normal" | "warning">;
-  /** Name of the node. */
+  /** Name of this node. */
   readonly node: string;
   readonly localPathRoot: string;
   readonly cacheDir: string;
@@ -70,7 +70,7 @@ interface Retry {
   readonly notBefore: number;
 }
 
-/** Backs up and restores the local-path volumes of a node, one after the other. */
+/** Backs up and restores a node's local-path volumes, one at a time. */
 export class VolumeBackups {
   private readonly options: VolumeBackupsOptions;
   private readonly retries = new Map<string, Retry>();

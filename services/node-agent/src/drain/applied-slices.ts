@@ -10,7 +10,7 @@ interface Applied {
   readonly revision: number;
   /** Whether this revision contains a terminating pod. */
   readonly hasTerminating: boolean;
-  /** Whether a drain may wait for this revision: it or the previous one contains a terminating pod. */
+  /** Whether a drain may be waiting for this revision, i.e. it or the previous revision contains a terminating pod. */
   readonly isRelevant: boolean;
 }
 
@@ -51,7 +51,7 @@ export class AppliedSlices {
     return Object.fromEntries(keys.map((key) => [key, this.slices.get(key)!.revision]));
   }
 
-  /** Returns the part of the acknowledgement that drains may wait for. */
+  /** Returns the acknowledgement restricted to slices that a drain may be waiting for. */
   terminating(now: number): Record<string, number> {
     const all = Object.entries(this.acknowledgement(now));
     return Object.fromEntries(all.filter(([key]) => this.slices.get(key)!.isRelevant));

@@ -10,13 +10,13 @@ export interface Drain {
    */
   readonly isDeleted: boolean;
   /**
-   * For each slice that contained the pod, by `<namespace>/<name>`: the first revision that marks the pod as
-   * terminating, or undefined. Not the newest revision: proxies would never catch up with that during a rollout.
+   * The first revision that marks the pod as terminating (undefined until then) for each slice that contained it, keyed
+   * by `<namespace>/<name>`. The latest revision is not used, because it keeps advancing during a rollout.
    */
   readonly slices: Readonly<Record<string, number | undefined>>;
 }
 
-/** The proxy of a Ready node. */
+/** Acknowledgement state of the Service proxy on a Ready node. */
 export interface ProxyState {
   readonly node: string;
   /** Time of its last acknowledgement, or `-Infinity`. */
@@ -25,7 +25,7 @@ export interface ProxyState {
   readonly applied: ReadonlyMap<string, number>;
 }
 
-/** Input of {@link drainStep}. */
+/** Input to {@link drainStep}. */
 export interface DrainInput {
   /** Undefined until the informer has synced. */
   readonly slices: readonly EndpointSlice[] | undefined;
@@ -33,7 +33,7 @@ export interface DrainInput {
   readonly now: number;
 }
 
-/** Whether the pod's containers may stop, or the time at which the drain times out. */
+/** Outcome of a drain step: either the containers may stop, or the drain keeps waiting until its deadline. */
 export type DrainResult =
   | { readonly type: "wait"; readonly until: number }
   | {
@@ -56,8 +56,8 @@ export function startDrain(uid: string, now: number, isDeleted = true): Drain {
 }
 
 /**
- * Returns the next state of a drain and its result. Waits for the timeout if a Ready node does not acknowledge, since
- * its proxy may be running. Pure.
+ * Advances a drain and returns its new state and result. If a Ready node never acknowledges, the drain runs until it
+ * times out, because that node may still be sending traffic to the pod. Pure.
  */
 export function drainStep(drain: Drain, input: DrainInput): { readonly drain: Drain; readonly result: DrainResult } {
   const { now, slices } = input;
@@ -90,7 +90,7 @@ function revisionsOf(drain: Drain, slices: readonly EndpointSlice[]): Record<str
     const key = keyOf(slice);
     const endpoint = slice.endpoints?.find((one) => one.targetRef?.uid === drain.uid);
     if (endpoint === undefined && !(key in drain.slices)) continue;
-    // After a deletion `ready` does not matter: only `terminating` shows that the controller has observed it.
+    // For a deleted pod, ignore `ready`: only `terminating` proves that the controller has observed the deletion.
     const { ready = true, terminating = false } = endpoint?.conditions ?? {};
     const isServing = endpoint !== undefined && !terminating && (drain.isDeleted || ready);
     out[key] = drain.slices[key] ?? (isServing ? undefined : revisionOf(slice));

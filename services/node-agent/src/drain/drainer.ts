@@ -9,13 +9,13 @@ import { AppliedSlices } from "./applied-slices.ts";
 import { type Drain, type ProxyState, STALE_AFTER_MS, drainStep, startDrain } from "./drain-step.ts";
 import type { LeaseAcks } from "./lease-acks.ts";
 
-/** Bus topic of the proxies' acknowledgements. */
+/** Bus topic for proxy acknowledgements. */
 const TOPIC = "proxy";
 /** Interval at which acknowledgements are resent even without changes, as the proxy's heartbeat. */
 const HEARTBEAT_MS = 1000;
 
 export interface DrainerOptions {
-  /** Name of the node. */
+  /** Name of this node. */
   readonly node: string;
   readonly slices: Pick<Informer<EndpointSlice>, "hasSynced" | "list" | "onChange">;
   readonly nodes: Pick<Informer<Node>, "get" | "list" | "onChange">;
@@ -41,7 +41,7 @@ interface ProxyAcks {
   readonly applied: Map<string, number>;
 }
 
-/** Number of recently acknowledged slices kept per node: pods wait for recent changes only. */
+/** Maximum number of acknowledged slices tracked per node. Drains wait only for recent changes. */
 const MAX_APPLIED = 2000;
 
 /**
@@ -101,7 +101,7 @@ export class Drainer {
   drain(pod: Pod): Promise<void> {
     const { namespace, name, uid = "" } = pod.metadata;
     return new Promise((resolve) => {
-      // A restarted actor continues the drain of its predecessor.
+      // If the pod's actor was restarted, resume the existing drain.
       const known = this.pods.get(uid);
       const drain =
         known?.drain ?? startDrain(uid, this.options.clock.monotonic(), pod.metadata.deletionTimestamp !== undefined);

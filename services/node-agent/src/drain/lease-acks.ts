@@ -6,14 +6,14 @@ import type { Logger } from "@trireme/telemetry";
 
 /** Namespace of the nodes' Leases. A node may write only its own. */
 const LEASE_NAMESPACE = "kube-node-lease";
-/** Revisions of applied EndpointSlices, as JSON. */
+/** Lease annotation that holds the applied EndpointSlice revisions as JSON. */
 const ANNOTATION = "trireme.dev/applied-endpointslices";
 const RETRY_MS = 200;
 /** Maximum write attempts. By then, every drain that needs the acknowledgement has timed out. */
 const MAX_ATTEMPTS = 5;
 
 export interface LeaseAcksOptions {
-  /** Name of the node. */
+  /** Name of this node. */
   readonly node: string;
   readonly client: ApiClient;
   readonly clock: Clock;

@@ -17,7 +17,7 @@ export interface PodUsageOptions {
   readonly memory: Pick<UsageReader, "read">;
   readonly cgroups: Pick<PodCgroups, "processesOf">;
   readonly host: Pick<PodHost, "logDirectory">;
-  /** Directory of the volumes of all pods. */
+  /** Root directory for pod volumes. */
   readonly volumeRoot: string;
   readonly log: Logger;
   readonly sizeOf?: typeof diskUsage;

@@ -47,8 +47,8 @@ export function shortagesOf(thresholds: readonly EvictionThreshold[], signals: S
 }
 
 /**
- * Returns the conditions to report. Each lasts for `transitionMs` after its last shortage, so that it does not
- * oscillate. Raising `transitionMs` does not restore a cleared condition.
+ * Returns the pressure conditions to report. To prevent flapping, a condition stays set for `transitionMs` after its
+ * threshold was last met. Raising `transitionMs` does not restore a cleared condition.
  */
 export function afterShortages(
   times: ShortageTimes,

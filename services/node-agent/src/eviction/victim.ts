@@ -7,7 +7,7 @@ import type { Shortage } from "./pressure.ts";
 export interface PodUse {
   readonly pod: Pod;
   readonly used: number;
-  /** Set if `used` lacks files that could not be measured, usually because there are too many. */
+  /** Set if `used` is an undercount because some files could not be measured, usually because there are too many. */
   readonly isIncomplete?: true;
   /** Usage by container name, where it is known. */
   readonly containers: ReadonlyMap<string, number>;
@@ -23,7 +23,8 @@ export const RESOURCES: Readonly<Record<EvictionSignal, readonly [name: string, 
 
 /**
  * Returns the pod to evict. Like kubelet, ranks by whether usage exceeds requests, then by priority, then by the
- * excess, which is the largest for an incomplete measurement. Critical pods are never evicted. Pure.
+ * excess. A pod that could not be fully measured counts as having the largest excess. Critical pods are never evicted.
+ * Pure.
  */
 export function victimOf({ signal }: Pick<Shortage, "signal">, uses: readonly PodUse[]): PodUse | undefined {
   const [resource] = RESOURCES[signal];
@@ -42,7 +43,7 @@ export function victimOf({ signal }: Pick<Shortage, "signal">, uses: readonly Po
   return ranked[0]?.use;
 }
 
-/** Returns kubelet's message about an eviction. */
+/** Formats the eviction message as kubelet does. */
 export function evictionMessage({ signal, available, threshold }: Shortage, { pod, containers }: PodUse): string {
   const [resource, unit] = RESOURCES[signal];
   const format = (value: number): string => Quantity.of(value, unit).toString();

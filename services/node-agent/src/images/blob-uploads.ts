@@ -1,7 +1,7 @@
 import { type Clock, TriremeError } from "@trireme/base";
 import type { BlobWriter, ContentStore } from "@trireme/cri";
 
-/** Time after which the writer of an interrupted upload is closed. The upload can be resumed. */
+/** Idle timeout after which an upload's writer is closed. The upload can still be resumed. */
 const IDLE_MS = 30_000;
 
 /** Maximum number of concurrent uploads. Each holds an open file and a stream to the runtime. */

@@ -21,7 +21,7 @@ const MAX_PULLS = 3;
 type FailedImage = Extract<ImageFact, { state: "failed" }>;
 type Failure = Pick<FailedImage, "reason" | "message">;
 
-/** A completed pull. `startedAt`: monotonic time at which it left the queue. */
+/** A completed pull. `startedAt` is the monotonic time at which it left the queue. */
 interface Pulled {
   readonly id: string;
   readonly startedAt: number;
@@ -30,7 +30,7 @@ interface Pulled {
 /** An image on this node. `isAccessible` means that the pod may use it without image pull secrets. */
 interface LocalImage {
   readonly id: string;
-  /** Whether a container of the pod has used it. */
+  /** Whether any of the pod's containers has already used the image. */
   readonly isUsed: boolean;
   readonly isAccessible: boolean;
 }

@@ -10,7 +10,7 @@ export interface Credentials {
   readonly identityToken?: string;
 }
 
-/** Identifies the Secret of a credential, and its content. */
+/** Identifies a pull credential by its source Secret and a content hash. */
 export interface SecretIdentity {
   readonly namespace: string;
   readonly name: string;
@@ -30,7 +30,7 @@ export interface KeyringEntry extends PullCredential {
   readonly location: string;
 }
 
-/** Longest host name in DNS, with a port. Longer patterns match no registry. */
+/** Maximum length of a DNS name plus port. Longer patterns cannot match any registry. */
 const MAX_HOST = 260;
 /** Maximum number of keyring entries per pod. Each costs a glob match and possibly a pull attempt. */
 const MAX_ENTRIES = 256;
@@ -73,7 +73,7 @@ function objectOf(value: unknown): Record<string, unknown> | undefined {
 
 function credentialsOf(entry: Record<string, unknown>): Credentials {
   const text = (key: string): string => (typeof entry[key] === "string" ? entry[key] : "");
-  // An identity token replaces the password, which is empty then.
+  // If an identity token is set, it is used instead of the password.
   if (text("identitytoken") !== "") return { identityToken: text("identitytoken") };
   const auth = Buffer.from(text("auth"), "base64").toString();
   const colon = auth.indexOf(":");
@@ -82,7 +82,7 @@ function credentialsOf(entry: Record<string, unknown>): Credentials {
   return { username: auth.slice(0, colon), password: auth.slice(colon + 1).replace(/(?<!\0)\0+$/, "") };
 }
 
-/** Removes the scheme and the version of the registry API. */
+/** Strips the scheme and API version from a registry address. */
 function locationOf(address: string): string {
   const bare = address.replace(/^https?:\/\//, "");
   const slash = bare.indexOf("/");
@@ -108,11 +108,9 @@ function splitHost(location: string): [string, string] {
   return slash === -1 ? [location, ""] : [location.slice(0, slash), location.slice(slash)];
 }
 
-/**
- * Matches Go's `path.Match`: `*`, `?`, `[a-z]`, `[^a]` and `\`. Takes time proportional to the product of the lengths.
- */
+/** Matches a glob like Go's `path.Match`: `*`, `?`, `[a-z]`, `[^a]` and `\`. Runs in O(glob length * text length). */
 function matchesGlob(glob: string, text: string): boolean {
-  // The positions in the text that the tokens so far can reach.
+  // Offsets in `text` at which a match of the tokens so far can end.
   let reached = new Set([0]);
   for (const [token] of glob.matchAll(/\[\^?(?:\\.|[^\]\\])+\]|\\.|./gs)) {
     const next = new Set<number>();

@@ -5,7 +5,7 @@ interface Blob {
   readonly size: number;
 }
 
-/** The relevant fields of an image manifest, in the formats of OCI and Docker. */
+/** The fields that the agent uses from an OCI or Docker image manifest. */
 export interface Manifest {
   readonly mediaType: string;
   readonly config: Blob;
@@ -16,7 +16,7 @@ export function isDigest(text: string | null): text is string {
   return text !== null && /^sha256:[0-9a-f]{64}$/.test(text);
 }
 
-/** Throws Invalid. */
+/** Parses an image manifest. Throws Invalid if it is malformed. */
 export function parseManifest(content: Buffer): Manifest {
   let parsed: Partial<Manifest> | null;
   try {
@@ -35,7 +35,7 @@ export function parseManifest(content: Buffer): Manifest {
   return { mediaType, config: config!, layers: layers! };
 }
 
-/** Returns the labels by which containerd's garbage collection finds the blobs of a manifest. */
+/** Returns the labels that stop containerd from garbage collecting the blobs that a manifest references. */
 export function referenceLabels({ config, layers }: Manifest): Readonly<Record<string, string>> {
   const entries = layers.map(({ digest }, index) => [`containerd.io/gc.ref.content.l.${index}`, digest]);
   return { "containerd.io/gc.ref.content.config": config.digest, ...Object.fromEntries(entries) };

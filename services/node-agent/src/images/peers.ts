@@ -11,10 +11,10 @@ const AGENT_PORT = 10_250;
 /** Maximum number of peers to try per blob. After a push, every node has the blob. */
 const MAX_PEERS = 16;
 
-/** Time without data after which a transfer is aborted. */
+/** Idle timeout for a transfer. */
 const IDLE_MS = 30_000;
 
-/** Timeout of a transfer, so that a slow peer cannot block all copies. The next transfer resumes the blob. */
+/** Overall transfer timeout, so that a slow peer cannot block all copies. The next attempt resumes the download. */
 const TRANSFER_MS = 600_000;
 
 export interface PeersOptions {

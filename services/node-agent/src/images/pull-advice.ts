@@ -5,18 +5,18 @@ import { type TriremeError, hasCode } from "@trireme/base";
 export interface PullFailure {
   readonly image: string;
   readonly error: TriremeError;
-  /** The image is on the node, and the pod may use it. */
+  /** Whether the image is already on the node and the pod may use it. */
   readonly isLocal: boolean;
   /** Names of the Secrets whose credentials were used. */
   readonly used: readonly string[];
-  /** Names of all `imagePullSecrets` of the pod. */
+  /** Names of all the pod's `imagePullSecrets`. */
   readonly given: readonly string[];
 }
 
 /** Matches containerd's registry authentication errors. */
 export const REJECTED = /\b40[13]\b|unauthorized|forbidden|authorization failed|failed to authorize|access denied/i;
 
-/** Returns the cause of a failed pull, as far as it is known, and how to fix it. */
+/** Returns a message with the likely cause of a failed pull and how to fix it. */
 export function pullAdvice({ image, error, isLocal, used, given }: PullFailure): string {
   const registry = registryOf(image);
   const isRejected = REJECTED.test(error.message);

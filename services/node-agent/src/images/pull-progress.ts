@@ -14,7 +14,7 @@ export interface ProgressOptions {
   readonly report: (message: string) => void;
 }
 
-/** Reports the progress of a slow pull. Returns a function that ends the reports. */
+/** Periodically reports the progress of a slow pull. Returns a function that stops reporting. */
 export function reportProgress(image: string, { cri, clock, isWaiting, report }: ProgressOptions): () => void {
   const startedAt = clock.monotonic();
   let cancel: (() => void) | undefined;

@@ -11,7 +11,7 @@ const IMAGE = "r.example/app:1";
 describe("PullRecords", () => {
   let dir: string;
   const clock = new ManualClock(0);
-  /** Reads the file again, as after a restart of the agent. */
+  /** Reloads the records from disk, simulating an agent restart. */
   const open = (): PullRecords => new PullRecords(join(dir, "pulls.json"), clock, silentLogger);
   beforeEach(() => void (dir = mkdtempSync("/tmp/pull-records-")));
   afterEach(() => rmSync(dir, { recursive: true }));

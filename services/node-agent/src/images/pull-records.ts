@@ -5,7 +5,7 @@ import { writePrivateFile } from "@trireme/pki";
 import type { Logger } from "@trireme/telemetry";
 import type { SecretIdentity } from "./keyring.ts";
 
-/** The pods that may use an image: all pods of the node, or those with one of these Secrets. */
+/** Which pods may use an image: all pods on the node, or only those that reference one of these Secrets. */
 export type ImageAccess = "everyone" | readonly SecretIdentity[];
 
 /** Maximum number of Secrets recorded per image and repository. A pod whose Secret was dropped must pull again. */
@@ -13,7 +13,7 @@ const MAX_SECRETS = 100;
 
 /** An image that the agent pulled. */
 export interface PullRecord {
-  /** Access by repository: an image may have been pulled from several. */
+  /** Access rules keyed by repository, since the same image may have been pulled from several. */
   readonly access: ReadonlyMap<string, ImageAccess>;
   /** When a pod last needed the image, in milliseconds since the epoch. */
   readonly usedAt: number;
@@ -79,7 +79,9 @@ export class PullRecords {
     if (record !== undefined) this.images.set(id, { ...record, usedAt: this.clock.now() });
   }
 
-  /** Removes the records of images that did not exist at `listedAt`. */
+  /**
+   * Removes the records of images missing from `ids`, unless they were used since that list was taken at `listedAt`.
+   */
   prune(ids: ReadonlySet<string>, listedAt: number): void {
     const stale = [...this.images].filter(([id, { usedAt }]) => !ids.has(id) && usedAt < listedAt);
     for (const [id] of stale) this.images.delete(id);

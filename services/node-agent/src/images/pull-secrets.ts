@@ -19,7 +19,7 @@ export function apiSecretReader(client: ApiClient): SecretReader {
   };
 }
 
-/** Returns the credentials of the pod's `imagePullSecrets` for an image. Records an event about unusable Secrets. */
+/** Returns the `imagePullSecrets` credentials that match an image. Emits an event if a Secret is unusable. */
 export async function podCredentials(
   pod: Pod,
   image: string,

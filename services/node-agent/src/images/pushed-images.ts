@@ -15,7 +15,7 @@ import type { Peers } from "./peers.ts";
 const PUSHED = "trireme.io/pushed";
 export const SHARED = { [PUSHED]: "true" };
 
-/** Maximum size of a manifest, as in `tri image push`. The manifest contains the sizes of all other blobs. */
+/** Maximum manifest size, as in `tri image push`. Other blobs are bounded by the sizes that the manifest declares. */
 const MAX_MANIFEST_BYTES = 8 * 1024 * 1024;
 
 /** Interval between sweeps for images that are no longer listed. */
@@ -44,17 +44,17 @@ export interface PushedImagesOptions {
 /** An image on this node. */
 export interface ProvidedImage {
   readonly id: string;
-  /** Whether it was copied from other nodes just now. */
+  /** Whether this call had to copy the image from other nodes. */
   readonly copied: boolean;
 }
 
-/** The images that administrators have pushed to the nodes. A node that lacks one copies it from other nodes. */
+/** Manages images that administrators have pushed to the nodes. Missing images are copied from other nodes. */
 export class PushedImages {
   private readonly options: PushedImagesOptions;
   private readonly record: LiveConfig<ReadonlyMap<string, string>>;
   /** In-flight copies, keyed by image name and digest. */
   private readonly copies = new Map<string, Promise<string>>();
-  /** One copy at a time: images share layers, and containerd permits one writer of a blob. */
+  /** Serializes copies, because images share layers and containerd allows only one writer per blob. */
   private readonly semaphore = new Semaphore(1);
   private cancel: (() => void) | undefined;
   private stopped = false;

@@ -49,17 +49,17 @@ export function registryFiles(
   registries: readonly RegistrySetting[],
 ): ReadonlyMap<string, { readonly ca: string; readonly config: string }> {
   const withCa = new Set(registries.filter(({ ca }) => ca !== "").map(({ host }) => host));
-  // A host's CAs also apply to it as a mirror of another registry.
+  // A host's CA bundle is also used when that host is a mirror for another registry.
   const caLine = (host: string): string[] => (withCa.has(host) ? [`ca = "${join(dir, host, "ca.pem")}"`] : []);
   return new Map(
     registries.map(({ host, scheme, mirrors, ca }) => {
       const server = host === "docker.io" ? "registry-1.docker.io" : host;
-      // containerd 1.6 ignores the file if there is no table `host`.
+      // containerd 1.6 ignores the file unless it has a `[host]` table.
       const lines = [MARK, `server = "${scheme}://${server}"`, ...caLine(host), "", "[host]"];
       for (const mirror of mirrors) {
         const [, , mirrorHost = "", version, project] = mirror.split("/");
         lines.push("", `[host."${mirror}"]`, `capabilities = ["pull", "resolve"]`, ...caLine(mirrorHost));
-        // Proxies of several registries have URLs such as https://HOST/v2/PROJECT.
+        // Mirrors that proxy several registries use URLs such as https://HOST/v2/PROJECT.
         if (version === "v2" && project) lines.push("override_path = true");
       }
       return [host, { ca, config: `${lines.join("\n")}\n` }];

@@ -7,8 +7,8 @@ import { CONFIG_FILE, type ProxyFiles } from "./render.ts";
 const CURRENT = "current";
 
 /**
- * Writes haproxy's files, each version to a separate directory, so that a restart of haproxy never finds files of
- * different versions.
+ * Writes each version of haproxy's configuration to its own directory, so that haproxy never starts with a mix of
+ * versions.
  */
 export class ConfigFiles {
   private readonly dir: string;
@@ -18,7 +18,7 @@ export class ConfigFiles {
     mkdirPrivate(dir);
   }
 
-  /** Returns the version that the next start of haproxy uses. */
+  /** The configuration version that haproxy will load when it next starts. */
   get current(): string | undefined {
     return existsSync(this.link) ? readlinkSync(this.link) : undefined;
   }

@@ -1,6 +1,6 @@
 /**
- * Goal: haproxy routes requests according to the Ingresses, and endpoints change without a reload. Method: the real
- * haproxy with the rendered files, and a server that returns what it receives.
+ * Goal: haproxy routes requests according to the Ingresses, and endpoints change without a reload. Method: run a real
+ * haproxy with the rendered files in front of echo servers.
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";

@@ -7,14 +7,14 @@ import { certificateChanges, hasEntries, linesOf, partsOf } from "./live-changes
 import { CERTIFICATE_LIST, CONFIG_FILE, type ProxyFiles } from "./render.ts";
 import { type ServerState, parseServerState } from "./slots.ts";
 
-/** Commands only update in-memory state, so they complete quickly. */
+/** Command timeout. Commands only update in-memory state, so they complete quickly. */
 const TIMEOUT_MS = 1000;
-/** Commands per connection. Their text must fit into one of haproxy's buffers, 16 KiB. */
+/** Maximum commands per connection. A batch must fit in haproxy's 16 KiB buffer. */
 const BATCH = 50;
 
 /** Controls haproxy through its admin and master sockets. The supervisor owns the process. */
 export class Haproxy {
-  /** The socket of the worker process. */
+  /** Path of the worker's admin socket. */
   readonly socket: string;
   /** The worker's chroot directory. */
   readonly root: string;
@@ -43,7 +43,7 @@ export class Haproxy {
     }
   }
 
-  /** Replaces the maps and certificates that differ from the files. Throws if the process rejects one. */
+  /** Updates the running haproxy's maps and certificates to match `files`. Throws if haproxy rejects a change. */
   async change({ files }: ProxyFiles): Promise<void> {
     for (const [name, content] of files) {
       if (name.endsWith(".map")) await this.changeMap(name, linesOf(content));
@@ -70,13 +70,13 @@ export class Haproxy {
 
   private async changeMap(name: string, wanted: readonly string[]): Promise<void> {
     if (hasEntries(await this.expect(`show map ${name}`, /^(?:0x|\s*$)/), wanted)) return;
-    // Requests use the present entries until the commit.
+    // The update is atomic: requests use the old entries until the commit.
     const [, version] = /created: (\d+)/.exec(await this.expect(`prepare map ${name}`, /created/)) ?? [];
     for (const part of partsOf(wanted)) await this.expect(`add map @${version} ${name} <<\n${part}\n`, /^\s*$/);
     await this.expect(`commit map @${version} ${name}`, /^\s*$/);
   }
 
-  /** Returns the response, or throws if it is unexpected. */
+  /** Sends a command and returns its output. Throws if the output does not match `response`. */
   private async expect(command: string, response: RegExp): Promise<string> {
     const output = await request(this.socket, command);
     if (response.test(output)) return output;

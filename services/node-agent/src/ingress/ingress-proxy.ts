@@ -40,13 +40,13 @@ const REFRESH_MS = 30_000;
 /** Timeout for reading TLS Secrets. A Secret that has not synced by then is treated as missing. */
 const SECRETS_MS = 5000;
 const POLL_MS = 50;
-/** Time for a worker to start on a busy machine. */
+/** Worker startup timeout, long enough for a busy machine. */
 const START_MS = 15_000;
 
 export interface IngressProxyOptions {
-  /** Name of the node. */
+  /** Name of this node. */
   readonly node: string;
-  /** Directory of haproxy's files and sockets. */
+  /** Directory for haproxy's configuration files and sockets. */
   readonly dir: string;
   readonly address: string;
   readonly informers: {
@@ -246,7 +246,7 @@ export class IngressProxy {
     log.info("ingress configuration loaded", { version });
   }
 
-  /** Changes maps and certificates of the running process. Returns false if that requires a reload. */
+  /** Updates maps and certificates through the runtime API. Returns false if a reload is needed instead. */
   private async change(files: ProxyFiles): Promise<boolean> {
     try {
       await this.haproxy.change(files);
@@ -281,7 +281,7 @@ export class IngressProxy {
     );
   }
 
-  /** Reads new Secrets and the node's own certificate. */
+  /** Loads newly referenced TLS Secrets and the self-signed default certificate. */
   private async readCertificates({ certificates: wanted }: IngressPlan): Promise<void> {
     this.defaultCertificate ||= await this.selfSigned();
     const deadline = this.options.clock.monotonic() + SECRETS_MS;

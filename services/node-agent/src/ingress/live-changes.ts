@@ -1,6 +1,6 @@
 /** Payloads of the runtime API commands that update haproxy's maps and certificates. */
 
-/** Maximum payload of a command. It must fit into one of haproxy's buffers, 16 KiB. */
+/** Maximum payload size per command. A command must fit in haproxy's 16 KiB buffer. */
 const MAX_TEXT = 8192;
 
 /** Returns the non-empty lines. */
@@ -8,7 +8,7 @@ export function linesOf(text: string): string[] {
   return text.split("\n").filter((line) => line.trim() !== "");
 }
 
-/** Returns whether the output of `show map` has exactly these entries. Each of its lines begins with an address. */
+/** Whether the `show map` output has exactly these entries, ignoring the pointer at the start of each line. */
 export function hasEntries(output: string, wanted: readonly string[]): boolean {
   const present = new Set(linesOf(output).map((line) => line.slice(line.indexOf(" ") + 1)));
   return present.size === wanted.length && wanted.every((entry) => present.has(entry));
@@ -26,8 +26,8 @@ export function partsOf(lines: readonly string[]): string[] {
 }
 
 /**
- * Compares the output of `show ssl crt-list -n`, with lines such as `a.pem:1 a.example`, with the wanted lines. Returns
- * new lines, and the names of removed entries.
+ * Diffs the `show ssl crt-list -n` output (lines such as `a.pem:1 a.example`) against `wanted`. Returns the lines to
+ * add and the names of the entries to remove.
  */
 export function certificateChanges(
   output: string,

@@ -44,11 +44,13 @@ export const CONFIG_FILE = "haproxy.cfg";
 /** Haproxy's crt-list, which maps certificate files to hosts. The first entry is the default certificate. */
 export const CERTIFICATE_LIST = "certificates.list";
 
-/** Limits how many reloads, and how long, an old worker keeps serving long-lived connections such as WebSockets. */
+/**
+ * Limits an old worker's lifetime, in reloads and in time, while it serves long-lived connections such as WebSockets.
+ */
 const LIMITS = ["mworker-max-reloads 32", "hard-stop-after 1h"];
 
 /**
- * Renders haproxy's files. The first certificate is the one for hosts without a certificate. Pure.
+ * Renders haproxy's configuration files. The first certificate is the default. Pure.
  *
  * User input reaches the plan only through parsers that reject haproxy's special characters.
  */
@@ -112,7 +114,7 @@ function globalSection(structure: string, { root, socket }: ProxyAddress): strin
     "  uid 65534",
     "  gid 65534",
     `  chroot "${root}"`,
-    // Memory is reserved for each possible connection.
+    // Cap file descriptors, because haproxy reserves memory for every possible connection.
     "  fd-hard-limit 20000",
     ...LIMITS.map((line) => `  ${line}`),
     "  ssl-default-bind-options ssl-min-ver TLSv1.2 no-tls-tickets",
@@ -181,7 +183,7 @@ function frontend({ address, httpPort, httpsPort, thumbprint }: ProxyAddress): s
   ];
 }
 
-/** Responds to the HTTP-01 challenges of hosts whose certificates are ordered automatically. */
+/** Renders the rules that answer HTTP-01 challenges for hosts with ACME certificates. */
 function challenges(thumbprint = ""): string[] {
   if (!/^[\w-]{43}$/.test(thumbprint)) return [];
   const condition = String.raw`if { path -m reg ^/\.well-known/acme-challenge/[A-Za-z0-9_-]+$ } { ${HOST},map_str(acme.map) -m found }`;
@@ -230,7 +232,7 @@ function backend({ backend: served, name, options, prefix }: IngressTarget, slot
 
 function access({ deniedSources = [], maxBodyBytes = 0, sources }: IngressOptions): string[] {
   return [
-    // One range per line, because the number of words in a line is limited.
+    // One range per line, because haproxy limits the number of words per line.
     ...deniedSources.map((range) => `  http-request deny status 403 if { src ${range} }`),
     ...(sources ?? []).map((range) => `  acl allowed src ${range}`),
     ...(sources === undefined
@@ -265,7 +267,7 @@ function requestHeaders({ forwardedPrefix, upstreamHost }: IngressOptions): stri
   );
 }
 
-/** Defaults of ingress-nginx. */
+/** The same CORS defaults as ingress-nginx. */
 const CORS_METHODS = "GET, PUT, POST, DELETE, PATCH, OPTIONS" as HeaderValue;
 const CORS_HEADERS =
   "DNT,Keep-Alive,User-Agent,X-Requested-With,If-Modified-Since,Cache-Control,Content-Type,Range,Authorization" as HeaderValue;

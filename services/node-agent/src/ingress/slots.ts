@@ -1,10 +1,10 @@
 import type { Ipv4, Port } from "@trireme/api";
 import type { Target } from "../proxy/endpoints.ts";
 
-/** The servers of one backend in haproxy's configuration. Endpoints are assigned to them without a reload. */
+/** A haproxy backend's preallocated server slots. Endpoints can be assigned to slots without a reload. */
 export type Slots = readonly (Target | undefined)[];
 
-/** Servers of the running process, by the backend's name. */
+/** Server slots in the running haproxy, keyed by backend name. */
 export type ServerState = ReadonlyMap<string, Slots>;
 
 const MIN_SLOTS = 4;
@@ -46,7 +46,7 @@ export function serverName(index: number): string {
   return `s${index + 1}`;
 }
 
-/** Bits of `srv_admin_state` for a server in maintenance; the others only describe the configuration. */
+/** The `srv_admin_state` bits that mean a server is in maintenance mode. */
 const MAINTENANCE = 0x01 | 0x02 | 0x20;
 
 /** Parses the output of `show servers state`. */

@@ -13,12 +13,12 @@ export interface LogOptions {
 }
 
 const CHUNK_BYTES = 64 * 1024;
-/** Polling interval of followed logs. */
+/** Poll interval when following a log. */
 const POLL_MS = 100;
 
 /**
- * Streams the output of a container from its log file and rotated files. With `follow`, until `hasExited` returns true
- * or `signal` aborts.
+ * Streams a container's log, including rotated files. With `follow`, keeps streaming until `hasExited` returns true or
+ * `signal` aborts.
  */
 export async function* readLog(
   path: string,

@@ -9,7 +9,7 @@ import type { PodHost } from "../pods/pod-host.ts";
 import type { RuntimeIndex } from "../pods/runtime-index.ts";
 import { type LogOptions, readLog } from "./log-reader.ts";
 
-/** Interval at which the reader of a followed log checks whether the container is still running. */
+/** How often to check that the container is still running while following its log. */
 const CHECK_MS = 1000;
 
 export interface PodLogsOptions {
@@ -19,7 +19,7 @@ export interface PodLogsOptions {
   readonly clock: Clock;
 }
 
-/** Streams the logs of containers. */
+/** Streams container logs. */
 export class PodLogs {
   private readonly options: PodLogsOptions;
 
@@ -27,7 +27,7 @@ export class PodLogs {
     this.options = options;
   }
 
-  /** Streams a log. Throws kubelet's error if there is none. */
+  /** Streams a container's log. If there is none, throws the same error as kubelet. */
   async *read(request: LogsRequest, signal: AbortSignal): AsyncGenerator<Buffer> {
     const { host, pods } = this.options;
     const pod = pods.get(request.namespace, request.pod);
@@ -89,8 +89,8 @@ function containerNameOf(pod: Pod, requested: string): string {
 }
 
 /**
- * Returns the container instance whose log is requested, or throws kubelet's error. `all` is sorted newest first. While
- * a container waits to restart, its last instance counts as both current and previous. Pure.
+ * Returns the container instance whose log is requested, or throws the same error as kubelet. `all` is sorted newest
+ * first. While a container waits to restart, its last instance counts as both current and previous. Pure.
  */
 export function chooseInstance(
   pod: Pod,

@@ -6,7 +6,7 @@ import type { Logger } from "@trireme/telemetry";
 import type { PodHost } from "../pods/pod-host.ts";
 import type { RuntimeIndex } from "../pods/runtime-index.ts";
 
-/** Kubelet's defaults of `containerLogMaxSize` and `containerLogMaxFiles`. */
+/** Kubelet's defaults for `containerLogMaxSize` and `containerLogMaxFiles`. */
 const MAX_BYTES = 10 * 1024 * 1024;
 const MAX_FILES = 5;
 const CHECK_MS = 10_000;

@@ -5,14 +5,14 @@ import { readLog } from "./log-reader.ts";
 const LINES = 80;
 const BYTES = 2048;
 
-/** Reads files of a pod's directory, such as its termination messages. */
+/** Reads files from a pod's directory, such as termination messages. */
 export interface PodFileReader {
   readFile(uid: string, name: string): Promise<string>;
 }
 
 /**
- * Reads the termination message of an exited container: its termination file or, if that is empty, the end of its log.
- * `logPath` is empty unless the container's `terminationMessagePolicy` permits the log.
+ * Reads an exited container's termination message from its termination file, falling back to the tail of its log.
+ * `logPath` is empty unless `terminationMessagePolicy` allows that fallback.
  */
 export async function readTerminationMessage(
   files: PodFileReader,

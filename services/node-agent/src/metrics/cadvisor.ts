@@ -14,7 +14,7 @@ export interface PodInterfaces {
   readonly interfaces: readonly InterfaceCounters[];
 }
 
-/** Renders `/metrics/cadvisor` with cAdvisor's names and the labels that recording rules join with kube_pod_info. */
+/** Renders `/metrics/cadvisor`, using cAdvisor's metric names and the labels needed to join with kube_pod_info. */
 export function renderCadvisor(
   containers: readonly MeasuredContainer[],
   pods: readonly PodInterfaces[],

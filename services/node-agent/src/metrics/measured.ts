@@ -7,7 +7,7 @@ import { type ContainerStats, readContainerStats } from "../usage/container-stat
 
 /** A running container and its resource usage. */
 export interface MeasuredContainer extends RunningContainer {
-  /** Image name of the pod's spec. */
+  /** Image name as written in the pod spec. */
   readonly image: string;
   /** Path of the cgroup. */
   readonly group: string;
@@ -22,7 +22,7 @@ export interface UsageReaderOptions {
 
 /** Reads the resource usage of all running containers. */
 export class UsageReader {
-  /** Undefined if the kernel does not account for CPU and memory. */
+  /** Cgroup mount points, or undefined if CPU or memory accounting is unavailable. */
   readonly roots: CgroupRoots | undefined = findCgroupRoots(readFileSync("/proc/self/mounts", "utf8"));
   private readonly options: UsageReaderOptions;
 
@@ -55,7 +55,7 @@ export interface InterfaceCounters {
   readonly transmitted: Readonly<Record<"bytes" | "packets" | "errors" | "dropped", number>>;
 }
 
-/** Parses the content of /proc/net/dev, without loopback. */
+/** Parses /proc/net/dev, skipping the loopback interface. */
 export function parseNetDev(text: string): InterfaceCounters[] {
   return text.split("\n").flatMap((line) => {
     const match = /^ *([^:\s]+): *(.*)$/.exec(line);
@@ -71,7 +71,7 @@ export function parseNetDev(text: string): InterfaceCounters[] {
   });
 }
 
-/** Reads the interfaces of a container's pod. Returns none if the container has no process. */
+/** Reads a pod's network counters through one of its containers. Empty if the container has no processes. */
 export function podInterfaces(roots: CgroupRoots, group: string): InterfaceCounters[] {
   try {
     const [pid] = readFileSync(`${roots.of("memory")}${group}/cgroup.procs`, "utf8").split("\n");

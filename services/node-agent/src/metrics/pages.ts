@@ -12,7 +12,7 @@ import { renderResource } from "./resource.ts";
 import { type MachineUsage, renderSummary } from "./summary.ts";
 import { renderVolumeStats } from "./volume-stats.ts";
 
-/** Sources of {@link agentPages}. */
+/** Data sources for {@link agentPages}. */
 export interface PageSources {
   readonly node: string;
   readonly kubelet: Registry;
@@ -48,7 +48,7 @@ export function agentPages(sources: PageSources): ReadonlyMap<string, Page> {
   ]);
 }
 
-/** Reads the interfaces of each pod once. Skips pods in the host network, whose interfaces are the node's. */
+/** Reads network counters once per pod. Skips host-network pods, which share the node's interfaces. */
 function interfacesOf(
   containers: readonly MeasuredContainer[],
   { roots }: UsageReader,

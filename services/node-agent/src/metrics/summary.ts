@@ -1,6 +1,6 @@
 import type { MeasuredContainer } from "./measured.ts";
 
-/** CPU and memory of the machine. */
+/** Machine-wide CPU and memory usage. */
 export interface MachineUsage {
   readonly cpuSeconds: number;
   readonly workingSetBytes: number;

@@ -13,8 +13,8 @@ const FAMILIES = [
 ] as const;
 
 /**
- * Renders the file system usage of the claims of these pods. Local-path volumes are directories, so their values are
- * those of the node's disk, as in Kubernetes.
+ * Renders file system usage for the pods' PVCs. Local-path volumes are plain directories, so they report the usage of
+ * the node's whole disk, as in Kubernetes.
  */
 export async function renderVolumeStats(volumes: Pick<Volumes, "claimPath">, pods: readonly Pod[]): Promise<string> {
   const claims = await claimsInUse(volumes, pods);

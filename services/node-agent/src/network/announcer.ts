@@ -4,9 +4,7 @@ import type { Informer } from "@trireme/controller";
 import type { Logger } from "@trireme/telemetry";
 import { runTool, tryTool } from "./tool.ts";
 
-/**
- * Label of the announced addresses on the loopback interface. Linux answers ARP requests for them on all interfaces.
- */
+/** Label for announced addresses. They are added to loopback, but Linux answers ARP for them on all interfaces. */
 const LABEL = "lo:lb";
 /** Interval for checking whether another process has changed the addresses. */
 const REFRESH_MS = 30_000;
@@ -14,7 +12,7 @@ const RETRY_MS = 1000;
 
 export interface AnnouncerOptions {
   readonly node: string;
-  /** Address of the node, on the interface of the load balancers' subnet. */
+  /** The node's address. Its interface must be on the load balancer subnet. */
   readonly address: string;
   readonly services: Pick<Informer<Service>, "list">;
   readonly clock: Clock;

@@ -1,8 +1,8 @@
-/** Bridge of the node's pods. */
+/** Bridge device that the node's pods attach to. */
 export const BRIDGE = "cni0";
-/** Tunnel to the nodes of other subnets. */
+/** Tunnel device for reaching nodes in other subnets. */
 export const VXLAN = "trireme-vxlan";
-/** Tunnel to all nodes, if the pod network is encrypted. */
+/** Tunnel device for reaching all other nodes when the pod network is encrypted. */
 export const WIREGUARD = "trireme-wg";
 
 export type Tunnel = typeof VXLAN | typeof WIREGUARD;

@@ -40,7 +40,7 @@ export interface NetworkOptions {
   readonly settings: Pick<LiveConfig<ClusterSettings>, "current" | "onChange" | "synced">;
   readonly servers: { readonly servers: readonly { readonly address: string }[] };
   readonly drainer: Pick<Drainer, "applied">;
-  /** Reads the certificates of Ingresses. */
+  /** Watches Ingress TLS Secrets. */
   readonly watcher: ConfigWatcher;
   readonly events: Pick<EventRecorder, "warning">;
   readonly metrics: AgentMetrics;
@@ -58,7 +58,7 @@ export class Network {
   readonly publicKey: WireguardKey;
   private readonly ingress: IngressProxy;
   private podCidr: Ipv4Cidr | undefined;
-  /** MTU of new pods. */
+  /** MTU for new pods. */
   private mtu: number | undefined;
   private configured = Promise.resolve();
   private hasStarted = false;
@@ -111,7 +111,7 @@ export class Network {
     });
   }
 
-  /** Why the pods of some nodes are unreachable. */
+  /** Why pods on some nodes are unreachable, or undefined if there is no known problem. */
   get problem(): string | undefined {
     return this.routes.problem;
   }
@@ -150,7 +150,7 @@ export class Network {
     this.ingress.stop();
   }
 
-  /** Configures the pod network after a change of the node's pod CIDR. */
+  /** Configures the pod network when the node's pod CIDR is assigned or changes. */
   onNode(node: Node): void {
     const cidr = parseIpv4Cidr(node.spec?.podCIDR);
     if (cidr === undefined || cidr === this.podCidr) return;
@@ -177,7 +177,7 @@ export class Network {
     if (this.stopped || podCidr === undefined) return;
     const { clock, config, log } = this.options;
     try {
-      // The routes may not have been updated yet.
+      // Compute the MTU here if the first route sync has not done so yet.
       const mtu = (this.mtu ??= this.routes.paths(await readLinks()).podMtu);
       await writeConflist(join(config.dir, "cni"), conflist(podCidr, mtu, join(config.dir, "ipam")));
       log.info("pod network configured", { podCidr, mtu });

@@ -6,14 +6,14 @@
 /** A named set or map. */
 export interface NftSet {
   readonly kind: "set" | "map";
-  /** Type, flags and size. Sets of the same name have the same definition. */
+  /** Type, flags and size. Must be identical for all sets with the same name. */
   readonly definition: string;
-  /** `key` in a set, `key : value` in a map. Without the elements that rules add to a dynamic set. */
+  /** Formatted as `key` for a set or `key : value` for a map. Excludes elements that rules add dynamically. */
   readonly elements: ReadonlySet<string>;
 }
 
 export interface NftChain {
-  /** Type, hook and priority of a base chain. Chains of the same name have the same hook. */
+  /** Type, hook and priority of a base chain. Must be identical for all chains with the same name. */
   readonly hook?: string;
   readonly rules: readonly string[];
 }

@@ -12,7 +12,7 @@ import {
 } from "@trireme/api";
 import { BRIDGE, TUNNELS, type Tunnel, VXLAN, WIREGUARD } from "./interfaces.ts";
 
-/** Another node and its pods. */
+/** Another node and its pod CIDR. */
 export interface Peer {
   readonly cidr: Ipv4Cidr;
   readonly address: Ipv4;
@@ -44,7 +44,7 @@ export interface Paths {
   /** Peers in a directly connected subnet. */
   readonly direct: readonly Peer[];
   readonly tunnel?: TunnelPlan;
-  /** MTU of new pods: the smallest of all paths. */
+  /** MTU for new pods: the smallest MTU of any path. */
   readonly podMtu: number;
 }
 
@@ -54,8 +54,8 @@ const OVERHEAD: Readonly<Record<Tunnel, number>> = { [VXLAN]: 50, [WIREGUARD]: 6
 const DEFAULT_MTU = 1500;
 
 /**
- * Returns the other nodes with pods. Skips a pod CIDR that overlaps this node's or an older node's, and a key that an
- * older node uses, so that no node can capture another's traffic. Pure.
+ * Returns the other nodes that have a pod CIDR. To stop a node from hijacking traffic, ignores a CIDR that overlaps
+ * this node's or an older node's, and a WireGuard key that an older node already uses. Pure.
  */
 export function peersOf(nodes: readonly Node[], self: string): Peer[] {
   const isSelf = (node: Node): boolean => node.metadata.name === self;
@@ -85,7 +85,7 @@ export interface PathOptions {
   readonly isEncrypted: boolean;
 }
 
-/** Decides the path to each other node. Pure. */
+/** Decides whether each other node is reached directly or through a tunnel. Pure. */
 export function decidePaths(nodes: readonly Node[], { address, isEncrypted, links, self }: PathOptions): Paths {
   const mtu = links.find((link) => link.addresses.some((own) => own === address))?.mtu ?? DEFAULT_MTU;
   const subnets = links

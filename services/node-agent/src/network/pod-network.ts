@@ -4,7 +4,7 @@ import type { Ipv4Cidr } from "@trireme/api";
 import type { Logger } from "@trireme/telemetry";
 import { BRIDGE } from "./interfaces.ts";
 
-/** Returns the CNI configuration for the pods of a node. Pure. */
+/** Renders the node's CNI configuration. Pure. */
 export function conflist(podCidr: Ipv4Cidr, mtu: number, ipamDir: string): string {
   const ipam = {
     type: "host-local",
@@ -18,7 +18,7 @@ export function conflist(podCidr: Ipv4Cidr, mtu: number, ipamDir: string): strin
   return `${JSON.stringify(list, undefined, 2)}\n`;
 }
 
-/** Sysctls for the traffic between pods and Services. */
+/** Sysctls required for pod and Service traffic. */
 const SYSCTLS: Readonly<Record<string, string>> = {
   "net/ipv4/ip_forward": "1",
   // Replies between pods on the same bridge must traverse netfilter so that NAT is reversed.
@@ -42,7 +42,7 @@ export async function writeConflist(confDir: string, text: string): Promise<void
   const path = join(confDir, "10-trireme.conflist");
   if ((await readFile(path, "utf8").catch(() => "")) === text) return;
   await mkdir(confDir, { recursive: true });
-  // Atomic, since the runtime may read the directory at any time. It ignores other suffixes.
+  // Write atomically, since the runtime may read the directory at any time. It ignores the `.new` file.
   await writeFile(`${path}.new`, text, { mode: 0o644 });
   await rename(`${path}.new`, path);
 }

@@ -18,7 +18,7 @@ const REFRESH_MS = 5000;
  */
 const SETTLE_MS = 20;
 
-/** A route to the pods of another node. */
+/** A route to another node's pod CIDR. */
 export interface Route {
   readonly cidr: Ipv4Cidr;
   readonly via: Ipv4;
@@ -34,7 +34,7 @@ export function wantedRoutes({ direct, tunnel }: Paths): Route[] {
   ];
 }
 
-/** Returns the commands for `ip -batch` that change the present routes to the wanted ones. Pure. */
+/** Returns the `ip -batch` commands that turn the `present` routes into the `wanted` ones. Pure. */
 export function routeCommands(wanted: readonly Route[], present: readonly Route[]): string[] {
   const textOf = ({ cidr, tunnel, via }: Route): string =>
     `${cidr} via ${via}${tunnel === undefined ? "" : ` dev ${tunnel} onlink`} proto ${PROTO}`;
@@ -61,15 +61,15 @@ export interface RoutesOptions {
   readonly address: string;
   readonly nodes: { list(): readonly Node[] };
   readonly tunnels: Pick<Tunnels, "remove" | "update">;
-  /** Whether the setting `network.encryption` requires encryption. */
+  /** Whether `network.encryption` is enabled. */
   readonly isEncrypted: () => boolean;
-  /** Called with the paths before each update. */
+  /** Called with the newly computed paths before each route update. */
   readonly onPaths?: (paths: Paths) => void;
   readonly clock: Clock;
   readonly log: Logger;
 }
 
-/** Maintains the routes to the pods of other nodes, and the tunnel that some of them need. */
+/** Maintains routes to other nodes' pod CIDRs, and the tunnel device if one is needed. */
 export class Routes {
   private readonly options: RoutesOptions;
   private readonly monitor: KernelNetworkMonitor;
@@ -85,12 +85,12 @@ export class Routes {
     this.monitor = new KernelNetworkMonitor(() => this.onKernelChange(), options.clock, options.log);
   }
 
-  /** Why the pods of some nodes are unreachable. */
+  /** Why pods on some nodes are unreachable, or undefined if there is no known problem. */
   get problem(): string | undefined {
     return this.tunnelProblem;
   }
 
-  /** Call this after all nodes have been listed: routes to unknown nodes are removed. */
+  /** Starts syncing. Call only after the node informer has synced, because routes to unknown nodes are removed. */
   start(): void {
     this.monitor.start();
     this.requestUpdate();
@@ -107,7 +107,7 @@ export class Routes {
     void this.sync();
   }
 
-  /** Returns the paths to the known nodes. */
+  /** Returns how pod traffic is routed to each known node, and the pod MTU. */
   paths(links: readonly Link[]): Paths {
     const { address, isEncrypted, nodes, self } = this.options;
     return decidePaths(nodes.list(), { self, address, links, isEncrypted: isEncrypted() });
@@ -160,7 +160,7 @@ export class Routes {
     return problem === undefined;
   }
 
-  /** With -force, a rejected route does not affect the others. */
+  /** Runs the route commands. `-force` makes `ip` continue after a command fails. */
   private async apply(commands: readonly string[]): Promise<void> {
     try {
       await runTool("ip", ["-force", "-batch", "-"], `${commands.join("\n")}\n`);

@@ -3,7 +3,7 @@ import { VXLAN, WIREGUARD } from "./interfaces.ts";
 import { type NftChain, renderReplacement } from "./nft-table.ts";
 import type { Paths } from "./paths.ts";
 
-/** The nftables table that protects the tunnel. */
+/** The nftables table that filters tunnel traffic. */
 export const TUNNEL_TABLE = "trireme-tunnel";
 
 /**

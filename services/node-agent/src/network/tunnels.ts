@@ -10,7 +10,7 @@ import { parsePeers, wireguardArguments } from "./wireguard.ts";
 /** Interval at which the packet filter is reapplied, in case another process has removed it. */
 const FILTER_REFRESH_MS = 30_000;
 
-/** Maintains the device of a tunnel to other nodes, its peers and its packet filter. */
+/** Maintains the inter-node tunnel device, its peers and its packet filter. */
 export class Tunnels {
   private readonly address: Ipv4 | undefined;
   private readonly keyFile: string;
@@ -18,7 +18,7 @@ export class Tunnels {
   private filter = "";
   private filteredAt = 0;
 
-  /** `address` is the node's address. `keyFile` has the private key of {@link wireguardKey}. */
+  /** `address` is the node's address. `keyFile` is the private key file created by {@link wireguardKey}. */
   constructor(address: string, keyFile: string, clock: Clock) {
     this.address = parseIpv4(address);
     this.keyFile = keyFile;
@@ -38,7 +38,7 @@ export class Tunnels {
     await (tunnel.device === VXLAN ? updateVxlan(tunnel) : this.updateWireguard(tunnel));
   }
 
-  /** Removes the tunnels that the paths do not need. Call it after the routes have been changed. */
+  /** Removes tunnel devices that are no longer needed. Call after updating the routes. */
   async remove({ tunnel }: Paths, links: readonly Link[]): Promise<void> {
     const unused = links.filter(({ name }) => TUNNELS.some((device) => device === name) && name !== tunnel?.device);
     for (const { name } of unused) await runTool("ip", ["link", "del", name]);
@@ -72,7 +72,7 @@ async function createDevice({ device }: TunnelPlan, commands: readonly string[])
   }
 }
 
-/** Returns the commands for `ip -batch` that create or change the device. Pure. */
+/** Returns the `ip -batch` commands that create or update the tunnel device. Pure. */
 export function deviceCommands(
   { device, mtu, source }: TunnelPlan,
   address: Ipv4,

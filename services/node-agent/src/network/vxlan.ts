@@ -1,7 +1,7 @@
 import { type Ipv4, VXLAN_PORT, ipv4Number } from "@trireme/api";
 import { VXLAN } from "./interfaces.ts";
 
-/** Identifier of the cluster's virtual network. */
+/** VXLAN network identifier. */
 const VNI = 84;
 
 /** Derives a node's VXLAN MAC address from its IP, so that nodes need not exchange MAC addresses. Pure. */
@@ -10,7 +10,7 @@ export function macOf(address: Ipv4): string {
   return ["02", "54", ...hex.match(/../g)!].join(":");
 }
 
-/** Returns the command for `ip -batch` that creates the device of the node with this address. Pure. */
+/** Returns the `ip -batch` command that creates the VXLAN device. `address` is this node's IP. Pure. */
 export function vxlanDevice(address: Ipv4): string {
   const tunnel = `type vxlan id ${VNI} local ${address} dstport ${VXLAN_PORT} nolearning`;
   return `link add ${VXLAN} address ${macOf(address)} ${tunnel}`;
@@ -20,13 +20,11 @@ export function vxlanDevice(address: Ipv4): string {
 export interface VxlanEntries {
   /** Neighbour entries, which replace ARP. */
   readonly neighbours: ReadonlySet<Ipv4>;
-  /** Entries of the forwarding database. */
+  /** Forwarding database (FDB) entries. */
   readonly forwarding: ReadonlySet<Ipv4>;
 }
 
-/**
- * Returns the commands for `ip -batch` and `bridge -batch` that change the present entries to those of `peers`. Pure.
- */
+/** Returns the `ip -batch` and `bridge -batch` commands that sync the neighbour and FDB entries with `peers`. Pure. */
 export function vxlanCommands(
   peers: readonly Ipv4[],
   { forwarding, neighbours }: VxlanEntries,

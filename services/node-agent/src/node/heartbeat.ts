@@ -5,7 +5,7 @@ import type { Clock } from "@trireme/base";
 /** A node is NotReady after five missed heartbeats. */
 const HEARTBEAT_MS = 1000;
 
-/** Publishes the node's heartbeats on the bus. While the bus is disconnected, the node's Lease replaces them. */
+/** Publishes node heartbeats on the bus. While the bus is disconnected, Lease renewals serve as heartbeats. */
 export class Heartbeat {
   private readonly bus: Bus;
   private readonly node: string;

@@ -6,7 +6,7 @@ import type { ConfigWatcher, WatchedConfig } from "../volumes/config-watch.ts";
 export interface LiveConfigOptions<T> {
   readonly watcher: ConfigWatcher;
   readonly configMap: { readonly namespace: string; readonly name: string };
-  /** Must accept an absent or malformed ConfigMap. */
+  /** Parses the ConfigMap's data. Must tolerate missing or malformed data. */
   readonly parse: (data: ConfigMap["data"]) => T;
   /** File that caches the ConfigMap's data, so that the agent can start while no apiserver is available. */
   readonly file: string;

@@ -6,14 +6,13 @@ import { sleep } from "@trireme/base";
 import type { Cri } from "@trireme/cri";
 import type { MachineFacts, NodeHealth } from "./node-object.ts";
 
-/** Kubernetes version that the agent reports as its own, for tools that compare it. */
+/** Kubernetes version that the agent reports, for tools that check the kubelet version. */
 const KUBERNETES_VERSION = "v1.34.0";
 
 /** Retry budget for reaching containerd, which may still be starting. */
 const RUNTIME_ATTEMPTS = 50;
 const RUNTIME_RETRY_MS = 100;
 
-/** Reads the properties of the machine. */
 export async function readMachine(
   { address, dir, name, wireguardKey }: Pick<MachineFacts, "address" | "name" | "wireguardKey"> & { dir: string },
   cri: Cri,
@@ -63,7 +62,7 @@ async function osImage(): Promise<string> {
 /** How long the node stays Ready while the runtime is down. Covers a containerd restart, which pods survive. */
 const RUNTIME_GRACE_MS = 10_000;
 
-/** The part of the health that the kubelet determines. */
+/** The node health fields that the kubelet provides. */
 type KubeletHealth = Pick<NodeHealth, "pressures" | "isShuttingDown">;
 
 /** Reads the node's health. Ignores short outages of the container runtime. */

@@ -3,7 +3,7 @@ import { LOCAL_PATH_ROOT, NODE_SHUTTING_DOWN, WIREGUARD_KEY } from "@trireme/api
 import type { Pressure } from "../eviction/pressure.ts";
 import { timeOf } from "../status/pod-status.ts";
 
-/** Properties of the machine. Read once at the start. */
+/** Machine properties, read once at startup. */
 export interface MachineFacts {
   readonly name: string;
   readonly address: string;
@@ -25,17 +25,17 @@ export interface MachineFacts {
 
 export interface NodeHealth {
   readonly runtimeReady: boolean;
-  /** Message of the Ready condition if the runtime is not ready. */
+  /** Message for the Ready condition when the runtime is not ready. */
   readonly runtimeMessage: string;
   readonly networkReady: boolean;
   readonly isShuttingDown: boolean;
-  /** Conditions such as MemoryPressure that are true. */
+  /** Active pressure conditions, such as MemoryPressure. */
   readonly pressures: ReadonlySet<Pressure>;
   /** Why the pods of other nodes are unreachable. */
   readonly networkProblem?: string | undefined;
 }
 
-/** Kubernetes' default. The pod CIDR of a node has enough addresses. */
+/** Maximum pods per node, as in Kubernetes. Fits within a node's pod CIDR. */
 export const MAX_PODS = 110;
 /** Port of the agent's HTTPS server. */
 export const AGENT_PORT = 10250;
@@ -78,7 +78,7 @@ export function nodeStatus(
     "ephemeral-storage": `${Math.floor(machine.diskBytes / 1024)}Ki`,
     pods: String(MAX_PODS),
   };
-  // Users and device agents add extended resources to the capacity.
+  // Preserve extended resources that users or device agents have added to the capacity.
   const capacity = { ...last?.capacity, ...resources };
   return {
     ...last,

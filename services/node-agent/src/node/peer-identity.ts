@@ -7,7 +7,7 @@ import type { Logger, MetricsAuthorizer, ServingTls } from "@trireme/telemetry";
 const RETRY_MS = 5_000;
 
 export interface PeerIdentityOptions {
-  /** The node's certificate, and the CA of the servers' certificates. */
+  /** The node's certificate and key, and the CA that signs server certificates. */
   readonly identity: Pick<LiveIdentity, "ca" | "cert" | "key" | "onChange">;
   readonly client: ApiClient;
   readonly clock: Clock;

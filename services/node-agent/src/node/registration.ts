@@ -37,7 +37,7 @@ export interface RegistrationOptions {
   readonly health: HealthReader;
   readonly bus: Pick<Bus, "status">;
   readonly nodes: Pick<Informer<Node>, "get" | "onChange">;
-  /** Receives each newer version of the Node. */
+  /** The pod network. Notified of Node updates, and reports connectivity problems. */
   readonly network: { onNode(node: Node): void; readonly problem: string | undefined };
   readonly clock: Clock;
   readonly log: Logger;
@@ -63,7 +63,7 @@ export class Registration {
     this.leases = options.client.resource<Lease>(LEASES, LEASE_NAMESPACE);
   }
 
-  /** Resolves with the registered Node, which has a pod CIDR. Retries until that succeeds. */
+  /** Registers the node, retrying until it succeeds. Resolves with the Node once it has a pod CIDR. */
   async start(): Promise<Node> {
     const { clock, log, machine, network, nodes } = this.options;
     this.unsubscribe = nodes.onChange(({ object }) => {
@@ -98,7 +98,7 @@ export class Registration {
   private async check(): Promise<void> {
     const { log } = this.options;
     try {
-      // Renew the Lease first: the status may be rejected while the node is healthy.
+      // Renew the Lease first, so that a rejected status update does not make a healthy node look unreachable.
       await this.renewLease();
       await this.writeStatus();
       if (this.failures > 0) log.info("node status update recovered", { failures: this.failures });

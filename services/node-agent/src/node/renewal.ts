@@ -21,8 +21,8 @@ import {
 import type { Logger } from "@trireme/telemetry";
 
 /**
- * Interval between attempts to replace a certificate that the cluster CA of an older release signed. A rolling update
- * takes minutes.
+ * Retry interval for replacing certificates that an older release signed with the cluster CA. This can take minutes
+ * during a rolling upgrade.
  */
 const MIGRATE_MS = 30_000;
 
@@ -30,7 +30,7 @@ const MIGRATE_MS = 30_000;
 const NOTHING: IdentityRequests = { certificates: {}, bus: {} };
 
 export interface CertificateRenewalOptions {
-  /** Name of the node. */
+  /** Name of this node. */
   readonly name: string;
   readonly address: string;
   readonly pkiDir: string;
@@ -42,8 +42,8 @@ export interface CertificateRenewalOptions {
 }
 
 /**
- * Renews the certificates and bus credentials of the agent and of DNS before they expire. Keeps the private keys. Users
- * of a certificate watch its file.
+ * Renews the agent's and the DNS server's certificates and bus credentials before they expire, reusing the private
+ * keys. Consumers pick up new certificates by watching the files.
  */
 export class CertificateRenewal {
   private readonly options: CertificateRenewalOptions;
@@ -116,7 +116,7 @@ export class CertificateRenewal {
     return this.isMigrated() ? renewal : { ...renewal, lookInMs: Math.min(renewal.lookInMs, MIGRATE_MS) };
   }
 
-  /** Whether the node CA signed all certificates. In older releases the cluster CA did. */
+  /** Whether all certificates are signed by the node CA. Older releases signed them with the cluster CA. */
   private isMigrated(): boolean {
     return this.readOwn().identities.every(
       ({ file }) => new X509Certificate(this.readCertificate(file)).issuer === `CN=${NODE_AUTHORITY}`,

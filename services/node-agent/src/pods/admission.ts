@@ -34,7 +34,9 @@ export class PodAdmission {
     this.options = options;
   }
 
-  /** Resolves with undefined on admission, or with a terminal phase on rejection. `runs` skips the checks. */
+  /**
+   * Resolves with undefined if admitted, or a terminal phase if rejected. Skips the checks if the pod already `runs`.
+   */
   async admit(pod: Pod, runs: boolean): Promise<EndFact | undefined> {
     const { clock, events, node, pods } = this.options;
     const { uid = "" } = pod.metadata;

@@ -1,6 +1,6 @@
 import type { Container, EphemeralContainer, Pod } from "@trireme/api";
 
-/** Returns all containers of a pod: init, regular and ephemeral ones. */
+/** Returns a pod's init, regular and ephemeral containers. */
 export function containersOf({ spec }: Pod): (Container | EphemeralContainer)[] {
   return [...(spec.initContainers ?? []), ...spec.containers, ...(spec.ephemeralContainers ?? [])];
 }

@@ -4,7 +4,7 @@ import type { ContainerFact } from "./facts.ts";
 /** Kubernetes' CrashLoopBackOff: none, 10 s, 20 s, 40 s ... 300 s. */
 const FIRST_MS = 10_000;
 const LAST_MS = 300_000;
-/** The backoff is reset after a container ran this long: twice the maximum, as in kubelet. */
+/** The backoff resets once a container has run this long. Twice the maximum delay, as in kubelet. */
 const RESET_AFTER_MS = 600_000;
 
 /** Returns the restart delay for the given CrashLoopBackOff step. Step 0 has no delay. */
@@ -24,7 +24,7 @@ export function isReplaced(pod: Pod, instance: ContainerFact): boolean {
 
 /** Returns when an exited container may restart, and the CrashLoopBackOff step of its next instance. */
 export function restartOf(container: Container, ended: ContainerFact): { readonly at: number; readonly step: number } {
-  // The new image may have fixed the crash.
+  // Restart without backoff, since the new image may fix the crash.
   if (isOutdated(container, ended)) return { at: ended.finishedAt, step: 0 };
   const from = ended.startedAt || ended.createdAt;
   const step = ended.finishedAt - from >= RESET_AFTER_MS ? 0 : ended.crashStep;

@@ -29,7 +29,7 @@ export function logDirectoryName(namespace: string, name: string, uid: string): 
   return `${namespace}_${name}_${uid}`;
 }
 
-/** Returns the pod UID of a log directory: the last part, since names have no underscores. */
+/** Extracts the pod UID from a log directory name of the form `<namespace>_<name>_<uid>`. */
 export function uidOfLogDirectory(name: string): string {
   return name.slice(name.lastIndexOf("_") + 1);
 }
@@ -84,7 +84,10 @@ function namespaces(pod: Pod): { network: NamespaceMode; pid: NamespaceMode; ipc
   };
 }
 
-/** An ephemeral container joins the process namespace of its target, unless the pod shares one. */
+/**
+ * Returns a container's namespace options. Ephemeral containers join their target's PID namespace unless the pod
+ * already shares one.
+ */
 function ownNamespaces(pod: Pod, targetId: string | undefined): ReturnType<typeof namespaces> & { targetId?: string } {
   const shared = namespaces(pod);
   if (targetId === undefined || shared.pid !== NamespaceMode.CONTAINER) return shared;
@@ -131,7 +134,7 @@ function supplementalGroups(pod: Pod): bigint[] {
   return [...groups, ...(fsGroup === undefined ? [] : [fsGroup])].map(BigInt);
 }
 
-/** Settings of one instance of a container. */
+/** Settings for one container instance. */
 export interface InstanceSettings {
   readonly attempt: number;
   readonly crashStep: number;
@@ -145,7 +148,7 @@ export interface InstanceSettings {
   readonly logPath: string;
   /** Memory capacity of the node. */
   readonly memoryBytes: number;
-  /** Profile of containers without a `seccompProfile`. */
+  /** Default seccomp profile for containers that set no `seccompProfile`. */
   readonly seccompDefault: ClusterSettings["pods.seccomp-default"];
 }
 
@@ -217,10 +220,10 @@ function imageUserOf(user: InstanceSettings["imageUser"]) {
   return user.name === "" ? { runAsUser: { value: user.id ?? 0n } } : { runAsUsername: user.name };
 }
 
-/** The runtime expects `NET_ADMIN`; manifests may have `CAP_NET_ADMIN`. */
+/** Strips the `CAP_` prefix, which manifests may include but the runtime does not expect. */
 const capability = (name: string): string => name.replace(/^CAP_/, "");
 
-/** Default masked and read-only paths of container runtimes. */
+/** Paths that container runtimes mask or make read-only by default. */
 const MASKED = [
   "/proc/acpi",
   "/proc/asound",
@@ -251,7 +254,7 @@ export function subPathOf(mount: VolumeMount, env: ReadonlyMap<string, string>):
   return sub;
 }
 
-/** Returns the CRI mounts of volumes and files. `subPaths`: host paths of mounts with a subPath, by their index. */
+/** Returns a container's CRI mounts. `subPaths` holds the host paths of subPath mounts, keyed by volumeMount index. */
 export function mountsOf(
   container: Container,
   volumes: ReadonlyMap<string, { readonly path: string; readonly readOnly: boolean }>,

@@ -6,14 +6,14 @@ import { ProgramSize, expand } from "./expand.ts";
 /** Decoded data of a ConfigMap or Secret. */
 export type KeyValues = ReadonlyMap<string, Buffer>;
 
-/** Values for a pod's environment and downwardAPI files that are not in its manifest. */
+/** Inputs to a pod's environment and downward API files that do not come from its manifest. */
 export interface EnvironmentSources {
   readonly nodeName: string;
   readonly hostIP: string;
   readonly podIP: string;
-  /** Variables for Services. The container's own variables override them. */
+  /** Service environment variables. The container's own variables override them. */
   readonly services: ReadonlyMap<string, string>;
-  /** Default limits for containers that set none. */
+  /** Node allocatable resources, which the downward API reports for containers without limits. */
   readonly allocatable: { readonly cpuMilli: number; readonly memoryBytes: number };
   /** Returns undefined if the object does not exist. */
   config(kind: "ConfigMap" | "Secret", name: string): KeyValues | undefined;
@@ -36,7 +36,7 @@ export function environmentNeeds(container: Container): { kind: "ConfigMap" | "S
   return [...out.values()];
 }
 
-/** Returns the environment of a container, in order. Throws kubelet's error for missing references and long values. */
+/** Builds a container's environment, preserving order. Throws if a reference is missing or a value is too long. */
 export function environmentOf(pod: Pod, container: Container, sources: EnvironmentSources): Map<string, string> {
   const env = new Map<string, string>();
   const size = new ProgramSize();

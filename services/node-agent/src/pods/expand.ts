@@ -4,14 +4,14 @@ type Variables = ReadonlyMap<string, string>;
 
 /** The kernel's limit on one argument or `NAME=value` (`MAX_ARG_STRLEN`, execve(2)). */
 const MAX_STRING_BYTES = 128 * 1024;
-/** The kernel's limit on all arguments and variables: a quarter of the default stack of 8 MiB (execve(2)). */
+/** The kernel's limit on total argument and environment size: a quarter of the default 8 MiB stack (execve(2)). */
 const MAX_TOTAL_BYTES = 2 * 1024 * 1024;
 /** Per-string overhead: the NUL terminator and an 8-byte pointer. */
 const BYTES_PER_STRING = 9;
 
 /**
- * Replaces `$(NAME)` by the value in the first map that has it, and `$$(NAME)` by `$(NAME)`. Does not change unknown
- * names. Throws Invalid if the result exceeds the kernel's limit.
+ * Expands `$(NAME)` using the first map that defines NAME, and unescapes `$$(NAME)` to `$(NAME)`. Undefined references
+ * are left as is. Throws Invalid if the result exceeds the kernel's limit.
  */
 export function expand(text: string, ...variables: readonly Variables[]): string {
   let length = text.length;

@@ -1,6 +1,6 @@
 import type { Pod } from "@trireme/api";
 
-/** Observed state of one container. Times are milliseconds since the epoch, 0 if not reached. */
+/** Observed state of one container. Times are epoch milliseconds, or 0 if the event has not happened yet. */
 export interface ContainerFact {
   readonly id: string;
   readonly name: string;
@@ -14,10 +14,10 @@ export interface ContainerFact {
   readonly exitCode: number;
   readonly reason: string;
   readonly message: string;
-  /** The image in the container's spec at its creation; empty for containers from older releases. */
+  /** The spec's image when this instance was created. Empty for containers created by older releases. */
   readonly image: string;
   readonly imageRef: string;
-  /** Crash backoff step before this instance; stored in a container annotation. */
+  /** CrashLoopBackOff step that this instance was started with. Stored in a container annotation. */
   readonly crashStep: number;
 }
 
@@ -65,20 +65,20 @@ export interface FailureFact {
 
 /** Probe results of one running container. Undefined results leave the reported status unchanged. */
 export interface ProbeFact {
-  /** The startup probe has succeeded, or there is none. */
+  /** Whether the startup probe has succeeded. True if there is no startup probe. */
   readonly started: boolean | undefined;
   readonly ready: boolean | undefined;
   /** The probe that reached its failure threshold: the container must be killed. */
   readonly failed?: "startup" | "liveness";
 }
 
-/** State of a container's postStart hook. The container is waiting until the hook is done. */
+/** State of a container's postStart hook. The container is reported as waiting until the hook is done. */
 export type HookFact = "running" | "done" | "failed";
 
 /** Terminal phase of a pod. */
 export interface EndFact {
   readonly phase: "Succeeded" | "Failed";
-  /** Set unless the exit codes of the containers determined the phase. */
+  /** Why the pod was terminated. Unset if the phase follows from the containers' exit codes. */
   readonly reason?: string;
   readonly message?: string;
   /** Grace period to use when the node itself terminates the pod. */
@@ -97,7 +97,7 @@ export interface Rejection {
 export interface PodFacts {
   /** The API object; undefined for an orphaned pod, which exists only in the runtime. */
   readonly pod: Pod | undefined;
-  /** The pod no longer exists in the API and must be removed from the node. */
+  /** Whether the pod has been deleted from the API and must be removed from the node. */
   readonly gone: boolean;
   readonly runtime: RuntimePod;
   /** Whether the pod's directories and volumes have been set up. */
@@ -122,11 +122,11 @@ export interface PodFacts {
   readonly finalized: boolean;
   /** Set once, when the pod reaches a terminal phase. */
   readonly ended: EndFact | undefined;
-  /** When `ended` was set; 0 before. */
+  /** When `ended` was set, or 0 if it is unset. */
   readonly endedAt: number;
 }
 
-/** A pod without sandboxes and containers. */
+/** Returns a RuntimePod with no sandboxes or containers. */
 export function emptyRuntimePod(uid: string, namespace: string, name: string): RuntimePod {
   return { uid, namespace, name, sandboxes: [], containers: [] };
 }

@@ -2,9 +2,9 @@ import type { Container, Pod } from "@trireme/api";
 import type { ContainerFact, HookFact } from "./facts.ts";
 
 /**
- * Returns the state of a running container's postStart hook: `done` without a hook, undefined before its start. After a
- * restart of the agent, the hook is done if the container was reported as running; otherwise it runs again, since hooks
- * run at least once.
+ * Returns the state of a running container's postStart hook: `done` if there is no hook, or undefined if it has not
+ * started. After an agent restart, the hook counts as done if the container was reported as running. Otherwise it runs
+ * again, since hook delivery is at-least-once.
  */
 export function hookOf(
   pod: Pod,

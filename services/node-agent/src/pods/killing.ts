@@ -2,23 +2,23 @@ import type { Container, Pod } from "@trireme/api";
 import type { ContainerFact, PodFacts } from "./facts.ts";
 import type { StepOf } from "./step.ts";
 
-/** Kubernetes' default of `terminationGracePeriodSeconds`. */
+/** Kubernetes' default for `terminationGracePeriodSeconds`. */
 export const DEFAULT_GRACE_SECONDS = 30;
 
-/** Minimum grace period of sidecars, as in kubelet. Forced deletions have none. */
+/** Minimum grace period for sidecars, as in kubelet. Does not apply to force deletion. */
 const MIN_SIDECAR_SECONDS = 2;
 
-/** Returns the grace period of the pod's spec. */
+/** Returns the pod's `terminationGracePeriodSeconds`, or the default. */
 export function ownGraceOf(pod: Pod): number {
   return pod.spec.terminationGracePeriodSeconds ?? DEFAULT_GRACE_SECONDS;
 }
 
-/** Returns the grace period of the pod's deletion. */
+/** Returns the grace period set by the delete request, falling back to the one in the pod spec. */
 export function graceOf(pod: Pod): number {
   return pod.metadata.deletionGracePeriodSeconds ?? ownGraceOf(pod);
 }
 
-/** Whether an init container is a sidecar: it runs until the pod's containers exited. */
+/** Whether an init container is a sidecar, which keeps running until the regular containers have exited. */
 export function isSidecar(container: Container): boolean {
   return container.restartPolicy === "Always";
 }

@@ -8,7 +8,7 @@ const MIN_QUOTA_MICROS = 1000;
 const MIN_SHARES = 2;
 const MAX_SHARES = 262_144;
 
-/** Cgroup limits of a container. Zero: no limit. */
+/** A container's cgroup limits. Zero means unlimited. */
 export interface LinuxLimits {
   readonly cpuPeriod: bigint;
   readonly cpuQuota: bigint;

@@ -5,21 +5,21 @@ import type { StatusEvent } from "../status/status-events.ts";
 import type { ContainerFact, EndFact, ImageFact, PodFacts, ProbeFact, RuntimePod, SandboxFact } from "./facts.ts";
 import type { Step } from "./step.ts";
 
-/** Messages to the actor of a pod. `at` is the wall clock in milliseconds when the message was sent. */
+/** Messages to a pod's actor. `at` is the send time in epoch milliseconds. */
 export type PodMessage = { readonly at: number } &
-  /** First message after each start and restart. Without `runtime`, the runtime is read before the first step. */
+  /** First message after the actor starts or restarts. If `runtime` is unset, the actor queries the runtime first. */
   (
     | { readonly type: "boot"; readonly pod: Pod | undefined; readonly runtime: RuntimePod | undefined }
     | { readonly type: "desired"; readonly pod: Pod }
     /** The pod no longer exists in the API. */
     | { readonly type: "gone" }
-    /** Sandboxes and containers of the pod. `seenAt` is when the list was requested. */
+    /** The pod's current sandboxes and containers. `seenAt` is when the listing was requested. */
     | { readonly type: "runtime"; readonly runtime: RuntimePod; readonly seenAt: number }
     | { readonly type: "container"; readonly container: ContainerFact }
     | { readonly type: "sandboxDied"; readonly id: string }
     | { readonly type: "done"; readonly step: Step; readonly result: StepResult }
     | { readonly type: "failed"; readonly step: Step; readonly reason: string; readonly message: string }
-    /** No proxy sends new connections to the pod, or the drain timed out. */
+    /** All proxies have stopped sending new connections to the pod, or the drain timed out. */
     | { readonly type: "drained" }
     | { readonly type: "image"; readonly image: string; readonly fact: ImageFact }
     | { readonly type: "probe"; readonly containerId: string; readonly fact: ProbeFact }
@@ -41,7 +41,7 @@ export interface StepResult {
   readonly ended?: EndFact;
 }
 
-/** Effects of a pod's actor. */
+/** Side effects that a pod's actor can request. */
 export type PodEffect =
   | { readonly type: "step"; readonly step: Step; readonly facts: PodFacts }
   | { readonly type: "report"; readonly pod: Pod; readonly status: PodStatus }

@@ -9,11 +9,11 @@ import type { Step } from "./step.ts";
 
 /** Grace period of pods that were deleted from the API while the agent was down. */
 const ORPHAN_GRACE_SECONDS = 1;
-/** Instances of a container kept for `lastState` and `logs --previous`. */
+/** Number of instances kept per container, for `lastState` and `logs --previous`. */
 const KEPT_INSTANCES = 2;
 const NEVER = Number.POSITIVE_INFINITY;
 
-/** Returns the next step of a pod. Pure. */
+/** Decides what to do next for a pod. Pure. */
 export function nextStep(facts: PodFacts, now: number): Step {
   const { pod } = facts;
   if (facts.gone || pod === undefined) return teardown(facts, ORPHAN_GRACE_SECONDS, now);
@@ -35,7 +35,7 @@ function advance(pod: Pod, facts: PodFacts, now: number): Step {
   return runContainers(pod, facts, now);
 }
 
-/** The time at which `activeDeadlineSeconds` expires; `Infinity` without one. */
+/** Returns when `activeDeadlineSeconds` expires, or `Infinity` if it is unset. */
 function deadlineOf(pod: Pod, facts: PodFacts): number {
   const seconds = pod.spec.activeDeadlineSeconds;
   return seconds === undefined ? NEVER : facts.acceptedAt + seconds * 1000;
@@ -43,10 +43,10 @@ function deadlineOf(pod: Pod, facts: PodFacts): number {
 
 type FactsOfPod = Pick<PodFacts, "killing"> & { readonly pod: Pod };
 
-/** Kind of a container in its pod. */
+/** A container's role in its pod. */
 export type Role = "init" | "main" | "sidecar" | "ephemeral";
 
-/** Whether an exited container restarts: by the restart policy, or because the agent stopped it to change its image. */
+/** Whether an exited container should restart, either under the restart policy or because its image was changed. */
 export function restarts({ killing, pod }: FactsOfPod, ended: ContainerFact, role: Role): boolean {
   if (role === "sidecar") return true;
   if (role === "ephemeral") return false;
@@ -76,7 +76,10 @@ function teardown(facts: PodFacts, grace: number, now: number): Step {
   return { type: "cleanUp" };
 }
 
-/** Releases the address of a terminated pod and stops its sidecars. Keeps the containers for their logs. */
+/**
+ * Returns the next step for a terminal pod: stop any remaining containers, then release its IP. Exited containers are
+ * kept for their logs unless the pod was evicted.
+ */
 function release(pod: Pod, facts: PodFacts, now: number): Step {
   const kill = killAll(facts, facts.ended?.graceSeconds ?? ownGraceOf(pod), now);
   if (kill !== undefined) return kill;
@@ -92,9 +95,7 @@ function release(pod: Pod, facts: PodFacts, now: number): Step {
   return isLeft ? { type: "discard" } : { type: "wait", until: NEVER };
 }
 
-/**
- * Returns the terminal phase of the pod: its deadline expired, an init container failed, or all containers completed.
- */
+/** Returns a terminal phase if the pod's deadline expired, an init container failed or all containers completed. */
 function outcome(pod: Pod, facts: PodFacts, now: number): EndFact | undefined {
   if (now >= deadlineOf(pod, facts)) {
     const message = "Pod was active on the node longer than the specified deadline";
@@ -152,8 +153,8 @@ function hookRuns(pod: Pod, facts: PodFacts, container: Container): boolean {
 type Due = { readonly container: Container; readonly role: Role };
 
 /**
- * Returns the containers that should run now: init containers one by one, started sidecars, and finally all regular
- * ones.
+ * Returns the containers that should be running now. Init containers run one at a time, sidecars keep running once
+ * started, and regular containers start last.
  */
 function due(pod: Pod, facts: PodFacts): Due[] {
   const out: Due[] = [];
@@ -189,7 +190,7 @@ function stepOf(pod: Pod, facts: PodFacts, container: Container, role: Role, now
   }
   if (role === "ephemeral" && last !== undefined && last.state !== "created") return undefined;
   if (last?.state === "unknown") return { type: "removeContainer", id: last.id };
-  // A new sandbox restarts its containers without a backoff, but increments their restart count.
+  // In a new sandbox, containers restart without backoff, but their restart count still increases.
   let next = { attempt: last === undefined ? 0 : last.attempt + 1, crashStep: 0 };
   if (last?.state === "exited" && last.sandboxId === sandbox.id) {
     if (!restarts({ ...facts, pod }, last, role)) return undefined;
@@ -222,7 +223,7 @@ function stepOf(pod: Pod, facts: PodFacts, container: Container, role: Role, now
   };
 }
 
-/** Returns the pull policy of a container. Default: `Always` for the tag `latest` or none, else `IfNotPresent`. */
+/** Returns a container's pull policy. Defaults to `Always` for `:latest` or untagged images, else `IfNotPresent`. */
 export function pullPolicyOf(container: Container): string {
   if (container.imagePullPolicy !== undefined) return container.imagePullPolicy;
   const image = container.image ?? "";
@@ -248,7 +249,7 @@ function runningStep(
   return killOne(facts, running, grace, `Container ${container.name} failed ${failed} probe, will be restarted`, now);
 }
 
-/** Removes old instances and replaced sandboxes. */
+/** Returns a step that removes an old container instance or a replaced sandbox, if there is one. */
 function removeOld(facts: PodFacts): Step | undefined {
   const older = facts.runtime.sandboxes[1];
   const seen = new Map<string, number>();

@@ -96,7 +96,7 @@ function apply(state: PodState, message: PodMessage): PodState {
       if (state.busy !== undefined || (state.synced && message.seenAt < state.changedAt)) return state;
       return { ...set({ runtime: message.runtime, ...pruned(facts, message.runtime) }), synced: true };
     case "container": {
-      // The exit of a short-lived container may arrive before the result of its start.
+      // A short-lived container's exit event may arrive before its start step completes.
       const { container } = message;
       const known = facts.runtime.containers.find((c) => c.id === container.id);
       const ours = facts.runtime.sandboxes.some((s) => s.id === container.sandboxId);
@@ -146,7 +146,7 @@ function desired(state: PodState, pod: Pod, at: number): PodState {
   return { ...state, facts: { ...facts, drain, endingSince: drain === "over" ? at : 0 } };
 }
 
-/** Forced deletions and pods without running containers are not drained. */
+/** Whether the pod needs draining. Force-deleted pods and pods with no running containers do not. */
 function mayDrain({ facts, synced }: PodState, pod: Pod): boolean {
   if (facts.gone || facts.ended !== undefined || graceOf(pod) === 0) return false;
   return !synced || facts.runtime.containers.some(isRunning);
@@ -158,7 +158,7 @@ function drained(state: PodState, at: number): PodState {
   return { ...state, facts: { ...facts, drain: "over", endingSince: facts.endingSince || at } };
 }
 
-/** A terminal phase in the API is final, regardless of the runtime's state. */
+/** Returns the terminal phase recorded in the API, if any. It is final regardless of the runtime state. */
 function endedOf({ status }: Pod): EndFact | undefined {
   const phase = status?.phase;
   if (phase !== "Succeeded" && phase !== "Failed") return undefined;
@@ -211,7 +211,7 @@ function finished(state: PodState, step: Step, result: StepResult, at: number): 
   }
   return {
     ...state,
-    // An older incarnation of the actor may have started the step.
+    // The step may have been started before the actor restarted.
     busy: state.busy === step ? undefined : state.busy,
     changedAt: at,
     facts: {
@@ -252,7 +252,7 @@ function failed(state: PodState, step: Step, reason: string, message: string, at
   };
 }
 
-/** The policy `Always` requires a pull before each start of a container. */
+/** Returns the image state after a step. Pull policy `Always` requires a new pull before every container start. */
 function imagesAfter(step: Step, { images, pod }: PodFacts): PodFacts["images"] {
   const container = step.type === "startContainer" && pod ? findContainer(pod, step.name) : undefined;
   if (container === undefined || pullPolicyOf(container) !== "Always") return images;
@@ -264,7 +264,7 @@ function imageOf(facts: PodFacts, name: string): string {
   return (facts.pod && findContainer(facts.pod, name)?.image) ?? "";
 }
 
-/** Returns the effects of the new state: at most one exclusive step, changed probes, and a changed status. */
+/** Computes the effects of a state change: steps to run (at most one exclusive), probe changes and a status update. */
 function advance(before: PodState, now: number, node: NodeIdentity, refresh: boolean): Transition<PodState, PodEffect> {
   const effects: PodEffect[] = [];
   let state = before;
@@ -284,7 +284,7 @@ function advance(before: PodState, now: number, node: NodeIdentity, refresh: boo
       }
       break;
     }
-    // The last status must be written before the API object is deleted, since finalizers may keep it.
+    // Write the final status before deleting the pod, since finalizers may keep the object visible.
     if (step.type === "finalize") state = report(state, now, node, effects);
     effects.push({ type: "step", step, facts });
     if (step.type === "pullImage") {
@@ -320,7 +320,9 @@ function probe(state: PodState, effects: PodEffect[]): PodState {
   return { ...state, probed };
 }
 
-/** The resourceVersion at which the node lifecycle controller set Ready to false, unless that has been corrected. */
+/**
+ * Returns the pod's resourceVersion if the node controller marked it not ready and the agent has yet to correct that.
+ */
 function outdatedVersion(state: PodState, pod: Pod): string | undefined {
   const { resourceVersion } = pod.metadata;
   const isOutdated = conditionOf(pod.status, "Ready")?.reason === "NodeNotReady";
@@ -331,7 +333,7 @@ function conditionOf(status: PodStatus | undefined, type: string): PodCondition 
   return status?.conditions?.find((condition) => condition.type === type);
 }
 
-/** Whether the container runs and its postStart hook has finished. */
+/** Whether the container is running and its postStart hook has finished. */
 function isStarted(pod: Pod, instance: ContainerFact, facts: PodFacts): boolean {
   const container = findContainer(pod, instance.name);
   return isRunning(instance) && container !== undefined && hookOf(pod, container, instance, facts.hooks) === "done";

@@ -16,15 +16,15 @@ export function containerCgroups(parent: string, uid: string, id: string): reado
 }
 
 /**
- * Manages one cgroup per pod with its process limit and CPU shares. The runtime creates the containers' cgroups inside.
- * Synchronous, since cgroup files are in memory.
+ * Manages a cgroup per pod, which enforces its PID limit and CPU shares. The runtime creates container cgroups beneath
+ * it. I/O is synchronous, since cgroupfs is in memory.
  */
 export class PodCgroups {
   private readonly parent: string;
   private readonly pidsLimit: () => number;
   private readonly roots: readonly Root[];
 
-  /** `pidsLimit` returns the maximum number of processes per pod, or -1. */
+  /** `pidsLimit` returns the maximum number of processes per pod, or -1 for no limit. */
   constructor(parent: string, pidsLimit: () => number, mounts = readFileSync("/proc/self/mounts", "utf8")) {
     this.parent = parent;
     this.pidsLimit = pidsLimit;
@@ -55,7 +55,7 @@ export class PodCgroups {
     return [...new Set(names.filter((name) => name.startsWith(PREFIX)))].map((name) => name.slice(PREFIX.length));
   }
 
-  /** Number of processes and threads of a pod. */
+  /** Returns the number of processes and threads in a pod. */
   processesOf(uid: string): number {
     const files = this.roots.map(({ path }) => join(path, podCgroup(this.parent, uid), "pids.current"));
     const file = files.find((one) => existsSync(one));
@@ -128,7 +128,7 @@ function removeGroup(path: string): void {
   try {
     rmdirSync(path);
   } catch (thrown) {
-    // A cgroup with remaining processes is removed at the next start of the agent.
+    // A cgroup that still has processes is removed the next time the agent starts.
     if (!["ENOENT", "EBUSY", "ENOTEMPTY"].includes((thrown as NodeJS.ErrnoException).code ?? "")) throw thrown;
   }
 }

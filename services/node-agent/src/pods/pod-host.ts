@@ -10,7 +10,7 @@ import { podCgroup } from "./pod-cgroups.ts";
 
 export interface PodHostOptions {
   readonly node: NodeIdentity;
-  /** Directory of the logs of all pods. */
+  /** Root directory for pod logs. */
   readonly logRoot: string;
   readonly cgroupParent: string;
   readonly clusterDomain: string;
@@ -45,7 +45,7 @@ export class PodHost {
     });
   }
 
-  /** Values for the pod's environment and downwardAPI files, without Services, ConfigMaps and Secrets. */
+  /** Returns the inputs to a pod's environment and downward API files, except Services, ConfigMaps and Secrets. */
   environmentSources(pod: Pod, podIP: string): EnvironmentSources {
     return {
       nodeName: this.node.name,

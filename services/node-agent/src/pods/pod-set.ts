@@ -31,7 +31,7 @@ export interface PodSetOptions {
   readonly log: Logger;
 }
 
-/** Interval between relists. Nothing may depend on runtime events alone. */
+/** Interval between relists, which are needed because runtime events can be lost. */
 const RELIST_MS = 10_000;
 /** Minimum interval between relists triggered by failures or by events for unknown containers. */
 const RELIST_GAP_MS = 100;
@@ -107,12 +107,12 @@ export class PodSet {
     for (const { ref } of this.entries.values()) void ref.stop();
   }
 
-  /** Terminates a pod and its containers, and keeps its API object. */
+  /** Terminates a pod's containers without deleting its API object. */
   end({ metadata }: Pod, end: EndFact): void {
     this.send(metadata.uid ?? "", { type: "end", end, at: this.options.clock.now() });
   }
 
-  /** Handles an event of the container runtime. */
+  /** Handles a container runtime event. */
   onEvent(event: RuntimeEvent): void {
     const { clock, index, log } = this.options;
     if (event.type !== "exit" || this.stopping.has(event.containerId)) return;
@@ -233,7 +233,7 @@ export class PodSet {
       mailbox: { capacity: MAILBOX, overflow: "coalesceByKey", keyOf: coalesceKey },
       execute: (effect, self) => this.execute(uid, effect, self),
       started: () => {
-        // The last relist may be stale when a failed actor restarts: it reads the runtime first.
+        // After an actor restart the last relist may be stale, so make the actor query the runtime instead.
         const runtime = isFirst ? (index.get(uid) ?? identity) : undefined;
         isFirst = false;
         return { type: "boot", pod: this.desired.get(uid), runtime, at: clock.now() };
@@ -307,7 +307,7 @@ export class PodSet {
   }
 }
 
-/** Whether the node has nothing left to do for a pod: only finalizers keep its API object. */
+/** Whether the node has finished with a deleted pod, so that only finalizers keep it in the API. */
 function isReleased({ metadata, status }: Pod): boolean {
   const isDeleted = metadata.deletionTimestamp !== undefined && metadata.deletionGracePeriodSeconds === 0;
   return isDeleted && (status?.phase === "Succeeded" || status?.phase === "Failed");

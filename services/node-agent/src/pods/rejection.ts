@@ -15,11 +15,11 @@ import { unsupported } from "./security.ts";
 
 /** Inputs to pod admission. */
 export interface AdmittingNode {
-  /** Undefined until the agent has read it. */
+  /** The Node object, or undefined if the agent has not fetched it yet. */
   readonly node: Node | undefined;
-  /** The pods that hold host ports and resources of the node. */
+  /** Other pods that currently hold host ports and resources on the node. */
   readonly others: readonly Pod[];
-  /** The setting `pods.allowed-unsafe-sysctls`. */
+  /** The `pods.allowed-unsafe-sysctls` setting. */
   readonly allowedSysctls: readonly string[];
   readonly isShuttingDown: boolean;
 }
@@ -68,7 +68,7 @@ function portConflict(pod: Pod, others: readonly Pod[]): Rejection | undefined {
   return isTaken ? predicate("NodePorts", "node(s) didn't have free ports for the requested pod ports") : undefined;
 }
 
-/** As in kubelet, resources that the node does not advertise are ignored. */
+/** Rejects a pod whose requests do not fit. As in kubelet, resources that the node does not advertise are ignored. */
 function shortage(pod: Pod, others: readonly Pod[], node: Node | undefined): Rejection | undefined {
   const allocatable = amountsOf(node?.status?.allocatable);
   const used: Record<string, number> = {};

@@ -14,7 +14,7 @@ export interface UserSettings {
   readonly needsImage: boolean;
 }
 
-/** Returns the user settings of a container. They override those of the pod. */
+/** Returns a container's effective user settings. Container-level values override pod-level ones. */
 export function userSettings(pod: Pod, container: Container): UserSettings {
   const [own, shared] = [container.securityContext, pod.spec.securityContext];
   const user = own?.runAsUser ?? shared?.runAsUser;
@@ -23,7 +23,7 @@ export function userSettings(pod: Pod, container: Container): UserSettings {
   return { user, nonRoot, needsImage: nonRoot || (user === undefined && group !== undefined) };
 }
 
-/** Returns kubelet's error if `runAsNonRoot` forbids the container. Pure. */
+/** Returns kubelet's error message if the container violates `runAsNonRoot`. Pure. */
 export function nonRootError({ user, nonRoot }: UserSettings, image: ImageUser, container: string): string | undefined {
   if (!nonRoot) return undefined;
   const advice = "set securityContext.runAsUser to another user";

@@ -12,7 +12,7 @@ const STATES = {
   [ContainerState.CONTAINER_UNKNOWN]: "unknown",
 } as const;
 
-/** The pod and the sandbox of a container. For a sandbox, `sandboxId` is its own id. */
+/** The pod and sandbox that a container belongs to. For a sandbox, `sandboxId` is its own ID. */
 export interface Owner {
   readonly uid: string;
   readonly sandboxId: string;
@@ -25,8 +25,8 @@ export interface RunningContainer {
 }
 
 /**
- * Index of the sandboxes and containers of this node, by pod and by id. Caches what never changes, so that a relist
- * needs few calls: the address of a sandbox, and the state of an exited container.
+ * Indexes this node's sandboxes and containers by pod and by ID. Caches immutable data (sandbox IPs and exited
+ * containers' statuses) to reduce the number of CRI calls per relist.
  */
 export class RuntimeIndex {
   private readonly cri: Cri;
@@ -41,7 +41,7 @@ export class RuntimeIndex {
     this.files = files;
   }
 
-  /** Lists all pods of the runtime. */
+  /** Lists all pods in the runtime and refreshes the index. */
   async relist(): Promise<ReadonlyMap<string, RuntimePod>> {
     this.pods = await this.list({});
     const ids = new Set(
@@ -90,7 +90,7 @@ export class RuntimeIndex {
     return this.pods.get(uid);
   }
 
-  /** Removes a pod whose sandboxes and containers were removed. */
+  /** Drops a pod from the index once its sandboxes and containers are gone. */
   delete(uid: string): void {
     this.pods.delete(uid);
     for (const [id, owner] of this.owners) if (owner.uid === uid) this.owners.delete(id);
@@ -103,7 +103,7 @@ export class RuntimeIndex {
     );
   }
 
-  /** Number of pods with a ready sandbox and of containers by state, as of the last relist. */
+  /** Counts pods with a ready sandbox, and containers by state, as of the last relist. */
   counts(): { readonly pods: number; readonly containers: Readonly<Record<ContainerFact["state"], number>> } {
     const containers = { created: 0, running: 0, exited: 0, unknown: 0 };
     let pods = 0;

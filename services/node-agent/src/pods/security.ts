@@ -12,7 +12,7 @@ import type { DeepPartial, SecurityProfile } from "@trireme/cri";
 import { SecurityProfile_ProfileType as ProfileType } from "@trireme/cri";
 import type { Rejection } from "./facts.ts";
 
-/** Kubelet's directory of seccomp profiles with the type Localhost. */
+/** Directory for Localhost seccomp profiles, the same as kubelet's. */
 const SECCOMP_ROOT = "/var/lib/kubelet/seccomp";
 
 /** The runtime's default profile. */
@@ -21,11 +21,11 @@ export const RUNTIME_DEFAULT: DeepPartial<SecurityProfile> = {
   localhostRef: "",
 };
 
-/** Kubernetes version of the list of safe sysctls. */
+/** Kubernetes minor version whose list of safe sysctls is used. */
 const SYSCTLS_OF_MINOR = 35;
 const SAFE_SYSCTLS = safeSysctls(SYSCTLS_OF_MINOR);
 
-/** Converts a sysctl name such as `net/ipv4/conf/eth0.1/x` to the form with dots. */
+/** Converts a sysctl name such as `net/ipv4/conf/eth0.1/x` to dot-separated form. */
 function sysctlName(name: string): string {
   return /^[^./]*\//.test(name) ? name.replaceAll(/[./]/g, (sign) => (sign === "/" ? "." : "/")) : name;
 }
@@ -36,8 +36,8 @@ export function sysctlsOf({ spec }: Pod): Record<string, string> {
 }
 
 /**
- * Returns why the pod cannot run on any node, or undefined. `allowed` are sysctls, or prefixes with a `*`, that are
- * permitted in addition to the safe ones.
+ * Returns a rejection if the pod needs a feature that no node supports. `allowed` lists the permitted unsafe sysctls,
+ * as names or prefixes ending in `*`.
  */
 export function unsupported(pod: Pod, allowed: readonly string[]): Rejection | undefined {
   const { os, securityContext } = pod.spec;
@@ -56,7 +56,7 @@ export function unsupported(pod: Pod, allowed: readonly string[]): Rejection | u
   return { reason: "SysctlForbidden", message: `forbidden sysctl: "${unsafe}" not allowlisted` };
 }
 
-/** Returns the security profiles and SELinux labels of a container. They override those of the pod. */
+/** Returns a container's effective security profiles and SELinux labels. Container values override pod values. */
 export function containerSecurity(
   pod: Pod,
   { securityContext: own }: Container,

@@ -1,6 +1,6 @@
 import type { ContainerFact, EndFact } from "./facts.ts";
 
-/** One idempotent action for a pod. `wait`: nothing is due before `until` or the next message. */
+/** One idempotent action for a pod. `wait` means there is nothing to do until the given time or the next message. */
 export type Step =
   | { readonly type: "prepare" }
   | { readonly type: "createSandbox"; readonly attempt: number }
@@ -13,14 +13,14 @@ export type Step =
       readonly imageRef: string;
       readonly sandboxId: string;
       readonly sandboxAttempt: number;
-      /** A container of this attempt that was created but not started. */
+      /** ID of a container that was already created for this attempt but not started. */
       readonly createdId?: string;
     }
   | {
       readonly type: "kill";
       readonly containers: readonly ContainerFact[];
       readonly graceSeconds: number;
-      /** Time of the SIGKILL. */
+      /** When to send SIGKILL. */
       readonly deadline: number;
       /** Message for the Killing event. Unset when the whole pod is terminating. */
       readonly why?: string;
@@ -35,7 +35,7 @@ export type Step =
   /** Free the disk space of an evicted pod. */
   | { readonly type: "discard" }
   | { readonly type: "end"; readonly end: EndFact }
-  /** Delete the API object: all containers exited and the pod's address is released. */
+  /** Delete the API object, once all containers have exited and the pod IP has been released. */
   | { readonly type: "finalize" }
   /** Remove the pod's files. Always the last step. */
   | { readonly type: "cleanUp" }

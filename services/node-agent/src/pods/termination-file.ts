@@ -1,7 +1,7 @@
-/** Default of `terminationMessagePath`. */
+/** Default for `terminationMessagePath`. */
 export const TERMINATION_PATH = "/dev/termination-log";
 
-/** The termination message file of a container, relative to the pod's files. */
+/** Returns the path of a container's termination message file, relative to the pod's `files` directory. */
 export function terminationFile(container: string, attempt: number): string {
   return `termination/${container}-${attempt}`;
 }

@@ -30,7 +30,7 @@ it.each([
   enforcer.start();
   const pod = { metadata: { name: "p", namespace }, spec: { hostNetwork: title === "with hostNetwork" } } as Pod;
   let result: boolean | undefined;
-  // A documentation address (RFC 5737): no rules of this machine contain it.
+  // Use a documentation address (RFC 5737), which cannot appear in this machine's real rules.
   void enforcer.enforced(pod, "192.0.2.99").then(
     () => (result = true),
     () => (result = false),

@@ -21,7 +21,7 @@ const REFRESH_MS = 30_000;
 const RETRY_MS = 1000;
 /** How long a container waits for the API before the last known policies decide whether it may start. */
 const API_WAIT_MS = 3000;
-/** How long a container waits for its pod's rules. Then its start fails and is retried. */
+/** How long a container start waits for its pod's rules before it fails and is retried. */
 const RULES_WAIT_MS = 10_000;
 
 /** Sysctls that pass bridged traffic between local pods through netfilter, including VLAN-tagged frames. */
@@ -35,7 +35,7 @@ type Source<T extends Pod | NetworkPolicy | Namespace | Node> = Pick<
 export interface PolicyEnforcerOptions {
   readonly dir: string;
   readonly informers: {
-    /** The pods of this node. */
+    /** The pods on this node. */
     readonly pods: Source<Pod>;
     readonly policies: Source<NetworkPolicy>;
     readonly namespaces: Source<Namespace>;
@@ -47,7 +47,7 @@ export interface PolicyEnforcerOptions {
   readonly log: Logger;
 }
 
-/** Delays containers until the NetworkPolicies of their pod are enforced. */
+/** Delays container starts until the pod's NetworkPolicies are enforced. */
 export interface PolicyGate {
   /** Resolves once the rules for the pod with this address are in the kernel. Rejects after a timeout. */
   enforced(pod: Pod, address: string): Promise<void>;
@@ -59,7 +59,7 @@ export class PolicyEnforcer implements PolicyGate {
   private readonly local = new LocalPods();
   private readonly saved: SavedNamespaces;
   private peers: Source<Pod> | undefined;
-  /** The rules in the kernel. Undefined if they are unknown: the next update replaces the table. */
+  /** The rules installed in the kernel. If undefined, they are unknown and the next update replaces the table. */
   private applied: PolicyRules | undefined;
   /** UIDs of the pods covered by the last update, keyed by IP. */
   private enforcedPods: ReadonlyMap<Ipv4, string | undefined> = new Map();
@@ -137,7 +137,7 @@ export class PolicyEnforcer implements PolicyGate {
     return this.enforcedPods.has(ip) && this.enforcedPods.get(ip) === metadata.uid;
   }
 
-  /** Returns whether the condition was met in time. It is checked after each update. */
+  /** Waits until `isMet` returns true, checking after each update. Returns false on timeout. */
   private async until(isMet: () => boolean, timeoutMs: number): Promise<boolean> {
     if (isMet() || timeoutMs <= 0) return isMet();
     return new Promise((resolve) => {

@@ -6,7 +6,7 @@ export function podAddress(pod: Pod): Ipv4 | undefined {
   return pod.spec.hostNetwork === true || isPodTerminal(pod) ? undefined : parseIpv4(pod.status?.podIP);
 }
 
-/** Returns the pods by address. On a conflict the newer pod wins: the older one has not been deleted yet. */
+/** Indexes pods by IP. On a conflict the newer pod wins, since the older one is just awaiting deletion. */
 export function byAddress(pods: readonly Pod[]): Map<Ipv4, Pod> {
   const out = new Map<Ipv4, Pod>();
   for (const pod of pods) {
@@ -27,7 +27,7 @@ const createdAt = ({ metadata }: Pod): string => metadata.creationTimestamp ?? "
 export class LocalPods {
   private readonly pods = new Map<Ipv4, Pod>();
 
-  /** Adds a pod whose sandbox has this address. */
+  /** Records the IP assigned to a pod's sandbox. */
   start(pod: Pod, address: Ipv4): void {
     this.pods.set(address, pod);
   }

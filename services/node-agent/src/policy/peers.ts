@@ -3,7 +3,7 @@ import { type Labels, labelSelectorMatches, parsePort } from "@trireme/api";
 
 /** Cluster DNS runs on the nodes, not in pods. Policies select it by the usual kube-dns namespace and labels. */
 export const DNS = { namespace: "kube-system", labels: { "k8s-app": "kube-dns" } } as const;
-/** The ingress proxy also runs on the nodes, and sends requests to pods of all nodes. */
+/** The ingress proxy also runs on the nodes, and connects to pods on any node. */
 export const INGRESS = { namespace: "kube-system", labels: { "app.kubernetes.io/name": "ingress" } } as const;
 
 /** Addresses of pods with the same namespace and labels. A selector is evaluated once for all of them. */
@@ -27,7 +27,7 @@ export function groupOf(pod: Pod): string {
   return group;
 }
 
-/** The pods of the cluster by address, as peers of policies. */
+/** Resolves NetworkPolicy peers to pod IPs across the cluster. */
 export class Peers {
   private readonly groups = new Map<string, Group>();
   private readonly pods: ReadonlyMap<Ipv4, Pod>;
@@ -46,7 +46,7 @@ export class Peers {
     }
   }
 
-  /** Returns the addresses of the pods that one of the peers selects. `namespace` is that of the policy. */
+  /** Returns the IPs of the pods selected by any of `peers`. `namespace` is the policy's namespace. */
   select(peers: readonly NetworkPolicyPeer[], namespace: string): Ipv4[] {
     return [...this.groups.values()].flatMap((group) =>
       this.isSelected(peers, namespace, group) ? group.addresses : [],

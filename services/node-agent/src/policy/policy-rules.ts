@@ -4,13 +4,13 @@ import { labelSelectorMatches } from "@trireme/api";
 import { DNS, INGRESS, Peers, groupOf } from "./peers.ts";
 import { type Range, addressRange, coversAll, mergeRanges, portRange, rangesOf, withAliases } from "./ranges.ts";
 
-/** Inputs to a node's rules. Neither map has pods with `hostNetwork`. */
+/** Inputs to a node's policy rules. `peers` and `local` exclude host-network pods. */
 export interface PolicyState {
   readonly policies: readonly NetworkPolicy[];
   readonly namespaces: readonly Namespace[];
-  /** The pods of the cluster. */
+  /** All pods in the cluster. */
   readonly peers: ReadonlyMap<Ipv4, Pod>;
-  /** The pods of this node. */
+  /** The pods on this node. */
   readonly local: ReadonlyMap<Ipv4, Pod>;
   /** Addresses of the nodes, which run the cluster DNS and the ingress proxies. */
   readonly nodes: readonly Ipv4[];
@@ -38,7 +38,7 @@ export const NO_RULES: PolicyRules = { sets: new Map(), chains: new Map(), ingre
 
 type Direction = "ingress" | "egress";
 
-/** Set of (address, address) pairs of local pods: a policy never blocks a pod's traffic to itself. */
+/** Set of (IP, same IP) pairs for local pods, used to always allow a pod's traffic to itself. */
 export const LOCAL_PODS = "local-pods";
 
 /**
@@ -56,7 +56,7 @@ const PROTOCOLS: ReadonlyMap<string, string> = new Map([
   ["SCTP", "sctp"],
 ]);
 
-/** Returns the rules for the pods of a node. Pure. */
+/** Computes the nftables rules that enforce NetworkPolicies for a node's pods. Pure. */
 export function policyRules(state: PolicyState): PolicyRules {
   if (state.policies.length === 0) return NO_RULES;
   return new Builder(state).build();
@@ -124,7 +124,7 @@ class Builder {
     return name;
   }
 
-  /** Returns the lines that accept the connections that a policy allows. */
+  /** Returns the nftables accept rules for the connections that a policy allows. */
   private allowed({ metadata, spec }: NetworkPolicy, direction: Direction): string[] {
     const namespace = metadata.namespace ?? "";
     const rules =
@@ -141,7 +141,7 @@ class Builder {
     return [...new Set(lines.map((parts) => [...parts, "accept"].join(" ")))];
   }
 
-  /** Returns alternatives, each a list of conditions. An empty peer list matches all peers. */
+  /** Returns the nftables matches for `peers`, as an OR of ANDs. An empty peer list matches everything. */
   private peerMatches(peers: readonly NetworkPolicyPeer[], namespace: string, side: string): string[][] {
     if (peers.length === 0) return [[]];
     const out: string[][] = [];

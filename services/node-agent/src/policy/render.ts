@@ -1,7 +1,7 @@
 import { BRIDGE } from "../network/interfaces.ts";
 import { type AddressSet, LOCAL_PODS, type PolicyRules } from "./policy-rules.ts";
 
-/** The nftables table of NetworkPolicies. */
+/** The nftables table that enforces NetworkPolicies. */
 export const POLICY_TABLE = "trireme-policy";
 const TABLE = `ip ${POLICY_TABLE}`;
 
@@ -11,7 +11,7 @@ const TYPES: Readonly<Record<AddressSet["type"], string>> = {
   pair: "type ipv4_addr . ipv4_addr;",
 };
 
-/** Elements per command, which bounds the length of a line. */
+/** Maximum set elements per command, to bound the line length. */
 const MAX_ELEMENTS = 1000;
 
 /**
@@ -43,12 +43,12 @@ function baseChain(map: string, hook: string, priority: number, header: string, 
   ];
 }
 
-/** Returns the commands that replace the table by an empty one. */
+/** Returns the commands that recreate the table with only its base sets and chains. */
 export function renderBase(): string[] {
   return [`add table ${TABLE}`, `delete table ${TABLE}`, `add table ${TABLE}`, ...BASE];
 }
 
-/** Returns the commands that drop IPv6 packets of pods, since policies have only rules for IPv4. */
+/** Returns the commands that drop IPv6 pod traffic, since policies are enforced only for IPv4. */
 export function renderIpv6(): string {
   const table = `ip6 ${POLICY_TABLE}`;
   const chains = ["forward", "input"].flatMap((hook) => [

@@ -14,7 +14,7 @@ export class SavedNamespaces {
     try {
       this.names = new Set(JSON.parse(readFileSync(path, "utf8")) as string[]);
     } catch {
-      // Missing on a new node: any namespace may have policies.
+      // A new node has no file yet. Assume that any namespace may have policies.
     }
   }
 

@@ -24,7 +24,7 @@ interface ResponseHead {
   readonly headers: IncomingHttpHeaders;
 }
 
-/** Sends one HTTP request. Follows no redirects and does not verify certificates. Rejects with kubelet's error. */
+/** Sends one HTTP request without following redirects or verifying certificates. Error messages match kubelet's. */
 export function requestOnce(
   action: HTTPGetAction,
   host: string,
@@ -97,7 +97,7 @@ interface Target {
   readonly port: number;
 }
 
-/** Returns the target of a redirect to the same host. Pure. */
+/** Returns a redirect's target if it is on the same host, and undefined otherwise. Pure. */
 export function redirected({ action, host, port }: Target, location: string | undefined): Target | undefined {
   const scheme = action.scheme === "HTTPS" ? "https" : "http";
   const from = `${scheme}://${atPort(host, port)}${action.path?.startsWith("/") ? action.path : `/${action.path ?? ""}`}`;
@@ -124,7 +124,7 @@ export function tcpCheck(host: string, port: number, timeoutMs: number): Promise
   });
 }
 
-/** Runs one check of a probe. */
+/** Runs a probe once. */
 export async function check(
   probe: Probe,
   where: { readonly cri: Cri; readonly container: Container; readonly containerId: string; readonly ip: string },

@@ -6,7 +6,7 @@ import type { PodActor, PodEvents } from "../pods/messages.ts";
 import { check } from "./checks.ts";
 import { type ProbeKind, type ProbeState, afterCheck, beginProbe, probeFact, probeOf } from "./probe-state.ts";
 
-/** Number of successful and failed checks of one probe of one container. */
+/** Success and failure counts for one container probe. */
 export interface ProbeTally {
   readonly namespace: string;
   readonly pod: string;

@@ -3,7 +3,7 @@ import { HealthCheckResponse_ServingStatus, HealthClient } from "@trireme/proto/
 import type { HealthCheckResponse } from "@trireme/proto/grpc/health/v1/health";
 import type { CheckResult } from "./probe-state.ts";
 
-/** Runs a gRPC probe without TLS, as kubelet does. `address`: host:port. */
+/** Runs a gRPC probe without TLS, as kubelet does. `address` has the form `host:port`. */
 export function grpcCheck(address: string, service: string, timeoutMs: number): Promise<CheckResult> {
   const client = new HealthClient(address, credentials.createInsecure(), {
     "grpc.enable_http_proxy": 0,
@@ -25,7 +25,7 @@ function resultOf(response: HealthCheckResponse): CheckResult {
 
 const NAMES = ["UNKNOWN", "SERVING", "NOT_SERVING", "SERVICE_UNKNOWN"];
 
-/** Returns kubelet's error message. */
+/** Converts a gRPC error to a failed probe result with the same message as kubelet. */
 function failureOf(error: ServiceError, address: string, service: string, timeoutMs: number): CheckResult {
   const within = `within ${timeoutMs / 1000}s`;
   switch (error.code) {

@@ -9,7 +9,7 @@ export interface CheckResult {
   readonly message: string;
 }
 
-/** State of one probe of one container. Times are monotonic milliseconds. */
+/** State of one container probe. Times are monotonic milliseconds. */
 export interface ProbeState {
   readonly kind: ProbeKind;
   /** Consecutive counted successes (positive) or failures (negative). */
@@ -38,7 +38,7 @@ export function probeOf(container: Container, kind: ProbeKind): Probe | undefine
   }
 }
 
-/** Initial state of a probe. `startedAt`: monotonic start time of the container. */
+/** Returns a probe's initial state. `startedAt` is the container's start time on the monotonic clock. */
 export function beginProbe(kind: ProbeKind, probe: Probe, startedAt: number, now: number): ProbeState {
   const delay = seconds(probe.initialDelaySeconds, 0);
   // The first liveness check runs after one period: an early one has no benefit and would slow down the start.
@@ -57,7 +57,7 @@ export function afterCheck(state: ProbeState, probe: Probe, ok: boolean, now: nu
     return { ...state, row, result, countFrom: now + period, nextAt: now + period };
   }
   const pause = quick ? Math.min(period, quickPause(now - state.countFrom + period)) : period;
-  // Only failures that are a period apart count.
+  // Count at most one failure per probe period.
   if (quick && now < state.countFrom) return { ...state, row: Math.min(0, state.row), nextAt: now + pause };
   const row = Math.min(0, state.row) - 1;
   const result = -row >= (probe.failureThreshold ?? 3) ? "failure" : state.result;
@@ -69,7 +69,7 @@ function quickPause(waited: number): number {
   return Math.min(QUICK_LAST_MS, Math.max(QUICK_FIRST_MS, waited / 10));
 }
 
-/** Combines the probes of a container. Readiness and liveness start after the startup probe succeeded. */
+/** Combines a container's probe states into one result. The startup probe gates readiness and liveness. */
 export function probeFact(container: Container, states: readonly ProbeState[]): ProbeFact {
   const of = (kind: ProbeKind): ProbeState | undefined => states.find((state) => state.kind === kind);
   const startup = of("startup");

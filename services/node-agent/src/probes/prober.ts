@@ -4,10 +4,10 @@ import type { ContainerFact } from "../pods/facts.ts";
 import type { PodActor } from "../pods/messages.ts";
 import { ContainerProbes, type ProbeDependencies, type ProbeTally } from "./container-probes.ts";
 
-/** Runs the probes of all containers of the node. */
+/** Runs probes for all containers on the node. */
 export class Prober {
   private readonly dependencies: ProbeDependencies;
-  /** By container id. */
+  /** Keyed by container ID. */
   private readonly containers = new Map<string, ContainerProbes>();
 
   constructor(dependencies: ProbeDependencies) {

@@ -21,7 +21,7 @@ export class AcceptedRules {
     return this.rejected.size === 0 ? groups : onlyRules(groups, this.known([...groups.values()].flat()));
   }
 
-  /** Returns the rules without those that are known to be rejected. */
+  /** Filters out rules that nft is known to reject. */
   known(rules: readonly PortRule[]): readonly PortRule[] {
     if (this.rejected.size === 0) return rules;
     const groups = groupsOf(rules);
@@ -35,8 +35,8 @@ export class AcceptedRules {
   }
 
   /**
-   * Returns the accepted rules and the keys of the rejected Services; undefined if even an empty table is rejected, so
-   * that no Service is the cause.
+   * Returns the accepted rules and the keys of the rejected Services. Returns undefined if nft rejects even an empty
+   * table, in which case no Service is at fault.
    */
   async search(
     rules: readonly PortRule[],

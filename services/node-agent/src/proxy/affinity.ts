@@ -5,8 +5,8 @@ import type { Target } from "./endpoints.ts";
 import { type PortRule, allTargets } from "./service-rules.ts";
 
 /**
- * Session affinity `ClientIP`. For each target the kernel has a set of its clients, whose elements expire
- * `timeoutSeconds` after the client's last connection.
+ * ClientIP session affinity. Each target has an nftables set of client IPs. An entry expires `timeoutSeconds` after
+ * that client's last connection.
  */
 
 /** Maximum number of clients per target. Further clients get a random target for each connection. */
@@ -24,7 +24,7 @@ export function hasClients(rule: PortRule): boolean {
   return rule.affinitySeconds > 0 && targetsOf(rule).size <= MAX_TARGETS;
 }
 
-/** Returns the name of a target's set, which does not depend on other rules, so that its clients survive an update. */
+/** Returns the name of a target's affinity set. The name is stable across updates, so the set keeps its entries. */
 function setOf({ key, protocol }: PortRule, { ip, port }: Target): string {
   const digest = createHash("sha256").update(`${key}/${protocol}/${ip}:${port}`).digest("hex");
   return `clients-${digest.slice(0, 16)}`;
@@ -37,7 +37,7 @@ export function clientSets(rule: PortRule): [string, NftSet][] {
   return [...targetsOf(rule).keys()].map((name) => [name, { kind: "set", definition, elements: new Set() }]);
 }
 
-/** Returns the chains that add the client to the set of a target and select that target. */
+/** Returns one chain per target, which records the client in the affinity set and DNATs to that target. */
 export function clientChains(rule: PortRule): [string, NftChain][] {
   if (!hasClients(rule)) return [];
   return [...targetsOf(rule)].map(([name, { ip, port }]) => {

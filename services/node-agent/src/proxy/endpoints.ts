@@ -7,7 +7,7 @@ import { type NodeNetwork, isPrivatePort } from "./node-network.ts";
 export interface Target {
   readonly ip: Ipv4;
   readonly port: Port;
-  /** Share of the connections, relative to other endpoints. Default: the maximum. */
+  /** Relative share of connections. Defaults to the maximum weight. */
   readonly weight?: number;
   readonly isTerminating?: true;
 }
@@ -19,14 +19,14 @@ export interface Entry {
 }
 
 /**
- * Maximum number of targets of one port. More would delay the rules of all Services by seconds. Kubernetes supports a
- * few thousand endpoints per Service.
+ * Maximum targets per Service port. More would delay rule updates for all Services by seconds. Kubernetes itself
+ * supports a few thousand endpoints per Service.
  */
 const MAX_TARGETS = 10_000;
 
 /**
- * Returns the endpoints for new connections: the ready ones or, if there are none, those that serve while terminating.
- * With `node`, only the endpoints on that node count.
+ * Returns the endpoints eligible for new connections: ready endpoints or, if there are none, terminating endpoints that
+ * are still serving. If `node` is set, only endpoints on that node are considered.
  */
 export function endpointsOf(
   slices: readonly EndpointSlice[],

@@ -2,10 +2,10 @@ import type { EndpointSlice, KubeObject, Service } from "@trireme/api";
 import { ENDPOINTSLICES, SERVICES, apiVersionOf } from "@trireme/api";
 import type { EventRecorder } from "@trireme/controller";
 
-/** Reports an invalid part of an object that the proxy ignores. */
+/** Reports that the proxy is ignoring an invalid field of a Service or EndpointSlice. */
 export type Report = (object: Service | EndpointSlice, reason: string, message: string) => void;
 
-/** Limits on reported faults per update, since users can cause any number. */
+/** Caps on faults reported per update, since users can create arbitrarily many. */
 const MAX_FAULTS_OF_OBJECT = 3;
 const MAX_FAULTS = 1000;
 

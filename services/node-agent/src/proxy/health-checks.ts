@@ -9,7 +9,7 @@ interface Health {
   readonly localEndpoints: number;
 }
 
-/** Request timeout, since any client can connect. */
+/** Limits on request time and connections, since the port is open to any client. */
 const TIMEOUT_MS = 5_000;
 const MAX_CONNECTIONS = 100;
 
@@ -35,7 +35,7 @@ export function serviceHealth(services: readonly Service[], rules: readonly Port
   return out;
 }
 
-/** Serves `healthCheckNodePort` of Services: 200 if this node has endpoints, otherwise 503. */
+/** Serves each Service's `healthCheckNodePort`, returning 200 if this node has endpoints and 503 otherwise. */
 export class HealthChecks {
   private readonly log: Logger;
   private readonly servers = new Map<Port, Server>();
@@ -64,7 +64,7 @@ export class HealthChecks {
       response.end(JSON.stringify({ ...health, serviceProxyHealthy: true }));
     });
     server.maxConnections = MAX_CONNECTIONS;
-    // The next update tries again.
+    // If listening fails, the next update retries.
     server.on("error", (error) => {
       this.log.warn("failed to serve health checks", { port, err: error });
       this.close(port, server);

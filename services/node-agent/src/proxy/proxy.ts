@@ -31,16 +31,16 @@ const RETRY_MS = 1000;
 const MAX_LOGGED = 20;
 
 export interface ServiceProxyOptions {
-  /** Name of the node. */
+  /** Name of this node. */
   readonly node: string;
   readonly services: { list(): readonly Service[] };
   readonly slices: { list(): readonly EndpointSlice[] };
   readonly network: () => NodeNetwork;
-  /** Sends the same endpoints to the ingress proxy. */
+  /** The ingress proxy, which receives the same endpoint updates. */
   readonly ingress: Pick<IngressProxy, "applyEndpoints">;
   /** Notified once EndpointSlices have been applied to both nftables and the ingress proxy. */
   readonly drainer: Pick<Drainer, "applied">;
-  /** Records Warning events about objects with invalid parts. */
+  /** Records Warning events for objects with invalid fields. */
   readonly events: Pick<EventRecorder, "warning">;
   readonly metrics: Pick<AgentMetrics, "proxySync">;
   readonly clock: Clock;
@@ -60,7 +60,7 @@ export class ServiceProxy {
   private readonly table = new PartedTable();
   private readonly parts = new WeakMap<readonly PortRule[], NftTable>();
   private base: { readonly network: string; readonly table: NftTable } | undefined;
-  /** Whether the kernel has the table. Otherwise the next update replaces it. */
+  /** Whether the table is known to be installed. If false, the next update replaces the whole table. */
   private isApplied = false;
   private lastAt = Number.NEGATIVE_INFINITY;
   private gap = GAP_MS;

@@ -16,12 +16,12 @@ import { type PortRule, allTargets } from "./service-rules.ts";
 
 /** The nftables table of the Service proxy. */
 export const TABLE = "trireme-proxy";
-/** Mark of packets to masquerade, so that the response returns through this node. */
+/** Packet mark that requests masquerading, so that replies return through this node. */
 const MARK = "0x4000";
 
 /**
- * Returns the sets and chains of Service ports. Pure. Their names do not depend on other Services, so that an update
- * changes only the Services that have changed.
+ * Returns the sets and chains for the given Service ports. Their names do not depend on other Services, so an update
+ * touches only the Services that changed. Pure.
  */
 export function serviceTable(rules: readonly PortRule[]): NftTable {
   const sets = [
@@ -44,9 +44,9 @@ export function serviceTable(rules: readonly PortRule[]): NftTable {
 /**
  * Returns the part of the table that all Services share. Pure.
  *
- * Path of a packet: the chain `services`, before routing, looks up the chain of the Service port by destination address
- * and port, which selects a target. The filter chains reject ports without targets and all other ports of cluster IPs.
- * Marked packets are masqueraded after routing.
+ * Before routing, the `services` chain dispatches on destination address and port to a per-port chain, which selects a
+ * target. The filter chains reject traffic to ports with no targets and to undefined cluster IP ports. Marked packets
+ * are masqueraded after routing.
  */
 export function baseTable(network: NodeNetwork): NftTable {
   const sets = [
@@ -65,7 +65,7 @@ export function baseTable(network: NodeNetwork): NftTable {
   return { sets: new Map(sets), chains: new Map(chains) };
 }
 
-/** Returns the content of the table. Pure. */
+/** Returns the complete proxy table. Pure. */
 export function proxyTable(rules: readonly PortRule[], network: NodeNetwork): NftTable {
   return mergeTables([baseTable(network), serviceTable(rules)]);
 }
@@ -99,7 +99,7 @@ function externalRules(rule: PortRule): string[] {
   const { localTargets } = rule;
   if (localTargets === undefined) return ["jump mark-masquerade", ...selectTarget(rule, clusterTargets(rule))];
   if (localTargets.length > 0) return selectTarget(rule, localTargets);
-  // As with kube-proxy, pods and the node itself reach the endpoints of other nodes despite the policy Local.
+  // As in kube-proxy, `externalTrafficPolicy: Local` does not apply to traffic from pods or from the node itself.
   return [
     `${FROM_OUTSIDE} return`,
     "fib saddr type local jump mark-masquerade",
@@ -120,7 +120,7 @@ function serviceChains(rule: PortRule): [string, NftChain][] {
   const { balanced, external, internal } = chainsOf(rule);
   const chains = clientChains(rule);
   if (targets.length > 0) {
-    // Responses to other machines would bypass this node, so masquerade their requests.
+    // Masquerade requests from other machines. Otherwise the replies would bypass this node.
     chains.push(chain(internal, `${FROM_OUTSIDE} jump mark-masquerade`, ...selectTarget(rule, targets)));
   }
   if (clusterTargets(rule).length > 0 && (nodePort !== undefined || externalIPs.length + loadBalancerIPs.length > 0)) {
@@ -164,7 +164,7 @@ function servicePorts(rules: readonly PortRule[]): [string, NftSet][] {
 const ADDRESS_KEY = "ip daddr . meta l4proto . th dport";
 const LOCAL = "fib daddr type local ip daddr != 127.0.0.0/8";
 
-/** Returns the chains that select a Service port, and those that reject connections. */
+/** Returns the chains that dispatch to Service ports and the chains that reject connections. */
 function filters(): [string, NftChain][] {
   const rejected = [
     `ct state new ${ADDRESS_KEY} vmap @refused-addresses`,
@@ -217,7 +217,7 @@ function translations({ podCidr }: NodeNetwork): [string, NftChain][] {
       `meta mark & ${MARK} == ${MARK} masquerade fully-random`,
       "ct status dnat ip saddr . ip daddr @hairpins masquerade fully-random",
       ...(podCidr === undefined ? [] : [toOutside]),
-      // Host clients of a Service chose their source IP before DNAT, so it belongs to another interface.
+      // Host processes pick a source IP before DNAT, so it is not the tunnel's address and must be masqueraded.
       `oifname { ${TUNNELS.map((name) => `"${name}"`).join(", ")} } ip saddr != @pod-cidrs masquerade fully-random`,
     ),
   ];

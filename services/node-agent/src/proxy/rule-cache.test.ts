@@ -1,6 +1,6 @@
 /**
  * Goal: incremental updates produce the same table as a full rebuild, and recompute only what has changed. Method:
- * random changes of Services that share addresses and ports, with a fixed seed.
+ * apply seeded random changes to Services that share addresses and ports.
  */
 import type { EndpointSlice, Service } from "@trireme/api";
 import { parseIpv4Cidr } from "@trireme/api";

@@ -6,7 +6,7 @@ import { type PortRule, outsideAddresses, portRules, slicesByService } from "./s
 /** Service rules by group. An unchanged group keeps its array identity across updates. */
 export type RuleGroups = ReadonlyMap<string, readonly PortRule[]>;
 
-/** Group key shared by Services with a conflicting address and port, or node port. Other Services get their own. */
+/** Group key for all Services with an address or port conflict. Every other Service has its own group. */
 const CONFLICTING = "";
 
 interface Entry {

@@ -19,12 +19,12 @@ export interface PortRule {
   readonly nodePort?: Port;
   readonly externalIPs: readonly Ipv4[];
   readonly loadBalancerIPs: readonly Ipv4[];
-  /** The clients that may use the load balancer IPs; all if undefined. */
+  /** Source CIDRs allowed to reach the load balancer IPs. Undefined allows all sources. */
   readonly sourceRanges?: readonly Ipv4Cidr[];
-  /** Timeout of the session affinity `ClientIP`; 0 without affinity. */
+  /** ClientIP session affinity timeout, or 0 if affinity is disabled. */
   readonly affinitySeconds: number;
   readonly targets: readonly Target[];
-  /** Targets of external traffic with `externalTrafficPolicy: Local`. */
+  /** Node-local targets for external traffic. Set if `externalTrafficPolicy` is Local. */
   readonly localTargets?: readonly Target[];
   /** Cluster-wide targets. Set if `internalTrafficPolicy: Local` restricts `targets` to this node. */
   readonly clusterTargets?: readonly Target[];
@@ -140,7 +140,7 @@ function serviceOf(slice: EndpointSlice): string {
   return key;
 }
 
-/** Returns the IPv4 slices of each Service, by its key. */
+/** Groups IPv4 EndpointSlices by Service key. */
 export function slicesByService(slices: readonly EndpointSlice[]): ReadonlyMap<string, readonly EndpointSlice[]> {
   const out = new Map<string, EndpointSlice[]>();
   for (const slice of slices) {

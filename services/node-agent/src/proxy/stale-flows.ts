@@ -1,23 +1,26 @@
 import { type PortRule, allTargets } from "./service-rules.ts";
 
-/** Maximum number of conntrack runs per update of the rules. Each run scans all flows of the node. */
+/** Maximum conntrack invocations per rule update. Each one scans the whole conntrack table. */
 const MAX_RUNS = 16;
-/** Maximum number of queued changes of Services. */
+/** Maximum number of queued Service changes. */
 const MAX_QUEUED = 1000;
 
-/** Arguments of conntrack that select flows. */
+/** Command-line arguments that select conntrack entries. */
 type Filter = readonly string[];
 
-/** Queue of the flows to removed UDP endpoints. UDP flows never close, so their clients would stay pinned. */
+/**
+ * Queues conntrack cleanup for removed UDP endpoints. UDP flows never close, so clients would otherwise keep sending to
+ * the old endpoint.
+ */
 export class StaleFlowQueue {
-  /** The filters of each change of a Service. Shortest first, so that a large Service does not delay others. */
+  /** One filter list per Service change. Shortest first, so that a large Service does not delay others. */
   private changes: Filter[][] = [];
 
   get isEmpty(): boolean {
     return this.changes.length === 0;
   }
 
-  /** Queues the flows that a change of rules makes stale. Returns the number of changes that exceed the limit. */
+  /** Queues the flows made stale by a rule change. Returns the number of changes dropped because the queue is full. */
   add(before: readonly PortRule[], after: readonly PortRule[]): number {
     const now = Map.groupBy(after, ({ clusterIP }) => clusterIP);
     for (const [ip, rules] of Map.groupBy(before, ({ clusterIP }) => clusterIP)) {
@@ -28,7 +31,7 @@ export class StaleFlowQueue {
     return this.changes.splice(MAX_QUEUED).length;
   }
 
-  /** Removes and returns the filters for one update. */
+  /** Dequeues up to MAX_RUNS filters. */
   take(): Filter[] {
     const taken: Filter[] = [];
     for (const filters of this.changes) taken.push(...filters.splice(0, MAX_RUNS - taken.length));
@@ -38,8 +41,8 @@ export class StaleFlowQueue {
 }
 
 /**
- * Returns the filters for the flows to one Service's UDP endpoints in `before` that are not in `after`. If that takes too
- * many, they also select the flows to its remaining endpoints, whose next packet selects an endpoint again. Pure.
+ * Returns conntrack filters that match flows to a Service's removed UDP endpoints. If too many filters would be needed,
+ * returns broader ones that also match healthy flows, which are then rebalanced on their next packet. Pure.
  */
 export function staleFlows(before: readonly PortRule[], after: readonly PortRule[]): Filter[] {
   const idOf = ({ key, port, protocol }: PortRule): string => `${key}/${protocol}/${port}`;

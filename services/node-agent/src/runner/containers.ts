@@ -32,7 +32,7 @@ export interface ContainerRunnerOptions {
   readonly links: ServiceLinks;
   readonly policies: PolicyGate;
   readonly settings: { readonly current: ClusterSettings };
-  /** Maximum number of containers that start at once. */
+  /** Maximum number of concurrent container starts. */
   readonly parallel: number;
   readonly events: PodEvents;
   readonly clock: Clock;
@@ -123,7 +123,7 @@ export class ContainerRunner {
     return id;
   }
 
-  /** Reads the ConfigMaps and Secrets of the container's environment. */
+  /** Reads the ConfigMaps and Secrets that the container's environment references. */
   private async readConfig(pod: Pod, container: Container): Promise<ReadonlyMap<string, KeyValues | undefined>> {
     const data = new Map<string, KeyValues | undefined>();
     for (const { kind, name } of environmentNeeds(container)) {
@@ -132,7 +132,7 @@ export class ContainerRunner {
     return data;
   }
 
-  /** The user of the image, if the container's security context depends on it. Rejects violations of `runAsNonRoot`. */
+  /** Looks up the image's user if the security context needs it. Throws if the container violates `runAsNonRoot`. */
   private async imageUserOf(pod: Pod, container: Container, imageRef: string): Promise<ImageUser | undefined> {
     const settings = userSettings(pod, container);
     if (!settings.needsImage) return undefined;

@@ -30,7 +30,7 @@ export interface PodRunnerOptions {
   readonly log: Logger;
 }
 
-/** Executes the steps of pods and reports their results to the pods' actors. */
+/** Executes pod steps and reports each result to the pod's actor. */
 export class PodRunner {
   private readonly options: PodRunnerOptions;
 

@@ -39,7 +39,7 @@ export class PodVolumes {
     return volumes.writeFile(pod.metadata.uid ?? "", "hosts", await host.hostsFile(pod, podIP));
   }
 
-  /** Creates the files of one instance of a container and returns all its mounts. */
+  /** Creates the files that a container instance needs and returns all its mounts. */
   async mount(
     pod: Pod,
     container: Container,

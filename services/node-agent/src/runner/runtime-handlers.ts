@@ -5,7 +5,7 @@ import type { ApiClient } from "@trireme/client";
 /** Returns the runtime handler of a RuntimeClass. */
 export type RuntimeHandlers = (runtimeClassName: string) => Promise<string>;
 
-/** Reads handlers from the API. Throws kubelet's error if the class does not exist. */
+/** Looks up runtime handlers in the API. A missing RuntimeClass causes the same error as in kubelet. */
 export function runtimeHandlers(client: ApiClient): RuntimeHandlers {
   return async (name) => {
     try {

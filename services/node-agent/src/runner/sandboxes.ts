@@ -40,7 +40,7 @@ export class SandboxRunner {
     }
     const { runtimeClassName = "" } = pod.spec;
     const handler = runtimeClassName === "" ? "" : await runtimes(runtimeClassName);
-    // Created before the first process starts, so that the limits apply to it.
+    // Create the cgroup before the sandbox, so that its limits apply from the first process.
     cgroups.ensure(pod);
     const id = await this.creations.run(() => cri.runPodSandbox(host.sandboxConfig(pod, attempt), handler));
     index.add(id, { uid: pod.metadata.uid ?? "", sandboxId: id });

@@ -30,7 +30,7 @@ const MAX_TUNNELS = 256;
 /** Maximum number of concurrent connections to pods. Each apiserver opens at most a quarter of them for users. */
 const MAX_CONNECTIONS = 2048;
 
-/** Detects disconnected apiservers, so that their streams end. */
+/** Keepalive pings detect dead apiserver connections, so that their streams are closed. */
 const KEEPALIVE = { "grpc.keepalive_time_ms": 30_000, "grpc.keepalive_timeout_ms": 10_000 };
 
 export interface GrpcServerOptions {

@@ -7,7 +7,7 @@ import type { PodEvents } from "../pods/messages.ts";
 import { shutdownStep } from "./shutdown-step.ts";
 
 const CHECK_MS = 500;
-/** Kubelet's message for pods that a shutdown terminates. */
+/** Status message for pods terminated by a node shutdown, the same as kubelet's. */
 const MESSAGE = "Pod was terminated in response to imminent node shutdown.";
 
 export interface NodeShutdownOptions {
@@ -16,7 +16,7 @@ export interface NodeShutdownOptions {
   /** The pods that are bound to this node. */
   readonly pods: () => readonly Pod[];
   readonly node: () => Node | undefined;
-  /** Number of processes of a pod. */
+  /** Returns the number of processes in a pod. */
   readonly processesOf: (uid: string) => number;
   readonly end: (pod: Pod, end: EndFact) => void;
   readonly events: Pick<PodEvents, "normal">;
@@ -24,7 +24,7 @@ export interface NodeShutdownOptions {
   readonly log: Logger;
 }
 
-/** Terminates the pods by priority before the machine is powered off. */
+/** Terminates pods in priority order, lowest first, before the machine powers off. */
 export class NodeShutdown {
   private readonly options: NodeShutdownOptions;
   /** Monotonic time by which all pods should have ended. */

@@ -39,7 +39,7 @@ export function podStatus(
   const containers = pod.spec.containers.map((container) => statusOf(facts, container, "main", last, now));
   const ephemeral = (pod.spec.ephemeralContainers ?? []).map((c) => statusOf(facts, c, "ephemeral", last, now));
   const phase = phaseOf(facts, last);
-  // A terminated pod keeps its address.
+  // Keep reporting the last pod IP after the pod has terminated.
   const ip = pod.spec.hostNetwork ? node.address : runtime.sandboxes[0]?.ip || (last?.podIP ?? "");
   return {
     phase,
@@ -85,13 +85,13 @@ function isTerminalPhase(phase: string | undefined): boolean {
   return phase === "Succeeded" || phase === "Failed";
 }
 
-/** Returns the reason and message of the pod. */
+/** Returns the pod's `status.reason` and `status.message`. */
 function reasonOf(facts: PodFacts, phase: string, last: PodStatus | undefined): Pick<PodStatus, "reason" | "message"> {
   const { reason, message } = isTerminalPhase(phase) && facts.ended?.reason !== undefined ? facts.ended : (last ?? {});
   return { ...(reason === undefined ? {} : { reason }), ...(message === undefined ? {} : { message }) };
 }
 
-/** Whether the container is running but its postStart hook has not succeeded. Its status is waiting. */
+/** Whether the container is running but its postStart hook has not succeeded. It is then reported as waiting. */
 function isHooked(facts: PodFacts & { readonly pod: Pod }, container: Container, newest: ContainerFact): boolean {
   return isRunning(newest) && hookOf(facts.pod, container, newest, facts.hooks) !== "done";
 }
@@ -113,7 +113,7 @@ function statusOf(
   const state = stateOf(facts, container, role, newest, now);
   // While a container waits to restart, its exited instance is reported as `lastState`.
   const before = state.waiting !== undefined && newest?.state === "exited" ? newest : older;
-  // After a restart of the agent, containers stay ready until their probes have a result.
+  // After an agent restart, containers keep their reported readiness until their probes produce a result.
   const reported = known.find((status) => newest !== undefined && status.containerID === `containerd://${newest.id}`);
   const ended = role === "init" && newest?.state === "exited" && newest.exitCode === 0;
   const out: ContainerStatus = {
@@ -138,7 +138,7 @@ function statusesOf(status: PodStatus | undefined): readonly ContainerStatus[] {
   return [...(status?.containerStatuses ?? []), ...(status?.initContainerStatuses ?? [])];
 }
 
-/** Whether the containers are being stopped: by a deletion, or by the node. */
+/** Whether the pod is terminating, either because it was deleted or because the node is stopping it. */
 function isEnding({ ended, endingSince }: PodFacts): boolean {
   return endingSince !== 0 || ended?.graceSeconds !== undefined;
 }
@@ -196,7 +196,7 @@ function usualWait(facts: PodFacts & { readonly pod: Pod }): { reason: string } 
   return { reason: initializing ? "PodInitializing" : "ContainerCreating" };
 }
 
-/** Formats a pod as `name_namespace(uid)`, as in kubelet's messages. */
+/** Formats a pod as `name_namespace(UID)`, as in kubelet's messages. */
 export function podNameOf({ metadata }: Pod): string {
   return `${metadata.name}_${metadata.namespace ?? "default"}(${metadata.uid ?? ""})`;
 }

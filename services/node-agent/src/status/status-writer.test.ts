@@ -12,11 +12,11 @@ const pod = (resourceVersion: string, status: PodStatus = {}): Pod => ({
 });
 const ready = (status: string): PodStatus => ({ phase: "Running", conditions: [{ type: "Ready", status }] });
 
-/** API with one pod. Records writes and can reject them. */
+/** A fake API that holds one pod. Records writes and can reject them. */
 class OnePod {
   now = pod("1", { phase: "Running", conditions: [{ type: "PodScheduled", status: "True" }] });
   writes: PodStatus[] = [];
-  /** The phase at each deletion. */
+  /** The pod's phase at the time of each delete request. */
   deletions: unknown[] = [];
   fail: TriremeError[] = [];
   readonly client = {

@@ -7,13 +7,13 @@ import type { Logger } from "@trireme/telemetry";
 import { Semaphore } from "../semaphore.ts";
 import { maxDelayMs } from "./urgency.ts";
 
-/** Concurrent status writes: enough for a burst of starts, few enough not to load the apiserver. */
+/** Maximum concurrent status writes. Enough for a burst of pod starts without overloading the apiserver. */
 const MAX_WRITES = 16;
 /** Backoff after a failed write. Starts short because most failures are conflicts. */
 const RETRY_FIRST_MS = 20;
 const RETRY_LAST_MS = 5000;
 
-/** Receives the statuses of pods and deletes terminated pods. */
+/** Accepts pod status updates and deletes terminated pods. */
 export interface StatusSink {
   /** Queues the newest status of a pod. Never throws. */
   report(pod: Pod, status: PodStatus): void;
@@ -33,7 +33,7 @@ interface Slot {
   /** Resolves once the queued status is written. */
   written: Promise<void>;
   failures: number;
-  /** Result of the last write. Its resourceVersion saves a read before the next one. */
+  /** The pod returned by the last write. Reusing its resourceVersion avoids a read before the next write. */
   latest: Pod | undefined;
   /** Cuts the batching delay short so that the pending status is written now. */
   flush: (() => void) | undefined;
@@ -41,15 +41,15 @@ interface Slot {
 
 export interface StatusWriterOptions {
   readonly client: ApiClient;
-  /** The informer of this node's pods. */
+  /** Informer for this node's pods. */
   readonly pods: { get(namespace: string, name: string): Pod | undefined };
   readonly clock: Clock;
   readonly log: Logger;
 }
 
 /**
- * Writes the statuses of pods to the API. For each pod one write is in flight, always with the newest status, so that a
- * burst of changes needs few writes. Every write has the uid and the resourceVersion as preconditions.
+ * Writes pod statuses to the API. Each pod has at most one write in flight, and only its latest status is written,
+ * which coalesces bursts of changes. Every write uses UID and resourceVersion preconditions.
  */
 export class StatusWriter implements StatusSink {
   private readonly options: StatusWriterOptions;
@@ -179,7 +179,7 @@ function newest(slot: Slot, cached: Pod | undefined): Pod | undefined {
   return candidates.toSorted((a, b) => version(b) - version(a))[0];
 }
 
-/** Keeps the condition types of other components, such as PodScheduled and readiness gates. */
+/** Merges in conditions owned by other components, such as PodScheduled and readiness gates. */
 function withForeign(status: PodStatus, current: PodStatus | undefined): PodStatus {
   const ours = new Set((status.conditions ?? []).map((condition) => condition.type));
   const foreign = (current?.conditions ?? []).filter((condition) => !ours.has(condition.type));

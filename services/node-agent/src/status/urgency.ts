@@ -10,8 +10,8 @@ const SETTLING_MS = 100;
 const ORDINARY = new Set<string | undefined>(["ContainerCreating", "PodInitializing", undefined]);
 
 /**
- * Returns how long a status write may be delayed to batch it with the next change. Changes of readiness, terminal
- * phases and problems are written at once, since other components and users act on them. Pure.
+ * Returns how long a status write may be delayed for batching. Unless the pod is terminating, readiness changes,
+ * terminal phases and errors are written immediately, since other components and users act on them. Pure.
  */
 export function maxDelayMs(written: PodStatus | undefined, next: PodStatus, isTerminating: boolean): number {
   if (isTerminating) return TERMINATING_MS;

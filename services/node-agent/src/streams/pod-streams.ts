@@ -8,7 +8,7 @@ import type { RuntimePod } from "../pods/facts.ts";
 import type { RuntimeIndex } from "../pods/runtime-index.ts";
 import type { OpenedStream, StreamSource } from "./tunnel.ts";
 
-/** Timeout of the runtime's streaming server, which runs on this machine. */
+/** Timeout for a response from the runtime's local streaming server. */
 const RESPONSE_TIMEOUT_MS = 10_000;
 
 /** Maximum length of a forwarded error message. */
@@ -59,7 +59,7 @@ function runningContainer(pod: RuntimePod, name: string): string {
   throw new TriremeError("Conflict", `container "${name}" of pod "${pod.name}" is not running: ${reason}`);
 }
 
-/** Accepts only loopback URLs: others would send the user's input to another machine. */
+/** Parses a streaming URL from the runtime. Only loopback is allowed, so that user input never leaves the machine. */
 export function runtimeUrl(text: string): URL {
   const url = URL.canParse(text) ? new URL(text) : undefined;
   if (url?.protocol === "http:" && ["127.0.0.1", "[::1]", "localhost"].includes(url.hostname)) return url;

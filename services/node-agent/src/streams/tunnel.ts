@@ -22,7 +22,7 @@ export interface StreamSource {
   open(request: TunnelOpen, signal: AbortSignal): Promise<OpenedStream>;
 }
 
-/** Kubelet's default of `streamingConnectionIdleTimeout`. */
+/** Kubelet's default for `streamingConnectionIdleTimeout`. */
 const IDLE_MS = 4 * 60 * 60 * 1000;
 
 /** Timeout for the first message. */
@@ -66,7 +66,7 @@ export async function serveTunnel(call: TunnelCall, source: StreamSource): Promi
   socket.once("error", () => call.end());
   socket.once("close", () => {
     call.end();
-    // Discard further input of the client.
+    // Discard any further client input.
     call.resume();
   });
 

@@ -15,7 +15,7 @@ export interface Counters {
   readonly memoryBytes: number;
 }
 
-/** Finds the controllers in the content of /proc/mounts. Returns undefined if CPU or memory is missing. */
+/** Finds the cgroup mounts in /proc/mounts. Returns undefined if the CPU or memory controller is missing. */
 export function findCgroupRoots(mounts: string): CgroupRoots | undefined {
   let unified: string | undefined;
   const of = new Map<string, string>();
@@ -42,8 +42,8 @@ export function workingSet(usage: number, stat: string, version: 1 | 2): number 
 }
 
 /**
- * Reads the counters of a cgroup; undefined if it does not exist. Synchronous, since reads of cgroup files are faster
- * than a dispatch to the thread pool.
+ * Reads a cgroup's counters, or returns undefined if it does not exist. Synchronous, because reading cgroupfs is
+ * cheaper than dispatching to the thread pool.
  */
 export function readCounters(roots: CgroupRoots, group: string): Counters | undefined {
   const { version } = roots;
@@ -62,7 +62,7 @@ export function readCounters(roots: CgroupRoots, group: string): Counters | unde
   }
 }
 
-/** USER_HZ of /proc/stat. */
+/** USER_HZ, the unit of the CPU times in /proc/stat. */
 const TICKS_PER_SECOND = 100;
 
 /** Parses the machine's counters from the contents of /proc/stat and /proc/meminfo. */

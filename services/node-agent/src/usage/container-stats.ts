@@ -11,7 +11,7 @@ export interface DeviceIo {
   writeBytes: number;
 }
 
-/** Resource usage of a container. Omits what the kernel does not account for. */
+/** A container's resource usage. Statistics that the kernel does not track are omitted. */
 export interface ContainerStats {
   readonly cpuSeconds: number;
   /** CFS throttling: all periods, throttled periods, and throttled time. */

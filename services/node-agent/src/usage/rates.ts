@@ -14,7 +14,7 @@ export interface Rate {
   readonly windowMs: number;
 }
 
-/** Converts periodically read counters to rates. Pure. */
+/** Converts periodic counter readings to rates. Performs no I/O. */
 export class Rates {
   private readonly readings = new Map<string, Reading[]>();
 

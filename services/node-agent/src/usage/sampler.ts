@@ -9,7 +9,7 @@ import { type Rate, Rates } from "./rates.ts";
 /** Sampling interval. Autoscalers poll every few seconds, and a sample costs tens of microseconds per container. */
 const SAMPLE_MS = 2000;
 
-/** Key of the machine's counters. */
+/** Key under which the machine-wide counters are tracked. */
 const MACHINE = "machine";
 
 /** A running container and its pod. */
@@ -20,7 +20,7 @@ export interface SampledContainer {
 
 export interface UsageSamplerOptions {
   readonly bus: Bus;
-  /** Name of the node. */
+  /** Name of this node. */
   readonly node: string;
   /** Parent cgroup of all pods. */
   readonly cgroupParent: string;

@@ -60,7 +60,7 @@ export async function isWritten(dir: string): Promise<boolean> {
   return (await lstat(join(dir, DATA)).catch(() => undefined)) !== undefined;
 }
 
-/** Compares contents and permissions. */
+/** Whether the files on disk already have the wanted contents and permissions. */
 async function isUpToDate(data: string, wanted: ReadonlyMap<string, ProjectedFile>): Promise<boolean> {
   if ((await lstat(data).catch(() => undefined)) === undefined) return false;
   const present = await readdir(data, { recursive: true, withFileTypes: true }).catch(() => []);

@@ -16,16 +16,16 @@ import { isBound, nodeCanAccessVolume } from "@trireme/scheduling";
 
 /** Resolves PersistentVolumeClaims to their bound PersistentVolumes. */
 export interface ClaimSource {
-  /** Throws kubelet's error if the claim has no volume that is accessible from this node. */
+  /** Returns the claim's volume. Throws the same error as kubelet if it has none that this node can access. */
   volumeOf(namespace: string, claim: string): Promise<PersistentVolume>;
 }
 
-/** Reads claims and volumes from the API: a cache might be stale when a pod starts. */
+/** Reads claims and volumes directly from the API, since a cache could be stale when a pod starts. */
 export class ApiClaimSource implements ClaimSource {
   private readonly client: ApiClient;
   private readonly node: () => Node | undefined;
 
-  /** `node` returns this node's object. */
+  /** `node` returns the local Node object. */
   constructor(client: ApiClient, node: () => Node | undefined) {
     this.client = client;
     this.node = node;
@@ -58,7 +58,7 @@ export class ApiClaimSource implements ClaimSource {
   }
 }
 
-/** Returns the directory of a local-path volume; undefined for volumes of other classes and nodes. */
+/** Returns a local-path volume's directory, or undefined if it is not a local-path volume on this node. */
 export function localPathOf(volume: PersistentVolume, root: string, node: string): string | undefined {
   const { name, annotations, labels } = volume.metadata;
   if (annotations?.["pv.kubernetes.io/provisioned-by"] !== LOCAL_PATH_PROVISIONER) return undefined;

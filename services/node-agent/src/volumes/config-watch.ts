@@ -15,7 +15,7 @@ export interface WatchedConfig {
   stop(): void;
 }
 
-/** Watches single ConfigMaps and Secrets. */
+/** Watches individual ConfigMaps and Secrets. */
 export interface ConfigWatcher {
   /** Calls `onChange` after the first list and after each change. */
   watch(need: ConfigRef, namespace: string, onChange: () => void): WatchedConfig;

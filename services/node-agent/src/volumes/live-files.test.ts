@@ -5,7 +5,7 @@ import { describe, expect, it } from "vitest";
 import type { EnvironmentSources } from "../pods/environment.ts";
 import { LiveFiles } from "./live-files.ts";
 
-/** Objects that the test changes, and the resulting writes. */
+/** Test fixture that fakes the watched objects and records the resulting writes. */
 class World {
   readonly clock = new ManualClock();
   readonly open = new Set<string>();

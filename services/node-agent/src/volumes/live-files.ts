@@ -39,8 +39,8 @@ interface SharedWatch {
 }
 
 /**
- * Keeps the files of ConfigMap, Secret, projected and downwardAPI volumes up to date. Each ConfigMap and Secret is
- * watched once, while any pod refers to it, so that a node never lists a whole namespace.
+ * Keeps ConfigMap, Secret, projected and downwardAPI volumes up to date. Each referenced ConfigMap or Secret has one
+ * watch, shared by all pods that use it, so a node never lists a whole namespace.
  */
 export class LiveFiles {
   private readonly options: LiveFilesOptions;

@@ -7,7 +7,7 @@ import { TriremeError } from "@trireme/base";
 const run = promisify(execFile);
 
 export interface TmpfsOptions {
-  /** Default: half of the machine's memory, as in the kernel. */
+  /** Size limit. Defaults to the kernel's default of half the machine's memory. */
   readonly sizeBytes?: number | bigint;
   /** Prevents the contents from being swapped to disk. Used for Secrets. */
   readonly noSwap?: boolean;
@@ -21,7 +21,7 @@ export async function mountTmpfs(dir: string, { sizeBytes, noSwap = false }: Tmp
   const mount = (more: readonly string[]): Promise<unknown> =>
     run("mount", ["-t", "tmpfs", "-o", [...options, ...more].join(), "tmpfs", dir]);
   if (!noSwap) return void (await mount([]));
-  // Kernels before 6.4 do not support the option. As with kubelet, they may write Secrets to swap.
+  // Kernels before 6.4 do not support `noswap`. On those, Secrets may be swapped to disk, as with kubelet.
   await mount(["noswap"]).catch(() => mount([]));
 }
 

@@ -40,7 +40,7 @@ async function giveTree(directory: FileHandle, gid: number, readOnly: boolean, l
     try {
       child = await open(at, O_PATH | constants.O_NOFOLLOW);
     } catch (error) {
-      // The file was deleted.
+      // The file was deleted concurrently.
       if ((error as NodeJS.ErrnoException).code === "ENOENT") continue;
       throw error;
     }
@@ -53,7 +53,7 @@ async function giveTree(directory: FileHandle, gid: number, readOnly: boolean, l
       await child.close();
     }
   }
-  // Changed last, so that OnRootMismatch does not skip an interrupted change.
+  // Update the directory last, so that OnRootMismatch does not skip a volume that was only partly updated.
   await give(directory, gid, readOnly);
 }
 

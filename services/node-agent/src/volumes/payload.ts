@@ -24,7 +24,7 @@ const DEFAULT_MODE = 0o644;
  */
 const MAX_PAYLOAD_BYTES = 32 * 1024 * 1024;
 
-/** Whether the agent writes the files of a volume. Such volumes are read-only in containers. */
+/** Whether the agent generates the volume's contents. Such volumes are mounted read-only. */
 export function isProjected(volume: Volume): boolean {
   return [volume.configMap, volume.secret, volume.downwardAPI, volume.projected].some((source) => source !== undefined);
 }
@@ -54,7 +54,9 @@ export function tokenProjections(volume: Volume): ServiceAccountTokenProjection[
   return (volume.projected?.sources ?? []).flatMap((source) => source.serviceAccountToken ?? []);
 }
 
-/** Returns the files for an {@link isProjected} volume. Throws kubelet's error for missing references. Pure. */
+/**
+ * Returns the files for an {@link isProjected} volume. Throws the same error as kubelet for missing references. Pure.
+ */
 export function payloadOf(
   volume: Volume,
   pod: Pod,

@@ -1,7 +1,7 @@
 import { type Node, type Pod, internalIpv4 } from "@trireme/api";
 import { fqdnOf, hostnameOf } from "../pods/cri-config.ts";
 
-/** Returns kubelet's /etc/hosts for a pod. `nodeHosts`: the node's file, for pods on the host network. */
+/** Renders a pod's /etc/hosts as kubelet does. `nodeHosts` is the node's own file, used for host-network pods. */
 export function hostsFile(pod: Pod, ip: string, clusterDomain: string, nodeHosts = ""): string {
   const lines = pod.spec.hostNetwork
     ? ["# Kubernetes-managed hosts file (host network).", nodeHosts.trimEnd()]
@@ -27,7 +27,7 @@ export function hostsFile(pod: Pod, ip: string, clusterDomain: string, nodeHosts
   return `${lines.join("\n")}\n`;
 }
 
-/** Whether a string has no whitespace. Pods from older releases may have invalid names. */
+/** Whether a string is non-empty printable ASCII without spaces. Pods from older releases may have invalid names. */
 const isWord = (text: string): boolean => /^[!-~]+$/.test(text);
 
 /** Content of a resolv.conf. */

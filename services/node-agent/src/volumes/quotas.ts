@@ -4,9 +4,7 @@ import { runTool } from "../network/tool.ts";
 /** First quota project ID used for volumes. High enough to avoid the IDs that administrators usually choose. */
 const FIRST_PROJECT = 2 ** 31;
 
-/**
- * Returns the mount point of the file system of `path` if it enforces project quotas. `mountinfo`: see proc(5). Pure.
- */
+/** Returns the mount point that contains `path`, if it enforces project quotas. See proc(5) for `mountinfo`. Pure. */
 export function quotaMountOf(mountinfo: string, path: string): string | undefined {
   const mounts = mountinfo.split("\n").flatMap((line) => {
     const [mount = "", source = ""] = line.split(" - ");
@@ -35,7 +33,7 @@ export async function limitSize(path: string, maxBytes: number): Promise<void> {
   await runTool("setquota", ["-P", project, "0", limit, "0", "0", mount]);
   const present = (await runTool("lsattr", ["-pd", path])).trim().split(/\s+/)[0];
   if (present === project) return;
-  // New files inherit the project from their directory. A restored volume already has files.
+  // Apply the project recursively, since a restored volume already has files. New files inherit it.
   await runTool("chattr", ["-R", "-p", project, path]);
   await runTool("find", [path, "-type", "d", "-exec", "chattr", "+P", "{}", "+"]);
 }

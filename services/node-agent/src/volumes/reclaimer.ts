@@ -17,7 +17,7 @@ import { localPathOf } from "./claims.ts";
 import { mountsBelow, removeTree } from "./mounts.ts";
 import type { Volumes } from "./volumes.ts";
 
-/** Finalizer of volumes that are bound to a claim. */
+/** Finalizer that blocks deletion of a volume while it is bound. */
 const VOLUME_PROTECTION = "kubernetes.io/pv-protection";
 /** Backoff while a pod uses the volume or the API is unavailable. */
 const RETRY_FIRST_MS = 500;
@@ -27,7 +27,7 @@ export interface ReclaimerOptions {
   readonly client: ApiClient;
   readonly informer: Informer<PersistentVolume>;
   readonly volumes: Pick<Volumes, "pathsInUse" | "onRemove">;
-  /** Name of the node. */
+  /** Name of this node. */
   readonly node: string;
   readonly localPathRoot: string;
   readonly clock: Clock;
@@ -51,8 +51,8 @@ export function reclaimStep(volume: PersistentVolume, node: string): "nothing" |
 }
 
 /**
- * Removes the directories of deleted local-path volumes and then their finalizer. Keeps a directory until the
- * containers of all pods that use it are gone, even if the API has deleted these pods.
+ * Removes a deleted local-path volume's directory and then its finalizer. Waits until no container uses the directory,
+ * even if the pods have already been deleted from the API.
  */
 export class Reclaimer {
   private readonly options: ReclaimerOptions;

@@ -3,9 +3,9 @@ import type { FileHandle } from "node:fs/promises";
 import { chmod, lstat, mkdir, open, readlink } from "node:fs/promises";
 import { TriremeError } from "@trireme/base";
 
-/** Linux' O_PATH, which Node does not define. Opening a pipe or a device with it has no side effect. */
+/** The Linux O_PATH flag, which Node does not export. Opening a pipe or device with it has no side effects. */
 const O_PATH = 0o10000000;
-/** Maximum number of followed links, as in the kernel. */
+/** Maximum number of symlinks to follow, as in the kernel. */
 const MAX_LINKS = 40;
 /** Maximum path depth; each level holds an open descriptor. */
 export const MAX_LEVELS = 256;

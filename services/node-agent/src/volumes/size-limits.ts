@@ -24,7 +24,7 @@ export interface SizeLimitsOptions {
   readonly evict: (pod: Pod, message: string) => void;
   readonly events: Pick<EventRecorder, "warning">;
   readonly node: string;
-  /** Parent of the pods' directories. */
+  /** Root directory that contains the per-pod directories. */
   readonly podsRoot: string;
   readonly localPathRoot: string;
   readonly clock: Clock;

@@ -3,13 +3,13 @@ import { type Clock, TriremeError } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import type { Logger } from "@trireme/telemetry";
 
-/** Issues the service account tokens of pods. */
+/** Issues service account tokens for pods. */
 export interface TokenSource {
   /** Returns a valid token that is not due for renewal. */
   get(pod: Pod, projection: ServiceAccountTokenProjection): Promise<string>;
 }
 
-/** A cached token with its lifetime in wall-clock milliseconds. */
+/** A cached token with its issue and expiry times in epoch milliseconds. */
 export interface CachedToken {
   readonly token: string;
   readonly issuedMs: number;
@@ -28,7 +28,7 @@ export function isDue({ issuedMs, expiresMs }: CachedToken, nowMs: number): bool
   return nowMs >= issuedMs + (expiresMs - issuedMs) * RENEW_AFTER_SHARE || nowMs >= issuedMs + MAX_AGE_MS;
 }
 
-/** Returns the request for a token that is bound to the pod. Pure. */
+/** Builds a TokenRequest for a pod-bound token. Pure. */
 export function tokenRequestOf(pod: Pod, { audience, expirationSeconds }: ServiceAccountTokenProjection): TokenRequest {
   const { name, uid = "" } = pod.metadata;
   return {

@@ -30,11 +30,11 @@ import { limitSize } from "./quotas.ts";
 import { openInside } from "./safe-path.ts";
 import type { TokenSource } from "./tokens.ts";
 
-/** Kubernetes' size limit for a termination message. Other files that are read back are shorter. */
+/** Default read limit, equal to Kubernetes' maximum termination message size. */
 const MAX_READ_BYTES = 4096;
 /**
- * Size of a projected volume's tmpfs. A Secret has at most 1 MiB, twice that during an update, and a volume may have
- * several.
+ * Size of a projected volume's tmpfs. A volume may hold several Secrets of up to 1 MiB each, and needs twice the space
+ * during an update.
  */
 const SECRET_TMPFS_BYTES = 32 * 1024 * 1024;
 
@@ -47,14 +47,14 @@ export interface PreparedVolume {
 }
 
 export interface VolumesOptions {
-  /** Parent of the pods' directories. */
+  /** Root directory that contains the per-pod directories. */
   readonly root: string;
   readonly config: ConfigSource;
   readonly claims: ClaimSource;
   readonly tokens: TokenSource;
-  /** Name of the node. */
+  /** Name of this node. */
   readonly node: string;
-  /** Parent of the local-path volumes. */
+  /** Parent directory of local-path volumes. */
   readonly localPathRoot: string;
 }
 
@@ -113,7 +113,7 @@ export class Volumes {
     return path;
   }
 
-  /** Reads up to `maxBytes` of a file of the pod. Returns "" if it does not exist. */
+  /** Reads up to `maxBytes` from an agent-managed pod file. Returns "" if it does not exist. */
   async readFile(uid: string, name: string, maxBytes = MAX_READ_BYTES): Promise<string> {
     const handle = await open(join(this.dirOf(uid), "files", name), "r").catch(() => undefined);
     if (handle === undefined) return "";
@@ -131,7 +131,7 @@ export class Volumes {
     for (const listener of this.listeners) listener();
   }
 
-  /** Calls `listener` after each removal. */
+  /** Calls `listener` whenever a pod's directory has been removed. */
   onRemove(listener: () => void): void {
     this.listeners.push(listener);
   }
@@ -151,7 +151,7 @@ export class Volumes {
     return paths;
   }
 
-  /** Path of the persistent volume behind a pod's volume; undefined if it is not prepared. */
+  /** Returns the host path of a pod's PVC-backed volume, or undefined if it has not been prepared. */
   claimPath(uid: string, volume: string): Promise<string | undefined> {
     return readClaimLink(this.dirOf(uid), volume);
   }
@@ -196,7 +196,10 @@ export class Volumes {
     return out;
   }
 
-  /** Reads the ConfigMaps and Secrets of all volumes. Stops with `unavailable` if no apiserver is available. */
+  /**
+   * Reads the ConfigMaps and Secrets that the pod's volumes reference. If no apiserver is reachable, returns the data
+   * read so far and the error as `unavailable`.
+   */
   private async readConfig(pod: Pod): Promise<{ data: Map<string, KeyValues | undefined>; unavailable?: unknown }> {
     const data = new Map<string, KeyValues | undefined>();
     for (const { kind, name } of configRefs(pod)) {
@@ -282,7 +285,7 @@ export class Volumes {
       tokens.set(projection, await this.options.tokens.get(pod, projection));
     }
     const files = payloadOf(volume, pod, sources, lookup, (projection) => tokens.get(projection) ?? "");
-    // As in kubelet, only ConfigMaps are stored on disk.
+    // As in kubelet, ConfigMap volumes are stored on disk and the other types on tmpfs.
     if (volume.configMap === undefined) await mountTmpfs(path, { sizeBytes: SECRET_TMPFS_BYTES, noSwap: true });
     const gid = pod.spec.securityContext?.fsGroup;
     await writeAtomically(path, files, async (fresh) => {
@@ -326,7 +329,7 @@ async function bindSubPath(volume: PreparedVolume, sub: string, target: string):
   const handle = await openInside(volume.path, sub, make);
   try {
     const isDirectory = (await handle.stat()).isDirectory();
-    // Remove the mount of an earlier instance: the file of a ConfigMap may have been replaced.
+    // Unmount the previous container instance's subPath, which may point to an outdated ConfigMap file.
     await unmountAll(target);
     const present = await lstat(target).catch(() => undefined);
     if (present !== undefined && present.isDirectory() !== isDirectory) {
@@ -355,7 +358,7 @@ async function hostPath(path: string, type: string): Promise<string> {
   const found = await stat(path).catch(() => undefined);
   if (found === undefined) {
     if (type === "FileOrCreate") await write(path, "", { mode: 0o644, flag: "a" });
-    // Without a type the runtime should create the directory; containerd does not.
+    // If `type` is unset, the runtime is expected to create the directory. containerd does not, so do it here.
     else if (type === "DirectoryOrCreate" || type === "") await mkdir(path, { recursive: true, mode: 0o755 });
   }
   const rule = HOST_PATH_TYPES[type];
@@ -384,7 +387,10 @@ async function directoriesIn(dir: string): Promise<string[]> {
   return entries.filter((entry) => entry.isDirectory()).map((entry) => entry.name);
 }
 
-/** Handles ENOENT only: treating an unreadable directory as empty could remove data in use. */
+/**
+ * Returns an error handler that maps ENOENT to `value`. Other errors are rethrown, because treating an unreadable
+ * directory as empty could delete data in use.
+ */
 function ifAbsent<T>(value: T): (error: NodeJS.ErrnoException) => T {
   return (error) => {
     if (error.code !== "ENOENT") throw error;
