@@ -1,6 +1,7 @@
 /**
- * Global setup of the suites that run beside a cluster: gives the tests the same CPU weight as the clusters. Otherwise
- * all their processes share a ninth of a saturated machine, and clients time out although the servers respond.
+ * Global setup for the suites that run alongside a cluster: gives the tests the same CPU weight as the clusters.
+ * Otherwise all their processes share a ninth of a saturated machine, and clients time out although the servers
+ * respond.
  */
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -12,7 +13,7 @@ const GROUP = "/trireme-tests";
 export function setup(): () => void {
   const legacy = cgroupRoots().filter((root) => existsSync(join(root, "cpu.shares")));
   const roots = legacy.length > 0 ? legacy : cgroupRoots();
-  // Each line is `id:controllers:path`; version 2 names no controllers. See cgroups(7).
+  // Each line is `id:controllers:path`. The controller list is empty for cgroup v2. See cgroups(7).
   const line = legacy.length > 0 ? /^\d+:[^:]*\bcpu\b[^:]*:(.*)$/m : /^0::(.*)$/m;
   const path = line.exec(readFileSync("/proc/self/cgroup", "utf8"))![1]!;
   // A container without a cgroup namespace has its own group mounted as the root.

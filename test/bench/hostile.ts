@@ -1,7 +1,7 @@
 /**
- * `tri bench hostile`: latency of other clients while one client writes objects that are expensive to process. A reader
- * and a writer of a Lease send requests to the same server, one after the other. Prints one JSON line per case, in ms;
- * the case `nothing` is the baseline.
+ * `tri bench hostile`: latency of other clients while one client writes objects that are expensive to process. The
+ * other clients, a Lease reader and a Lease writer, send sequential requests to the same server. Prints one JSON line
+ * per case, in ms; the case `nothing` is the baseline.
  */
 import { sleep } from "@trireme/base";
 import { apiRequest } from "../e2e/api-request.ts";
@@ -61,7 +61,7 @@ async function writeCustom(apply: Apply, schema: object, spec: unknown): Promise
   return [code, await apply(`/apis/${GROUP}/v1/${plural}`, "one", { apiVersion: `${GROUP}/v1`, kind, spec })];
 }
 
-/** Prints the latency of the requests of `others` while `write` runs. */
+/** Prints the request latency that `others` see while `write` runs. */
 async function measure(
   figure: string,
   others: readonly (() => Promise<number>)[],

@@ -1,5 +1,5 @@
 /**
- * `tri bench memory [PART...]`: memory of a local cluster, by process, as JSON lines in bytes. Each figure is the median
+ * `tri bench memory [PART...]`: prints per-process memory usage in bytes as JSON lines. Each figure is the median
  * of five readings, two seconds apart. `rss` counts shared pages in every process, `pss` once. Parts, by default all:
  *
  * - `pods`: one server with NATS and a node, idle and with 100 Deployments of 3 pods on three nodes. If not all pods

@@ -27,7 +27,7 @@ const fileOf = (path: string): string => fileURLToPath(new URL(path, import.meta
 const PEER = fileOf("network/peer.ts");
 const DIR = mkdtempSync(join(tmpdir(), "trireme-bench-network-"));
 
-/** Addresses of the proxy harness: node n1 and its pods. The server is a pod of another node. */
+/** Addresses expected by the proxy harness, which acts as node n1. The server is a pod on another node. */
 const NODE = "192.0.2.21";
 const SERVER = "10.244.2.2";
 const SERVER_PORT = 9000;
@@ -103,7 +103,7 @@ async function createNetwork(): Promise<void> {
   setSysctl("node", "net/ipv4/ip_forward", 1);
 }
 
-/** Writes the rules of all Services and policies. */
+/** Programs the nftables rules for all Services and NetworkPolicies. */
 async function createRules(): Promise<void> {
   const names = Array.from({ length: SERVICES }, (_, index) => `s${index}`);
   const services = names.map((name, index) => ({

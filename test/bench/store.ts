@@ -76,7 +76,7 @@ async function inTurn(
   }
 }
 
-/** Runs a job in a client process against the leader. `cpuMs`: CPU time of all members per request. */
+/** Runs a job against the leader from a client process. `cpuMs` is the CPU time per request, summed over members. */
 async function runJob(
   stores: LoopbackStores,
   job: (target: Target) => Job,
@@ -94,7 +94,7 @@ async function runJob(
   return { ...sample, cpuMs: ((cpu() - before) * 1000) / sample.all };
 }
 
-/** Sends puts that are not measured, so that code is compiled and caches are filled. */
+/** Sends unmeasured puts to warm up the JIT compiler and the caches. */
 async function warm(stores: LoopbackStores): Promise<void> {
   await runJob(stores, (target) => {
     return { kind: "closed-loop", target, library: "http2", operation: "put", clients: 64, seconds: SECONDS };

@@ -1,5 +1,5 @@
-// Large lists do not block other requests: two clients list 20,000 objects at each member in turn, while a probe
-// measures the delay of each store's event loop.
+// Checks that large lists do not block other requests. Two clients list 20,000 objects from each member in turn, while
+// a probe measures each store's event loop delay.
 import { Metadata } from "@grpc/grpc-js";
 import { KVClient, RangeRequest } from "@trireme/proto/etcdserverpb/rpc";
 import { LoopbackStores } from "../bench/store/loopback.ts";
@@ -22,7 +22,7 @@ const HEARTBEAT_MS = 100;
 const HALF_ELECTION_MS = 500;
 
 export interface ListOptions {
-  /** Lists per member and client. */
+  /** Number of list requests that each client sends to each member. */
   readonly lists: number;
   /** Whether to measure wall-clock delay, which requires an idle machine, instead of event loop CPU time. */
   readonly byClock: boolean;

@@ -12,15 +12,15 @@ const { values } = parseArgs({
   options: {
     /** Runs everything: 1 GB of writes over 10 MB of data, more lists, busy loops, `etcdctl check perf`. */
     full: { type: "boolean", default: false },
-    /** Runs some parts only, comma-separated: writes, list, busy, perf. */
+    /** Comma-separated list of parts to run: writes, list, busy, perf. */
     only: { type: "string" },
     /** Overrides the amount of written data. */
     megabytes: { type: "string" },
-    /** Size of a value; similar to objects with conditions and managed fields. */
+    /** Value size. The default approximates an object with conditions and managed fields. */
     "value-bytes": { type: "string", default: "4000" },
     /** Duration of the busy loops. */
     minutes: { type: "string", default: "15" },
-    /** Runs the stores at normal priority beside the loops, as on machines that do not allow a higher one. */
+    /** Runs the stores at the same priority as the busy loops, as on machines where it cannot be raised. */
     unraised: { type: "boolean", default: false },
     /** Prints details of the memory usage. */
     verbose: { type: "boolean", default: false },

@@ -16,7 +16,6 @@ export function expectAtMost(name: string, figure: number, bound: number, unit: 
   process.stdout.write(`${kept ? "ok" : "not ok"} ${name}: ${shown(figure)} (limit ${shown(bound)})\n`);
 }
 
-/** Prints additional information. */
 export function note(text: string): void {
   process.stdout.write(`   ${text}\n`);
 }

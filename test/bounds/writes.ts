@@ -1,5 +1,5 @@
-// Memory and disk usage stay bounded under overwrites: many writes to few keys through one pipelined session, while the
-// usage of each store is measured.
+// Checks that memory and disk usage stay bounded when a small set of keys is overwritten many times through one
+// pipelined session.
 import { errorFrom, sleep } from "@trireme/base";
 import { diskBytes, residentBytes } from "../bench/store/kernel.ts";
 import { LoopbackStores } from "../bench/store/loopback.ts";
@@ -22,7 +22,7 @@ export interface WritesOptions {
   readonly verbose: boolean;
 }
 
-/** Writes, and checks memory and disk usage. */
+/** Runs the write load and checks memory and disk usage against their limits. */
 export async function boundWrites({ writtenBytes, liveBytes, valueBytes, verbose }: WritesOptions): Promise<void> {
   const stores = await LoopbackStores.start({ probed: verbose });
   const session = stores.session();

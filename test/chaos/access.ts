@@ -6,11 +6,11 @@ import type { Host } from "./machines.ts";
 /** Directory of the files that all servers share, in a server's container. */
 const SHARED = "/var/lib/trireme/host/pki/shared";
 
-/** Credentials of the suite: an administrator of the API and an operator of the store. */
+/** Credentials used by the suite: an API administrator and a store operator. */
 export interface Access {
   readonly ca: string;
   readonly admin: KeyPair;
-  /** Files for etcdctl. */
+  /** Certificate and key paths for etcdctl. */
   readonly operator: { readonly cacert: string; readonly cert: string; readonly key: string };
   /** Path of a kubeconfig. Each command passes its own `--server`. */
   readonly kubeconfig: string;

@@ -60,7 +60,8 @@ describe(`twelve faults, ${ROUNDS} times`, () => {
     }).trim();
     engine = await timed("a Docker engine", openEngine());
     process.env.DOCKER_HOST = engine.url;
-    // Ryuk would require a registry pull. The suite removes its own containers, including those of earlier runs.
+    // Disable Ryuk, the testcontainers reaper, which would require a registry pull. The suite removes its own
+    // containers, including those of earlier runs.
     process.env.TESTCONTAINERS_RYUK_DISABLED = "true";
     process.env.TESTCONTAINERS_HOST_OVERRIDE = "127.0.0.1";
     const file = readFileSync(join(ROOT, "deploy/compose.yaml"), "utf8");
@@ -107,7 +108,7 @@ describe(`twelve faults, ${ROUNDS} times`, () => {
   afterAll(async () => {
     monitor?.stop();
     await Promise.all([writers?.stop(), ...loads.map((load) => load.stop())]);
-    // A private engine is removed with all its containers.
+    // A private engine needs no cleanup here: stopping it removes all its containers.
     if (engine?.isPrivate === false && compose !== undefined) await removeMachines(compose);
     await engine?.stop();
     rmSync(dir, { recursive: true, force: true });
@@ -115,7 +116,7 @@ describe(`twelve faults, ${ROUNDS} times`, () => {
     writeFileSync(join(ROOT, ".build/reports/chaos.jsonl"), outcomes.map((one) => `${JSON.stringify(one)}\n`).join(""));
   });
 
-  /** Returns the machines that a round's fault affects: the current leader and followers, and the nodes in turn. */
+  /** Maps fault targets to machines: the current leader and followers, and the nodes, which swap every round. */
   async function rolesNow(round: number): Promise<Roles> {
     const { leader, followers } = await observer.roles();
     const nodes = round % 2 === 0 ? of("node") : of("node").toReversed();
@@ -158,7 +159,7 @@ describe(`twelve faults, ${ROUNDS} times`, () => {
       const healedAt = performance.now();
       await within(CONVERGED_MS, `the cluster has recovered from: ${injected.what}`, () => observer.converged());
       const recoveredMs = Math.round(performance.now() - healedAt);
-      // A short fault can end before a request to the paused server has timed out.
+      // Wait for the clients to recover: a request to a paused server may still be pending when a short fault ends.
       const writes = await within(CONVERGED_MS, "both clients write again", () => {
         const counts = writers.counts();
         for (const [via, { acknowledged }] of Object.entries(counts)) expectThat(acknowledged > 0, `${via} does not`);
@@ -169,7 +170,7 @@ describe(`twelve faults, ${ROUNDS} times`, () => {
       const lost = (
         await Promise.all(of("server").map(async (server) => lostWrites(acknowledged, await observer.written(server))))
       ).flat();
-      // The monitor of a restarted node may start later than its pods.
+      // Poll, because the monitor on a restarted node may start later than the pods.
       await eventually("both pods were observed, and requests were sent", async () => {
         const seen = new Set(monitor.observations.slice(observed).map(({ pod }) => pod));
         expect([...seen].toSorted(), JSON.stringify([...monitor.problems])).toEqual([
@@ -195,7 +196,7 @@ describe(`twelve faults, ${ROUNDS} times`, () => {
       expect(lost).toEqual([]);
       expect(twice).toEqual([]);
       if (affectsNoNode(fault)) {
-        // Ignore late errors of requests that were sent during the previous fault.
+        // Ignore late errors from requests that were sent during the previous fault.
         const late = after.failedSentAt.filter((at) => at >= begunAt).map((at) => new Date(at).toISOString());
         expect(late, after.errors.join("; ")).toEqual([]);
         expect(await observer.containers()).toEqual(containers);

@@ -28,7 +28,7 @@ export interface Compose {
   readonly machines: readonly Machine[];
 }
 
-/** The supported keys. Others are an error, since the suite would otherwise test a different setup. */
+/** Supported compose keys. Any other key is an error, since ignoring it would mean testing a different setup. */
 const KEYS = {
   file: ["services", "networks", "volumes"],
   service: [
@@ -51,7 +51,7 @@ const KEYS = {
 
 type Tree = Readonly<Record<string, unknown>>;
 
-/** Reads a compose file with values for `${NAME:-default}` from `env`. Throws for unsupported content. */
+/** Parses a compose file, substituting `${NAME:-default}` from `env`. Throws on unsupported content. */
 export function readCompose(text: string, env: Readonly<Record<string, string>>): Compose {
   const filled = text
     .split("\n")

@@ -15,7 +15,7 @@ export interface Engine {
   stop(): Promise<void>;
 }
 
-/** Data of a private engine: images, volumes, containers. Deleted with it. */
+/** Data directory of the private engine (images, volumes, containers). Deleted when the engine stops. */
 const DIR = "/var/lib/trireme-chaos";
 const SOCKET = `${DIR}/docker.sock`;
 /** The parent cgroup of all containers. */
@@ -71,7 +71,7 @@ async function startPrivateEngine(): Promise<Engine> {
     "log-opts": { "max-size": "20m" },
   };
   writeFileSync(`${DIR}/daemon.json`, JSON.stringify(config));
-  // The shims of containerd create their sockets in /run/containerd.
+  // containerd shims create their sockets in /run/containerd.
   const boot = `set -e
 mount --make-rprivate /
 mkdir -p /run/containerd
@@ -141,7 +141,10 @@ function makeCgroup(): void {
   }
 }
 
-/** Deletes the files, cgroups and link of a private engine, also after a killed run. Its processes have ended. */
+/**
+ * Deletes a private engine's files, cgroups and link, including those left by a killed run. The engine must have
+ * exited.
+ */
 async function removeLeftovers(): Promise<void> {
   await run("ip", ["link", "del", LINK]);
   await eventually("the engine's cgroups are empty", () =>

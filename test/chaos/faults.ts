@@ -1,4 +1,4 @@
-/** A fault of one machine or of its nats-server. */
+/** A fault to inject into a machine or its nats-server. */
 export type Action = "kill" | "pause" | "restart" | "disconnect" | "kill-nats" | "pause-nats";
 
 /** The affected machine. `follower` and `other-follower` are different machines, like `node` and `other-node`. */
@@ -19,12 +19,12 @@ export interface Fault {
 
 /** Fault duration in seconds: long enough for a leader election, too short for a node to become NotReady. */
 const SHORT = 3;
-/** A node is NotReady after 5 s. Its pods are replaced 5 s later and then need time to start. */
+/** Fault duration in seconds that lets pods be replaced: 5 s until NotReady, 5 s until eviction, plus startup. */
 const UNTIL_REPLACED = 13;
 
 const fail = (action: Action, ...targets: Target[]): Failure[] => targets.map((target) => ({ action, target }));
 
-/** The faults of one round. */
+/** The faults injected in each round. */
 export const FAULTS: readonly Fault[] = [
   { name: "kill the leader", failures: fail("kill", "leader"), seconds: SHORT },
   { name: "pause the leader", failures: fail("pause", "leader"), seconds: SHORT },
@@ -48,7 +48,7 @@ export const FAULTS: readonly Fault[] = [
   },
 ];
 
-/** Returns whether a fault affects no node, so that no request may fail and no container may change. */
+/** Whether a fault affects only servers, in which case no request may fail and no container may change. */
 export function affectsNoNode({ failures }: Fault): boolean {
   return failures.every(({ target }) => target !== "node" && target !== "other-node");
 }

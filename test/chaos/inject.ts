@@ -130,7 +130,7 @@ function probe({ address, machine: { role } }: Host): Promise<"responds" | "sile
     });
     const timer = setTimeout(() => socket.destroy(), RESPONSE_MS);
     const responded = (): void => resolve("responds");
-    // Errors before the connection exists mean that the machine is unreachable, later ones that it responded.
+    // An error before connecting means that the machine is unreachable. An error afterwards counts as a response.
     socket.once("data", responded).once("end", responded);
     socket.once("error", () => connected && responded());
     socket.once("close", () => {

@@ -18,7 +18,7 @@ const START_MS = 90_000;
 
 type Client = Awaited<ReturnType<typeof getContainerRuntimeClient>>;
 
-/** A container with all settings of the compose file. Some need Docker's own options. */
+/** A container configured from the compose file. Settings that testcontainers lacks are passed directly to Docker. */
 class MachineContainer extends GenericContainer {
   constructor(machine: Machine) {
     super(machine.image);
@@ -35,7 +35,7 @@ class MachineContainer extends GenericContainer {
       // Run the image's health check command directly instead of waiting for its interval.
       .withWaitStrategy(Wait.forSuccessfulCommand("host-healthy"))
       .withStartupTimeout(START_MS);
-    // This field is missing in the types of testcontainers.
+    // This field is missing from the testcontainers type definitions.
     if (machine.cgroup !== undefined) Object.assign(this.hostConfig, { CgroupnsMode: machine.cgroup });
     this.hostConfig.RestartPolicy = { Name: machine.restart };
     this.createOpts.StopTimeout = machine.stopGraceSeconds;
@@ -101,7 +101,7 @@ export class Host {
     return this.docker.kill({ signal: "SIGKILL" });
   }
 
-  /** Starts the machine with its volumes. */
+  /** Starts the stopped machine, keeping its existing volumes. */
   start(): Promise<unknown> {
     return this.docker.start();
   }
@@ -164,7 +164,7 @@ export async function loadImages(archive: string): Promise<void> {
   await new Promise((resolve, reject) => response.on("error", reject).on("end", resolve).resume());
 }
 
-/** Creates the network of the compose file. */
+/** Creates the network defined in the compose file. */
 export async function createNetwork({ network }: Compose): Promise<void> {
   const { dockerode } = (await getContainerRuntimeClient()).container;
   await dockerode.createNetwork({
@@ -182,7 +182,7 @@ export async function startMachine(machine: Machine): Promise<Host> {
   return new Host(machine, container, client);
 }
 
-/** Removes the suite's containers, volumes and network, also those of an earlier run. */
+/** Removes the suite's containers, volumes and network, including any left by an earlier run. */
 export async function removeMachines(compose: Compose): Promise<void> {
   const { dockerode } = (await getContainerRuntimeClient()).container;
   const all = await dockerode.listContainers({ all: true, filters: { name: [`^/${PREFIX}-`] } });

@@ -43,7 +43,7 @@ export class Observer {
     return must("etcdctl", [...flags, ...args], { env: { ETCDCTL_API: "3" }, timeoutMs: 8_000 });
   }
 
-  /** Returns the server that leads the store in the newest term, and its followers. */
+  /** Returns the store leader with the highest term, and its followers. */
   async roles(): Promise<{ leader: Host; followers: readonly Host[] }> {
     const statuses = JSON.parse(await this.etcdctl(["endpoint", "status", "-w", "json"], this.servers)) as Any[];
     const newest = statuses.toSorted((a, b) => Number(b.Status.raftTerm) - Number(a.Status.raftTerm))[0];
@@ -100,7 +100,7 @@ export class Observer {
     return pods.map(({ status }) => String(status.containerStatuses[0].containerID).replace(/^.*:\/\//, "")).toSorted();
   }
 
-  /** Returns the ConfigMaps of one server at the newest revision, by name. */
+  /** Returns the current ConfigMap values, by name, as read from the given server. */
   async written(server: Host): Promise<ReadonlyMap<string, string>> {
     const list = await this.get(server, `/api/v1/namespaces/${NAMESPACE}/configmaps`);
     return new Map(list.items.map((item: Any) => [item.metadata.name, item.data?.value]));

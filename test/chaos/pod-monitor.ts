@@ -42,7 +42,7 @@ export function watchPods(nodes: readonly Host[], statefulSet: string) {
             observations.push({ atMs: Number(seconds) * 1000, node: node.name, pod, container });
           });
         } catch (error) {
-          // The machine is usually stopped, so nothing runs on it. Other errors are reported by the test.
+          // Usually this just means that the machine is stopped. Keep the error for the test's failure message.
           problems.set(node.name, (error as Error).message);
         }
         await sleep(RETRY_MS);

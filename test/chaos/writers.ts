@@ -9,7 +9,7 @@ import type { Access } from "./access.ts";
 /** Namespace of the written ConfigMaps. */
 export const NAMESPACE = "chaos";
 
-/** The writes of one client since the last reset. */
+/** One client's write statistics since the last reset. */
 export interface WriteCount {
   acknowledged: number;
   failed: number;

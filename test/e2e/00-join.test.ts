@@ -1,5 +1,5 @@
 /**
- * Goal: the commands of deploy/README.md turn one server into three and replace a failed one without lost writes,
+ * Goal: the commands in deploy/README.md turn one server into three and replace a failed one without lost writes,
  * failed requests or container restarts. Joining machines send no secret to an impostor server, and invalid tokens are
  * rejected. Method: hosts that share only the network; the commands are read from the file; 50 writes and 200 requests
  * per second run throughout.
@@ -28,7 +28,7 @@ let closeClient = (): void => {};
 let nodeToken = "";
 let load: Load | undefined;
 
-/** Returns the containers of the Service with their restart counts. A recreated container has another id. */
+/** Returns the containers behind the Service, with their restart counts. A recreated container has a new ID. */
 async function containers(): Promise<string[]> {
   const { items } = await client.resource<Pod>(PODS, "default").list({ labelSelector: "app=hello" });
   return items

@@ -1,7 +1,7 @@
 /**
- * Goal: a backup file and its recovery key restore a cluster after the loss of all servers. All writes before the
- * backup exist, later ones do not, pods keep running, and watches start over. Method: a small separate cluster; a
- * backup during writes; all files of its servers and of the cluster's directory are deleted.
+ * Goal: a backup file and its recovery key are enough to restore a cluster after all servers are lost. Writes made
+ * before the backup survive, later ones do not, pods keep running, and watches must re-list. Method: back up a small
+ * dedicated cluster under write load, then delete the servers' files and those in the cluster directory.
  */
 import { randomBytes } from "node:crypto";
 import { mkdtempSync, readFileSync, readdirSync, rmSync, truncateSync, writeFileSync } from "node:fs";
@@ -47,7 +47,7 @@ function request(method: string, path: string, body?: object): Promise<{ status:
   return apiRequest(address, admin, { method, path, ...(body === undefined ? {} : { body }) });
 }
 
-/** Returns the running containers of the node with process id and start time, from containerd and the kernel. */
+/** Returns the node's running containers with their PIDs and start times, as reported by containerd and the kernel. */
 async function running(): Promise<string[]> {
   const { nodes } = JSON.parse(await triOk("status", "-o", "json")) as ClusterStatus;
   const tasks = await must("ctr", ["-a", nodes[0]!.criSocket, "-n", "k8s.io", "tasks", "ls"]);
@@ -164,7 +164,7 @@ describe("a backup", () => {
       expect(found.has(name), `${name} at ${revision}`).toBe(revision <= backup.revision);
     expect((await getJson("secret", "s68")).data.value).toBe(base64(PLAIN));
 
-    // Watches from revisions of the lost cluster, before and after the backup, expire.
+    // A watch from any revision of the lost cluster must fail as expired, whether it precedes the backup or not.
     for (const revision of [backup.revision - 1, backup.revision, Math.max(...written.values())]) {
       const response = await request("GET", `${MAPS}?watch=true&timeoutSeconds=1&resourceVersion=${revision}`);
       expect(JSON.stringify([response.status, response.body]), `from ${revision}`).toContain("410");

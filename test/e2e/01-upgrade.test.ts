@@ -28,7 +28,7 @@ import { eventually, must } from "./process.ts";
 const FIRST_RELEASE = "1a43320";
 const NAME = `${CLUSTER.slice(0, 14)}-old`;
 const WRITES_PER_SECOND = 50;
-/** Each restart of the three stores and the three apiservers may interrupt the ten open writes of the writer. */
+/** Six processes restart (three stores, three apiservers), and each restart may interrupt ten in-flight writes. */
 const MAX_INTERRUPTED = 6 * 10;
 
 let checkout = "";
@@ -84,7 +84,7 @@ afterAll(async () => {
   rmSync(checkout, { recursive: true, force: true });
 });
 
-/** Matches errors of writes with an unknown outcome, which were in flight when the store leader stopped. */
+/** Matches errors from writes whose outcome is unknown because they were in flight when the store leader stopped. */
 const UNKNOWN_OUTCOME = /may have taken effect|may or may not have taken effect/;
 
 /** Runs `tri upgrade` under load. All requests must succeed, except for a few writes with an unknown outcome. */

@@ -1,5 +1,5 @@
 /**
- * Goal: pods, Services, DNS and NetworkPolicies work between nodes of different subnets. Method: the fabric of the
+ * Goal: pods, Services, DNS and NetworkPolicies work between nodes in different subnets. Method: the fabric of the
  * local cluster routes between the bridge and a second subnet with one node. Like a real router, it has no routes to
  * pod CIDRs.
  */
@@ -15,7 +15,7 @@ const KUBECONFIG = `/var/lib/trireme/${NAME}/hosts/server1/admin.kubeconfig`;
 const MANIFEST = `/tmp/${NAME}.yaml`;
 const machines = new Machines(NAME);
 
-/** A pod on its own node, and a Service of the same name. */
+/** Returns manifests for a pod pinned to `node` and a Service with the same name. */
 const application = (name: string, node: string, nodePort: number): string => `
 apiVersion: v1
 kind: Pod
@@ -34,7 +34,7 @@ metadata: { name: ${name} }
 spec: { type: NodePort, selector: { app: ${name} }, ports: [{ port: 80, targetPort: 8080, nodePort: ${nodePort} }] }
 ---`;
 
-/** Allows connections to "far" from one address. */
+/** Returns a NetworkPolicy that allows connections to the "far" pod from `address`. */
 const policy = (address: string): string => `
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy

@@ -1,7 +1,7 @@
 /**
- * Goal: all common kubectl commands work unchanged with the newest supported release and an older one. Method:
- * transcripts with the expected output run in both releases in parallel, each in its own namespace. When all suites
- * run, the older release runs only the transcripts in which releases differ most.
+ * Goal: all common kubectl commands work unchanged with the newest supported release and an older one. Method: replay
+ * transcripts with both releases in parallel, each in its own namespace, and compare the output. In a full `tri test`
+ * run, the older release only replays the transcripts in which the releases differ most.
  */
 import { mkdirSync, readFileSync, readdirSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
@@ -24,7 +24,7 @@ const FOLDER = join(import.meta.dirname, "transcripts");
 const transcripts = readdirSync(FOLDER).filter((file) => file.endsWith(".txt"));
 const WORK = `/tmp/trireme-${CLUSTER}-verbs`;
 
-/** Transcripts that the older release runs when all suites run. */
+/** The subset of transcripts that the older kubectl replays in a full `tri test` run. */
 const SHARE = new Set(["apply.txt", "delete.txt", "get.txt", "rollout.txt"]);
 
 /** Returns the releases that run a transcript. */
@@ -39,7 +39,7 @@ const namespaceOf = (file: string, release: string): string => `${basename(file,
 
 async function sessionOf(cluster: ClusterStatus, file: string, index: number): Promise<Session> {
   const release = KUBECTL_VERSIONS[index]!;
-  // Each release taints and cordons its own node.
+  // Give each kubectl release its own node to taint and cordon.
   const node = cluster.nodes[index]!.name;
   const namespace = namespaceOf(file, release);
   const dir = join(WORK, namespace);

@@ -1,5 +1,5 @@
 /**
- * Goal: the commands of deploy/examples/grpc-client/README.md work as described, and gRPC rejects the same requests as
+ * Goal: the commands in deploy/examples/grpc-client/README.md work as described, and gRPC rejects the same requests as
  * REST. Method: bash runs the page's commands in order; then the typed client runs as several users.
  */
 import { mkdtempSync, readFileSync, rmSync, symlinkSync } from "node:fs";
@@ -37,7 +37,7 @@ function blocks(mark: string): string[] {
 
 const normalized = (text: string): string => text.replaceAll("\\\n", " ").replaceAll(/\s+/g, " ");
 
-/** Returns the method and message of each call in a text. */
+/** Extracts the method and request message of each gRPC call in `text`. */
 function callsOf(text: string): string[] {
   const lines = text.replaceAll("\\\n", " ").split("\n");
   return lines.flatMap((line) => {
@@ -50,7 +50,7 @@ function callsOf(text: string): string[] {
 const NAMESPACES = ["shop", "grpc-a", "grpc-b"];
 const remove = () => tryKubectl(["delete", "namespace", ...NAMESPACES, "--ignore-not-found", "--timeout=60s"]);
 
-/** The user amy has the role `edit` in the namespace grpc-a. */
+/** Grants user amy the `edit` role in the grpc-a namespace. */
 const AMY = `
 apiVersion: v1
 kind: Namespace

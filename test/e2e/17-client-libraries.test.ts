@@ -1,6 +1,6 @@
 /**
- * Goal: client libraries of other languages work unchanged. Method: a script for each library, installed from its usual
- * package, creates, watches, lists, patches and deletes objects, reads logs and runs a command in a pod.
+ * Goal: client libraries for other languages work unchanged. Method: a script for each library, installed from its
+ * usual package, creates, watches, lists, patches and deletes objects, reads logs and runs a command in a pod.
  */
 import { existsSync, mkdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
@@ -14,7 +14,7 @@ const NS = "client-libraries";
 const IMAGE = "trireme.local/hello:1";
 const SCRIPTS = join(import.meta.dirname, "clients");
 
-/** Downloads Debian's package and its dependencies, without installing them. Returns the path of the Python modules. */
+/** Downloads a Debian package and its dependencies without installing them. Returns the Python module path. */
 async function pythonModules(name: string): Promise<string> {
   const dir = join(ROOT, ".tools", name);
   const root = join(dir, "root");

@@ -1,5 +1,5 @@
 /**
- * Goal: pods, Services and probes behave as their manifest requests. Method: a Deployment with three pods on three
+ * Goal: pods, Services and probes behave as their manifests specify. Method: a Deployment with three pods on three
  * nodes, checked from outside, from a pod, from a node and in the kernel's cgroups.
  */
 import { type Socket, createSocket } from "node:dgram";
@@ -84,7 +84,7 @@ spec:
     - { name: k, secret: { secretName: keys } }
 `;
 
-/** Runs a command in the namespaces of a pod's container, without the product's own exec. */
+/** Runs a command in the namespaces of a pod's container, using nsenter rather than Trireme's exec API. */
 async function inPod(pod: Any, ...command: string[]): Promise<string> {
   const { pid } = await containerTask(pod);
   return must("nsenter", ["-t", String(pid), "-n", "-m", "-u", "--", ...command], { timeoutMs: 30_000 });

@@ -20,7 +20,7 @@ async function get(key: string, endpoints: readonly string[], ...flags: string[]
   return done.stdout.trim();
 }
 
-/** Runs `work` and returns the number of successful sync calls of a process during it. */
+/** Traces a process while `work` runs. Returns a function that counts its successful fsync and fdatasync calls. */
 async function countSyncs(pid: number, work: () => Promise<void>): Promise<() => number> {
   const tracer = spawn("strace", ["-f", "-e", "trace=fdatasync,fsync", "-p", String(pid)], {
     stdio: ["ignore", "ignore", "pipe"],

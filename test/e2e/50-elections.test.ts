@@ -1,6 +1,6 @@
 /**
- * Goal: singletons are elected and fenced. Method: kill the server of each election's leader and create new work; send
- * a write with a stale fencing token.
+ * Goal: singletons are elected and fenced. Method: kill the server that leads each election and create new work; send a
+ * write with a stale fencing token.
  */
 import { beforeAll, afterAll, describe, expect, it } from "vitest";
 import {

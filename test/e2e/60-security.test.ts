@@ -1,6 +1,6 @@
 /**
- * Goal: all addresses in `tri status` reject plaintext, clients without a certificate, and certificates of another CA.
- * Method: raw sockets and TLS without client libraries.
+ * Goal: all addresses in `tri status` reject plaintext, clients without a certificate, and certificates from another
+ * CA. Method: raw sockets and TLS without client libraries.
  */
 import { mkdtempSync, readFileSync, rmSync, statSync } from "node:fs";
 import { connect as connectTcp } from "node:net";

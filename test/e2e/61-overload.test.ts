@@ -23,9 +23,9 @@ import { expectThat, eventually } from "./process.ts";
 
 const NS = "overload61";
 const WORKER_NS = "overload61-work";
-/** Longer than the interval between two Lease renewals of a node. */
+/** Attack duration, long enough to span a node Lease renewal. */
 const ATTACK_MS = 12_000;
-/** An idle server uses 0.3 GB. Garbage collection runs late if other tests load the machine. */
+/** Generous limit: an idle server uses 0.3 GB, but garbage collection lags when other tests load the machine. */
 const MAX_MEMORY_MB = 1500;
 
 let now: ClusterStatus;
@@ -42,7 +42,7 @@ afterAll(async () => {
   await leaveNamespace(WORKER_NS);
 });
 
-/** Sends a request of the administrator to the attacked server, which must succeed. */
+/** Sends an admin request to the server under attack, and asserts that it succeeds. */
 async function send(method: string, path: string, body?: object): Promise<{ body: Any; ms: number }> {
   const { server: _, ...identity } = await adminCredentials();
   const started = performance.now();
@@ -59,7 +59,7 @@ async function send(method: string, path: string, body?: object): Promise<{ body
   return { body: response.body, ms: performance.now() - started };
 }
 
-/** Creates a ServiceAccount that may edit the namespace, and large ConfigMaps there. Returns its token. */
+/** Creates a ServiceAccount with edit access, and large ConfigMaps, in `namespace`. Returns the account's token. */
 async function tenantToken(namespace: string): Promise<string> {
   const core = `/api/v1/namespaces/${namespace}`;
   await send("POST", `${core}/serviceaccounts`, { metadata: { name: "tenant" } });
@@ -76,7 +76,7 @@ async function tenantToken(namespace: string): Promise<string> {
 const leasesOf = async (namespace: string): Promise<Any[]> =>
   (await send("GET", `/apis/coordination.k8s.io/v1/namespaces/${namespace}/leases`)).body.items;
 
-/** Returns the holders of all Leases with their transition counts, and the leader of the store. */
+/** Returns the holder and transition count of each leader election Lease, and the store leader. */
 async function leadership(): Promise<unknown> {
   const elections = (await leasesOf("kube-system")).filter(({ metadata }) => metadata.name.startsWith("trireme-"));
   const held = elections.map(({ metadata, spec }) => [metadata.name, spec.holderIdentity, spec.leaseTransitions]);

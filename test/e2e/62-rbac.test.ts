@@ -285,7 +285,7 @@ describe("a ServiceAccount's token", () => {
   it("is created only for users with permission (A34)", async () => {
     const token = (namespace: string): Promise<Response> =>
       send("POST", core(namespace, "serviceaccounts/default/token"), {}, as(USER));
-    // The user is an administrator of one namespace, and by now only has `view` in the other.
+    // At this point the user has `admin` in OTHER, but only `view` in TEAM.
     const codes = await Promise.all(
       [OTHER, TEAM, "kube-system"].map(async (namespace) => (await token(namespace)).status),
     );

@@ -1,7 +1,7 @@
 /**
- * Goal: credentials that were stolen from one machine give no access to the store's peer port (A5), to subjects of
- * other nodes on the bus (A23), or to another node's agent through the API (A22, A28). Method: real credentials of a
- * node and of a server are used outside their purpose; errors are compared, and nothing has changed afterwards.
+ * Goal: credentials stolen from one machine give no access to the store's peer port (A5), to other nodes' bus subjects
+ * (A23), or to another node's agent through the API (A22, A28). Method: misuse real node and server credentials, check
+ * the errors, and verify that nothing has changed.
  */
 import { createHash } from "node:crypto";
 import { readFileSync } from "node:fs";
@@ -43,7 +43,7 @@ import { expectThat, eventually } from "./process.ts";
 const NS = "attacks63";
 const VICTIM = "node2";
 const ATTACKER = "node1";
-/** More CPU than any node has, in ms per second. */
+/** CPU usage in millicores that exceeds any node's capacity. */
 const ABSURD = 777_777;
 const POD = `
 apiVersion: v1
@@ -271,7 +271,7 @@ describe("a node that reports another node's address to the API (A22, A28)", () 
     process.kill(agent, "SIGSTOP");
     try {
       expect((await moveTo(addressOf(VICTIM))).status).toBe(200);
-      // A read updates the server's cache. With the old address, a request would wait for the frozen agent.
+      // Read the Node to refresh each server's cache. A request to the old address would hang on the frozen agent.
       for (const { endpoints } of now.servers) {
         await apiRequest(endpoints.https, identity, { method: "GET", path: `/api/v1/nodes/${ATTACKER}` });
       }

@@ -1,7 +1,7 @@
 /**
- * Goal (attack A27): a stolen disk of a server reveals no Secret, and the sealing key can be replaced during reads and
- * writes. Method: unique values are searched in all files of all servers, together with a ConfigMap's value, which the
- * same search must find; a key rotation during writes and real kubectl calls.
+ * Goal (attack A27): a stolen server disk reveals no Secrets, and the encryption key can be rotated under load. Method:
+ * search all server files for unique Secret values, with a ConfigMap value as a positive control. Then rotate the key
+ * while writes and kubectl commands are running.
  */
 import { randomBytes } from "node:crypto";
 import { readFileSync, readdirSync } from "node:fs";
@@ -21,7 +21,7 @@ const WRITTEN = 12;
 
 const base64 = (text: string): string => Buffer.from(text).toString("base64");
 
-/** Returns the files of the servers that contain one of the texts, plain or in base64. */
+/** Returns the server files that contain any of `texts`, either verbatim or base64-encoded. */
 function filesWith(servers: readonly string[], ...texts: string[]): string[] {
   const patterns = texts.flatMap((text) => [text, base64(text)]).map((text) => Buffer.from(text));
   return servers.flatMap((name) => {
@@ -81,7 +81,7 @@ describe("a Secret", () => {
     await kubectl("-n", NAMESPACE, "annotate", "secret", "s", `of=${PLAIN}`);
     const value = await kubectl("-n", NAMESPACE, "get", "secret", "s", "-o", "jsonpath={.data.value}");
     expect(value).toBe(base64(PLAIN));
-    // The unsealed value of a ConfigMap is found on each server, which proves that the search works.
+    // Positive control: the search must find the unencrypted ConfigMap value on every server.
     await eventually("the ConfigMap is on every server's disk", () => {
       const found = filesWith(servers, SEEN);
       for (const name of servers) expect(found.some((file) => file.includes(`/${name}/store/`))).toBe(true);

@@ -1,9 +1,9 @@
 /**
  * Goal: a certificate contains only the approved identity, and is renewed in time. A machine that requests another
- * name, another group or other addresses is rejected by the join and the renewal (A24). A node's expiring certificates
- * are renewed and used without a restart, a broken stream or a lost connection. Method: a test machine joins the
- * running cluster, once with correct values and once with each forged value; a node's certificates are replaced by ones
- * that expire soon.
+ * name, another group or other addresses is rejected both when joining and when renewing (A24). A node's expiring
+ * certificates are renewed and used without a restart, a broken stream or a lost connection. Method: a test machine
+ * joins the running cluster, once with correct values and once with each forged value; a node's certificates are
+ * replaced by ones that expire soon.
  */
 import { X509Certificate } from "node:crypto";
 import { readFileSync } from "node:fs";
@@ -62,7 +62,7 @@ spec:
     - name: c
       image: trireme.local/hello:1
 `;
-/** Time until the replaced certificates of a node are due for renewal. */
+/** Time until the node's replacement certificates are due for renewal. */
 const DUE_IN_MS = 3_000;
 
 let now: ClusterStatus;
@@ -176,7 +176,7 @@ describe("a node's expiring certificates", () => {
   const read = (file: string): string => readFileSync(`${pki}/${file}`, "utf8");
   const shared = sharedFolderOf(`/var/lib/trireme/${CLUSTER}/hosts/server1/pki`);
 
-  /** Returns the serial number of the certificate at a port of the node's agent. */
+  /** Returns the serial number of the certificate that the node's agent serves on `port`. */
   function served(port: number): Promise<string> {
     return new Promise((resolve, reject) => {
       const socket = connect({
@@ -203,8 +203,8 @@ describe("a node's expiring certificates", () => {
   const hostIdIn = (cert: X509Certificate): string | undefined => /^OU=(.*)$/m.exec(cert.subject)?.[1];
 
   /**
-   * Issues the node's certificate again, so that the last third of its lifetime begins in `dueInMs`. Returns its
-   * serial.
+   * Reissues the node's certificate so that it is due for renewal (two thirds through its lifetime) in `dueInMs`.
+   * Returns its serial number.
    */
   async function replaceCertificate(dueInMs: number): Promise<string> {
     const found = new X509Certificate(read("node.crt"));
@@ -218,7 +218,7 @@ describe("a node's expiring certificates", () => {
     return new X509Certificate(cert).serialNumber;
   }
 
-  /** Replaces the node's credentials for the bus by ones that are due for renewal. */
+  /** Replaces the node's bus credentials with ones that are due for renewal. */
   function replaceBusCredentials(): void {
     const { account } = JSON.parse(readFileSync(`${shared}/bus.json`, "utf8"));
     const { seed } = JSON.parse(read("nats-creds/node.json"));

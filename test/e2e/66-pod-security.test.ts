@@ -73,7 +73,7 @@ function asTenant(method: string, path: string, body: object, type = "applicatio
 
 const pods = (namespace: string, rest = ""): string => `/api/v1/namespaces/${namespace}/pods${rest}`;
 
-/** An idle pod that meets the restricted level, unless `container` changes it. */
+/** Returns an idle pod that satisfies the `restricted` level, with the given overrides applied. */
 function pod(name: string, spec: object = {}, container: object = {}): Any {
   const command = ["busybox", "sh", "-c", "trap 'exit 0' TERM; busybox sleep 1000 & wait"];
   const containers = [{ name: "c", image: IMAGE, command, securityContext: HARDENED, ...container }];
@@ -213,7 +213,7 @@ describe("an allowed pod", () => {
     await settings({ "pods.pids-limit": "64" });
     await eventually("the new limit", () => expectThat(limit() === "64", limit()));
     await inPod("held", "while :; do busybox sleep 60 < /dev/null > /dev/null 2>&1 & done");
-    // cgroup version 1 counts failed forks in the group itself, version 2 in the group with the limit.
+    // cgroup v1 counts failed forks in the process's own cgroup, and v2 in the cgroup that sets the limit.
     const failures = (): number[] =>
       [container, group].map((one) => Number(/max (\d+)/.exec(readFileSync(join(one, "pids.events"), "utf8"))?.[1]));
     await eventually("a fork that fails", () => expectThat(Math.max(...failures()) > 0, String(failures())));

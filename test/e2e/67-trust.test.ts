@@ -1,8 +1,7 @@
 /**
- * Goal: each trust relation of SECURITY.md holds, including the rejections. A node's certificate is not accepted
- * as a server's, a join signs only verified names and addresses, and of two conflicting joins exactly one succeeds.
- * Method: uses certificates stolen from a running node or forged with the node CA's key, and simulates machines by
- * sending join requests.
+ * Goal: each trust relationship in SECURITY.md is enforced. A node's certificate is not accepted as a server's, a join
+ * signs only verified names and addresses, and of two conflicting joins exactly one succeeds. Method: uses certificates
+ * stolen from a running node or forged with the node CA's key, and simulates machines by sending join requests.
  */
 import { X509Certificate } from "node:crypto";
 import { readFileSync } from "node:fs";
@@ -54,7 +53,7 @@ import { expectThat, eventually } from "./process.ts";
 const GUEST = "guest67";
 const ATTACKER = "node1";
 const SYSTEM = "/api/v1/namespaces/kube-system";
-/** Secrets of join tokens, deleted at the end. */
+/** Join token Secrets to delete after the tests. */
 const tokens: string[] = [];
 
 let now: ClusterStatus;
@@ -199,7 +198,7 @@ describe("a join", () => {
     const token = text.split(".").slice(2).join(".");
     const next = await join({ name: `${GUEST}-r`, address: own(), token, at: server().endpoints.https });
     expect(next.status, next.body.message).toBe(200);
-    // The replaced machine is no longer a node.
+    // The replaced machine's certificate is no longer accepted.
     const old = { ca: admin.ca, cert: first.body.certificates.node, key: first.body.key };
     const renewed = await apiRequest(server().endpoints.https, old, { method: "POST", path: RENEW_PATH, body: {} });
     expect([renewed.status, renewed.body.message]).toEqual([

@@ -1,8 +1,7 @@
 /**
- * Goal: objects of one user or node cannot run commands on other machines, redirect traffic of other users, or
- * invalidate traffic rules of other users; pods cannot reach ports that only the cluster's machines use. Method: a
- * node's certificate and a user's objects are used outside their purpose; connections are opened from a pod's network
- * and from a node.
+ * Goal: a user or node cannot use API objects to run commands on other machines, redirect other users' traffic, or
+ * break their proxy rules. Pods cannot reach cluster-internal ports. Method: misuse a node certificate and user-created
+ * objects, and open connections from a pod and from a node.
  */
 import { spawn } from "node:child_process";
 import { afterAll, beforeAll, expect, it } from "vitest";

@@ -1,6 +1,6 @@
 /**
- * Goal: NetworkPolicies written through the API are enforced between pods, and the cluster DNS can be allowed like a
- * pod.
+ * Goal: NetworkPolicies written through the API are enforced between pods, and a policy can select the cluster DNS as
+ * if it were a pod.
  */
 import { afterAll, beforeAll, expect, it } from "vitest";
 import {

@@ -107,7 +107,7 @@ describe("recovery", () => {
     }
     const sorted = took.toSorted((a, b) => a - b);
     console.log(`container killed to running, ms: ${sorted.map(Math.round).join(" ")}`);
-    // A pod's status may still be from before the kill.
+    // Poll, since a pod's status may predate the kill.
     await eventually("each pod has one restart in its status", async () => {
       for (const pod of await allReady(10, 0)) expect(pod.status.containerStatuses[0].restartCount).toBe(1);
     });

@@ -37,7 +37,7 @@ import { eventually, expectThat, must, run } from "./process.ts";
 
 const NS = "ingress71";
 const HOST = "shop.example";
-/** Requests per second of each of the two generators. The limits allow for slow machines. */
+/** Requests per second for each of the two load generators. The limits allow for slow machines. */
 const RATES = { fresh: 75, kept: 75, timeoutMs: 30_000, maxOpen: 50 };
 /** Number of keep-alive connections per load generator. */
 const KEPT_CONNECTIONS = 50;
@@ -114,7 +114,7 @@ beforeAll(async () => {
 
 afterAll(() => leaveNamespace(NS));
 
-/** Returns the status of a response over TLS, and the names of the certificate's subject and issuer. */
+/** Sends an HTTPS request. Returns the status code and the server certificate's subject and issuer. */
 function overTls(address: string, host: string): Promise<string> {
   return new Promise((resolve, reject) => {
     const options = {

@@ -36,7 +36,7 @@ const HERE = join(import.meta.dirname, "prometheus");
 const prometheus = new Prometheus();
 const undo: (() => Promise<unknown>)[] = [];
 let cluster: ClusterStatus;
-/** The node with the volume and Prometheus. It is never killed. */
+/** The node that hosts the volume and Prometheus. It is never killed. */
 let home: NodeStatus;
 
 beforeAll(async () => {
@@ -156,8 +156,7 @@ describe("the alerts", () => {
 
   it("fire for six simultaneous faults, each with its object", async () => {
     const now = await settledStatus();
-    // A killed server also stops its NATS, so another server's NATS is frozen. The leader keeps running to avoid extra
-    // alerts.
+    // Killing a server also stops its NATS, so freeze NATS on a different one. Spare the leader to avoid extra alerts.
     const leaders = new Set([now.servers.find(({ leader }) => leader)?.name, now.elections["controllers"]]);
     const [killed, ...others] = now.servers.filter(({ name }) => !leaders.has(name));
     const frozen = others[0] ?? now.servers.find(({ name }) => name !== killed!.name)!;
@@ -212,7 +211,7 @@ describe("the alerts", () => {
   });
 });
 
-/** A pod that exits at once on a node that is never killed, and a rollout whose pods fit on no node. */
+/** Returns manifests for a crash-looping pod on `node` and a rollout whose pods are unschedulable. */
 const faulty = (node: string): string => `
 apiVersion: v1
 kind: Pod

@@ -1,6 +1,6 @@
 /**
- * Goal: invalid input causes a message that names the mistake, and no other change. Method: one invalid manifest of
- * each kind with kubectl and `tri up`; then the cluster's state is checked.
+ * Goal: invalid input is rejected with a message that identifies the mistake, and has no side effects. Method: submit
+ * each kind of invalid manifest with kubectl and `tri up`, then check the cluster state.
  */
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";

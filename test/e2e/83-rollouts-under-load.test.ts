@@ -32,7 +32,7 @@ import { expectThat, eventually } from "./process.ts";
 
 const NS = "rollouts";
 const NODE_PORT = 30183;
-/** Requests per second of each of the two generators. */
+/** Requests per second for each of the two load generators. */
 const RATES = { fresh: 50, kept: 50 };
 const MANIFEST = `
 apiVersion: apps/v1
@@ -116,7 +116,7 @@ const nothing = async (): Promise<void> => undefined;
 /** Undoes an injected fault. */
 let restore = nothing;
 
-/** Drains the node of one of the pods. */
+/** Drains a node that runs one of the pods. */
 async function drainOne(): Promise<void> {
   const [pod] = await livePods("app=rolled", NS);
   cordoned = pod.spec.nodeName;
@@ -127,7 +127,7 @@ async function drainOne(): Promise<void> {
   cordoned = "";
 }
 
-/** Starts both generators: outside through the balancer, and in a pod to the Service's address. */
+/** Starts two load generators: an external one through the balancer, and one in a pod that targets the cluster IP. */
 async function startLoads(rates: Rates = RATES): Promise<Load[]> {
   const { clusterIP } = (await getJson("service", "web", "-n", NS)).spec;
   const { pid } = await containerTask(await getJson("pod", "client", "-n", NS));
@@ -150,7 +150,7 @@ async function sumWithFault(last: number, inject: () => Promise<unknown>): Promi
         "not yet",
       ),
     );
-    // With this short timeout, a stall of the machine may have caused failures already.
+    // Take a baseline: with such a short timeout, a machine stall may already have caused failures.
     const before = await each();
     await inject();
     await eventually("the load reports the injected fault", async () => {
@@ -175,7 +175,7 @@ async function expectNoFailures(loads: readonly Load[], what: string, before: Re
   console.log(`${what}: drained ${JSON.stringify(drained)}`);
   expectNoneFailed(sumOf(reports), RATES.fresh * 10);
   for (const { fresh, kept } of reports) expect(Math.min(fresh.sent, kept.sent)).toBeGreaterThan(RATES.fresh * 10);
-  // At least sixteen pods terminated. Their drains must have ended by acknowledgement, not by timeout.
+  // At least 16 pods terminated. At least 14 of their drains must have been acknowledged rather than timing out.
   expect(drained["acknowledged"]?.count ?? 0).toBeGreaterThanOrEqual(14);
 }
 

@@ -1,6 +1,6 @@
 /**
- * Goal: a user can access a running pod. Method: real kubectl with a pod of two containers: exec with its streams and
- * exit codes, attach, port-forward with parallel requests, copying files in both directions, and common errors.
+ * Goal: a user can access a running pod. Method: real kubectl with a two-container pod: exec with its streams and exit
+ * codes, attach, port-forward with parallel requests, copying files in both directions, and common errors.
  */
 import { spawn } from "node:child_process";
 import { randomBytes } from "node:crypto";

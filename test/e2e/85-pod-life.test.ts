@@ -25,7 +25,7 @@ import { channelOf, webSocket } from "./web-socket.ts";
 const NS = "pod-life";
 const IMAGE = "trireme.local/hello:1";
 
-/** A pod whose containers run shell scripts. A container `{}` runs the image's command. */
+/** Returns a pod whose containers run shell scripts. A container without a `script` runs the image's command. */
 function pod(name: string, spec: Any, metadata: Any = {}): Any {
   const shell = ({ script, ...more }: Any): Any => ({
     image: IMAGE,

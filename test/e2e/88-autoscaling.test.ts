@@ -113,7 +113,7 @@ describe("autoscaling", () => {
       await sleep(READING_MS);
       const top = await kubectl("top", "pod", name, "-n", NS, "--no-headers");
       const counted = (cpuNanos(group) - before.nanos) / 1e6 / ((performance.now() - before.atMs) / 1000);
-      // Pod names may also contain a digit before an "m".
+      // Match the surrounding spaces too, since a pod name may also contain a digit followed by "m".
       const shown = Number(/ (\d+)m /.exec(top)![1]);
       expectThat(Math.abs(shown - counted) <= counted * 0.1, `top shows ${shown}m, the cgroup ${counted.toFixed(0)}m`);
       console.log(`kubectl top: ${shown}m, the cgroup: ${counted.toFixed(1)}m`);
@@ -172,7 +172,7 @@ describe("autoscaling", () => {
     await eventually("one replica is wanted", async () => {
       expectThat((await replicas("busy")) === 1, "not yet");
     });
-    // The condition changes after the scaling.
+    // Poll, since the condition is updated after the replica count.
     await eventually("the condition reports metrics again", async () => {
       expect((await conditions("busy"))["ScalingActive"]).toMatch(/^True: ValidMetricFound: /);
     });

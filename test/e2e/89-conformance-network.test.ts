@@ -1,7 +1,7 @@
 /**
  * Goal: pods, nodes and Services reach each other as Kubernetes' conformance tests require; ../conformance/README.md
  * lists them. Method: two pods on two nodes respond with their name over HTTP, UDP and another TCP port. Programs in
- * the networks of pods and nodes send requests.
+ * pod and node network namespaces send requests.
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
@@ -21,7 +21,7 @@ import { must, eventually } from "./process.ts";
 
 const NS = "conformance-network";
 const NAMES = ["a", "b"];
-/** Outside of the range of node ports. */
+/** Outside the NodePort range. */
 const HOST_PORT = 18_089;
 
 const SERVE = `
@@ -29,7 +29,7 @@ const name = process.argv[1];
 require("node:dgram").createSocket("udp4").on("message", function (_, from) { this.send(name, from.port, from.address); }).bind(8080);
 require("node:net").createServer((socket) => socket.end(name)).listen(8081, () => console.log("listens"));`;
 
-/** Sends a request to each URL in turn and prints the responses. */
+/** Script that requests each URL in turn and prints the responses. */
 const REQUEST = `
 const protocols = {
   "http:": async (url) => (await (await fetch(url, { signal: AbortSignal.timeout(2_000), headers: { connection: "close" } })).text()).trim(),

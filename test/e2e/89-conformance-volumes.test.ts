@@ -25,7 +25,7 @@ function pod(name: string, spec: Any, metadata: object = {}): Any {
 }
 
 type Source = (of: Any) => Any;
-/** The volume sources for the data of a ConfigMap or Secret. */
+/** Returns builders for the volume sources that can expose the named ConfigMap or Secret. */
 const sourcesOf = (name: string): Record<string, Source> => ({
   config: (of) => ({ configMap: { name, ...of } }),
   secret: (of) => ({ secret: { secretName: name, ...of } }),
@@ -43,7 +43,7 @@ const dataOf = (name: string, value: string, namespace = NS): Any[] => [
 ];
 
 const item = (mode?: number): object => ({ items: [{ key: "data", path: "deep/file", mode }] });
-/** Settings of a volume, the path of its file, and the file's mode. */
+/** Test cases: name, volume settings, expected file path and expected file mode. */
 const SETTINGS: [string, object, string, number][] = [
   ["plain", {}, "data", 0o644],
   ["default-mode", { defaultMode: 0o400 }, "data", 0o400],
@@ -84,7 +84,7 @@ const mounts = [
   { name: "config-plain", subPath: "data", mountPath: "/www/cgi-bin/env" },
 ];
 
-/** Prints mode, group and content of each file. */
+/** Script that prints the mode, group and content of each file. */
 const READ_VOLUMES = `
 for f in $(cd /v; find -L config* secret* projected* downward -type f ! -path '*/..*' | sort); do
   echo $f $(stat -Lc '%a %g' /v/$f) $(cat /v/$f)
@@ -175,7 +175,7 @@ const READ_FOLLOWED = `
 cd /v; for f in *-changed *-created *-deleted; do echo $f $(cat $f/data 2>/dev/null); done
 for f in *downward/*; do echo $f $(grep ^mark= $f); done`;
 
-/** Returns the expected output of the follower: `state` 0 is before and 1 after the changes. */
+/** Returns the expected contents of the updated volumes, before (`state` 0) or after (1) their sources change. */
 const followedFiles = (state: 0 | 1): string[] => [
   ...FOLLOWED.flatMap(([name, ...contents]) =>
     Object.keys(sourcesOf(name))

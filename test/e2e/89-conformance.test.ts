@@ -1,7 +1,7 @@
 /**
  * Goal: pods behave as Kubernetes' conformance tests require in cases that no other file covers;
- * ../conformance/README.md lists these tests. Method: few pods with many containers start at once. Their scripts print
- * what they find.
+ * ../conformance/README.md lists these tests. Method: a few pods with many containers start at once. Their scripts
+ * print what they find.
  */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import {
@@ -35,7 +35,7 @@ function pod(name: string, spec: Any, metadata: object = {}): Any {
 const CAN_MOUNT = "mkdir /m; mount -t tmpfs none /m 2>/dev/null && echo mounted || echo refused";
 const CAN_WRITE = "touch /x 2>/dev/null && echo written || echo refused";
 const NO_NEW_PRIVILEGES = "grep NoNewPrivs /proc/self/status | tr -d '\\t'";
-/** Containers with their script and output. */
+/** Test cases: container name, container settings, script and expected output. */
 const CONTAINERS: [string, object, string, string][] = [
   ["user", { securityContext: { runAsUser: 65_534 } }, "id -u", "65534"],
   ["group", { securityContext: { runAsUser: 1001, runAsGroup: 2002 } }, "echo $(id -u) $(id -g)", "1001 2002"],
@@ -96,7 +96,7 @@ const PODS: Any[] = [
     securityContext: { sysctls: [{ name: "kernel.shm_rmid_forced", value: "1" }] },
     containers: CONTAINERS.map(([name, change, script]) => sh(name, script, change)),
   }),
-  // The arguments follow the image's own entrypoint.
+  // `args` are appended to the image's entrypoint.
   pod("server", { containers: [{ name: "c", image: IMAGE, args: ["a", "b c"] }] }),
   pod("healthy", {
     containers: [

@@ -1,7 +1,7 @@
 /**
- * Goal: persistent data survives its pods, and configuration in pods is current. Method: claims, StatefulSets, Secrets
- * and ConfigMaps as users write them, checked with kubectl and on the nodes: mount tables, environments, and volume
- * directories.
+ * Goal: persistent data outlives its pods, and mounted configuration stays up to date. Method: claims, StatefulSets,
+ * Secrets and ConfigMaps as users write them, checked with kubectl and on the nodes: mount tables, environments, and
+ * volume directories.
  */
 import { existsSync, readFileSync, readdirSync } from "node:fs";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";

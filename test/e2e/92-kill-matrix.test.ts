@@ -31,7 +31,7 @@ import { type WriteReport, writeStream } from "./write-stream.ts";
 
 const NS = "kill-matrix";
 const NODE_PORT = 30192;
-/** Requests per second of each of the two generators. */
+/** Requests per second for each of the two load generators. */
 const RATES = { fresh: 25, kept: 25 };
 /** At least this many writes are acknowledged between two kills. */
 const WRITES_AFTER_KILL = 10;

@@ -45,7 +45,7 @@ afterAll(async () => {
 });
 
 describe("tri image push", () => {
-  /** Writes an archive of a version of the image, which has one layer of its own. */
+  /** Writes an image archive for `version`, which adds one version-specific layer to the shared base. */
   const archiveOf = (version: string): string => {
     const [hello] = helloImages();
     const own = layerOf([{ type: "file", path: "version", content: Buffer.from(`shop ${version}\n`) }]);
@@ -55,7 +55,7 @@ describe("tri image push", () => {
     return path;
   };
 
-  /** Waits until a pod on every node runs the version. */
+  /** Waits until every node has a pod running `version`. */
   const runs = (version: string): Promise<void> =>
     eventually(`shop ${version} on every node`, async () => {
       const pods = await livePods("app=shop", NS);

@@ -60,7 +60,7 @@ async function write(title: string, body: string): Promise<string> {
   return page.url();
 }
 
-/** Loads the list, which must contain the article. */
+/** Loads the article list and asserts that it contains `title`. */
 async function expectListed(title: string): Promise<void> {
   await page.goto(url);
   await page.getByRole("link", { name: title }).waitFor({ timeout: 15_000 });
@@ -97,7 +97,7 @@ describe("the example blog", () => {
     await ensureCluster();
     await tryKubectl(["delete", "namespace", NS, "--ignore-not-found", "--timeout=60s"]);
     const started = performance.now();
-    // This includes image builds and package downloads.
+    // The timeout allows for image builds and package downloads.
     const result = await tri(["up", "-f", "deploy/examples/blog"], { timeoutMs: 280_000 });
     if (result.code !== 0) throw new Error(`tri up: exit ${result.code}\n${result.stdout}\n${result.stderr}`);
     figure("up", started);

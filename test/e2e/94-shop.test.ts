@@ -1,6 +1,6 @@
 /**
- * Goal: the example shop works as its README describes: both host names have certificates of an ACME issuer, which are
- * renewed. Method: the example's issuer with certificates that expire after 15 s, and a client that trusts only its
+ * Goal: the example shop works as its README describes: both host names get certificates from an ACME issuer, and these
+ * are renewed. Method: the example's issuer with certificates that expire after 15 s, and a client that trusts only its
  * root.
  */
 import { type ChildProcess, spawn } from "node:child_process";

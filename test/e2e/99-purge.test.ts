@@ -1,7 +1,7 @@
 /**
- * Goal: `tri down --purge` leaves nothing on the machine. Method: a script without knowledge of the product describes
- * the machine before the first `up` and after the purge; both texts are equal. Before that, the logs of all test files
- * must contain no authorization failures for the cluster's components.
+ * Goal: `tri down --purge` leaves nothing behind. Method: a script that is independent of Trireme records the machine's
+ * state before the first `up` and after the purge, and the two must match. Before purging, also check that no cluster
+ * component hit an authorization failure during the suite.
  */
 import { readFileSync, readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
@@ -10,9 +10,9 @@ import { CLUSTER, ROOT, ensureCluster, snapshotBefore, status, triOk } from "./c
 import { must } from "./process.ts";
 
 /**
- * Processes of a node that a test removed are rejected until they stop. The API also stops authorizing the Secrets of a
- * deleted pod before its node receives the deletion: a watch that restarts in between is rejected once or twice. More
- * rejections would mean a missing permission.
+ * Whether an authorization failure is expected. A removed node's processes are rejected until they stop. A node also
+ * loses access to a deleted pod's Secrets before it sees the deletion, so a watch that restarts in between is rejected
+ * once or twice. More rejections indicate a missing permission.
  */
 function isExpected(line: string, times: number): boolean {
   if (line.includes("was removed from the cluster")) return true;

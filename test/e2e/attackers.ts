@@ -21,7 +21,7 @@ export interface AttackPlan {
   readonly kind: "hold" | "work";
 }
 
-/** Counts of each attack by name. */
+/** Counters for each attack, by attack name. */
 export type AttackReport = Readonly<Record<string, Attack["counts"]>>;
 
 /** Attacks that run in another process. */

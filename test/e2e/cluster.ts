@@ -9,9 +9,7 @@ import { type Finished, type RunOptions, eventually, expectThat, must, run } fro
 export type { Any };
 
 export const ROOT = join(import.meta.dirname, "../..");
-/**
- * The cluster of the end-to-end tests. Its name differs from the default, so that clusters of the user are not changed.
- */
+/** Name of the e2e test cluster. It differs from the default so that tests leave the developer's cluster alone. */
 export const CLUSTER = process.env["TRIREME_E2E_CLUSTER"] ?? "e2e";
 export const HELLO = join(ROOT, "deploy/examples/hello.yaml");
 const SNAPSHOT_BEFORE = `/tmp/trireme-${CLUSTER}-before.txt`;
@@ -33,7 +31,7 @@ export interface NodeStatus {
   readonly criSocket: string;
 }
 
-/** `tri status -o json` (design section 6). */
+/** Output of `tri status -o json`. */
 export interface ClusterStatus {
   readonly kubeconfig: string;
   readonly apiAddress: string;
@@ -61,8 +59,8 @@ export async function status(): Promise<ClusterStatus> {
 }
 
 /**
- * Returns the status once all processes run, and the store and all elections have a leader. `tri status` omits leaders
- * that do not respond within a second or two.
+ * Returns the status once all processes are running and the store and all elections have a leader. `tri status` omits
+ * leaders that do not respond within a second or two.
  */
 export function settledStatus(): Promise<ClusterStatus> {
   return eventually("all processes run, and all leaders are known", async () => {
@@ -138,7 +136,7 @@ export async function freshNamespace(name: string): Promise<void> {
   expectThat(made.status === 201, `namespace ${name}: ${JSON.stringify(made.body)}`);
 }
 
-/** Deletes the namespace of a test file without waiting for it. */
+/** Deletes a test file's namespace without waiting for the deletion to finish. */
 export async function leaveNamespace(name: string): Promise<void> {
   const { server, ...identity } = await adminCredentials();
   await apiRequest(server, identity, { method: "DELETE", path: `/api/v1/namespaces/${name}` });
@@ -225,7 +223,7 @@ export async function getJson(...args: string[]): Promise<Any> {
   return responses.length === 1 ? responses[0] : { items: responses.flatMap(({ items }) => items) };
 }
 
-/** Returns the pods that match a label selector, without those that are being deleted. */
+/** Returns the pods that match a label selector, excluding terminating pods. */
 export async function livePods(selector: string, namespace = "default"): Promise<Any[]> {
   const list = await getJson("pods", "-n", namespace, "-l", selector);
   return list.items.filter((pod: Any) => pod.metadata.deletionTimestamp === undefined);
@@ -273,7 +271,7 @@ export async function adminCredentials(): Promise<{ server: string; ca: Buffer; 
   };
 }
 
-/** Returns pid and container id of a pod's first running container, from containerd. */
+/** Returns the PID and ID of a pod's first running container, as reported by containerd. */
 export async function containerTask(pod: Any): Promise<{ id: string; pid: number; socket: string }> {
   const { nodes } = await cachedStatus();
   const node = nodes.find((each) => each.name === pod.spec.nodeName);

@@ -144,7 +144,7 @@ export const TABLE: readonly (readonly [method: string, path: string, code: numb
   ["DELETE", apis("coordination.k8s.io/v1", TEAM, "leases/l"), 200],
   ["DELETE", core(TEAM, "secrets"), 200],
   ["DELETE", core(TEAM, "serviceaccounts/robot"), 200],
-  // Subresources of pods: authorized users get 404 for a missing pod.
+  // Pod subresources. The pod does not exist, so a 404 shows that the request was authorized.
   ["GET", core(TEAM, "pods/none/log?container=c"), 404],
   ["POST", core(TEAM, "pods/none/exec?command=id&stdout=1"), 404],
   ["POST", core(TEAM, "pods/none/attach?stdout=1"), 404],
@@ -155,7 +155,7 @@ export const TABLE: readonly (readonly [method: string, path: string, code: numb
   // Authorization precedes validation of the body.
   ["POST", core(TEAM, "configmaps"), 400, []],
   ["POST", core(OTHER, "configmaps"), 403, []],
-  // Only for administrators of the namespace or the cluster.
+  // These require namespace or cluster admin permissions.
   ["POST", core(OTHER, "serviceaccounts/default/token"), 403, {}],
   ["POST", core("kube-system", "serviceaccounts/default/token"), 403, {}],
   ["GET", core("kube-system", "secrets"), 403],

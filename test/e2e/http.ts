@@ -3,7 +3,7 @@ import { Agent as SecureAgent, request as secureRequest } from "node:https";
 
 /** Timeout for receiving the complete response. */
 const TIMEOUT_MS = 15_000;
-/** The test app closes idle connections after 5 s. A request that is sent at that moment would fail. */
+/** Maximum idle time for a reused connection. Avoids racing with the test app, which closes it after 5 s. */
 const MAX_IDLE_MS = 3_000;
 
 /**
@@ -67,7 +67,7 @@ export interface LoadReport {
   sent: number;
   ok: number;
   failed: number;
-  /** The first errors with their times. */
+  /** The first few errors, with timestamps. */
   readonly errors: string[];
   /** Send times of the failed requests, ms since the epoch. A late error may belong to an earlier fault. */
   readonly failedSentAt: number[];
@@ -75,14 +75,14 @@ export interface LoadReport {
   slowestMs: number;
 }
 
-/** Errors beyond this number are only counted. */
+/** Maximum number of entries in `failedSentAt`. Further failures are only counted. */
 const MAX_FAILED_TIMES = 10_000;
 /** Maximum number of in-flight requests, so that a burst after a stall fits in the test app's listen backlog. */
 const MAX_OPEN = 50;
 
 /**
- * Sends requests at a constant rate without retries until it is stopped. Slow responses do not reduce the rate, so a
- * stall shows as failures, unless `maxOpen` requests are in flight, in which case further requests are skipped.
+ * Sends requests at a constant rate, without retries, until stopped. Slow responses do not lower the rate, so a stall
+ * shows up as failures. Requests are skipped only while `maxOpen` are already in flight.
  */
 export function openLoop(
   ratePerSecond: number,

@@ -1,12 +1,12 @@
 /**
- * `node load-generator.ts URL RATES`: sends requests at these {@link Rates} (JSON) until its standard input ends. Then, and for each
- * input line, it prints a {@link GeneratorReport} of all requests so far. It is a separate process, so that it can run in a pod's network
- * and the test does not delay its requests.
+ * `node load-generator.ts URL RATES`: sends requests at these {@link Rates} (JSON) until its standard input ends. For
+ * each input line, and once more on exit, it prints a {@link GeneratorReport} of all requests so far. It is a separate
+ * process, so that it can run in a pod's network and the test does not delay its requests.
  */
 import { createInterface } from "node:readline";
 import { type LoadReport, fetchText, keptConnections, openLoop } from "./http.ts";
 
-/** Requests per second of one generator. */
+/** Request rates (per second) and limits for one load generator. */
 export interface Rates {
   /** Rate of requests that each open a new connection. */
   readonly fresh: number;

@@ -86,7 +86,7 @@ export function sumOf(reports: readonly GeneratorReport[]): LoadReport {
 }
 
 /**
- * Throws with the errors unless all requests succeeded and there were at least `least`. The injected faults in
+ * Asserts that at least `least` requests were sent and that all of them succeeded. The injected faults in
  * 83-rollouts-under-load prove that this check can fail.
  */
 export function expectNoneFailed(total: LoadReport, least: number): void {

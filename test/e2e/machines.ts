@@ -4,13 +4,13 @@ import { join } from "node:path";
 import { ROOT } from "./cluster.ts";
 import { type Finished, must, run, within } from "./process.ts";
 
-/** A command of deploy/README.md and the machine on which it runs. */
+/** A command from deploy/README.md and the machine to run it on. */
 export interface ReadmeCommand {
   readonly host: string;
   readonly command: string;
 }
 
-/** Returns the commands of one section of deploy/README.md in order, with their machines. */
+/** Returns the commands in a section of deploy/README.md, in order, with the machine for each. */
 export function readmeCommands(section: string): ReadmeCommand[] {
   const text = readFileSync(join(ROOT, "deploy/README.md"), "utf8");
   const body = text.split(/^## /m).find((one) => one.startsWith(`${section}\n`));
@@ -21,7 +21,7 @@ export function readmeCommands(section: string): ReadmeCommand[] {
   }));
 }
 
-/** Output of a foreground command once it is ready. */
+/** Matches the output that a foreground command prints once it is ready. */
 const DONE = /serves at|has joined|runs at/;
 
 /**
@@ -63,7 +63,7 @@ export class Machines {
     return done;
   }
 
-  /** Runs all commands of a section of the README. All must succeed. */
+  /** Runs all commands in a README section. Throws if any fails. */
   async follow(section: string): Promise<void> {
     const commands = readmeCommands(section);
     if (commands.length === 0) throw new Error(`no commands in section "${section}"`);

@@ -1,4 +1,4 @@
-/** API groups of the kinds that tests read, by plural. */
+/** Plural names of the resources that tests read, by API path prefix. */
 const GROUPS: Readonly<Record<string, readonly string[]>> = {
   "/api/v1": ["configmaps", "events", "pods", "secrets", "services", "persistentvolumeclaims"],
   "/apis/apps/v1": ["deployments", "replicasets", "statefulsets"],

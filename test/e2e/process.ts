@@ -14,7 +14,7 @@ export interface RunOptions {
   readonly cwd?: string;
 }
 
-/** Runs a command. After `timeoutMs` (default 60 s) it is killed with code 124. */
+/** Runs a command. After `timeoutMs` (default 60 s), kills it and reports exit code 124. */
 export function run(command: string, args: readonly string[], options: RunOptions = {}): Promise<Finished> {
   return new Promise((resolve, reject) => {
     const child = spawn(command, args, {

@@ -1,7 +1,8 @@
 /**
- * `node steady-writer.ts KUBECONFIG RATE PREFIX`: creates RATE ConfigMaps per second in `default` with unique names that start with
- * PREFIX until its standard input ends, then prints a {@link SteadyReport}. The rate follows the clock, because timers fire less
- * often on a loaded machine. It is a separate process, so that the test does not delay its writes.
+ * `node steady-writer.ts KUBECONFIG RATE PREFIX`: creates RATE ConfigMaps per second in `default` with unique names
+ * that start with PREFIX until its standard input ends, then prints a {@link SteadyReport}. Writes are paced by elapsed
+ * time, because timers fire less often on a loaded machine. It is a separate process, so that the test does not delay
+ * its writes.
  */
 import { CONFIGMAPS, type ConfigMap } from "@trireme/api";
 import { followingClient } from "./following-client.ts";
@@ -11,7 +12,7 @@ export interface SteadyReport {
   /** Names of the ConfigMaps whose creation was acknowledged. */
   readonly acknowledged: readonly string[];
   readonly failed: number;
-  /** Messages of the first failures. */
+  /** Error messages from the first few failures. */
   readonly errors: readonly string[];
   readonly perSecond: number;
 }

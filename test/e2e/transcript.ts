@@ -16,17 +16,17 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { run } from "./process.ts";
 
-/** One command of a transcript: the comments before it, the command, and the output of the releases. */
+/** One transcript step: a command, the comments that precede it, and its expected output. */
 interface Step {
   readonly before: readonly string[];
   readonly typed: readonly string[];
   readonly printed: readonly string[];
 }
 
-/** A session of one kubectl release. */
+/** A shell session that uses one kubectl release. */
 export interface Session {
   readonly release: string;
-  /** Environment of the commands. */
+  /** Environment variables for the commands. */
   readonly env: Readonly<Record<string, string>>;
   /** Maps session-specific names to the names used in the transcript. */
   readonly names: ReadonlyMap<string, string>;
@@ -107,7 +107,7 @@ function normalised(text: string, names: ReadonlyMap<string, string>): string {
       .replaceAll(/(?<=[-=])[bcdf-hj-np-tv-z2-9]{7,10}\b/g, "HASH")
       .replaceAll(/(?<=[-/])(?=[a-z0-9]*\d|[^aeiou\d]{5}\b)[bcdf-hj-np-tv-z2-9]{5}\b/g, "RAND")
       .replaceAll(/\b(?:\d+m)?\d{1,3}s(?=\s|$|\))/gm, "AGE")
-      // Ages of whole minutes have no seconds. CPU quantities look the same.
+      // Match whole-minute ages such as `5m`, but not CPU quantities, which look the same.
       .replaceAll(/(?<!cpu: *|\d)\b\d{1,3}m(?=\s|$|\))/gm, "AGE")
       .replaceAll(/ +$/gm, "")
       .replaceAll(/(?<=\S) {2,}/g, "  ")

@@ -6,13 +6,13 @@ import { adminCredentials } from "./cluster.ts";
 
 /** The result of a WebSocket connection. */
 export interface WebSocketResult {
-  /** 101, or the code of the error response. */
+  /** HTTP status: 101 if the upgrade succeeded. */
   readonly status: number;
   /** The binary messages. */
   readonly messages: readonly Buffer[];
 }
 
-/** Opens a WebSocket to the API with one protocol, and reads until it closes. */
+/** Opens a WebSocket to the API with the given subprotocol, and reads until it closes. */
 export async function webSocket(path: string, protocol: string): Promise<WebSocketResult> {
   const { server, ...credentials } = await adminCredentials();
   const headers = {
@@ -43,7 +43,7 @@ export async function webSocket(path: string, protocol: string): Promise<WebSock
 
 const BINARY = 2;
 
-/** Returns the data of one channel of the remote command protocol. The first byte of a message is the channel. */
+/** Returns the data received on one remote command channel. The first byte of each message is the channel number. */
 export function channelOf({ messages }: WebSocketResult, channel: number): string {
   return messages.flatMap((message) => (message[0] === channel ? [message.toString("utf8", 1)] : [])).join("");
 }

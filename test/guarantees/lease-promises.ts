@@ -14,7 +14,7 @@ export class LeasePromises<K> {
     this.expiry.set(lease, Math.max(this.expiry.get(lease) ?? 0, expiry));
   }
 
-  /** Returns how many milliseconds before its expiry the lease ended; negative or 0 if T1 holds. */
+  /** Returns how many milliseconds too early the lease ended. Zero or negative means that T1 holds. */
   earlyMs(lease: K, endedAt: number): number {
     return (this.expiry.get(lease) ?? 0) - endedAt;
   }

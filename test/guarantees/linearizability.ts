@@ -51,7 +51,7 @@ export function checkRegister(history: readonly RegisterOp[], initial?: string):
   const search = (state: State): boolean => {
     const savedFirst = first;
     while (first < ops.length && done[first] === true) first += 1;
-    // An operation that was called after another one returned comes after it.
+    // An operation cannot be linearized before another one that returned before it was called.
     let horizon = Infinity;
     let open = false;
     let key = `${state ?? "\0"}|${first}`;

@@ -1,4 +1,4 @@
-/** The error of a call: a gRPC status. */
+/** The gRPC status of a failed call. */
 export interface CallError {
   readonly code: number;
   readonly details: string;
@@ -7,7 +7,7 @@ export interface CallError {
 /** INVALID_ARGUMENT, NOT_FOUND, FAILED_PRECONDITION and OUT_OF_RANGE: the store evaluated the request and rejected it. */
 const REJECTED: ReadonlySet<number> = new Set([3, 5, 9, 11]);
 
-/** Errors of requests that were never proposed or sent. */
+/** Matches errors which guarantee that the request was never sent or never proposed to Raft. */
 const NOT_PROPOSED =
   /^(etcdserver: (no leader|leader changed|too many requests|rpc not supported for learner)$|No connection established|.*ECONNREFUSED)/;
 

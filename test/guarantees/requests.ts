@@ -17,8 +17,8 @@ export function rangeRequest(key: string, end = ""): RangeRequest {
 }
 
 /**
- * Writes `value` if the key has the expected value, where undefined means that it does not exist. Returns the current
- * value otherwise.
+ * Builds a Txn that writes `value` if the key holds `expected` (undefined: the key must not exist), and otherwise reads
+ * the current value.
  */
 export function compareAndSetRequest(key: string, expected: string | undefined, value: string): TxnRequest {
   const common = { result: CompareResult.EQUAL, key: Buffer.from(key), rangeEnd: NONE };

@@ -1,9 +1,9 @@
 import { must } from "./violation.ts";
 
-/** Compares what one watcher receives with the history of its range (W1 to W6). Throws a violation. */
+/** Checks a watcher's responses against the history of its key range (W1 to W6). Throws a Violation on a mismatch. */
 export class WatchChecker {
   private readonly name: string;
-  /** Returns the events of a revision that the watch matches. */
+  /** Returns the events that the watch should receive for a revision. */
   private readonly eventsAt: (revision: number) => readonly string[];
   private last: number;
 
@@ -14,7 +14,7 @@ export class WatchChecker {
     this.eventsAt = eventsAt;
   }
 
-  /** All events up to this revision were received. A resumed watch starts at the next one. */
+  /** The revision up to which all events have been received. A resumed watch starts at the next one. */
   get revision(): number {
     return this.last;
   }

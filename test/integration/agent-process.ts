@@ -11,7 +11,7 @@ const HARNESS = fileURLToPath(new URL("node-harness.ts", import.meta.url));
 export const canRunPods =
   process.getuid?.() === 0 && existsSync("/usr/bin/containerd") && existsSync("/usr/lib/cni/bridge");
 
-/** A process of the agent on a test host. */
+/** An agent process running on a test host. */
 export class Agent {
   readonly statuses = new Map<string, PodStatus>();
   readonly messages: Record<string, unknown>[] = [];
@@ -36,7 +36,7 @@ export class Agent {
     this.process.stdin!.write(`${JSON.stringify(command)}\n`);
   }
 
-  /** Waits until `find` returns a value. Calls it after each message of the agent. */
+  /** Waits until `find` returns a value, re-evaluating it after each message from the agent. */
   async until<T>(condition: string, find: () => T | undefined | false, ms = 60_000): Promise<T> {
     const deadline = Date.now() + ms;
     for (;;) {

@@ -203,8 +203,8 @@ describe("bus identities", () => {
     buses.push(bus);
     bus.onStatus((status) => changes.push(status));
     await eventually("connected, then disconnected", () => changes.length >= 2);
-    // Expiry has a resolution of one second: until it has passed, the server accepts the client and disconnects it
-    // again.
+    // JWT expiry has one-second resolution. Wait out that second, during which the server still accepts the client and
+    // then disconnects it.
     await sleep((expires + 1) * 1000 - Date.now() + 100);
     await eventually("disconnected", () => bus.status() === "disconnected");
     const seen: BusStatus[] = [bus.status()];

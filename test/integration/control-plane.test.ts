@@ -57,7 +57,7 @@ let apiserver: Apiserver;
 let admin: ApiClient;
 let agents: InformerFactory;
 let heartbeats: NodeJS.Timeout;
-/** Makes the agents process all pods again, after a node is no longer silent. */
+/** Makes the fake agents reprocess all pods. Called when a silenced node comes back. */
 let resyncAgents: () => void = () => {};
 const servers = new Map<string, { controllers: ControllersApp; scheduler: SchedulerApp; close(): Promise<void> }>();
 

@@ -1,4 +1,4 @@
-// Goal: pods get images from a private registry with the credentials of their Secrets, and only with these. Method: the
+// Goal: pods get images from a private registry using only the credentials in their own pull Secrets. Method: the
 // kubelet on a real containerd, and Debian's docker-registry with TLS and a password.
 import { spawn } from "node:child_process";
 import type { Pod } from "@trireme/api";
@@ -118,7 +118,7 @@ describe.runIf(canRunPods && hasRegistry)("images of a private registry", () => 
     await agent.ready();
     start("never", [], "Never");
     expect(await failureOf("never")).toContain("is not present with pull policy of Never");
-    // The registry is not needed by pods with the same credentials, or that have used the image before.
+    // With the registry down, a pod can still use the image if it has the same credentials or has used it before.
     await registry.stop();
     addSecret("copy", registry.dockerConfig());
     start("second", ["copy"], "Never");

@@ -62,7 +62,7 @@ describe.runIf(canRunPods)("the node's agent on a real containerd", () => {
     const killedAt = Date.now();
     host.ctr("task", "kill", "-s", "SIGKILL", idOf(before));
     await agent.until("a restart", () => agent.statuses.get("web")!.containerStatuses![0]!.restartCount === 1);
-    // A back-off would take ten seconds.
+    // The restart must be immediate. With backoff, it would take ten seconds.
     expect(Date.now() - killedAt).toBeLessThan(10_000);
     const after = await agent.podReady("web");
     expect(after.containerStatuses![0]!.lastState?.terminated?.exitCode).toBe(137);
@@ -184,13 +184,13 @@ describe.runIf(canRunPods)("the node's agent on a real containerd", () => {
   it("adopts running pods after a restart, and terminates deleted ones", async () => {
     const before = agent.statuses.get("web")!;
     await agent.kill();
-    // The directory of a pod whose removal was not completed.
+    // Simulate a directory left behind by an interrupted pod removal.
     mkdirSync(`${host.dir}/pods/default_half_uid-half`);
     agent = new Agent(host, POD_CIDR);
     agent.send({ op: "put", pod: { ...web("web"), status: before } });
     agent.send({ op: "listed" });
     await agent.ready();
-    // The API does not have `faulty` and `job`: they are orphans.
+    // `faulty` and `job` were not sent to the new agent, so it must remove them as orphans.
     await agent.until("the removal of orphans", () =>
       ["uid-faulty", "uid-job"].every((uid) => agent.messages.some((message) => message["removed"] === uid)),
     );

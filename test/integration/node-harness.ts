@@ -19,7 +19,7 @@ const unsupported = async (): Promise<never> => {
 type Listener = Parameters<KubeletApi["pods"]["onChange"]>[0];
 const pods = new Map<string, Pod>();
 const secrets = new Map<string, Secret>();
-/** The settings of the cluster, which are the only watched object. */
+/** Cluster settings. No other object is watched. */
 const settings = new Map<string, Buffer>();
 let onSettings: () => void = () => undefined;
 const listeners: Listener[] = [];

@@ -48,7 +48,7 @@ function tar(entries: { name: string; data?: Buffer; mode?: number; link?: strin
   return Buffer.concat(blocks);
 }
 
-/** A docker archive with one layer. */
+/** Builds a Docker image archive with a single layer. */
 function image(name: string, layer: Buffer, config: object): Buffer {
   const diff = `sha256:${createHash("sha256").update(layer).digest("hex")}`;
   const body = Buffer.from(
@@ -63,7 +63,10 @@ function image(name: string, layer: Buffer, config: object): Buffer {
   ]);
 }
 
-/** An ELF file that calls pause(2) in a loop: 64 bytes of ELF header, 56 of program header, 9 of code. */
+/**
+ * Builds an image whose binary calls pause(2) in a loop: a 64-byte ELF header, a 56-byte program header and 9 bytes of
+ * code.
+ */
 function pauseImage(): Buffer {
   const code = Buffer.from("b8220000000f05ebf7", "hex");
   const elf = Buffer.alloc(120);

@@ -15,7 +15,7 @@ export interface TestPod {
   readonly namespace: string;
   readonly name: string;
   readonly address: string;
-  /** Number of the TCP port `http`. */
+  /** Number of the TCP port named `http`. */
   readonly http: number;
 }
 

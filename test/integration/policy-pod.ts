@@ -1,5 +1,6 @@
-// A pod of the NetworkPolicy test: serves TCP and UDP on the ports 80 and 81. A line `{round, targets}` on standard input
-// connects to each target `protocol:address:port`, until the next line. Writes `{round, reached}` for each response.
+// Test pod for NetworkPolicies. Serves TCP and UDP on ports 80 and 81. On reading `{round, targets}` from stdin, it
+// dials each `protocol:address:port` target until the next line arrives, and prints `{round, reached}` for each
+// response.
 import { createSocket } from "node:dgram";
 import { connect, createServer } from "node:net";
 import { createInterface } from "node:readline";

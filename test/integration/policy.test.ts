@@ -201,7 +201,7 @@ describe("NetworkPolicies", () => {
   );
 
   it("do not block the node itself, and match connections to a Service by the pod behind it", async () => {
-    // Like the rules of the Service proxy.
+    // Mimic the Service proxy's NAT rules.
     const rules = [
       "add table ip nat",
       "add chain ip nat prerouting { type nat hook prerouting priority -101; }",

@@ -1,7 +1,7 @@
 // Goal: an invalid object does not affect the rules of others. Method: the Service proxy runs in a network namespace
-// with Services and slices of releases without validation. The test reads the kernel's tables.
-// Goal: an update changes only the Services that have changed. Method: a client connects to a Service with session
-// affinity while others are created and deleted.
+// with invalid Services and EndpointSlices, as stored by older releases that did not validate them. The test reads the
+// kernel's tables. Goal: an update changes only the Services that have changed. Method: a client connects to a Service
+// with session affinity while others are created and deleted.
 import { type ChildProcess, execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
 import { createInterface } from "node:readline";
@@ -147,7 +147,7 @@ it("the clients of a Service with session affinity are kept when rules change", 
   };
   await update([sticky], [targets("10.244.1.2", "10.244.1.3", "10.244.1.4")]);
   expectClient();
-  // Another process changes the table, so that the next update has to replace it.
+  // Modify the table externally, so that the next update has to replace it.
   nft("delete", "element", "ip", "trireme-proxy", "hairpins", "{ 10.244.1.4 . 10.244.1.4 }");
   nft("add", "chain", "ip", "trireme-proxy", "foreign");
   await update([sticky], [targets("10.244.1.2", "10.244.1.3")]);
@@ -158,7 +158,7 @@ it("the clients of a Service with session affinity are kept when rules change", 
 describe("connections", () => {
   const NEIGHBOUR = `${NETNS}-n`;
   const inside = (...args: string[]): string => ip("netns", "exec", NETNS, ...args);
-  /** Connects to port 80 and returns the address of the target, or nothing after a timeout. */
+  /** Connects to port 80. Returns the address of the backend that responded, or an empty string on timeout. */
   const connect = (netns: string, address: string, isBlocked = false): string =>
     ip(
       "netns",

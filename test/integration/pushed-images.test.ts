@@ -13,7 +13,7 @@ import { type NodeHost, createNodeHost } from "./node-host.ts";
 const NAME = "docker.io/library/shop:latest";
 const digestOf = (content: Buffer): string => `sha256:${createHash("sha256").update(content).digest("hex")}`;
 
-/** The parts of an image whose content does not matter here. */
+/** Blobs for a dummy image. Their content is irrelevant. */
 const layer = Buffer.alloc(3_000_000, "layer");
 const config = Buffer.from(
   JSON.stringify({ architecture: "amd64", os: "linux", rootfs: { type: "layers", diff_ids: [] } }),
@@ -107,7 +107,7 @@ describe.runIf(canRunPods)("pushed images", () => {
   it("copies an image from the node that has it", async () => {
     setList([`${NAME}@${lease}`]);
     const id = digestOf(config);
-    // The first node received the blobs.
+    // The source node already has the blobs from the upload. The other node must copy them from it.
     expect(await source.images.provide("shop")).toEqual({ id, copied: true });
     expect(await other.images.provide("shop")).toEqual({ id, copied: true });
     expect(await other.images.provide("shop")).toEqual({ id, copied: false });

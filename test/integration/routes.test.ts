@@ -1,5 +1,5 @@
-// Goal: a reconnected node reaches the pods of other nodes at once. Method: the agent's routes in a network namespace
-// whose only interface is removed and added again.
+// Goal: a reconnected node reaches the pods of other nodes at once. Method: run the agent's route sync in a network
+// namespace whose only interface is removed and added again.
 import { type ChildProcess, execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -43,7 +43,7 @@ beforeAll(() => {
   child = spawn("ip", args, { stdio: ["pipe", "pipe", "inherit"] });
 });
 afterAll(async () => {
-  // The monitor must exit with the agent.
+  // The netlink monitor process must exit with the agent.
   const ended = once(child, "exit");
   child.kill("SIGKILL");
   await ended;

@@ -45,7 +45,7 @@ export interface EndpointStatus {
   readonly leader: bigint;
 }
 
-/** Waits until `probe` returns a value other than undefined, and returns it. Errors of `probe` are retried. */
+/** Polls `probe` until it returns something other than undefined, and returns that. Retries on errors. */
 export async function until<T>(what: string, probe: () => Promise<T | undefined> | T | undefined): Promise<T> {
   const deadline = performance.now() + TIMEOUT_MS;
   let last: unknown;
@@ -61,7 +61,6 @@ export async function until<T>(what: string, probe: () => Promise<T | undefined>
   throw new Error(`timed out waiting for ${what}`, { cause: last });
 }
 
-/** A member of the cluster. */
 export class StoreMember {
   readonly name: string;
   readonly address: string;
@@ -289,7 +288,7 @@ export class StoreCluster {
     writeKeyPair(pki, "peer", await issue({ ca: peer, cn: name, sans: peerSans, server: true, client: true }));
   }
 
-  /** Waits until a majority of the members agrees on a leader that answers reads. */
+  /** Waits until a majority of the members agrees on a leader that serves reads. */
   async leader(among: readonly StoreMember[] = this.members): Promise<StoreMember> {
     return until("a leader", async () => {
       const seen = await Promise.all(among.map(async (member) => ({ member, status: await member.status() })));
@@ -307,7 +306,7 @@ export class StoreCluster {
     return this.members.filter((member) => !members.includes(member));
   }
 
-  /** Runs etcdctl against the given members. `prefix`: a command that runs it in a network namespace. */
+  /** Runs etcdctl against `members`. `prefix` is prepended to the command line, e.g. to enter a network namespace. */
   etcdctl(members: readonly StoreMember[], prefix: readonly string[], args: readonly string[]): Promise<CommandResult> {
     const [command = "etcdctl", ...rest] = [...prefix, "etcdctl", ...this.etcdctlFlags(members), ...args];
     const env = { ...process.env, ETCDCTL_API: "3" };

@@ -6,8 +6,8 @@ import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { StoreCluster, until } from "./store-cluster.ts";
 
-// Debian's etcdctl works unchanged, and all etcd metrics of common dashboards exist. (store-raft covers put, get, del,
-// txn and watch.)
+// Checks that Debian's etcdctl works unchanged, and that the store exports the etcd metrics used by common dashboards.
+// put, get, del, txn and watch are covered in store-raft.test.ts.
 
 /** The etcd metrics that the store's dashboards and alerts use. */
 const METRICS = [
@@ -39,7 +39,7 @@ describe("etcdctl", () => {
   const ctl = async (...args: string[]): Promise<string> => {
     const { ok, stdout, stderr } = await cluster.etcdctl(all, [], args);
     expect(ok, `etcdctl ${args.join(" ")}: ${stderr}`).toBe(true);
-    // The next command may read the local state of another member.
+    // Wait for replication, since the next command may read another member's local state.
     await cluster.synced();
     return stdout;
   };
@@ -190,7 +190,7 @@ describe("etcdctl", () => {
           response.on("end", () => resolve(text));
         }).on("error", reject);
       });
-    // Completes a stream, which the gRPC metrics below must include.
+    // Complete a streaming RPC, so that it shows up in the gRPC metrics below.
     const unknown = await cluster.etcdctl([member!], [], ["lease", "keep-alive", "--once", "1"]);
     expect(unknown.stderr).toContain("requested lease not found");
     const text = await until("a round trip to each peer", async () => {

@@ -5,8 +5,8 @@ import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
 import { StoreCluster, until } from "./store-cluster.ts";
 import type { StoreMember } from "./store-cluster.ts";
 
-// Three real processes with real files and links. Each test injects a fault and compares acknowledged requests with the
-// state afterwards.
+// Runs three store processes with real files and network links. Each test injects a fault and compares acknowledged
+// requests with the state afterwards.
 
 const UNAVAILABLE = /etcdserver: (no leader|request timed out|leader changed)/;
 
@@ -81,7 +81,7 @@ describe("three stores", () => {
   it("sync before acknowledging: 100 serial puts cause 100 syncs on the leader and on a follower", async () => {
     const leader = await cluster.leader();
     const [follower, third] = cluster.others(leader);
-    // With the third member paused every put needs this follower's sync. Otherwise it could batch several.
+    // Pause the third member, so that every put needs a sync on this follower. Otherwise it could batch several puts.
     process.kill(third!.pid!, "SIGSTOP");
     const traced = [leader, follower!].map((member) => {
       const file = join(cluster.dir, `${member.name}.strace`);
@@ -102,7 +102,7 @@ describe("three stores", () => {
       await gone;
     }
     for (const { file, member } of traced) {
-      // "resumed" is the second half of a call that is already counted.
+      // Do not match strace's "resumed" lines, which continue a call that has already been counted.
       const syncs = readFileSync(file, "utf8").match(/f(data)?sync\(\d+/g) ?? [];
       expect(syncs.length, `${member.name} (${member === leader ? "leader" : "follower"})`).toBeGreaterThanOrEqual(100);
     }
@@ -218,7 +218,7 @@ describe("three stores", () => {
     const leader = await cluster.leader();
     const [away, other] = cluster.others(leader);
     await away!.kill();
-    // A snapshot requires that the log is larger than the state: write many versions of one key, then compact them.
+    // Snapshots are only taken once the log outgrows the state, so write many versions of one key and compact them.
     let revision = 0n;
     for (let i = 0; i < 10; i++) {
       const value = String(i).repeat(2000);
@@ -247,7 +247,7 @@ describe("three stores", () => {
     const strace = spawn("strace", hang, { stdio: ["ignore", "ignore", "pipe"] });
     await new Promise((resolve) => strace.stderr.once("data", resolve));
     strace.stderr.resume();
-    // Sent to the leader with the hung disk. The write completes under any leader.
+    // This write hits the leader's hung disk. The test does not depend on its outcome.
     const met = outcome(leader.put("hang", "met", 20_000));
     const successor = await cluster.leader(rest);
     for (let i = 0; i < 20; i++) await successor.put("hang/after", String(i));

@@ -1,6 +1,6 @@
-// Goal: pods of nodes in different subnets reach each other, and no other machine can send packets into the pod network
-// or read them. Method: the agents' routes in two network namespaces behind a router that has no routes to pods. Pods
-// are addresses on a bridge. WireGuard runs in user space, since not all kernels have it.
+// Goal: pods on nodes in different subnets reach each other, and no other machine can inject or read pod traffic.
+// Method: run the agent's route sync in two network namespaces, joined by a router that has no routes to pods. Pods are
+// simulated by addresses on a bridge. WireGuard runs in user space, since not all kernels support it.
 import { type ChildProcess, execFileSync, spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -27,7 +27,7 @@ const inside = (node: number, ...args: string[]): string => ip("-n", netnsOf(nod
 const keys = new Map<number, string>();
 const children: ChildProcess[] = [];
 
-/** Each agent has its own directory for the sockets of WireGuard, as on separate machines. */
+/** Gives each agent its own WireGuard socket directory, as on separate machines. */
 const START = `
 mkdir -p /run/wireguard && mount -t tmpfs none /run/wireguard
 [ "$1" = wireguard ] && wireguard-go -f trireme-wg >/dev/null 2>&1 &
@@ -59,7 +59,7 @@ function update(isEncrypted: boolean): void {
   for (const child of children) child.stdin!.write(`${JSON.stringify({ nodes, isEncrypted })}\n`);
 }
 
-/** Pings a pod of the other node. The packet is as large as the pods' MTU permits. */
+/** Pings a pod on the other node with a payload of `size` bytes. */
 function ping(from: number, source: string, size = 1300): boolean {
   const options = ["-c", "1", "-W", "1", "-s", String(size), ...(source === "" ? [] : ["-I", source])];
   const args = ["netns", "exec", netnsOf(from), "busybox", "ping", ...options, podOf(3 - from)];
@@ -124,7 +124,7 @@ it("accepts VXLAN packets from nodes alone", async () => {
   const before = received();
   send();
   expect(received()).toBe(before);
-  // The packets arrive if the filter is missing.
+  // Positive control: without the filter, the packets arrive.
   const table = ["table", "ip", "trireme-tunnel"];
   execFileSync("ip", ["netns", "exec", netnsOf(2), "nft", "delete", ...table]);
   send();

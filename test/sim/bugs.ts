@@ -11,9 +11,9 @@ export interface Change {
 export interface Bug {
   readonly name: string;
   readonly changes: readonly Change[];
-  /** The profile that is most likely to find it; its seeds run first. */
+  /** The profile most likely to expose the bug. Seeds with this profile run first. */
   readonly profile?: ProfileName;
-  /** Found within the first seeds, so CI searches for it. */
+  /** Whether the first few seeds find this bug. CI only searches for such bugs. */
   readonly quick?: boolean;
 }
 
@@ -27,7 +27,7 @@ const SNAPSHOTTER = "state-store/src/replica/snapshotter.ts";
 const WATCH_HUB = "mvcc/src/watch-hub.ts";
 const LEASE_KEEPER = "state-store/src/leases/lease-keeper.ts";
 
-/** Acknowledges WAL writes before the sync when `test` is true for them. */
+/** Returns a patch that acknowledges WAL writes before they are synced, if they satisfy the expression `test`. */
 function early(test: string): Change {
   const from = `        await this.write(
           this.writer.take(),
@@ -295,7 +295,7 @@ export const BUGS: readonly Bug[] = [
       },
     ],
   },
-  // Found by seed 1749 before the oracle distinguished two incarnations of a leader in one term.
+  // Before the oracle distinguished a leader's incarnations within a term, it took seed 1749 to find this bug.
   {
     name: "ask for votes before fsync",
     profile: "snapshots",

@@ -26,7 +26,7 @@ export function clientOf<C>(type: new (address: string, credentials: never) => C
   return new type(machine.clientAddress, undefined as never);
 }
 
-/** Sleeps in virtual time, outside of all machines. */
+/** Sleeps in virtual time, unaffected by any machine's clock, pauses or crashes. */
 export function sleep(ms: number): Promise<void> {
   return new Promise((resolve) => {
     world.schedule(ms, resolve);

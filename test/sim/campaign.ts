@@ -10,7 +10,7 @@ export interface CampaignOptions {
   readonly seeds: number;
   /** Number of seeds to run in parallel, each in its own process. */
   readonly jobs: number;
-  /** No further seed starts after this time. */
+  /** Time limit after which no new seed is started. */
   readonly withinSeconds: number;
 }
 

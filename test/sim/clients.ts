@@ -283,7 +283,7 @@ export class Clients {
     }
   }
 
-  /** Keys whose history was too concurrent to check. */
+  /** Number of keys with too many concurrent operations to check for linearizability. */
   undecided = 0;
 }
 

@@ -41,10 +41,10 @@ export const COUNTED = [
 /** The name of a counted event. */
 export type Counted = (typeof COUNTED)[number];
 
-/** Minimum number of seeds at which a campaign must cover all but the rare events. */
+/** Campaigns with at least this many seeds must cover every event except the rare ones. */
 export const USUAL_FROM_SEEDS = 100;
 
-/** Rare events: a power loss tears a batch of records in about one of a hundred seeds. */
+/** Events that are too rare to expect in short campaigns. A torn WAL tail occurs in about 1% of seeds. */
 const RARE: ReadonlySet<Counted> = new Set(["torn tails"]);
 const RARE_FROM_SEEDS = 500;
 

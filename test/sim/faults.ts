@@ -89,7 +89,7 @@ export class Faults {
     }
   }
 
-  /** Selects a machine, often the leader: most bugs need a fault there. */
+  /** Picks a machine, biased towards the leader, since most bugs are triggered by a leader fault. */
   private pick(): Machine | undefined {
     const { prng } = this;
     const leader =
@@ -98,7 +98,7 @@ export class Faults {
     return leader ?? up[prng.int(0, up.length - 1)];
   }
 
-  /** Runs `act` after a random number of the machine's next steps, so that faults also hit a busy process. */
+  /** Runs `act` once the machine has taken a random number of steps, so that faults also hit it mid-operation. */
   private afterSteps(machine: Machine, act: () => void): void {
     machine.host.pendingFault = { steps: this.prng.int(1, 200), act };
   }

@@ -17,7 +17,7 @@ const UNDER_TEST = /\/(services\/state-store\/src\/|libs\/proto\/src\/gen\/|libs
 
 /**
  * Replaces the store's dependencies with simulated ones in all later imports and plants `bug` in the source. Throws
- * when a change of the bug does not match the source exactly once.
+ * unless each of the bug's patches matches the source exactly once.
  */
 export function simulateModules(bug: Bug | undefined): { readonly planted: () => number } {
   let planted = 0;

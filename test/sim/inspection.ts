@@ -7,7 +7,7 @@ import { Violation, must } from "../guarantees/violation.ts";
 import type { Host } from "./world/host.ts";
 import type { World } from "./world/world.ts";
 
-/** The inspected parts of the Raft core. */
+/** The Raft core internals that the checks read. */
 interface CoreInside {
   readonly role: string;
   readonly term: number;
@@ -57,8 +57,8 @@ function watchLog({ host, world, coverage, app }: Inspected, core: CoreInside): 
   log.append = (entries) => {
     if (entries[0] !== undefined && entries[0].index <= log.last) coverage.add("log truncations");
     if (core.role === "leader" && entries.some(isConfChange)) {
-      // One change at a time, and none before the term's first commit (B17, B18). The violation is not thrown, since
-      // the caller would swallow it.
+      // Only one configuration change may be pending, and none is allowed before the term's first commit (B17, B18).
+      // Report the violation instead of throwing it, since the caller would swallow the exception.
       if (log.some(log.applied, log.last, isConfChange)) {
         world.fail(new Violation(`S1: ${host.name} appends a second configuration change while one is pending`));
       }
@@ -78,7 +78,7 @@ function watchLog({ host, world, coverage, app }: Inspected, core: CoreInside): 
   };
 }
 
-/** S4, S1: a leader commits with a quorum only, and steps down when it is no longer a voter. */
+/** S4, S1: checks that a leader commits only with a quorum, and steps down when it is no longer a voter. */
 function watchCommit({ host, oracle, raft }: Inspected, core: CoreInside): void {
   const { log } = core;
   const { id } = raft.status();

@@ -33,7 +33,7 @@ const NO_TLS = { ca: Buffer.alloc(0), cert: Buffer.alloc(0), key: Buffer.alloc(0
 /** Delay before a process that failed to start is restarted. */
 const RESTART_MS = 500;
 
-/** Errors with which a process may fail to start. */
+/** Error codes that are tolerated during startup. */
 const STARTUP_ERRORS: ReadonlySet<ErrorCode> = new Set(["ServiceUnavailable", "NotFound", "Timeout"]);
 
 /** Maps log messages to coverage events. */
@@ -70,7 +70,7 @@ export class Machine {
   /** Returns the incarnation of the member with this id, undefined while it is down. */
   private readonly incarnationOf: (id: bigint) => number | undefined;
   private readonly onLog: (line: string) => void;
-  /** The machine's number, from 1. */
+  /** The machine's 1-based index. */
   readonly number: number;
 
   constructor(options: {
@@ -114,7 +114,7 @@ export class Machine {
     return `https://${this.host.address}:${SETTINGS.peerPort}`;
   }
 
-  /** Whether the process runs and is not paused. */
+  /** Whether the process is up and not paused. */
   get isRunning(): boolean {
     return this.app !== undefined && this.host.pausedUntil <= this.world.now;
   }

@@ -10,7 +10,7 @@ import type { SeedReport } from "./seed-report.ts";
 /** Default number of seeds. They run after the search for the planted bugs marked `quick`. */
 const SEEDS = 200;
 
-/** Seeds and time limit in CI, where the simulation runs at idle priority beside other suites. */
+/** Seed count and time limit in CI, where the simulation runs at idle priority alongside other suites. */
 const CI_SEEDS = 1000;
 const CI_SECONDS = 900;
 
@@ -18,14 +18,14 @@ const { values } = parseArgs({
   options: {
     /** Runs these seeds in this process. */
     seed: { type: "string", multiple: true },
-    /** Runs this many seeds, from --first on, in worker processes. */
+    /** Number of seeds to run in worker processes, starting at --first. */
     seeds: { type: "string" },
     first: { type: "string", default: "1" },
     /** Number of worker processes. */
     jobs: { type: "string", default: String(availableParallelism()) },
-    /** No further seed starts after this many seconds. */
+    /** Time limit in seconds, after which no new seed is started. */
     within: { type: "string" },
-    /** Uses the limits of CI. */
+    /** Uses the CI seed count and time limit. */
     ci: { type: "boolean", default: false },
     /** Searches for all planted bugs, each within 500 seeds. */
     bugs: { type: "boolean", default: false },

@@ -12,7 +12,7 @@ export interface ModelKey {
 export interface ModelOutcome {
   readonly revision: number;
   readonly failed: boolean;
-  /** The changes in the format of {@link eventText}; empty without changes. */
+  /** The resulting events, formatted by {@link eventText}. Empty if nothing changed. */
   readonly events: readonly string[];
 }
 
@@ -120,7 +120,7 @@ export class Model {
     events.push(`-${key}@${this.revision + 1}`);
   }
 
-  /** The simulation's clients compare one key's value or version for equality. */
+  /** Evaluates a Txn comparison. Supports only what the simulated clients use: equality of a value or version. */
   private holds(compare: Compare): boolean {
     const kv = this.keys.get(compare.key);
     if (compare.target === "value") return kv?.value === Buffer.from(compare.value).toString("latin1");

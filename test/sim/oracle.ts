@@ -23,13 +23,13 @@ interface AppliedEntry {
 interface SentState {
   term: number;
   readonly votes: Map<number, bigint>;
-  /** The latest acknowledged entry, and the term of the leader it was sent to. */
+  /** The last index that the member acknowledged, and the term in which it did so. */
   ack: { readonly term: number; readonly index: number };
   /** The highest index acknowledged in each term. */
   readonly acks: Map<number, number>;
 }
 
-/** The inspected parts of the Raft core. */
+/** The Raft core internals that the oracle reads. */
 interface CoreView {
   readonly role: string;
   readonly term: number;
@@ -45,8 +45,8 @@ interface CoreView {
 const ALL = { key: "\0", end: "\0" };
 
 /**
- * Compares all members with one history (S1, S3 to S7, S9). The first member that applies an entry defines it; an
- * independent model computes the expected result.
+ * Checks all members against a single history (S1, S3 to S7, S9). Each entry is recorded from the first member to apply
+ * it, and an independent model computes the expected result.
  */
 export class Oracle {
   readonly model = new Model();
@@ -55,7 +55,7 @@ export class Oracle {
   private readonly history: AppliedEntry[] = [];
   /** The leader of each term. The Raft instance is tracked too, since a restarted leader could replace lost entries. */
   private readonly leaders = new Map<number, { readonly id: bigint; readonly raft: Raft }>();
-  /** The commit index of the leader of each term. */
+  /** The leader's commit index, by term. */
   private readonly committed = new Map<number, number>();
   private readonly sentStates = new Map<bigint, SentState>();
   private readonly coverage: Coverage;
@@ -106,7 +106,7 @@ export class Oracle {
     const before = this.model.revision;
     const expected = this.model.apply(command);
     const what = `entry ${index}, ${command?.type ?? "nothing"}`;
-    // The model has no members; the store's assertions check them.
+    // The model does not track membership. Membership commands are covered by the store's own assertions.
     const aboutKeys = command !== undefined && !command.type.startsWith("member");
     must(
       !aboutKeys || (outcome.error !== undefined) === expected.failed,
@@ -125,7 +125,7 @@ export class Oracle {
     if (command !== undefined) this.onFirstApplied(command, outcome);
   }
 
-  /** Checks a state that was recovered from disk, installed from a snapshot, or is left at the end. */
+  /** Checks a member's state after recovery from disk, after installing a snapshot, or at the end of the run. */
   checkState(store: MvccStore, how: string): void {
     const index = store.appliedIndex;
     if (index === 0) return;
@@ -157,8 +157,8 @@ export class Oracle {
     this.leaders.set(core.term, { id, raft });
     this.committed.set(core.term, core.log.committed);
     this.coverage.add("elections");
-    // S4: the leader has all entries committed in earlier terms. A later term may have committed more before the last
-    // votes arrive.
+    // S4: a leader must have every entry committed in earlier terms. Later terms are exempt, since delayed votes can
+    // elect a leader whose term is already stale.
     const { log } = core;
     for (let index = Math.max(log.offset + 1, FIRST_INDEX + 1); index <= this.lastIndex; index++) {
       const { term, appliedIn } = this.history[index - FIRST_INDEX - 1]!;
@@ -194,7 +194,7 @@ export class Oracle {
     }
   }
 
-  /** Records the votes and acknowledgements in messages that leave a member. */
+  /** Records the votes and acknowledgements in a member's outgoing messages. */
   sent(request: ConnectRequest): void {
     for (const { from: id, term: wireTerm, to, body } of request.messages) {
       const term = Number(wireTerm);

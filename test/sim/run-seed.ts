@@ -3,7 +3,7 @@ import { simulate } from "./simulation.ts";
 import type { SeedReport } from "./seed-report.ts";
 import { virtualizeTime } from "./world/globals.ts";
 
-/** Log lines printed with a violation. */
+/** Number of trailing log lines to print with a violation. */
 const LAST_LINES = 60;
 
 /** Runs one seed. `show` receives the members' log lines. */
@@ -24,8 +24,8 @@ export function runSeed(seed: number, show?: (line: string) => void): SeedReport
 }
 
 /**
- * Switches this process to virtual time, then runs `act` outside of any promise job, because the simulation drains
- * those itself.
+ * Switches this process to virtual time and runs `act` from a real timer, not a microtask, because the simulation
+ * drains the microtask queue itself.
  */
 export function whenVirtual(act: () => void): void {
   real.setTimeout(() => {
@@ -37,7 +37,7 @@ export function whenVirtual(act: () => void): void {
 /** Runs the seeds that the parent process sends, until it disconnects. */
 export function serveSeeds(): void {
   whenVirtual(() => {
-    // Thousands of requests fail in a seed, and collecting stacks is slow.
+    // Disable stack traces: capturing them is slow, and thousands of requests fail per seed.
     Error.stackTraceLimit = 0;
     process.on("disconnect", () => process.exit(0));
     process.on("message", (seed: number) => {

@@ -21,7 +21,7 @@ export interface LogSizes {
   readonly trailingEntries: number;
 }
 
-/** The workload and the faults of a seed. */
+/** The workload and faults derived from a seed. */
 export interface Scenario {
   readonly profile: ProfileName;
   readonly initialSize: number;
@@ -66,8 +66,8 @@ const BASE_DELAY_MS = 0.3;
 type Bias = Partial<Omit<Scenario, "profile" | "initialSize">>;
 
 /**
- * The profiles (swarm testing): a seed with many faults of a few kinds reaches states that a mixed one does not. None
- * is written for a single bug.
+ * Swarm testing profiles. Concentrating on a few kinds of fault reaches states that an even mix does not. No profile is
+ * tailored to a specific bug.
  */
 const PROFILES = {
   /** A mixed profile. The seed selects the enabled faults. */
@@ -87,7 +87,7 @@ const PROFILES = {
     faultIntervalMs: 1000,
     faults: ["powerLoss", "powerLoss", "kill", "disk", "disk", "snapshot", "failedSync", "partition", "crashAll"],
   }),
-  /** Many requests over a slow network that reorders messages, and hardly any crash. */
+  /** Many requests over a slow network that reorders messages, with very few crashes. */
   latency: (prng) => ({
     clients: 6,
     requestIntervalMs: 100,
@@ -159,7 +159,7 @@ export function drawScenario(seed: number, prng: Prng): Scenario {
     leaderBias: 0.4,
     delayMs: BASE_DELAY_MS,
   };
-  // Other profiles change members in a fifth of their seeds.
+  // Profiles other than `mixed` enable membership changes for 20% of their seeds.
   const changesMembers = profile === "mixed" ? mixed.changesMembers : prng.next() < 0.2;
   const bias: Bias = PROFILES[profile](prng);
   return { ...mixed, changesMembers, ...bias, profile, initialSize: seed % 2 === 0 ? 3 : 5 };

@@ -18,7 +18,7 @@ import { World, setWorld } from "./world/world.ts";
 const FAULTS_MS = 45_000;
 const RUN_MS = 60_000;
 
-/** L1: every remaining member accepts writes this long after the last fault. */
+/** L1: every remaining member must accept writes within this time after the last fault. */
 const RECOVERY_MS = 8000;
 
 const WATCHERS = 3;
@@ -88,12 +88,12 @@ export function simulate(seed: number, onLog: (line: string) => void = () => und
   world.schedule(FAULTS_MS, () => {
     members.stopped = true;
     holders.stopped = true;
-    // With membership changes the size of a minority is unknown.
+    // Only destroy a minority if membership is fixed. Otherwise the number that is safe to destroy is unknown.
     faults.heal(!changesMembers);
   });
   let expectedRevision = 1;
   world.schedule(FAULTS_MS + RECOVERY_MS, () => {
-    // Watchers have the rest of the run to receive everything up to now.
+    // Watchers must catch up to the current revision by the end of the run.
     for (const watcher of watchers) watcher.catchUp = true;
     expectedRevision = oracle.model.revision;
     guard(checkServes(all.machines()));

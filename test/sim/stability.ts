@@ -4,7 +4,8 @@ import { must } from "../guarantees/violation.ts";
 const CONTACT_MS = 700;
 
 /**
- * A leader is stable after this time of uninterrupted contact: all votes granted before it have arrived or are lost.
+ * A leader counts as stable after this much uninterrupted contact. By then, any earlier vote has been delivered or
+ * lost.
  */
 const STABLE_MS = 6000;
 
@@ -27,10 +28,10 @@ interface Contact {
  */
 export class Stability {
   private readonly contacts = new Map<bigint, Contact>();
-  /** Terms whose leader has stepped down, for example without a quorum. */
+  /** Terms whose leader has stepped down, e.g. after losing quorum. */
   private readonly ended = new Set<number>();
 
-  /** Records a message from the leader of a term that is not older than the member's own. */
+  /** Records that a member received a message from a leader whose term is at least its own. */
   leaderContact(id: bigint, incarnation: number, term: number, leader: Process, now: number): void {
     const contact = this.contacts.get(id);
     const continues =
@@ -61,7 +62,7 @@ export class Stability {
       const contact = this.contacts.get(voter);
       if (voter === id || contact === undefined || contact.incarnation !== incarnationOf(voter)) continue;
       if (now - contact.last > CONTACT_MS || now - contact.since < STABLE_MS) continue;
-      // Members campaign early once the leader's address refuses connections.
+      // Ignore contact with a leader that has since exited: members campaign early if it refuses connections.
       if (contact.leader.incarnation === undefined || contact.leader.incarnation !== incarnationOf(contact.leader.id))
         continue;
       stable.add(voter);

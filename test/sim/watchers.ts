@@ -28,7 +28,7 @@ const SPECS: readonly WatchSpec[] = [
 
 type Stream = ReturnType<WatchClient["watch"]>;
 
-/** A watcher that resumes at random members and checks W1 to W6. */
+/** A watcher that repeatedly resumes on a random member and checks W1 to W6. */
 export class Watcher {
   private readonly world: World;
   private readonly oracle: Oracle;
@@ -39,7 +39,7 @@ export class Watcher {
   /** Generation of the current stream. Responses from earlier streams are ignored. */
   private round = 0;
   stopped = false;
-  /** Set after recovery: watch voters only, without long breaks. */
+  /** Set after recovery. The watcher then connects only to voters and no longer pauses between watches. */
   catchUp = false;
 
   constructor(options: {
@@ -59,7 +59,7 @@ export class Watcher {
     );
   }
 
-  /** All events up to this revision were received. */
+  /** The revision up to which all events have been received. */
   get revision(): number {
     return this.checker.revision;
   }
@@ -76,7 +76,7 @@ export class Watcher {
     }
   }
 
-  /** Watches at one member for at most `ms`. */
+  /** Watches one member for at most `ms` milliseconds. */
   private async watch(machine: Machine, ms: number): Promise<void> {
     const round = ++this.round;
     if (this.revision > 1) this.coverage.add("watches resumed");

@@ -3,7 +3,7 @@ import { fileURLToPath } from "node:url";
 import { real } from "./real-time.ts";
 import type { SeedReport } from "./seed-report.ts";
 
-/** Timeout of a seed, which usually takes about a second. Generous, since the machine may be busy. */
+/** Per-seed timeout. A seed usually takes about a second, but the machine may be busy. */
 const SEED_TIMEOUT_SECONDS = 600;
 
 /** A process that runs seeds. A planted bug is part of the loaded modules, so each bug needs its own workers. */

@@ -3,7 +3,7 @@ import type { RepoFile, Violation } from "./repo.ts";
 
 const LINK = /\[((?:\\.|[^\]\\])+)\]\(([^)\s]+)\)(?= +\|$)/gm;
 
-/** Reports links in the last column of a table that name a test which the linked file does not contain. */
+/** Checks the test links in a table's last column, and reports those whose file does not contain the named test. */
 export function checkNamedTests(table: RepoFile, files: readonly RepoFile[]): Violation[] {
   const texts = new Map(files.map(({ path, text }) => [path, text]));
   const out: Violation[] = [];

@@ -11,12 +11,12 @@ const NOT_LABELS = new Set(["L3", "L4", "L7"]);
 
 const COMMENT_OR_STRING = /\/\*[\s\S]*?\*\/|\/\/.*|"(?:[^"\\\n]|\\.)*"|`(?:[^`\\]|\\.)*`/g;
 
-/** The labels that the document explains: the first column of its tables. */
+/** Returns the labels defined in the first column of the document's tables. */
 export function definedLabels(document: string): ReadonlySet<string> {
   return new Set([...document.matchAll(/^\| ([A-Z]\d{1,2}) /gm)].map((match) => match[1]!));
 }
 
-/** Reports labels in comments, strings and documents that have no explanation. */
+/** Reports undefined labels used in comments, strings and documents. */
 export function checkLabels(file: RepoFile, defined: ReadonlySet<string>): Violation[] {
   if (!/\.(ts|md|txt)$/.test(file.path) || file.path.startsWith("test/tidy/")) return [];
   const text = file.path.endsWith(".ts") ? (file.text.match(COMMENT_OR_STRING) ?? []).join("\n") : file.text;

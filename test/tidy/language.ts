@@ -18,12 +18,12 @@ const BANNED: readonly (readonly [pattern: RegExp, instead: string])[] = [
   [/\blook(?:s|ed)? after\b/i, "manages, runs"],
   [/\bwishes\b/i, "requests, needs"],
   [/\bof (?:its|their) own accord\b/i, "without a request, on its own"],
-  // Subjects that need a name.
+  // Vague subjects.
   [/\bwho(?:ever|m)\b/i, "name the subject: the caller, the client, the member"],
   [/\bwho (?:asks?|comes?|does|has|holds?|is|knows?|may|needs?|wants?)\b/i, "name the subject: the caller, the client"],
   [/\b(?:some|any|every)body\b/i, "name the subject: a client, any member, all peers"],
   [/(?<!["'`])\bnobody\b(?!["'`:])/i, "name the subject: no client, no member"],
-  // Terms with an established name.
+  // Invented terms that have a standard equivalent.
   [/\boffices?\b/i, "leadership, leading"],
   [/(?<!front |next )\bdoors?\b/i, "handler, server, endpoint"],
   [/\bthe (?:same )?road\b/i, "path"],

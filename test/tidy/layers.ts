@@ -31,7 +31,7 @@ const ISOLATED: Readonly<Record<string, string>> = {
 /** External packages without side effects, which pure packages may import. */
 const PURE_PACKAGES = new Set(["ipaddr.js", "re2js"]);
 
-/** The only service that composes others. */
+/** Exceptions that allow one service to import another. */
 const COMPOSITION: Readonly<Record<string, readonly string[]>> = { control: ["apiserver"] };
 
 /** Functions that pure packages must not call: I/O, clocks and randomness. */
@@ -49,7 +49,7 @@ export function importsOf(text: string): string[] {
 function layerOf(name: string): number {
   if (name === "base") return 0;
   if (PURE.has(name)) return 1;
-  // `machine` uses the other libraries.
+  // `machine` is one layer higher, because it imports the other libraries.
   return name === "machine" ? 3 : 2;
 }
 
@@ -63,7 +63,7 @@ function packageOf(specifier: string): string {
 function isPureFile(path: string): boolean {
   const [top, name] = path.split("/");
   if (top === "libs" && name !== undefined && (PURE.has(name) || name === "base")) {
-    // libs/base contains the only access to the system clock.
+    // libs/base is exempt, because it wraps the system clock for all other packages.
     return name !== "base";
   }
   return /(^|\/)decide\.ts$/.test(path);

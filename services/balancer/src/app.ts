@@ -11,7 +11,7 @@ import { mirror } from "./mirror.ts";
 import { NodePorts } from "./node-ports.ts";
 
 const LOCALHOST = "127.0.0.1";
-/** Servers are one hop away, so a slower connect means that the server is down. */
+/** Servers are one hop away, so a server that takes longer to accept a connection is assumed to be down. */
 const CONNECT_TIMEOUT_MS = 500;
 
 /** Forwards the two API ports and all NodePorts. */

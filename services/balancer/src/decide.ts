@@ -3,14 +3,14 @@ import { type Node, type Service, internalIpv4, isNodeReady } from "@trireme/api
 /** The result of one health check. */
 export type CheckResult = "ready" | "notReady" | "refused" | "timeout";
 
-/** The state of one server. */
+/** Health state of one server. */
 export interface ServerHealth {
   /** Whether the server receives new connections. */
   readonly inRotation: boolean;
   readonly timeouts: number;
 }
 
-/** A server before its first health check. */
+/** Initial state of a server, before its first health check. */
 export const UNKNOWN_HEALTH: ServerHealth = { inRotation: false, timeouts: 0 };
 
 /** Consecutive 500 ms timeouts after which a server is considered hung. A merely slow server responds within these 10 s. */
@@ -19,7 +19,7 @@ const MAX_TIMEOUTS = 20;
 /**
  * Returns the new state after a health check. A server receives new connections only if it responds in time.
  * `resetConnections` is set for a hung server if another server is ready, so that clients fail over. Other failures
- * need no reset: an unready server still serves its watches, and a refusing one has closed its connections.
+ * need no reset: an unready server still serves its watches, and one that refuses connections has none left open.
  */
 export function decideHealth(
   health: ServerHealth,
@@ -73,10 +73,10 @@ export function readyNodesOf(nodes: readonly Node[]): readonly NodeTarget[] {
   return (ready.length > 0 ? ready : known).map(({ name, address }) => ({ name, address }));
 }
 
-/** A node that refused a connection is tried last for this long. NotReady is detected sooner. */
+/** How long a node is tried last after a failed connection. By then, a dead node should be marked NotReady. */
 const AVOID_AFTER_FAILURE_MS = 5_000;
 
-/** The order in which nodes are tried: round robin, those that failed recently last. */
+/** Returns the nodes in round-robin order, with recently failed nodes moved to the end. */
 export function orderNodes(
   nodes: readonly NodeTarget[],
   turn: number,

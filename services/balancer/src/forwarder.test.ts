@@ -85,7 +85,7 @@ describe("Forwarder", () => {
     const target = await echo("a");
     vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] });
     const { port } = await forward(() => {
-      // The process stalls while it connects.
+      // Simulate a process stall during the connection attempt.
       process.nextTick(() => vi.advanceTimersByTime(3_000));
       return [target];
     });

@@ -11,7 +11,7 @@ export interface Target {
 export interface ForwarderOptions {
   /** Returns the targets for a new connection, in the order in which they are tried. */
   readonly targets: () => readonly Target[];
-  /** Time after which the next target is tried. */
+  /** Connect timeout, after which the next target is tried. */
   readonly connectTimeoutMs: number;
   /** Called when a target refuses a connection or the connect times out. */
   readonly onConnectFailure?: (target: Target) => void;
@@ -55,7 +55,7 @@ export class Forwarder {
   resetConnections(key: string): void {
     for (const [client, pair] of this.pairs) {
       if (pair.key !== key) continue;
-      // RST, not FIN: the response is incomplete.
+      // Send RST rather than FIN, so that the client does not mistake a partial response for a complete one.
       client.resetAndDestroy();
       pair.upstream.destroy();
     }

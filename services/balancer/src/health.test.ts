@@ -69,7 +69,7 @@ describe("HealthChecker", () => {
       await next(3);
       expect(performance.now() - silentSince).toBeGreaterThan(8_000);
       mode = 200;
-      // The request that hangs is aborted first.
+      // The server returns to the rotation only after the hung request has been aborted.
       await next(4);
       mode = 503;
       await next(5);

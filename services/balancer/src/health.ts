@@ -2,13 +2,13 @@ import { readFileSync } from "node:fs";
 import { Agent, get } from "node:https";
 import { type CheckResult, type ServerHealth, UNKNOWN_HEALTH, decideHealth } from "./decide.ts";
 
-/** Interval between health checks. A frozen server still accepts connections, so a connect is not enough. */
+/** Interval between health checks. These are HTTP requests, since a frozen server still accepts TCP connections. */
 const CHECK_INTERVAL_MS = 250;
 /** A pending check reports a timeout each time this interval elapses. */
 const CHECK_TIMEOUT_MS = 500;
 /**
- * Deadline of a request. Much longer than the timeout, because a TLS handshake on a busy machine takes that long, and
- * restarting it at each timeout would never complete one.
+ * Deadline for a health check request. Much longer than CHECK_TIMEOUT_MS: on a busy machine, a TLS handshake that was
+ * restarted at every timeout might never complete.
  */
 const ABORT_AFTER_MS = 3_000;
 
@@ -21,7 +21,7 @@ export interface WatchedServer {
 /** Notified when a server's health changes. */
 export interface HealthListener {
   onChange(server: WatchedServer, inRotation: boolean): void;
-  /** The server accepts connections and does not respond: its clients would wait forever. */
+  /** Called when a server accepts connections but does not respond, which would leave its clients hanging. */
   onUnresponsive(server: WatchedServer): void;
 }
 

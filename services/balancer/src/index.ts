@@ -1,5 +1,5 @@
 /**
- * The load balancer of a local cluster: forwards the API's ports and NodePorts of 127.0.0.1 to its servers and nodes.
+ * The load balancer of a local cluster: listens on 127.0.0.1 and forwards API ports to servers and NodePorts to nodes.
  *
  * Run `src/main.ts` with a configuration file (`BalancerConfig` in @trireme/machine).
  */

@@ -5,7 +5,7 @@ import type { BalancerConfig } from "@trireme/machine";
 import { createLogger } from "@trireme/telemetry";
 import { Balancer } from "./app.ts";
 
-/** Starts the balancer of a local cluster: API and NodePorts on 127.0.0.1. */
+/** Starts a local cluster's load balancer, which exposes the API and NodePorts on 127.0.0.1. */
 const flags = parseConfigOrExit("balancer", {
   config: flag.string({ help: "JSON file that lists servers, ports and certificates.", placeholder: "FILE" }),
 });

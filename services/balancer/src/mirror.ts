@@ -3,13 +3,14 @@ import type { ApiObject, ResourceClient } from "@trireme/client";
 import type { Logger } from "@trireme/telemetry";
 
 /**
- * Delay between attempts. Short, because NodePorts open after the first list. There is only one balancer per cluster.
+ * Retry delay. Kept short because no NodePort is forwarded until the first list succeeds. Frequent retries are cheap,
+ * since each cluster has only one balancer.
  */
 const RETRY_MS = 250;
 
 /**
- * Keeps a copy of one resource by list and watch until `signal` aborts, and calls `onChange` with all objects after
- * each change. The copy is kept while no server is ready.
+ * Lists and watches one resource until `signal` aborts, calling `onChange` with all objects after each change. The
+ * cached objects are retained while no server is ready.
  */
 export async function mirror<T extends ApiObject>(
   client: ResourceClient<T>,

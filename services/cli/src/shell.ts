@@ -34,7 +34,7 @@ export function run(command: readonly string[], input = "", options: SpawnOption
         stderr: Buffer.concat(err).toString(),
       });
     });
-    // EPIPE: the program exited without reading its input. Its exit code is the result.
+    // Ignore EPIPE if the program exits without reading its input. The exit code determines the result.
     child.stdin?.on("error", () => undefined);
     child.stdin?.end(input);
   });

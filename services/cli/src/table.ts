@@ -1,4 +1,4 @@
-/** Aligns the columns of rows, the first of which is the header. */
+/** Formats rows as a table with aligned columns. The first row is the header. */
 export function formatTable(rows: readonly (readonly string[])[]): string {
   const widths = (rows[0] ?? []).map((_, i) => Math.max(...rows.map((row) => (row[i] ?? "").length)));
   return rows

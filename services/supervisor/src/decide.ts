@@ -1,6 +1,6 @@
 /** Restart history of a child. */
 export interface RestartState {
-  /** Consecutive restarts without a stable run. */
+  /** Number of restarts since the child last stayed up for STABLE_MS. */
   readonly failures: number;
 }
 

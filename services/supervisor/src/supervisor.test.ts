@@ -125,7 +125,7 @@ describe("Supervisor", () => {
     supervisor.apply({ name: "test", children: [one] });
     supervisor.stop();
     const successor = supervise(one);
-    // Housekeeping runs each second.
+    // Wait for at least one housekeeping pass, which runs every second.
     await new Promise((resolve) => setTimeout(resolve, 1_200));
     expect(starts()).toBe(1);
     rmSync(file);

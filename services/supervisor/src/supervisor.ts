@@ -21,7 +21,7 @@ import {
 } from "@trireme/machine";
 import { INITIAL_RESTART_STATE, type RestartState, decideRestart, isFinal } from "./decide.ts";
 
-/** Adopted children are not children of this process, so their exit has to be polled. */
+/** Interval for polling adopted processes. This process is not their parent, so it receives no exit event. */
 const ADOPTED_POLL_MS = 100;
 /** Interval for starting children that were on hold, checking for reloads and rotating logs. */
 const HOUSEKEEPING_MS = 1_000;
@@ -36,10 +36,10 @@ interface Child {
   restart: RestartState;
   running?: ProcessId;
   startedAt: number;
-  /** Whether a previous supervisor started it. */
+  /** Whether the process was started by a previous supervisor. */
   adopted: boolean;
   timer?: NodeJS.Timeout;
-  /** Modification time of the `reloads` file when the child last read it; unknown for an adopted child. */
+  /** The ctime of the `reloads` file when the child last loaded it. Initially undefined for an adopted child. */
   loaded?: number;
 }
 

@@ -1,4 +1,4 @@
-// Memory and start-up of a server before and after hundreds of CustomResourceDefinitions are installed.
+// Measures a server's memory usage and startup time before and after installing hundreds of CRDs.
 import { sleep } from "@trireme/base";
 import { apiRequest } from "../../e2e/api-request.ts";
 import { type ClusterStatus, adminCredentials, kubectl, status, triOk } from "../../e2e/cluster.ts";

@@ -1,4 +1,4 @@
-// Memory of one server with NATS and of a node, per process: idle, and with many pods.
+// Measures per-process memory usage on one server (including NATS) and one node, both idle and with many pods.
 import { sleep } from "@trireme/base";
 import { type ClusterStatus, applyText, getJson, isReady, kubectl, tri } from "../../e2e/cluster.ts";
 import { type Memory, medians, memoryOf, sumOf } from "./readings.ts";
@@ -8,14 +8,14 @@ const NODES = Number(process.env["TRIREME_BENCH_NODES"] ?? 3);
 const REPLICAS = 3;
 /** Lets caches fill and garbage collection run. */
 const SETTLE_MS = 15_000;
-/** Maximum wait for the pods. Afterwards the measurement runs with those that are ready. */
+/** How long to wait for the pods. On timeout, the measurement proceeds with those that are ready. */
 const PODS_TIMEOUT_MS = 240_000;
 const POLL_MS = 2_000;
 const MB = 1024 * 1024;
 /** Design targets for resident memory. */
 const GOALS: Readonly<Record<string, number>> = { server: 300 * MB, agent: 120 * MB };
 
-/** Reads the memory of all processes of the server and of the first node, and the server's total. */
+/** Returns the memory usage of each process on the server and the first node, plus the server's total. */
 function reading({ servers, nodes }: ClusterStatus): Map<string, Memory> {
   const out = new Map<string, Memory>();
   const parts = Object.entries(servers[0]!.pids).map(([name, pid]) => [name, memoryOf(pid)] as const);

@@ -1,4 +1,4 @@
-// Reads the memory of a cluster's processes from the kernel.
+// Reads the memory usage of cluster processes from /proc.
 import { readFileSync } from "node:fs";
 import { sleep } from "@trireme/base";
 import { type ClusterStatus, status } from "../../e2e/cluster.ts";
@@ -6,13 +6,13 @@ import { type ClusterStatus, status } from "../../e2e/cluster.ts";
 const READINGS = 5;
 const INTERVAL_MS = 2_000;
 
-/** Memory in bytes. `rss` counts shared pages in every process, `pss` once. */
+/** Memory usage in bytes. `rss` counts shared pages in full; `pss` divides them among the processes sharing them. */
 export interface Memory {
   readonly rss: number;
   readonly pss: number;
 }
 
-/** Returns the memory of a process. */
+/** Returns a process's memory usage. */
 export function memoryOf(pid: number): Memory {
   const text = readFileSync(`/proc/${pid}/smaps_rollup`, "utf8");
   const field = (name: string): number => Number(new RegExp(`^${name}:\\s+(\\d+)`, "m").exec(text)?.[1] ?? 0) * 1024;

@@ -1,4 +1,4 @@
-// Memory of a whole local cluster before and after minutes of ordinary writes, and after an idle period.
+// Measures a local cluster's memory usage before and after several minutes of writes, and again after idling.
 import { CONFIGMAPS, type ConfigMap } from "@trireme/api";
 import { sleep } from "@trireme/base";
 import { type ClusterStatus, HELLO, kubeconfig, triOk } from "../../e2e/cluster.ts";
@@ -29,7 +29,7 @@ function reading({ servers, nodes, balancer }: ClusterStatus): Map<string, Memor
   return new Map([...sums, [ALL, sumOf(sums.map(([, memory]) => memory))]]);
 }
 
-/** Prints the memory by program. Returns the total. */
+/** Prints the memory usage of each component and returns the total. */
 async function measure(state: string, before?: Memory): Promise<Memory> {
   const figures = await medians(reading);
   const total = figures.get(ALL)!;

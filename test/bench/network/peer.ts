@@ -43,7 +43,7 @@ else {
   const listening = ports.map((port) => {
     const server = createServer((socket) => {
       socket.on("error", () => undefined);
-      // Proxies reuse their connections.
+      // Support keep-alive, since proxies reuse their connections.
       socket.on("data", (data) => {
         if (data.includes("Connection: close")) socket.end(RESPONSE);
         else socket.write(RESPONSE);

@@ -1,5 +1,5 @@
-// A client process of the benchmark: runs one job and returns its result. A separate process, so that its CPU time is
-// measured separately.
+// Benchmark client: runs one job and reports the result. It is a separate process so that its CPU time can be measured
+// in isolation.
 import { sleep } from "@trireme/base";
 import { KVClient, PutRequest, WatchClient, WatchRequest, type WatchResponse } from "@trireme/proto/etcdserverpb/rpc";
 import { CHANNEL_OPTIONS, channelCredentials, createLoadClient } from "./load-clients.ts";

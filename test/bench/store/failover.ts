@@ -1,5 +1,5 @@
-// Write outage after the loss of the leader. Sends puts to the two other members every 10 ms; the outage ends with the
-// first acknowledged one that was sent after the fault.
+// Measures the write outage after the leader is lost. Sends puts to the other two members every 10 ms. The outage ends
+// when a put sent after the fault is acknowledged.
 import { sleep } from "@trireme/base";
 import { Metadata } from "@grpc/grpc-js";
 import { KVClient, PutRequest } from "@trireme/proto/etcdserverpb/rpc";
@@ -15,7 +15,7 @@ const SETTLE_MS = 2_000;
 export type Loss = "SIGKILL" | "SIGSTOP";
 
 /**
- * Stops the leader, and returns the seconds until another member acknowledged a write. Restarts the leader afterwards.
+ * Stops the leader, and returns the seconds until another member acknowledges a write. Restarts the leader afterwards.
  */
 export async function outage(stores: LoopbackStores, loss: Loss): Promise<number> {
   const { member: leader } = await stores.leader();

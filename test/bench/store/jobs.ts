@@ -1,6 +1,6 @@
-// Jobs for the client processes of the benchmark, and their results. Times are milliseconds.
+// Job and result types for the benchmark's client processes. Times are in milliseconds.
 
-/** The client: grpc-js, as most Node.js programs use, or plain HTTP/2 with the least work per request. */
+/** Client implementation: grpc-js, which most Node.js programs use, or raw HTTP/2 for minimal overhead. */
 export type ClientLibrary = "grpc-js" | "http2";
 export type Operation = "put" | "get" | "get-serializable";
 
@@ -22,7 +22,7 @@ export interface ClosedLoopJob {
   readonly seconds: number;
 }
 
-/** Watches of one key, each on its own stream, while the key is written at a fixed rate. */
+/** Many watchers on one key, each with its own stream, while the key is written at a fixed rate. */
 export interface WatchersJob {
   readonly kind: "watchers";
   readonly target: Target;
@@ -39,7 +39,7 @@ export interface Sample {
   readonly p99: number;
   /** Total number of requests or events, including the warm-up. */
   readonly all: number;
-  /** CPUs used by the client process. At 1 the client is the bottleneck. */
+  /** CPU cores used by the client process. A value near 1 means that the client is the bottleneck. */
   readonly clientCpu: number;
 }
 

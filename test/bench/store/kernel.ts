@@ -19,7 +19,7 @@ export function diskBytes(dir: string): number {
     try {
       bytes += lstatSync(join(entry.parentPath, entry.name)).blocks * SECTOR_BYTES;
     } catch (error) {
-      // Removed since the folder was listed.
+      // Ignore files that were removed after the directory was listed.
       if ((error as NodeJS.ErrnoException).code !== "ENOENT") throw error;
     }
   }

@@ -8,7 +8,7 @@ const MAX_CONNECTIONS = 4;
 /** A name in the servers' certificates, since SNI does not support IP addresses. */
 const SERVER_NAME = "localhost";
 export const CHANNEL_OPTIONS = { "grpc.use_local_subchannel_pool": 1, "grpc.ssl_target_name_override": SERVER_NAME };
-/** The number of keys that requests use. */
+/** Number of distinct keys that requests are spread over. */
 const KEYS = 1_000;
 
 /** Sends the next request on behalf of a client; rejects unless it succeeds. */
@@ -35,7 +35,7 @@ const putRequest = (n: number): PutRequest => PutRequest.fromPartial({ key: keyO
 const rangeRequest = (n: number, operation: Operation): RangeRequest =>
   RangeRequest.fromPartial({ key: keyOf(n % KEYS), serializable: operation === "get-serializable" });
 
-/** Encodes each request when it is sent. */
+/** Creates a grpc-js client, which encodes each request as it is sent. */
 function grpcJs(target: Target, operation: Operation, connections: number): LoadClient {
   const channels = Array.from(
     { length: connections },
@@ -64,7 +64,7 @@ function framed(message: Uint8Array): Buffer {
   return frame;
 }
 
-/** Encodes all requests in advance and ignores responses except for their status. */
+/** Creates a raw HTTP/2 client, which pre-encodes all requests and checks only the status of responses. */
 function http2(target: Target, operation: Operation, connections: number): LoadClient {
   const { endpoint, ca, cert, key } = target;
   const sessions = Array.from({ length: connections }, () =>

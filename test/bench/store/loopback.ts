@@ -1,4 +1,4 @@
-// Runs three members of Trireme's store or of etcd on loopback, for the benchmarks and bounds of the store.
+// Runs a three-member Trireme store or etcd cluster on loopback, for the benchmarks and the `bounds` suite.
 import { type ChildProcess, spawn } from "node:child_process";
 import { closeSync, existsSync, mkdirSync, mkdtempSync, openSync, readFileSync, rmSync } from "node:fs";
 import { type AddressInfo, createServer } from "node:net";
@@ -31,14 +31,14 @@ const CHANNEL_OPTIONS = {
   "grpc.use_local_subchannel_pool": 1,
 } as const;
 
-/** The program under test: the bundle of this repository, or Debian's etcd. */
+/** The program under test: Trireme's store or Debian's etcd. */
 export type Program = "trireme" | "etcd";
 
 export interface LoopbackOptions {
   readonly program?: Program;
-  /** Additional flags of all members. */
+  /** Extra flags passed to every member. */
   readonly flags?: readonly string[];
-  /** Whether to measure the event loop and memory of each member. */
+  /** Whether to measure each member's event loop delay and memory usage. */
   readonly probed?: boolean;
 }
 

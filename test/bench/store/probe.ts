@@ -21,8 +21,8 @@ const FILE_VARIABLE = "TRIREME_BENCH_PROBE";
 const TIMEOUT_MS = 10_000;
 
 /**
- * Runs in the store's process. Inline JavaScript, so that it uses little memory. A timer fires every millisecond;
- * additional time between two calls is the duration of another event loop turn.
+ * Probe code that is loaded into the store process, as inline JavaScript to minimize memory overhead. A timer fires
+ * every millisecond; any extra delay between two firings is time that the event loop spent on other work.
  */
 const SOURCE = `
 import { renameSync, writeFileSync } from "node:fs";

@@ -25,7 +25,7 @@ export class Campaign {
     this.network = new Network(reaper.prefix);
   }
 
-  /** Runs a scenario and returns its result, also after an error. */
+  /** Runs a scenario and returns its result, even if the scenario throws. */
   async run(scenario: Scenario | StandaloneScenario, round: number): Promise<Row> {
     const started = performance.now();
     const prefix = `${scenario.id.toLowerCase()}.${++this.count}/`;

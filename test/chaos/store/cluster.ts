@@ -76,7 +76,7 @@ export class Cluster {
     return this.others(...members).map(({ host }) => host);
   }
 
-  /** Waits until members in `among` agree on a leader that answers a linearizable read. */
+  /** Waits until members in `among` agree on a leader that serves a linearizable read. */
   leader(among: readonly Member[] = this.members, timeoutMs?: number): Promise<Member> {
     const find = async (): Promise<Member | undefined> => {
       const seen = await Promise.all(

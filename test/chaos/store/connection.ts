@@ -144,7 +144,7 @@ export class Connection {
     return (await call(this.lease, this.lease.leaseLeases, {}, 5000)).leases.length;
   }
 
-  /** Renews a lease. Returns its remaining TTL in seconds, 0 when it has ended. */
+  /** Renews a lease. Returns its remaining TTL in seconds, or 0 if it has expired or been revoked. */
   renew(id: bigint): Promise<number> {
     return new Promise((resolve, reject) => {
       const stream = this.lease.leaseKeepAlive(new Metadata(), { deadline: Date.now() + TIMEOUT_MS });

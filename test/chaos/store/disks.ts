@@ -37,7 +37,7 @@ function usedBytes(bytes: Buffer): number {
 export function tearLastRecord(member: Member): number {
   const file = segmentsOf(member).at(-1)!;
   const bytes = readFileSync(file);
-  // The record is larger than three sectors, so it contains this one.
+  // The last record spans more than three sectors, so this sector lies entirely within it.
   const at = (Math.floor(usedBytes(bytes) / SECTOR_BYTES) - 2) * SECTOR_BYTES;
   bytes.fill(0, at, at + SECTOR_BYTES);
   overwrite(file, bytes);

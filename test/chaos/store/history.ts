@@ -1,6 +1,6 @@
 import { type RegisterOp, checkRegister } from "../../guarantees/linearizability.ts";
 
-/** A client's request and its outcome. Times are milliseconds of one monotonic clock. */
+/** A client request and its outcome. Times are in milliseconds, all from the same monotonic clock. */
 export interface Op {
   readonly kind: "read" | "serializableRead" | "put" | "delete" | "compareAndSet";
   readonly key: string;
@@ -26,7 +26,7 @@ export type Outcome =
   | { readonly kind: "rejected" }
   | { readonly kind: "unknown" };
 
-/** A change of a key. `value` is undefined if it was deleted. */
+/** A change to a key. `value` is undefined for a deletion. */
 export interface Change {
   readonly revision: number;
   readonly key: string;
@@ -35,17 +35,17 @@ export interface Change {
 
 export interface HistoryResult {
   readonly violations: readonly string[];
-  /** Acknowledged writes that are missing. */
+  /** Number of acknowledged writes that were lost. */
   readonly lost: number;
   readonly acknowledged: number;
   readonly rejected: number;
   readonly unknown: number;
   readonly operations: number;
-  /** Keys whose history was too concurrent to check. */
+  /** Number of keys with too many concurrent operations to check for linearizability. */
   readonly undecided: number;
 }
 
-/** All changes of the keys with one prefix, as returned by the store. */
+/** All changes to the keys under a prefix, as reported by the store. */
 export class History {
   readonly changes: Change[] = [];
   private readonly byKey = new Map<string, Change[]>();
@@ -78,8 +78,8 @@ function append<K>(map: Map<K, Change[]>, key: K, change: Change): void {
 }
 
 /**
- * Checks responses against the store's history (each matches its revision, and revisions follow real time), and each
- * key for linearizability without using revisions.
+ * Checks that each response matches the store's history at its revision, and that revisions respect real-time order.
+ * Also checks each key for linearizability, without relying on revisions.
  */
 export function checkHistory(ops: readonly Op[], history: History): HistoryResult {
   const violations: string[] = [];
@@ -125,8 +125,8 @@ function checkRealTime(ops: readonly Op[]): string[] {
     while (next < byReturn.length && byReturn[next]!.returned < op.called) {
       floor = Math.max(floor, byReturn[next++]!.revision);
     }
-    // Serializable reads may be stale. A write has a higher revision than earlier responses, other requests an equal or
-    // higher one.
+    // A write must return a higher revision than any earlier response, and other requests at least the same revision.
+    // Serializable reads are exempt, since they may be stale.
     const least = op.changed ? floor + 1 : floor;
     if (op.kind !== "serializableRead" && op.revision < least) {
       const text = `returned revision ${op.revision} after revision ${floor} was acknowledged`;

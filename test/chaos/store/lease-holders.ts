@@ -86,7 +86,7 @@ export class LeaseHolders {
       this.violations.push(`T1: ${held.key} was renewed after it was revoked (B19)`);
   }
 
-  /** T1: checks that no lease expired early. `deletions`: when watchers received the deletion of a key. */
+  /** T1: checks that no lease expired early. `deletions` records when watchers saw each key deleted. */
   check(deletions: readonly { key: string; at: number }[]): string[] {
     const deletedAt = new Map(deletions.map(({ key, at }) => [key, at]));
     const early = this.held.flatMap(({ key, revoked }) => {

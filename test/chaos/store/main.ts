@@ -11,7 +11,7 @@ import { type Row, lineOf, tableOf } from "./report.ts";
 import { Campaign } from "./campaign.ts";
 import { SCENARIOS } from "./scenarios/index.ts";
 
-/** The scenarios in CI: about half a minute on one shared cluster. */
+/** Scenarios that run in CI. Together they take about 30 s on one shared cluster. */
 const CI = ["F1", "F3", "F5", "F11"];
 
 const args = process.argv.slice(2);

@@ -10,7 +10,7 @@ import type { Host } from "./network.ts";
 /** The folder with the bundles that ./tri builds. */
 export const BUNDLES = fileURLToPath(new URL("../../../.build", import.meta.url));
 
-/** A log message of a member. */
+/** A parsed line from a member's log. */
 export interface LogLine {
   readonly level: string;
   readonly msg: string;
@@ -26,15 +26,15 @@ export interface End {
   readonly signal: NodeJS.Signals | null;
 }
 
-/** The initial cluster in a member's flags. */
+/** Initial cluster configuration, passed to a member as flags. */
 export interface InitialCluster {
   readonly state: "new" | "existing";
   readonly others: readonly Host[];
 }
 
-/** Overrides for one start. */
+/** Overrides that apply to a single start of a member. */
 export interface Start {
-  /** The folder with the bundles of another release. */
+  /** Bundle directory, for running a different release. */
   readonly bundles?: string;
   readonly env?: Readonly<Record<string, string>>;
   readonly flags?: readonly string[];
@@ -124,7 +124,7 @@ export class Member {
     try {
       setPriority(child.pid!, store.nice ?? 0);
     } catch {
-      // Not permitted: keep the normal priority, as the supervisor does.
+      // If raising the priority is not permitted, keep the default, as the supervisor does.
     }
   }
 
@@ -158,7 +158,7 @@ export class Member {
     return /^State:\s+(\S)/m.exec(readFileSync(`/proc/${this.pid}/status`, "utf8"))?.[1] ?? "?";
   }
 
-  /** Resident memory, MiB. */
+  /** Resident memory in MiB. */
   get residentMiB(): number {
     return Number(/^VmRSS:\s+(\d+)/m.exec(readFileSync(`/proc/${this.pid}/status`, "utf8"))?.[1] ?? 0) / 1024;
   }

@@ -25,9 +25,7 @@ function lines(rules: string, way: string): string {
     .join(" ");
 }
 
-/**
- * The private network of the machines: a bridge in its own namespace, connected to the root namespace of the clients.
- */
+/** The machines' private network: a bridge in its own namespace, linked to the root namespace where clients run. */
 export class Network {
   private readonly prefix: string;
   private readonly subnet = `10.214.${process.pid % 250}`;

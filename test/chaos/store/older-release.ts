@@ -5,18 +5,18 @@ import { BUNDLES } from "./member.ts";
 
 const ROOT = resolve(BUNDLES, "..");
 
-/** Number of commits by which the older release is behind HEAD. */
+/** How many commits the older release is behind HEAD. */
 const BACK = 60;
 
-/** Bundles of an earlier commit. */
+/** Bundles built from an earlier commit. */
 export interface Release {
   readonly bundles: string;
   readonly name: string;
 }
 
 /**
- * Builds the store of an earlier commit, with the current third-party packages. Returns undefined if the repository has
- * no history.
+ * Builds the store from an earlier commit, with the current third-party packages. Returns undefined if the repository
+ * has no history.
  */
 export function olderRelease(): Release | undefined {
   const commit = git("rev-parse", "--short", `HEAD~${BACK}`);

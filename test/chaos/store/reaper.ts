@@ -10,9 +10,9 @@ const SCRIPT = fileURLToPath(new URL("reaper.sh", import.meta.url));
  * Cleans up the resources of a run. A separate process waits until this one exits, so this also works after `kill -9`.
  */
 export class Reaper {
-  /** Name prefix of all namespaces and links of the run. */
+  /** Name prefix for all namespaces and links created by this run. */
   readonly prefix = `tf${process.pid}`;
-  /** The folder with all files of the run. */
+  /** Directory that holds all files created by this run. */
   readonly dir = mkdtempSync(join(tmpdir(), "trireme-faults-"));
   private readonly child: ChildProcess;
 

@@ -8,11 +8,11 @@ export interface Row {
   readonly round: number;
   readonly seconds: number;
   readonly violations: readonly string[];
-  /** Undefined when the scenario failed before its end. */
+  /** Undefined if the scenario did not run to completion. */
   readonly result?: Result;
 }
 
-/** Formats a result in lines that `tri test` counts, with proofs and violations. */
+/** Formats a result as an `ok` or `not ok` line for `tri test`, with evidence of the fault and any violations. */
 export function lineOf({ id, title, round, seconds, violations, result }: Row): string {
   const head = `${violations.length === 0 ? "ok" : "not ok"} ${id} ${title} (round ${round}, ${seconds.toFixed(1)} s)`;
   const proofs = (result?.proofs ?? []).map((proof) => `   # ${proof}`);

@@ -8,7 +8,7 @@ export interface Environment {
   folder(name: string): string;
 }
 
-/** A fault on a shared cluster. */
+/** A fault scenario that runs on a shared cluster. */
 export interface Scenario {
   readonly id: string;
   readonly title: string;
@@ -18,11 +18,11 @@ export interface Scenario {
   readonly members: 3 | 5;
   /** The highest clock rate of a member relative to the clients. */
   readonly clockRate?: number;
-  /** Injects the fault, proves that it happened, and ends it. */
+  /** Injects the fault, verifies that it took effect, and heals it. */
   run(trial: Trial): Promise<void>;
 }
 
-/** A fault that needs its own cluster. */
+/** A fault scenario that needs its own cluster. */
 export interface StandaloneScenario extends Omit<Scenario, "members" | "run"> {
   readonly members: undefined;
   run(environment: Environment, prefix: string): Promise<Result>;

@@ -67,7 +67,7 @@ export class Trace {
   async killSuspended(): Promise<void> {
     must(stoppedThread(this.member.pid), `no call of ${this.member.name} is suspended`);
     const ended = this.member.kill();
-    // The exit of a traced process is reported to strace first, which would wait for the end of the delay.
+    // Kill strace too. It would otherwise hold back the member's exit until the injected delay has elapsed.
     this.strace.kill("SIGKILL");
     await ended;
   }

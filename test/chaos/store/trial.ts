@@ -19,7 +19,6 @@ const SAME_CLOCKS = 1.01;
 /** Matches log messages that indicate a violation. */
 const NEVER = /assert|unhandled|uncaught|TypeError|members have different data|members differ|corrupt/i;
 
-/** The result of a scenario. */
 export interface Result extends HistoryResult {
   readonly proofs: readonly string[];
   readonly notes: readonly string[];
@@ -40,7 +39,7 @@ export class Trial {
   private readonly notes: string[] = [];
   private readonly violations: string[] = [];
   private readonly startRevision: number;
-  /** The number of log messages of each member before the trial. */
+  /** Number of lines in each member's log when the trial started. */
   private readonly logStart: Map<Member, number>;
   private historyRevision: number;
   private healedAt: number | undefined;
@@ -79,7 +78,7 @@ export class Trial {
     await until(`${count} more writes`, () => this.workload.acknowledged >= target, timeoutMs);
   }
 
-  /** Records the proof that the fault happened. Fails if `condition` is false. */
+  /** Records evidence that the fault took effect. Throws if `condition` is false. */
   proved(condition: unknown, what: string): void {
     must(condition, `the fault did not happen: ${what}`);
     this.proofs.push(what);
@@ -99,7 +98,7 @@ export class Trial {
     this.healedAt = performance.now();
   }
 
-  /** Returns the log messages of a member in this trial. */
+  /** Returns the lines that a member has logged during this trial. */
   logOf(member: Member): readonly LogLine[] {
     return member.log().slice(this.logStart.get(member) ?? 0);
   }
@@ -114,7 +113,7 @@ export class Trial {
     );
   }
 
-  /** Returns the leader of each term with an election after `after`, from all logs. S1: one leader per term. */
+  /** Returns the leaders elected since `after`, by term, according to the logs. Checks S1: one leader per term. */
   leaders(after = 0): Map<number, string> {
     const byTerm = new Map<number, string>();
     for (const member of this.cluster.members) {
@@ -137,7 +136,7 @@ export class Trial {
     return new Map([...byTerm].filter(([term]) => recent.has(term)));
   }
 
-  /** Reads the history up to now from `members`, so that it may be compacted. Returns its revision. */
+  /** Records the history so far from `members`, so that the store can be compacted. Returns the last revision. */
   async recordHistory(members = this.cluster.members): Promise<number> {
     const leader = await this.cluster.leader();
     const { header } = await until("the revision", () => leader.connection.range("nothing"));
@@ -216,7 +215,7 @@ export class Trial {
     await Promise.all([this.workload.stop(), this.leases.stop(), ...this.watchers.map((watcher) => watcher.stop())]);
   }
 
-  /** S6: a member restarts in a term that is not older than the last one in which it voted. */
+  /** S6: checks that no member restarts with a term lower than the last one in which it voted. */
   private checkTerms(): void {
     for (const member of this.cluster.members) {
       let term = 0;

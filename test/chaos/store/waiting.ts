@@ -6,9 +6,7 @@ const TIMEOUT_MS = 40_000;
 
 const POLL_MS = 25;
 
-/**
- * Waits until `probe` returns a value other than undefined and false, and returns it. Errors of `probe` are retried.
- */
+/** Polls `probe` until it returns something other than undefined or false, and returns that. Retries on errors. */
 export async function until<T>(
   what: string,
   probe: () => Promise<T | undefined | false> | T | undefined | false,

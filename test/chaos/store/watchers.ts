@@ -6,7 +6,7 @@ import { WatchChecker } from "../../guarantees/watch-events.ts";
 import type { Change } from "./history.ts";
 import type { Member } from "./member.ts";
 
-/** Returns the end of the range of keys with a prefix. */
+/** Returns the range end that selects all keys with the given prefix. */
 export function rangeEndOf(prefix: string): Buffer {
   const end = Buffer.from(prefix);
   end[end.length - 1]! += 1;
@@ -71,7 +71,7 @@ export class Watcher {
     await this.running;
   }
 
-  /** All changes up to this revision were received. */
+  /** The revision up to which all changes have been received. */
   get revision(): number {
     return this.last;
   }
@@ -80,7 +80,7 @@ export class Watcher {
     while (!this.stopped) {
       const members = this.members();
       const member = members[Math.floor(Math.random() * members.length)];
-      // With a single member the watch ends only when the member closes it.
+      // Switch members after a random time. If there is only one, keep watching until it closes the stream.
       if (member !== undefined) await this.watch(member, members.length > 1 ? 500 + Math.random() * 1500 : undefined);
       if (!this.stopped) await sleep(50);
     }
@@ -146,7 +146,7 @@ export class Watcher {
         if ("progress" in one) checker.progress(one.progress);
         else if ("compactRevision" in one) checker.compacted(one.compactRevision);
         else {
-          // Leases may expire after the history was read.
+          // Ignore later events, which come from leases that expired after the history was read.
           const events = one.changes.filter(({ revision }) => revision <= known);
           if (events.length > 0) checker.received(events.map(textOf), events.at(-1)!.revision);
         }
@@ -163,7 +163,7 @@ function textOf({ key, value, revision }: Change): string {
   return `${key}=${value ?? "(deleted)"}@${revision}`;
 }
 
-/** Reads the changes of keys with a prefix between two revisions from one member. */
+/** Reads from one member all changes under `prefix` between two revisions. */
 export async function readChanges(member: Member, prefix: string, from: number, to: number): Promise<Change[]> {
   if (to < from) return [];
   const stream = member.connection.watch.watch();

@@ -17,11 +17,11 @@ const TIMEOUT_MS = 2000;
 
 type Answer = Omit<Extract<Outcome, { kind: "ok" }>, "kind" | "returned">;
 
-/** Clients that read and write at random members and record the outcomes. */
+/** Clients that send reads and writes to random members and record the outcomes. */
 export class Workload {
   readonly ops: Op[] = [];
   readonly prefix: string;
-  /** The longest time without an acknowledged write, milliseconds. */
+  /** The longest time without an acknowledged write, in milliseconds. */
   longestGapMs = 0;
   acknowledged = 0;
   private readonly members: () => readonly Member[];
@@ -97,7 +97,7 @@ export class Workload {
     });
   }
 
-  /** Sends a read that the member may answer with stale data. */
+  /** Sends a serializable read, which may return stale data. */
   private serializableRead(member: Member, key: string): Promise<Outcome> {
     return this.record({ kind: "serializableRead", key }, async () => {
       const { header, kvs } = await member.connection.range(key, { serializable: true, timeoutMs: TIMEOUT_MS });

@@ -60,7 +60,7 @@ export class Prometheus {
     const log = openSync(join(this.dir, "log"), "a");
     const { host } = new URL(this.url);
     const flags = [`--web.listen-address=${host}`, "--storage.tsdb.path=data", "--config.file=prometheus.yml"];
-    // `nsenter` executes Prometheus with the same pid.
+    // `nsenter` execs Prometheus, so the child's PID is that of Prometheus.
     const command = [`--net=/run/netns/${netns}`, `--wd=${this.dir}`, "prometheus", ...flags];
     this.child = spawn("nsenter", command, { stdio: ["ignore", log, log] });
     closeSync(log);
@@ -97,7 +97,7 @@ export class Prometheus {
     }));
   }
 
-  /** Returns the alerts in a state as sorted `<name without Trireme> <object>`. */
+  /** Returns the alerts in `state` as sorted `<name> <object>` strings, with the `Trireme` name prefix removed. */
   async alerts(state: "firing" | "pending"): Promise<readonly string[]> {
     const body = (await (await fetch(`${this.url}/api/v1/alerts`)).json()) as Any;
     return body.data.alerts

@@ -1,4 +1,5 @@
-// Calls of the simulated gRPC (./grpc.ts) over the simulated network. Messages are encoded, so that machines share no memory.
+// Carries simulated gRPC calls (./grpc.ts) over the simulated network. Messages are serialized, so that machines share
+// no memory.
 import { EventEmitter } from "node:events";
 import { crc32 } from "node:zlib";
 import type { Host } from "./host.ts";
@@ -60,13 +61,13 @@ export const raftMessages: { onSend: (request: unknown) => void } = { onSend: ()
 
 const RAFT_STREAM = "/trireme.raft.v1.PeerService/Connect";
 
-/** Returns the certificate of a peer. Clients outside of all machines are API servers. */
+/** Returns a caller's certificate. Test clients, which have no host, authenticate as API servers. */
 function certificateOf(host: Host | undefined): object {
   if (host === undefined) return { subject: { CN: "client", O: "trireme:apiservers" }, subjectaltname: "" };
   return { subject: { CN: host.name }, subjectaltname: `IP Address:${host.address}` };
 }
 
-/** One side of a call, with the events of Node's streams. */
+/** One side of a call. Emits the same events as a Node.js stream. */
 export class CallStream extends EventEmitter {
   request: unknown;
   readonly metadata = new Metadata();
@@ -180,15 +181,15 @@ export class CallStream extends EventEmitter {
 }
 
 /**
- * Whether a batch contains forwarded proposals. Raft tolerates duplicates of all other messages; a duplicated proposal would be
- * appended twice. Streams never duplicate messages.
+ * Whether a batch contains forwarded proposals, which the simulation must not duplicate. Raft tolerates other
+ * duplicates, but would append a proposal twice. Real streams never duplicate messages.
  */
 function hasProposals(request: unknown): boolean {
   const { messages } = request as { messages: readonly { body?: { $case: string } }[] };
   return messages.some(({ body }) => body?.$case === "propose");
 }
 
-/** A call in progress. Keeps the order in each direction and fails when one of the processes exits. */
+/** A call in progress. Preserves message order in each direction and fails if either process exits. */
 export class Call implements Connection {
   readonly from: Host | undefined;
   readonly to: Host;

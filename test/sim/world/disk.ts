@@ -4,7 +4,7 @@ import type { Prng } from "@trireme/base";
 const SECTOR_BYTES = 512;
 const PAGE_BYTES = 4096;
 
-/** A file: the contents that processes see, and what is on the disk. */
+/** A file, with both the contents visible to processes and the contents that are durable on disk. */
 export class Inode {
   data = Buffer.alloc(0);
   size = 0;
@@ -106,13 +106,14 @@ function dirOf(path: string): string {
 }
 
 /**
- * A disk with a file system: data is durable after a sync of its file, names after a sync of their directory. A power
- * loss keeps any subset of the unsynced sectors and any prefix of the name changes, as a journaling file system does.
+ * A simulated disk and file system. File data is durable once the file is synced, and a directory entry once its
+ * directory is. A power loss keeps a random subset of unsynced sectors and a random prefix of unsynced directory
+ * changes, like a journaling file system.
  */
 export class SimDisk {
-  /** Median duration of a sync, milliseconds. */
+  /** Median sync duration in milliseconds. */
   syncMs = 0.5;
-  /** The disk hangs: no operation completes before this time. */
+  /** Simulates a hung disk: no operation completes before this time. */
   hungUntil = 0;
   failNextSync = false;
   private names = new Map<string, Inode>();

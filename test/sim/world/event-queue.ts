@@ -4,13 +4,13 @@ import type { Host } from "./host.ts";
 export interface SimEvent {
   at: number;
   readonly sequence: number;
-  /** The machine and the incarnation of its process; undefined for clients and faults. */
+  /** The machine on which the callback runs. Undefined for clients and fault injection. */
   readonly host: Host | undefined;
   readonly incarnation: number;
   readonly act: () => void;
   /** Whether the event fires even while the process is paused. */
   readonly kernel: boolean;
-  /** False when it has run or was cancelled. */
+  /** False once the event has run or been cancelled. */
   live: boolean;
 }
 

@@ -1,7 +1,7 @@
 import type { SimEvent } from "./event-queue.ts";
 import { world } from "./world.ts";
 
-/** The part of Node's timers that the store uses. */
+/** Implements the subset of the Node.js timer API that the store uses. */
 class SimTimer {
   event: SimEvent | undefined;
 

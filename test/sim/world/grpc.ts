@@ -1,4 +1,4 @@
-// Replaces @grpc/grpc-js in simulated processes: the part that the store uses.
+// Replaces @grpc/grpc-js in simulated processes. Implements only the subset that the store uses.
 import { EventEmitter } from "node:events";
 import { Call, CallStream, DEADLINE_EXCEEDED, type Handler, type Method, UNAVAILABLE, errorOf } from "./call.ts";
 import type { Host } from "./host.ts";
@@ -54,7 +54,7 @@ export function makeGenericClientConstructor(definition: Definition): unknown {
       // Nothing to close: each call has its own connection.
     }
 
-    /** Starts a call. The callback among `args` runs once. */
+    /** Starts a call. If `args` includes a callback, it is invoked once. */
     call(method: Method, args: readonly unknown[]): unknown {
       const callback = args.find((each) => typeof each === "function") as
         | ((error: Error | null, response?: unknown) => void)

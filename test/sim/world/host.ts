@@ -5,12 +5,12 @@ export class Host {
   readonly name: string;
   readonly address: string;
   readonly disk = new SimDisk();
-  /** Changes with each start and exit of the process. Events of other incarnations are dropped. */
+  /** Incremented whenever the process starts or exits. Events scheduled by earlier incarnations are dropped. */
   incarnation = 0;
   up = false;
   /** The process is paused until this time; the kernel keeps running. */
   pausedUntil = 0;
-  /** A fault that happens after this many more steps of the process. */
+  /** A fault to inject once the process has taken `steps` more steps. */
   pendingFault: { steps: number; readonly act: () => void } | undefined;
   /** Clock rate relative to virtual time. */
   rate = 1;
@@ -24,7 +24,7 @@ export class Host {
     this.address = address;
   }
 
-  /** Returns the monotonic clock at a virtual time. */
+  /** Returns the machine's monotonic clock reading at virtual time `now`. */
   monotonic(now: number): number {
     return this.clockBase + (now - this.clockAt) * this.rate;
   }

@@ -1,4 +1,4 @@
-// Replaces node:https in simulated processes. The simulation does not request metrics and health.
+// Stubs node:https in simulated processes. The simulation never calls the metrics or health endpoints.
 import { EventEmitter } from "node:events";
 import { world } from "./world.ts";
 

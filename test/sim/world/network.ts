@@ -33,7 +33,7 @@ export interface Connection {
 
 /** The network between machines. */
 export class SimNetwork {
-  /** Median one-way delay without faults, milliseconds. */
+  /** Median one-way delay in milliseconds when no fault is active. */
   readonly baseDelayMs: number;
   conditions: NetworkConditions;
   readonly counts = { lost: 0, duplicated: 0, reordered: 0, cut: 0, broken: 0 };
@@ -54,7 +54,7 @@ export class SimNetwork {
     this.conditions = normalConditions(this.baseDelayMs);
   }
 
-  /** Ends loss, duplication and reordering. */
+  /** Stops injecting message loss, duplication and reordering. */
   resetConditions(): void {
     this.conditions = normalConditions(this.baseDelayMs);
   }

@@ -4,7 +4,7 @@ import { EventQueue, type SimEvent } from "./event-queue.ts";
 import type { Host } from "./host.ts";
 import type { SimNetwork } from "./network.ts";
 
-/** Runs all pending promise jobs and tick callbacks, so that a step is synchronous. */
+/** Drains the microtask and nextTick queues, so that each step completes synchronously. */
 const drainJobs = (process as unknown as { _tickCallback: () => void })._tickCallback;
 
 /** Independent PRNG streams derived from the seed, so that adding a kind of fault does not perturb other streams. */
@@ -53,7 +53,7 @@ export class World {
     return this.push(this.now + ms, this.current, this.currentIncarnation, act, kernel);
   }
 
-  /** Schedules a callback outside of all machines. */
+  /** Schedules a callback that is not tied to any machine. */
   schedule(ms: number, act: () => void): SimEvent {
     return this.push(this.now + ms, undefined, 0, act, false);
   }
@@ -74,7 +74,7 @@ export class World {
     return this.current === undefined ? ms : ms / this.current.rate;
   }
 
-  /** Runs `act` and all promise jobs that it creates as a process of `host`. */
+  /** Runs `act`, and any microtasks that it queues, in the context of the process on `host`. */
   runAs(host: Host | undefined, act: () => void): void {
     const [outer, outerLife] = [this.current, this.currentIncarnation];
     this.current = host;
@@ -160,7 +160,7 @@ export class World {
   }
 }
 
-/** The current simulation, for the replacements of Node's modules. */
+/** The current simulation. Global so that the simulated Node.js modules can access it. */
 export let world: World;
 
 export function setWorld(next: World): void {

@@ -6,7 +6,7 @@ import { issue, readCa, sharedFolderOf } from "@trireme/pki";
 /** Administrator access to a cluster. */
 export interface Access {
   readonly client: ApiClient;
-  /** The cluster's CA, PEM. */
+  /** PEM-encoded cluster CA certificate. */
   readonly ca: string;
 }
 
@@ -18,7 +18,7 @@ export function createAccess(servers: readonly string[], tls: { ca: string; cert
   return { ca: tls.ca, client: createApiClient({ servers, ...tls, timing: TIMING, userAgent: "tri" }) };
 }
 
-/** The certificate is used by one command only. */
+/** Short-lived, since a new certificate is issued for every command. */
 const COMMAND_CERTIFICATE_DAYS = 1;
 
 /**

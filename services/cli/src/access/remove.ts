@@ -33,7 +33,7 @@ const DRAIN_TIMEOUT_MS = 300_000;
 /** Deletes a machine's record and invalidates its tokens: its certificates are rejected, and its name is free again. */
 export async function deleteMachineRecord(access: Access, name: string, role: "server" | "node"): Promise<void> {
   const { client } = access;
-  // Repeated, because the machine may have joined again with one of its tokens.
+  // Loop, because the machine may rejoin with one of its tokens before they are all invalidated.
   do await ignoreNotFound(client.resource<ConfigMap>(CONFIGMAPS, NAMESPACE).delete(hostRecordName(name)));
   while (await invalidateTokens(access, name, role));
   if (role === "server") await ignoreNotFound(client.resource<Lease>(LEASES, NAMESPACE).delete(`apiserver-${name}`));
@@ -112,7 +112,7 @@ export async function removeNode(access: Access, name: string, force: boolean, p
   await deleteMachineRecord(access, name, "node");
   await ignoreNotFound(nodes.delete(name));
   if (force) {
-    // The machine can no longer confirm that its pods have stopped.
+    // Force-delete the pods, since the removed node can no longer confirm that they have stopped.
     for (const pod of await podsOn(access, name))
       await ignoreNotFound(podsOf(access, pod).delete(nameOf(pod), { gracePeriodSeconds: 0 }));
   }
@@ -142,7 +142,7 @@ async function drain(access: Access, node: string): Promise<void> {
   }
 }
 
-/** Pods that a drain skips: a DaemonSet would recreate them, and finished ones need no eviction. */
+/** Whether a drain skips this pod. DaemonSet pods would be recreated, and finished pods need no eviction. */
 function isSkipped(pod: Pod): boolean {
   const isDaemon = pod.metadata.ownerReferences?.some((owner) => owner.kind === "DaemonSet") === true;
   return isDaemon || pod.status?.phase === "Succeeded" || pod.status?.phase === "Failed";

@@ -21,20 +21,20 @@ export interface TokenRow {
   readonly id: string;
   readonly role: string;
   readonly expires: string;
-  /** The machine that joined with it. */
+  /** Name of the machine that joined with this token. */
   readonly usedBy: string;
   readonly state: "valid" | "used" | "expired" | "spent";
 }
 
-/** Further permissions of a token: see {@link TokenData}. */
+/** Additional permissions of a join token. See {@link TokenData}. */
 export type TokenGrants = Pick<TokenData, "replace" | "address">;
 
 /** Maximum attempts to create a token. Overload and leader elections are usually transient. */
 const TRIES = 3;
 
 /**
- * Creates a token that admits one machine. Only its hash is stored. If a response is lost, another token is created;
- * the first is never used and expires.
+ * Creates a token that lets one machine join. Only its hash is stored. If a response is lost, another token is created,
+ * and the first expires unused.
  */
 export async function createToken(
   access: Access,
@@ -85,7 +85,7 @@ export async function listTokens({ client }: Access): Promise<TokenRow[]> {
 
 /** Revokes a token. Machines that have joined with it are not affected. */
 export async function revokeToken({ client }: Access, text: string): Promise<string> {
-  // Accepts the whole token as well as its id.
+  // Accept either the full token or just its ID.
   const id = text.split(".").at(-2) ?? text;
   try {
     await secretsOf(client).delete(tokenSecretName(id));
@@ -96,7 +96,7 @@ export async function revokeToken({ client }: Access, text: string): Promise<str
   return id;
 }
 
-/** Returns the row of a token; undefined for other Secrets. */
+/** Converts a token Secret to a table row. Returns undefined for other Secrets. */
 export function rowOf(secret: Secret, nowMs: number): TokenRow | undefined {
   if (secret.type !== TOKEN_SECRET_TYPE) return undefined;
   const data = dataOf(secret);

@@ -18,7 +18,7 @@ const FORMAT = 1;
 export interface Manifest {
   readonly format: 1;
   readonly cluster: string;
-  /** RFC 3339. */
+  /** Creation time in RFC 3339 format. */
   readonly createdAt: string;
   /** The store's revision. Every write acknowledged before the backup is included. */
   readonly revision: number;
@@ -31,13 +31,13 @@ export function manifestRecord(manifest: Manifest): Buffer {
   return record(TYPE.manifest, Buffer.from(JSON.stringify(manifest)));
 }
 
-/** Returns the first record of a file. */
+/** Encodes the record that starts a file and holds its name. */
 export function fileRecord(name: string): Buffer {
   if (!NAME.test(name)) throw new TriremeError("BadRequest", `invalid file name in a backup: "${name}"`);
   return record(TYPE.file, Buffer.from(name));
 }
 
-/** Returns a record with the next part of the current file. */
+/** Encodes a record holding the next chunk of the current file. */
 export function dataRecord(bytes: Uint8Array): Buffer {
   return record(TYPE.data, bytes);
 }
@@ -47,7 +47,7 @@ export function endRecord(): Buffer {
   return record(TYPE.end, new Uint8Array());
 }
 
-/** Receives the content in order. */
+/** Callbacks for the records of an archive, invoked in archive order. */
 export interface ArchiveHandlers {
   onManifest(manifest: Manifest): void;
   onFile(name: string): void;

@@ -159,7 +159,7 @@ describe("recovery key", () => {
         }
       }
     }
-    // 1736 wrong digits, each undetected with a probability of one in a million.
+    // Each of the 1736 single-digit typos has a one-in-a-million chance of going undetected.
     expect(unnoticed).toBeLessThanOrEqual(1);
     expect(() => parseSecret(made.typed.slice(0, -1))).toThrow("55 characters");
     expect(() => parseSecret("hello")).toThrow("does not begin with TRIREC");

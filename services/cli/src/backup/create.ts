@@ -7,9 +7,9 @@ import { BackupEncryptor, CHUNK_BYTES } from "./cipher.ts";
 import type { RecoveryPublic } from "./recovery-key.ts";
 import { withSnapshot } from "./store-snapshot.ts";
 
-/** Name of the store's snapshot in a backup. */
+/** File name of the store snapshot within a backup. */
 export const STORE_FILE = "store.snapshot";
-/** Prefix of the keys that all servers share, in a backup. */
+/** Path prefix, within a backup, of the key files shared by all servers. */
 export const SHARED_PREFIX = "shared/";
 
 /** Maximum attempts per server. A concurrent key rotation, which takes about a second, forces a retry. */
@@ -18,7 +18,7 @@ const MAX_ATTEMPTS = 3;
 /** A server to back up. */
 export interface BackupSource {
   readonly pkiDir: string;
-  /** Client address of its store, `host:port`. */
+  /** The store's client address on this server, as `host:port`. */
   readonly store: string;
 }
 

@@ -11,13 +11,13 @@ import { TriremeError } from "@trireme/base";
 const PREFIX = "TRIREC";
 const ALPHABET = "0123456789ABCDEFGHJKMNPQRSTVWXYZ";
 const SECRET_BYTES = 32;
-/** 256 bits, five per digit. */
+/** Number of base-32 digits needed for a 256-bit key. */
 const SECRET_DIGITS = 52;
-/** 20 bits: a typing error remains undetected with a probability of one in a million. */
+/** Checksum length in digits. With 20 bits, a typo has a one-in-a-million chance of going undetected. */
 const CHECK_DIGITS = 4;
 const GROUP = 4;
 
-/** Name of the file with the public key. */
+/** Name of the public key file. */
 export const RECOVERY_FILE = "recovery.pub";
 
 /** DER prefixes of raw X25519 keys (RFC 8410). */
@@ -25,7 +25,7 @@ const PRIVATE_DER = Buffer.from("302e020100300506032b656e04220420", "hex");
 const PUBLIC_DER = Buffer.from("302a300506032b656e032100", "hex");
 
 export interface RecoveryPublic {
-  /** Sixteen hex digits of the key's hash. */
+  /** Key ID: sixteen hex digits of the key's hash. */
   readonly id: string;
   readonly key: KeyObject;
   /** The raw key, 32 bytes. */
@@ -37,7 +37,7 @@ export interface RecoveryPrivate {
   readonly public: RecoveryPublic;
 }
 
-/** Creates a key pair. Returns the private key as text and the content of the public key's file. */
+/** Creates a key pair. Returns the private key in printable form (`typed`) and the public key file's contents. */
 export function createRecoveryKey(): { readonly typed: string; readonly file: string; readonly id: string } {
   const { privateKey } = generateKeyPairSync("x25519");
   const raw = privateKey.export({ type: "pkcs8", format: "der" }).subarray(-SECRET_BYTES);
@@ -75,7 +75,7 @@ export function parseSecret(typed: string): RecoveryPrivate {
   return { key, public: publicOf(key) };
 }
 
-/** Parses the content of a public key's file. Throws Invalid with the file's name. */
+/** Parses a public key file. Throws Invalid, naming `source`, if it is malformed. */
 export function parsePublic(text: string, source: string): RecoveryPublic {
   const [, id, key] = /^trireme-recovery-x25519 ([0-9a-f]{16}) ([A-Za-z0-9+/]{43}=)\s*$/.exec(text) ?? [];
   const raw = Buffer.from(key ?? "", "base64");

@@ -36,9 +36,9 @@ export async function restoreServers(plan: ClusterPlan, backup: Unpacked, progra
   for (const host of plan.servers) await deleteData(plan, host);
   await restoreServer(first, plan.name, backup, programs);
   for (const node of plan.nodes) if (!hasSameCa(node, backup)) await resetNode(plan, node);
-  // The old release's certificates are replaced by new ones from the servers' CA.
+  // Discard legacy certificates. They are reissued below from the restored CA.
   if (isLegacy(plan)) rmSync(`${plan.dir}/pki`, { recursive: true });
-  // Written before anything starts, because a supervisor exits without its spec.
+  // Write the hosts' files before starting anything, because a supervisor exits if its spec is missing.
   await createIdentities(plan);
   prepareHosts(plan, programs);
 }
@@ -46,7 +46,7 @@ export async function restoreServers(plan: ClusterPlan, backup: Unpacked, progra
 /** Stops a server and deletes its data, except logs. */
 async function deleteData(plan: ClusterPlan, host: HostPlan): Promise<void> {
   mkdirPrivate(`${host.dir}/run`);
-  // The hold file of `host kill` prevents a restart in the meantime.
+  // killHost also writes a hold file, which stops the keeper from restarting the host during the restore.
   if (keeperPid(plan) !== undefined) await killHost(host);
   for (const name of readdirSync(host.dir)) {
     if (name !== "run" && name !== "log") rmSync(`${host.dir}/${name}`, { recursive: true, force: true });
@@ -63,7 +63,7 @@ function hasSameCa({ dir }: HostPlan, { shared }: Unpacked): boolean {
 }
 
 /**
- * Makes a node join again: stops its containers, which the restored cluster does not have, and deletes its
+ * Resets a node so that it rejoins: stops its containers, which are unknown to the restored cluster, and deletes its
  * certificates.
  */
 async function resetNode(plan: ClusterPlan, node: HostPlan): Promise<void> {

@@ -7,9 +7,9 @@ import { run } from "../shell.ts";
 import type { Unpacked } from "./unpack.ts";
 
 /**
- * Keys that are not restored. Without the fences and Leases of elections, new leaders are elected at once and the old
- * cluster's fencing tokens stay invalid. The records and the list of old servers would name servers that have not
- * joined the new cluster.
+ * Store keys that are not restored. Dropping the leader election Leases and fences lets new leaders be elected
+ * immediately and keeps old fencing tokens invalid. The server records and the server list are dropped because the old
+ * servers have not joined the restored cluster.
  */
 const EXCLUDED_KEYS = [
   "/registry/fences/",
@@ -47,7 +47,7 @@ async function restoreStore(host: Machine, backup: Unpacked, programs: Programs)
     `--data-dir=${data}`,
     `--pki-dir=${host.dir}/pki`,
     `--initial-cluster=${host.name}=${host.address}:${PORTS.storePeer}`,
-    // A new token, so that members of the old cluster cannot connect.
+    // Use a new cluster token, so that members of the old cluster cannot connect.
     `--cluster-token=${backup.manifest.cluster}-${randomBytes(8).toString("hex")}`,
     `--restore-from=${backup.storeFile}`,
     `--leave-behind=${EXCLUDED_KEYS.join(",")}`,

@@ -13,8 +13,8 @@ export interface SnapshotStream {
 }
 
 /**
- * Streams a member's snapshot, which includes every write acknowledged before the call. `pkiDir` belongs to a server.
- * Throws ServiceUnavailable if the member does not respond or has no quorum.
+ * Streams a member's snapshot, which includes every write acknowledged before the call. `pkiDir` is a server's
+ * certificate directory. Throws ServiceUnavailable if the member does not respond or has no quorum.
  */
 export async function withSnapshot<T>(
   endpoint: string,
@@ -48,7 +48,7 @@ export async function withSnapshot<T>(
   }
 }
 
-/** A linearizable read. Afterwards the member has applied every acknowledged write. */
+/** Performs a linearizable read, which ensures that the member has applied every acknowledged write. */
 function linearizableRead(kv: KVClient): Promise<void> {
   const request = RangeRequest.fromPartial({ key: Buffer.from("/"), countOnly: true });
   return new Promise((resolve, reject) => {

@@ -14,12 +14,12 @@ import type { ApiClient } from "@trireme/client";
 import { Repository } from "@trireme/machine";
 import { ignoreNotFound } from "../access/access.ts";
 
-/** Name of the backup in each snapshot. */
+/** File name of the cluster backup within each repository snapshot. */
 const FILE = "cluster.backup";
 
 /**
  * Saves a cluster backup under the path `cluster` in the volume backup repository, and prunes expired backups. `create`
- * writes the backup to a new file and reports its location.
+ * must write the backup to `file`; `place` describes the final destination for use in messages.
  */
 export async function backUpToRepository(
   client: ApiClient,

@@ -7,13 +7,13 @@ import { BackupDecryptor } from "./cipher.ts";
 import { SHARED_PREFIX, STORE_FILE } from "./create.ts";
 import type { RecoveryPrivate } from "./recovery-key.ts";
 
-/** Shared files are keys and certificates of a few kilobytes. */
+/** Size limit for shared files. These are keys and certificates, normally a few kilobytes each. */
 const MAX_SHARED_BYTES = 1024 * 1024;
 
 /** The content of a backup. */
 export interface Unpacked {
   readonly manifest: Manifest;
-  /** The keys that all servers share, by file name, base64. */
+  /** Base64-encoded key files shared by all servers, by file name. */
   readonly shared: Readonly<Record<string, string>>;
   /** Path of the store's snapshot. */
   readonly storeFile: string;
@@ -76,7 +76,7 @@ class Contents {
       this.into = this.storePieces;
       return;
     }
-    // Possibly written by a newer release. Skipping it could lose data.
+    // Reject unknown files. They may come from a newer release, and skipping them could lose data.
     if (!name.startsWith(SHARED_PREFIX)) {
       throw new TriremeError("Invalid", `the backup contains "${name}", which this release does not support`);
     }

@@ -4,12 +4,12 @@ export interface ClusterOption {
   readonly cluster: string;
 }
 
-/** Adds the option for the name of a local cluster. */
+/** Adds the `--cluster` option, which selects a local cluster by name. */
 export function withCluster(command: Command): Command {
   return command.option("--cluster <name>", "name of the local cluster", process.env.TRIREME_CLUSTER ?? "local");
 }
 
-/** Returns a parser of whole numbers of at least `min`. */
+/** Returns an option parser that accepts integers greater than or equal to `min`. */
 export function count(min: number): (text: string) => number {
   return (text) => {
     const value = Number(text);

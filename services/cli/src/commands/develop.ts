@@ -4,7 +4,7 @@ import { repoRoot } from "../machine/programs.ts";
 import { type SuiteResult, summary } from "../testing/results.ts";
 import { SUITES, benchmarks, runBenchmark, runSuites, startDownloads, suiteOf } from "../testing/suites.ts";
 
-/** `test`, `bench`, `dev`: commands for the development of Trireme. */
+/** Returns the commands for Trireme developers: `test`, `bench` and `dev`. */
 export function developCommands(): Command[] {
   return [testCommand(), benchCommand(), devCommand()];
 }
@@ -21,7 +21,7 @@ function testCommand(): Command {
       const root = repoRoot();
       if (suite === undefined) {
         startDownloads(root);
-        // Makes suites with a long variant run the short one.
+        // Select the short variant of suites that have one.
         process.env["TRIREME_TEST_SHARE"] = "ci";
       }
       const only = suite === undefined ? undefined : { ...suiteOf(suite), ci: extra };
@@ -54,7 +54,7 @@ function devCommand(): Command {
     new Command("gen")
       .description("generate code from proto/; every ./tri command does this if necessary")
       .action(() => {
-        // Done by the `tri` script before this process started.
+        // Nothing to do: the `tri` script generated the code before starting this process.
         process.stdout.write("libs/proto/src/gen is up to date\n");
       }),
   );

@@ -7,9 +7,8 @@ import { runAgent } from "../machine/run-agent.ts";
 import { runServer } from "../machine/run-server.ts";
 import { SHUTDOWN_SECONDS, shutDownPods } from "../machine/shutdown.ts";
 
-/** The default data directory. */
 export const DATA_DIR = "/var/lib/trireme/host";
-/** The default parent of the cgroup `pods`. */
+/** Default cgroup under which the `pods` cgroup is created. */
 const CGROUP = "/trireme";
 
 interface MachineOptions {

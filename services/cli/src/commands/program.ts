@@ -1,6 +1,6 @@
 import { Command } from "commander";
 
-/** Commands of one module. */
+/** A group of commands that are loaded from the same module. */
 interface Family {
   /** Command names, available without loading the module. */
   readonly names: readonly string[];

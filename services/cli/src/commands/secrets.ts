@@ -4,7 +4,7 @@ import { type AccessOptions, withAccess, withClient } from "./access-options.ts"
 
 const SEALING = "/trireme/v1/sealing";
 
-/** Enough for about ten thousand Secrets on a busy cluster. An interrupted rotation can be resumed. */
+/** Rotation timeout, enough for about 10,000 Secrets on a busy cluster. An interrupted rotation can be resumed. */
 const ROTATE_WITHIN_MS = 600_000;
 
 interface Rotated {
@@ -27,7 +27,7 @@ re-encrypted, including those stored unencrypted, and the old key is dropped. Se
 An interrupted rotation is resumed by running the command again. Existing backups contain the old
 key.`;
 
-/** `secrets`: the keys that encrypt Secrets. */
+/** `secrets`: shows or rotates the Secret encryption key. */
 export function secretsCommand(): Command {
   const command = new Command("secrets").description("show or rotate the key that encrypts Secrets");
   command.addCommand(

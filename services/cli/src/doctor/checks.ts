@@ -35,7 +35,7 @@ export interface Facts {
   /** Available cgroup controllers, v1 and v2 combined. */
   readonly cgroupControllers: ReadonlySet<string>;
   readonly programs: readonly ProgramFact[];
-  /** Required ports that other programs hold. */
+  /** Required ports that are in use by other programs. */
   readonly takenPorts: readonly { readonly port: number; readonly purpose: string }[];
   /** Median duration of a 4 KiB write and its fsync in the data directory. */
   readonly fsyncMs: number | undefined;
@@ -52,13 +52,16 @@ const KERNEL_TESTED: Version = [5, 10];
 const CONTROLLERS = ["cpu", "memory", "pids"] as const;
 /** The oldest versions with CRI v1, cgroup v1 and v2 support, and JWT permissions. */
 const PROGRAM_MIN: Readonly<Record<string, Version>> = { containerd: [1, 6], runc: [1, 1], "nats-server": [2, 9] };
-/** Votes and commits wait for fsync, and a leader sends heartbeats every 100 ms: slower disks cause elections. */
+/**
+ * Fsync latency thresholds. Votes and commits wait for fsync, so a disk that is slow relative to the 100 ms heartbeat
+ * interval causes leader elections.
+ */
 const FSYNC_WARN_MS = 10;
 const FSYNC_FAIL_MS = 250;
-/** The store's log and snapshots may take 1 GiB, images more. */
+/** Free space thresholds. The store's log and snapshots can use 1 GiB, and images need more. */
 const FREE_WARN_BYTES = 5 * 1024 ** 3;
 const FREE_FAIL_BYTES = 512 * 1024 ** 2;
-/** Leases do not depend on synchronized clocks; logs and certificates do. */
+/** Clock skew at which the check warns. Skew affects log timestamps and certificates, but not leases. */
 const SKEW_WARN_MS = 1_000;
 /** Clock skew at which the check fails. Certificates are backdated by only ten minutes. */
 const SKEW_FAIL_MS = 5 * 60_000;

@@ -165,7 +165,7 @@ function probeServer({ name, address }: ServerAddress, caFile: string): Promise<
     probe.on("error", (error) => fail(errorFrom(error).message));
     probe.on("response", (response) => {
       response.resume();
-      // The Date header has a resolution of one second.
+      // Ignore small differences, since the Date header has a resolution of one second.
       const date = Date.parse(response.headers.date ?? "");
       const skew = Math.abs(date - Date.now()) < 1500 ? 0 : date - Date.now();
       const clock = Number.isNaN(date) ? {} : { clockSkewMs: skew };

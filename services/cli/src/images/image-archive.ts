@@ -10,7 +10,7 @@ const MANIFEST = `${OCI}.manifest.v1+json`;
 const MAX_JSON = 8 * 1024 * 1024;
 const HASH_CHUNK = 1024 * 1024;
 
-/** Content of an image: a layer, its configuration or its manifest. */
+/** An image blob: a layer, config or manifest. */
 export interface Blob {
   readonly digest: string;
   readonly size: number;
@@ -45,7 +45,7 @@ interface DockerImage {
   readonly Layers: readonly string[];
 }
 
-/** An uncompressed image archive in the format of OCI or Docker. */
+/** An uncompressed image archive in OCI or Docker format. */
 export class ImageArchive {
   private readonly file: FileHandle;
   private readonly entries: ReadonlyMap<string, TarFile>;
@@ -69,7 +69,7 @@ export class ImageArchive {
     return this.file.close();
   }
 
-  /** Returns the images. `architectures`: the nodes' architectures, used to select from multi-platform images. */
+  /** Returns the images in the archive. The nodes' `architectures` select the variant of a multi-platform image. */
   async images(architectures: readonly string[]): Promise<readonly ArchivedImage[]> {
     if (this.entries.has("index.json")) {
       const { manifests } = (await this.json("index.json")) as Index;

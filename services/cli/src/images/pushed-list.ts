@@ -21,7 +21,7 @@ export async function addPushedImage(client: ApiClient, name: string, digest: st
     await patch();
   } catch (thrown) {
     if (!hasCode(thrown, "NotFound")) throw thrown;
-    // Another push may create it at the same time.
+    // Fall back to patching, since a concurrent push may have just created the ConfigMap.
     await resource.create({ metadata: { name: LIST, namespace }, data }).catch(patch);
   }
 }

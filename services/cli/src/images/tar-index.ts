@@ -73,7 +73,7 @@ function parseExtension(type: string, data: Buffer): Extension {
   if (type !== "x") return { [type === "L" ? "path" : "linkpath"]: textOf(data, 0, data.length) };
   const entries: [string, string][] = [];
   for (let at = 0; at < data.length;) {
-    // LENGTH KEY=VALUE\n, where the length includes itself.
+    // Each record is `LENGTH KEY=VALUE\n`, where LENGTH counts the whole record.
     const length = Number.parseInt(data.toString("latin1", at, at + 20), 10);
     if (!(length > 0)) break;
     const [, key = "", value = ""] = /^\d+ ([^=]+)=(.*)\n$/s.exec(data.toString("utf8", at, at + length)) ?? [];

@@ -11,7 +11,7 @@ export function adminAccess(plan: ClusterPlan): Access {
   return createAccess([`127.0.0.1:${plan.shape.httpsPort}`], tls);
 }
 
-/** Runs `work` with the client of {@link adminAccess}. */
+/** Runs `work` with an admin client from {@link adminAccess}. */
 export async function withAdminClient<T>(plan: ClusterPlan, work: (client: ApiClient) => Promise<T>): Promise<T> {
   const { client } = adminAccess(plan);
   try {
@@ -33,7 +33,7 @@ export async function tryGet<T>(client: ApiClient, path: string, timeoutMs = 10_
   }
 }
 
-/** Returns the parsed response. Throws the error of a Status response. */
+/** Parses a JSON response body. Throws the API error if the status is 400 or above. */
 export function parseResponse<T>(response: RawResponse): T {
   if (response.status >= 400) throw errorFromResponse(response.status, response.body);
   return JSON.parse(response.body.toString()) as T;

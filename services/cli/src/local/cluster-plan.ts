@@ -46,7 +46,7 @@ export interface FabricPlan {
   readonly bridge: string;
   /** The bridge's address, the hosts' default gateway. */
   readonly gateway: string;
-  /** The root namespace's end of the link, and its address in the cluster's subnet. */
+  /** Name and address of the link's interface in the root namespace. */
   readonly rootLink: string;
   readonly rootAddress: string;
   readonly prefixLength: number;
@@ -54,17 +54,17 @@ export interface FabricPlan {
 
 /** With seven members each write needs four acknowledgements; more members only add latency. */
 const MAX_SERVERS = 7;
-/** Hosts .21 to .220 of a /24, far more than one machine can run. */
+/** Nodes use addresses .21 to .220 of the /24, far more than one machine can run. */
 const MAX_NODES = 200;
 const FIRST_SERVER = 11;
 const FIRST_NODE = 21;
-/** Bare hosts are .221 to .250. */
+/** Bare hosts use addresses .221 to .250. */
 const FIRST_ADDED = 221;
 const MAX_ADDED = 30;
 const GATEWAY = 253;
 const ROOT = 254;
 
-/** The length limit keeps every derived name valid (namespaces, cgroups, sockets of 108 bytes). */
+/** Valid cluster names. The length is limited so that derived names fit, such as 108-byte Unix socket paths. */
 const NAME = /^[a-z]([a-z0-9-]{0,18}[a-z0-9])?$/;
 
 /** Throws BadRequest for invalid names, sizes and subnets. */
@@ -75,7 +75,7 @@ export function checkShape(shape: ClusterShape): void {
       `cluster name "${shape.name}" must be 1 to 20 lower-case letters, digits and dashes, starting with a letter`,
     );
   }
-  // A cluster of bare hosts may have no managed server.
+  // A cluster with bare hosts does not need a managed server.
   checkCount("servers", shape.servers, shape.added === undefined ? 1 : 0, MAX_SERVERS);
   checkCount("nodes", shape.nodes, 0, MAX_NODES);
   checkCount("added hosts", shape.added?.length ?? 0, 0, MAX_ADDED);
@@ -154,7 +154,7 @@ export function hostOf(plan: ClusterPlan, name: string): HostPlan {
   throw new TriremeError("NotFound", `cluster "${plan.name}" has no host "${name}"; it has ${names}`);
 }
 
-/** The API's address at the load balancer. */
+/** Returns the API URL served by the load balancer. */
 export function apiAddressOf(plan: ClusterPlan): string {
   return `https://127.0.0.1:${plan.shape.httpsPort}`;
 }

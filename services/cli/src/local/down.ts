@@ -26,9 +26,9 @@ export async function down(plan: ClusterPlan, progress: Progress): Promise<void>
 export async function purge(plan: ClusterPlan, progress: Progress): Promise<void> {
   await down(plan, progress);
   await unmountBelow(plan.dir);
-  // Node fails on very deep directory trees, which containers can create.
+  // Use rm, because Node.js fails to delete very deep directory trees, which containers can create.
   await runOk(["rm", "-rf", "--one-file-system", plan.dir]);
-  // Other clusters have their cgroups in the same parent.
+  // Remove the parent cgroup only if it is empty, since other clusters share it.
   removeEmptyCgroup("/trireme");
   await removeSharedFolders();
 }

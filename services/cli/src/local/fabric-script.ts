@@ -1,6 +1,6 @@
 import type { ClusterPlan, HostPlan } from "./cluster-plan.ts";
 
-/** The existing part of a cluster's network. */
+/** The parts of a cluster's network that already exist. */
 export interface ExistingNetwork {
   readonly namespaces: ReadonlySet<string>;
   readonly rootLink: boolean;

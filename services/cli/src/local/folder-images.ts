@@ -8,12 +8,12 @@ import { repoRoot } from "../machine/programs.ts";
 import type { Progress } from "../progress.ts";
 import type { ClusterPlan } from "./cluster-plan.ts";
 
-/** Returns the folders with an `images.ts`. */
+/** Returns the folders that contain an `images.ts`. */
 export function imageFolders(paths: readonly string[]): string[] {
   return paths.filter((path) => existsSync(join(path, "images.ts")));
 }
 
-/** Builds the images of folders. Unchanged images come from a cache. */
+/** Builds the images defined in each folder, reusing cached images that have not changed. */
 export async function buildImages(folders: readonly string[], progress: Progress): Promise<ImageArchive[]> {
   const archives: ImageArchive[] = [];
   // One at a time: builds are limited by network and CPU.
@@ -52,7 +52,7 @@ async function buildFolder(folder: string): Promise<ImageArchive> {
   return readArchive(cacheOf(folder));
 }
 
-/** The cache directory of a folder's images. */
+/** Returns the image cache directory for a folder. */
 function cacheOf(folder: string): string {
   const path = relative(repoRoot(), resolve(folder));
   const hash = createHash("sha256").update(path).digest("hex").slice(0, 8);

@@ -10,7 +10,7 @@ import { hasProcesses, hostPid, keeperPid } from "./keeper.ts";
 import { existingNetwork } from "./network.ts";
 import { holdFileOf } from "./processes.ts";
 
-/** A host's supervisor usually starts within 100 ms. */
+/** Startup timeout for a host's supervisor, which usually starts within 100 ms. */
 const START_MS = 30_000;
 const POLL_MS = 20;
 
@@ -58,7 +58,7 @@ export async function startHost(plan: ClusterPlan, host: HostPlan): Promise<void
   if (!existsSync(holdFileOf(host)) && hostPid(host, "supervisor") !== undefined) return;
   await clearVolatileState(host);
   if (existingNetwork(plan).namespaces.has(host.netns)) await runScript(`ip netns del ${host.netns}\n`);
-  // The kernel deletes the links of a namespace asynchronously.
+  // Delete the old link explicitly, because the kernel cleans up a deleted namespace's links asynchronously.
   await run(["ip", "-n", plan.fabric.netns, "link", "del", host.name]);
   await runScript(hostScript(plan, host));
   clearMarks(host);
@@ -103,7 +103,7 @@ function removeShimSockets(host: HostPlan): void {
   }
 }
 
-/** The CNI library caches the result of each sandbox here, by sandbox id, for the whole machine. */
+/** Machine-wide directory in which the CNI library caches its results, by sandbox ID. */
 const CNI_RESULTS = "/var/lib/cni/results";
 
 function removeCniResults(host: HostPlan): void {
@@ -135,7 +135,7 @@ function unescapeMount(path: string): string {
 
 /** Stops (SIGSTOP) or continues every process and container of a host. */
 export function freezeHost(host: HostPlan, state: "frozen" | "running"): void {
-  // The second round catches processes that were started during the first.
+  // Signal twice, to catch processes that were spawned during the first pass.
   setMark(host, FROZEN, state === "frozen");
   for (let round = 0; round < 2; round++) signalGroup(host.cgroup, state === "frozen" ? "SIGSTOP" : "SIGCONT");
 }

@@ -19,13 +19,13 @@ import { hostPid, startProcesses } from "./keeper.ts";
 /** Join token lifetime. `up` uses each token immediately and then revokes it. */
 const TOKEN_MS = 10 * 60_000;
 
-/** A server that is still starting may take a few seconds. */
+/** How long to retry a join. A server that is still starting may not accept joins for a few seconds. */
 const JOIN_TIMEOUT_MS = 60_000;
 const RETRY_MS = 200;
 
 /**
- * Hosts that have not joined completely, and nodes that are missing in the cluster, e.g. after restoring an older
- * backup.
+ * Returns the hosts that need to join: those that have not finished joining, and nodes that the cluster has no record
+ * of, e.g. after an older backup was restored.
  */
 function joiningHosts(plan: ClusterPlan, recorded: ReadonlySet<string>): HostPlan[] {
   const isUnknown = ({ name, role }: HostPlan): boolean => role === "node" && !recorded.has(name);

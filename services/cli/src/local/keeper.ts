@@ -18,11 +18,11 @@ import { mkdirPrivate } from "@trireme/pki";
 import type { ClusterPlan, HostPlan } from "./cluster-plan.ts";
 import { balancerChild, balancerConfigOf, enterCommand, supervisorChild } from "./processes.ts";
 
-/** The keeper usually starts within 100 ms. */
+/** Startup timeout for the keeper, which usually starts within 100 ms. */
 const KEEPER_START_MS = 30_000;
 const POLL_MS = 10;
 
-/** The cgroup of the cluster's processes that belong to no host. */
+/** Returns the cgroup for cluster processes that do not belong to any host. */
 export function localCgroup(plan: ClusterPlan): string {
   return `${plan.cgroup}/local`;
 }
@@ -82,7 +82,7 @@ export async function startProcesses(plan: ClusterPlan, programs: Programs): Pro
 
 /** Environment variables that a cluster's processes inherit from the shell that started them. */
 const INHERITED = /^(PATH|HOME|TZ|LANG|LC_ALL|NODE_COMPILE_CACHE|NODE_OPTIONS|SSL_CERT_FILE|SSL_CERT_DIR|TRIREME_.*)$/;
-/** containerd needs these to reach registries. */
+/** Proxy environment variables, which containerd needs to reach registries. */
 const PROXIES = /^(HTTPS?|NO)_PROXY$/i;
 
 export function environmentOf(env: Readonly<Record<string, string | undefined>>): Record<string, string> {

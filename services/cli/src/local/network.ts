@@ -3,16 +3,16 @@ import { runScript } from "../shell.ts";
 import type { ClusterPlan } from "./cluster-plan.ts";
 import { type ExistingNetwork, fabricScript } from "./fabric-script.ts";
 
-/** The directory of `ip netns`. */
+/** Directory in which `ip netns` keeps named network namespaces. */
 const NETNS_DIR = "/run/netns";
 
-/** Returns the existing part of a cluster's network. */
+/** Detects which parts of a cluster's network already exist. */
 export function existingNetwork(plan: ClusterPlan): ExistingNetwork {
   const namespaces = new Set(existsSync(NETNS_DIR) ? readdirSync(NETNS_DIR) : []);
   return { namespaces, rootLink: existsSync(`/sys/class/net/${plan.fabric.rootLink}`) };
 }
 
-/** Creates the missing part of a cluster's network. */
+/** Creates any missing parts of a cluster's network. */
 export async function createNetwork(plan: ClusterPlan): Promise<void> {
   await runScript(fabricScript(plan, existingNetwork(plan)));
 }

@@ -11,7 +11,7 @@ import {
 } from "@trireme/machine";
 import type { ClusterPlan, HostPlan } from "./cluster-plan.ts";
 
-/** The supervisor of one host, as a child of the keeper. It runs in the host's cgroups and network namespace. */
+/** Returns the keeper's child spec for a host's supervisor, which runs in the host's cgroups and network namespace. */
 export function supervisorChild(host: HostPlan, programs: Programs, cgroupDirs: readonly string[]): ChildSpec {
   return {
     name: host.name,
@@ -31,12 +31,12 @@ export function supervisorChild(host: HostPlan, programs: Programs, cgroupDirs: 
   };
 }
 
-/** While this file exists the keeper does not start the host (`tri host kill`). */
+/** Returns the path of a host's hold file. While it exists, the keeper does not start the host (`tri host kill`). */
 export function holdFileOf(host: Machine): string {
   return `${host.dir}/run/killed`;
 }
 
-/** The load balancer, as a child of the keeper, in the root network namespace. */
+/** Returns the keeper's child spec for the load balancer, which runs in the root network namespace. */
 export function balancerChild(plan: ClusterPlan, programs: Programs): ChildSpec {
   return {
     name: "balancer",

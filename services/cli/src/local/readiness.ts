@@ -8,7 +8,7 @@ import type { ClusterPlan } from "./cluster-plan.ts";
 
 /** Startup usually takes seconds, but minutes on an overloaded machine. */
 const READY_TIMEOUT_MS = 120_000;
-/** Each failed request costs a TLS handshake on a machine that is busy starting. */
+/** Poll interval. Not shorter, because each failed request costs a TLS handshake while the machine is busy. */
 const POLL_MS = 100;
 
 /**
@@ -24,7 +24,7 @@ export async function waitForNodes(plan: ClusterPlan, progress: Progress): Promi
   await withAdminClient(plan, (client) => progress.step("nodes ready", () => waitForNodesReady(plan, client)));
 }
 
-/** The first server of a new cluster creates its own host record before it accepts joins. */
+/** Waits for a server's host record. The first server of a new cluster creates its own before it accepts joins. */
 async function waitForServerRecord(plan: ClusterPlan, client: ApiClient): Promise<ReadonlySet<string>> {
   const path = `/api/v1/namespaces/kube-system/configmaps?labelSelector=${HOST_LABEL}`;
   let records: readonly ConfigMap[] = [];
@@ -52,7 +52,7 @@ async function waitForNodesReady(plan: ClusterPlan, client: ApiClient): Promise<
   );
 }
 
-/** Polls until `done` returns true. Throws Timeout with the message of `problem`. */
+/** Polls until `done` returns true. Throws Timeout with the message returned by `problem`. */
 async function poll(done: () => Promise<boolean>, problem: () => string): Promise<void> {
   const deadline = performance.now() + READY_TIMEOUT_MS;
   while (!(await done())) {

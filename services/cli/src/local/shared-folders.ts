@@ -28,7 +28,7 @@ export async function removeSharedFolders(): Promise<void> {
 
 async function removeIfEmpty(dir: string): Promise<void> {
   if (!existsSync(dir) || !isEmptyTree(dir)) return;
-  // `ip netns` bind-mounts this directory onto itself. It stays if the mount is in use.
+  // `ip netns` bind-mounts this directory onto itself. Leave it in place if it cannot be unmounted.
   if (isMountPoint(dir)) await run(["umount", dir]);
   if (!isMountPoint(dir)) rmSync(dir, { recursive: true });
 }

@@ -6,7 +6,7 @@ import { type HostFile, PORTS } from "@trireme/machine";
 import { type HostRole, writePrivateFile } from "@trireme/pki";
 import { type ClusterPlan, type ClusterShape, planCluster } from "./cluster-plan.ts";
 
-/** The directory of all local clusters of this machine. */
+/** State directory for all local clusters on this machine. */
 export const STATE_ROOT = "/var/lib/trireme";
 
 export function clusterFile(name: string): string {
@@ -38,7 +38,7 @@ export function readCluster(name: string): ClusterPlan {
   );
 }
 
-/** Returns the names of all clusters of this machine. */
+/** Returns the names of all local clusters on this machine. */
 export function clusterNames(): string[] {
   if (!existsSync(STATE_ROOT)) return [];
   return readdirSync(STATE_ROOT).filter((name) => existsSync(clusterFile(name)));
@@ -105,8 +105,8 @@ function isFree(port: number): Promise<boolean> {
 }
 
 /**
- * Takes a lock that is held until this process exits or releases it, by listening on an abstract socket, which leaves
- * no file behind. Returns the release function; undefined if another process holds the lock.
+ * Tries to take a lock by listening on an abstract socket, so the lock leaves no file behind and is freed when the
+ * process exits. Returns a release function, or undefined if another process holds the lock.
  */
 export function tryLock(name: string): Promise<(() => void) | undefined> {
   return new Promise((resolve, reject) => {

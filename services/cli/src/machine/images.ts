@@ -9,7 +9,7 @@ import { repoRoot } from "./programs.ts";
 const CONTAINERD_START_MS = 120_000;
 const POLL_MS = 50;
 
-/** containerd's namespace of CRI images. */
+/** The containerd namespace that holds CRI images. */
 const NAMESPACE = "k8s.io";
 
 /** An image archive, and the digest that containerd reports for each image name. */
@@ -28,7 +28,7 @@ export function readArchive(dir: string): ImageArchive {
   return { archive: join(dir, "images.tar"), digests: new Map(digests) };
 }
 
-/** The images that are part of Trireme. */
+/** Returns the archive of Trireme's built-in images. */
 export function builtinImages(): ImageArchive {
   return readArchive(join(repoRoot(), ".build", "images"));
 }
@@ -46,7 +46,7 @@ export async function importImages(host: Machine, archive: string): Promise<read
   return [...printed.matchAll(/unpacking (\S+)/g)].map((match) => match[1] ?? "");
 }
 
-/** Returns the digest of each image of a node, by name. */
+/** Returns the digests of the images on a node, by image name. */
 async function listImages(host: Machine): Promise<ReadonlyMap<string, string>> {
   const deadline = performance.now() + CONTAINERD_START_MS;
   for (;;) {

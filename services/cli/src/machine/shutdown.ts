@@ -5,7 +5,7 @@ import { type Machine, processesIn, shutdownFileOf } from "@trireme/machine";
 /** Default shutdown grace period of a node: twice the usual pod grace period, plus time for system pods. */
 export const SHUTDOWN_SECONDS = 120;
 
-/** Time for the agent to notice the request, and to stop the last sandboxes. */
+/** Extra time beyond the grace period, for the agent to detect the request and stop the last sandboxes. */
 const SLACK_MS = 15_000;
 const POLL_MS = 100;
 

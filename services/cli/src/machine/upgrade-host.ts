@@ -12,7 +12,10 @@ import {
 } from "@trireme/machine";
 import { createAccess } from "../access/access.ts";
 
-/** Restarts the outdated processes of one host whose supervisor has the new spec, waiting for readiness after each. */
+/**
+ * Restarts a host's outdated processes, waiting for readiness after each. The supervisor must already have the new
+ * spec.
+ */
 export async function upgradeHost(host: Machine): Promise<readonly string[]> {
   await waitReady(host);
   const spec = readSupervisorSpec(host);

@@ -8,19 +8,19 @@ import { type ManifestObject, type ManifestResource, parseManifests } from "./pa
 
 export type { ManifestObject } from "./parse.ts";
 
-/** A manifest whose resource is known. */
+/** A manifest whose kind has been resolved to an API resource. */
 export interface ResolvedManifest extends ManifestObject {
   readonly resource: ManifestResource;
 }
 
-/** The result for one object. */
+/** The result of applying one object. */
 export interface Applied {
   readonly manifest: ResolvedManifest;
   readonly result: "created" | "configured" | "unchanged";
   readonly object: KubeObject;
 }
 
-/** Field manager of server-side apply. */
+/** Field manager name used for server-side apply. */
 const FIELD_MANAGER = "tri";
 const DEFAULT_NAMESPACE = "default";
 
@@ -90,7 +90,7 @@ export async function applyManifests(client: ApiClient, given: readonly Manifest
   return applied;
 }
 
-/** Returns the resources of the CustomResourceDefinitions among the manifests. */
+/** Returns the API resources defined by CRDs in the manifests. */
 function resourcesDefinedBy(manifests: readonly ManifestObject[]): ManifestResource[] {
   return manifests.flatMap(({ resource, object }) => {
     if (resource !== CUSTOMRESOURCEDEFINITIONS) return [];

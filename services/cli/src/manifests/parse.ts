@@ -15,19 +15,19 @@ import { LineCounter, parseAllDocuments } from "yaml";
 /** The resource identifiers needed to build requests. */
 export type ManifestResource = Pick<Resource, "group" | "version" | "resource" | "kind" | "namespaced" | "singular">;
 
-/** An object of a manifest file, valid for its kind. */
+/** An object from a manifest file. Built-in kinds have been validated. */
 export interface ManifestObject {
   /** Undefined for a custom kind, which is resolved later through discovery or a CRD in the manifests. */
   readonly resource: ManifestResource | undefined;
-  /** As written, without defaults. */
+  /** The object as written in the file, with no defaults applied. */
   readonly object: KubeObject;
-  /** `file:line`, for messages. */
+  /** Source location as `file:line`, for error messages. */
   readonly place: string;
 }
 
 /**
- * Parses all objects of a YAML or JSON file, including the items of Lists. Throws one BadRequest with file, line and
- * field of every problem.
+ * Parses all objects in a YAML or JSON file, including List items. Throws a single BadRequest that gives the file, line
+ * and field of every problem.
  */
 export function parseManifests(file: string, text: string): ManifestObject[] {
   const lines = new LineCounter();

@@ -12,7 +12,7 @@ const POLL_MS = 50;
 const URL_TIMEOUT_MS = 20_000;
 const REQUEST_TIMEOUT_MS = 2_000;
 
-/** An address of an applied object. */
+/** A URL at which an applied Service or Ingress is exposed. */
 export interface PublishedUrl {
   readonly scheme: "http" | "https";
   readonly host: string;
@@ -20,7 +20,7 @@ export interface PublishedUrl {
   readonly port: number;
 }
 
-/** Returns the URLs of the NodePorts and load balancers of Services, and of the hosts of Ingresses. */
+/** Returns a Service's NodePort and load balancer URLs, or an Ingress's host URLs. */
 export function urlsOf(object: KubeObject): PublishedUrl[] {
   if (object.kind === "Service") return serviceUrls(object as Service);
   return object.kind === "Ingress" ? ingressUrls(object as Ingress) : [];
@@ -57,7 +57,7 @@ async function waitForUrl(plan: ClusterPlan, { host, port, scheme }: PublishedUr
     const local = localPorts(plan)[port];
     const shown = (local ?? port) === (scheme === "https" ? 443 : 80) ? "" : `:${local ?? port}`;
     const url = `${scheme}://${host}${shown}/`;
-    // Accept any status. The program may also use a protocol other than HTTP.
+    // Any status code counts as a response. A timeout is not an error, since the application may not serve HTTP.
     if (local !== undefined && (await responds(scheme, host, local))) return `${url}${hintOf(host)}`;
     if (performance.now() > deadline) return `${url} (no HTTP response)`;
     await sleep(POLL_MS);

@@ -5,11 +5,11 @@ import { type Discovered, type Discovery, targetsOf } from "./targets.ts";
 export interface OutsideOptions {
   /** URL of the API, `https://host:port`. */
   readonly apiServer: string;
-  /** File with the cluster's CA, PEM. */
+  /** Path to the PEM-encoded cluster CA certificate. */
   readonly caFile: string;
-  /** File with the CA of the nodes' certificates, PEM. */
+  /** Path to the PEM-encoded node CA certificate. */
   readonly nodeCaFile: string;
-  /** File with a token of ServiceAccount monitoring/prometheus. */
+  /** Path to a token file for the monitoring/prometheus ServiceAccount. */
   readonly tokenFile: string;
   /** If set, targets are written as `static_configs` instead of using service discovery. */
   readonly found?: Discovered;
@@ -21,7 +21,7 @@ interface ScrapeConfig {
   readonly tls_config?: { readonly ca_file?: string };
 }
 
-/** File name of the nodes' CA in the configuration for a Prometheus inside the cluster. */
+/** File name by which the in-cluster Prometheus configuration refers to the node CA. */
 const NODE_CA = "node-ca.crt";
 
 /**

@@ -1,13 +1,13 @@
 import type { EndpointSlice, Node, Pod } from "@trireme/api";
 
-/** Objects with scrape targets. */
+/** API objects from which scrape targets are derived. */
 export interface Discovered {
   readonly nodes: readonly Node[];
   readonly slices: readonly EndpointSlice[];
   readonly pods: readonly Pod[];
 }
 
-/** A group of `static_configs`. */
+/** One entry in `static_configs`. */
 export interface TargetGroup {
   readonly targets: readonly string[];
   readonly labels: Readonly<Record<string, string>>;

@@ -47,7 +47,7 @@ export function countReport(suite: string, report: VitestReport | undefined, sec
   return { suite, passed, failed, skipped: numPendingTests + numTodoTests, seconds, failures };
 }
 
-/** Stack frames of libraries and of Node. */
+/** Matches stack frames from dependencies and Node.js internals. */
 const FOREIGN_FRAME = /^\s*at .*(\/node_modules\/|\(node:|<anonymous>)/;
 
 /** Shortens a failure for the summary. */
@@ -66,7 +66,7 @@ export function countLines(suite: string, output: string, code: number, seconds:
   return { suite, passed, failed, skipped: 0, seconds, failures };
 }
 
-/** Renders all failures, a table of suites, and as the last line the sum: `N passed, N failed`. */
+/** Renders all failures, a per-suite table, and a final line with the totals: `N passed, N failed`. */
 export function summary(results: readonly SuiteResult[]): string {
   const lines = results.map(({ suite, passed, failed, skipped, seconds }) => {
     const rest = skipped === 0 ? "" : `, ${skipped} skipped`;

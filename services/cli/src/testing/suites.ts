@@ -35,13 +35,13 @@ const CHECKS: readonly { readonly name: string; readonly command: readonly strin
   { name: "nothing unused", command: [...bin("knip/bin/knip.js"), "--no-progress"] },
 ];
 
-/** Runs a command at SCHED_IDLE, and terminates it when this process exits. */
+/** Command prefix that runs a program at SCHED_IDLE priority and terminates it when this process exits. */
 const IDLE = ["setpriv", "--pdeathsig", "TERM", "chrt", "--idle", "0"] as const;
 
 /** Unit tests spend about half of their time waiting, so two workers keep a core busy. */
 const UNIT_WORKERS = 2 * availableParallelism();
 
-/** The suites of continuous integration. Fast ones run first. */
+/** The suites that run in CI, with the fast ones first. */
 export const SUITES: readonly Suite[] = [
   { name: "check", help: "proto lint, types, lint, format, nothing unused", run: runChecks },
   vitestSuite("unit", "one module at a time", [`--maxWorkers=${UNIT_WORKERS}`]),
@@ -152,7 +152,7 @@ function vitestSuite(name: string, help: string, options: readonly string[] = []
       mkdirSync(folder, { recursive: true });
       const report = join(folder, `${name}.json`);
       rmSync(report, { force: true });
-      // A suite may consist of several vitest projects with this prefix.
+      // A suite may span several vitest projects, named `<suite>-*`.
       const vitest = [...bin("vitest/vitest.mjs"), "run", "--project", name, "--project", `${name}-*`];
       const reporters = ["--reporter=default", "--reporter=json", `--outputFile.json=${report}`];
       await runVisibly([...vitest, ...options, ...reporters, ...extra], root);

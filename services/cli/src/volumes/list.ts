@@ -25,7 +25,7 @@ export async function listVolumes(client: ApiClient): Promise<readonly ListedVol
   return claims.items.map((claim) => ({ claim, volume: byName.get(claim.spec.volumeName ?? "") }));
 }
 
-/** Describes volumes as a table. `now` is in milliseconds. */
+/** Formats volumes as a table. `now` is in milliseconds since the epoch. */
 export function describeVolumes(volumes: readonly ListedVolume[], now: number): string {
   if (volumes.length === 0) return "no claims found\n";
   const rows = volumes.map(({ claim, volume }) => {

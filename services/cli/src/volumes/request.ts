@@ -85,7 +85,7 @@ async function withdraw(claims: ResourceClient<PersistentVolumeClaim>, claim: Pe
   }
 }
 
-/** Rejects a request that would wait forever. */
+/** Rejects a request that could never complete. */
 async function checkRequest(client: ApiClient, claim: PersistentVolumeClaim, annotations: object): Promise<void> {
   const { name, namespace = "" } = claim.metadata;
   const target = (annotations as Record<string, string>)[MOVE_REQUEST];

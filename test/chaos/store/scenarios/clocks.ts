@@ -17,7 +17,7 @@ const HOUR_SECONDS = 3600;
 const FAST = 1.2;
 const SLOW = 0.8;
 
-/** How often libfaketime reads its file, seconds. */
+/** Interval in seconds at which libfaketime rereads its configuration file. */
 const LOOK_SECONDS = 1;
 
 /**
@@ -69,7 +69,7 @@ async function wrongClocks(trial: Trial): Promise<void> {
   const errors: number[] = [];
   for (const seconds of [HOUR_SECONDS, -HOUR_SECONDS]) {
     await jump(`${seconds > 0 ? "+" : ""}${seconds}`);
-    // libfaketime reads its file with a delay.
+    // Poll, since libfaketime only rereads its configuration periodically.
     const wrong = await until(`the clock of ${first!.name} to jump`, async () => {
       const ms = await errorOf(trial, first!);
       return Math.abs(ms - seconds * 1000) < 60_000 && ms;
@@ -90,7 +90,7 @@ async function wrongClocks(trial: Trial): Promise<void> {
   const both = [second!, first!];
   const begun = performance.now();
   const earlier = await Promise.all(both.map((member) => errorOf(trial, member)));
-  // Leases are granted, renewed and expire by the fast clock in the meantime.
+  // Let leases be granted, renewed and expired while the leader's clock runs fast.
   await sleep(5000);
   const later = await Promise.all(both.map((member) => errorOf(trial, member)));
   const passed = performance.now() - begun;
@@ -109,7 +109,10 @@ async function wrongClocks(trial: Trial): Promise<void> {
 
 const STORM = { leases: 10_000, keys: 500, ttlSeconds: 20 };
 
-/** The leader revokes 1,000 leases per second; its successor extends each by an election timeout. */
+/**
+ * Time allowed for mass expiry. A leader revokes 1,000 leases per second, and a new leader extends every lease by an
+ * election timeout.
+ */
 const STORM_TIMEOUT_MS = 30_000;
 
 async function leaseStorm(trial: Trial): Promise<void> {

@@ -11,8 +11,8 @@ import { ELECTION_MS } from "./crashes.ts";
 const BIG_BYTES = 4096;
 
 /**
- * Kills a follower after it persisted its vote and before it sends it, then a leader after it sent an entry and before
- * it persists it.
+ * Kills a follower between persisting and sending its vote, then kills a leader between sending and persisting an
+ * entry.
  */
 async function crashAtTheSync(trial: Trial): Promise<void> {
   const { cluster, workload } = trial;
@@ -21,7 +21,7 @@ async function crashAtTheSync(trial: Trial): Promise<void> {
   const [voter] = cluster.others(leader);
   const before = Number((await voter!.connection.status()).raftTerm);
   const at = Date.now();
-  // The vote must be the follower's next write, so it receives nothing until the leader is dead.
+  // Isolate the follower until the leader is dead, so that its next disk write is the vote.
   cluster.network.cut(voter!.host, cluster.hostsExcept(voter!));
   await leader.kill();
   // On a busy machine earlier writes may still be pending.
@@ -43,7 +43,7 @@ async function crashAtTheSync(trial: Trial): Promise<void> {
   await trial.writes(20);
 
   await workload.pause();
-  // Data that was never passed to the kernel is lost like a page cache in a power loss.
+  // Blocking the write before it reaches the kernel has the same effect as losing the page cache in a power failure.
   const write = await Trace.suspend(next, "pwrite64", "before");
   const put = workload.put(next, workload.key("unsynced"), { timeoutMs: 8000 });
   await write.suspended();
@@ -100,7 +100,7 @@ async function flip(trial: Trial): Promise<void> {
   );
   trial.expect(/damaged.*rejoin/.test(text), `the error does not name the fix: ${text.slice(0, 300)}`);
   await trial.writes(40);
-  // Follow the error message: remove the member and its data, then join again.
+  // Recover as the error message instructs: remove the member and its data, then rejoin.
   await cluster.removeMember(follower!);
   await cluster.join(follower!);
   trial.healed();

@@ -9,8 +9,7 @@ import { ELECTION_MS } from "./crashes.ts";
 const REMOVED = 3;
 
 /**
- * Removes the leader, replaces a dead member, and kills a leader after it sent a configuration change and before it
- * persists it.
+ * Removes the leader, replaces a dead member, and kills a leader between sending and persisting a configuration change.
  */
 async function replace(trial: Trial): Promise<void> {
   const { cluster, workload } = trial;
@@ -117,7 +116,7 @@ async function promoteThenLose(trial: Trial): Promise<void> {
     `${fourth.name} was promoted; ${leader.name} killed; ${successor.name} leads with three of four members`,
   );
   leader.start();
-  // The fourth member may lead until it is removed.
+  // Include the fourth member, since it may have become the leader.
   await cluster.leader([...cluster.members, fourth]);
   await cluster.removeMember(fourth);
   const { code } = await fourth.ended();

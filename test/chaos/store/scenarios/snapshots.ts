@@ -10,7 +10,7 @@ import { until } from "../waiting.ts";
 /** Data that makes a snapshot large enough to interrupt its transfer. */
 const BULK = { keys: 48, bytes: 128 * 1024 };
 
-/** Number of writes that exceeds the trailing entries that the leader retains after a snapshot. */
+/** Enough writes to exceed the log entries that the leader retains after a snapshot. */
 const BEYOND_TRAILING = 700;
 
 /** Bandwidth limit in kB/s, low enough that a snapshot transfer takes seconds. */
@@ -72,7 +72,7 @@ async function crashInSnapshots(trial: Trial): Promise<void> {
     third!.connection.range("nothing", { timeoutMs: 1000 }).then(() => true),
   );
 
-  // Kill the leader after it wrote a snapshot, before it trims the log.
+  // Kill the leader between writing a snapshot and trimming the log.
   await writeMany(leader, BULK.keys, (i) => put(`bulk/${i}`, big));
   await writeMany(leader, BEYOND_TRAILING, (i) => put("bulk/2", String(i)));
   const last = await cluster.leader();

@@ -35,7 +35,7 @@ async function cutIncomingOfLeader(trial: Trial): Promise<void> {
   const leader = await cluster.leader();
   const at = Date.now();
   network.cutIncoming(leader.host, cluster.hostsExcept(leader));
-  // Raft counts ticks, so stalls of the machine must not count here either.
+  // Raft measures time in ticks, which stop while the machine is stalled, so use a clock that does the same.
   const clock = startTickingClock();
   const cutAt = clock.now();
   const line = await trial.logged(leader, "no leader", { after: at });
