@@ -36,7 +36,7 @@ const MAX_READ_BYTES = 4096;
  * Size of a projected volume's tmpfs. A volume may hold several Secrets of up to 1 MiB each, and needs twice the space
  * during an update.
  */
-const SECRET_TMPFS_BYTES = 32 * 1024 * 1024;
+const SECRET_TMPFS_BYTES = 72 * 1024 * 1024;
 
 /** A volume that is ready to be mounted. */
 export interface PreparedVolume {
