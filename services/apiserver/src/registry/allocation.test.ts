@@ -181,7 +181,7 @@ describe("allocation", () => {
     await fixture.create(ports({ hostPort: 8080 }));
   });
 
-  it("rejects external addresses with host ports of other namespaces", async () => {
+  it.each(["containers", "initContainers"])("rejects host ports of %s in other namespaces", async (list) => {
     await fixture.create({ apiVersion: "v1", kind: "Namespace", metadata: { name: "b" } });
     const addresses = [{ type: "InternalIP", address: "192.0.2.21" }];
     await fixture.create({
@@ -191,7 +191,11 @@ describe("allocation", () => {
       status: { addresses },
     } as KubeObject);
     const ports = [{ containerPort: 80, hostPort: 80 }];
-    const spec = { nodeName: "n", containers: [{ name: "c", image: "i", ports }] };
+    const spec = {
+      nodeName: "n",
+      containers: [{ name: "main", image: "i" }],
+      [list]: [{ name: "c", image: "i", ports }],
+    };
     await fixture.create({ ...podNamed("p"), spec } as KubeObject);
     const thief = service("s", { externalIPs: ["192.0.2.21"], ports: [{ port: 80 }] });
     thief.metadata.namespace = "b";

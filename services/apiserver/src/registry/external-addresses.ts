@@ -93,7 +93,8 @@ export function hostPortsOf(cache: WatchCache): ReadonlyMap<string, string> {
     const { metadata, spec, status } = object as Pod;
     const nodeName = spec?.nodeName ?? "";
     if (nodeName === "" || status?.phase === "Succeeded" || status?.phase === "Failed") continue;
-    for (const { hostPort, containerPort, protocol = "TCP" } of spec.containers.flatMap(({ ports = [] }) => ports)) {
+    const containers = [...spec.containers, ...(spec.initContainers ?? [])];
+    for (const { hostPort, containerPort, protocol = "TCP" } of containers.flatMap(({ ports = [] }) => ports)) {
       const port = parsePort(hostPort || (spec.hostNetwork ? containerPort : undefined));
       if (port === undefined) continue;
       const address = internalIpv4(cache.of(NODES).get(nodeName)?.object as Node);
