@@ -1,7 +1,8 @@
 /**
- * Goal: each trust relationship in SECURITY.md is enforced. A node's certificate is not accepted as a server's, a join
- * signs only verified names and addresses, and of two conflicting joins exactly one succeeds. Method: uses certificates
- * stolen from a running node or forged with the node CA's key, and simulates machines by sending join requests.
+ * Goal: each trust relationship in SECURITY.md is enforced. A node's certificate is not accepted as a server's,
+ * certificates issued on join contain only verified names and addresses, and of two conflicting joins exactly one
+ * succeeds. Method: uses certificates stolen from a running node or forged with the node CA's key, and simulates
+ * machines by sending join requests.
  */
 import { X509Certificate } from "node:crypto";
 import { readFileSync } from "node:fs";

@@ -73,7 +73,7 @@ export class LoopbackStores {
     }));
   }
 
-  /** Starts three members and waits for their leader. */
+  /** Starts a three-member cluster and waits for a leader to be elected. */
   static async start(options: LoopbackOptions = {}): Promise<LoopbackStores> {
     if ((options.program ?? "trireme") === "trireme" && !existsSync(BUNDLE)) {
       throw new Error(`${BUNDLE} does not exist: build it with ./tri`);

@@ -35,7 +35,7 @@ export async function pinCa(server: URL, caHash: string): Promise<string> {
   if (found === caHash) return body;
   throw new TriremeError(
     "Unauthorized",
-    `CA hash mismatch: ${server.host} has ${found === undefined ? "no CA" : `a CA with the hash ${found}`}, but the ` +
+    `CA hash mismatch: ${server.host} has ${found === undefined ? `no CA (HTTP ${status})` : `a CA with the hash ${found}`}, but the ` +
       `token expects ${caHash}. The token was not sent. Either the address or the token belongs to another cluster, or the ` +
       "connection is intercepted",
   );

@@ -30,7 +30,7 @@ describe("allocation", () => {
     await fixture.pipeline.delete(ADMIN, at(SERVICES, "a"), {});
     expect(((await fixture.create(same)) as Service).spec?.clusterIP).toBe(address);
     const outside = service("c", { clusterIP: "10.97.0.1", ports: [{ port: 80 }] });
-    await expect(fixture.create(outside)).rejects.toThrow("not in the valid range 10.96.0.0-10.96.255.255");
+    await expect(fixture.create(outside)).rejects.toThrow("not in the valid range 10.96.0.1-10.96.255.254");
   });
 
   it("allocates node ports, keeps them in updates, and releases them", async () => {

@@ -349,8 +349,8 @@ function addressFor(
     const address = parseAddress(given);
     const offset = address === undefined ? -1 : address - services.first;
     if (offset <= 0 || offset >= services.size - 1) {
-      const last = formatIpv4(services.first + services.size - 1);
-      return invalid(`the provided IP is not in the valid range ${formatIpv4(services.first)}-${last}`);
+      const last = formatIpv4(services.first + services.size - 2);
+      return invalid(`the provided IP is not in the valid range ${formatIpv4(services.first + 1)}-${last}`);
     }
     return claims.isTaken(wanted) ? invalid("provided IP is already allocated") : given;
   }

@@ -24,7 +24,7 @@ const NAMESPACE = "kube-system";
 const UNLISTED_TIMEOUT_MS = 60_000;
 /** How long a removed server keeps serving so that clients can fail over, which takes up to two seconds. */
 const CLIENT_FAILOVER_MS = 4_000;
-/** The store rejects membership changes until its members have been connected long enough. */
+/** How long to retry member removal. The store rejects membership changes shortly after a member connects. */
 const MEMBER_REMOVAL_TIMEOUT_MS = 60_000;
 const RETRY_MS = 500;
 /** kubectl drain waits forever by default; this command does not. */

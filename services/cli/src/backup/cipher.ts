@@ -10,13 +10,14 @@ import { TriremeError } from "@trireme/base";
 import { type RecoveryPrivate, type RecoveryPublic, publicKeyOf, rawOf } from "./recovery-key.ts";
 
 /*
- * Format of a backup file: header | chunk*. The header is magic 8 | version u16 | id of the recovery key 8 | ephemeral
- * X25519 public key 32, big endian. The chunks' key is derived from both public keys and their shared secret
- * (HKDF-SHA256). It is unique per backup, so nonces can be counters.
+ * Format of a backup file: header | chunk*. Header: magic (8 bytes) | version (uint16, big endian) | recovery key ID
+ * (8 bytes) | ephemeral X25519 public key (32 bytes). The chunk key is derived from both public keys and their shared
+ * secret (HKDF-SHA256). It is unique per backup, so nonces can be counters.
  *
- * A chunk has 64 KiB of plaintext, the last one 1 byte to 64 KiB, encrypted with AES-256-GCM and followed by the tag
- * (the STREAM construction). Nonce: number of the chunk, 11 bytes | 1 for the last chunk, else 0. Associated data: the
- * header. Missing, repeated, reordered and foreign chunks fail to decrypt, and so does a truncated file.
+ * Each chunk holds 64 KiB of plaintext; the last may be shorter, but not empty. Chunks are encrypted with AES-256-GCM
+ * and followed by the tag (the STREAM construction). Nonce: chunk number (11 bytes) | 1 for the last chunk, else 0.
+ * Associated data: the header. Missing, repeated, reordered and foreign chunks fail to decrypt, and so does a truncated
+ * file.
  */
 const MAGIC = Buffer.from("TRIBACKP", "latin1");
 const VERSION = 1;

@@ -31,7 +31,7 @@ export function readCluster(name: string): ClusterPlan {
   const plan = findCluster(name);
   if (plan !== undefined) return plan;
   const others = clusterNames();
-  const hint = others.length === 0 ? "none exists" : `existing clusters: ${others.join(", ")}`;
+  const hint = others.length === 0 ? "there are no local clusters" : `existing clusters: ${others.join(", ")}`;
   throw new TriremeError(
     "NotFound",
     `no local cluster "${name}" (${hint}); create it with ./tri up${name === "local" ? "" : ` --cluster ${name}`}`,
