@@ -1,3 +1,4 @@
+import { internalIpv4 } from "@trireme/api";
 import { type ControllerContext, type Outcome, type ReconcilerSpec, combineSubscriptions } from "../context.ts";
 import { ServiceEndpoints } from "../service-endpoints.ts";
 import { COMPONENTS, MONITORING_NAMESPACE, serviceOf, sliceName, sliceOf } from "./decide.ts";
@@ -21,8 +22,9 @@ export class MonitoringController implements ReconcilerSpec {
     const all = (): void => COMPONENTS.forEach(({ name }) => enqueue(name));
     all();
     return combineSubscriptions(
-      // Reconcile only when a node is added or deleted. Node updates are ignored.
-      this.context.caches.nodes.onChange(({ type }) => type !== "modified" && all()),
+      this.context.caches.nodes.onChange(({ type, object, old }) => {
+        if (type !== "modified" || old === undefined || internalIpv4(old) !== internalIpv4(object)) all();
+      }),
       this.context.caches.services.onChange(({ object }) => {
         if (object.metadata.namespace === MONITORING_NAMESPACE) enqueueIfOurs(object.metadata.name, enqueue);
       }),
