@@ -67,7 +67,7 @@ export interface LoadReport {
   sent: number;
   ok: number;
   failed: number;
-  /** The first few errors, with timestamps. */
+  /** The most recent errors, with timestamps. */
   readonly errors: string[];
   /** Send times of the failed requests, ms since the epoch. A late error may belong to an earlier fault. */
   readonly failedSentAt: number[];
@@ -111,9 +111,7 @@ export function openLoop(
         .catch((error: unknown) => {
           report.failed += 1;
           if (report.failedSentAt.length < MAX_FAILED_TIMES) report.failedSentAt.push(sentDate);
-          if (report.errors.length < 10) {
-            report.errors.push(`${new Date().toISOString()}: ${(error as Error).message}`);
-          }
+          if (report.errors.push(`${new Date().toISOString()}: ${(error as Error).message}`) > 10) report.errors.shift();
         })
         .finally(() => inFlight.delete(one));
       inFlight.add(one);
