@@ -87,8 +87,8 @@ describe("kubectl", () => {
 
   it.concurrent.for(transcripts)("%s", { timeout: TRANSCRIPT_TIMEOUT_MS }, async (file) => {
     const sessions = await Promise.all(releasesOf(file).map((_, i) => sessionOf(cluster, file, i)));
-    for (const { release, expected, actual } of await runTranscript(join(FOLDER, file), sessions)) {
-      if (process.env["UPDATE"] !== "1") expect(actual, `kubectl ${release}`).toBe(expected);
+    for (const { release, expected, actual, firstDifference } of await runTranscript(join(FOLDER, file), sessions)) {
+      if (process.env["UPDATE"] !== "1") expect(actual, `kubectl ${release}: ${firstDifference}`).toBe(expected);
     }
   });
 });

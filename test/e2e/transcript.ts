@@ -37,6 +37,8 @@ export interface Comparison {
   readonly release: string;
   readonly expected: string;
   readonly actual: string;
+  /** The first step that differs, with both outputs. Empty if there is none. */
+  readonly firstDifference: string;
 }
 
 /** Command timeout. All waits in transcripts have shorter timeouts of their own. */
@@ -51,7 +53,18 @@ export async function runTranscript(path: string, sessions: readonly Session[]):
     release,
     expected: format(steps, (step) => expectedOf(step, release)),
     actual: format(steps, (step) => outputs[i]!.get(step)!),
+    firstDifference: firstDifference(outputs[i]!, release),
   }));
+}
+
+function firstDifference(output: ReadonlyMap<Step, readonly string[]>, release: string): string {
+  for (const [step, printed] of output) {
+    const [command, expected, actual] = [step.typed, expectedOf(step, release), printed].map((lines) =>
+      JSON.stringify(lines.join("\n")),
+    );
+    if (actual !== expected) return `${command} printed ${actual} instead of ${expected}`;
+  }
+  return "";
 }
 
 function parse(text: string): Step[] {
@@ -97,6 +110,8 @@ function normalised(text: string, names: ReadonlyMap<string, string>): string {
     out
       // This has to be first, since the digits may look like a generated name.
       .replaceAll(/\/tmp\/(?:LIVE|MERGED|kubectl-edit)-\d+/g, (match) => match.replace(/\d+$/, "N"))
+      // The key order of a patched object depends on whether a controller or kubectl wrote it last.
+      .replaceAll(/(?<=patch: Invalid value: )\{.*?\.\.\.(?=: )/g, "OBJECT")
       .replaceAll(/\b[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}\b/g, "UID")
       .replaceAll(/\b\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(?:\.\d+)?(?:Z| [+-]\d{4})/g, "TIME")
       .replaceAll(/\b[A-Z][a-z]{2}, \d\d [A-Z][a-z]{2} \d{4} \d\d:\d\d:\d\d [+-]\d{4}/g, "TIME")
