@@ -144,7 +144,8 @@ describe("an acknowledged drain", () => {
   });
 
   it("does not delay the end of a pod that left its Service earlier", async () => {
-    const [pod] = await livePods("app=drained", NS);
+    // The replacement of the evicted pod may not have started yet.
+    const pod = (await livePods("app=drained", NS)).find(isReady);
     const name = pod.metadata.name;
     await kubectl("label", "pod", name, "app-", "-n", NS);
     const before = await drains();

@@ -145,6 +145,7 @@ describe("access to a running pod:", () => {
     };
     expect(await errorOf("none")).toContain('pods "none" not found');
     expect(await errorOf("web", "-c", "none")).toMatch(/container none (is not valid for|not found in) pod web/);
+    await kubectl("wait", "-n", NS, "--for=jsonpath={.status.phase}=Succeeded", "pod/done", "--timeout=60s");
     expect(await errorOf("done")).toMatch(/completed pod|not running/);
     const missing = await exec("--", "no-such-program");
     expect(missing.code).not.toBe(0);

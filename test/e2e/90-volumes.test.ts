@@ -148,7 +148,13 @@ describe("volumes", () => {
   beforeAll(async () => {
     await ensureCluster();
     await freshNamespace(NS);
-    await applyText([config("blue", "first"), claim("data"), writer("writer", "data"), SET, READER, WAITER].join("\n"));
+    await applyText([config("blue", "first"), claim("data"), SET, READER, WAITER].join("\n"));
+    // The controller records this event only if it reads the claim before the scheduler selects a node.
+    await eventually("the claim waits for a pod", async () => {
+      const events = await kubectl("events", "-n", NS, "--for", "pvc/data");
+      expect(events).toContain("waiting for first consumer to be created before binding");
+    });
+    await applyText(writer("writer", "data"));
   });
   afterAll(async () => {
     if (cordoned !== "") await tryKubectl(["uncordon", cordoned]);
@@ -185,9 +191,8 @@ describe("volumes", () => {
         new RegExp(`^${volumeName} +64Mi +RWO +Delete +Bound +${NS}/data +local-path +<unset> `, "m"),
       );
     });
-    await eventually("the events exist", async () => {
+    await eventually("the event exists", async () => {
       const events = await kubectl("events", "-n", NS, "--for", "pvc/data");
-      expect(events).toContain("waiting for first consumer to be created before binding");
       expect(events).toContain(`Successfully provisioned volume ${volumeName}`);
     });
   });

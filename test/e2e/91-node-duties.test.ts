@@ -186,6 +186,12 @@ describe("a node", () => {
       "nodes.eviction-pressure-transition-seconds": "1",
     });
     const statuses = await Promise.all(victims.map(failed));
+    // A node reports the pressure after it starts to evict. A late report would reject the pods of the next test.
+    await eventually("all nodes are tainted", async () => {
+      for (const { spec } of (await getJson("nodes")).items) {
+        expect(spec.taints).toContainEqual(expect.objectContaining({ key: "node.kubernetes.io/memory-pressure" }));
+      }
+    });
     await settings({ "nodes.eviction-hard": null });
     for (const status of statuses) {
       expect(status).toMatchObject({ reason: "Evicted", message: expect.stringContaining("low on resource: memory") });
