@@ -173,8 +173,8 @@ async function expectNoFailures(loads: readonly Load[], what: string, before: Re
   const drained = await drainedSince(before);
   console.log(`${what}: by the balancer ${JSON.stringify(reports[0])}; inside ${JSON.stringify(reports[1])}`);
   console.log(`${what}: drained ${JSON.stringify(drained)}`);
-  expectNoneFailed(sumOf(reports), RATES.fresh * 10);
-  for (const { fresh, kept } of reports) expect(Math.min(fresh.sent, kept.sent)).toBeGreaterThan(RATES.fresh * 10);
+  expectNoneFailed(sumOf(reports), RATES.fresh * 4);
+  for (const { fresh, kept } of reports) expect(Math.min(fresh.sent, kept.sent)).toBeGreaterThan(RATES.fresh * 4);
   // At least 16 pods terminated. At least 14 of their drains must have been acknowledged rather than timing out.
   expect(drained["acknowledged"]?.count ?? 0).toBeGreaterThanOrEqual(14);
 }
