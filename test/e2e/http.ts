@@ -111,7 +111,8 @@ export function openLoop(
         .catch((error: unknown) => {
           report.failed += 1;
           if (report.failedSentAt.length < MAX_FAILED_TIMES) report.failedSentAt.push(sentDate);
-          if (report.errors.push(`${new Date().toISOString()}: ${(error as Error).message}`) > 10) report.errors.shift();
+          if (report.errors.push(`${new Date().toISOString()}: ${(error as Error).message}`) > 10)
+            report.errors.shift();
         })
         .finally(() => inFlight.delete(one));
       inFlight.add(one);

@@ -207,6 +207,19 @@ describe("connections", () => {
     }
   });
 
+  it("from a port that was last used with a dead endpoint reach its replacement", async () => {
+    const web = service("reused", { clusterIP: "10.96.0.51" });
+    const client = `net.connect({ host: "10.96.0.51", port: 80, localPort: 20000, timeout: 1000 }).on("timeout", process.exit).pipe(process.stdout)`;
+    const fromSamePort = (): string => inside(process.execPath, "-e", client);
+    // The neighbour does not forward, so it drops these packets.
+    inside("ip", "route", "add", "10.244.9.9", "via", "192.0.2.99");
+    ip("netns", "exec", NEIGHBOUR, "sysctl", "net.ipv4.ip_forward=0");
+    await update([web], [slice("reused", [{ addresses: ["10.244.9.9"] }])]);
+    expect(fromSamePort()).toBe("");
+    await update([web], [slice("reused", [{ addresses: ["10.244.1.2"] }])]);
+    await expect.poll(fromSamePort).toBe("10.244.1.2");
+  });
+
   it("to a load balancer are limited to its source ranges", async () => {
     const status = { loadBalancer: { ingress: [{ ip: "192.0.2.21" }] } };
     for (const [range, expected] of [

@@ -25,9 +25,9 @@ const SYSCTLS: Readonly<Record<string, string>> = {
   "net/bridge/bridge-nf-call-iptables": "1",
 };
 
-/** Sets the sysctls. Logs failures. */
-export async function prepareKernel(log: Logger): Promise<void> {
-  for (const [name, value] of Object.entries(SYSCTLS)) {
+/** Sets sysctls, by default those of the pod network. Logs failures. */
+export async function prepareKernel(log: Logger, sysctls = SYSCTLS): Promise<void> {
+  for (const [name, value] of Object.entries(sysctls)) {
     const path = join("/proc/sys", name);
     try {
       if ((await readFile(path, "utf8")).trim() !== value) await writeFile(path, value);

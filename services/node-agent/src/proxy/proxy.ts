@@ -6,6 +6,7 @@ import type { Drainer } from "../drain/drainer.ts";
 import type { IngressProxy } from "../ingress/ingress-proxy.ts";
 import type { AgentMetrics } from "../metrics.ts";
 import { type NftTable, PartedTable, renderChanges, renderReplacement } from "../network/nft-table.ts";
+import { prepareKernel } from "../network/pod-network.ts";
 import { runTool, tryTool } from "../network/tool.ts";
 import { hasClients, keepClients } from "./affinity.ts";
 import { AcceptedRules, onlyRules } from "./accepted-rules.ts";
@@ -29,6 +30,12 @@ const REFRESH_MS = 30_000;
 const RETRY_MS = 1000;
 /** Maximum number of Services in one log entry. */
 const MAX_LOGGED = 20;
+
+/**
+ * An unanswered SYN leaves a conntrack entry that sends later connections from the same source port to the same
+ * endpoint, even after its removal. By default the entry lasts 120 s. A retransmitted SYN recreates an expired one.
+ */
+const CONNTRACK_SYSCTLS = { "net/netfilter/nf_conntrack_tcp_timeout_syn_sent": "5" };
 
 export interface ServiceProxyOptions {
   /** Name of this node. */
@@ -179,6 +186,8 @@ export class ServiceProxy {
       this.table.update(this.partsOf(accepted, network));
       await runTool("nft", ["-f", "-"], renderReplacement(TABLE, this.table.table));
     }
+    // These sysctls exist only once the rules have loaded the conntrack module.
+    await prepareKernel(this.options.log, CONNTRACK_SYSCTLS);
     this.isApplied = true;
     return accepted;
   }
