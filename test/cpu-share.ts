@@ -1,13 +1,14 @@
 /**
- * Global setup for the suites that run alongside a cluster: gives the tests the same CPU weight as the clusters.
- * Otherwise all their processes share a ninth of a saturated machine, and clients time out although the servers
- * respond.
+ * Global setup for suites that run beside a cluster: raises the tests' CPU weight. Otherwise all their processes share
+ * a ninth of a saturated machine, and clients time out although the servers respond.
  */
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { cgroupRoots, createCgroup, enterCgroup, removeEmptyCgroup } from "@trireme/machine";
 
 const GROUP = "/trireme-tests";
+/** Half the clusters' weight. With an equal weight, a dozen kubectl processes delay the servers' lease renewals. */
+const WEIGHT_IN_PROCESSES = 4;
 
 /** Moves this process, and thus its later children, into the tests' cgroup. Returns a function that moves it back. */
 export function setup(): () => void {
@@ -18,7 +19,7 @@ export function setup(): () => void {
   const path = line.exec(readFileSync("/proc/self/cgroup", "utf8"))![1]!;
   // A container without a cgroup namespace has its own group mounted as the root.
   const previous = roots.every((root) => existsSync(join(root, path))) ? path : "/";
-  createCgroup(GROUP, roots);
+  createCgroup(GROUP, roots, WEIGHT_IN_PROCESSES);
   enterCgroup(GROUP, roots);
   return () => {
     enterCgroup(previous, roots);

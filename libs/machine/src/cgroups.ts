@@ -27,8 +27,11 @@ const WEIGHT_FILES: readonly (readonly [file: string, ofOne: number])[] = [
   ["cpu.weight", 100],
 ];
 
-/** Creates `group` (e.g. `/trireme/local/node1/system`) and its parents in every hierarchy. */
-export function createCgroup(group: string, roots = cgroupRoots()): void {
+/**
+ * Creates `group` (e.g. `/trireme/local/node1/system`) and its parents in every hierarchy. The top-level group gets the
+ * CPU weight of `weight` processes.
+ */
+export function createCgroup(group: string, roots = cgroupRoots(), weight = WEIGHT_IN_PROCESSES): void {
   for (const root of roots) {
     let path = root;
     for (const part of group.split("/").filter((name) => name !== "")) {
@@ -39,7 +42,7 @@ export function createCgroup(group: string, roots = cgroupRoots()): void {
         mkdirSync(path);
         inheritCpuset(parent, path);
       }
-      if (parent === root) setWeight(path);
+      if (parent === root) setWeight(path, weight);
     }
   }
 }
@@ -49,9 +52,9 @@ export function enterCgroup(group: string, roots = cgroupRoots()): void {
   for (const root of roots) writeFileSync(join(root, group, "cgroup.procs"), String(process.pid));
 }
 
-function setWeight(path: string): void {
+function setWeight(path: string, weight: number): void {
   for (const [file, ofOne] of WEIGHT_FILES) {
-    if (existsSync(join(path, file))) writeFileSync(join(path, file), String(ofOne * WEIGHT_IN_PROCESSES));
+    if (existsSync(join(path, file))) writeFileSync(join(path, file), String(ofOne * weight));
   }
 }
 
