@@ -1,4 +1,3 @@
-import { deflateRawSync, inflateRawSync } from "node:zlib";
 import { type Clock, assert, errorFrom, sleep } from "@trireme/base";
 import { CUSTOMRESOURCEDEFINITIONS, type Resource } from "@trireme/api";
 import { type StoreClient, type Watch, type WatchEvent, prefixEnd } from "@trireme/store-client";
@@ -300,10 +299,10 @@ export class WatchCache {
 
 const DEFINITIONS = resourceId(CUSTOMRESOURCEDEFINITIONS);
 
-/** CRDs are cached compressed: a few hundred decoded schemas would use more memory than all other objects. */
+/** CRDs are cached in encoded form: a few hundred decoded schemas would use more memory than all other objects. */
 function stored({ resourceId: id, path }: ParsedKey, value: Uint8Array, revision: number): StoredObject {
   if (id !== DEFINITIONS) return new StoredObject(path, decodeObject(value, revision), revision);
-  // Copy the result, which is a view into a larger buffer.
-  const compressed = new Uint8Array(deflateRawSync(value, { level: 1 }));
-  return new StoredObject(path, () => decodeObject(inflateRawSync(compressed), revision), revision);
+  // Copy the value, so that it does not retain the larger message that it may be a view into.
+  const own = new Uint8Array(value);
+  return new StoredObject(path, () => decodeObject(own, revision), revision);
 }
