@@ -7,7 +7,7 @@ const HANDSHAKES_PER_TURN = 4;
 /** Maximum number of queued connections. When it is reached, the busiest address loses its oldest connection. */
 const MAX_WAITING = 4096;
 
-/** Up to this many waiting connections, the queue does not rest: on a busy server, most of a burst would time out. */
+/** Up to this many waiting connections, there is no backoff: on a busy server, most of a burst would time out. */
 const MAX_BURST = 1024;
 
 /** Maximum size of a ClientHello: one TLS record with its header (RFC 8446, 5.1). */
@@ -26,7 +26,7 @@ export class HandshakeQueue {
   private readonly timeoutMs: number;
   private readonly waiting = new FairSet<Socket>({ members: MAX_WAITING });
   private readonly ready = new FairStack<() => void>();
-  private shortcuts = 0;
+  private immediateStarts = 0;
   private isScheduled = false;
 
   /** Connections that are not passed to `handshake` within `timeoutMs` are closed. */
@@ -47,7 +47,7 @@ export class HandshakeQueue {
       hello = Buffer.concat([hello, chunk]);
       if (flow.length > 0) return;
       flow = [address, chunk.length];
-      if (this.ready.push(start, flow) === 1 && this.takeShortcut()) start();
+      if (this.ready.push(start, flow) === 1 && this.claimImmediateStart()) start();
       else this.schedule();
     };
     const leave = (): void => {
@@ -71,9 +71,9 @@ export class HandshakeQueue {
   }
 
   /** Tries to claim one of this event loop iteration's slots for starting a handshake without queueing. */
-  private takeShortcut(): boolean {
-    if (this.shortcuts === 0) setImmediate(() => (this.shortcuts = 0));
-    return ++this.shortcuts <= HANDSHAKES_PER_TURN;
+  private claimImmediateStart(): boolean {
+    if (this.immediateStarts === 0) setImmediate(() => (this.immediateStarts = 0));
+    return ++this.immediateStarts <= HANDSHAKES_PER_TURN;
   }
 
   private schedule(): void {

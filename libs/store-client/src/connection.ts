@@ -164,7 +164,7 @@ export class Connection {
     for (;;) {
       const state = channel.getConnectivityState(true);
       if (state === connectivityState.READY) return;
-      if (state === connectivityState.TRANSIENT_FAILURE) throw new Error("connection refused");
+      if (state === connectivityState.TRANSIENT_FAILURE) throw new Error("connection attempt failed");
       await promisify(channel.watchConnectivityState.bind(channel))(state, deadline);
     }
   }

@@ -33,7 +33,7 @@ import type { TokenSource } from "./tokens.ts";
 /** Default read limit, equal to Kubernetes' maximum termination message size. */
 const MAX_READ_BYTES = 4096;
 /**
- * Size of a projected volume's tmpfs. A volume may hold several Secrets of up to 1 MiB each, and needs twice the space
+ * Size of a projected volume's tmpfs. A volume holds up to 32 MiB plus page overhead, and needs twice the space
  * during an update.
  */
 const SECRET_TMPFS_BYTES = 72 * 1024 * 1024;
