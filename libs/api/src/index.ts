@@ -53,6 +53,7 @@ export { aggregatedDiscovery, apiGroup, apiGroupList, apiResourceList, apiVersio
 export { openApiV2, openApiV3, openApiV3Index } from "./openapi/openapi.ts";
 export { humanDuration } from "./table/age.ts";
 export { type Table, tableFor } from "./table/table.ts";
+export * from "./depends-on.ts";
 export * from "./endpoint-weights.ts";
 export * from "./ingress/class.ts";
 export * from "./ingress/plan.ts";

@@ -1,0 +1,37 @@
+/** Label with the name of the application that an object belongs to, such as a compose project. */
+export const PART_OF_LABEL = "app.kubernetes.io/part-of";
+/** Label with the name of one service of an application. */
+export const NAME_LABEL = "app.kubernetes.io/name";
+
+/**
+ * Pod annotation that delays the start until other services are up, such as `db=healthy,migrate=completed`. A service
+ * is the set of workloads in the pod's namespace with that {@link NAME_LABEL}.
+ *
+ * Admission adds a scheduling gate of the same name, and a controller removes it. Manifests contain only the
+ * annotation, because no other cluster would remove the gate.
+ */
+export const DEPENDS_ON = "trireme.dev/depends-on";
+
+const CONDITIONS = ["started", "healthy", "completed"] as const;
+
+export interface Dependency {
+  readonly service: string;
+  readonly condition: (typeof CONDITIONS)[number];
+}
+
+/** Returns the value of a {@link DEPENDS_ON} annotation. */
+export function formatDependencies(dependencies: readonly Dependency[]): string {
+  return dependencies.map(({ service, condition }) => `${service}=${condition}`).join(",");
+}
+
+/** Parses the value of a {@link DEPENDS_ON} annotation. Returns undefined if it is malformed. */
+export function parseDependencies(text: string): Dependency[] | undefined {
+  const dependencies: Dependency[] = [];
+  for (const part of text === "" ? [] : text.split(",")) {
+    const [, service, given = "started"] = /^([\w.-]{1,63})(?:=(\w+))?$/.exec(part.trim()) ?? [];
+    const condition = CONDITIONS.find((known) => known === given);
+    if (service === undefined || condition === undefined) return undefined;
+    dependencies.push({ service, condition });
+  }
+  return dependencies;
+}
