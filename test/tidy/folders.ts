@@ -22,7 +22,7 @@ const FOLDER_LAYERS: Readonly<Record<string, readonly (readonly string[])[]>> = 
     ["local"],
     ["machine"],
     ["access", "doctor", "monitoring"],
-    ["progress.ts", "shell.ts", "table.ts"],
+    ["errors", "colour.ts", "progress.ts", "shell.ts", "table.ts"],
   ],
   "services/state-store": [
     ["grpc"],

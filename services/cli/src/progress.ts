@@ -1,4 +1,5 @@
 import { errorFrom } from "@trireme/base";
+import { isTerminal } from "./colour.ts";
 
 /** Reports the progress of slow steps, on stderr. */
 export interface Progress {
@@ -12,23 +13,51 @@ const QUIET_MS = 150;
 /** Interval at which a running step is printed. */
 const REPEAT_MS = 3_000;
 
+type ProgressEvent =
+  | { type: "note"; message: string }
+  | { type: "step"; name: string; status: "started" | "running" | "done" | "failed"; ms: number; message?: string };
+
+/**
+ * Returns the format that `--progress` selects. Only "tty" permits cursor movement. With "json", each line on stderr
+ * is an object with a `type`. The option is stored in the environment, so that child processes inherit it.
+ */
+export function progressMode(): "tty" | "plain" | "json" {
+  const mode = process.env.TRIREME_PROGRESS;
+  if (mode === "tty" || mode === "plain" || mode === "json") return mode;
+  return isTerminal(process.stderr) ? "tty" : "plain";
+}
+
 export function createProgress(write = (line: string): void => void process.stderr.write(line)): Progress {
+  const emit = (event: ProgressEvent): void => {
+    const line = progressMode() === "json" ? JSON.stringify(event) : formatEvent(event);
+    if (line !== undefined) write(`${line}\n`);
+  };
   return {
     async step(name, work) {
       const start = performance.now();
-      const seconds = (): string => `${((performance.now() - start) / 1000).toFixed(1)} s`;
-      const waiting = setInterval(() => write(`  ... ${name} (${seconds()})\n`), REPEAT_MS);
+      const step = () => ({ type: "step" as const, name, ms: Math.round(performance.now() - start) });
+      emit({ ...step(), status: "started" });
+      const waiting = setInterval(() => emit({ ...step(), status: "running" }), REPEAT_MS);
       try {
         const result = await work();
-        if (performance.now() - start >= QUIET_MS) write(`  ${name.padEnd(48)} ${seconds().padStart(7)}\n`);
+        emit({ ...step(), status: "done" });
         return result;
       } catch (thrown) {
-        write(`  ${name}: failed after ${seconds()}: ${errorFrom(thrown).message.split("\n")[0]}\n`);
+        emit({ ...step(), status: "failed", message: errorFrom(thrown).message });
         throw thrown;
       } finally {
         clearInterval(waiting);
       }
     },
-    note: (text) => write(`  ${text}\n`),
+    note: (message) => emit({ type: "note", message }),
   };
+}
+
+function formatEvent(event: ProgressEvent): string | undefined {
+  if (event.type === "note") return `  ${event.message}`;
+  const { name, status, ms, message = "" } = event;
+  const seconds = `${(ms / 1000).toFixed(1)} s`;
+  if (status === "running") return `  ... ${name} (${seconds})`;
+  if (status === "failed") return `  ${name}: failed after ${seconds}: ${message.split("\n")[0]}`;
+  return status === "done" && ms >= QUIET_MS ? `  ${name.padEnd(48)} ${seconds.padStart(7)}` : undefined;
 }

@@ -1,0 +1,19 @@
+import { styleText } from "node:util";
+
+/** Applies one or several of Node's text styles, such as "red" or ["bold", "cyan"]. */
+export type Paint = (style: Parameters<typeof styleText>[0], text: string) => string;
+
+interface Stream {
+  readonly isTTY?: boolean;
+}
+
+/** Reports whether a stream is a terminal that supports escape sequences. */
+export function isTerminal(stream: Stream, env = process.env): boolean {
+  return stream.isTTY === true && env.TERM !== "dumb";
+}
+
+/** Returns a function that colours text if `stream` is a terminal and NO_COLOR is unset or empty (no-color.org). */
+export function painter(stream: Stream, env = process.env): Paint {
+  if (!isTerminal(stream, env) || (env.NO_COLOR ?? "") !== "") return (_, text) => text;
+  return (style, text) => styleText(style, text, { validateStream: false });
+}

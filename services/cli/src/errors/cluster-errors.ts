@@ -1,0 +1,129 @@
+import type { Entry } from "./entry.ts";
+import { EXIT } from "./exit-codes.ts";
+
+/** Errors of a cluster and of the connection to it, and the fallbacks for all others. */
+export const CLUSTER_ERRORS = {
+  "no-cluster": {
+    code: "NotFound",
+    title: "no cluster was found",
+    fix: "start one with `tri up`, or select one with --cluster, --context or --kubeconfig",
+    details:
+      "A command uses a local cluster, the data directory of a server, or a context of a kubeconfig. sudo does " +
+      "not pass KUBECONFIG on by default, and changes the home directory.",
+  },
+  "invalid-kubeconfig": {
+    code: "Invalid",
+    title: "the kubeconfig is not usable",
+    fix: "select another context with --context, or obtain a new file with `tri kubeconfig`",
+    details:
+      "A context names a cluster, which has the address and the CA of a server, and a user, which has " +
+      "credentials. All three entries must exist.",
+  },
+  "server-unreachable": {
+    code: "ServiceUnavailable",
+    exit: EXIT.unreachable,
+    title: "the server cannot be reached",
+    fix: "check the address and the firewall; run `tri doctor` on the server",
+    details:
+      "ECONNREFUSED means that the machine is reachable but no server listens on the port. A timeout means that " +
+      "the machine is down or that a firewall drops the packets. ENOTFOUND and EAI_AGAIN mean that the name was " +
+      "not resolved. After a reboot, `tri up` starts a local cluster again.",
+  },
+  "certificate-expired": {
+    code: "Unauthorized",
+    title: "a certificate has expired or is not valid yet",
+    fix: "compare the clocks of both machines (`date -u`); run `tri doctor` on the server",
+    details:
+      "A certificate is valid between two dates, so a wrong clock also invalidates it. Running machines renew " +
+      "their certificates automatically; a machine that was off until they expired has to join again. " +
+      "Certificates in a kubeconfig are not renewed.",
+  },
+  "certificate-untrusted": {
+    code: "Unauthorized",
+    title: "the server's certificate is not trusted",
+    fix: "check the address; if the cluster was created again, obtain its new kubeconfig with `tri kubeconfig`",
+    details:
+      "Each cluster has its own CA, so the kubeconfig of a deleted cluster does not work with its successor. " +
+      "The certificate must also contain the name or address that the client connects to. No request was sent.",
+  },
+  "invalid-join-token": {
+    code: "Unauthorized",
+    title: "the join token is not valid",
+    fix: "create a new one on a server with `tri token create --role node` (or `--role server`), and copy all of it",
+    details:
+      "A join token is valid for one role and for a limited time. It contains the hash of the cluster's CA, so " +
+      "its secret is never sent to another cluster. `tri token list` on a server shows the tokens and their " +
+      "state.",
+  },
+  unauthorized: {
+    code: "Unauthorized",
+    title: "the server rejected the credentials",
+    fix: "obtain a new kubeconfig with `tri kubeconfig`, or from the cluster's administrator",
+    details:
+      "The server could not authenticate the request. The token or certificate has expired, was revoked, or " +
+      "belongs to another cluster.",
+  },
+  forbidden: {
+    code: "Forbidden",
+    title: "the user lacks a permission",
+    fix: "use another context, or have an administrator grant the permission with a RoleBinding",
+    details:
+      "The user is authenticated, but no RBAC rule permits this verb on this resource. A RoleBinding applies to " +
+      "one namespace, so check -n. The ClusterRoles view, edit and admin cover the usual needs. `kubectl auth " +
+      "can-i --list` shows the permissions of a user.",
+  },
+  "policy-denied": {
+    code: "Forbidden",
+    title: "a policy of the cluster rejected the request",
+    fix: "change the object so that it complies, or have an administrator change the policy",
+    details:
+      "Admission checks each object against the Pod Security level, ResourceQuotas and LimitRanges of its " +
+      "namespace, and against admission policies and webhooks. These also apply to administrators.",
+  },
+  "not-found": {
+    code: "NotFound",
+    title: "the object does not exist",
+    fix: "check the spelling of the name",
+    details:
+      "Most objects belong to a namespace, and a command searches only one unless -A is set. The namespace of a " +
+      "compose application is its project name.",
+  },
+  conflict: {
+    code: "Conflict",
+    title: "the request conflicts with the current state",
+    fix: "inspect the current state, and run the command again if it still applies",
+    details:
+      "The name is already in use, another client changed the object at the same time, or the operation is not " +
+      "possible in the current state.",
+  },
+  "not-ready": {
+    code: "Timeout",
+    title: "an application did not become ready",
+    fix: "inspect it with `tri describe` and `tri logs`",
+    details:
+      "The objects are applied, and the cluster keeps trying to start their pods. Usual causes are a program " +
+      "that exits, a failing readiness probe, and resource requests that no node can satisfy.",
+  },
+  unavailable: {
+    code: "ServiceUnavailable",
+    title: "the operation did not complete",
+    fix: "check the cluster with `tri status` or `tri doctor`, and run the command again",
+    details:
+      "A component is starting, overloaded or down. The API needs a majority of the servers. A write that timed " +
+      "out may still have taken effect; `tri up` and `tri apply` are safe to repeat.",
+  },
+  "invalid-request": {
+    code: "BadRequest",
+    title: "the request is invalid",
+    fix: "correct the value; `tri help COMMAND` describes the arguments",
+    details: "The command or the server rejected a value. Repeating the same request gives the same result.",
+  },
+  unexpected: {
+    code: "InternalError",
+    title: "the command failed",
+    fix: "run `tri doctor`; set TRIREME_DEBUG=1 to print a stack trace for a bug report",
+    details:
+      "The failure matches no other entry of this list. A useful bug report contains the command, its output " +
+      "with TRIREME_DEBUG=1, and the output of `tri version`.",
+  },
+} satisfies Record<string, Entry>;

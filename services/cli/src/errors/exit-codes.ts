@@ -1,0 +1,12 @@
+/** The exit codes of `tri`. Scripts depend on them, so a number never changes its meaning. */
+export const EXIT = { ok: 0, failed: 1, usage: 2, strict: 3, unreachable: 4 } as const;
+
+export type ExitCode = (typeof EXIT)[keyof typeof EXIT];
+
+export const EXIT_MEANINGS: Readonly<Record<ExitCode, string>> = {
+  0: "success",
+  1: "the command failed",
+  2: "the command line is invalid",
+  3: "--strict rejected a compose file with ignored keys",
+  4: "no server of the cluster is reachable",
+};

@@ -1,0 +1,105 @@
+import type { Entry } from "./entry.ts";
+
+/** Errors of the machine on which `tri` runs. */
+export const MACHINE_ERRORS = {
+  "needs-root": {
+    code: "Forbidden",
+    title: "this command needs root",
+    fix: "run it again with sudo",
+    details:
+      "Servers and nodes create network namespaces, cgroups, mounts and firewall rules, and their keys are " +
+      "readable only by root. Commands that only use the API work for any user with a kubeconfig.",
+  },
+  "permission-denied": {
+    code: "Forbidden",
+    title: "a file is not accessible",
+    fix: "run the command with sudo, or use a path that this user may access",
+    details:
+      "The user needs permission for the file and for each folder above it; `namei -l PATH` lists them. Data " +
+      "directories contain the keys of the cluster and are accessible only to root.",
+  },
+  "read-only-disk": {
+    code: "InternalError",
+    title: "the file system is read-only",
+    fix: "use a path on a writable file system, or mount this one writable",
+    details:
+      "`findmnt -T PATH` shows the mount options. The kernel also makes a file system read-only after disk " +
+      "errors, which `dmesg` lists.",
+  },
+  "disk-full": {
+    code: "InternalError",
+    title: "the disk is full",
+    fix: "free space on this file system (`df -h`, `df -i`), and run the command again",
+    details:
+      "A write fails if the file system has no free blocks or inodes, or if a quota is exhausted. Free space is " +
+      "checked before a cluster is created. `tri down --purge --cluster NAME` deletes an unused local cluster. " +
+      "Never delete single files of a server's store.",
+  },
+  "port-in-use": {
+    code: "Conflict",
+    title: "a port is in use",
+    fix: "stop the program that listens on it (`ss -ltnp`), or choose another port or address",
+    details:
+      "Servers and nodes listen on fixed ports of their address. Debian starts etcd and nats-server as services " +
+      "when their packages are installed by hand, and these use the same ports. `tri doctor` lists each port in " +
+      "use with its process.",
+  },
+  "address-not-local": {
+    code: "Invalid",
+    title: "the address does not belong to this machine",
+    fix: "use an address that `ip -brief address` lists",
+    details:
+      "A program can listen only on an address of one of the machine's interfaces. The public address of a " +
+      "cloud machine is often translated outside of it; use the private address there.",
+  },
+  "missing-program": {
+    code: "NotFound",
+    title: "a required program is not installed",
+    fix: "install it, or add its folder to PATH",
+    details:
+      "On Debian, `tri` installs the packages that it needs when it runs as root. On other systems it prints " +
+      "their Debian names. `tri doctor` checks the installed programs.",
+  },
+  "packages-interrupted": {
+    code: "Conflict",
+    title: "the package manager was interrupted",
+    fix: "run `dpkg --configure -a` as root, and then this command again",
+    details:
+      "An earlier installation ended before its packages were configured, and apt installs nothing until that " +
+      "is completed. `tri` does not complete it, because it may concern unrelated packages. `dpkg --audit` " +
+      "lists them; `apt-get -f install` repairs their dependencies.",
+  },
+  "packages-locked": {
+    code: "Conflict",
+    title: "another package manager is running",
+    fix: "wait until it has finished, and run this command again",
+    details:
+      "Only one program at a time can install packages. On a new machine, automatic upgrades often run for " +
+      "several minutes. Do not delete the lock files, because concurrent installations corrupt the package " +
+      "database.",
+  },
+  "download-failed": {
+    code: "ServiceUnavailable",
+    title: "a download failed",
+    fix: "check the network, DNS and proxy settings of this machine, and run this command again",
+    details:
+      "The first run downloads Debian packages with apt, and Node and libraries from the npm registry. It uses " +
+      "apt's sources and the variables https_proxy, npm_config_registry and NODE_EXTRA_CA_CERTS.",
+  },
+  "setup-failed": {
+    code: "InternalError",
+    title: "an installation or build step failed",
+    fix: "correct what the output above reports, and run this command again",
+    details:
+      "The script `tri` installs and builds what is missing before it runs a command. Completed steps are not " +
+      "repeated. Deleting node_modules in the checkout repeats the installation of libraries and the build.",
+  },
+  "cluster-busy": {
+    code: "Conflict",
+    title: "another command is changing the local cluster",
+    fix: "wait until it has finished",
+    details:
+      "Commands that start, stop or restore a local cluster hold a lock. The lock is released when its process " +
+      "exits, so it never has to be removed by hand.",
+  },
+} satisfies Record<string, Entry>;
