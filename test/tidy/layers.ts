@@ -1,7 +1,7 @@
 import type { RepoFile, Violation } from "./repo.ts";
 
 /** The package layers, lowest first. A package may import its own layer's and lower packages. */
-const PURE = new Set(["api", "cel", "raft", "mvcc", "scheduling"]);
+const PURE = new Set(["api", "cel", "compose", "raft", "mvcc", "scheduling"]);
 const RUNTIMES = new Set([
   "actor",
   "bus",
@@ -29,7 +29,7 @@ const ISOLATED: Readonly<Record<string, string>> = {
 };
 
 /** External packages without side effects, which pure packages may import. */
-const PURE_PACKAGES = new Set(["ipaddr.js", "re2js"]);
+const PURE_PACKAGES = new Set(["ipaddr.js", "re2js", "yaml"]);
 
 /** Exceptions that allow one service to import another. */
 const COMPOSITION: Readonly<Record<string, readonly string[]>> = { control: ["apiserver"] };

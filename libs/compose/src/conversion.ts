@@ -1,0 +1,75 @@
+import type { KubeObject } from "@trireme/api";
+import type { Place } from "./error.ts";
+
+export interface ConvertOptions {
+  /**
+   * `kubernetes` produces objects for any cluster. `trireme` relies on Trireme's extensions. `local` also publishes
+   * ports that are bound to 127.0.0.1, because only this machine can reach a local cluster.
+   */
+  readonly target: "kubernetes" | "trireme" | "local";
+  /** Images that replace those in the file, by {@link Build.service}. */
+  readonly images?: ReadonlyMap<string, string>;
+}
+
+export interface Conversion {
+  /** The name of the project and of its Namespace. */
+  readonly name: string;
+  /** In the order in which they should be applied, starting with the Namespace. */
+  readonly objects: readonly KubeObject[];
+  /** Dependencies come before the services that depend on them. */
+  readonly services: readonly ConvertedService[];
+  /** Object names of the services whose profiles are not active. Their objects should not be pruned. */
+  readonly inactive: readonly string[];
+  readonly builds: readonly Build[];
+  readonly ports: readonly PublishedPort[];
+  readonly report: readonly ReportEntry[];
+  /** Problems that do not belong to a key, such as unset variables. */
+  readonly warnings: readonly string[];
+}
+
+export type WorkloadKind = "Deployment" | "StatefulSet" | "DaemonSet" | "Job";
+
+export interface ConvertedService {
+  /** The name of the workload, and the value of its label `app.kubernetes.io/name`. */
+  readonly name: string;
+  readonly kind: WorkloadKind;
+  readonly place: Place;
+}
+
+/** An image to build. Paths are absolute, unless the context is a URL. */
+export interface Build {
+  readonly service: string;
+  /** The name under which the pods expect the image. */
+  readonly image: string;
+  readonly context: string;
+  readonly dockerfile: string | undefined;
+  readonly dockerfileInline: string | undefined;
+  /** Further arguments that docker, podman and buildah all accept, such as `--target=x` and `--build-arg=A=b`. */
+  readonly flags: readonly string[];
+  readonly place: Place;
+}
+
+export interface PublishedPort {
+  readonly service: string;
+  /** The name of the Service that publishes the port. */
+  readonly object: string;
+  /** Undefined if the cluster allocates a node port. */
+  readonly published: number | undefined;
+  readonly target: number;
+  readonly protocol: string;
+  readonly place: Place;
+}
+
+export type Outcome = "honoured" | "adapted" | "ignored";
+
+/** The result of converting one key. A key has several entries if the results of its items differ. */
+export interface ReportEntry {
+  /** For example `services.web` or `volumes.data`. Empty for top-level keys. */
+  readonly section: string;
+  /** The path within the section, for example `deploy.replicas`. */
+  readonly key: string;
+  readonly outcome: Outcome;
+  /** How the key was adapted, or why it was ignored. */
+  readonly reason: string;
+  readonly place: Place;
+}

@@ -1,0 +1,25 @@
+import { TriremeError } from "@trireme/base";
+
+/** A position in a file. Lines and columns start at 1. */
+export interface Place {
+  readonly file: string;
+  readonly line: number;
+  readonly column: number;
+}
+
+export type ComposeErrorKind = "syntax" | "key" | "value" | "variable" | "reference" | "file";
+
+/** A mistake in a compose project. The message contains neither the place nor the fix. */
+export class ComposeError extends TriremeError {
+  readonly kind: ComposeErrorKind;
+  /** Undefined for a mistake in the options. */
+  readonly place: Place | undefined;
+  readonly fix: string;
+
+  constructor(kind: ComposeErrorKind, place: Place | undefined, message: string, fix: string) {
+    super("BadRequest", message);
+    this.kind = kind;
+    this.place = place;
+    this.fix = fix;
+  }
+}
