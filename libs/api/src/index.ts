@@ -122,3 +122,4 @@ export { type EvictionSignal, type EvictionThreshold, evictionThresholds } from 
 export type { RegistrySetting } from "./settings/registries.ts";
 export type { StubDomain } from "./settings/stub-domains.ts";
 export { YAML_OPTIONS, repeatedKeys } from "./yaml.ts";
+export { closest } from "./suggest.ts";

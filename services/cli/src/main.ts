@@ -1,17 +1,31 @@
-import { errorFrom } from "@trireme/base";
-import { createProgram } from "./commands/program.ts";
+import { CommanderError } from "commander";
+import { canonicalArguments, commandPath } from "./commands/conventions.ts";
+import { FAMILIES, createProgram } from "./commands/program.ts";
+import { EXIT } from "./errors/exit-codes.ts";
+import { reportFailure } from "./errors/report.ts";
+
+let running = "tri";
+process.on("uncaughtException", (error) => process.exit(reportFailure(error, running)));
+// A reader such as `head` may close the pipe early.
+process.stdout.on("error", (error: NodeJS.ErrnoException) =>
+  process.exit(error.code === "EPIPE" ? EXIT.brokenPipe : reportFailure(error, "stdout")),
+);
 
 /** Runs a command. The `tri` script has already installed and built everything. */
 try {
-  const program = await createProgram(process.argv[2]);
-  await program.parseAsync(process.argv);
+  const args = canonicalArguments(
+    process.argv.slice(2),
+    FAMILIES.flatMap(({ names }) => names),
+  );
+  const program = await createProgram(args[0]);
+  program.hook("preAction", (_, command) => void (running = commandPath(command)));
+  await program.parseAsync(args, { from: "user" });
 } catch (thrown) {
-  const error = errorFrom(thrown);
-  process.stderr.write(`tri: ${error.message}\n`);
-  if (error.code === "InternalError" && process.env.TRIREME_DEBUG !== undefined)
-    process.stderr.write(`${error.stack}\n`);
-  process.exitCode = 1;
+  // Commander throws after it has printed a help text.
+  if (thrown instanceof CommanderError && thrown.code.startsWith("commander.help"))
+    process.exitCode = thrown.exitCode === 0 ? EXIT.ok : EXIT.usage;
+  else process.exitCode = reportFailure(thrown, running);
 }
 // Exit explicitly: a connection attempt to an unreachable host would keep the process alive for 40 s.
-await new Promise((resolve) => process.stdout.write("", resolve));
+for (const stream of [process.stdout, process.stderr]) await new Promise((resolve) => stream.write("", resolve));
 process.exit();

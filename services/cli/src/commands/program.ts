@@ -1,4 +1,5 @@
 import { Command } from "commander";
+import { assemble } from "./conventions.ts";
 
 /** A group of commands that are loaded from the same module. */
 interface Family {
@@ -8,7 +9,7 @@ interface Family {
 }
 
 /**
- * All commands in the order of the help text. Only the module of the requested command is loaded, because TLS,
+ * All commands. Only the module of the requested command is loaded, because TLS,
  * certificates and gRPC dominate the start-up time.
  */
 export const FAMILIES: readonly Family[] = [
@@ -36,6 +37,7 @@ export const FAMILIES: readonly Family[] = [
   { names: ["metrics"], load: async () => [(await import("./metrics.ts")).metricsCommand()] },
   { names: ["doctor"], load: async () => [(await import("./doctor.ts")).doctorCommand()] },
   { names: ["test", "bench", "dev"], load: async () => (await import("./develop.ts")).developCommands() },
+  { names: ["explain"], load: async () => [(await import("./explain.ts")).explainCommand()] },
 ];
 
 async function machineCommands(): Promise<readonly Command[]> {
@@ -51,13 +53,8 @@ async function machineCommands(): Promise<readonly Command[]> {
 
 /** Builds the CLI with only the module for command `word`, or with all commands if `word` matches none. */
 export async function createProgram(word = ""): Promise<Command> {
-  const program = new Command("tri")
-    .description("Trireme: a container orchestrator with the Kubernetes API")
-    .showSuggestionAfterError()
-    .showHelpAfterError("(see ./tri help)");
+  const program = new Command("tri").description("Trireme: a container orchestrator with the Kubernetes API");
   const matching = FAMILIES.filter(({ names }) => names.includes(word));
-  for (const family of matching.length > 0 ? matching : FAMILIES) {
-    for (const command of await family.load()) program.addCommand(command);
-  }
-  return program;
+  const commands = await Promise.all((matching.length > 0 ? matching : FAMILIES).map(({ load }) => load()));
+  return assemble(program, commands.flat());
 }

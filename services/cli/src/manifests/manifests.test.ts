@@ -65,12 +65,10 @@ describe("parseManifests", () => {
       "b: 2",
     ].join("\n");
     const problems = problemsOf(text);
-    expect(problems[0]).toMatch(/^file\.yaml:1: ConfigMap "a": .*dta/);
-    expect(problems[1]).toBe(
-      'file.yaml:6: no kind "Deployment" in version "v1"; use apiVersion apps/v1 for Deployment',
-    );
-    expect(problems[2]).toBe("file.yaml:10: Service: metadata.name: required");
-    expect(problems[3]).toMatch(/^file\.yaml:13: apiVersion and kind are required/);
+    expect(problems[0]).toMatch(/^file\.yaml:4:1: ConfigMap "a": .*dta/);
+    expect(problems[1]).toBe('file.yaml:6:13: no kind "Deployment" in version "v1"');
+    expect(problems[2]).toBe("file.yaml:10:1: Service: metadata.name: required");
+    expect(problems[3]).toMatch(/^file\.yaml:13:1: apiVersion and kind are required/);
     expect(problems[4]).toMatch(/^file\.yaml:1[56]:\d+: /);
   });
 

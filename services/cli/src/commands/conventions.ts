@@ -1,0 +1,102 @@
+import { type Command, Option } from "commander";
+import { painter } from "../colour.ts";
+import { EXIT_MEANINGS } from "../errors/exit-codes.ts";
+import { cliError } from "../errors/problem.ts";
+
+/** The sections of `tri help`, with their commands in order. Commands that are not listed form a last section. */
+const GROUPS: Readonly<Record<string, readonly string[]>> = {
+  "Deploy applications:": ["up", "create", "plan", "apply", "run", "compose", "image"],
+  "Inspect applications:": [
+    "ps",
+    "logs",
+    "top",
+    "events",
+    "get",
+    "describe",
+    "why",
+    "open",
+    "exec",
+    "cp",
+    "port-forward",
+  ],
+  "Change applications:": ["scale", "restart", "rollout", "rollback", "delete", "volume"],
+  "Local cluster:": ["status", "kubeconfig", "host", "down"],
+  "Machines:": ["server", "agent", "token", "node", "cordon", "uncordon", "drain", "simulate", "upgrade", "doctor"],
+  "Data, keys and monitoring:": ["backup", "restore", "secrets", "certs", "metrics"],
+  "Develop Trireme:": ["test", "bench", "dev"],
+};
+
+const FOOTER = `
+Get started:
+  tri up -f compose.yaml   start a local cluster and an application on it
+  tri create app           write a manifest for an image
+  tri help COMMAND         show the arguments and options of a command
+
+Exit codes (exec and run return the code of the container's command):
+${Object.entries(EXIT_MEANINGS)
+  .map(([code, meaning]) => `  ${code.padEnd(4)} ${meaning}`)
+  .join("\n")}
+
+Environment:
+  NO_COLOR        disables colour, which is used only on a terminal
+  TRIREME_DEBUG   adds stack traces to errors`;
+
+/** Rewrites `help COMMAND` and `--version`, so that the first argument selects the module to load. */
+export function canonicalArguments(args: readonly string[], commands: readonly string[]): string[] {
+  const [first = "help", ...rest] = args;
+  if (["--version", "-V", "-v"].includes(first)) return ["version", ...rest];
+  if (first !== "help") return [...args];
+  if (rest[0] === undefined || rest[0] === "help") return ["--help"];
+  return commands.includes(rest[0]) ? [...rest, "--help"] : ["help", rest[0]];
+}
+
+/** Returns the words that invoke a command, such as "tri image push". */
+export function commandPath(command: Command): string {
+  return command.parent === null ? command.name() : `${commandPath(command.parent)} ${command.name()}`;
+}
+
+/** Adds the commands to the program, grouped for its help, and sets the behaviour that all commands share. */
+export function assemble(program: Command, commands: readonly Command[]): Command {
+  const remaining = new Map(commands.map((command) => [command.name(), command]));
+  for (const [heading, names] of Object.entries({ ...GROUPS, "Other commands:": [...remaining.keys()] })) {
+    for (const name of names) {
+      const command = remaining.get(name);
+      if (command !== undefined) program.addCommand(command.helpGroup(heading), { hidden: name.startsWith("__") });
+      remaining.delete(name);
+    }
+  }
+  program.commandsGroup("Other commands:").helpCommand("help [command]", "show the help of a command");
+  program.usage("COMMAND [options]").option("-V, --version", "show the versions of client and server");
+  applyConventions(program.configureHelp({ subcommandTerm: (command) => command.name() }));
+  return program.addHelpText("after", FOOTER);
+}
+
+function applyConventions(command: Command): void {
+  const paint = painter(process.stdout);
+  const progress = new Option("--progress <mode>", "format of progress and errors on stderr, for every command");
+  command
+    .addOption(progress.choices(["auto", "tty", "plain", "json"]).hideHelp(command.parent !== null))
+    .on("option:progress", (mode: string) => (process.env.TRIREME_PROGRESS = mode))
+    .configureHelp({
+      ...command.configureHelp(),
+      styleTitle: (text) => paint("bold", text),
+      styleSubcommandTerm: (text) => paint("cyan", text),
+      styleOptionTerm: (text) => paint("cyan", text),
+    })
+    .configureOutput({
+      outputError(text) {
+        const [message = "", suggestion] = text
+          .replace(/^error: /, "")
+          .trim()
+          .split("\n(Did you mean ");
+        const place = commandPath(command);
+        const help = `see \`${place.replace("tri", "tri help")}\`; usage: ${place} ${command.usage()}`;
+        throw cliError("usage", message, {
+          place,
+          fix: suggestion === undefined ? help : `did you mean ${suggestion.slice(0, -1)}`,
+        });
+      },
+    })
+    .exitOverride();
+  for (const child of command.commands) applyConventions(child);
+}

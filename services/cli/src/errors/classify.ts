@@ -1,0 +1,88 @@
+import { type ErrorCode, type TriremeError, errorFrom } from "@trireme/base";
+import type { ErrorId } from "./catalogue.ts";
+import { CliError, type Problem } from "./problem.ts";
+
+/**
+ * Failures that are recognized by their text, because they pass through other programs or the API, which drop the
+ * error number. The first match wins. A group named `place` captures the place.
+ */
+const BY_TEXT: readonly (readonly [ErrorId, RegExp])[] = [
+  ["disk-full", /\b(?:ENOSPC|EDQUOT)\b|no space left on device/i],
+  ["read-only-disk", /\bEROFS\b|read-only file system/i],
+  ["port-in-use", /\bEADDRINUSE\b/],
+  ["address-not-local", /listen EADDRNOTAVAIL/],
+  ["needs-root", /listen EACCES|\bEACCES\b.* '\/(?:var\/lib\/trireme|sys)\b/],
+  ["permission-denied", /\b(?:EACCES|EPERM):/],
+  ["missing-program", /spawn(?:Sync)? (?<place>\S+) ENOENT/],
+  ["file-not-found", /\b(?:ENOENT|ENOTDIR|EISDIR):|^no such file: (?<place>\S+)/],
+  ["file-exists", /\bEEXIST:/],
+  ["certificate-expired", /certificate (?:has expired|expired|is not yet valid)/],
+  ["certificate-untrusted", /self-signed cert|unable to (?:verify|get) .*certificate|certificate signature|altnames/],
+  [
+    "invalid-join-token",
+    /^malformed (?<place>join token)|^CA hash mismatch|rejected the join request .*": (?:\w+ ){0,3}token/,
+  ],
+  ["server-unreachable", /no apiserver is reachable|^failed to connect to |^(?:connect|getaddrinfo) E[A-Z]/],
+  ["forbidden", /User ".*" cannot \w+ (?<place>.*)/],
+  ["wrong-recovery-key", /^(?:not a|the backup was encrypted for) (?<place>recovery key)/],
+  ["invalid-backup", /^the backup (?:is|has|contains|was written) |not a (?:tri )?backup/],
+];
+
+const BY_CODE: Partial<Record<ErrorCode, ErrorId>> = {
+  BadRequest: "invalid-request",
+  Invalid: "invalid-request",
+  MethodNotAllowed: "invalid-request",
+  RequestEntityTooLarge: "invalid-request",
+  Unauthorized: "unauthorized",
+  Forbidden: "policy-denied",
+  NotFound: "not-found",
+  AlreadyExists: "conflict",
+  Conflict: "conflict",
+  BadGateway: "unavailable",
+  NotLeader: "unavailable",
+  ServiceUnavailable: "unavailable",
+  Timeout: "unavailable",
+  TooManyRequests: "unavailable",
+  Unknown: "unavailable",
+};
+
+/** Libraries have no access to the catalogue. By convention, their messages end in "; " and an instruction. */
+const INSTRUCTION = /^(.+?); ((?:check|choose|create|delete|empty|remove|run|see|set|start|try|use|\.\/tri) .+)$/;
+const ADDRESS = /(?<=^|\s)(?:[\w.-]+|\[[\da-f:]+\]):\d{1,5}\b/g;
+/** Maximum number of nested causes to inspect. */
+const MAX_CAUSES = 8;
+
+/** Converts any thrown value to problems. `place` applies to those that have none. */
+export function problemsOf(thrown: unknown, place?: string): Problem[] {
+  const problems = thrown instanceof CliError ? thrown.problems : [classify(errorFrom(thrown))];
+  return problems.map((problem) => ({ ...problem, place: problem.place ?? place }));
+}
+
+/** Runs `work` and attributes its errors to `place`. For example, a failed write does not name its file. */
+export async function withPlace<T>(place: string, work: () => T | Promise<T>): Promise<T> {
+  try {
+    return await work();
+  } catch (cause) {
+    throw new CliError(problemsOf(cause, place), { cause });
+  }
+}
+
+function classify(error: TriremeError): Problem {
+  const [, message = error.message, fix] = INSTRUCTION.exec(error.message) ?? [];
+  for (const [id, pattern] of BY_TEXT) {
+    const match = pattern.exec(message);
+    if (match === null) continue;
+    const addresses = [...new Set(message.match(ADDRESS))].join(", ") || undefined;
+    return { id, message, fix, place: match.groups?.place ?? pathOf(error) ?? addresses };
+  }
+  const id = BY_CODE[error.code] ?? "unexpected";
+  const { kind, name } = error.details;
+  if (kind === undefined || name === undefined) return { id, message, fix, place: pathOf(error) };
+  const list = `check the name and the namespace (-n); \`tri get ${kind} -A\` lists all`;
+  return { id, message, fix: id === "not-found" ? list : fix, place: `${kind.toLowerCase()}/${name}` };
+}
+
+function pathOf(error: unknown, depth = 0): string | undefined {
+  if (!(error instanceof Error) || depth > MAX_CAUSES) return undefined;
+  return (error as NodeJS.ErrnoException).path ?? pathOf(error.cause, depth + 1);
+}
