@@ -28,6 +28,7 @@ export const CONTROLLER_ACCOUNTS = [
   "clusterrole-aggregation-controller",
   "cronjob-controller",
   "daemon-set-controller",
+  "dependency-controller",
   "deployment-controller",
   "disruption-controller",
   "endpoint-controller",

@@ -21,6 +21,7 @@ import { type ControllerContext, type ReconcilerSpec, addIndexes } from "./conte
 import { CustomResources } from "./custom-resources.ts";
 import { CronJobController } from "./cronjob/controller.ts";
 import { DaemonSetController } from "./daemonset/controller.ts";
+import { DependencyController } from "./dependency/controller.ts";
 import { DeploymentController } from "./deployment/controller.ts";
 import { DisruptionController } from "./disruption/controller.ts";
 import { EndpointsController } from "./endpoints/controller.ts";
@@ -200,6 +201,7 @@ function createReconcilers(
     new StatefulSetController(contextOf("statefulset-controller"), informers.statefulSets, revisions, claims),
     new JobController(contextOf("job-controller"), jobs),
     new CronJobController(contextOf("cronjob-controller"), { cronJobs, jobs }),
+    new DependencyController(contextOf("dependency-controller"), informers),
     new EndpointSliceController(contextOf("endpointslice-controller"), informers.endpoints, usage),
     new EndpointsController(contextOf("endpoint-controller"), informers.endpoints),
     nodes,

@@ -3,6 +3,7 @@
  */
 import {
   CONFIGMAPS,
+  DEPENDS_ON,
   DEPLOYMENTS,
   type KubeObject,
   NAMESPACES,
@@ -281,5 +282,19 @@ describe("other fields that clients cannot set", () => {
     expect(warnings).toEqual([
       "spec.hostUsers: stored, not enforced by this release (nodes do not support user namespaces yet, and the pod will not start)",
     ]);
+  });
+});
+
+describe("start dependencies", () => {
+  const dependent = (value: string, spec = {}): Promise<Written> =>
+    create({ ...pod("p", {}, spec), metadata: { name: "p", annotations: { [DEPENDS_ON]: value } } }, "default");
+
+  it("add a scheduling gate", async () => {
+    const { object } = await dependent("db=healthy", { schedulingGates: [{ name: "own" }] });
+    expect((object as Pod).spec.schedulingGates).toEqual([{ name: "own" }, { name: DEPENDS_ON }]);
+  });
+
+  it("are rejected if malformed", async () => {
+    await expect(dependent("db=well")).rejects.toThrow("must be a list such as");
   });
 });

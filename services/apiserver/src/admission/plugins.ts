@@ -3,6 +3,7 @@ import { appArmorAnnotations } from "./app-armor.ts";
 import { customResources, schemaFields } from "./custom-resources.ts";
 import { certificateApproval, certificateSigning } from "./certificates.ts";
 import { defaultTolerationSeconds } from "./default-tolerations.ts";
+import { dependsOn } from "./depends-on.ts";
 import { limitRanger } from "./limit-ranger.ts";
 import { defaultIngressClass } from "./ingress-class.ts";
 import { ingressHosts } from "./ingress-hosts.ts";
@@ -42,6 +43,7 @@ export function createAdmission(parts: AdmissionParts): Admission {
     certificateSigning(authorizer),
     serviceAccount,
     defaultTolerationSeconds,
+    dependsOn,
     storageObjectInUseProtection,
     defaultStorageClass,
     defaultIngressClass,

@@ -24,6 +24,7 @@ const WORK: Readonly<Record<ControllerAccount, readonly string[]>> = {
     "update daemonsets.apps/status",
     "create controllerrevisions.apps",
   ],
+  "dependency-controller": ["patch pods", "patch pods/status"],
   "deployment-controller": [
     "create replicasets.apps",
     "update replicasets.apps",

@@ -43,6 +43,7 @@ const RULES: Readonly<Record<ClusterWide, readonly PolicyRule[]>> = {
     PODS_OF_OWNER,
     REVISIONS,
   ],
+  "dependency-controller": [ruleFor("patch", CORE, "pods", "pods/status")],
   "deployment-controller": [
     ruleFor("get patch", "apps", "deployments"),
     ruleFor("update", "apps", "deployments/status"),

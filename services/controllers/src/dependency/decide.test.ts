@@ -1,0 +1,45 @@
+import { DEPENDS_ON, NAME_LABEL, type Pod } from "@trireme/api";
+import { expect, it } from "vitest";
+import { type DependencyState, decideGate } from "./decide.ts";
+
+const metadata = { name: "db", labels: { [NAME_LABEL]: "db" }, generation: 2 };
+const terminating = { ...metadata, deletionTimestamp: "2026-01-01T00:00:00Z" };
+const pending = { metadata, status: { phase: "Pending" } };
+const running = { metadata, status: { phase: "Running" } };
+const ready = { metadata, status: { phase: "Running", conditions: [{ type: "Ready", status: "True" }] } };
+const job = (type: string) => ({ metadata, status: { conditions: [{ type, status: "True" }] } });
+const update = (observedGeneration: number, updatedReplicas: number, spec = {}) => ({
+  pods: [ready],
+  workloads: [{ metadata, spec, status: { observedGeneration, updatedReplicas } }],
+});
+
+function decide(annotation: string, state: object) {
+  const pod = { metadata: { annotations: { [DEPENDS_ON]: annotation } } } as unknown as Pod;
+  return decideGate(pod, { pods: [], jobs: [], workloads: [], ...state } satisfies DependencyState);
+}
+
+it.each<[string, object, string[]]>([
+  ["a missing service", {}, []],
+  ["a pending pod", { pods: [pending] }, []],
+  ["a running pod", { pods: [running] }, ["started"]],
+  ["one ready pod of two", { pods: [pending, ready] }, ["started", "healthy"]],
+  ["a terminating pod", { pods: [{ ...ready, metadata: terminating }] }, []],
+  ["a complete Job", { jobs: [job("Complete")] }, ["started", "healthy", "completed"]],
+  ["a failed Job", { jobs: [job("Failed")] }, []],
+  ["a Job that is being replaced", { jobs: [{ ...job("Complete"), metadata: terminating }] }, []],
+  ["an update that is not observed yet", update(1, 1), []],
+  ["an update without a new pod", update(2, 0), []],
+  ["an update with a new pod", update(2, 1), ["started", "healthy"]],
+  ["a paused update", update(2, 0, { paused: true }), ["started", "healthy"]],
+  ["a manual update", update(2, 0, { updateStrategy: { type: "OnDelete" } }), ["started", "healthy"]],
+])("%s meets the expected conditions", (_, state, met) => {
+  const conditions = ["started", "healthy", "completed"];
+  expect(conditions.filter((condition) => decide(`db=${condition}`, state).type === "release")).toEqual(met);
+});
+
+it("names the unmet dependencies", () => {
+  expect(decide("db,cache=healthy,migrate=completed", { pods: [ready] })).toEqual({
+    type: "wait",
+    message: "Waiting for cache (healthy), migrate (completed)",
+  });
+});

@@ -1,0 +1,64 @@
+import {
+  DEPENDS_ON,
+  type Dependency,
+  type Deployment,
+  type Job,
+  NAME_LABEL,
+  type KubeObject,
+  type Pod,
+  type StatefulSet,
+  parseDependencies,
+} from "@trireme/api";
+import { isReady } from "../ownership.ts";
+
+/** The objects in the namespace of a gated pod. */
+export interface DependencyState {
+  readonly pods: readonly Pod[];
+  readonly jobs: readonly Job[];
+  readonly workloads: readonly (Deployment | StatefulSet)[];
+}
+
+export type GateDecision = { readonly type: "release" } | { readonly type: "wait"; readonly message: string };
+
+export function isGated({ metadata, spec }: Pod): boolean {
+  return (
+    metadata.deletionTimestamp === undefined && (spec.schedulingGates ?? []).some(({ name }) => name === DEPENDS_ON)
+  );
+}
+
+/** Decides whether a gated pod may be scheduled. */
+export function decideGate(pod: Pod, state: DependencyState): GateDecision {
+  const dependencies = parseDependencies(pod.metadata.annotations?.[DEPENDS_ON] ?? "");
+  if (dependencies === undefined) return { type: "wait", message: `Annotation ${DEPENDS_ON} is malformed` };
+  const unmet = dependencies.filter((dependency) => !isMet(dependency, state));
+  if (unmet.length === 0) return { type: "release" };
+  const list = unmet.map(({ service, condition }) => `${service} (${condition})`);
+  return { type: "wait", message: `Waiting for ${list.join(", ")}` };
+}
+
+/** One replica is enough, so that a degraded service does not block the replacement of its clients' pods. */
+function isMet({ service, condition }: Dependency, state: DependencyState): boolean {
+  const belongs = ({ metadata }: KubeObject): boolean =>
+    metadata.labels?.[NAME_LABEL] === service && metadata.deletionTimestamp === undefined;
+  const jobs = state.jobs.filter(belongs);
+  if (jobs.length > 0 && jobs.every(isComplete)) return true;
+  if (condition === "completed" || state.workloads.filter(belongs).some(isAboutToRestart)) return false;
+  return state.pods.filter(belongs).some(condition === "healthy" ? isReady : hasStarted);
+}
+
+function isComplete({ status }: Job): boolean {
+  return (status?.conditions ?? []).some((one) => one.type === "Complete" && one.status === "True");
+}
+
+function hasStarted({ status }: Pod): boolean {
+  return status?.phase === "Running" || status?.phase === "Succeeded";
+}
+
+/** Whether an update has yet to create its first pod. Until then, a ready pod may be one that is stopped next. */
+function isAboutToRestart({ metadata, spec, status }: Deployment | StatefulSet): boolean {
+  if ((status?.observedGeneration ?? 0) < (metadata.generation ?? 0)) return true;
+  const strategy = "updateStrategy" in spec ? spec.updateStrategy : undefined;
+  const isManual = strategy?.type === "OnDelete" || (strategy?.rollingUpdate?.partition ?? 0) > 0;
+  const isPaused = "paused" in spec && spec.paused === true;
+  return !isManual && !isPaused && (status?.updatedReplicas ?? 0) === 0;
+}
