@@ -3,6 +3,7 @@ import type { ClientRequest, IncomingMessage } from "node:http";
 import { type Agent, request as httpsRequest } from "node:https";
 import { isIP } from "node:net";
 import {
+  type ConnectionOptions,
   type PeerCertificate,
   type SecureContext,
   type TLSSocket,
@@ -14,9 +15,14 @@ import type { ClientTiming } from "./timing.ts";
 
 /** PEM-encoded client certificate, client key and server CA. */
 export interface ClientTls {
-  readonly ca: string | Buffer;
-  readonly cert: string | Buffer;
-  readonly key: string | Buffer;
+  /** Undefined selects the public CAs. */
+  readonly ca: string | Buffer | undefined;
+  /** Undefined if the client authenticates with a token. */
+  readonly cert: string | Buffer | undefined;
+  readonly key: string | Buffer | undefined;
+  /** The name that the server's certificate must have. Default: the host of its address. */
+  readonly serverName?: string | undefined;
+  readonly insecureSkipVerify?: boolean;
 }
 
 /** An HTTP request. */
@@ -252,11 +258,17 @@ export class ApiServer {
     this.probing = this.createAgent(true);
   }
 
-  private tlsOptions(): { secureContext: SecureContext; servername: string; session?: Buffer } {
+  /** Returns the TLS options for a connection that the caller manages. */
+  connectionOptions(): ConnectionOptions {
+    return { ...this.tlsOptions(), checkServerIdentity: checkServer };
+  }
+
+  private tlsOptions(): Pick<ConnectionOptions, "secureContext" | "servername" | "session" | "rejectUnauthorized"> {
     const { secureContext, session } = this;
     // Omit SNI for IP addresses. Node verifies the certificate against the IP.
-    const servername = isIP(this.host) === 0 ? this.host : "";
-    return { secureContext, servername, ...(session === undefined ? {} : { session }) };
+    const servername = this.tls.serverName ?? (isIP(this.host) === 0 ? this.host : "");
+    const rejectUnauthorized = this.tls.insecureSkipVerify !== true;
+    return { secureContext, servername, rejectUnauthorized, ...(session === undefined ? {} : { session }) };
   }
 
   private createAgent(keepAlive: boolean): Agent {

@@ -15,15 +15,18 @@ import type {
   ResourceClient,
   ResourceRef,
   ServerSwitch,
+  StreamingClient,
   WatchEvent,
   WatchOptions,
 } from "./types.ts";
-import { runWatch } from "./watch.ts";
+import { runWatch, streamBody } from "./watch.ts";
 
 export type ClientOptions = TransportOptions & {
   /** `host:port` of every apiserver, the preferred one first. */
   readonly servers: readonly string[];
   readonly userAgent: string;
+  /** Bearer token. */
+  readonly token?: string | undefined;
   /** Returns the fencing token for writes, `<election>=<revision>`, or undefined if not leading. */
   readonly fence?: () => string | undefined;
 };
@@ -38,15 +41,16 @@ const PATCH_TYPES: Readonly<Record<PatchType, string>> = {
 const METADATA_ONLY = "application/json;as=PartialObjectMetadataList;v=v1;g=meta.k8s.io";
 
 /** Creates a client for all apiservers of a cluster. Connects on the first request. */
-export function createApiClient(options: ClientOptions): ApiClient & ServerSwitch {
-  return clientOn(new Transport(options), options);
+export function createApiClient(options: ClientOptions): ApiClient & ServerSwitch & StreamingClient {
+  const { token } = options;
+  return clientOn(new Transport(options), options, token === undefined ? {} : { authorization: `Bearer ${token}` });
 }
 
 function clientOn(
   transport: Transport,
   options: Pick<ClientOptions, "userAgent" | "fence">,
   extraHeaders: Readonly<Record<string, string>> = {},
-): ApiClient & ServerSwitch {
+): ApiClient & ServerSwitch & StreamingClient {
   function headersFor(method: string, extra: Readonly<Record<string, string>> = {}): Record<string, string | number> {
     const fence = method === "GET" ? undefined : options.fence?.();
     return {
@@ -64,7 +68,7 @@ function clientOn(
     return Buffer.from(typeof body === "string" ? body : JSON.stringify(body));
   }
 
-  const client: ApiClient & ServerSwitch = {
+  const client: ApiClient & ServerSwitch & StreamingClient = {
     resource<T extends ApiObject>(resource: ResourceRef, namespace?: string): ResourceClient<T> {
       return createResourceClient<T>(client, transport, headersFor, resource, namespace);
     },
@@ -76,6 +80,11 @@ function clientOn(
       });
       return transport.call({ method, path, headers, ...(body === undefined ? {} : { body }) }, request);
     },
+    stream: (path) => streamBody(transport, path, headersFor("GET", { accept: "application/json, */*" })),
+    upgradeOptions: () => ({
+      ...transport.server(transport.currentServer).connectionOptions(),
+      headers: headersFor("GET"),
+    }),
     as: (user) => clientOn(transport, options, { ...extraHeaders, "impersonate-user": user }),
     metadataOnly: () => clientOn(transport, options, { ...extraHeaders, accept: METADATA_ONLY }),
     get currentServer() {

@@ -11,6 +11,9 @@
 export { type ClientOptions, createApiClient } from "./client.ts";
 export { delegatedAuthorizer } from "./delegated-authorizer.ts";
 export { type DiscoveredResource, discoverResources } from "./discovery.ts";
+export { type ContextSettings, clusterOfContext, contextSettings, loadKubeconfig } from "./kubeconfig.ts";
+export { type LogLine, LogLines } from "./log-lines.ts";
+export { collectionPath, objectPath, queryString } from "./paths.ts";
 export { errorFromResponse, errorFromStatus } from "./status-error.ts";
 export { type ClientTiming, DEFAULT_TIMING } from "./timing.ts";
 export type {
@@ -26,6 +29,7 @@ export type {
   ResourceClient,
   ResourceRef,
   ServerSwitch,
+  StreamingClient,
   WatchEvent,
   WatchOptions,
 } from "./types.ts";

@@ -72,7 +72,7 @@ export class Transport {
     }
   }
 
-  private server(address: string): ApiServer {
+  server(address: string): ApiServer {
     const known = this.servers.get(address);
     if (known !== undefined) return known;
     const server = new ApiServer(address, this.tls, this.timing, this.clock, {

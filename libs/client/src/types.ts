@@ -1,3 +1,5 @@
+import type { ConnectionOptions } from "node:tls";
+
 /** Identifies a resource. Compatible with `Resource` from libs/api. */
 export interface ResourceRef {
   readonly group: string;
@@ -113,6 +115,14 @@ export interface RawOptions {
 export interface ServerSwitch {
   /** Replaces the server list (`host:port` entries). An empty list is ignored. */
   setServers(addresses: readonly string[]): void;
+}
+
+/** A client for long-running requests other than watches. */
+export interface StreamingClient {
+  /** Yields the body of a GET request. Throws the API error, or ServiceUnavailable if the body is cut off. */
+  stream(path: string): AsyncIterable<Buffer>;
+  /** Returns the TLS options and headers for a WebSocket to the current server. */
+  upgradeOptions(): ConnectionOptions & { readonly headers: Readonly<Record<string, string | number>> };
 }
 
 /** An API client that fails over between a cluster's apiservers. */

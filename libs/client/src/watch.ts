@@ -37,6 +37,24 @@ async function errorOf(message: OpenResponse["message"]): Promise<TriremeError> 
   return errorFromResponse(message.statusCode ?? 0, Buffer.concat(chunks));
 }
 
+/** Yields a response body; see `StreamingClient.stream`. */
+export async function* streamBody(
+  transport: Transport,
+  path: string,
+  headers: Readonly<Record<string, string | number>>,
+): AsyncGenerator<Buffer, void, undefined> {
+  const { message, opened, address } = await transport.stream({ method: "GET", path, headers }, undefined);
+  if (message.statusCode !== 200) throw await errorOf(message);
+  try {
+    for await (const chunk of message as AsyncIterable<Buffer>) {
+      opened.onActivity();
+      yield chunk;
+    }
+  } catch (cause) {
+    throw new TriremeError("ServiceUnavailable", `${address}: stream closed`, { cause: opened.aborted() ?? cause });
+  }
+}
+
 /** Runs a watch; see `ResourceClient.watch`. */
 export async function runWatch<T>(
   transport: Transport,

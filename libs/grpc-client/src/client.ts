@@ -12,7 +12,7 @@ import {
   type ScaleResponse,
 } from "@trireme/proto/trireme/api/v1/manifest";
 import { type ExecOptions, exec } from "./exec.ts";
-import type { LogLine } from "./log-lines.ts";
+import type { LogLine } from "@trireme/client";
 import { type LogOptions, logs } from "./logs.ts";
 import { type StatusError, errorFromStatus } from "./status-error.ts";
 import { type CallSettings, Transport, type TransportOptions } from "./transport.ts";

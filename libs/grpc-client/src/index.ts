@@ -19,7 +19,7 @@ export {
 export type { Identity } from "./credentials.ts";
 export type { ExecOptions } from "./exec.ts";
 export { type KubeconfigAccess, readKubeconfig } from "./kubeconfig.ts";
-export type { LogLine } from "./log-lines.ts";
+export type { LogLine } from "@trireme/client";
 export type { LogOptions } from "./logs.ts";
 export { type ErrorResource, type FieldViolation, StatusError } from "./status-error.ts";
 export type { CallSettings, TransportOptions as GrpcClientOptions } from "./transport.ts";

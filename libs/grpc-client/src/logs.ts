@@ -1,5 +1,5 @@
+import { type LogLine, LogLines } from "@trireme/client";
 import { LogsRequest } from "@trireme/proto/trireme/api/v1/manifest";
-import { type LogLine, LogLines } from "./log-lines.ts";
 import { type StatusError, isUnavailable } from "./status-error.ts";
 import type { CallSettings, Transport } from "./transport.ts";
 import { waitToReopen } from "./watch.ts";
