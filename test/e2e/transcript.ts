@@ -26,6 +26,8 @@ interface Step {
 /** A shell session that uses one kubectl release. */
 export interface Session {
   readonly release: string;
+  /** Working directory of the commands. */
+  readonly cwd?: string;
   /** Environment variables for the commands. */
   readonly env: Readonly<Record<string, string>>;
   /** Maps session-specific names to the names used in the transcript. */
@@ -90,6 +92,7 @@ async function runSession(steps: readonly Step[], session: Session): Promise<Map
   for (const step of steps) {
     const command = step.typed.map((line) => line.slice(2)).join("\n");
     const { code, stdout } = await run("bash", ["-c", `{ ${command}\n} 2>&1`], {
+      cwd: session.cwd ?? process.cwd(),
       env: session.env,
       timeoutMs: COMMAND_TIMEOUT_MS,
     });

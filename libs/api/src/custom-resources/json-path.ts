@@ -66,12 +66,16 @@ export function fieldsOfPath(path: JsonPath | undefined): readonly string[] | un
 
 /** Returns the first value at a path, or undefined. */
 export function firstAt(path: JsonPath, root: unknown): unknown {
+  return allAt(path, root)[0];
+}
+
+/** Returns all values at a path. */
+export function allAt(path: JsonPath, root: unknown): unknown[] {
   let values = [root];
   for (const step of path) {
     values = values.flatMap((value) => follow(step, value)).filter((value) => value !== undefined && value !== null);
-    if (values.length === 0) return undefined;
   }
-  return values[0];
+  return values;
 }
 
 function follow(step: Step, value: unknown): unknown[] {

@@ -1,10 +1,19 @@
-import { TriremeError } from "@trireme/base";
+import { MAX_TIMEOUT_MS, TriremeError } from "@trireme/base";
 
 const UNITS: Readonly<Record<string, number>> = { s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 };
+const PART = /(\d{1,6})([smhd])/g;
 
-/** Parses a duration such as `90s`, `30m`, `1h` or `2d` into milliseconds. Throws BadRequest. */
+/** Parses a positive duration such as `90s`, `1h30m` or `2d` into milliseconds. Throws BadRequest. */
 export function parseDuration(text: string): number {
-  const match = /^([1-9][0-9]{0,5})([smhd])$/.exec(text);
-  if (match === null) throw new TriremeError("BadRequest", `"${text}" must be a duration such as 90s, 30m, 1h or 2d`);
-  return Number(match[1]) * (UNITS[match[2] ?? ""] ?? 0);
+  const ms = [...text.matchAll(PART)].reduce(
+    (sum, [, amount, unit = ""]) => sum + Number(amount) * (UNITS[unit] ?? 0),
+    0,
+  );
+  if (ms > 0 && text.replaceAll(PART, "") === "") return ms;
+  throw new TriremeError("BadRequest", `"${text}" must be a duration such as 90s, 30m, 1h or 2d`);
+}
+
+/** Returns a signal that aborts after a `--timeout`. As in kubectl, zero means no timeout. */
+export function deadlineAfter(timeout = "0"): AbortSignal | undefined {
+  return /^0s?$/.test(timeout) ? undefined : AbortSignal.timeout(Math.min(parseDuration(timeout), MAX_TIMEOUT_MS));
 }

@@ -18,7 +18,10 @@ function clusterOf(results: readonly (TriremeError | undefined)[]): { access: Ac
     if (error !== undefined) throw error;
     return secret;
   };
-  return { access: { ca, client: { resource: () => ({ create }) } as unknown as Access["client"] }, created };
+  return {
+    access: { ca, namespace: "default", client: { resource: () => ({ create }) } as unknown as Access["client"] },
+    created,
+  };
 }
 
 it("retries with another token after a lost response", async () => {

@@ -53,6 +53,8 @@ export async function createToken(
 }
 
 async function createOne({ client, ca }: Access, role: HostRole, ttlMs: number, grants: TokenGrants): Promise<string> {
+  if (ca === undefined)
+    throw new TriremeError("BadRequest", "a join token needs a kubeconfig with a certificate-authority");
   const token = createJoinToken(fingerprintOf(ca));
   const data: TokenData = {
     "token-id": token.id,

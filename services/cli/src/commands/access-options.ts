@@ -1,32 +1,54 @@
-import { existsSync, readFileSync } from "node:fs";
+import { existsSync } from "node:fs";
+import { homedir } from "node:os";
+import { delimiter, join } from "node:path";
 import { TriremeError } from "@trireme/base";
-import { PORTS } from "@trireme/machine";
+import { type ContextSettings, clusterOfContext, contextSettings, loadKubeconfig } from "@trireme/client";
 import { sharedFolderOf } from "@trireme/pki";
 import { type Command, Option } from "commander";
-import { parse } from "yaml";
-import { type Access, createAccess, serverAccess } from "../access/access.ts";
-import { adminAccess } from "../local/api.ts";
+import { type Access, createAccess } from "../access/access.ts";
+import { chooseCluster } from "../access/choose-cluster.ts";
+import { adminAccess, localClusterAt } from "../local/api.ts";
 import { findCluster, readCluster } from "../local/state.ts";
-import { dataDirOption } from "./machine.ts";
+import { DATA_DIR, dataDirOption } from "./cluster-option.ts";
 
-/** Sources of administrator credentials: a local cluster, a server's data directory or a kubeconfig. */
+/** Sources of credentials: a kubeconfig, a local cluster or a server's data directory. */
 export interface AccessOptions {
   readonly dataDir: string;
   readonly cluster?: string | undefined;
   readonly kubeconfig?: string | undefined;
+  readonly context?: string | undefined;
 }
 
 /** Adds the options that select a cluster and credentials. */
 export function withAccess(command: Command): Command {
   return command
-    .addOption(dataDirOption())
+    .option("--context <name>", "context of the kubeconfig")
+    .option("--kubeconfig <file>", "kubeconfig (default: the files in KUBECONFIG, or ~/.kube/config)")
     .addOption(new Option("--cluster <name>", "name of a local cluster on this machine").env("TRIREME_CLUSTER"))
-    .addOption(new Option("--kubeconfig <file>", "an administrator's kubeconfig").env("KUBECONFIG"));
+    .addOption(dataDirOption());
 }
 
-/** Runs `work` with administrator access. */
+/** Runs `work` with access to the selected cluster. */
 export async function withClient<T>(options: AccessOptions, work: (access: Access) => Promise<T>): Promise<T> {
-  const access = await openAccess(options);
+  return runAndClose(await openAccess(options, false), work);
+}
+
+/** Like {@link withClient}, for commands that change machines or keys. See {@link chooseCluster}. */
+export async function asAdministrator<T>(options: AccessOptions, work: (access: Access) => Promise<T>): Promise<T> {
+  return runAndClose(await openAccess(options, true), work);
+}
+
+/** Returns the paths of the caller's kubeconfig files, which may not exist. */
+export function kubeconfigFiles(): string[] {
+  const listed = (process.env.KUBECONFIG ?? "").split(delimiter).filter((path) => path !== "");
+  return listed.length > 0 ? listed : [join(homedir(), ".kube/config")];
+}
+
+export function isServer(dataDir: string): boolean {
+  return existsSync(sharedFolderOf(`${dataDir}/pki`));
+}
+
+async function runAndClose<T>(access: Access, work: (access: Access) => Promise<T>): Promise<T> {
   try {
     return await work(access);
   } finally {
@@ -34,43 +56,53 @@ export async function withClient<T>(options: AccessOptions, work: (access: Acces
   }
 }
 
-async function openAccess(options: AccessOptions): Promise<Access> {
-  const { cluster, dataDir, kubeconfig } = options;
+async function openAccess(options: AccessOptions, isAdministrative: boolean): Promise<Access> {
+  const { cluster, context, dataDir, kubeconfig } = options;
+  if (context !== undefined || kubeconfig !== undefined) {
+    if (cluster !== undefined && cluster !== process.env.TRIREME_CLUSTER) {
+      throw new TriremeError("BadRequest", "--cluster cannot be combined with --context or --kubeconfig");
+    }
+    const files = kubeconfig === undefined ? kubeconfigFiles().filter(existsSync) : [kubeconfig];
+    return contextAccess(contextSettings(loadKubeconfig(files), context));
+  }
   if (cluster !== undefined) return adminAccess(readCluster(cluster));
-  if (existsSync(sharedFolderOf(`${dataDir}/pki`))) return serverAccess(dataDir);
-  if (kubeconfig !== undefined && kubeconfig !== "") return kubeconfigAccess(kubeconfig);
-  const local = findCluster("local");
-  if (local !== undefined) return adminAccess(local);
-  throw new TriremeError(
-    "NotFound",
-    `no cluster: ${dataDir} is not a server's data directory (--data-dir), KUBECONFIG is not set, and no local cluster exists`,
-  );
+  if (dataDir !== DATA_DIR && isServer(dataDir)) return ownServerAccess(dataDir);
+  return defaultAccess(dataDir, isAdministrative);
 }
 
-/** The kubeconfig fields that `tri` reads. */
-interface Kubeconfig {
-  readonly "current-context"?: string;
-  readonly contexts?: readonly { name: string; context: { cluster: string; user: string } }[];
-  readonly clusters?: readonly { name: string; cluster: Record<string, string | undefined> }[];
-  readonly users?: readonly { name: string; user: Record<string, string | undefined> }[];
+async function defaultAccess(dataDir: string, isAdministrative: boolean): Promise<Access> {
+  const config = loadKubeconfig(kubeconfigFiles().filter(existsSync));
+  const name = config.currentContext;
+  const isFromEnvironment = Boolean(process.env.KUBECONFIG);
+  if (isFromEnvironment && name === undefined && !(isAdministrative && isServer(dataDir))) {
+    const problem = config.files.length === 0 ? "no such file" : "no current context; add --context";
+    throw new TriremeError("BadRequest", `KUBECONFIG=${process.env.KUBECONFIG}: ${problem}`);
+  }
+  const cluster = clusterOfContext(config, name ?? "");
+  const address = URL.parse(cluster.server)?.host ?? "";
+  const isTrireme = cluster.name.startsWith("trireme-") || localClusterAt(address) !== undefined;
+  const own = isServer(dataDir) ? "server" : findCluster("local") && "local";
+  const context = name === undefined ? undefined : { name, isFromEnvironment, isTrireme };
+  const chosen = chooseCluster({ own, context }, isAdministrative);
+  if (chosen === "context") return contextAccess(contextSettings(config));
+  if (chosen === undefined) {
+    throw new TriremeError(
+      "NotFound",
+      `no cluster: ${dataDir} is not a server's data directory (--data-dir), KUBECONFIG is not set, and no local cluster exists`,
+    );
+  }
+  const access = chosen === "server" ? await ownServerAccess(dataDir) : adminAccess(readCluster("local"));
+  if (name !== undefined && address !== access.client.currentServer) {
+    process.stderr.write(`Using the cluster of this machine. For the current context, add --context ${name}\n`);
+  }
+  return access;
 }
 
-function kubeconfigAccess(path: string): Access {
-  const config = parse(readFileSync(path, "utf8")) as Kubeconfig;
-  const context = config.contexts?.find((one) => one.name === config["current-context"])?.context;
-  const cluster = config.clusters?.find((one) => one.name === context?.cluster)?.cluster;
-  const user = config.users?.find((one) => one.name === context?.user)?.user;
-  const field = (from: Record<string, string | undefined> | undefined, name: string): string => {
-    const inline = from?.[`${name}-data`];
-    if (inline !== undefined) return Buffer.from(inline, "base64").toString();
-    const file = from?.[name];
-    if (file !== undefined) return readFileSync(file, "utf8");
-    throw new TriremeError("Invalid", `${path}: the current context has no ${name}`);
-  };
-  const url = new URL(cluster?.["server"] ?? "");
-  return createAccess([`${url.hostname}:${url.port || PORTS.https}`], {
-    ca: field(cluster, "certificate-authority"),
-    cert: field(user, "client-certificate"),
-    key: field(user, "client-key"),
-  });
+/** Loaded on demand, because issuing a certificate needs large packages. */
+async function ownServerAccess(dataDir: string): Promise<Access> {
+  return (await import("../access/server-access.ts")).serverAccess(dataDir);
+}
+
+function contextAccess(settings: ContextSettings): Access {
+  return createAccess([`${settings.host}:${settings.port}`], settings.tls, settings);
 }

@@ -7,8 +7,8 @@ import { createBackup } from "../backup/create.ts";
 import { readRecoveryPublic, replaceRecoveryKey } from "../backup/recovery-files.ts";
 import { backUpToRepository } from "../backup/to-repository.ts";
 import { findCluster, readCluster } from "../local/state.ts";
-import { withClient } from "./access-options.ts";
-import { dataDirOption } from "./machine.ts";
+import { asAdministrator } from "./access-options.ts";
+import { dataDirOption } from "./cluster-option.ts";
 
 const BACKUP_HELP = `
 The file contains a snapshot of the store and all keys of the servers, encrypted to the recovery
@@ -65,7 +65,7 @@ export function backupCommand(): Command {
       );
     };
     if (to !== undefined) return write(to);
-    await withClient(options, ({ client }) => backUpToRepository(client, write));
+    await asAdministrator(options, ({ client }) => backUpToRepository(client, write));
   });
   command.addCommand(
     withServers(

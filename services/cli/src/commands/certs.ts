@@ -1,6 +1,6 @@
 import { Command } from "commander";
 import { parseResponse } from "../local/api.ts";
-import { type AccessOptions, withAccess, withClient } from "./access-options.ts";
+import { type AccessOptions, withAccess, asAdministrator } from "./access-options.ts";
 
 /** Timeout for a key rotation, which makes several calls of up to a few seconds to each server. */
 const ROTATE_WITHIN_MS = 60_000;
@@ -25,7 +25,7 @@ export function certsCommand(): Command {
     withAccess(
       new Command("sa-key").description("sign ServiceAccount tokens with a new key").addHelpText("after", ROTATE_HELP),
     ).action(async (options: AccessOptions) => {
-      const rotated = await withClient(options, async ({ client }) =>
+      const rotated = await asAdministrator(options, async ({ client }) =>
         parseResponse<Rotated>(
           await client.raw("POST", "/trireme/v1/token-keys/rotate", { timeoutMs: ROTATE_WITHIN_MS }),
         ),

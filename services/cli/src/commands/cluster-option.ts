@@ -1,4 +1,4 @@
-import { type Command, InvalidArgumentError } from "commander";
+import { type Command, InvalidArgumentError, Option } from "commander";
 
 export interface ClusterOption {
   readonly cluster: string;
@@ -7,6 +7,13 @@ export interface ClusterOption {
 /** Adds the `--cluster` option, which selects a local cluster by name. */
 export function withCluster(command: Command): Command {
   return command.option("--cluster <name>", "name of the local cluster", process.env.TRIREME_CLUSTER ?? "local");
+}
+
+export const DATA_DIR = "/var/lib/trireme/host";
+
+/** The option for a machine's data directory. */
+export function dataDirOption(): Option {
+  return new Option("--data-dir <dir>", "the machine's data directory").env("TRIREME_DATA_DIR").default(DATA_DIR);
 }
 
 /** Returns an option parser that accepts integers greater than or equal to `min`. */

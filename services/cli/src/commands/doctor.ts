@@ -2,7 +2,7 @@ import type { HostRole } from "@trireme/pki";
 import { Command, Option } from "commander";
 import { type CheckResult, checkFacts } from "../doctor/checks.ts";
 import { collectFacts } from "../doctor/facts.ts";
-import { dataDirOption } from "./machine.ts";
+import { dataDirOption } from "./cluster-option.ts";
 
 /** `doctor`: checks a machine before and after it joins a cluster. */
 export function doctorCommand(): Command {

@@ -6,8 +6,8 @@ import { findPrograms } from "../machine/programs.ts";
 import { runAgent } from "../machine/run-agent.ts";
 import { runServer } from "../machine/run-server.ts";
 import { SHUTDOWN_SECONDS, shutDownPods } from "../machine/shutdown.ts";
+import { dataDirOption } from "./cluster-option.ts";
 
-export const DATA_DIR = "/var/lib/trireme/host";
 /** Default cgroup under which the `pods` cgroup is created. */
 const CGROUP = "/trireme";
 
@@ -20,11 +20,6 @@ interface MachineOptions {
   readonly token?: string;
   readonly clusterName: string;
   readonly replace?: string;
-}
-
-/** The option for a machine's data directory. */
-export function dataDirOption(): Option {
-  return new Option("--data-dir <dir>", "the machine's data directory").env("TRIREME_DATA_DIR").default(DATA_DIR);
 }
 
 /** The option for the parent cgroup of a machine's pods. */

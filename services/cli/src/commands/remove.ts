@@ -3,7 +3,7 @@ import { knownServers, readHostFile } from "@trireme/machine";
 import { Command } from "commander";
 import { removeNode, removeServer } from "../access/remove.ts";
 import { createProgress } from "../progress.ts";
-import { type AccessOptions, withAccess, withClient } from "./access-options.ts";
+import { type AccessOptions, withAccess, asAdministrator } from "./access-options.ts";
 import { shutdownCommand } from "./machine.ts";
 
 export function removeServerCommand(): Command {
@@ -24,7 +24,8 @@ export function removeServerCommand(): Command {
     }
     const servers = knownServers(options.dataDir, file).filter((server) => server.name !== name);
     const at = { pkiDir: `${options.dataDir}/pki`, servers };
-    await withClient(options, (access) => removeServer(access, at, name, createProgress()));
+    // The store and the API must belong to the same cluster.
+    await asAdministrator({ dataDir: options.dataDir }, (access) => removeServer(access, at, name, createProgress()));
     process.stdout.write(
       `server "${name}" is removed; if its machine still runs, stop its processes and delete its data directory\n`,
     );
@@ -38,7 +39,7 @@ export function nodeCommand(): Command {
     .argument("<name>", "e.g. node2")
     .option("--force", "do not drain, e.g. because the machine has failed", false)
     .action(async (name: string, options: AccessOptions & { force: boolean }) => {
-      await withClient(options, (access) => removeNode(access, name, options.force, createProgress()));
+      await asAdministrator(options, (access) => removeNode(access, name, options.force, createProgress()));
       process.stdout.write(
         `node "${name}" is removed; if its machine still runs, stop its processes and delete its data directory\n`,
       );

@@ -1,6 +1,6 @@
 import { Command } from "commander";
 import { parseResponse } from "../local/api.ts";
-import { type AccessOptions, withAccess, withClient } from "./access-options.ts";
+import { type AccessOptions, withAccess, asAdministrator } from "./access-options.ts";
 
 const SEALING = "/trireme/v1/sealing";
 
@@ -52,7 +52,7 @@ export function secretsCommand(): Command {
 }
 
 function request<T>(options: AccessOptions, method: string, path: string): Promise<T> {
-  return withClient(options, async ({ client }) =>
+  return asAdministrator(options, async ({ client }) =>
     parseResponse<T>(await client.raw(method, path, { timeoutMs: ROTATE_WITHIN_MS })),
   );
 }

@@ -11,7 +11,7 @@ import {
   listTokens,
   revokeToken,
 } from "../access/tokens.ts";
-import { type AccessOptions, withAccess, withClient } from "./access-options.ts";
+import { type AccessOptions, withAccess, asAdministrator } from "./access-options.ts";
 
 export function tokenCommand(): Command {
   const command = new Command("token").description("manage join tokens; each is valid for one machine");
@@ -28,20 +28,20 @@ export function tokenCommand(): Command {
         throw new TriremeError("BadRequest", `--address "${address}" must be an IPv4 address`);
       }
       const grants = { ...(replace === undefined ? {} : { replace }), ...(address === undefined ? {} : { address }) };
-      const token = await withClient(options, async (access) => {
+      const token = await asAdministrator(options, async (access) => {
         if (replace !== undefined) await checkReplaced(access, replace, role);
         return createToken(access, role, ttlMs, grants);
       });
       process.stdout.write(`${token}\n`);
     });
   const list = new Command("list").description("show tokens").action(async (options: AccessOptions) => {
-    process.stdout.write(describe(await withClient(options, listTokens)));
+    process.stdout.write(describe(await asAdministrator(options, listTokens)));
   });
   const revoke = new Command("revoke")
     .description("revoke tokens; machines that have joined with them are not affected")
     .argument("<id...>", "ids shown by ./tri token list")
     .action(async (ids: string[], options: AccessOptions) => {
-      await withClient(options, async (access) => {
+      await asAdministrator(options, async (access) => {
         for (const id of ids) process.stdout.write(`token ${await revokeToken(access, id)} revoked\n`);
       });
     });

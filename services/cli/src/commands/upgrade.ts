@@ -8,8 +8,8 @@ import { upgrade } from "../local/upgrade.ts";
 import { findPrograms } from "../machine/programs.ts";
 import { upgradeHost } from "../machine/upgrade-host.ts";
 import { createProgress } from "../progress.ts";
-import { type ClusterOption, withCluster } from "./cluster-option.ts";
-import { cgroupOption, dataDirOption } from "./machine.ts";
+import { type ClusterOption, withCluster, dataDirOption } from "./cluster-option.ts";
+import { cgroupOption } from "./machine.ts";
 
 const HELP = `
 Unless --data-dir contains a host, the local cluster is upgraded: one server after the other, then

@@ -3,6 +3,22 @@ import { errorFrom } from "@trireme/base";
 import { type ApiClient, type RawResponse, errorFromResponse } from "@trireme/client";
 import { type Access, createAccess } from "../access/access.ts";
 import type { ClusterPlan } from "./cluster-plan.ts";
+import { clusterNames, readCluster } from "./state.ts";
+
+/** Returns the local cluster whose API is at `host:port`, if any. */
+export function localClusterAt(address: string): ClusterPlan | undefined {
+  const port = /^(?:127\.0\.0\.1|localhost):(\d+)$/.exec(address)?.[1];
+  // Only root can read the state of local clusters.
+  if (port === undefined || process.getuid?.() !== 0) return undefined;
+  return clusterNames()
+    .map(readCluster)
+    .find(({ shape }) => shape.httpsPort === Number(port));
+}
+
+/** Returns the local cluster that a client is connected to, if any. */
+export function localClusterOf({ client }: Pick<Access, "client">): ClusterPlan | undefined {
+  return localClusterAt(client.currentServer);
+}
 
 /** Returns administrator access through the load balancer. */
 export function adminAccess(plan: ClusterPlan): Access {

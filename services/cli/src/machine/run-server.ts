@@ -17,7 +17,7 @@ import {
   writeHostFile,
   writeRunFiles,
 } from "@trireme/machine";
-import { serverAccess } from "../access/access.ts";
+import { serverAccess } from "../access/server-access.ts";
 import { deleteMachineRecord } from "../access/remove.ts";
 import { createProgress } from "../progress.ts";
 import { startForeground } from "./foreground.ts";

@@ -1,0 +1,91 @@
+import type { KubeObject } from "@trireme/api";
+import { errorFrom } from "@trireme/base";
+import { InvalidArgumentError, Option } from "commander";
+import { stringify } from "yaml";
+import { formatTable } from "../table.ts";
+import { compileTemplate } from "./json-template.ts";
+import { type Target, nameOf } from "./resolve.ts";
+
+/** The value of `-o`. */
+export type Output = "table" | "wide" | "name" | "json" | "yaml" | `jsonpath=${string}`;
+
+export interface OutputOptions {
+  readonly output: Output;
+  /** False after `--no-headers`. */
+  readonly headers?: boolean;
+}
+
+const FORMATS = "table, wide, json, yaml, name or jsonpath=TEMPLATE";
+const JSONPATH = "jsonpath=";
+
+/** Returns the option `-o`. Its value is validated before any request is sent. */
+export function outputOption(): Option {
+  return new Option("-o, --output <format>", FORMATS).default("table").argParser((given) => {
+    const text = given.replace(/^=/, "");
+    if (!/^(?:table|wide|name|json|yaml|jsonpath=.+)$/s.test(text))
+      throw new InvalidArgumentError(`must be ${FORMATS}`);
+    try {
+      if (text.startsWith(JSONPATH)) compileTemplate(text.slice(JSONPATH.length));
+    } catch (thrown) {
+      throw new InvalidArgumentError(errorFrom(thrown).message);
+    }
+    return text;
+  });
+}
+
+export function isTable(output: Output): boolean {
+  return output === "table" || output === "wide";
+}
+
+/** Formats objects in a format other than a table: as a List, unless a single object was requested by name. */
+export function formatObjects(targets: readonly Target[], output: Output, isSingle = false): string {
+  if (output === "name") return targets.map((target) => `${nameOf(target)}\n`).join("");
+  const items = targets.map(({ object }) => withoutManagedFields(object));
+  const value = isSingle ? items[0] : { apiVersion: "v1", kind: "List", metadata: {}, items };
+  if (output.startsWith(JSONPATH)) return compileTemplate(output.slice(JSONPATH.length))(value);
+  return output === "json" ? `${JSON.stringify(value, null, 2)}\n` : formatYaml(value);
+}
+
+/** Kubernetes reads YAML 1.1, in which strings such as `no` need quotes. */
+export function formatYaml(value: unknown): string {
+  return stringify(value, { compat: "yaml-1.1", lineWidth: 0, indentSeq: false, aliasDuplicateObjects: false });
+}
+
+function withoutManagedFields({ apiVersion, kind, metadata, ...rest }: KubeObject): object {
+  return { apiVersion, kind, metadata: { ...metadata, managedFields: undefined }, ...rest };
+}
+
+/** Formats a table whose first row is the header. */
+export function formatRows(
+  rows: readonly (readonly string[])[],
+  { headers = true }: Partial<OutputOptions> = {},
+): string {
+  return formatTable(
+    rows.slice(headers ? 0 : 1).map((row) => row.map((cell) => printable(cell).replaceAll("\n", " "))),
+  );
+}
+
+/** Returns a function that prints a table in parts, each passed with the header. Columns never become narrower. */
+export function rowPrinter({ headers = true }: OutputOptions): (rows: readonly (readonly string[])[]) => void {
+  const widths: number[] = [];
+  return (rows) => {
+    const isFirst = widths.length === 0;
+    for (const row of rows) for (const [i, cell] of row.entries()) widths[i] = Math.max(widths[i] ?? 0, cell.length);
+    const padded = rows.map((row) => row.map((cell, i) => cell.padEnd(widths[i] ?? 0)));
+    process.stdout.write(formatRows(padded, { headers: headers && isFirst }));
+  };
+}
+
+/** Replaces control characters, with which the author of an object could control the reader's terminal. */
+export function printable(text: string): string {
+  return text.replaceAll(/[^\P{Cc}\n\t]/gu, "\uFFFD");
+}
+
+export function printLine(line: string): void {
+  process.stdout.write(`${line}\n`);
+}
+
+/** Prints a line that is not part of a command's result. */
+export function printNote(line: string): void {
+  process.stderr.write(`${printable(line)}\n`);
+}
