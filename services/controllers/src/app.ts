@@ -31,6 +31,7 @@ import { AutoscalerController } from "./horizontalpodautoscaler/controller.ts";
 import { type Informers, createInformers } from "./informers.ts";
 import { IngressController } from "./ingress/controller.ts";
 import { JobController } from "./job/controller.ts";
+import { OrphanedJobPods } from "./job/orphans.ts";
 import { LoadBalancerController } from "./loadbalancer/controller.ts";
 import { MonitoringController } from "./monitoring/controller.ts";
 import { NamespaceController } from "./namespace/controller.ts";
@@ -200,6 +201,7 @@ function createReconcilers(
     ),
     new StatefulSetController(contextOf("statefulset-controller"), informers.statefulSets, revisions, claims),
     new JobController(contextOf("job-controller"), jobs),
+    new OrphanedJobPods(contextOf("job-controller"), jobs),
     new CronJobController(contextOf("cronjob-controller"), { cronJobs, jobs }),
     new DependencyController(contextOf("dependency-controller"), informers),
     new EndpointSliceController(contextOf("endpointslice-controller"), informers.endpoints, usage),

@@ -148,7 +148,7 @@ export abstract class PodController<T extends PodOwner> implements ReconcilerSpe
       if (type === "adopt") await this.adopt(owner, pod);
       else if (type === "release") {
         const others = (pod.metadata.ownerReferences ?? []).filter((one) => one.uid !== owner.metadata.uid);
-        await this.patchOwners(owner, pod, others.length === 0 ? null : others);
+        await this.patchMetadata(owner, pod, { ownerReferences: others.length === 0 ? null : others });
       }
     }
   }
@@ -159,7 +159,7 @@ export abstract class PodController<T extends PodOwner> implements ReconcilerSpe
     const live = await ignoring("NotFound", this.context.client.resource<T>(this.resource, namespace).get(name));
     if (live?.metadata.uid !== uid || live?.metadata.deletionTimestamp !== undefined) return;
     const owners = [...(pod.metadata.ownerReferences ?? []), controllerReference(this.resource, owner)];
-    await this.patchOwners(owner, pod, owners);
+    await this.patchMetadata(owner, pod, { ownerReferences: owners });
   }
 
   /** Enqueues an owner when it or any of its pods changes, or when a pod's node is lost or recovers. */
@@ -195,9 +195,10 @@ export abstract class PodController<T extends PodOwner> implements ReconcilerSpe
     }
   }
 
-  private async patchOwners(owner: T, pod: Pod, ownerReferences: readonly unknown[] | null): Promise<void> {
+  /** Replaces fields of a pod's metadata. Fails with Conflict if the pod has changed. */
+  protected async patchMetadata(owner: T, pod: Pod, fields: object): Promise<void> {
     const { name, namespace, uid, resourceVersion } = pod.metadata;
-    const body = { metadata: { uid, resourceVersion, ownerReferences } };
+    const body = { metadata: { uid, resourceVersion, ...fields } };
     const patch = this.context.client.resource<Pod>(PODS, namespace).patch(name, { type: "merge", body });
     const patched = await ignoring("NotFound", patch);
     if (patched !== undefined) this.expectations.wrote(keyOf(owner), this.context.caches.pods, patched);

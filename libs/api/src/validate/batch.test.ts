@@ -41,6 +41,27 @@ describe("a Job", () => {
     ]);
   });
 
+  it("validates managedBy and podReplacementPolicy", () => {
+    expect(problems(job({ managedBy: "kueue.x-k8s.io/multikueue", podReplacementPolicy: "Failed" }))).toEqual([]);
+    expect(problems(job({ managedBy: "mine" }))).toEqual([expect.stringContaining("domain-prefixed path")]);
+    expect(problems(job({ podFailurePolicy: { rules: [] }, podReplacementPolicy: "TerminatingOrFailed" }))).toContain(
+      'spec.podReplacementPolicy: Unsupported value: "TerminatingOrFailed": supported values: "Failed"',
+    );
+  });
+
+  it("that is indexed scales completions together with parallelism", () => {
+    const sized = (completions: number, parallelism: number) =>
+      job({ completionMode: "Indexed", completions, parallelism });
+    expect(validateUpdate(JOBS, sized(2, 2), sized(4, 4))).toEqual([]);
+    expect(validateUpdate(JOBS, sized(2, 4), sized(4, 4))).toMatchObject([{ field: "spec.completions" }]);
+  });
+
+  it("keeps its results", () => {
+    const failed = { ...job(), status: { failed: 2, conditions: [{ type: "Failed", status: "True" }] } };
+    const errors = validateUpdate(JOBS, { ...failed, status: { failed: 1 } }, failed);
+    expect(errors.map(({ field }) => field)).toEqual(["status.conditions", "status.failed"]);
+  });
+
   it("validates its policies", () => {
     const onExitCodes = { operator: "In", values: [42] };
     const indexed = {

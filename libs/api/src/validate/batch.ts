@@ -1,9 +1,10 @@
-import type { CronJob, Job, JobSpec, PodTemplateSpec } from "../kinds.ts";
+import type { CronJob, Job, JobSpec, JobStatus, PodTemplateSpec } from "../kinds.ts";
 import { parseCronSchedule } from "../schedule/cron.ts";
 import { timeZoneOffsets } from "../schedule/time-zone.ts";
 import type { Problems } from "./field-error.ts";
 import { validateJobPolicies } from "./job-policies.ts";
 import { immutable, validateAnnotations, validateLabels } from "./metadata.ts";
+import { dnsLabelProblems, dnsSubdomainProblems } from "./names.ts";
 import { validateTemplate } from "./pod.ts";
 import { notNegative, validateSelectorAndTemplate } from "./workloads.ts";
 
@@ -12,13 +13,20 @@ const RESTART_POLICIES = ["OnFailure", "Never"];
 const MAX_INDEXED = 100_000;
 // Job names append `-` and ten digits to the CronJob name, and must still fit in a pod label value.
 const MAX_CRON_JOB_NAME = 52;
+const MAX_MANAGED_BY = 63;
 
 /** Validates a Job after the server has generated its selector. */
-export function validateJob({ spec }: Job, problems: Problems): void {
+export function validateJob({ metadata, spec }: Job, problems: Problems): void {
   if (spec === undefined) return;
   if (spec.selector === undefined) problems.required("spec.selector");
   validateSelectorAndTemplate(spec.selector, spec.template, problems, RESTART_POLICIES);
   validateCounts(spec, "spec", problems);
+  const { completionMode, completions = 0 } = spec;
+  if (completionMode !== "Indexed" || completions <= 0 || !metadata?.name) return;
+  const hostname = `${metadata.name}-${completions - 1}`;
+  if (dnsLabelProblems(hostname).length > 0) {
+    problems.invalid("metadata.name", metadata.name, `will not able to create pod with invalid DNS label: ${hostname}`);
+  }
 }
 
 export function validateCronJob({ metadata, spec }: CronJob, problems: Problems): void {
@@ -82,20 +90,57 @@ function validateCounts(spec: JobSpec, path: string, problems: Problems): void {
     }
   }
   validateJobPolicies(spec, path, problems);
+  if (spec.managedBy !== undefined) validateManagedBy(spec.managedBy, `${path}.managedBy`, problems);
+}
+
+function validateManagedBy(controller: string, path: string, problems: Problems): void {
+  if (controller.length > MAX_MANAGED_BY) return problems.tooLong(path, MAX_MANAGED_BY);
+  const domain = /^([^/]+)\/[\w/.~%!$&'()*+,;=:-]+$/.exec(controller)?.[1];
+  if (domain === undefined)
+    problems.invalid(path, controller, 'must be a domain-prefixed path (such as "acme.io/foo")');
+  else problems.each(path, domain, dnsSubdomainProblems(domain));
 }
 
 const IMMUTABLE = [
-  ...(["selector", "completions", "completionMode", "managedBy"] as const),
+  ...(["selector", "completionMode", "managedBy"] as const),
   ...(["podFailurePolicy", "backoffLimitPerIndex", "successPolicy"] as const),
 ];
 
-export function validateJobUpdate({ spec }: Job, { spec: old, status }: Job, problems: Problems): void {
+export function validateJobUpdate(job: Job, { spec: old, status }: Job, problems: Problems): void {
+  const { spec } = job;
+  validateStatusUpdate(job, status ?? {}, problems);
   for (const key of IMMUTABLE) {
     immutable(`spec.${key}`, spec?.[key], old?.[key], problems);
+  }
+  if (spec?.completionMode !== "Indexed") immutable("spec.completions", spec?.completions, old?.completions, problems);
+  else if (spec.completions !== old?.completions && spec.completions !== spec.parallelism) {
+    problems.invalid("spec.completions", spec.completions, "can only be modified in tandem with spec.parallelism");
   }
   const isQueued = old?.suspend === true && status?.startTime === undefined;
   const [template, before] = [spec, old].map((one) => (isQueued ? withoutScheduling(one?.template) : one?.template));
   immutable("spec.template", template, before, problems);
+}
+
+/** Keeps the results of a Job final, which clients rely on even if `managedBy` names another controller. */
+function validateStatusUpdate({ spec, status = {} }: Job, old: JobStatus, problems: Problems): void {
+  for (const type of ["Complete", "Failed", "FailureTarget", "SuccessCriteriaMet"]) {
+    if (!holds(old, type) || holds(status, type)) continue;
+    problems.invalid("status.conditions", type, `cannot disable the terminal ${type}=True condition`);
+  }
+  if (holds(status, "Complete", "Failed") && !holds(old, "Complete", "Failed")) {
+    problems.invalid("status.conditions", "Complete", "cannot set Complete=True and Failed=true conditions");
+  }
+  for (const key of ["failed", "succeeded"] as const) {
+    // Scaling down an Indexed Job discards the successes of the removed indexes.
+    if (key === "succeeded" && spec?.completionMode === "Indexed") continue;
+    const count = status[key] ?? 0;
+    if (count < (old[key] ?? 0)) problems.invalid(`status.${key}`, count, `cannot decrease the ${key} counter`);
+  }
+  if (old.completionTime) immutable("status.completionTime", status.completionTime, old.completionTime, problems);
+}
+
+function holds({ conditions = [] }: JobStatus, ...types: string[]): boolean {
+  return types.every((type) => conditions.some((one) => one.type === type && one.status === "True"));
 }
 
 /** Strips the scheduling fields from a pod template. Queue controllers may change these before the Job starts. */

@@ -30,6 +30,10 @@ export function validateJobPolicies(spec: JobSpec, path: string, problems: Probl
       problems.invalid(`${path}.maxFailedIndexes`, maxFailedIndexes, "must be less than or equal to completions");
     }
   }
+  const replacements = podFailurePolicy === undefined ? ["Failed", "TerminatingOrFailed"] : ["Failed"];
+  if (spec.podReplacementPolicy && !replacements.includes(spec.podReplacementPolicy)) {
+    problems.notSupported(`${path}.podReplacementPolicy`, spec.podReplacementPolicy, replacements);
+  }
   if (podFailurePolicy !== undefined) validateFailurePolicy(spec, podFailurePolicy.rules, path, problems);
   if (successPolicy === undefined) return;
   if (!isIndexed) problems.invalid(`${path}.successPolicy`, successPolicy, "requires indexed completion mode");

@@ -2,6 +2,8 @@ import { JOBS, type Job, PODS, type Pod } from "@trireme/api";
 import { expect, it } from "vitest";
 import { FakeCluster } from "../fake-api.ts";
 import { JobController } from "./controller.ts";
+import { OrphanedJobPods } from "./orphans.ts";
+import { isTracked } from "./tracking.ts";
 
 const KEY = "default/work";
 const LABELS = { "batch.kubernetes.io/controller-uid": "job" };
@@ -64,4 +66,17 @@ it("deletes a Job after ttlSecondsAfterFinished", async () => {
   cluster.deliver();
   await settle();
   expect(job()).toBeUndefined();
+});
+
+it("removes the finalizer from the pods of a deleted Job", async () => {
+  const { cluster, pods, settle } = setup({ completions: 1 });
+  const orphans = new OrphanedJobPods(cluster.context, cluster.informer<Job>("jobs"));
+  const keys: string[] = [];
+  orphans.watch((key) => keys.push(key));
+  await settle();
+  expect([keys, pods().map(isTracked)]).toEqual([[], [true]]);
+  cluster.remove(JOBS, "default", "work");
+  cluster.deliver();
+  for (const key of keys) await orphans.reconcile(key);
+  expect(pods().map(isTracked)).toEqual([false]);
 });

@@ -2,10 +2,12 @@ import { JOBS, type Job, type JobCondition, type Pod } from "@trireme/api";
 import { hasCode } from "@trireme/base";
 import type { Informer } from "@trireme/controller";
 import type { ControllerContext } from "../context.ts";
-import { controllerReference, withKind } from "../ownership.ts";
+import { withKind } from "../ownership.ts";
+import { inParallel } from "../parallel.ts";
 import { PodController, type SyncResult } from "../pod-controller.ts";
-import { podFromTemplate } from "../replicaset/pod-from-template.ts";
-import { INDEX_KEY, decideJob } from "./decide.ts";
+import { decideJob } from "./decide.ts";
+import { podOf } from "./pod.ts";
+import { finalizersOf } from "./tracking.ts";
 
 /** Runs each Job's pods until enough have succeeded or too many have failed. */
 export class JobController extends PodController<Job> {
@@ -20,44 +22,15 @@ export class JobController extends PodController<Job> {
     const decision = decideJob({ job, pods, isLost: this.isNodeLost }, this.context.clock.now());
     const { actions, status, requeueAfterMs } = decision;
     await this.updateOwnerReferences(job, actions);
-    if (actions.some(({ type }) => type === "expire")) await this.expire(job);
-    const indexes = actions.flatMap((action) => (action.type === "create" ? action.indexes : []));
-    const createError = await this.createPods(job, indexes, (index) => this.podOf(job, index));
-    const deleteError = await this.deletePods(job, actions);
-    return { status, failure: createError ?? deleteError, requeueAfterMs };
-  }
-
-  private podOf(job: Job, index: number | undefined): Pod {
-    const { name, namespace = "" } = job.metadata;
-    const reference = controllerReference(JOBS, job);
-    if (index === undefined)
-      return podFromTemplate({ name, namespace, reference }, job.spec.template, this.context.prng);
-    const pod = podFromTemplate(
-      { name: `${name}-${index}`, namespace, reference },
-      job.spec.template,
-      this.context.prng,
-    );
-    const indexLabel = { [INDEX_KEY]: String(index) };
-    const env = { name: "JOB_COMPLETION_INDEX", value: String(index) };
-    const withIndex = <C extends { env?: { name: string }[] }>(container: C): C => ({
-      ...container,
-      env: [...(container.env ?? []).filter((one) => one.name !== env.name), env],
+    const [finalizerError] = await inParallel(actions, async (action) => {
+      if (action.type !== "track" && action.type !== "untrack") return;
+      await this.patchMetadata(job, action.pod, { finalizers: finalizersOf(action.pod, action.type === "track") });
     });
-    const { initContainers, containers } = pod.spec;
-    return {
-      ...pod,
-      metadata: {
-        ...pod.metadata,
-        labels: { ...pod.metadata.labels, ...indexLabel },
-        annotations: { ...pod.metadata.annotations, ...indexLabel },
-      },
-      spec: {
-        ...pod.spec,
-        hostname: `${name}-${index}`,
-        containers: containers.map(withIndex),
-        ...(initContainers === undefined ? {} : { initContainers: initContainers.map(withIndex) }),
-      },
-    };
+    if (actions.some(({ type }) => type === "expire")) await this.expire(job);
+    const missing = actions.filter((action) => action.type === "create");
+    const createError = await this.createPods(job, missing, (pod) => podOf(job, pod, this.context.prng));
+    const deleteError = finalizerError ?? (await this.deletePods(job, actions));
+    return { status, failure: createError ?? deleteError, requeueAfterMs };
   }
 
   private async expire({ metadata: { name, namespace, uid } }: Job): Promise<void> {

@@ -1,7 +1,8 @@
 import type { Job, JobSpec, JobStatus, Pod } from "@trireme/api";
 import { describe, expect, it } from "vitest";
-import { INDEX_KEY, decideJob } from "./decide.ts";
-import { formatIndexes, parseIndexes } from "./indexes.ts";
+import { decideJob } from "./decide.ts";
+import { INDEX_KEY, formatIndexes, parseIndexes } from "./indexes.ts";
+import { TRACKING_FINALIZER } from "./tracking.ts";
 
 const NOW = Date.parse("2026-11-22T10:00:00Z");
 const LABELS = { "batch.kubernetes.io/controller-uid": "job-1" };
@@ -38,6 +39,7 @@ function pod(name: string, phase: string, { ago = 0, deleting = false, index, re
       namespace: "default",
       uid: `uid-${name}`,
       labels: LABELS,
+      finalizers: "state" in state ? [] : [TRACKING_FINALIZER],
       ...(index === undefined ? {} : { annotations: { [INDEX_KEY]: String(index) } }),
       ownerReferences: [{ apiVersion: "batch/v1", kind: "Job", name: "work", uid: "job-1", controller: true }],
       ...(deleting ? { deletionTimestamp: "2026-11-22T10:00:00Z" } : {}),
@@ -52,9 +54,7 @@ function pod(name: string, phase: string, { ago = 0, deleting = false, index, re
 
 const decide = (of: Job, pods: Pod[] = [], now = NOW) => decideJob({ job: of, pods, isLost: () => false }, now);
 const created = (of: Job, pods: Pod[] = []): number =>
-  decide(of, pods)
-    .actions.map((action) => (action.type === "create" ? action.indexes.length : 0))
-    .reduce((a, b) => a + b, 0);
+  decide(of, pods).actions.filter(({ type }) => type === "create").length;
 const conditionsOf = ({ status }: { status: JobStatus }): string[] =>
   (status.conditions ?? []).map((one) => `${one.type}=${one.status} ${one.reason}`);
 
@@ -67,22 +67,19 @@ describe("a Job", () => {
     expect(created(job({ parallelism: 0 }))).toBe(0);
   });
 
-  it("adopts a matching orphan, and releases and replaces a pod that no longer matches", () => {
+  it("adopts a matching orphan, and releases a pod that no longer matches", () => {
     const selecting = job({ selector: { matchLabels: LABELS } });
     const orphan = pod("a", "Running");
     delete orphan.metadata.ownerReferences;
     expect(decide(selecting, [orphan]).actions).toEqual([{ type: "adopt", pod: orphan }]);
     const relabelled = pod("a", "Running");
     relabelled.metadata.labels = { app: "other" };
-    expect(decide(selecting, [relabelled]).actions).toMatchObject([
-      { type: "release", pod: relabelled },
-      { type: "create" },
-    ]);
+    expect(decide(selecting, [relabelled]).actions).toMatchObject([{ type: "release", pod: relabelled }]);
   });
 
   it("deletes surplus pods after parallelism was reduced", () => {
     const { actions } = decide(job({ parallelism: 1, completions: 5 }), [pod("a", "Running"), pod("b", "Pending")]);
-    expect(actions).toMatchObject([{ type: "delete", pod: { metadata: { name: "b" } } }]);
+    expect(actions).toMatchObject([{ type: "untrack" }, { type: "delete", pod: { metadata: { name: "b" } } }]);
   });
 
   it.each<JobStatus>([{ startTime: "2026-11-22T09:00:00Z" }, {}])(
@@ -133,7 +130,10 @@ describe("a Job", () => {
     expect(conditionsOf(decide(job({ template }), [pod("a", "Running", { restarts: 1 })]))).toEqual([]);
     const failing = decide(job({ template }), [pod("a", "Running", { restarts: 2 })]);
     expect(conditionsOf(failing)).toEqual(["FailureTarget=True BackoffLimitExceeded"]);
-    expect(failing.actions).toMatchObject([{ type: "delete" }]);
+    expect(failing.actions).toEqual([]);
+    expect(decide(job({ template }, failing.status), [pod("a", "Running")]).actions).toMatchObject([
+      { type: "delete" },
+    ]);
     const going = [pod("a", "Running", { restarts: 2, deleting: true })];
     const status = failing.status;
     expect(conditionsOf(decide({ ...job({ template }), status }, going))).toHaveLength(1);
@@ -149,7 +149,7 @@ describe("a Job", () => {
 
   it("deletes its pods while suspended and restarts afterwards", () => {
     const paused = decide(job({ suspend: true }, { startTime: "2026-11-22T09:00:00Z" }), [pod("a", "Running")]);
-    expect(paused.actions).toMatchObject([{ type: "delete" }]);
+    expect(paused.actions).toMatchObject([{ type: "untrack" }, { type: "delete" }]);
     expect(conditionsOf(paused)).toEqual(["Suspended=True JobSuspended"]);
     expect(paused.status.startTime).toBeUndefined();
     const resumed = decide({ ...job(), status: paused.status });
@@ -177,9 +177,36 @@ describe("a Job", () => {
       pod("c", "Failed", { index: 1, ago: 60 }),
     ];
     const { actions, status } = decide(job(spec), pods);
-    expect(actions).toEqual([{ type: "create", indexes: [1, 3] }]);
+    expect(actions).toEqual([
+      { type: "create", index: 1 },
+      { type: "create", index: 3 },
+    ]);
     expect(status).toMatchObject({ completedIndexes: "0", succeeded: 1 });
     expect(decide(job(spec, { completedIndexes: "0-4" })).status.succeeded).toBe(5);
+  });
+
+  it("managed by another controller still expires", () => {
+    const { status } = decide(job(), [pod("a", "Succeeded")]);
+    const external = job({ managedBy: "example.com/queue", ttlSecondsAfterFinished: 0 }, status);
+    expect(decide(external).actions).toEqual([{ type: "expire" }]);
+  });
+
+  it("that is indexed deletes duplicates and the indexes that a scale-down has removed", () => {
+    const scaled = job({ completionMode: "Indexed", completions: 3, parallelism: 3 }, { completedIndexes: "4" });
+    const pods = [
+      pod("a", "Running", { index: 0 }),
+      pod("b", "Pending", { index: 0 }),
+      pod("c", "Running", { index: 3 }),
+    ];
+    const { actions, status } = decide(scaled, pods);
+    expect(actions.flatMap((one) => (one.type === "delete" ? [one.pod.metadata.name] : []))).toEqual(["c", "b"]);
+    expect(status.succeeded).toBeUndefined();
+  });
+
+  it("adds the finalizer to running pods of an older release", () => {
+    const legacy = pod("a", "Running");
+    delete legacy.metadata.finalizers;
+    expect(decide(job(), [legacy]).actions).toEqual([{ type: "track", pod: legacy }]);
   });
 
   it("managed by another controller is ignored", () => {
@@ -190,7 +217,7 @@ describe("a Job", () => {
 it("formats and parses indexes", () => {
   expect(formatIndexes(new Set([7, 1, 2, 3, 5, 6]))).toBe("1-3,5-7");
   expect(formatIndexes(new Set([4, 5]))).toBe("4,5");
-  expect([...parseIndexes("1-3,5,x")]).toEqual([1, 2, 3, 5]);
+  expect([...parseIndexes("1-3,5-9999999999,x", 6)]).toEqual([1, 2, 3, 5]);
 });
 
 describe("the policies of a Job", () => {
@@ -225,7 +252,7 @@ describe("the policies of a Job", () => {
     const perIndex = job({ ...indexed, backoffLimit: 100 });
     const failures = [failedWith("a", 1, 0), failedWith("b", 1, 0), pod("c", "Failed", { index: 1 })];
     expect(decide(perIndex, failures)).toMatchObject({
-      actions: [{ type: "create", indexes: [2] }],
+      actions: [{ type: "create", index: 2 }],
       status: { failedIndexes: "0", failed: 3 },
       requeueAfterMs: 10_000,
     });
@@ -242,7 +269,8 @@ describe("the policies of a Job", () => {
     expect(conditionsOf(decide(early, others))).toEqual([]);
     const decision = decide(early, [...others, pod("c", "Succeeded", { index: 0 }), pod("d", "Running", { index: 3 })]);
     expect(conditionsOf(decision)).toEqual(["SuccessCriteriaMet=True SuccessPolicy"]);
-    expect(decision.actions).toMatchObject([{ type: "delete", pod: { metadata: { name: "d" } } }]);
+    const { actions } = decide({ ...early, status: decision.status }, [pod("d", "Running", { index: 3 })]);
+    expect(actions).toMatchObject([{ type: "untrack" }, { type: "delete", pod: { metadata: { name: "d" } } }]);
     const done = decide({ ...early, status: decision.status }, others);
     expect(conditionsOf(done).at(-1)).toBe("Complete=True SuccessPolicy");
   });
