@@ -5,8 +5,10 @@ import {
   PODS,
   type Pod,
   type Taint,
+  formatTime,
   isAgentRestarting,
   isNodeReady,
+  isPodTerminal,
   splitKey,
 } from "@trireme/api";
 import { errorFrom, hasCode } from "@trireme/base";
@@ -14,8 +16,9 @@ import { ALL, type Bus, heartbeatCodec, nodeOfSubject } from "@trireme/bus";
 import type { Informer } from "@trireme/controller";
 import { BY_NODE, type ControllerContext, type Outcome, type ReconcilerSpec } from "../context.ts";
 import { withKind } from "../ownership.ts";
-import { inParallel } from "../parallel.ts";
+import { ignoring, inParallel } from "../parallel.ts";
 import { type NodeAction, decideNode } from "./decide.ts";
+import { EvictionLimiter } from "./eviction.ts";
 import { MASS_LOSS_SHARE, NodeHealth } from "./health.ts";
 
 const LEASE_NAMESPACE = "kube-node-lease";
@@ -36,6 +39,7 @@ export class NodeController implements ReconcilerSpec {
   private readonly context: ControllerContext;
   private readonly options: NodeControllerOptions;
   private readonly health = new NodeHealth();
+  private readonly limiter = new EvictionLimiter();
   /** Local wall-clock time at which each NoExecute taint was first observed, keyed by `<node>/<taint key>`. */
   private readonly tainted = new Map<string, number>();
   private readonly strandedSince = new Map<string, number>();
@@ -95,7 +99,10 @@ export class NodeController implements ReconcilerSpec {
       this.context.caches.pods.onChange(({ object, old }) => {
         // Reconcile the node when a pod is bound to it, in case the node is tainted or does not exist.
         const node = object.spec.nodeName ?? "";
-        if (node !== "" && (old?.spec.nodeName ?? "") !== node) enqueue(`/${node}`);
+        if (node === "") return;
+        // On a node that is not ready, other changes matter too: the node may be out of service.
+        const known = this.context.caches.nodes.get("", node);
+        if (old?.spec.nodeName !== node || (known !== undefined && !isNodeReady(known))) enqueue(`/${node}`);
       }),
     ];
     return () => {
@@ -108,6 +115,10 @@ export class NodeController implements ReconcilerSpec {
     const { name } = splitKey(key);
     const node = this.context.caches.nodes.get("", name);
     const pods = this.context.caches.pods.byIndex(BY_NODE, name);
+    const monotonic = this.context.clock.monotonic();
+    const msUntilLost = this.health.msUntilLost(name, monotonic);
+    const hasFailed = node !== undefined && (msUntilLost <= 0 || !isNodeReady(node));
+    if (!hasFailed) this.limiter.remove(name);
     if (node === undefined) return await this.deleteStrandedPods(name, pods);
     this.strandedSince.delete(name);
     this.recordTaints(node);
@@ -115,14 +126,17 @@ export class NodeController implements ReconcilerSpec {
       {
         node,
         pods,
-        msUntilLost: this.health.msUntilLost(name, this.context.clock.monotonic()),
-        massLoss: this.isMassLoss(),
+        msUntilLost,
+        // The check visits all nodes, so healthy nodes skip it.
+        massLoss: (hasFailed || this.hadMassLoss) && this.isMassLoss(),
+        evictionDelayMs: this.limiter.delayOf(name, monotonic),
         taintedSince: (taint) =>
           Math.max(this.termStart, this.tainted.get(taintKey(name, taint)) ?? this.context.clock.now()),
         defaultTolerationSeconds: this.options.defaultTolerationSeconds,
       },
       this.context.clock.now(),
     );
+    if (hasFailed && decision.actions.some(({ type }) => type === "evict")) this.limiter.admit(name, monotonic);
     if (decision.becameLost) {
       this.context.log.info("node is unreachable", { node: name });
       this.context.events.normal(withKind(NODES, node), "NodeNotReady", `Node ${name} status is now: NodeNotReady`);
@@ -133,8 +147,10 @@ export class NodeController implements ReconcilerSpec {
     }
     const unready = decision.actions.filter((action) => action.type === "unready");
     const [statusError] = await inParallel(unready, (action) => this.markUnready(action));
-    const toEvict = decision.actions.flatMap((action) => (action.type === "evict" ? [action.pod] : []));
-    const [failure = statusError] = await inParallel(toEvict, (pod) => this.evict(pod));
+    const [failure = statusError] = await inParallel(decision.actions, async (action) => {
+      if (action.type === "evict") await this.evict(action.pod);
+      if (action.type === "forceDelete") await this.forceDelete(action.pod, "PodGC: node is out of service");
+    });
     // Throw only now, so that a failed status update does not prevent evictions.
     if (failure !== undefined) throw failure;
     return decision.requeueAfterMs === undefined ? undefined : { requeueAfterMs: Math.ceil(decision.requeueAfterMs) };
@@ -173,7 +189,30 @@ export class NodeController implements ReconcilerSpec {
       "TaintManagerEviction",
       `Marking for deletion Pod ${namespace}/${name}`,
     );
+    await this.markDisrupted(pod, "DeletionByTaintManager", "Taint manager: deleting due to NoExecute taint");
     await this.remove(pod, uid === undefined ? {} : { preconditions: { uid } });
+  }
+
+  private async forceDelete(pod: Pod, message: string): Promise<void> {
+    const { uid } = pod.metadata;
+    if (!isPodTerminal(pod)) await this.markDisrupted(pod, "DeletionByPodGC", message, { phase: "Failed" });
+    await this.remove(pod, { gracePeriodSeconds: 0, ...(uid === undefined ? {} : { preconditions: { uid } }) });
+  }
+
+  /** Adds the DisruptionTarget condition, by which a Job's `podFailurePolicy` recognizes that the pod is not at fault. */
+  private async markDisrupted(pod: Pod, reason: string, message: string, status: Pod["status"] = {}): Promise<void> {
+    const { client, clock } = this.context;
+    const { name, namespace, uid } = pod.metadata;
+    const condition = {
+      type: "DisruptionTarget",
+      status: "True",
+      reason,
+      message,
+      lastTransitionTime: formatTime(clock.now()),
+    };
+    const body = { metadata: { uid }, status: { ...status, conditions: [condition] } };
+    const pods = client.resource<Pod>(PODS, namespace);
+    await ignoring("NotFound", pods.patch(name, { type: "strategic", subresource: "status", body }));
   }
 
   /** Deletes the pods of a node that no longer exists: no agent would confirm their termination. */
@@ -194,10 +233,7 @@ export class NodeController implements ReconcilerSpec {
       if (!hasCode(thrown, "NotFound")) throw thrown;
     }
     this.context.log.info("deleting pods of removed node", { node: name, pods: pods.length });
-    const [failure] = await inParallel(pods, async (pod) => {
-      const { uid } = pod.metadata;
-      await this.remove(pod, { gracePeriodSeconds: 0, ...(uid === undefined ? {} : { preconditions: { uid } }) });
-    });
+    const [failure] = await inParallel(pods, (pod) => this.forceDelete(pod, "PodGC: node no longer exists"));
     if (failure !== undefined) throw failure;
   }
 

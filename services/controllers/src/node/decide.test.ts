@@ -30,6 +30,7 @@ function decide(one: Node, change: Partial<NodeObserved> = {}) {
     pods: [],
     msUntilLost: 3000,
     massLoss: false,
+    evictionDelayMs: 0,
     taintedSince: () => NOW,
     defaultTolerationSeconds: 5,
   };

@@ -11,6 +11,10 @@ import {
 import { NOT_READY, UNREACHABLE, tolerationSeconds } from "./eviction.ts";
 
 const UNSCHEDULABLE = "node.kubernetes.io/unschedulable";
+/** An administrator sets this taint to confirm that a node is shut down. */
+const OUT_OF_SERVICE = "node.kubernetes.io/out-of-service";
+/** Interval at which a node with suspended evictions is checked, since the recovery of others does not requeue it. */
+const MASS_LOSS_RECHECK_MS = 5_000;
 
 /** Maps each node pressure condition to its taint. */
 const PRESSURE_TAINTS = [
@@ -30,6 +34,8 @@ export interface NodeObserved {
   readonly msUntilLost: number;
   /** Whether most nodes are unreachable or not ready. If so, the unreachable and not-ready taints evict no pods. */
   readonly massLoss: boolean;
+  /** Milliseconds until the rate limit allows the unreachable and not-ready taints to evict pods from this node. */
+  readonly evictionDelayMs: number;
   /** Returns the wall-clock time at which this leader first observed a NoExecute taint. */
   readonly taintedSince: (taint: Taint) => number;
   /** `tolerationSeconds` for pods that have no toleration for the not-ready or unreachable taint. */
@@ -42,7 +48,9 @@ export type NodeAction =
   | { readonly type: "taints"; readonly taints: readonly Taint[] }
   /** Sets the pod's Ready condition to False until the node's agent reports again. */
   | { readonly type: "unready"; readonly pod: Pod; readonly condition: PodCondition }
-  | { readonly type: "evict"; readonly pod: Pod };
+  | { readonly type: "evict"; readonly pod: Pod }
+  /** Deletes a terminating pod without confirmation from the agent. */
+  | { readonly type: "forceDelete"; readonly pod: Pod };
 
 export interface NodeDecision {
   readonly actions: readonly NodeAction[];
@@ -73,6 +81,11 @@ export function decideNode(observed: NodeObserved, now: number): NodeDecision {
     const condition = pod.status?.conditions?.find((one) => one.type === "Ready");
     if (condition?.status !== "True" || isPodTerminal(pod)) continue;
     actions.push({ type: "unready", pod, condition: nodeNotReady(now) });
+  }
+
+  if (ready?.status !== "True" && node.spec?.taints?.some(({ key }) => key === OUT_OF_SERVICE)) {
+    const terminating = pods.filter(({ metadata }) => (metadata.deletionGracePeriodSeconds ?? 0) > 0);
+    actions.push(...terminating.map((pod) => ({ type: "forceDelete" as const, pod })));
   }
 
   let requeueAfterMs = lost ? undefined : msUntilLost;
@@ -131,19 +144,21 @@ function desiredTaints(node: Node, ready: string | undefined, now: number): Tain
 function msUntilEviction(
   pod: Pod,
   taints: readonly Taint[],
-  { massLoss, node, taintedSince, defaultTolerationSeconds }: NodeObserved,
+  { massLoss, evictionDelayMs, node, taintedSince, defaultTolerationSeconds }: NodeObserved,
   now: number,
 ): number | undefined {
   if (isPodTerminal(pod) || pod.metadata.deletionTimestamp !== undefined) return undefined;
   let first: number | undefined;
   for (const taint of taints) {
     if (taint.effect !== "NoExecute") continue;
-    if (massLoss && (taint.key === UNREACHABLE || taint.key === NOT_READY)) continue;
     // During graceful node shutdown, the agent terminates the pods itself in priority order.
     if (taint.key === NOT_READY && isShuttingDown(node)) continue;
     const seconds = tolerationSeconds(pod, taint, defaultTolerationSeconds);
     if (seconds === undefined) continue;
-    const delay = taintedSince(taint) + seconds * 1000 - now;
+    let delay = taintedSince(taint) + seconds * 1000 - now;
+    if (taint.key === UNREACHABLE || taint.key === NOT_READY) {
+      delay = massLoss ? MASS_LOSS_RECHECK_MS : Math.max(delay, evictionDelayMs);
+    }
     first = Math.min(first ?? delay, delay);
   }
   return first;

@@ -17,3 +17,32 @@ export function tolerationSeconds(pod: Pod, taint: Taint, defaultSeconds: number
   );
   return bounded.length === 0 ? undefined : Math.min(...bounded);
 }
+
+/** Time between the evictions of two failed nodes. Equals Kubernetes' default rate of 0.1 nodes per second. */
+export const EVICTION_INTERVAL_MS = 10_000;
+
+/**
+ * Limits the rate at which failed nodes are emptied, so that a spreading fault does not move all pods at once. The first
+ * node is not delayed. Times are monotonic.
+ */
+export class EvictionLimiter {
+  private readonly admitted = new Set<string>();
+  private nextAt = -Infinity;
+
+  /** Returns the milliseconds until pods may be evicted from the node. */
+  delayOf(node: string, now: number): number {
+    return this.admitted.has(node) ? 0 : Math.max(0, this.nextAt - now);
+  }
+
+  /** Records an eviction from the node. Its other pods are not delayed. */
+  admit(node: string, now: number): void {
+    if (this.admitted.has(node)) return;
+    this.admitted.add(node);
+    this.nextAt = now + EVICTION_INTERVAL_MS;
+  }
+
+  /** Removes a node that has recovered or was deleted. */
+  remove(node: string): void {
+    this.admitted.delete(node);
+  }
+}
