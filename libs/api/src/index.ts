@@ -13,6 +13,7 @@
  * {@link statusOf} converts any error to a Status. `src/schema` declares each kind once, as a schema (value) and a type
  * of the same name.
  */
+export { AUTO_ROLLBACK } from "./auto-rollback.ts";
 export * from "./address.ts";
 export { resourcesInList, withVersions } from "./aggregated-resources.ts";
 export { BUILT_IN, type DiscoveredVersion, ResourceCatalog, type ServedGroups } from "./catalog.ts";

@@ -56,11 +56,13 @@ export function decideRevisions(
     .filter((one) => controllerOf(one)?.uid === owner.metadata.uid)
     .toSorted((a, b) => a.revision - b.revision);
   const newest = own.at(-1)?.revision ?? 0;
+  // The API rejects larger integers, and a history that cannot be written would block every rollout.
+  const revision = Math.min(newest + 1, Number.MAX_SAFE_INTEGER);
   const same = own.find(({ metadata }) => metadata.name === name);
   const actions: RevisionAction[] = [];
-  if (same === undefined) actions.push({ type: "create", name, revision: newest + 1 });
+  if (same === undefined) actions.push({ type: "create", name, revision });
   // A template that is used again, e.g. after an undo, becomes the newest revision.
-  else if (same.revision < newest) actions.push({ type: "renumber", existing: same, revision: newest + 1 });
+  else if (same.revision < newest) actions.push({ type: "renumber", existing: same, revision });
   const idle = own.filter(({ metadata }) => metadata.name !== name && !used.has(metadata.name));
   const excess = idle.slice(0, Math.max(0, idle.length - (owner.spec.revisionHistoryLimit ?? 10)));
   return [...actions, ...excess.map((one) => ({ type: "delete" as const, existing: one }))];

@@ -1,3 +1,4 @@
+import { AUTO_ROLLBACK } from "../auto-rollback.ts";
 import type {
   DaemonSet,
   Deployment,
@@ -13,7 +14,11 @@ import type { Problems } from "./field-error.ts";
 import { immutable, validateLabels, validateSelector } from "./metadata.ts";
 import { validateTemplate } from "./pod.ts";
 
-export function validateDeployment({ spec }: Deployment, problems: Problems): void {
+export function validateDeployment({ metadata, spec }: Deployment, problems: Problems): void {
+  const rollback = metadata?.annotations?.[AUTO_ROLLBACK] ?? "false";
+  if (rollback !== "true" && rollback !== "false") {
+    problems.notSupported(`metadata.annotations[${AUTO_ROLLBACK}]`, rollback, ["false", "true"]);
+  }
   if (spec === undefined) return;
   validateSelectorAndTemplate(spec.selector, spec.template, problems);
   for (const key of ["replicas", "minReadySeconds", "revisionHistoryLimit", "progressDeadlineSeconds"] as const) {
@@ -105,16 +110,17 @@ function validateStrategy({ strategy }: DeploymentSpec, problems: Problems): voi
   }
 }
 
-/** Validates `maxUnavailable` and `maxSurge` of a rolling update. */
+/** Validates `maxUnavailable` and `maxSurge` of a rolling update. `isSurgeShare` limits the latter to 100%. */
 export function validateSteps(
   rolling: { maxUnavailable?: number | string; maxSurge?: number | string } | undefined,
   path: string,
   problems: Problems,
+  isSurgeShare = false,
 ): void {
   for (const key of ["maxUnavailable", "maxSurge"] as const) {
     const value = rolling?.[key];
     const at = `${path}.${key}`;
-    if (value !== undefined) validateIntOrPercent(value, at, problems, key === "maxUnavailable");
+    if (value !== undefined) validateIntOrPercent(value, at, problems, key === "maxUnavailable" || isSurgeShare);
   }
 }
 

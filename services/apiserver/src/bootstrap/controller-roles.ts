@@ -45,7 +45,7 @@ const RULES: Readonly<Record<ClusterWide, readonly PolicyRule[]>> = {
   ],
   "dependency-controller": [ruleFor("patch", CORE, "pods", "pods/status")],
   "deployment-controller": [
-    ruleFor("get patch", "apps", "deployments"),
+    ruleFor("get patch update", "apps", "deployments"),
     ruleFor("update", "apps", "deployments/status"),
     ruleFor("create delete get patch update", "apps", "replicasets"),
   ],

@@ -6,6 +6,8 @@ export const REVISION = "deployment.kubernetes.io/revision";
 const REVISION_HISTORY = "deployment.kubernetes.io/revision-history";
 const DESIRED_REPLICAS = "deployment.kubernetes.io/desired-replicas";
 const MAX_REPLICAS = "deployment.kubernetes.io/max-replicas";
+/** Annotation of a Deployment that names the ReplicaSet to which an automatic rollback returns. */
+export const STABLE_REPLICA_SET = "trireme.dev/stable-replica-set";
 // Maximum length of the revision-history annotation, as in Kubernetes.
 const MAX_HISTORY_LENGTH = 2000;
 
@@ -15,13 +17,19 @@ const NOT_COPIED = new Set([
   REVISION_HISTORY,
   DESIRED_REPLICAS,
   MAX_REPLICAS,
+  STABLE_REPLICA_SET,
   "deprecated.deployment.rollback.to",
 ]);
 
-/** Returns the revision number of a ReplicaSet or Deployment, 0 if it has none. */
-export function revisionOf(object: Deployment | ReplicaSet): number {
-  const revision = Number(object.metadata.annotations?.[REVISION] ?? 0);
-  return Number.isSafeInteger(revision) ? revision : 0;
+/** Returns the revision number of a ReplicaSet, 0 if it has none. It is an int64 and may exceed 2^53. */
+export function revisionOf({ metadata }: ReplicaSet): bigint {
+  const text = metadata.annotations?.[REVISION] ?? "";
+  return /^\d{1,19}$/.test(text) ? BigInt(text) : 0n;
+}
+
+/** Orders ReplicaSets by ascending revision. */
+export function byRevision(a: ReplicaSet, b: ReplicaSet): number {
+  return Number(revisionOf(a) - revisionOf(b));
 }
 
 /** Returns the Deployment's `spec.replicas` when the set was last scaled. */
@@ -53,7 +61,7 @@ export function withReplicaAnnotations(replicaSet: ReplicaSet, deployment: Deplo
  * Copies the Deployment's annotations to the new ReplicaSet and raises its revision to `revision`. If a rollback reuses
  * the ReplicaSet, its previous revision is appended to the revision-history annotation.
  */
-export function withRevision(replicaSet: ReplicaSet, revision: number, deployment: Deployment): ReplicaSet {
+export function withRevision(replicaSet: ReplicaSet, revision: bigint, deployment: Deployment): ReplicaSet {
   const desired: Record<string, string> = {};
   for (const [key, value] of Object.entries(deployment.metadata.annotations ?? {})) {
     if (!NOT_COPIED.has(key)) desired[key] = value;
@@ -61,7 +69,7 @@ export function withRevision(replicaSet: ReplicaSet, revision: number, deploymen
   const before = revisionOf(replicaSet);
   if (before < revision) {
     desired[REVISION] = String(revision);
-    if (before > 0) {
+    if (before > 0n) {
       const history = replicaSet.metadata.annotations?.[REVISION_HISTORY];
       const entries = [...(history === undefined ? [] : history.split(",")), String(before)];
       while (entries.join(",").length > MAX_HISTORY_LENGTH) entries.shift();

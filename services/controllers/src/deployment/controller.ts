@@ -21,8 +21,10 @@ import {
 import { Expectations, STALE_CACHE_REQUEUE_MS } from "../expectations.ts";
 import { controllerOf, controllerReference, withKind } from "../ownership.ts";
 import { ignoring } from "../parallel.ts";
+import { revisionOf } from "./annotations.ts";
 import { type DeploymentAction, decideDeployment } from "./decide.ts";
 import { replicasOf } from "./limits.ts";
+import { rolledBack } from "./rollback.ts";
 import { templatesEqual } from "./template.ts";
 
 /** Rolls out and scales Deployments by managing their ReplicaSets. */
@@ -122,6 +124,8 @@ export class DeploymentController implements ReconcilerSpec {
         this.context.log.debug("deleted old replica set", { key, replicaSet: old });
         return undefined;
       }
+      case "rollback":
+        return await this.rollBack(key, deployment, action.failed, action.target);
       case "annotate": {
         const body = { metadata: { uid: deployment.metadata.uid, annotations: action.annotations } };
         const patched = await this.context.client
@@ -149,6 +153,22 @@ export class DeploymentController implements ReconcilerSpec {
         return undefined;
       }
     }
+  }
+
+  private async rollBack(
+    key: string,
+    deployment: Deployment,
+    failed: ReplicaSet,
+    target: ReplicaSet,
+  ): Promise<Deployment> {
+    const { client, caches, events } = this.context;
+    const restored = withKind(DEPLOYMENTS, rolledBack(deployment, target));
+    // The resourceVersion precondition protects a template that a user has changed in the meantime.
+    const written = await client.resource<Deployment>(DEPLOYMENTS, deployment.metadata.namespace).update(restored);
+    this.expectations.wrote(key, caches.deployments, written);
+    const cause = `revision ${revisionOf(failed)} (replica set ${failed.metadata.name}) exceeded its progress deadline`;
+    events.warning(restored, "DeploymentRollback", `Rolled back to revision ${revisionOf(target)}: ${cause}`);
+    return written;
   }
 
   private async create(key: string, deployment: Deployment, set: ReplicaSet): Promise<"collision" | undefined> {

@@ -10,6 +10,8 @@ import { DEPLOYMENTS } from "@trireme/api";
 import { byAge, claim, controllerReference } from "../ownership.ts";
 import {
   REVISION,
+  STABLE_REPLICA_SET,
+  byRevision,
   desiredReplicasOf,
   revisionOf,
   withReplicaAnnotations,
@@ -17,6 +19,7 @@ import {
   withRevision,
 } from "./annotations.ts";
 import { isRollingUpdate, replicasOf } from "./limits.ts";
+import { becameStable, rollbackTarget } from "./rollback.ts";
 import { newSetReplicas, scaleProportionally, scaleDownOldSets } from "./rolling.ts";
 import { conditionOf, deploymentStatus, isComplete } from "./status.ts";
 import { POD_TEMPLATE_HASH, templateHash, templatesEqual } from "./template.ts";
@@ -37,6 +40,8 @@ export type DeploymentAction =
   | { readonly type: "create"; readonly replicaSet: ReplicaSet }
   | { readonly type: "update"; readonly replicaSet: ReplicaSet; readonly before: ReplicaSet }
   | { readonly type: "delete"; readonly replicaSet: ReplicaSet }
+  /** Restores the template of `target` in the Deployment. */
+  | { readonly type: "rollback"; readonly failed: ReplicaSet; readonly target: ReplicaSet }
   /** Annotates the Deployment. */
   | { readonly type: "annotate"; readonly annotations: Readonly<Record<string, string>> };
 
@@ -73,7 +78,14 @@ export function decideDeployment(observed: DeploymentObserved, now: number): Dep
     return { actions: [], ...statusAfter(deployment, before, now) };
   const plan = planFor(observed, before);
   const end = statusAfter(deployment, plan, now);
-  return { actions: [...actionsOf(deployment, before, plan), ...cleanup(deployment, plan, end.status)], ...end };
+  const actions = [...actionsOf(deployment, before, plan), ...cleanup(deployment, plan, end.status)];
+  if (newSet === undefined) return { actions, ...end };
+  const target = rollbackTarget(deployment, end.status, newSet, old);
+  if (target !== undefined) return { actions: [{ type: "rollback", failed: newSet, target }], ...end };
+  if (becameStable(deployment, end.status, newSet)) {
+    actions.push({ type: "annotate", annotations: { [STABLE_REPLICA_SET]: newSet.metadata.name } });
+  }
+  return { actions, ...end };
 }
 
 function planFor(observed: DeploymentObserved, { newSet, old }: Plan): Plan {
@@ -157,12 +169,12 @@ function isScaling(deployment: Deployment, sets: readonly ReplicaSet[]): boolean
   });
 }
 
-function nextRevision(old: readonly ReplicaSet[]): number {
-  return old.reduce((most, set) => Math.max(most, revisionOf(set)), 0) + 1;
+function nextRevision(old: readonly ReplicaSet[]): bigint {
+  return old.map(revisionOf).reduce((most, revision) => (revision > most ? revision : most), 0n) + 1n;
 }
 
 /** Builds a ReplicaSet with zero replicas for the current template. */
-function newReplicaSet(deployment: Deployment, revision: number): ReplicaSet {
+function newReplicaSet(deployment: Deployment, revision: bigint): ReplicaSet {
   const { metadata, spec, status } = deployment;
   const hash = templateHash(spec.template, status?.collisionCount);
   const labels = { ...spec.template.metadata?.labels, [POD_TEMPLATE_HASH]: hash };
@@ -195,7 +207,9 @@ function progressCondition(
     const message = `Created new replica set "${name}"`;
     return { condition: { type: "Progressing", status: "True", reason: "NewReplicaSetCreated", message } };
   }
-  if (conditionOf(deployment.status, "Progressing") !== undefined) return {};
+  // The return to an earlier template is a new rollout with its own deadline.
+  const isReused = revisionOf(found) !== revisionOf(current);
+  if (!isReused && conditionOf(deployment.status, "Progressing") !== undefined) return {};
   const message = `Found new replica set "${name}"`;
   return { condition: { type: "Progressing", status: "True", reason: "FoundNewReplicaSet", message } };
 }
@@ -245,7 +259,7 @@ function cleanup(deployment: Deployment, plan: Plan, status: DeploymentStatus): 
   const surplus = candidates.length - (deployment.spec.revisionHistoryLimit ?? 10);
   if (surplus <= 0) return [];
   return candidates
-    .toSorted((a, b) => revisionOf(a) - revisionOf(b) || byAge(a, b))
+    .toSorted((a, b) => byRevision(a, b) || byAge(a, b))
     .slice(0, surplus)
     .filter(
       (set) =>

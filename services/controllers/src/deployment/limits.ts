@@ -1,4 +1,5 @@
 import type { Deployment, ReplicaSet } from "@trireme/api";
+import { resolveCount } from "../int-or-percent.ts";
 
 /** Resolved limits of a rolling update, in pods. */
 export interface RollingLimits {
@@ -14,8 +15,8 @@ export function rollingLimits(deployment: Deployment): RollingLimits {
   const replicas = replicasOf(deployment);
   const rolling = deployment.spec.strategy?.rollingUpdate;
   if (!isRollingUpdate(deployment)) return { maxSurge: 0, maxUnavailable: 0 };
-  const maxSurge = resolve(rolling?.maxSurge ?? "25%", replicas, Math.ceil);
-  let maxUnavailable = resolve(rolling?.maxUnavailable ?? "25%", replicas, Math.floor);
+  const maxSurge = resolveCount(rolling?.maxSurge ?? "25%", replicas, Math.ceil);
+  let maxUnavailable = resolveCount(rolling?.maxUnavailable ?? "25%", replicas, Math.floor);
   if (maxSurge === 0 && maxUnavailable === 0) maxUnavailable = 1;
   return { maxSurge, maxUnavailable: Math.min(maxUnavailable, replicas) };
 }
@@ -46,10 +47,4 @@ export function availableOf(replicaSet: ReplicaSet): number {
 /** Returns the sum of {@link availableOf}. */
 export function availableTotal(replicaSets: readonly ReplicaSet[]): number {
   return replicaSets.reduce((sum, replicaSet) => sum + availableOf(replicaSet), 0);
-}
-
-function resolve(value: number | string, total: number, round: (value: number) => number): number {
-  if (typeof value === "number") return Math.max(0, value);
-  const percent = /^(\d+)%$/.exec(value)?.[1];
-  return percent === undefined ? 0 : round((Number(percent) * total) / 100);
 }

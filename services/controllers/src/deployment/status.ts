@@ -30,7 +30,7 @@ export function deploymentStatus(rollout: Rollout, now: number): { status: Deplo
   const counts = countReplicas(rollout);
   conditions = setCondition(conditions, availableCondition(deployment, counts), now);
   if (rollout.condition !== undefined && hasDeadline(deployment)) {
-    conditions = setCondition(conditions, rollout.condition, now);
+    conditions = setCondition(conditions, rollout.condition, now, true);
   }
   if (!hasDeadline(deployment)) conditions = conditions.filter((one) => one.type !== "Progressing");
   else if (rollout.rolling) conditions = progress(conditions, rollout, counts, now);
@@ -56,6 +56,12 @@ export function isComplete(deployment: Deployment, status: DeploymentStatus): bo
   );
 }
 
+/** Whether the status reports that the rollout of this ReplicaSet, and not an earlier one, has exceeded its deadline. */
+export function hasTimedOut(status: DeploymentStatus | undefined, { metadata }: ReplicaSet): boolean {
+  const { reason, message = "" } = conditionOf(status, "Progressing") ?? {};
+  return reason === "ProgressDeadlineExceeded" && message.includes(`"${metadata.name}"`);
+}
+
 export function conditionOf(status: DeploymentStatus | undefined, type: string): DeploymentCondition | undefined {
   return status?.conditions?.find((one) => one.type === type);
 }
@@ -73,6 +79,7 @@ function countReplicas({ deployment, replicaSets, newSet, collisionCount }: Roll
     updatedReplicas: newSet?.status?.replicas ?? 0,
     readyReplicas: sum((set) => set.status?.readyReplicas),
     availableReplicas: available,
+    terminatingReplicas: sum((set) => set.status?.terminatingReplicas),
     ...(unavailable === 0 ? {} : { unavailableReplicas: unavailable }),
     ...(collisionCount === undefined ? {} : { collisionCount }),
   };

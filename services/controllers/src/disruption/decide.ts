@@ -7,6 +7,7 @@ import {
   formatTime,
 } from "@trireme/api";
 import type { EventSpec } from "../context.ts";
+import { resolveCount } from "../int-or-percent.ts";
 import { controllerOf, isReady } from "../ownership.ts";
 
 /** As in Kubernetes, an evicted pod that is not terminating after this long is removed from `disruptedPods`. */
@@ -146,13 +147,9 @@ function countExpected({ budget: { spec }, pods, scaleOf }: DisruptionObserved):
   const expected = [...scales.values()].reduce((sum, replicas) => sum + replicas, 0);
   const desired =
     maxUnavailable === undefined
-      ? roundedUp(minAvailable!, expected)
-      : Math.max(0, expected - roundedUp(maxUnavailable, expected));
+      ? resolveCount(minAvailable!, expected, Math.ceil)
+      : Math.max(0, expected - resolveCount(maxUnavailable, expected, Math.ceil));
   return { expected, desired, unmanaged };
-}
-
-function roundedUp(amount: number | string, total: number): number {
-  return typeof amount === "number" ? amount : Math.ceil((Number.parseInt(amount, 10) * total) / 100);
 }
 
 function observedGeneration({ metadata: { generation } }: PodDisruptionBudget): { observedGeneration?: number } {

@@ -74,6 +74,12 @@ export class ReplicationManager extends ReplicasController<ReplicationController
     super(context, REPLICATIONCONTROLLERS, informer);
   }
 
+  protected override async sync(object: ReplicationController, pods: readonly Pod[]): Promise<SyncResult> {
+    const result = await super.sync(object, pods);
+    // This kind has no such field.
+    return { ...result, status: { ...result.status, terminatingReplicas: undefined } };
+  }
+
   protected override selectorOf({ spec }: ReplicationController): LabelSelector {
     return { matchLabels: spec.selector ?? {} };
   }

@@ -130,6 +130,7 @@ describe("decideReplicaSet", () => {
     const { status, requeueAfterMs } = decide(replicaSet(3, 10), pods);
     expect(status).toEqual({
       replicas: 3,
+      terminatingReplicas: 0,
       fullyLabeledReplicas: 3,
       readyReplicas: 2,
       availableReplicas: 1,

@@ -1,5 +1,5 @@
 import type { Pod, ReplicaSet, ReplicaSetCondition, ReplicaSetStatus } from "@trireme/api";
-import { labelSelectorMatches, formatTime } from "@trireme/api";
+import { formatTime, isPodTerminal, labelSelectorMatches } from "@trireme/api";
 import { claim, isActive, isReady, msUntilAvailable } from "../ownership.ts";
 import { rankForDeletion } from "./rank.ts";
 
@@ -48,7 +48,12 @@ export function decideReplicaSet(observed: ReplicaSetObserved, now: number): Rep
     }
   }
   const { status, requeueAfterMs } = statusOf(replicaSet, active, observed.isLost, now);
-  return { actions, status, ...(requeueAfterMs === undefined ? {} : { requeueAfterMs }) };
+  const terminatingReplicas = owned.filter((pod) => !isActive(pod) && !isPodTerminal(pod)).length;
+  return {
+    actions,
+    status: { ...status, terminatingReplicas },
+    ...(requeueAfterMs === undefined ? {} : { requeueAfterMs }),
+  };
 }
 
 /** Returns the status with the ReplicaFailure condition, which reports failed creations and deletions. */
