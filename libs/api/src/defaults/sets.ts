@@ -23,11 +23,11 @@ export function defaultStatefulSet({ spec }: StatefulSet): void {
   spec.revisionHistoryLimit ??= 10;
   if (!spec.podManagementPolicy) spec.podManagementPolicy = "OrderedReady";
   const strategy = (spec.updateStrategy ??= {});
-  if (!strategy.type) strategy.type = "RollingUpdate";
-  if (strategy.type === "RollingUpdate") {
+  if (!strategy.type) {
+    strategy.type = "RollingUpdate";
     strategy.rollingUpdate ??= {};
-    strategy.rollingUpdate.partition ??= 0;
   }
+  if (strategy.type === "RollingUpdate" && strategy.rollingUpdate) strategy.rollingUpdate.partition ??= 0;
   const retention = (spec.persistentVolumeClaimRetentionPolicy ??= {});
   if (!retention.whenDeleted) retention.whenDeleted = "Retain";
   if (!retention.whenScaled) retention.whenScaled = "Retain";

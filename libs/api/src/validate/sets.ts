@@ -12,7 +12,7 @@ export function validateDaemonSet({ spec }: DaemonSet, problems: Problems): void
   notNegative(spec.revisionHistoryLimit, "spec.revisionHistoryLimit", problems);
   const rolling = spec.updateStrategy?.rollingUpdate;
   const at = "spec.updateStrategy.rollingUpdate";
-  validateSteps(rolling, at, problems);
+  validateSteps(rolling, at, problems, true);
   if (rolling === undefined) return;
   if (rolling.maxSurge !== undefined && !isZero(rolling.maxSurge)) {
     if (isZero(rolling.maxUnavailable)) return;
@@ -32,6 +32,17 @@ export function validateStatefulSet({ spec }: StatefulSet, problems: Problems): 
   const rolling = spec.updateStrategy?.rollingUpdate;
   notNegative(rolling?.partition, "spec.updateStrategy.rollingUpdate.partition", problems);
   validateSteps(rolling, "spec.updateStrategy.rollingUpdate", problems);
+  if (isZero(rolling?.maxUnavailable)) {
+    problems.invalid("spec.updateStrategy.rollingUpdate.maxUnavailable", rolling?.maxUnavailable, "cannot be 0");
+  }
+  if (rolling !== undefined && spec.updateStrategy?.type === "OnDelete") {
+    problems.invalid("spec.updateStrategy.rollingUpdate", rolling, "only allowed for updateStrategy 'RollingUpdate'");
+  }
+  for (const key of ["whenDeleted", "whenScaled"] as const) {
+    const policy = spec.persistentVolumeClaimRetentionPolicy?.[key];
+    if (!policy || policy === "Retain" || policy === "Delete") continue;
+    problems.notSupported(`spec.persistentVolumeClaimRetentionPolicy.${key}`, policy, ["Retain", "Delete"]);
+  }
   for (const [index, template] of (spec.volumeClaimTemplates ?? []).entries()) {
     const at = `spec.volumeClaimTemplates[${index}]`;
     if (!template.metadata?.name) problems.required(`${at}.metadata.name`);

@@ -75,7 +75,6 @@ describe("writes", () => {
     expect(await fields("Never", { maxSurge: 1, maxUnavailable: 0 }, { limits: { cpu: "1" } })).toEqual([
       "spec.template.spec.initContainers.restartPolicy",
       "spec.template.spec.resources",
-      "spec.updateStrategy.rollingUpdate.maxSurge",
     ]);
   });
 

@@ -123,13 +123,7 @@ const FIELDS: Readonly<Record<string, readonly UnenforcedField[]>> = {
       .map((source) => field(`spec.${source}`, "nodes cannot mount it, and pods that use it will not start")),
   ],
   persistentvolumeclaims: claimFields("spec"),
-  "statefulsets.apps": [
-    ...claimFields("spec.volumeClaimTemplates.spec"),
-    field("spec.updateStrategy.rollingUpdate.maxUnavailable", "pods are replaced one at a time", isNot(1)),
-  ],
-  "daemonsets.apps": [
-    field("spec.updateStrategy.rollingUpdate.maxSurge", "a pod stops before its replacement starts", isNot("0%")),
-  ],
+  "statefulsets.apps": claimFields("spec.volumeClaimTemplates.spec"),
   "horizontalpodautoscalers.autoscaling": ["pods", "object", "external"].map((source) =>
     field(`spec.metrics.${source}`),
   ),

@@ -1,4 +1,5 @@
 import { type DaemonSet, type DaemonSetStatus, type Node, type Pod, isPodTerminal } from "@trireme/api";
+import { resolveCount } from "../int-or-percent.ts";
 import { byAge, claim, isReady, msUntilAvailable, podFinishTime } from "../ownership.ts";
 import { REVISION_LABEL } from "../revisions.ts";
 import { fitOf, nodeOf } from "./node-fit.ts";
@@ -50,10 +51,11 @@ export function decideDaemonSet(observed: DaemonSetObserved, now: number): Daemo
       toDelete.push(...place.surplus);
       if (place.finishedForMs !== undefined) requeueIn(REPLACE_FINISHED_AFTER_MS - place.finishedForMs);
     }
-    toDelete.push(...outdated(daemonSet, nodePods));
+    if (allowsSurge(daemonSet)) actions.push(...surge(daemonSet, nodePods));
+    else toDelete.push(...outdated(daemonSet, nodePods));
     actions.push(...toDelete.map((pod) => ({ type: "delete" as const, pod })));
   }
-  for (const { wait } of nodePods) if (wait !== undefined && wait > 0) requeueIn(wait);
+  for (const { waits } of nodePods) waits.forEach(requeueIn);
   const status = statusOf(daemonSet, nodePods);
   return { actions, status, ...(requeueAfterMs === undefined ? {} : { requeueAfterMs: Math.max(1, requeueAfterMs) }) };
 }
@@ -63,16 +65,17 @@ interface NodePods {
   readonly node: string;
   readonly fit: ReturnType<typeof fitOf>;
   readonly pods: readonly Pod[];
-  /** The oldest pod that is neither terminating nor finished. */
+  /** The pod that serves the node. During a surge, this is the old pod until its replacement is available. */
   readonly pod: Pod | undefined;
-  /** Pods to delete regardless of their template. */
+  /** Pods to delete regardless of the limits of a rolling update. */
   readonly surplus: readonly Pod[];
   /** How long ago the terminated pod finished, if one is awaiting replacement. */
   readonly finishedForMs: number | undefined;
   readonly isCurrent: boolean;
   readonly isReady: boolean;
-  /** Milliseconds until the pod is available; 0 if it is, undefined while it is not ready. */
-  readonly wait: number | undefined;
+  readonly isAvailable: boolean;
+  /** Milliseconds until each pod that is ready, but not yet available, becomes available. */
+  readonly waits: readonly number[];
 }
 
 function nodePodsOf(observed: DaemonSetObserved, node: Node, pods: readonly Pod[], now: number): NodePods {
@@ -84,45 +87,67 @@ function nodePodsOf(observed: DaemonSetObserved, node: Node, pods: readonly Pod[
   const ended = present.filter(isPodTerminal).map((pod) => ({ pod, since: now - podFinishTime(pod) }));
   const toReplace = ended.filter(({ since }) => since >= REPLACE_FINISHED_AFTER_MS).map((one) => one.pod);
   const recentlyFinished = ended.filter(({ since }) => since < REPLACE_FINISHED_AFTER_MS).map(({ since }) => since);
-  const [pod] = fit.shouldContinueRunning ? running : [];
-  const isReporting = pod !== undefined && !isLost(name);
+  const waitOf = (pod: Pod): number | undefined =>
+    isLost(name) ? undefined : msUntilAvailable(pod, daemonSet.spec.minReadySeconds ?? 0, now);
+  const isCurrent = (pod: Pod): boolean => pod.metadata.labels?.[REVISION_LABEL] === revision;
+  const isAvailable = (pod: Pod): boolean => waitOf(pod) === 0;
+  const ranked = running.toSorted((a, b) => Number(isAvailable(b)) - Number(isAvailable(a)));
+  const [old, updated] = [ranked.find((pod) => !isCurrent(pod)), ranked.find(isCurrent)];
+  let kept = ranked.slice(0, 1);
+  if (allowsSurge(daemonSet) && old !== undefined && updated !== undefined) {
+    kept = isAvailable(updated) || !isReady(old) ? [updated] : [old, updated];
+  }
+  const [pod] = fit.shouldContinueRunning ? kept : [];
   return {
     node: name,
     fit,
     pods,
     pod,
-    surplus: fit.shouldContinueRunning ? [...running.slice(1), ...toReplace] : present,
+    surplus: fit.shouldContinueRunning ? [...running.filter((one) => !kept.includes(one)), ...toReplace] : present,
     finishedForMs: fit.shouldContinueRunning && recentlyFinished.length > 0 ? Math.max(...recentlyFinished) : undefined,
-    isCurrent: pod?.metadata.labels?.[REVISION_LABEL] === revision,
-    isReady: isReporting && isReady(pod),
-    wait: isReporting ? msUntilAvailable(pod, daemonSet.spec.minReadySeconds ?? 0, now) : undefined,
+    isCurrent: pod !== undefined && isCurrent(pod),
+    isReady: pod !== undefined && !isLost(name) && isReady(pod),
+    isAvailable: pod !== undefined && isAvailable(pod),
+    waits: kept.map((one) => waitOf(one) ?? 0).filter((ms) => ms > 0),
   };
+}
+
+function allowsSurge({ spec: { updateStrategy } }: DaemonSet): boolean {
+  return (
+    updateStrategy?.type !== "OnDelete" && resolveCount(updateStrategy?.rollingUpdate?.maxSurge ?? 0, 1, Math.ceil) > 0
+  );
+}
+
+/** Starts updated pods beside outdated ones: beside all that are unavailable, and available ones within maxSurge. */
+function surge({ spec }: DaemonSet, nodePods: readonly NodePods[]): DaemonSetAction[] {
+  const desired = nodePods.filter(({ fit }) => fit.shouldRun);
+  const maxSurge = resolveCount(spec.updateStrategy?.rollingUpdate?.maxSurge ?? 0, desired.length, Math.ceil);
+  // A terminating pod still uses the node's resources, so the surge lasts until it is gone.
+  const surging = desired.filter(({ pods, isAvailable }) => isAvailable && pods.length > 1).length;
+  const waiting = desired.filter(({ pod, pods, isCurrent }) => pod !== undefined && !isCurrent && pods.length === 1);
+  return withinBudget(waiting, maxSurge - surging).map(({ node }) => ({ type: "create", node }));
 }
 
 /** Returns outdated pods to replace now: all that are unavailable, and available ones within maxUnavailable. */
 function outdated({ spec }: DaemonSet, nodePods: readonly NodePods[]): Pod[] {
   if (spec.updateStrategy?.type === "OnDelete") return [];
   const desired = nodePods.filter(({ fit }) => fit.shouldRun);
-  const old = nodePods.flatMap(({ pod, isCurrent, wait }) =>
-    pod === undefined || isCurrent ? [] : [{ pod, isAvailable: wait === 0 }],
-  );
-  const missing = desired.filter(({ wait }) => wait !== 0).length;
-  const budget = Math.max(0, maxUnavailable(spec, desired.length) - missing);
-  const unavailable = old.filter(({ isAvailable }) => !isAvailable);
-  const next = old.filter(({ isAvailable }) => isAvailable).slice(0, budget);
-  return [...unavailable, ...next].map(({ pod }) => pod);
+  const limit = resolveCount(spec.updateStrategy?.rollingUpdate?.maxUnavailable ?? 1, desired.length, Math.ceil);
+  const unavailable = desired.filter(({ isAvailable }) => !isAvailable).length;
+  const waiting = nodePods.filter(({ pod, isCurrent }) => pod !== undefined && !isCurrent);
+  return withinBudget(waiting, Math.max(1, limit) - unavailable).flatMap(({ pod }) => pod ?? []);
 }
 
-function maxUnavailable({ updateStrategy }: DaemonSet["spec"], nodes: number): number {
-  const limit = updateStrategy?.rollingUpdate?.maxUnavailable ?? 1;
-  const count = typeof limit === "number" ? limit : Math.ceil((Number(limit.slice(0, -1)) * nodes) / 100);
-  return Math.max(1, count);
+/** Returns all nodes without an available pod, and at most `budget` others. */
+function withinBudget(nodePods: readonly NodePods[], budget: number): NodePods[] {
+  const available = nodePods.filter(({ isAvailable }) => isAvailable);
+  return [...nodePods.filter(({ isAvailable }) => !isAvailable), ...available.slice(0, Math.max(0, budget))];
 }
 
 function statusOf(daemonSet: DaemonSet, nodePods: readonly NodePods[]): DaemonSetStatus {
   const desired = nodePods.filter(({ fit }) => fit.shouldRun);
   const count = (holds: (place: NodePods) => boolean): number => desired.filter(holds).length;
-  const available = count(({ wait }) => wait === 0);
+  const available = count(({ isAvailable }) => isAvailable);
   const updated = count(({ isCurrent }) => isCurrent);
   const unavailable = desired.length - available;
   return {
@@ -134,6 +159,7 @@ function statusOf(daemonSet: DaemonSet, nodePods: readonly NodePods[]): DaemonSe
     ...(updated === 0 ? {} : { updatedNumberScheduled: updated }),
     ...(available === 0 ? {} : { numberAvailable: available }),
     ...(unavailable === 0 ? {} : { numberUnavailable: unavailable }),
+    ...(daemonSet.status?.conditions && { conditions: daemonSet.status.conditions }),
   };
 }
 

@@ -10,6 +10,7 @@ import {
 
 /** Returns a pod's PVCs. They are named `<template>-<set>-<ordinal>`, so a recreated pod reuses them. */
 export function claimsOf(set: StatefulSet, ordinal: number): PersistentVolumeClaim[] {
+  const isOwned = set.spec.persistentVolumeClaimRetentionPolicy?.whenDeleted === "Delete";
   return (set.spec.volumeClaimTemplates ?? []).map(({ metadata, spec }) => {
     const { labels, annotations } = metadata;
     return {
@@ -20,6 +21,7 @@ export function claimsOf(set: StatefulSet, ordinal: number): PersistentVolumeCla
         namespace: set.metadata.namespace ?? "",
         labels: { ...labels, ...set.spec.selector.matchLabels },
         ...(annotations === undefined ? {} : { annotations }),
+        ...(isOwned ? { ownerReferences: [referenceTo(set)] } : {}),
       },
       spec,
     };
@@ -55,16 +57,33 @@ export function ownersOf(
 ): OwnerReference[] | undefined {
   const { whenDeleted = "Retain", whenScaled = "Retain" } = set.spec.persistentVolumeClaimRetentionPolicy ?? {};
   const byPod = isScaledDown && whenScaled === "Delete";
-  const desired: OwnerReference[] = [];
-  if (byPod) desired.push({ apiVersion: "v1", kind: "Pod", name: pod.metadata.name, uid: pod.metadata.uid ?? "" });
-  else if (whenDeleted === "Delete") {
-    const { name, uid = "" } = set.metadata;
-    desired.push({ apiVersion: apiVersionOf(STATEFULSETS), kind: STATEFULSETS.kind, name, uid });
-  }
   const present = claim.metadata.ownerReferences ?? [];
   const isOurs = ({ kind, name }: OwnerReference): boolean =>
     (kind === STATEFULSETS.kind && name === set.metadata.name) || (kind === "Pod" && name === pod.metadata.name);
+  const desired: OwnerReference[] = [];
+  // The policy does not apply to a claim that another controller manages.
+  if (!present.some((one) => one.controller === true && !isOurs(one))) {
+    if (byPod) desired.push({ apiVersion: "v1", kind: "Pod", name: pod.metadata.name, uid: pod.metadata.uid ?? "" });
+    else if (whenDeleted === "Delete") desired.push(referenceTo(set));
+  }
   const ours = present.filter(isOurs);
   if (ours.map(({ uid }) => uid).join() === desired.map(({ uid }) => uid).join()) return undefined;
   return [...present.filter((one) => !isOurs(one)), ...desired];
+}
+
+/** Whether a claim is being deleted, or will be because a scale-down gave it to an earlier pod with this name. */
+export function isCondemned({ metadata }: PersistentVolumeClaim, podName: string): boolean {
+  const { deletionTimestamp, ownerReferences = [] } = metadata;
+  const [owner, ...others] = ownerReferences;
+  return deletionTimestamp !== undefined || (owner?.kind === "Pod" && owner.name === podName && others.length === 0);
+}
+
+/** Whether a claim is named after one of the set's templates. */
+export function isClaimOf(set: StatefulSet, { metadata: { name } }: PersistentVolumeClaim): boolean {
+  const ordinal = Number(name.slice(name.lastIndexOf("-") + 1));
+  return (set.spec.volumeClaimTemplates ?? []).some(({ metadata }) => claimName(set, metadata.name, ordinal) === name);
+}
+
+function referenceTo({ metadata: { name, uid = "" } }: StatefulSet): OwnerReference {
+  return { apiVersion: apiVersionOf(STATEFULSETS), kind: STATEFULSETS.kind, name, uid };
 }

@@ -8,10 +8,11 @@ import {
   type Resource,
   STATEFULSETS,
   type StatefulSet,
+  keyOf,
 } from "@trireme/api";
 import { errorFrom } from "@trireme/base";
 import type { Informer } from "@trireme/controller";
-import type { ControllerContext } from "../context.ts";
+import { type ControllerContext, combineSubscriptions } from "../context.ts";
 import { controllerOf, controllerReference, withKind } from "../ownership.ts";
 import { ignoring, inParallel } from "../parallel.ts";
 import { PodController, type SyncResult } from "../pod-controller.ts";
@@ -23,7 +24,7 @@ import {
   revisionName,
   templateOf,
 } from "../revisions.ts";
-import { claimsOf, ownersOf, volumesOf } from "./claims.ts";
+import { claimsOf, isClaimOf, isCondemned, ownersOf, volumesOf } from "./claims.ts";
 import { decideStatefulSet, ordinalOf, rangeOf } from "./decide.ts";
 
 /** Label that holds a ControllerRevision's hash. */
@@ -47,6 +48,16 @@ export class StatefulSetController extends PodController<StatefulSet> {
     this.claims = claims;
   }
 
+  override watch(enqueue: (key: string) => void): () => void {
+    return combineSubscriptions(
+      super.watch(enqueue),
+      this.claims.onChange(({ object }) => {
+        for (const set of this.informer.list(object.metadata.namespace))
+          if (isClaimOf(set, object)) enqueue(keyOf(set));
+      }),
+    );
+  }
+
   protected async sync(set: StatefulSet, pods: readonly Pod[]): Promise<SyncResult> {
     const observed = { set, updateRevision: revisionName(set), pods, isLost: this.isNodeLost };
     const { actions, status, requeueAfterMs } = decideStatefulSet(observed, this.context.clock.now());
@@ -55,7 +66,6 @@ export class StatefulSetController extends PodController<StatefulSet> {
       await this.updateClaimOwners(set, pods);
     }
     await this.updateOwnerReferences(set, actions);
-    // There are multiple actions only with `podManagementPolicy: Parallel`.
     const [failure] = await inParallel(actions, async (action) => {
       if (action.type === "delete") await this.deletePod(set, action.pod);
       if (action.type === "create") await this.create(set, action.ordinal, action.revision);
@@ -72,8 +82,17 @@ export class StatefulSetController extends PodController<StatefulSet> {
   }
 
   private async create(set: StatefulSet, ordinal: number, revision: string): Promise<void> {
+    const claims = claimsOf(set, ordinal);
+    const podName = `${set.metadata.name}-${ordinal}`;
+    const condemned = claims
+      .flatMap(({ metadata }) => this.claims.get(metadata.namespace ?? "", metadata.name) ?? [])
+      .find((claim) => isCondemned(claim, podName));
+    if (condemned !== undefined) {
+      const message = `Pod ${podName} is created once its previous claim ${condemned.metadata.name} has been deleted`;
+      return this.context.events.normal(withKind(STATEFULSETS, set), "WaitingForClaimDeletion", message);
+    }
     try {
-      for (const claim of claimsOf(set, ordinal)) await this.ensureClaim(set, claim, ordinal);
+      for (const claim of claims) await this.ensureClaim(set, claim, ordinal);
       await this.createPod(set, podOf(set, await this.templateFor(set, revision), ordinal, revision));
     } catch (thrown) {
       const error = errorFrom(thrown);

@@ -1,6 +1,6 @@
 import type { Pod, StatefulSet, StatefulSetSpec, StatefulSetStatus } from "@trireme/api";
 import { describe, expect, it } from "vitest";
-import { claimsOf, ownersOf, volumesOf } from "./claims.ts";
+import { claimsOf, isCondemned, ownersOf, volumesOf } from "./claims.ts";
 import { REVISION_LABEL } from "../revisions.ts";
 import { decideStatefulSet } from "./decide.ts";
 
@@ -94,9 +94,19 @@ describe("a StatefulSet", () => {
     expect(actionsOf(old, "0 old", "1 old", "2 unready")).toEqual([]);
     expect(actionsOf(old, "0 old", "1 old", "2")).toEqual(["delete db-1"]);
     expect(actionsOf(set(1, { updateStrategy: { type: "OnDelete" } }), "0 old")).toEqual([]);
+    expect(actionsOf(old, "0 old unready", "1 old", "2 old")).toEqual([]);
     // A revision whose pod never became ready must not block the next rollout.
-    expect(actionsOf(old, "0 old unready", "1 old", "2 old")).toEqual(["delete db-0"]);
+    expect(actionsOf(old, "0 old unready")).toEqual(["delete db-0"]);
+    expect(actionsOf(set(3), "0", "1 old unready", "2 old unready")).toEqual(["delete db-1"]);
     expect(actionsOf(old, "0 old", "1 old unready", "2 unready")).toEqual([]);
+  });
+
+  it.each([2, "30%"])("updates several pods at once with maxUnavailable %s", (maxUnavailable) => {
+    const spec = { podManagementPolicy: "Parallel", updateStrategy: { rollingUpdate: { maxUnavailable } } };
+    const fast = set(4, spec, { currentRevision: "db-old" });
+    expect(actionsOf(fast, "0 old", "1 old", "2 old", "3 old")).toEqual(["delete db-3", "delete db-2"]);
+    expect(actionsOf(fast, "0 old", "1 old", "2", "3 unready")).toEqual(["delete db-1"]);
+    expect(actionsOf(fast, "0 old unready", "1 old", "2 old", "3 unready")).toEqual([]);
   });
 
   it("keeps the old template below the partition", () => {
@@ -157,6 +167,17 @@ describe("a StatefulSet's claims", () => {
     ]);
   });
 
+  it("are not reused after a scale-down that deletes them, and are left to another controller", () => {
+    const of = withClaims("Delete", "Delete");
+    const claim = claimsOf(of, 1)[0]!;
+    expect(claim.metadata.ownerReferences).toMatchObject([{ uid: "sts-1" }]);
+    expect(isCondemned(claim, "db-1")).toBe(false);
+    claim.metadata.ownerReferences = ownersOf(of, pod("1"), true, claim)!;
+    expect(isCondemned(claim, "db-1")).toBe(true);
+    claim.metadata.ownerReferences = [{ apiVersion: "x/v1", kind: "Database", name: "d", uid: "d", controller: true }];
+    expect(ownersOf(of, pod("1"), true, claim)).toBeUndefined();
+  });
+
   it.each([
     ["Retain", "Retain", false, undefined],
     ["Delete", "Retain", false, ["StatefulSet"]],
@@ -164,10 +185,10 @@ describe("a StatefulSet's claims", () => {
     ["Retain", "Delete", false, undefined],
     ["Retain", "Delete", true, ["Pod"]],
     ["Delete", "Delete", true, ["Pod"]],
-  ])("deleted: %s, scaled: %s, scaled away %s: owned by %s", (deleted, scaled, isCondemned, owners) => {
+  ])("deleted: %s, scaled: %s, scaled away %s: owned by %s", (deleted, scaled, isScaledDown, owners) => {
     const of = withClaims(deleted, scaled);
-    const claim = claimsOf(of, 1)[0]!;
-    expect(ownersOf(of, pod("1"), isCondemned, claim)?.map(({ kind }) => kind)).toEqual(owners);
+    const claim = claimsOf(withClaims(), 1)[0]!;
+    expect(ownersOf(of, pod("1"), isScaledDown, claim)?.map(({ kind }) => kind)).toEqual(owners);
     const set1 = { apiVersion: "apps/v1", kind: "StatefulSet", name: "db", uid: "sts-1" };
     const owned = { ...claim, metadata: { ...claim.metadata, ownerReferences: [set1] } };
     // If the policy is changed back, the owner reference is removed.

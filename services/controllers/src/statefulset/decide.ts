@@ -1,4 +1,5 @@
 import { type Pod, type StatefulSet, type StatefulSetStatus, isPodTerminal } from "@trireme/api";
+import { resolveCount } from "../int-or-percent.ts";
 import { claim, controllerOf, isReady, msUntilAvailable } from "../ownership.ts";
 import { REVISION_LABEL } from "../revisions.ts";
 
@@ -90,6 +91,7 @@ function nextSteps(
   const isOrdered = set.spec.podManagementPolicy !== "Parallel";
   const { start, end, partition } = rangeOf(set);
   const byOrdinal = new Map(members.map((member) => [member.ordinal, member]));
+  const updates = rollingUpdate(set, members, currentRevision, updateRevision);
   const steps: StatefulSetAction[] = [];
   for (let ordinal = start; ordinal < end; ordinal++) {
     if (steps.length >= MAX_STEPS_PER_RECONCILE) return steps;
@@ -98,11 +100,8 @@ function nextSteps(
       steps.push({ type: "create", ordinal, revision: ordinal < start + partition ? currentRevision : updateRevision });
     } else if (isPodTerminal(member.pod) && !member.isTerminating) steps.push({ type: "delete", pod: member.pod });
     if (isOrdered && !isHealthy(member)) {
-      // Replace an outdated pod that is the only unhealthy one: otherwise a broken template would block its own fix.
-      const isOnlyUnhealthy = members.every((other) => other === member || isHealthy(other));
-      return steps.length > 0 || !isOnlyUnhealthy || !isOutdated(member, updateRevision, start + partition, set)
-        ? steps
-        : [remove(member!)];
+      // Only the first unhealthy pod may be replaced, since a later one could not be created again.
+      return steps.length > 0 ? steps : updates.filter((one) => one === member).map(remove);
     }
   }
   const surplus = members.filter(({ ordinal }) => ordinal < start || ordinal >= end).toReversed();
@@ -112,15 +111,42 @@ function nextSteps(
     // pod can still shrink.
     if (isOrdered && !isHealthy(member) && member !== firstUnhealthy) return steps;
     if (!member.isTerminating) steps.push(remove(member));
-    if (isOrdered) return steps;
+    if (isOrdered || steps.length >= MAX_STEPS_PER_RECONCILE) return steps;
   }
-  if (steps.length > 0 || set.spec.updateStrategy?.type === "OnDelete") return steps;
-  for (let ordinal = end - 1; ordinal >= start + partition; ordinal--) {
-    const member = byOrdinal.get(ordinal);
-    if (member !== undefined && member.revision !== updateRevision && !member.isTerminating) return [remove(member)];
-    if (!isHealthy(member)) return [];
+  return steps.length > 0 ? steps : updates.slice(0, MAX_STEPS_PER_RECONCILE).map(remove);
+}
+
+/** Returns the outdated pods that may be replaced now, in descending order and within `maxUnavailable`. */
+function rollingUpdate(
+  set: StatefulSet,
+  members: readonly Member[],
+  currentRevision: string,
+  updateRevision: string,
+): Member[] {
+  const { type, rollingUpdate: limits } = set.spec.updateStrategy ?? {};
+  if (type === "OnDelete") return [];
+  const { start, end, partition } = rangeOf(set);
+  const maxUnavailable = Math.max(1, resolveCount(limits?.maxUnavailable ?? 1, end - start, Math.ceil));
+  const desired = members.filter(({ ordinal }) => ordinal >= start && ordinal < end);
+  let unavailable = end - start - desired.filter(isHealthy).length;
+  let updating = 0;
+  let isInOrder = true;
+  const replaced: Member[] = [];
+  for (const member of desired.filter(({ ordinal }) => ordinal >= start + partition).toReversed()) {
+    if (member.revision === updateRevision || member.isTerminating) {
+      if (!isHealthy(member)) updating += 1;
+      continue;
+    }
+    // Replacing a pod that is not ready costs no availability, so only the pods that are being updated limit it.
+    isInOrder &&= (member.isReady ? unavailable : updating) < maxUnavailable;
+    // The broken pods of an abandoned rollout must not block the template that repairs them.
+    const isAbandoned = !member.isReady && member.revision !== currentRevision;
+    if (!isInOrder && !isAbandoned) continue;
+    replaced.push(member);
+    updating += 1;
+    if (isHealthy(member)) unavailable += 1;
   }
-  return [];
+  return replaced;
 }
 
 function remove({ pod }: Member): StatefulSetAction {
@@ -131,19 +157,13 @@ function isHealthy(member: Member | undefined): boolean {
   return member !== undefined && !member.isTerminating && member.availableInMs === 0;
 }
 
-function isOutdated(member: Member | undefined, updateRevision: string, from: number, { spec }: StatefulSet): boolean {
-  if (member === undefined || member.isTerminating || member.isReady || spec.updateStrategy?.type === "OnDelete")
-    return false;
-  return member.ordinal >= from && member.revision !== updateRevision;
-}
-
 /** Returns the set's ordinal range [start, end) and its rolling update partition. */
 export function rangeOf({ spec }: StatefulSet): { start: number; end: number; partition: number } {
   const start = spec.ordinals?.start ?? 0;
   return {
     start,
     end: start + (spec.replicas ?? 1),
-    partition: spec.updateStrategy?.rollingUpdate?.partition ?? 0,
+    partition: spec.updateStrategy?.type === "OnDelete" ? 0 : (spec.updateStrategy?.rollingUpdate?.partition ?? 0),
   };
 }
 
@@ -182,6 +202,7 @@ function statusOf(
     currentRevision: current,
     updateRevision,
     collisionCount: 0,
+    ...(set.status?.conditions && { conditions: set.status.conditions }),
     availableReplicas: present.filter(({ availableInMs }) => availableInMs === 0).length,
   };
 }

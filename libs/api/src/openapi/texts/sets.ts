@@ -28,7 +28,7 @@ export const SET_TEXTS: readonly Text[] = [
   }),
   text(RollingUpdateDaemonSet, "Settings of a rolling update.", {
     maxUnavailable: "Maximum number of nodes without an available Pod, as an integer or in percent. Default: 1.",
-    maxSurge: "Maximum number of nodes with both an old and a new Pod. Not enforced by this release.",
+    maxSurge: "Maximum number of nodes with both an old and a new Pod, as an integer or in percent. Default: 0.",
   }),
   text(DaemonSetStatus, "Observed state of a DaemonSet.", {
     desiredNumberScheduled: "Number of nodes that should run the Pod.",
@@ -54,7 +54,7 @@ export const SET_TEXTS: readonly Text[] = [
   }),
   text(RollingUpdateStatefulSetStrategy, "Settings of a rolling update.", {
     partition: "Pods with a lower ordinal are not updated. Default: 0.",
-    maxUnavailable: "Maximum number of unavailable Pods. This release replaces one at a time.",
+    maxUnavailable: "Maximum number of unavailable Pods during an update, as an integer or in percent. Default: 1.",
   }),
   text(ControllerRevision, "Snapshot of the template of a StatefulSet or DaemonSet.", {
     data: "The template.",
