@@ -1,3 +1,4 @@
+import { spawn } from "node:child_process";
 import { flag, parseConfigOrExit } from "@trireme/config";
 import { processIdOf, writePidFile } from "@trireme/machine";
 import { Supervisor, readSpec } from "./supervisor.ts";
@@ -8,6 +9,10 @@ const config = parseConfigOrExit("supervisor", {
   pidFile: flag.string({
     help: "File to write the supervisor's own pid to.",
     placeholder: "FILE",
+    optional: true,
+  }),
+  postStart: flag.string({
+    help: "Command to run once the processes are started, as a JSON array. If it fails, the supervisor exits with its code.",
     optional: true,
   }),
 });
@@ -25,6 +30,12 @@ for (const signal of ["SIGTERM", "SIGINT"] as const) {
   });
 }
 supervisor.apply(first);
-// Written last: a caller that waits for this file can rely on every child having been started.
+// A caller that waits for this file can rely on every child having been started.
 const self = processIdOf(process.pid);
 if (config.pidFile !== undefined && self !== undefined) writePidFile(config.pidFile, self);
+if (config.postStart !== undefined) {
+  const [program = "", ...argv] = JSON.parse(config.postStart) as string[];
+  const command = spawn(program, argv, { stdio: "inherit" });
+  command.on("exit", (code) => code !== 0 && process.exit(code ?? 1));
+  process.on("exit", () => command.kill());
+}

@@ -1,4 +1,4 @@
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type ChildSpec, readLivePid, writePidFile } from "@trireme/machine";
@@ -91,13 +91,15 @@ describe("Supervisor", () => {
   });
 
   it("starts a child only while the file that it needs exists", async () => {
-    const needsFile = join(dir, "needed");
+    const needsFile = join(dir, "not", "yet", "needed");
     const one = child("needy", "exec sleep 60", { needsFile });
-    const { supervisor } = supervise(one);
+    const { logged } = supervise(one);
+    mkdirSync(join(dir, "not", "yet"), { recursive: true });
+    await new Promise((resolve) => setTimeout(resolve, 50));
     expect(readLivePid(one.pidFile)).toBeUndefined();
     writeFileSync(needsFile, "");
-    supervisor.apply({ name: "test", children: [one] });
     await until(() => readLivePid(one.pidFile) !== undefined);
+    expect(logged).toEqual(["child started needy"]);
   });
 
   it("leaves children running, and the next supervisor adopts and restarts them", async () => {
@@ -125,8 +127,7 @@ describe("Supervisor", () => {
     supervisor.apply({ name: "test", children: [one] });
     supervisor.stop();
     const successor = supervise(one);
-    // Wait for at least one housekeeping pass, which runs every second.
-    await new Promise((resolve) => setTimeout(resolve, 1_200));
+    expect(successor.logged).toEqual([]);
     expect(starts()).toBe(1);
     rmSync(file);
     successor.supervisor.apply({ name: "test", children: [one] });

@@ -20,11 +20,12 @@ import {
   writePidFile,
 } from "@trireme/machine";
 import { INITIAL_RESTART_STATE, type RestartState, decideRestart, isFinal } from "./decide.ts";
+import { watchPath } from "./file-watcher.ts";
 
 /** Interval for polling adopted processes. This process is not their parent, so it receives no exit event. */
-const ADOPTED_POLL_MS = 100;
-/** Interval for starting children that were on hold, checking for reloads and rotating logs. */
-const HOUSEKEEPING_MS = 1_000;
+const ADOPTED_POLL_MS = 250;
+/** Interval for rotating logs. All other housekeeping is triggered by changes. */
+const HOUSEKEEPING_MS = 30_000;
 /** Size at which a log is rotated (copied to `.1` and truncated). A busy process reaches it in a few days. */
 const MAX_LOG_BYTES = 32 * 1024 * 1024;
 
@@ -51,7 +52,9 @@ interface Child {
 export class Supervisor {
   private readonly children = new Map<string, Child>();
   private readonly log: Log;
-  private readonly timers: NodeJS.Timeout[] = [];
+  private housekeeping: NodeJS.Timeout | undefined;
+  private adoptedPoll: NodeJS.Timeout | undefined;
+  private unwatch: (() => void)[] = [];
 
   constructor(log: Log) {
     this.log = log;
@@ -70,31 +73,29 @@ export class Supervisor {
       if (known !== undefined) {
         // A running child keeps its old command until it exits.
         known.spec = childSpec;
-        if (known.running === undefined && known.timer === undefined) this.start(known);
         continue;
       }
       const child: Child = { spec: childSpec, restart: INITIAL_RESTART_STATE, startedAt: 0, adopted: false };
       this.children.set(childSpec.name, child);
-      this.adoptOrStart(child);
+      this.adopt(child);
     }
-    if (this.timers.length > 0) return;
-    this.timers.push(setInterval(() => this.pollAdopted(), ADOPTED_POLL_MS));
-    this.timers.push(setInterval(() => this.housekeep(), HOUSEKEEPING_MS));
+    this.housekeeping ??= setInterval(() => this.housekeep(), HOUSEKEEPING_MS);
+    this.housekeep();
+    this.pollAdopted();
   }
 
   /** Stops managing the children, which keep running. */
   stop(): void {
-    for (const timer of this.timers.splice(0)) clearInterval(timer);
+    clearInterval(this.housekeeping);
+    clearTimeout(this.adoptedPoll);
+    for (const unwatch of this.unwatch) unwatch();
     for (const child of this.children.values()) clearTimeout(child.timer);
     this.children.clear();
   }
 
-  private adoptOrStart(child: Child): void {
+  private adopt(child: Child): void {
     const found = readLivePid(child.spec.pidFile);
-    if (found === undefined) {
-      this.start(child);
-      return;
-    }
+    if (found === undefined) return;
     child.running = found;
     child.adopted = true;
     child.startedAt = performance.now();
@@ -102,7 +103,6 @@ export class Supervisor {
   }
 
   private start(child: Child): void {
-    delete child.timer;
     const { spec } = child;
     // Do not start yet. Housekeeping checks these files again.
     if ([spec.holdFile, spec.final?.file].some((file) => file !== undefined && existsSync(file))) return;
@@ -169,8 +169,10 @@ export class Supervisor {
     if (this.children.get(child.spec.name) !== child) return;
     const { state, delayMs } = decideRestart(child.restart, performance.now() - child.startedAt);
     child.restart = state;
-    if (delayMs === 0) this.start(child);
-    else child.timer = setTimeout(() => this.start(child), delayMs);
+    child.timer = setTimeout(() => {
+      delete child.timer;
+      this.housekeep();
+    }, delayMs);
   }
 
   private pollAdopted(): void {
@@ -179,9 +181,18 @@ export class Supervisor {
       this.log("adopted child exited", { child: child.spec.name, pid: child.running.pid });
       this.onExit(child, child.running);
     }
+    clearTimeout(this.adoptedPoll);
+    if ([...this.children.values()].some(({ adopted, running }) => adopted && running !== undefined)) {
+      this.adoptedPoll = setTimeout(() => this.pollAdopted(), ADOPTED_POLL_MS);
+    }
   }
 
   private housekeep(): void {
+    // Watch the files before reading them, so that no change is missed.
+    for (const unwatch of this.unwatch) unwatch();
+    this.unwatch = [...this.children.values()]
+      .flatMap(({ spec }) => [spec.needsFile, spec.reloads].filter((file) => file !== undefined))
+      .map((file) => watchPath(file, () => this.housekeep()));
     for (const child of this.children.values()) {
       if (child.running === undefined && child.timer === undefined) this.start(child);
       this.reload(child);
@@ -202,7 +213,7 @@ export class Supervisor {
 
   private rotateLog(path: string): void {
     try {
-      if (statSync(path).size < MAX_LOG_BYTES) return;
+      if ((statSync(path, { throwIfNoEntry: false })?.size ?? 0) < MAX_LOG_BYTES) return;
       copyFileSync(path, `${path}.1`);
       // The log is open in append mode, so the child's next write goes to the new end of the file.
       truncateSync(path, 0);
