@@ -1,6 +1,5 @@
 import { readFileSync } from "node:fs";
-import { NODES, type Node, SERVICES, type Service } from "@trireme/api";
-import { systemClock } from "@trireme/base";
+import { ENDPOINTSLICES, type EndpointSlice, NODES, type Node, SERVICES, type Service } from "@trireme/api";
 import { createApiClient } from "@trireme/client";
 import { ServerDirectory } from "@trireme/controller";
 import type { BalancerConfig } from "@trireme/machine";
@@ -38,6 +37,7 @@ export class Balancer {
       caFile: config.caFile,
       certFile: config.certFile,
       keyFile: config.keyFile,
+      hasClients: () => this.https.connections + this.grpc.connections > 0,
       listener: {
         onChange: (server, inRotation) => {
           log.info(inRotation ? "server added to rotation" : "server removed from rotation", { server: server.name });
@@ -72,13 +72,14 @@ export class Balancer {
     });
     directory.addClient(client, directory.apiServers);
     directory.onChange((listed) => this.setServers(listed));
-    const stopPolling = directory.poll(client, systemClock);
     const { signal } = this.stopping;
-    const options = { isApiReady: () => this.readyServers().length > 0, log, signal };
+    const options = { isApiReady: async () => (await this.readyServers()).length > 0, log, signal };
+    const slices = client.resource<EndpointSlice>(ENDPOINTSLICES, "default");
+    const ofServers = { ...options, fieldSelector: "metadata.name=kubernetes" };
+    void mirror(slices, "endpointslices", ([slice]) => slice && directory.update(slice), ofServers);
     void mirror(client.resource<Service>(SERVICES), "services", (all) => nodePorts.setServices(all), options);
     void mirror(client.resource<Node>(NODES), "nodes", (all) => nodePorts.setNodes(all), options);
     signal.addEventListener("abort", () => {
-      stopPolling();
       client.close();
       nodePorts.close();
     });
@@ -96,13 +97,14 @@ export class Balancer {
     this.health.setServers(this.servers);
   }
 
-  private readyServers(): WatchedServer[] {
+  private async readyServers(): Promise<WatchedServer[]> {
+    await this.health.refresh();
     return this.servers.filter(({ name }) => this.health.isReady(name));
   }
 
   /** Returns the servers to try for a new connection, in round-robin order. */
-  private apiTargets(port: number): Target[] {
-    const ready = this.readyServers();
+  private async apiTargets(port: number): Promise<Target[]> {
+    const ready = await this.readyServers();
     // If all servers fail their health check, the check itself may be at fault: keep trying them all.
     const candidates = ready.length > 0 ? ready : this.servers;
     this.turn += 1;

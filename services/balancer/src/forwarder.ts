@@ -10,7 +10,7 @@ export interface Target {
 
 export interface ForwarderOptions {
   /** Returns the targets for a new connection, in the order in which they are tried. */
-  readonly targets: () => readonly Target[];
+  readonly targets: () => readonly Target[] | Promise<readonly Target[]>;
   /** Connect timeout, after which the next target is tried. */
   readonly connectTimeoutMs: number;
   /** Called when a target refuses a connection or the connect times out. */
@@ -31,13 +31,22 @@ export class Forwarder {
   private readonly server: Server;
   private readonly options: ForwarderOptions;
   private readonly pairs = new Map<Socket, { readonly key: string; readonly upstream: Socket }>();
+  private clients = 0;
 
   constructor(options: ForwarderOptions) {
     this.options = options;
     this.server = createServer({ allowHalfOpen: true, pauseOnConnect: true, noDelay: true }, (client) => {
-      this.tryNext(client, [...options.targets()]);
+      this.clients += 1;
+      client.on("close", () => (this.clients -= 1));
+      client.on("error", () => client.destroy());
+      void Promise.resolve(options.targets()).then((targets) => this.tryNext(client, [...targets]));
     });
     this.server.maxConnections = MAX_CONNECTIONS;
+  }
+
+  /** Number of open client connections. */
+  get connections(): number {
+    return this.clients;
   }
 
   /** Listens on `port`, or on any free port if it is 0, and returns the port. Rejects if the port is taken. */

@@ -4,7 +4,7 @@ import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createCa, issue } from "@trireme/pki";
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
 import { withConfigured } from "./app.ts";
 import { HealthChecker } from "./health.ts";
 
@@ -53,6 +53,7 @@ describe("HealthChecker", () => {
       ],
       port,
       caFile,
+      hasClients: () => true,
       listener: {
         onChange: ({ name }, isIn) => name === "s" && report(isIn ? "in" : "out"),
         onUnresponsive: ({ name }) => report(`${name} hangs`),
@@ -74,6 +75,33 @@ describe("HealthChecker", () => {
       mode = 503;
       await next(5);
       expect(reported).toEqual(["in", "out", "s hangs", "in", "out"]);
+    } finally {
+      watch.stop();
+    }
+  });
+
+  it("pauses without clients, and does not trust results from before the pause", async () => {
+    mode = 200;
+    let hasClients = true;
+    const watch = new HealthChecker({
+      servers: [{ name: "s", address: "127.0.0.1" }],
+      port,
+      caFile,
+      hasClients: () => hasClients,
+      idleAfterMs: 100,
+      listener: { onChange: () => {}, onUnresponsive: () => {} },
+    });
+    const until = (isReady: boolean) => vi.waitUntil(() => watch.isReady("s") === isReady, 20_000);
+    try {
+      await until(true);
+      hasClients = false;
+      await until(false);
+      mode = 503;
+      hasClients = true;
+      await watch.refresh();
+      expect(watch.isReady("s")).toBe(false);
+      mode = 200;
+      await until(true);
     } finally {
       watch.stop();
     }

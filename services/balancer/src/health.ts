@@ -1,5 +1,6 @@
 import { readFileSync } from "node:fs";
 import { Agent, get } from "node:https";
+import { sleep } from "@trireme/base";
 import { type CheckResult, type ServerHealth, UNKNOWN_HEALTH, decideHealth } from "./decide.ts";
 
 /** Interval between health checks. These are HTTP requests, since a frozen server still accepts TCP connections. */
@@ -11,6 +12,10 @@ const CHECK_TIMEOUT_MS = 500;
  * restarted at every timeout might never complete.
  */
 const ABORT_AFTER_MS = 3_000;
+/** Checks pause this long after the last client has disconnected. */
+const IDLE_AFTER_MS = 5_000;
+/** After a pause, how long the first ready server waits for the others, so that a burst of clients is spread. */
+const RESUME_GRACE_MS = 20;
 
 /** A server that is being health-checked. */
 export interface WatchedServer {
@@ -25,13 +30,21 @@ export interface HealthListener {
   onUnresponsive(server: WatchedServer): void;
 }
 
-/** Checks `/readyz` of all servers, over one connection each. */
+/** Checks `/readyz` of all servers, over one connection each, while there are clients. */
 export class HealthChecker {
   private readonly health = new Map<string, ServerHealth>();
   private readonly watched = new Map<string, WatchedServer>();
   private readonly agent: Agent;
   private readonly port: number;
   private readonly listener: HealthListener;
+  private readonly hasClients: () => boolean;
+  private readonly idleAfterMs: number;
+  private usedAt = performance.now();
+  /** Servers without a running or scheduled check. */
+  private readonly paused = new Set<WatchedServer>();
+  /** Names of servers whose last result is from before a pause. */
+  private readonly stale = new Set<string>();
+  private reported = Promise.withResolvers<void>();
   private stopped = false;
 
   constructor(options: {
@@ -42,7 +55,11 @@ export class HealthChecker {
     readonly certFile?: string;
     readonly keyFile?: string;
     readonly listener: HealthListener;
+    readonly hasClients: () => boolean;
+    readonly idleAfterMs?: number;
   }) {
+    this.hasClients = options.hasClients;
+    this.idleAfterMs = options.idleAfterMs ?? IDLE_AFTER_MS;
     this.port = options.port;
     this.listener = options.listener;
     const { caFile, certFile, keyFile } = options;
@@ -60,6 +77,8 @@ export class HealthChecker {
       if (servers.some((one) => one.name === name && one.address === server.address)) continue;
       this.watched.delete(name);
       this.health.delete(name);
+      this.paused.delete(server);
+      this.markCurrent(name);
       this.listener.onUnresponsive(server);
     }
     for (const server of servers) {
@@ -71,7 +90,23 @@ export class HealthChecker {
 
   /** Whether new connections should go to this server. */
   isReady(name: string): boolean {
-    return this.health.get(name)?.inRotation ?? false;
+    return !this.stale.has(name) && this.health.get(name)?.inRotation === true;
+  }
+
+  /** Resumes paused checks. Resolves once a server is known to be ready, or all have been checked. */
+  async refresh(): Promise<void> {
+    this.usedAt = performance.now();
+    for (const server of this.paused) this.watch(server);
+    this.paused.clear();
+    while (this.stale.size > 0 && ![...this.watched.keys()].some((name) => this.isReady(name)))
+      await this.reported.promise;
+    if (this.stale.size > 0) await sleep(RESUME_GRACE_MS);
+  }
+
+  private markCurrent(name: string): void {
+    if (!this.stale.delete(name)) return;
+    this.reported.resolve();
+    this.reported = Promise.withResolvers();
   }
 
   stop(): void {
@@ -87,11 +122,19 @@ export class HealthChecker {
       const isAnotherReady = [...this.watched.keys()].some((name) => name !== server.name && this.isReady(name));
       const { health, resetConnections } = decideHealth(before, result, isAnotherReady);
       this.health.set(server.name, health);
+      this.markCurrent(server.name);
       if (health.inRotation !== before.inRotation) this.listener.onChange(server, health.inRotation);
       if (resetConnections) this.listener.onUnresponsive(server);
     };
     this.check(server, report, () => {
-      if (isWatched()) setTimeout(() => this.watch(server), CHECK_INTERVAL_MS);
+      if (!isWatched()) return;
+      if (this.hasClients()) this.usedAt = performance.now();
+      if (performance.now() - this.usedAt < this.idleAfterMs) {
+        setTimeout(() => this.watch(server), CHECK_INTERVAL_MS);
+        return;
+      }
+      this.paused.add(server);
+      this.stale.add(server.name);
     });
   }
 

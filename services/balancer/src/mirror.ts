@@ -16,23 +16,29 @@ export async function mirror<T extends ApiObject>(
   client: ResourceClient<T>,
   name: string,
   onChange: (objects: readonly T[]) => void,
-  options: { readonly isApiReady: () => boolean; readonly log: Logger; readonly signal: AbortSignal },
+  options: {
+    readonly isApiReady: () => Promise<boolean>;
+    readonly fieldSelector?: string;
+    readonly log: Logger;
+    readonly signal: AbortSignal;
+  },
 ): Promise<void> {
-  const { isApiReady, log, signal } = options;
+  const { isApiReady, log, ...request } = options;
+  const { signal } = request;
   let logged = false;
   while (!signal.aborted) {
-    if (!isApiReady()) {
+    if (!(await isApiReady())) {
       await sleep(RETRY_MS);
       continue;
     }
     try {
-      const list = await client.list({ signal });
+      const list = await client.list(request);
       const objects = new Map(list.items.map((object) => [keyOf(object), object]));
       onChange([...objects.values()]);
       logged = false;
       let resourceVersion = list.resourceVersion;
       while (!signal.aborted) {
-        await client.watch({ resourceVersion, signal }, ({ type, object }) => {
+        await client.watch({ ...request, resourceVersion }, ({ type, object }) => {
           resourceVersion = object.metadata.resourceVersion ?? resourceVersion;
           if (type === "BOOKMARK") return;
           if (type === "DELETED") objects.delete(keyOf(object));

@@ -218,7 +218,7 @@ const COMPONENT_ROLES: readonly ClusterRole[] = [
   ]),
   clusterRole("system:trireme-balancer", [
     ruleFor(READ_VERBS, CORE, "nodes", "services"),
-    ruleFor("get", "discovery.k8s.io", "endpointslices"),
+    ruleFor(READ_VERBS, "discovery.k8s.io", "endpointslices"),
   ]),
 ];
 
