@@ -156,10 +156,13 @@ function parseInterval(text: string): IntervalSchedule | string {
   const duration = text.slice("@every ".length);
   const problem = `failed to parse duration ${text}: time: invalid duration ${JSON.stringify(duration)}`;
   // The regular expression is unambiguous, which avoids quadratic backtracking.
-  const [, sign, parts] = /^([+-]?)((?:(?:\d+(?:\.\d*)?|\.\d+)(?:ns|us|µs|μs|ms|s|m|h))+|0)$/.exec(duration) ?? [];
+  // The micro signs are escaped, because one such character doubles the memory that V8 needs for a bundle's source.
+  const [, sign, parts] =
+    /^([+-]?)((?:(?:\d+(?:\.\d*)?|\.\d+)(?:ns|us|\u00b5s|\u03bcs|ms|s|m|h))+|0)$/.exec(duration) ?? [];
   if (parts === undefined) return problem;
   let ms = 0;
-  for (const [, amount, unit] of parts.matchAll(/([\d.]+)([a-zµμ]+)/g)) ms += Number(amount) * UNITS_MS[unit!]!;
+  for (const [, amount, unit] of parts.matchAll(/([\d.]+)([a-z\u00b5\u03bc]+)/g))
+    ms += Number(amount) * UNITS_MS[unit!]!;
   if (ms > MAX_DURATION_MS) return problem;
   const seconds = sign === "-" ? 1 : Math.max(1, Math.floor(ms / 1000));
   return { type: "interval", everyMs: seconds * 1000 };

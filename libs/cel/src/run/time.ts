@@ -23,7 +23,7 @@ const UNITS: Readonly<Record<string, bigint>> = {
   m: 60_000_000_000n,
   h: 3_600_000_000_000n,
 };
-const PART = /(\d{1,18})(?:\.(\d{0,9})\d*)?(ns|us|µs|ms|s|m|h)/y;
+const PART = /(\d{1,18})(?:\.(\d{0,9})\d*)?(ns|us|\u00b5s|ms|s|m|h)/y;
 
 /** Parses a duration such as `1h30m` or `-1.5s` to nanoseconds. */
 export function parseDuration(text: string): bigint | undefined {
