@@ -28,7 +28,7 @@ function parseUnit(text: string): Map<string, string> {
 }
 
 describe("systemd units", () => {
-  const files = readdirSync(UNITS);
+  const files = readdirSync(UNITS).filter((file) => !file.endsWith(".conf"));
 
   it("exist for servers, nodes and nightly backups", () => {
     const backup = ["trireme-backup.service", "trireme-backup.timer"];

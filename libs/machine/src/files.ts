@@ -2,7 +2,7 @@ import { existsSync, mkdirSync, readFileSync } from "node:fs";
 import { TriremeError } from "@trireme/base";
 import { type ServerAddress, createSigningKey, mkdirPrivate, writePrivateFile } from "@trireme/pki";
 import type { HostFile } from "./host-file.ts";
-import type { Machine } from "./machine.ts";
+import { type Machine, isNode } from "./machine.ts";
 import { containerdConfig } from "./processes/containerd-config.ts";
 import { type Programs, childrenBeforeJoin, childrenOf, serversFileOf } from "./processes/processes.ts";
 import type { SupervisorSpec } from "./processes/supervisor-spec.ts";
@@ -43,7 +43,7 @@ export async function ensureHostKey(dir: string): Promise<string> {
  */
 export function writeRunFiles(host: Machine, file: HostFile | undefined, programs: Programs): boolean {
   for (const dir of ["run", "log"]) mkdirPrivate(`${host.dir}/${dir}`);
-  if (host.role === "node") {
+  if (isNode(host)) {
     for (const dir of ["containerd/certs.d", "cni"]) mkdirSync(`${host.dir}/${dir}`, { recursive: true });
     writeIfChanged(`${host.dir}/containerd/config.toml`, containerdConfig(host));
   }

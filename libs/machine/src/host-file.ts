@@ -1,4 +1,4 @@
-import type { ClusterFacts, HostRole } from "@trireme/pki";
+import type { ClusterFacts, HostRole, ServerAddress } from "@trireme/pki";
 import { DEFAULT_RANGES, type Machine, PORTS } from "./machine.ts";
 
 /** How a server's store is initialized at its first start, as with etcd's flags. */
@@ -12,9 +12,11 @@ export interface StoreBootstrap {
 export interface HostFile extends ClusterFacts {
   readonly name: string;
   readonly role: HostRole;
+  /** Set on a server that is also a node. */
+  readonly withNode?: true | undefined;
   readonly address: string;
   /**
-   * `admitted`: the server received its keys but is not a voting member yet; the join resumes on the next start.
+   * `admitted`: the server received its keys but is not a recorded, voting member yet; the join resumes on the next start.
    * `joined`: the join is complete.
    */
   readonly phase: "admitted" | "joined";
@@ -23,18 +25,25 @@ export interface HostFile extends ClusterFacts {
   readonly replace?: string;
 }
 
-/** Returns the store bootstrap settings for the first server: a new single-member cluster. */
-export function initialStore(host: Pick<Machine, "name" | "address">): StoreBootstrap {
-  return { initialCluster: `${host.name}=${host.address}:${PORTS.storePeer}`, initialState: "new" };
+/** Returns the store bootstrap settings of a new cluster with these members. */
+export function initialStore(...members: readonly ServerAddress[]): StoreBootstrap {
+  const initialCluster = members.map(({ name, address }) => `${name}=${address}:${PORTS.storePeer}`).join(",");
+  return { initialCluster, initialState: "new" };
+}
+
+/** Whether a server's store has been a voting member since the cluster was created. */
+export function isFounder(file: HostFile): boolean {
+  return file.store?.initialState === "new";
 }
 
 /** Returns the host file of a cluster's first server. */
-export function firstServerFile(host: Pick<Machine, "name" | "address">, cluster: string): HostFile {
-  const { name, address } = host;
+export function firstServerFile(host: Pick<Machine, "name" | "address" | "withNode">, cluster: string): HostFile {
+  const { name, address, withNode } = host;
   return {
     cluster,
     name,
     role: "server",
+    withNode,
     address,
     servers: [{ name, address }],
     ...DEFAULT_RANGES,
@@ -48,14 +57,13 @@ export function firstServerFile(host: Pick<Machine, "name" | "address">, cluster
  * a store member.
  */
 export function admittedFile(host: Machine, facts: ClusterFacts, replace?: string): HostFile {
-  const { name, role, address } = host;
+  const { name, role, withNode, address } = host;
   const { cluster, serviceCidr, podCidr, nodePortRange } = facts;
   const others = facts.servers.filter((server) => server.name !== name && server.name !== replace);
-  const shared = { cluster, name, role, address, serviceCidr, podCidr, nodePortRange };
+  const shared = { cluster, name, role, withNode, address, serviceCidr, podCidr, nodePortRange };
   if (role === "node") return { ...shared, servers: others, phase: "joined" };
   const servers = [...others, { name, address }];
-  const initialCluster = servers.map((server) => `${server.name}=${server.address}:${PORTS.storePeer}`).join(",");
-  const store = { initialCluster, initialState: "existing" as const };
+  const store = { ...initialStore(...servers), initialState: "existing" as const };
   return { ...shared, servers, phase: "admitted", store, ...(replace === undefined ? {} : { replace }) };
 }
 

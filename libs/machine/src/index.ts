@@ -24,7 +24,7 @@ export {
   writeIfChanged,
   writeRunFiles,
 } from "./files.ts";
-export { type HostFile, admittedFile, firstServerFile, joinedFile } from "./host-file.ts";
+export { type HostFile, admittedFile, firstServerFile, isFounder, joinedFile } from "./host-file.ts";
 export { AUTHORITIES, type CaName, type CertificatePlan } from "./identities/certificates.ts";
 export { kubeconfigOf } from "./identities/kubeconfig.ts";
 export { createServerIdentities, ensureCertificate } from "./identities/server-identities.ts";
@@ -32,19 +32,19 @@ export { type JoinOptions, joinCluster } from "./join/admission.ts";
 export { createCluster, initServer } from "./join/create-cluster.ts";
 export type { Members } from "./join/members.ts";
 export { becomeMember, openMembers } from "./join/membership.ts";
-export { DEFAULT_RANGES, type Machine, PORTS } from "./machine.ts";
+export { DEFAULT_RANGES, type Machine, PORTS, isNode } from "./machine.ts";
 export type { BalancerConfig } from "./processes/balancer-config.ts";
-export { isOutdated, restartOutdated } from "./processes/outdated.ts";
+export { restartOutdated, stopProcesses } from "./processes/outdated.ts";
 export { isAlive, processIdOf, readLivePid, readPidFile, writePidFile } from "./processes/process-id.ts";
 export {
   type Programs,
   NODE_ENVIRONMENT,
   NODE_FLAGS,
   STORE_NODE_FLAGS,
-  SUPERVISOR_NODE_FLAGS,
   childrenOf,
   criSocketOf,
   shutdownFileOf,
+  supervisorCommand,
 } from "./processes/processes.ts";
 export { removedReason } from "./processes/removed.ts";
 export type { ChildSpec, ProcessId, SupervisorSpec } from "./processes/supervisor-spec.ts";

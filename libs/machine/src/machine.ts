@@ -4,11 +4,18 @@ import type { HostRole } from "@trireme/pki";
 export interface Machine {
   readonly name: string;
   readonly role: HostRole;
+  /** Set on a server that is also a node, with the same name, address and data directory. */
+  readonly withNode?: true | undefined;
   readonly address: string;
   /** The data directory (`--data-dir`): `host.json`, keys, data, logs. */
   readonly dir: string;
   /** The machine's cgroup path, the same in every hierarchy. Pods run in its `pods` child cgroup. */
   readonly cgroup: string;
+}
+
+/** Whether a machine runs pods. */
+export function isNode({ role, withNode }: Pick<Machine, "role" | "withNode">): boolean {
+  return role === "node" || withNode === true;
 }
 
 /** Standard ports. Every host has its own address, so they never collide. */

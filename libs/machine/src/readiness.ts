@@ -1,39 +1,38 @@
 import { readFileSync } from "node:fs";
 import { type RequestOptions, request } from "node:https";
 import { TriremeError, sleep } from "@trireme/base";
-import { type Machine, PORTS } from "./machine.ts";
+import { type Machine, PORTS, isNode } from "./machine.ts";
 
 /** Startup usually takes seconds, but minutes on an overloaded machine. */
 const READY_TIMEOUT_MS = 180_000;
-const POLL_MS = 200;
+const POLL_MS = 100;
 /** A TLS handshake alone can take seconds on an overloaded machine. */
 const REQUEST_TIMEOUT_MS = 10_000;
 
-/** Waits until `/readyz` succeeds: for the store and apiserver on a server, or for the agent on a node. */
+/** Waits until `/readyz` succeeds: for the store and apiserver on a server, and for the agent on a node. */
 export async function waitReady(host: Machine): Promise<void> {
   const deadline = performance.now() + READY_TIMEOUT_MS;
-  while (!(await isReady(host))) {
-    if (performance.now() > deadline) {
-      throw new TriremeError(
-        "Timeout",
-        `${host.role} "${host.name}" did not become ready in time; see the logs in ${host.dir}/log`,
-      );
+  for (const endpoint of endpointsOf(host)) {
+    while (!(await respondsOk({ host: host.address, ...endpoint }))) {
+      if (performance.now() > deadline) {
+        throw new TriremeError(
+          "Timeout",
+          `${host.role} "${host.name}" did not become ready in time; see the logs in ${host.dir}/log`,
+        );
+      }
+      await sleep(POLL_MS);
     }
-    await sleep(POLL_MS);
   }
 }
 
-async function isReady(host: Machine): Promise<boolean> {
-  const read = (file: string): Buffer => readFileSync(`${host.dir}/pki/${file}`);
+function endpointsOf(host: Machine): RequestOptions[] {
   // Skip TLS verification: only the status code matters, and after an upgrade the agent's certificate may be signed by
   // a different CA.
-  if (host.role === "node")
-    return respondsOk({ host: host.address, port: PORTS.agentHttps, rejectUnauthorized: false });
+  const agent = isNode(host) ? [{ port: PORTS.agentHttps, rejectUnauthorized: false }] : [];
+  if (host.role === "node") return agent;
+  const read = (file: string): Buffer => readFileSync(`${host.dir}/pki/${file}`);
   const identity = { ca: read("store-ca.crt"), cert: read("store-apiserver.crt"), key: read("store-apiserver.key") };
-  return (
-    (await respondsOk({ host: host.address, port: PORTS.storeMetrics, ...identity })) &&
-    (await respondsOk({ host: host.address, port: PORTS.https, ca: read("ca.crt") }))
-  );
+  return [{ port: PORTS.storeMetrics, ...identity }, { port: PORTS.https, ca: read("ca.crt") }, ...agent];
 }
 
 function respondsOk(options: RequestOptions): Promise<boolean> {

@@ -49,7 +49,7 @@ export { servingPair } from "./serving-pair.ts";
 export { type Renewal, type Validity, decideRenewal } from "./decide-renewal.ts";
 export { type IdentityFiles, LiveIdentity, type TlsFiles } from "./live-identity.ts";
 export { CONNECTION_BOUNDS, MIN_TLS_VERSION, TlsListener, type TlsListenerOptions, followTls } from "./tls-listener.ts";
-export { type NodeIdentity, hostIdOf, nodeIdentities } from "./node-identities.ts";
+export { BUS_CLAIMS_SECONDS, type NodeIdentity, hostIdOf, nodeIdentities } from "./node-identities.ts";
 export {
   CLIENT_AUTHORITIES_FILE,
   NODE_AUTHORITY,

@@ -1,5 +1,10 @@
 import { createHash } from "node:crypto";
 
+/**
+ * Lifetime of a node's NATS credentials. Nodes renew them earlier; a removed node keeps its access until they expire.
+ */
+export const BUS_CLAIMS_SECONDS = 24 * 60 * 60;
+
 /** A node certificate issued by the node CA, stored as `<file>.crt` and `<file>.key`. */
 export interface NodeIdentity {
   readonly file: "node" | "dns";

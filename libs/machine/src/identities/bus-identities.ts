@@ -13,7 +13,7 @@ import {
   relayPermissions,
   schedulerPermissions,
 } from "@trireme/bus";
-import { CLIENT_AUTHORITIES_FILE } from "@trireme/pki";
+import { BUS_CLAIMS_SECONDS, CLIENT_AUTHORITIES_FILE } from "@trireme/pki";
 import type { HostFile } from "../host-file.ts";
 import { type Machine, PORTS } from "../machine.ts";
 import type { BusIdentityPlan } from "./certificates.ts";
@@ -34,7 +34,9 @@ export function createBusRoot(cluster: string): BusRoot {
 
 /** Issues NATS credentials with the permissions for the identity's role, and returns them as JSON. */
 export function createBusCredentials(identity: BusIdentityPlan, root: BusRoot): string {
-  return JSON.stringify(createUser({ name: identity.name, ...permissionsOf(identity) }, root.account));
+  // The agent renews credentials that expire, which also updates their permissions after an upgrade.
+  const expiry = identity.node === undefined ? {} : { expires: Math.floor(Date.now() / 1000) + BUS_CLAIMS_SECONDS };
+  return JSON.stringify(createUser({ name: identity.name, ...expiry, ...permissionsOf(identity) }, root.account));
 }
 
 /** Renders a server's `nats.conf`. */

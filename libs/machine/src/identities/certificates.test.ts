@@ -18,13 +18,23 @@ const hosts = [
 
 describe("identities", () => {
   it("grants system:masters to no host, and gives each node its own name", () => {
-    const certificates = hosts.flatMap(certificatesOf);
+    const certificates = hosts.flatMap((one) => certificatesOf(one, "id"));
     expect(certificates.filter((certificate) => certificate.o === "system:masters")).toEqual([]);
     expect(certificates.filter((it) => it.file === "node").map((it) => it.cn)).toEqual([
       "system:node:node1",
       "system:node:node2",
     ]);
-    expect(certificatesOf(hosts[2]!).every((certificate) => certificate.ca === "node-ca")).toBe(true);
+    expect(certificatesOf(hosts[2]!, "id").every((certificate) => certificate.ca === "node-ca")).toBe(true);
+  });
+
+  it("gives the node of a server the same certificates as any node", () => {
+    const server = hosts[0]!;
+    const ofNode = certificatesOf({ ...server, role: "node" }, "id");
+    expect(ofNode).toMatchObject([
+      { ca: "node-ca", ou: "id" },
+      { ca: "node-ca", ou: "id" },
+    ]);
+    expect(certificatesOf({ ...server, withNode: true }, "id")).toEqual([...certificatesOf(server, "id"), ...ofNode]);
   });
 
   it("gives every NATS user a unique name", () => {

@@ -1,5 +1,5 @@
 import { APISERVER_NAME, NODE_AUTHORITY_FILE, nodeIdentities } from "@trireme/pki";
-import { API_SERVICE_ADDRESS, type Machine } from "../machine.ts";
+import { API_SERVICE_ADDRESS, type Machine, isNode } from "../machine.ts";
 
 /** The cluster's root CAs. Store and peer certificates grant no access to the API, and vice versa. */
 export type RootCaName = "ca" | "store-ca" | "peer-ca";
@@ -21,6 +21,8 @@ export interface CertificatePlan {
   readonly ca: CaName;
   readonly cn: string;
   readonly o?: string;
+  /** The host ID, in the certificates of a node. */
+  readonly ou?: string;
   readonly sans?: readonly string[];
   readonly server?: true;
   readonly client?: true;
@@ -40,15 +42,14 @@ export interface BusIdentityPlan {
 const NATS_NAME = "nats.trireme";
 
 /** Returns the certificates to issue for a host. Each grants only the privileges that its process needs. */
-export function certificatesOf(host: Machine): CertificatePlan[] {
+export function certificatesOf(host: Machine, hostId: string): CertificatePlan[] {
   const dir = `${host.dir}/pki`;
   const cert = (file: string, rest: Omit<CertificatePlan, "dir" | "file">): CertificatePlan => ({ dir, file, ...rest });
   const local = [host.address, "127.0.0.1", "localhost"];
-  if (host.role === "node") {
-    return nodeIdentities(host.name, host.address).map(({ file, ...identity }) =>
-      cert(file, { ca: NODE_AUTHORITY_FILE, ...identity, server: true, client: true }),
-    );
-  }
+  const ofNode = (isNode(host) ? nodeIdentities(host.name, host.address) : []).map(({ file, ...identity }) =>
+    cert(file, { ca: NODE_AUTHORITY_FILE, ...identity, ou: hostId, server: true, client: true }),
+  );
+  if (host.role === "node") return ofNode;
   const apiNames = [
     "kubernetes",
     "kubernetes.default",
@@ -79,6 +80,7 @@ export function certificatesOf(host: Machine): CertificatePlan[] {
     cert("nats", { ca: "ca", cn: `nats:${host.name}`, sans: [NATS_NAME, host.address], server: true, client: true }),
     cert("scheduler", { ca: "ca", cn: "system:kube-scheduler", client: true }),
     cert("controllers", { ca: "ca", cn: "system:kube-controller-manager", client: true }),
+    ...ofNode,
   ];
 }
 
@@ -87,15 +89,12 @@ export function authoritiesOf(host: Pick<Machine, "role">): RootCaName[] {
   return host.role === "node" ? ["ca"] : ["ca", "store-ca", "peer-ca"];
 }
 
+/** Returns the NATS credentials that a server issues for itself. */
 export function busIdentitiesOf(host: Machine): BusIdentityPlan[] {
   const dir = `${host.dir}/pki`;
-  if (host.role === "node") {
-    return [
-      { dir, file: "node", role: "node", name: `node:${host.name}`, node: host.name },
-      { dir, file: "dns", role: "dns", name: `dns:${host.name}`, node: host.name },
-    ];
-  }
+  const ofNode = isNode(host) ? (["node", "dns"] as const) : [];
   return [
+    ...ofNode.map((role) => ({ dir, file: role, role, name: `${role}:${host.name}`, node: host.name })),
     { dir, file: "relay", role: "relay", name: `relay:${host.name}` },
     { dir, file: "scheduler", role: "scheduler", name: `scheduler:${host.name}` },
     { dir, file: "controllers", role: "controllers", name: `controllers:${host.name}` },

@@ -1,18 +1,21 @@
 import { existsSync, readFileSync, utimesSync } from "node:fs";
 import {
   type Ca,
+  NODE_AUTHORITY_FILE,
   SEALING_FILE,
   createCa,
   createSealingRing,
   createSigningKey,
   ensureNodeAuthority,
+  hostIdOf,
   issue,
+  publicKeyOf,
   readCa,
   sharedFolderOf,
   writeKeyPair,
   writePrivateFile,
 } from "@trireme/pki";
-import { knownServers, writeIfChanged } from "../files.ts";
+import { ensureHostKey, knownServers, writeIfChanged } from "../files.ts";
 import type { HostFile } from "../host-file.ts";
 import { type Machine, PORTS } from "../machine.ts";
 import type { BusRoot } from "./bus-identities.ts";
@@ -32,6 +35,7 @@ export async function createSharedKeys(host: Machine, cluster: string): Promise<
   for (const [name, cn] of Object.entries(AUTHORITIES)) {
     if (!existsSync(`${shared}/${name}.crt`)) writeKeyPair(shared, name, await createCa(cn));
   }
+  await ensureNodeAuthority(`${host.dir}/pki`);
   if (!existsSync(`${shared}/bus.json`)) {
     const { createBusRoot } = await import("./bus-identities.ts");
     writePrivateFile(`${shared}/bus.json`, JSON.stringify(createBusRoot(cluster)));
@@ -44,14 +48,14 @@ export async function createSharedKeys(host: Machine, cluster: string): Promise<
 export async function createServerIdentities(host: Machine, file: HostFile): Promise<void> {
   const pki = `${host.dir}/pki`;
   const shared = sharedFolderOf(pki);
-  await ensureNodeAuthority(pki);
-  const authorities = new Map<CaName, Ca>();
+  const hostId = hostIdOf(publicKeyOf(await ensureHostKey(host.dir)));
+  const authorities = new Map<CaName, Ca>([[NODE_AUTHORITY_FILE, await ensureNodeAuthority(pki)]]);
   for (const name of authoritiesOf(host)) {
     const ca = readCa(shared, name);
     authorities.set(name, ca);
     writeIfChanged(`${pki}/${name}.crt`, ca.cert);
   }
-  await Promise.all(certificatesOf(host).map((plan) => ensureCertificate(plan, authorities)));
+  await Promise.all(certificatesOf(host, hostId).map((plan) => ensureCertificate(plan, authorities)));
   await ensureKubeconfig(host, file.cluster, readCa(shared, "ca"));
   const { createBusCredentials, natsConfigOf } = await import("./bus-identities.ts");
   const root = JSON.parse(readFileSync(`${shared}/bus.json`, "utf8")) as BusRoot;

@@ -14,8 +14,8 @@ import {
   writePrivateFile,
   writeSharedFolder,
 } from "@trireme/pki";
-import { ensureHostKey, writeHostFile } from "../files.ts";
-import { type HostFile, admittedFile } from "../host-file.ts";
+import { ensureHostKey, readHostFile, writeHostFile } from "../files.ts";
+import { type HostFile, admittedFile, isFounder } from "../host-file.ts";
 import { createServerIdentities } from "../identities/server-identities.ts";
 import type { Machine } from "../machine.ts";
 import { pinCa, postPinned, serverUrl } from "./pinned.ts";
@@ -55,6 +55,9 @@ export async function joinCluster(host: Machine, { join, token, replace }: JoinO
     const { code, message } = errorFromResponse(status, Buffer.from(body));
     throw new TriremeError(code, `${server.host} rejected the join request of ${role} "${name}": ${message}`);
   }
+  const existing = readHostFile(host.dir);
+  // A founding member already has its keys, and its store is running.
+  if (existing !== undefined && isFounder(existing)) return existing;
   const answer = JSON.parse(body) as JoinAnswer;
   // Older servers omit `replace` from the response.
   const file = admittedFile(host, answer, answer.replace ?? replace);

@@ -1,7 +1,7 @@
 import { readFileSync, statSync } from "node:fs";
 import { TriremeError, sleep } from "@trireme/base";
 import { signalProcess } from "../cgroups.ts";
-import { readLivePid } from "./process-id.ts";
+import { isAlive, readLivePid } from "./process-id.ts";
 import type { ChildSpec, SupervisorSpec } from "./supervisor-spec.ts";
 
 /** Allows time for a store to transfer leadership, or an apiserver to drain requests, before exiting. */
@@ -36,17 +36,16 @@ function commandOf(pid: number | undefined): string[] | undefined {
 }
 
 /**
- * Restarts a supervisor's outdated children one at a time, waiting for `ready` after each, and returns their names. If
+ * Restarts a supervisor's outdated children one at a time and returns their names. `around` wraps each restart. If
  * the spec has changed, send SIGHUP to the supervisor first.
  */
 export async function restartOutdated(
   { children }: SupervisorSpec,
-  ready: (child: ChildSpec) => Promise<void>,
+  around = (_: ChildSpec, restart: () => Promise<void>): Promise<void> => restart(),
 ): Promise<string[]> {
   const restarted: string[] = [];
   for (const child of children.filter(isOutdated)) {
-    await restart(child);
-    await ready(child);
+    await around(child, () => restart(child));
     restarted.push(child.name);
   }
   return restarted;
@@ -66,5 +65,21 @@ async function restart(child: ChildSpec): Promise<void> {
       throw new TriremeError("Timeout", `${child.name} did not restart in time; see ${child.logFile}`);
     }
     await sleep(POLL_MS);
+  }
+}
+
+/** Terminates the named processes of a machine one after the other. Their supervisor must be stopped first. */
+export async function stopProcesses(dir: string, names: readonly string[]): Promise<void> {
+  for (const name of names) {
+    const id = readLivePid(`${dir}/run/${name}.pid`);
+    if (id === undefined) continue;
+    signalProcess(id.pid, "SIGTERM");
+    const started = performance.now();
+    while (isAlive(id)) {
+      const elapsed = performance.now() - started;
+      if (elapsed > RESTART_TIMEOUT_MS) throw new TriremeError("Timeout", `${name} (pid ${id.pid}) did not exit`);
+      if (elapsed > STOP_TIMEOUT_MS) signalProcess(id.pid, "SIGKILL");
+      await sleep(POLL_MS);
+    }
   }
 }

@@ -1,7 +1,7 @@
 import { EXIT_REMOVED } from "@trireme/base";
 import type { ServerAddress } from "@trireme/pki";
 import { type HostFile, initialStore } from "../host-file.ts";
-import { type Machine, PORTS } from "../machine.ts";
+import { type Machine, PORTS, isNode } from "../machine.ts";
 import { removedFileOf } from "./removed.ts";
 import type { ChildSpec } from "./supervisor-spec.ts";
 
@@ -37,12 +37,14 @@ export const STORE_NODE_FLAGS = [...NODE_FLAGS, "--max-semi-space-size=2", "--he
 
 /** Returns the processes to run on a host, in start order. */
 export function childrenOf(file: HostFile, host: Machine, programs: Programs): ChildSpec[] {
-  return host.role === "server" ? serverChildren(file, host, programs) : nodeChildren(file, host, programs);
+  const server = host.role === "server" ? serverChildren(file, host, programs) : [];
+  const node = isNode(host) && file.phase === "joined" ? nodeChildren(file, host, programs) : childrenBeforeJoin(host);
+  return [...server, ...node];
 }
 
 /** Returns the processes to run before a host has joined. Nodes start containerd early so that it can load images. */
 export function childrenBeforeJoin(host: Machine): ChildSpec[] {
-  return host.role === "node" ? [containerd(host)] : [];
+  return isNode(host) ? [containerd(host)] : [];
 }
 
 function serverChildren(file: HostFile, host: Machine, programs: Programs): ChildSpec[] {
@@ -141,7 +143,12 @@ export function criSocketOf(host: Machine): string {
 }
 
 /** The supervisor holds little state, so keep its heap small. */
-export const SUPERVISOR_NODE_FLAGS = ["--max-old-space-size=48", "--max-semi-space-size=1", "--v8-pool-size=0"];
+const SUPERVISOR_NODE_FLAGS = ["--max-old-space-size=48", "--max-semi-space-size=1", "--v8-pool-size=0"];
+
+/** Returns the command that supervises the processes in a spec file. */
+export function supervisorCommand(programs: Programs, specFile: string): string[] {
+  return [programs.node, ...SUPERVISOR_NODE_FLAGS, `${programs.bundles}/supervisor.mjs`, `--spec=${specFile}`];
+}
 
 /**
  * Returns all server endpoints, comma-separated. A server lists itself first. A node rotates the list by the numeric

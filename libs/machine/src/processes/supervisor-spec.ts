@@ -6,7 +6,7 @@ export interface ChildSpec {
   readonly logFile: string;
   /** Contains `{pid, startTime}`, so that a restarted supervisor can adopt the child. */
   readonly pidFile: string;
-  /** While this file exists the child is not started. */
+  /** While this file exists the child is not started. Send SIGHUP to the supervisor after deleting it. */
   readonly holdFile?: string;
   /** The child is started only while this file exists. */
   readonly needsFile?: string;

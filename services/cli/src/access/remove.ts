@@ -11,6 +11,7 @@ import {
   type Pod,
   SECRETS,
   type Secret,
+  isNodeReady,
 } from "@trireme/api";
 import { TriremeError, errorFrom, hasCode, sleep } from "@trireme/base";
 import { type Members, openMembers } from "@trireme/machine";
@@ -31,7 +32,7 @@ const RETRY_MS = 500;
 const DRAIN_TIMEOUT_MS = 300_000;
 
 /** Deletes a machine's record and invalidates its tokens: its certificates are rejected, and its name is free again. */
-export async function deleteMachineRecord(access: Access, name: string, role: "server" | "node"): Promise<void> {
+async function deleteMachineRecord(access: Access, name: string, role: "server" | "node"): Promise<void> {
   const { client } = access;
   // Loop, because the machine may rejoin with one of its tokens before they are all invalidated.
   do await ignoreNotFound(client.resource<ConfigMap>(CONFIGMAPS, NAMESPACE).delete(hostRecordName(name)));
@@ -47,11 +48,15 @@ async function invalidateTokens(access: Access, name: string, role: "server" | "
   return used.length > 0;
 }
 
-/** Removes a server: first from the server list, so that clients disconnect, then from the store. */
+/**
+ * Removes a server: first from the server list, so that clients disconnect, then from the store. If the server is also
+ * a Ready node, it is drained before, unless `force` is set.
+ */
 export async function removeServer(
   access: Access,
   at: { readonly pkiDir: string; readonly servers: readonly ServerAddress[] },
   name: string,
+  force: boolean,
   progress: Progress,
 ): Promise<void> {
   const members = await openMembers(at.servers, at.pkiDir);
@@ -71,7 +76,8 @@ export async function removeServer(
       );
     }
     const wasReady = await isReady(access, record?.data?.["address"]);
-    await deleteMachineRecord(access, name, "server");
+    const node = await ignoreNotFound(access.client.resource<Node>(NODES).get(name));
+    await removeMachine(access, name, "server", force || node === undefined || !isNodeReady(node), progress);
     await progress.step(`remove ${name} from the server list`, () => waitUnlisted(access, record?.data?.["address"]));
     if (wasReady) await sleep(CLIENT_FAILOVER_MS);
     if (member !== undefined)
@@ -98,18 +104,33 @@ async function removeMember(members: Members, id: bigint): Promise<void> {
 
 /** Removes a node: drains it unless `force` is set, and deletes its record and its Node object. */
 export async function removeNode(access: Access, name: string, force: boolean, progress: Progress): Promise<void> {
-  const nodes = access.client.resource<Node>(NODES);
-  const node = await ignoreNotFound(nodes.get(name));
+  const node = await ignoreNotFound(access.client.resource<Node>(NODES).get(name));
   const record = await ignoreNotFound(
     access.client.resource<ConfigMap>(CONFIGMAPS, NAMESPACE).get(hostRecordName(name)),
   );
   if (node === undefined && record === undefined)
     throw new TriremeError("NotFound", `the cluster has no node "${name}"`);
-  if (node !== undefined) {
-    await nodes.patch(name, { type: "merge", body: { spec: { unschedulable: true } } });
-    if (!force) await progress.step(`drain ${name}`, () => drain(access, name));
+  if (record?.data?.["role"] === "server") {
+    throw new TriremeError(
+      "Conflict",
+      `"${name}" is a server: remove it with ./tri server remove ${name}, or only move its pods with ./tri drain ${name}`,
+    );
   }
-  await deleteMachineRecord(access, name, "node");
+  await removeMachine(access, name, "node", force, progress);
+}
+
+/** Deletes a machine's record and its Node object, if it has one. Drains the node first unless `force` is set. */
+export async function removeMachine(
+  access: Access,
+  name: string,
+  role: "server" | "node",
+  force: boolean,
+  progress: Progress,
+): Promise<void> {
+  const nodes = access.client.resource<Node>(NODES);
+  const node = await ignoreNotFound(nodes.patch(name, { type: "merge", body: { spec: { unschedulable: true } } }));
+  if (node !== undefined && !force) await progress.step(`drain ${name}`, () => drain(access, name));
+  await deleteMachineRecord(access, name, role);
   await ignoreNotFound(nodes.delete(name));
   if (force) {
     // Force-delete the pods, since the removed node can no longer confirm that they have stopped.

@@ -7,7 +7,7 @@ import { killHost } from "../local/hosts.ts";
 import { createIdentities, isLegacy } from "../local/identities.ts";
 import { hostPid, keeperPid, prepareHosts } from "../local/keeper.ts";
 import { holdFileOf } from "../local/processes.ts";
-import { restoreServer } from "./restore-server.ts";
+import { deleteServerData, restoreServer } from "./restore-server.ts";
 import type { Unpacked } from "./unpack.ts";
 
 /** Names of a server's pid files. */
@@ -43,14 +43,12 @@ export async function restoreServers(plan: ClusterPlan, backup: Unpacked, progra
   prepareHosts(plan, programs);
 }
 
-/** Stops a server and deletes its data, except logs. */
+/** Stops a server and deletes its data. */
 async function deleteData(plan: ClusterPlan, host: HostPlan): Promise<void> {
   mkdirPrivate(`${host.dir}/run`);
   // killHost also writes a hold file, which stops the keeper from restarting the host during the restore.
   if (keeperPid(plan) !== undefined) await killHost(host);
-  for (const name of readdirSync(host.dir)) {
-    if (name !== "run" && name !== "log") rmSync(`${host.dir}/${name}`, { recursive: true, force: true });
-  }
+  deleteServerData(host.dir);
   for (const name of readdirSync(`${host.dir}/run`)) {
     if (`${host.dir}/run/${name}` !== holdFileOf(host)) rmSync(`${host.dir}/run/${name}`, { force: true });
   }

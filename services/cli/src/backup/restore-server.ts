@@ -1,5 +1,5 @@
 import { randomBytes } from "node:crypto";
-import { existsSync } from "node:fs";
+import { existsSync, rmSync } from "node:fs";
 import { TriremeError } from "@trireme/base";
 import { DEFAULT_RANGES, type Machine, PORTS, type Programs, firstServerFile, initServer } from "@trireme/machine";
 import { hostRecordName, mkdirPrivate, writeSharedFolder } from "@trireme/pki";
@@ -17,6 +17,13 @@ const EXCLUDED_KEYS = [
   `/registry/core/configmaps/kube-system/${hostRecordName("{member}")}`,
   "/registry/discovery.k8s.io/endpointslices/default/kubernetes",
 ];
+
+/** Deletes a server's data and identity. Logs are kept, and so are the volumes and images of its node. */
+export function deleteServerData(dir: string): void {
+  for (const name of ["store", "pki", "nats", "admin.kubeconfig", "servers.json", "host.json"]) {
+    rmSync(`${dir}/${name}`, { recursive: true, force: true });
+  }
+}
 
 /** Creates the restored cluster's first server in an empty data directory. */
 export async function restoreServer(

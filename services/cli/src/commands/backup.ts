@@ -118,11 +118,11 @@ function serversOf({ cluster, dataDir }: ServersOptions): Servers {
 function serverAt(dir: string): Servers {
   const file = readHostFile(dir);
   if (file === undefined) throw new TriremeError("NotFound", `${dir}/host.json is missing: no server has joined here`);
-  const { cluster, address, serviceCidr, podCidr, nodePortRange } = file;
+  const { cluster, address, serviceCidr, podCidr, nodePortRange, withNode } = file;
   return {
     cluster,
     hosts: [{ dir, address }],
-    facts: { servers: knownServers(dir, file), serviceCidr, podCidr, nodePortRange },
+    facts: { servers: knownServers(dir, file), serviceCidr, podCidr, nodePortRange, withNode },
   };
 }
 

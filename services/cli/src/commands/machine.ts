@@ -1,17 +1,24 @@
+import { resolve } from "node:path";
 import { TriremeError } from "@trireme/base";
-import { type JoinOptions, type Machine, readHostFile } from "@trireme/machine";
+import { type JoinOptions, type Machine, readHostFile, stopProcesses, waitReady } from "@trireme/machine";
 import type { HostRole } from "@trireme/pki";
 import { Command, Option } from "commander";
+import { checkNewNode, defaultAddress, defaultName } from "../machine/defaults.ts";
+import { installService } from "../machine/install.ts";
 import { findPrograms } from "../machine/programs.ts";
-import { runAgent } from "../machine/run-agent.ts";
-import { runServer } from "../machine/run-server.ts";
+import { checkNotRunning, describeStarted, execSupervisor, finishStart, prepareMachine } from "../machine/run.ts";
+import { type AcmeOptions, acmeSettings, applySettings } from "../machine/settings.ts";
 import { SHUTDOWN_SECONDS, shutDownPods } from "../machine/shutdown.ts";
+import { createProgress } from "../progress.ts";
 import { dataDirOption } from "./cluster-option.ts";
 
 /** Default cgroup under which the `pods` cgroup is created. */
 const CGROUP = "/trireme";
 
-interface MachineOptions {
+interface MachineOptions extends AcmeOptions {
+  readonly withNode?: true;
+  readonly install?: true;
+  readonly postStart?: true;
   readonly name?: string;
   readonly address?: string;
   readonly dataDir: string;
@@ -29,24 +36,43 @@ export function cgroupOption(): Option {
 
 const JOIN_HELP = `
 The first start creates a cluster (server only), or joins one with --join and --token. Later starts
-read the data directory. The command stays in the foreground and restarts the machine's processes
-when they exit. The processes keep running after it exits, and its next start adopts them. An
-interrupted join can be repeated.`;
+read the data directory. Without --install, the command stays in the foreground and restarts the
+machine's processes when they exit. The processes keep running after it exits, and its next start
+adopts them. An interrupted join can be repeated.`;
 
-/** `server` and `agent`: run the processes of one machine, in the foreground. */
+/** `server` and `agent`: run the processes of one machine. */
 export function machineCommand(name: "server" | "agent", description: string): Command {
   const role: HostRole = name === "server" ? "server" : "node";
   const command = new Command(name)
     .description(description)
-    .addOption(new Option("--name <name>", "the machine's name, unique in the cluster").env("TRIREME_NAME"))
-    .addOption(new Option("--address <ip>", "the machine's address, reachable from all others").env("TRIREME_ADDRESS"))
+    .addOption(
+      new Option("--name <name>", "the machine's name, unique in the cluster (default: its host name)").env(
+        "TRIREME_NAME",
+      ),
+    )
+    .addOption(
+      new Option(
+        "--address <ip>",
+        "the machine's address, reachable from all others (default: that of its default route)",
+      ).env("TRIREME_ADDRESS"),
+    )
     .addOption(dataDirOption())
     .addOption(cgroupOption())
     .addOption(new Option("--join <url>", "https://HOST:6443 of any server of the cluster").env("TRIREME_JOIN"))
     .addOption(new Option("--token <token>", "the output of ./tri token create").env("TRIREME_TOKEN"))
+    .option("--install", "run as a systemd service that starts at boot, and return when it is ready")
+    .addOption(new Option("--post-start", "complete the start; used by the supervisor").hideHelp())
     .addHelpText("after", JOIN_HELP);
   if (role === "server") {
     command
+      .addCommand(stopCommand())
+      .addOption(new Option("--with-node", "also run pods on this machine, from now on").env("TRIREME_WITH_NODE"))
+      .option(
+        "--acme-email <address>",
+        "get certificates for Ingresses from an ACME issuer; accepts its terms of service",
+      )
+      .option("--acme-directory <url>", "the ACME issuer (default: Let's Encrypt)")
+      .option("--acme-ca <file>", "CA certificates of a private issuer's URL")
       .addOption(
         new Option("--cluster-name <name>", "name of a new cluster").env("TRIREME_CLUSTER_NAME").default("trireme"),
       )
@@ -56,16 +82,32 @@ export function machineCommand(name: "server" | "agent", description: string): C
         ),
       );
   }
-  return command.action(async (options: MachineOptions) => {
-    const host = machineOf(options, role);
-    const joinOptions = joinOptionsOf(options);
-    const programs = findPrograms();
-    const { clusterName: cluster } = options;
-    process.exitCode =
-      role === "server"
-        ? await runServer(host, { cluster, joinOptions }, programs)
-        : await runAgent(host, joinOptions, programs);
-  });
+  return command.action((options: MachineOptions) => start(options, role));
+}
+
+async function start(options: MachineOptions, role: HostRole): Promise<void> {
+  const host = await machineOf(options, role);
+  const settings = acmeSettings(options);
+  const programs = findPrograms();
+  const progress = createProgress();
+  if (options.postStart) return finishStart(host, settings, programs, progress);
+  if (!options.install) checkNotRunning(host);
+  const file = await prepareMachine(host, options.clusterName, joinOptionsOf(options));
+  if (!options.install) execSupervisor(host, file, programs, [...process.argv, "--post-start"]);
+  await installService(host, progress);
+  await progress.step(`${host.name} ready`, () => waitReady(host));
+  await applySettings(host, settings);
+  process.stdout.write(describeStarted(host, file));
+}
+
+function stopCommand(): Command {
+  return new Command("stop")
+    .description("stop the control plane of a server without systemd; pods keep running")
+    .action(async (_: unknown, self: Command) => {
+      const { dir, name } = joinedMachine(self.optsWithGlobals());
+      await stopProcesses(dir, ["supervisor", "control", "store", "nats"]);
+      process.stdout.write(`server "${name}" is stopped\n`);
+    });
 }
 
 const SHUTDOWN_HELP = `
@@ -86,25 +128,26 @@ export function shutdownCommand(): Command {
       if (!Number.isInteger(seconds) || seconds < 1) {
         throw new TriremeError("BadRequest", `--timeout ${options.timeout}: must be a number of seconds, at least 1`);
       }
-      const host = machineOf(options, "node");
+      const host = joinedMachine(options);
       await shutDownPods(host, seconds);
       process.stdout.write(`all pods of node "${host.name}" have terminated\n`);
     });
 }
 
-/** Builds the machine description from the options, falling back to the host file. */
-function machineOf(options: MachineOptions, role: HostRole): Machine {
-  const { cgroup, dataDir: dir } = options;
+/** Builds the machine description from the options, the host file and the defaults, in this order. */
+async function machineOf(options: MachineOptions, role: HostRole): Promise<Machine> {
+  const dir = resolve(options.dataDir);
   const file = readHostFile(dir);
-  const name = options.name ?? file?.name;
-  const address = options.address ?? file?.address;
-  if (name === undefined || address === undefined) {
-    throw new TriremeError(
-      "BadRequest",
-      "the first start needs --name and --address (or TRIREME_NAME and TRIREME_ADDRESS)",
-    );
-  }
-  return { name, role, address, dir, cgroup };
+  const name = options.name ?? file?.name ?? defaultName();
+  const address = options.address ?? file?.address ?? (await defaultAddress());
+  if (file === undefined && options.withNode) checkNewNode(name, address);
+  return { name, role, withNode: options.withNode ?? file?.withNode, address, dir, cgroup: options.cgroup };
+}
+
+function joinedMachine({ dataDir: dir, cgroup }: MachineOptions): Machine {
+  const file = readHostFile(dir);
+  if (file === undefined) throw new TriremeError("NotFound", `${dir} is not a machine's data directory (--data-dir)`);
+  return { ...file, dir, cgroup };
 }
 
 function joinOptionsOf({ join, token, replace }: MachineOptions): JoinOptions | undefined {

@@ -9,9 +9,10 @@ import { shutdownCommand } from "./machine.ts";
 export function removeServerCommand(): Command {
   const command = new Command("remove")
     .description("remove a running or failed server; run this on another server")
-    .argument("<name>", "e.g. server2");
+    .argument("<name>", "e.g. server2")
+    .option("--force", "do not drain the server's node", false);
   return withAccess(command).action(async (name: string, _: unknown, self: Command) => {
-    const options: AccessOptions = self.optsWithGlobals();
+    const options: AccessOptions & { force: boolean } = self.optsWithGlobals();
     const file = readHostFile(options.dataDir);
     if (file?.role !== "server") {
       throw new TriremeError(
@@ -25,7 +26,9 @@ export function removeServerCommand(): Command {
     const servers = knownServers(options.dataDir, file).filter((server) => server.name !== name);
     const at = { pkiDir: `${options.dataDir}/pki`, servers };
     // The store and the API must belong to the same cluster.
-    await asAdministrator({ dataDir: options.dataDir }, (access) => removeServer(access, at, name, createProgress()));
+    await asAdministrator({ dataDir: options.dataDir }, (access) =>
+      removeServer(access, at, name, options.force, createProgress()),
+    );
     process.stdout.write(
       `server "${name}" is removed; if its machine still runs, stop its processes and delete its data directory\n`,
     );

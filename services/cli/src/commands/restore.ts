@@ -1,11 +1,11 @@
 import { existsSync, readFileSync, rmSync } from "node:fs";
 import { TriremeError } from "@trireme/base";
-import { type Machine, readHostFile } from "@trireme/machine";
+import { type Machine, readHostFile, readLivePid, stopProcesses } from "@trireme/machine";
 import { Command } from "commander";
 import type { Manifest } from "../backup/archive.ts";
 import { type RecoveryPrivate, parseSecret } from "../backup/recovery-key.ts";
 import { checkServersStopped, restoreServers } from "../backup/restore-local.ts";
-import { restoreServer } from "../backup/restore-server.ts";
+import { deleteServerData, restoreServer } from "../backup/restore-server.ts";
 import { type Unpacked, unpackBackup } from "../backup/unpack.ts";
 import { choosePlan } from "../local/choose-plan.ts";
 import type { ClusterShape } from "../local/cluster-plan.ts";
@@ -24,7 +24,8 @@ reconnect with their existing certificates, and their pods keep running.
 With --cluster, the data of all servers of a local cluster is deleted; the first is restored and the
 others join it. With --data-dir, --name and --address, one server is restored to an empty data
 directory: start it with tri server, and join the other servers with new tokens and empty data
-directories (tri server --join URL --token TOKEN).`;
+directories (tri server --join URL --token TOKEN). With --force, the directory may belong to a
+stopped server; the volumes of its node are kept.`;
 
 interface RestoreOptions {
   readonly cluster?: string;
@@ -43,7 +44,7 @@ export function restoreCommand(): Command {
       .requiredOption("--recovery-key-file <file>", "file with the recovery key; - for stdin")
       .option("--name <name>", "with --data-dir: the server's name")
       .option("--address <ip>", "with --data-dir: the server's address, reachable from all others")
-      .option("--force", "with --cluster: restore even if servers are running", false)
+      .option("--force", "replace the data of existing servers", false)
       .addHelpText("after", RESTORE_HELP),
   ).action(async (file: string, options: RestoreOptions) => {
     const secret = readSecret(options.recoveryKeyFile);
@@ -65,8 +66,7 @@ async function restoreCluster(file: string, secret: RecoveryPrivate, cluster: st
     const found = findCluster(cluster);
     if (found !== undefined && !force) checkServersStopped(found);
     await withUnpacked(file, secret, `${STATE_ROOT}/.restoring-${cluster}`, async (backup) => {
-      const { servers, nodes } = shapeOf(backup.manifest);
-      const plan = found ?? (await choosePlan({ cluster, servers, nodes }));
+      const plan = found ?? (await choosePlan({ cluster, ...shapeOf(backup.manifest) }));
       await progress.step("restore servers", () => restoreServers(plan, backup, findPrograms()));
       await up({ cluster }, progress);
       process.stdout.write(`cluster ${cluster} is restored ${sourceOf(backup.manifest)}\n`);
@@ -79,11 +79,23 @@ async function restoreMachine(file: string, secret: RecoveryPrivate, options: Re
   if (name === undefined || address === undefined) {
     throw new TriremeError("BadRequest", "--name and --address must be used together");
   }
-  if (readHostFile(dir) !== undefined) {
-    throw new TriremeError("AlreadyExists", `${dir} already belongs to a machine: restore to an empty directory`);
+  const existing = readHostFile(dir);
+  if (existing !== undefined && !(options.force && existing.role === "server")) {
+    const remedy = "restore to an empty directory, or replace a server's data with --force";
+    throw new TriremeError("AlreadyExists", `${dir} already belongs to a machine: ${remedy}`);
   }
-  const host: Machine = { name, address, role: "server", dir, cgroup: "" };
+  if (readLivePid(`${dir}/run/supervisor.pid`) !== undefined) {
+    const remedy = "run systemctl stop trireme-server, or ./tri server stop";
+    throw new TriremeError("Conflict", `the server in ${dir} is still running: ${remedy}`);
+  }
   await withUnpacked(file, secret, `${dir}.restoring`, async (backup) => {
+    if (existing !== undefined) {
+      // The processes of the node also receive new certificates. Its containers keep running.
+      await stopProcesses(dir, ["agent", "dns", "control", "store", "nats"]);
+      deleteServerData(dir);
+    }
+    const withNode = existing?.withNode ?? (backup.manifest.facts["withNode"] === true || undefined);
+    const host: Machine = { name, address, role: "server", withNode, dir, cgroup: "" };
     await restoreServer(host, backup.manifest.cluster, backup, findPrograms());
     process.stdout.write(
       `server ${name} is restored to ${dir} ${sourceOf(backup.manifest)}\n` +
@@ -105,10 +117,10 @@ async function withUnpacked(
   }
 }
 
-function shapeOf({ facts }: Manifest): Pick<ClusterShape, "servers" | "nodes"> {
+function shapeOf({ facts }: Manifest): Pick<ClusterShape, "servers" | "nodes" | "small"> {
   const shape = facts["shape"] as Partial<ClusterShape> | undefined;
   const listed = Array.isArray(facts["servers"]) ? facts["servers"].length : 1;
-  return { servers: shape?.servers ?? listed, nodes: shape?.nodes ?? 0 };
+  return { servers: shape?.servers ?? listed, nodes: shape?.nodes ?? 0, small: shape?.small };
 }
 
 function sourceOf({ cluster, createdAt, revision }: Manifest): string {

@@ -22,6 +22,7 @@ registry and loaded onto every node. Nodes that join later copy them.`;
 export function upCommand(): Command {
   const command = new Command("up")
     .description("start the local cluster, wait until it is ready, apply files and wait until they are available")
+    .option("--small", "create one host that is both server and node; more can be added later")
     .option("--servers <n>", "number of servers in a new cluster (default 3)", count(1))
     .option("--nodes <n>", "number of nodes (default 3); more can be added later", count(0))
     .option("-f, --file <file>", "manifest, or folder of manifests, to apply; repeatable", collect)

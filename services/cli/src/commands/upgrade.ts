@@ -51,8 +51,8 @@ async function upgradeMachine(dir: string, cgroup: string): Promise<readonly str
       `${file.role} "${file.name}" is not running; start it with this checkout's ./tri`,
     );
   }
-  const { address, name, role } = file;
-  const host = { name, role, address, dir, cgroup };
+  const { address, name, role, withNode } = file;
+  const host = { name, role, withNode, address, dir, cgroup };
   if (role === "server") await createServerIdentities(host, file);
   writeRunFiles(host, file, findPrograms());
   signalProcess(supervisor.pid, "SIGHUP");

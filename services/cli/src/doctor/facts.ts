@@ -57,7 +57,7 @@ const NODE_PORTS: typeof SERVER_PORTS = [
 /** Collects the facts about this machine. `role` and `address` are used until it has joined a cluster. */
 export async function collectFacts(dataDir: string, role?: HostRole, address?: string): Promise<Facts> {
   const file = readHostFile(dataDir);
-  const expectedRole = file?.role ?? role;
+  const expectedRole = file?.withNode ? undefined : (file?.role ?? role);
   const servers = file === undefined ? [] : knownServers(dataDir, file);
   const ports = [...(expectedRole === "node" ? [] : SERVER_PORTS), ...(expectedRole === "server" ? [] : NODE_PORTS)];
   const at = file?.address ?? address;

@@ -11,6 +11,8 @@ export interface UpOptions {
   readonly cluster: string;
   readonly servers?: number;
   readonly nodes?: number;
+  /** Makes the first server of a new cluster its first node. Both counts then default to one. */
+  readonly small?: true | undefined;
 }
 
 const DEFAULT_HOSTS = 3;
@@ -22,7 +24,7 @@ export async function choosePlan(options: UpOptions): Promise<ClusterPlan> {
   const shape = found.shape;
   const servers = options.servers ?? shape.servers;
   const nodes = options.nodes ?? shape.nodes;
-  if (servers < shape.servers || nodes < shape.nodes) {
+  if (servers < shape.servers || nodes < shape.nodes || (options.small && !shape.small)) {
     throw new TriremeError(
       "Invalid",
       `cluster "${shape.name}" has ${shape.servers} servers and ${shape.nodes} nodes; hosts can only be added. Run ` +
@@ -58,9 +60,10 @@ export async function addHost(cluster: string, name: string): Promise<HostPlan> 
 async function createPlan(options: UpOptions): Promise<ClusterPlan> {
   const release = await waitForLock("allocation");
   try {
-    const { servers = DEFAULT_HOSTS, nodes = DEFAULT_HOSTS } = options;
+    const hosts = options.small ? 1 : DEFAULT_HOSTS;
+    const { servers = hosts, nodes = hosts, small } = options;
     recordSharedFolders();
-    const shape = await createShape(options.cluster, servers, nodes);
+    const shape = await createShape(options.cluster, { servers, nodes, small });
     writeShape(shape);
     return planCluster(shape, STATE_ROOT);
   } finally {

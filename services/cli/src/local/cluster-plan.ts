@@ -1,6 +1,5 @@
 import { TriremeError } from "@trireme/base";
 import type { Machine } from "@trireme/machine";
-import type { HostRole } from "@trireme/pki";
 
 /** The parameters of a local cluster, stored in `cluster.json`. */
 export interface ClusterShape {
@@ -9,6 +8,8 @@ export interface ClusterShape {
   readonly index: number;
   readonly servers: number;
   readonly nodes: number;
+  /** Whether the first server is also the first node (`tri up --small`). It counts as both. */
+  readonly small?: true | undefined;
   /** Names of bare hosts (`tri host add`), in order. */
   readonly added?: readonly string[];
   /** The load balancer's ports on 127.0.0.1. */
@@ -33,6 +34,7 @@ export interface ClusterPlan {
   readonly cgroup: string;
   readonly fabric: FabricPlan;
   readonly servers: readonly HostPlan[];
+  /** Includes the first server of a small cluster. */
   readonly nodes: readonly HostPlan[];
   /** Servers and nodes that `up` manages. */
   readonly managed: readonly HostPlan[];
@@ -77,7 +79,7 @@ export function checkShape(shape: ClusterShape): void {
   }
   // A cluster with bare hosts does not need a managed server.
   checkCount("servers", shape.servers, shape.added === undefined ? 1 : 0, MAX_SERVERS);
-  checkCount("nodes", shape.nodes, 0, MAX_NODES);
+  checkCount("nodes", shape.nodes, shape.small ? 1 : 0, MAX_NODES);
   checkCount("added hosts", shape.added?.length ?? 0, 0, MAX_ADDED);
   checkCount("subnet index", shape.index, 1, 254);
 }
@@ -94,7 +96,7 @@ function checkCount(name: string, count: number, min: number, max: number): void
 export function planCluster(
   shape: ClusterShape,
   stateRoot: string,
-  roleOf: (dir: string) => HostRole | undefined = () => undefined,
+  roleOf: (dir: string) => Pick<Machine, "role" | "withNode"> | undefined = () => undefined,
 ): ClusterPlan {
   checkShape(shape);
   const dir = `${stateRoot}/${shape.name}`;
@@ -106,6 +108,7 @@ export function planCluster(
     return {
       name,
       role,
+      withNode: name === "server1" ? shape.small : undefined,
       address: `${network}.${last}`,
       mac: `02:54:52:1e:${hex(shape.index)}:${hex(last)}`,
       netns: `tri-${shape.name}-${name}`,
@@ -114,13 +117,26 @@ export function planCluster(
     };
   };
   const servers = Array.from({ length: shape.servers }, (_, i) => host("server", i + 1, FIRST_SERVER));
-  const nodes = Array.from({ length: shape.nodes }, (_, i) => host("node", i + 1, FIRST_NODE));
+  const nodes = Array.from({ length: shape.nodes }, (_, i) =>
+    shape.small && i === 0 ? servers[0]! : host("node", i + 1, FIRST_NODE),
+  );
+  const managed = [...new Set([...servers, ...nodes])];
   // Until it has joined, a bare host counts as a node.
   const bare = (shape.added ?? []).map((name, i): HostPlan => {
     const { address, mac } = host("node", i + 1, FIRST_ADDED);
-    const role = roleOf(`${dir}/hosts/${name}`) ?? "node";
+    const { role = "node", withNode } = roleOf(`${dir}/hosts/${name}`) ?? {};
     const netns = `tri-${shape.name}-${name}`;
-    return { name, role, address, mac, netns, dir: `${dir}/hosts/${name}`, cgroup: `${cgroup}/${name}`, isBare: true };
+    return {
+      name,
+      role,
+      withNode,
+      address,
+      mac,
+      netns,
+      dir: `${dir}/hosts/${name}`,
+      cgroup: `${cgroup}/${name}`,
+      isBare: true,
+    };
   });
   return {
     shape,
@@ -137,8 +153,8 @@ export function planCluster(
     },
     servers,
     nodes,
-    managed: [...servers, ...nodes],
-    hosts: [...servers, ...nodes, ...bare],
+    managed,
+    hosts: [...managed, ...bare],
   };
 }
 

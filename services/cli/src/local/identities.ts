@@ -14,16 +14,16 @@ import { type Ca, NODE_AUTHORITY_FILE, readCa, sharedFolderOf, writePrivateFile 
 import { type ClusterPlan, type HostPlan, kubeconfigPath } from "./cluster-plan.ts";
 
 /**
- * Bootstraps the cluster on the first server unless a server already holds the cluster's keys, then issues any missing
- * admin and load balancer certificates. The other hosts receive their certificates when they join.
+ * Bootstraps the cluster on its servers unless a server already holds the cluster's keys, then issues any missing
+ * admin and load balancer certificates. Nodes and later servers receive their certificates when they join.
  */
 export async function createIdentities(plan: ClusterPlan): Promise<void> {
-  const holder = serverWithKeys(plan) ?? (await createNew(plan));
   for (const host of plan.servers) {
     const file = readHostFile(host.dir);
     // A newer release may need certificates that do not exist yet.
     if (file !== undefined) await createServerIdentities(host, file);
   }
+  const holder = serverWithKeys(plan) ?? (await createNew(plan));
   await createClusterIdentities(plan, sharedFolderOf(`${holder.dir}/pki`));
 }
 
@@ -47,11 +47,11 @@ export function rejectLegacy(plan: ClusterPlan): void {
 }
 
 function serverWithKeys(plan: ClusterPlan): HostPlan | undefined {
-  return plan.servers.find((host) => readHostFile(host.dir) !== undefined);
+  return plan.servers.find((host) => readHostFile(host.dir)?.phase === "joined");
 }
 
 async function createNew(plan: ClusterPlan): Promise<HostPlan> {
-  const [first] = plan.servers;
+  const [first, ...others] = plan.servers;
   if (first === undefined) {
     throw new TriremeError(
       "BadRequest",
@@ -65,7 +65,7 @@ async function createNew(plan: ClusterPlan): Promise<HostPlan> {
         `cluster with ./tri down --purge --cluster ${plan.name}`,
     );
   }
-  await createCluster(first, plan.name);
+  await createCluster(first, plan.name, others);
   return first;
 }
 

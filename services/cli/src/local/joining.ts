@@ -3,6 +3,7 @@ import {
   type HostFile,
   type Programs,
   becomeMember,
+  isFounder,
   joinCluster,
   joinedFile,
   readHostFile,
@@ -34,7 +35,7 @@ function joiningHosts(plan: ClusterPlan, recorded: ReadonlySet<string>): HostPla
 
 /**
  * Joins hosts concurrently over the network, as real machines do. `recorded` names the hosts that are already
- * registered. The store accepts one learner at a time, so servers wait for each other. The next `up` resumes an
+ * registered. The store accepts one learner at a time, so added servers wait for each other. The next `up` resumes an
  * interrupted join.
  */
 export async function joinHosts(
@@ -50,37 +51,38 @@ export async function joinHosts(
   const joining = joiningHosts(plan, recorded);
   if (joining.length === 0) return;
   const access = adminAccess(plan);
-  try {
-    await Promise.all(
-      joining.map((host) =>
-        progress.step(`${host.name} joins`, () => join({ plan, programs, progress, access, recorded, host })),
-      ),
-    );
-  } finally {
-    access.client.close();
-  }
+  // Admit all hosts before starting any, because starting processes would slow down the remaining admissions.
+  const admitAll = () => Promise.all(joining.map((host) => admit({ plan, access, host }, recorded)));
+  await progress.step("hosts admitted", admitAll).finally(() => access.client.close());
+  await startProcesses(plan, programs);
+  const servers = joining.filter(({ role }) => role === "server");
+  await Promise.all(
+    servers.map((host) => progress.step(`${host.name} joins`, () => finishJoin(plan, host, programs, progress))),
+  );
 }
 
 interface Join {
   readonly plan: ClusterPlan;
-  readonly programs: Programs;
-  readonly progress: Progress;
   readonly access: Access;
-  readonly recorded: ReadonlySet<string>;
   readonly host: HostPlan;
 }
 
-async function join(joining: Join): Promise<void> {
-  const { plan, programs, progress, recorded, host } = joining;
-  const known = recorded.has(host.name) ? readHostFile(host.dir) : undefined;
-  const file = known ?? (await requestJoin(joining));
-  await startProcesses(plan, programs);
-  if (host.role === "node") return;
-  // The host's supervisor already runs the store, which retries until its member has been added.
-  const starter = { isRunning: () => hostPid(host, "store") !== undefined, start: async () => {} };
-  await becomeMember(host, file, starter, progress.note);
-  writeHostFile(host.dir, joinedFile(file));
-  await startProcesses(plan, programs);
+async function admit(joining: Join, recorded: ReadonlySet<string>): Promise<void> {
+  const { dir, name } = joining.host;
+  const file = (recorded.has(name) ? readHostFile(dir) : undefined) ?? (await requestJoin(joining));
+  if (isFounder(file)) writeHostFile(dir, joinedFile(file));
+}
+
+/** Makes an admitted server a voting member, and waits until it is ready. */
+async function finishJoin(plan: ClusterPlan, host: HostPlan, programs: Programs, progress: Progress): Promise<void> {
+  const file = readHostFile(host.dir);
+  if (file?.phase === "admitted") {
+    // The host's supervisor already runs the store, which retries until its member has been added.
+    const starter = { isRunning: () => hostPid(host, "store") !== undefined, start: async () => {} };
+    await becomeMember(host, file, starter, progress.note);
+    writeHostFile(host.dir, joinedFile(file));
+    await startProcesses(plan, programs);
+  }
   await waitReady(host);
 }
 

@@ -4,13 +4,14 @@ import { TriremeError, sleep } from "@trireme/base";
 import {
   type ProcessId,
   type Programs,
-  SUPERVISOR_NODE_FLAGS,
   type SupervisorSpec,
   cgroupRoots,
   createCgroup,
+  isNode,
   readHostFile,
   readLivePid,
   signalProcess,
+  supervisorCommand,
   writeIfChanged,
   writeRunFiles,
 } from "@trireme/machine";
@@ -70,7 +71,7 @@ export function prepareHosts(plan: ClusterPlan, programs: Programs): void {
 
 /** Whether a host has processes to run. Always true for a node, and true for a server once it has its keys. */
 export function hasProcesses(host: HostPlan): boolean {
-  return host.role === "node" || readHostFile(host.dir) !== undefined;
+  return isNode(host) || readHostFile(host.dir) !== undefined;
 }
 
 /** Starts missing processes and reloads supervisors whose spec has changed. */
@@ -103,10 +104,7 @@ async function startKeeper(plan: ClusterPlan, programs: Programs): Promise<void>
   const cgroups = cgroupRoots().map((root) => `${root}${localCgroup(plan)}`);
   const command = [
     ...enterCommand(cgroups),
-    programs.node,
-    ...SUPERVISOR_NODE_FLAGS,
-    `${programs.bundles}/supervisor.mjs`,
-    `--spec=${keeperSpecFile(plan)}`,
+    ...supervisorCommand(programs, keeperSpecFile(plan)),
     `--pid-file=${keeperPidFile(plan)}`,
   ];
   const log = openSync(`${plan.dir}/log/keeper.log`, "a", 0o600);

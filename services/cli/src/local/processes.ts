@@ -6,8 +6,8 @@ import {
   NODE_FLAGS,
   PORTS,
   type Programs,
-  SUPERVISOR_NODE_FLAGS,
   specFileOf,
+  supervisorCommand,
 } from "@trireme/machine";
 import type { ClusterPlan, HostPlan } from "./cluster-plan.ts";
 
@@ -20,10 +20,7 @@ export function supervisorChild(host: HostPlan, programs: Programs, cgroupDirs: 
         cgroupDirs.map((dir) => `${dir}${host.cgroup}/system`),
         host.netns,
       ),
-      programs.node,
-      ...SUPERVISOR_NODE_FLAGS,
-      `${programs.bundles}/supervisor.mjs`,
-      `--spec=${specFileOf(host)}`,
+      ...supervisorCommand(programs, specFileOf(host)),
     ],
     logFile: `${host.dir}/log/supervisor.log`,
     pidFile: `${host.dir}/run/supervisor.pid`,

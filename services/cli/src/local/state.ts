@@ -2,8 +2,8 @@ import { existsSync, readFileSync, readdirSync } from "node:fs";
 import { createServer } from "node:net";
 import { networkInterfaces } from "node:os";
 import { TriremeError, errorFrom } from "@trireme/base";
-import { type HostFile, PORTS } from "@trireme/machine";
-import { type HostRole, writePrivateFile } from "@trireme/pki";
+import { PORTS, readHostFile } from "@trireme/machine";
+import { writePrivateFile } from "@trireme/pki";
 import { type ClusterPlan, type ClusterShape, planCluster } from "./cluster-plan.ts";
 
 /** State directory for all local clusters on this machine. */
@@ -17,13 +17,7 @@ export function clusterFile(name: string): string {
 export function findCluster(name: string): ClusterPlan | undefined {
   if (!existsSync(clusterFile(name))) return undefined;
   const shape = JSON.parse(readFileSync(clusterFile(name), "utf8")) as ClusterShape;
-  return planCluster(shape, STATE_ROOT, roleIn);
-}
-
-/** Returns the role of a host that has joined. */
-function roleIn(dir: string): HostRole | undefined {
-  const path = `${dir}/host.json`;
-  return existsSync(path) ? (JSON.parse(readFileSync(path, "utf8")) as HostFile).role : undefined;
+  return planCluster(shape, STATE_ROOT, readHostFile);
 }
 
 /** Returns the plan of an existing cluster. Throws NotFound. */
@@ -49,14 +43,16 @@ export function writeShape(shape: ClusterShape): void {
 }
 
 /** Chooses a free subnet and free ports for a new cluster. */
-export async function createShape(name: string, servers: number, nodes: number): Promise<ClusterShape> {
+export async function createShape(
+  name: string,
+  size: Pick<ClusterShape, "servers" | "nodes" | "small">,
+): Promise<ClusterShape> {
   const others = clusterNames().map((other) => readCluster(other).shape);
   const shape = {
     name,
     index: freeIndex(others),
-    servers,
-    nodes,
-    ...(servers === 0 ? { added: [] } : {}),
+    ...size,
+    ...(size.servers === 0 ? { added: [] } : {}),
     ...(await freePorts(others)),
   };
   planCluster(shape, STATE_ROOT);

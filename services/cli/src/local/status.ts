@@ -1,4 +1,4 @@
-import { PORTS, criSocketOf, readLivePid, removedReason } from "@trireme/machine";
+import { PORTS, criSocketOf, isNode, readLivePid, removedReason } from "@trireme/machine";
 import { type ClusterPlan, type HostPlan, apiAddressOf, kubeconfigPath } from "./cluster-plan.ts";
 import { hostPid } from "./keeper.ts";
 
@@ -72,20 +72,18 @@ export function statusOf(plan: ClusterPlan, observed: ObservedState): ClusterSta
         metrics: `${host.address}:${PORTS.controlMetrics}`,
       },
     })),
-    nodes: plan.hosts
-      .filter((host) => !isServer(host))
-      .map((host) => ({
-        name: host.name,
-        address: host.address,
-        netns: host.netns,
-        pids: {
-          supervisor: pid(host, "supervisor"),
-          agent: pid(host, "agent"),
-          containerd: pid(host, "containerd"),
-          dns: pid(host, "dns"),
-        },
-        criSocket: criSocketOf(host),
-      })),
+    nodes: plan.hosts.filter(isNode).map((host) => ({
+      name: host.name,
+      address: host.address,
+      netns: host.netns,
+      pids: {
+        supervisor: pid(host, "supervisor"),
+        agent: pid(host, "agent"),
+        containerd: pid(host, "containerd"),
+        dns: pid(host, "dns"),
+      },
+      criSocket: criSocketOf(host),
+    })),
     balancer: {
       pid: readLivePid(`${plan.dir}/run/balancer.pid`)?.pid ?? null,
       address: `127.0.0.1:${plan.shape.httpsPort}`,

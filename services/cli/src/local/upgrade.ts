@@ -26,7 +26,7 @@ export async function upgrade(plan: ClusterPlan, progress: Progress): Promise<vo
   await progress.step("all servers ready", () => Promise.all(plan.servers.map((host) => waitReady(host))));
   const { leaders } = await observe(plan);
   const servers = plan.servers.toSorted((a, b) => Number(leaders.has(a.name)) - Number(leaders.has(b.name)));
-  for (const host of [...servers, ...plan.nodes]) {
+  for (const host of new Set([...servers, ...plan.nodes])) {
     await progress.step(`upgrade ${host.name}`, () => upgradeHost(host));
   }
   await waitForNodes(plan, progress);
@@ -36,6 +36,6 @@ export async function upgrade(plan: ClusterPlan, progress: Progress): Promise<vo
     const { children } = JSON.parse(readFileSync(keeperSpecFile(plan), "utf8")) as SupervisorSpec;
     // Restarting the load balancer would drop connections, so it runs the old version until the cluster restarts.
     const supervisors = children.filter(({ name }) => name !== "balancer");
-    await restartOutdated({ name: "keeper", children: supervisors }, async () => undefined);
+    await restartOutdated({ name: "keeper", children: supervisors });
   });
 }

@@ -3,7 +3,6 @@ import { AGENT_RESTARTING, NODES, type Node } from "@trireme/api";
 import {
   type Machine,
   PORTS,
-  isOutdated,
   knownServers,
   readHostFile,
   readSupervisorSpec,
@@ -18,9 +17,11 @@ import { createAccess } from "../access/access.ts";
  */
 export async function upgradeHost(host: Machine): Promise<readonly string[]> {
   await waitReady(host);
-  const spec = readSupervisorSpec(host);
-  if (spec.children.some((child) => child.name === "agent" && isOutdated(child))) await announceRestart(host);
-  return restartOutdated(spec, () => waitReady(host));
+  return restartOutdated(readSupervisorSpec(host), async (child, restart) => {
+    if (child.name === "agent") await announceRestart(host);
+    await restart();
+    await waitReady(host);
+  });
 }
 
 /** Extends the node's grace period. Otherwise its pods are evicted if the agent takes ten seconds to restart. */

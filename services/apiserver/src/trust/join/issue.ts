@@ -3,6 +3,7 @@ import { join } from "node:path";
 import { type NatsSigner, dnsPermissions, nodePermissions, signUser } from "@trireme/bus";
 import { TriremeError } from "@trireme/base";
 import {
+  BUS_CLAIMS_SECONDS,
   type IdentityRequests,
   NODE_AUTHORITY_FILE,
   type NodeIdentity,
@@ -14,11 +15,6 @@ import {
   sharedFolderOf,
   sign,
 } from "@trireme/pki";
-
-/**
- * Lifetime of a node's NATS credentials. Nodes renew them earlier; a removed node keeps its access until they expire.
- */
-export const BUS_CLAIMS_SECONDS = 24 * 60 * 60;
 
 export interface NodeHost {
   readonly name: string;

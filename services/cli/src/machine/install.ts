@@ -1,0 +1,69 @@
+import { spawn } from "node:child_process";
+import { closeSync, existsSync, mkdirSync, openSync, readFileSync, writeFileSync } from "node:fs";
+import { dirname } from "node:path";
+import { type Machine, stopProcesses } from "@trireme/machine";
+import { mkdirPrivate, writePrivateFile } from "@trireme/pki";
+import type { Progress } from "../progress.ts";
+import { runOk } from "../shell.ts";
+import { repoRoot } from "./programs.ts";
+
+/** Exists if systemd is the init system; see sd_booted(3). */
+const SYSTEMD_RUNNING = "/run/systemd/system";
+/** Variables that the service needs to find Node.js and to reach registries. */
+const INHERITED = /^(PATH|HOME|SSL_CERT_(FILE|DIR)|NODE_EXTRA_CA_CERTS|(HTTPS?|NO)_PROXY)$/i;
+
+type Environment = Readonly<Record<string, string | undefined>>;
+
+const commandOf = ({ role }: Machine): string => (role === "server" ? "server" : "agent");
+
+/** Returns the systemd units of a machine by path, for the checkout in `root`. */
+export function unitsOf(host: Machine, root: string): Map<string, string> {
+  const unit = `trireme-${commandOf(host)}.service`;
+  const sources = new Map([[unit, unit]]);
+  if (host.withNode) sources.set(`${unit}.d/with-node.conf`, "with-node.conf");
+  if (host.role === "server")
+    for (const name of ["trireme-backup.service", "trireme-backup.timer"]) sources.set(name, name);
+  const read = (name: string): string =>
+    readFileSync(`${root}/deploy/systemd/${name}`, "utf8").replaceAll("/opt/trireme", root);
+  return new Map([...sources].map(([path, name]) => [`/etc/systemd/system/${path}`, read(name)]));
+}
+
+/** Returns the environment of the service. It has no join token: everything else is in the data directory. */
+export function serviceEnvironment(host: Machine, env: Environment): Environment {
+  const inherited = Object.entries(env).filter(([name]) => INHERITED.test(name));
+  return { ...Object.fromEntries(inherited), TRIREME_DATA_DIR: host.dir, TRIREME_CGROUP: host.cgroup };
+}
+
+/** Starts a machine that has its host file as a systemd service or, without systemd, in the background. */
+export async function installService(host: Machine, progress: Progress): Promise<void> {
+  const command = commandOf(host);
+  const env = serviceEnvironment(host, process.env);
+  if (!existsSync(SYSTEMD_RUNNING)) {
+    progress.note(
+      `warning: systemd is not running, so this ${host.role} does not start at boot; repeat this command then`,
+    );
+    await startDetached(host, env);
+    return;
+  }
+  for (const [path, text] of unitsOf(host, repoRoot())) {
+    mkdirSync(dirname(path), { recursive: true });
+    writeFileSync(path, text);
+  }
+  const lines = Object.entries(env).map(([name, value]) => `${name}=${JSON.stringify(value)}\n`);
+  writePrivateFile(`/etc/trireme/${command}.env`, lines.join(""));
+  const unit = `trireme-${command}`;
+  await runOk(["systemctl", "daemon-reload"]);
+  await runOk(["systemctl", "stop", unit]);
+  // Take over from a command in the foreground.
+  await stopProcesses(host.dir, ["supervisor"]);
+  await runOk(["systemctl", "enable", "--now", unit]);
+  progress.note(`service ${unit} starts at boot; its output is in journalctl -u ${unit}`);
+}
+
+async function startDetached(host: Machine, env: Environment): Promise<void> {
+  await stopProcesses(host.dir, ["supervisor"]);
+  mkdirPrivate(`${host.dir}/log`);
+  const log = openSync(`${host.dir}/log/supervisor.log`, "a", 0o600);
+  spawn(`${repoRoot()}/tri`, [commandOf(host)], { detached: true, stdio: ["ignore", log, log], env }).unref();
+  closeSync(log);
+}

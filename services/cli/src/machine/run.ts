@@ -1,0 +1,140 @@
+import { existsSync } from "node:fs";
+import { TriremeError, errorFrom } from "@trireme/base";
+import {
+  type HostFile,
+  type JoinOptions,
+  type Machine,
+  PORTS,
+  type Programs,
+  becomeMember,
+  createCgroup,
+  createCluster,
+  createServerIdentities,
+  isNode,
+  joinCluster,
+  joinedFile,
+  readHostFile,
+  readLivePid,
+  removedReason,
+  signalProcess,
+  specFileOf,
+  supervisorCommand,
+  waitReady,
+  writeHostFile,
+  writeRunFiles,
+} from "@trireme/machine";
+import { serverAccess } from "../access/server-access.ts";
+import { removeMachine } from "../access/remove.ts";
+import type { Progress } from "../progress.ts";
+import { builtinImages, loadImages } from "./images.ts";
+import { repoRoot } from "./programs.ts";
+import { type Settings, applySettings } from "./settings.ts";
+import { cancelShutdown } from "./shutdown.ts";
+
+/** Returns the machine's host file. The first start creates it, by joining a cluster or creating one. */
+export async function prepareMachine(host: Machine, cluster: string, join: JoinOptions | undefined): Promise<HostFile> {
+  const removed = removedReason(host);
+  if (removed !== undefined) {
+    throw new TriremeError("Conflict", `server "${host.name}" was ${removed.reason}; ${removed.remedy}`);
+  }
+  const found = readHostFile(host.dir);
+  if (found === undefined) {
+    if (join !== undefined) return joinCluster(host, join);
+    if (host.role === "server") return createCluster(host, cluster);
+    throw new TriremeError(
+      "BadRequest",
+      `${host.dir} has not joined a cluster: use --join https://SERVER:6443 --token TOKEN (./tri token create on a server)`,
+    );
+  }
+  checkIdentity(host, found);
+  const file = { ...found, withNode: host.withNode };
+  // A newer release, or a node that is added to the server, may need certificates that do not exist yet.
+  if (host.role === "server") await createServerIdentities(host, file);
+  if (file.withNode !== found.withNode) writeHostFile(host.dir, file);
+  return file;
+}
+
+function checkIdentity(host: Machine, file: HostFile): void {
+  if (file.name === host.name && file.role === host.role && file.address === host.address) return;
+  throw new TriremeError(
+    "Conflict",
+    `${host.dir} belongs to ${file.role} "${file.name}" at ${file.address}, not to ${host.role} "${host.name}" at ` +
+      `${host.address}; use the same --name and --address, or another --data-dir`,
+  );
+}
+
+/** Throws Conflict if the machine has a supervisor. Two would both restart its processes. */
+export function checkNotRunning({ dir, name, role }: Machine): void {
+  const running = readLivePid(`${dir}/run/supervisor.pid`);
+  // After a reboot, this process can have the pid and start time of the previous supervisor.
+  if (running === undefined || running.pid === process.pid) return;
+  throw new TriremeError("Conflict", `${role} "${name}" is already running with pid ${running.pid}; stop it first`);
+}
+
+/**
+ * Replaces this process with the machine's supervisor, so that the command line does not stay in memory. `postStart` is
+ * a command that calls {@link finishStart}.
+ */
+export function execSupervisor(host: Machine, file: HostFile, programs: Programs, postStart: readonly string[]): never {
+  if (isNode(host)) createCgroup(`${host.cgroup}/pods`);
+  // The store of a joining server must not start before its member is added.
+  writeRunFiles(host, file.phase === "joined" ? file : undefined, programs);
+  cancelShutdown(host);
+  const flags = [`--pid-file=${host.dir}/run/supervisor.pid`, `--post-start=${JSON.stringify(postStart)}`];
+  return process.execve!(programs.node, [...supervisorCommand(programs, specFileOf(host)), ...flags], process.env);
+}
+
+/** Completes a join, loads the built-in images and waits for readiness. Runs as a child of the supervisor. */
+export async function finishStart(
+  host: Machine,
+  settings: Settings,
+  programs: Programs,
+  progress: Progress,
+): Promise<void> {
+  const file = readHostFile(host.dir)!;
+  if (file.phase === "admitted") await joinStore(host, file, programs, progress);
+  try {
+    if (isNode(host)) await loadBuiltinImages(host, progress);
+    if (host.role === "server") await waitReady(host);
+    await applySettings(host, settings);
+    process.stdout.write(describeStarted(host, file));
+  } catch (thrown) {
+    // Failing would stop the supervisor, although the machine may only be waiting for other servers.
+    progress.note(`${errorFrom(thrown).message}; the processes keep running`);
+  }
+}
+
+/** Returns the line that reports a successful start. `file` is the host file from before the start. */
+export function describeStarted({ name, role, address, withNode }: Machine, { cluster, phase }: HostFile): string {
+  if (role === "node") return `node "${name}" of cluster "${cluster}" runs at ${address}\n`;
+  const subject = `${withNode ? "server and node" : "server"} "${name}"`;
+  if (phase === "admitted") return `${subject} has joined cluster "${cluster}"\n`;
+  return `${subject} of cluster "${cluster}" serves at https://${address}:${PORTS.https}\n`;
+}
+
+async function loadBuiltinImages(host: Machine, progress: Progress): Promise<void> {
+  if (existsSync(`${repoRoot()}/.build/images/images.txt`)) {
+    await progress.step("images", () => loadImages(host, builtinImages()));
+  } else progress.note("no images were built: pods need the pause image trireme.local/pause:1");
+}
+
+async function joinStore(host: Machine, file: HostFile, programs: Programs, progress: Progress): Promise<void> {
+  const pidOf = (name: string): number | undefined => readLivePid(`${host.dir}/run/${name}.pid`)?.pid;
+  const run = async (current: HostFile): Promise<void> => {
+    const supervisor = pidOf("supervisor");
+    if (supervisor === undefined) throw new TriremeError("Cancelled", "the supervisor has exited");
+    if (writeRunFiles(host, current, programs)) signalProcess(supervisor, "SIGHUP");
+  };
+  await becomeMember(
+    host,
+    file,
+    { isRunning: () => pidOf("store") !== undefined, start: () => run(file) },
+    progress.note,
+  );
+  if (file.replace !== undefined && file.replace !== host.name) {
+    const access = await serverAccess(host.dir);
+    await removeMachine(access, file.replace, "server", true, progress).finally(() => access.client.close());
+  }
+  writeHostFile(host.dir, joinedFile(file));
+  await run(joinedFile(file));
+}
