@@ -43,6 +43,21 @@ describe("LogLines", () => {
     expect(texts(lines, at(1, "5", "x") + at(1, "5", "x") + at(1, "5", "x") + at(1, "6", "y"))).toEqual(["x", "y"]);
   });
 
+  it("keeps lines whose timestamps decrease, as between stdout and stderr", () => {
+    const lines = new LogLines();
+    const log = at(1, "5", "out") + at(1, "4", "err");
+    expect(texts(lines, log)).toEqual(["out", "err"]);
+    lines.restart();
+    expect(texts(lines, log + at(1, "7", "out") + at(1, "6", "err"))).toEqual(["out", "err"]);
+  });
+
+  it("splits a line that exceeds the limit", () => {
+    const lines = new LogLines();
+    const long = "x".repeat(5 * 2 ** 20);
+    expect(texts(lines, at(1, "5", long).trimEnd()).map(({ length }) => length)).toEqual([long.length]);
+    expect(texts(lines, "the rest\n")).toEqual(["the rest"]);
+  });
+
   it("reads an incomplete line again", () => {
     const lines = new LogLines();
     expect(texts(lines, `${at(1, "5", "x")}2026-11-22T10:0`)).toEqual(["x"]);

@@ -16,6 +16,8 @@ export class LogLines {
   private returned = 0;
   /** Number of lines with the timestamp `last` received on the current connection. */
   private seen = 0;
+  /** Whether the current connection may still repeat lines. */
+  private isRepeating = false;
 
   /** Adds received data and returns the new complete lines. */
   push(data: Buffer): LogLine[] {
@@ -24,6 +26,11 @@ export class LogLines {
     for (let at = bytes.indexOf(NEWLINE); at >= 0; at = bytes.indexOf(NEWLINE)) {
       this.take(bytes.toString("utf8", 0, at), lines);
       bytes = bytes.subarray(at + 1);
+    }
+    if (bytes.length > MAX_LINE_BYTES) {
+      this.take(bytes.toString(), lines);
+      // The remainder of the line gets the same timestamp.
+      bytes = bytes.subarray(0, bytes.indexOf(" ") + 1);
     }
     this.rest = bytes;
     return lines;
@@ -44,6 +51,7 @@ export class LogLines {
   restart(): void {
     this.rest = Buffer.alloc(0);
     this.seen = 0;
+    this.isRepeating = true;
   }
 
   /** Time from which to request the log again, in milliseconds since the epoch; undefined if no line was received. */
@@ -55,21 +63,24 @@ export class LogLines {
     const space = line.indexOf(" ");
     const time = padded(line.slice(0, space));
     const text = line.slice(space + 1);
-    // Timestamps never decrease, so an older line must already have been returned.
-    if (time < this.last) return;
+    // An older line is otherwise new: the runtime stamps stdout and stderr independently.
+    if (time < this.last && this.isRepeating) return;
     if (time === this.last) {
       this.seen += 1;
       if (this.seen <= this.returned) return;
       this.returned = this.seen;
-    } else {
+    } else if (time > this.last) {
       this.last = time;
       this.returned = 1;
       this.seen = 1;
     }
+    this.isRepeating = false;
     into.push({ time: `${time}Z`, text });
   }
 }
 
+/** Longer lines are split, to bound memory. */
+const MAX_LINE_BYTES = 4 * 1024 * 1024;
 const NEWLINE = 0x0a;
 const SECONDS = "2026-01-01T00:00:00".length;
 const MILLISECONDS = SECONDS + 4;
