@@ -19,6 +19,7 @@ const FOLDER_LAYERS: Readonly<Record<string, readonly (readonly string[])[]>> = 
   "services/cli": [
     ["commands"],
     ["backup", "images", "manifests", "testing", "volumes"],
+    ["pods"],
     ["objects"],
     ["local"],
     ["machine"],

@@ -24,6 +24,7 @@ const ISOLATED: Readonly<Record<string, string>> = {
   pino: "libs/telemetry",
   "@peculiar/x509": "libs/pki",
   "dns-packet": "services/dns",
+  "tar-stream": "services/cli",
   commander: "services/cli",
   re2js: "libs/cel",
 };

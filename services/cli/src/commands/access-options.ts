@@ -39,8 +39,8 @@ export async function asAdministrator<T>(options: AccessOptions, work: (access: 
 }
 
 /** Returns the paths of the caller's kubeconfig files, which may not exist. */
-export function kubeconfigFiles(): string[] {
-  const listed = (process.env.KUBECONFIG ?? "").split(delimiter).filter((path) => path !== "");
+export function kubeconfigFiles(accept: (path: string) => boolean = () => true): string[] {
+  const listed = (process.env.KUBECONFIG ?? "").split(delimiter).filter((path) => path !== "" && accept(path));
   return listed.length > 0 ? listed : [join(homedir(), ".kube/config")];
 }
 

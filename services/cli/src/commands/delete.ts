@@ -1,5 +1,6 @@
 import { TriremeError } from "@trireme/base";
 import { Command, Option } from "commander";
+import { cliError } from "../errors/problem.ts";
 import { ignoreNotFound } from "../access/access.ts";
 import { deadlineAfter } from "../access/duration.ts";
 import { readManifests } from "../manifests/apply.ts";
@@ -55,7 +56,7 @@ export function deleteCommand(): Command {
   return withScope(command, { all: true, selector: true }).action((words: string[], options: DeleteOptions) => {
     const { file } = options;
     if ((file === undefined) === (words.length === 0)) {
-      throw new TriremeError("BadRequest", "specify either objects, such as deployment/web, or -f FILE");
+      throw cliError("usage", "specify either objects, such as deployment/web, or -f FILE");
     }
     return inScope(options, (scope) =>
       file === undefined ? deleteNamed(scope, words, options) : deleteFiles(scope, file, options),
@@ -75,7 +76,7 @@ async function deleteNamed(scope: Scope, words: readonly string[], options: Dele
   for (const reference of await parsing) {
     const { resource, name } = reference;
     if (isBulk !== (name === undefined)) {
-      throw new TriremeError("BadRequest", `specify either the names of ${resource.resource}, or -l or --all`);
+      throw cliError("usage", `specify either the names of ${resource.resource}, or -l or --all`);
     }
     const found = await ignoreNotFound(
       resolveReference(options.ignoreNotFound ? narrowed(scope, scope.namespace) : scope, reference),
@@ -91,14 +92,14 @@ async function deleteNamed(scope: Scope, words: readonly string[], options: Dele
 
 async function deleteFiles(scope: Scope, files: readonly string[], options: DeleteOptions): Promise<void> {
   if (options.all || scope.namespace === undefined || Object.keys(scope.selectors).length > 0) {
-    throw new TriremeError("BadRequest", "-f cannot be combined with --all, -A or a selector");
+    throw cliError("usage", "-f cannot be combined with --all, -A or a selector");
   }
   const targets: Target[] = [];
   const missing: string[] = [];
   for (const { object, place, resource: builtIn } of readManifests(files)) {
     const { name, namespace = scope.namespace } = object.metadata;
     if (namespace !== (options.namespace ?? namespace)) {
-      throw new TriremeError("BadRequest", `${place}: namespace "${namespace}" does not match -n ${options.namespace}`);
+      throw cliError("usage", `${place}: namespace "${namespace}" does not match -n ${options.namespace}`);
     }
     const resource =
       builtIn ??
@@ -128,5 +129,7 @@ function deletionOf({ cascade, dryRun = "none", force, gracePeriod, now, timeout
 }
 
 function unspecific(what: string, candidates: readonly Target[]): TriremeError {
-  return new TriremeError("BadRequest", `nothing was deleted; specify the ${what}:\n${formatCandidates(candidates)}`);
+  return cliError("ambiguous-name", `nothing was deleted, because the ${what} is not specified`, {
+    fix: `use ${formatCandidates(candidates)}`,
+  });
 }

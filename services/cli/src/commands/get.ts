@@ -1,12 +1,14 @@
 import type { KubeObject } from "@trireme/api";
-import { TriremeError, hasCode } from "@trireme/base";
+import { hasCode } from "@trireme/base";
 import { Command } from "commander";
+import { cliError } from "../errors/problem.ts";
 import { follow } from "../objects/follow.ts";
 import { compilePath } from "../objects/json-template.ts";
 import {
   type OutputOptions,
   formatObjects,
   formatRows,
+  formatStream,
   isTable,
   outputOption,
   printNote,
@@ -83,8 +85,7 @@ async function get(scope: Scope, references: readonly Reference[], options: GetO
 }
 
 async function watch(scope: Scope, [reference, ...others]: readonly Reference[], options: GetOptions): Promise<void> {
-  if (reference === undefined || others.length > 0)
-    throw new TriremeError("BadRequest", "--watch needs one kind or one object");
+  if (reference === undefined || others.length > 0) throw cliError("usage", "--watch needs one kind or one object");
   const { resource, name } = reference;
   const named = name === undefined ? [] : await resolveReference(scope, reference);
   const client = scope.client.resource<KubeObject>(resource, named[0]?.object.metadata.namespace ?? scope.namespace);
@@ -93,9 +94,12 @@ async function watch(scope: Scope, [reference, ...others]: readonly Reference[],
     if (objects.length === 0) return;
     if (isTable(options.output))
       return printRows(await rowsOf(scope.client, resource, objects, columnsOf(scope, named, options)));
-    const separator = options.output === "yaml" ? "---\n" : "";
-    for (const object of objects)
-      process.stdout.write(separator + formatObjects([{ resource, object }], options.output, true));
+    process.stdout.write(
+      formatStream(
+        objects.map((object) => ({ resource, object })),
+        options.output,
+      ),
+    );
   };
   const selectors = name === undefined ? scope.selectors : { fieldSelector: `metadata.name=${name}` };
   await new Promise((resolve, reject) => {

@@ -15,13 +15,8 @@ interface Family {
 export const FAMILIES: readonly Family[] = [
   { names: ["up"], load: async () => [(await import("./up.ts")).upCommand()] },
   { names: ["down"], load: async () => [(await import("./down.ts")).downCommand()] },
-  {
-    names: ["status", "kubeconfig"],
-    load: async () => {
-      const { kubeconfigCommand, statusCommand } = await import("./status.ts");
-      return [statusCommand(), kubeconfigCommand()];
-    },
-  },
+  { names: ["status"], load: async () => [(await import("./status.ts")).statusCommand()] },
+  { names: ["kubeconfig"], load: async () => [(await import("./kubeconfig.ts")).kubeconfigCommand()] },
   { names: ["upgrade"], load: async () => [(await import("./upgrade.ts")).upgradeCommand()] },
   { names: ["host"], load: async () => [(await import("./host.ts")).hostCommand()] },
   { names: ["image"], load: async () => [(await import("./image.ts")).imageCommand()] },
@@ -29,6 +24,16 @@ export const FAMILIES: readonly Family[] = [
   { names: ["apply"], load: async () => (await import("./objects.ts")).objectCommands() },
   { names: ["secrets"], load: async () => [(await import("./secrets.ts")).secretsCommand()] },
   { names: ["get"], load: async () => [(await import("./get.ts")).getCommand()] },
+  { names: ["describe"], load: async () => [(await import("./describe.ts")).describeCommand()] },
+  { names: ["events"], load: async () => [(await import("./events.ts")).eventsCommand()] },
+  { names: ["top"], load: async () => [(await import("./top.ts")).topCommand()] },
+  { names: ["logs"], load: async () => [(await import("./logs.ts")).logsCommand()] },
+  { names: ["exec"], load: async () => [(await import("./exec.ts")).execCommand()] },
+  { names: ["run"], load: async () => [(await import("./run.ts")).runCommand()] },
+  { names: ["cp"], load: async () => [(await import("./cp.ts")).cpCommand()] },
+  { names: ["scale"], load: async () => [(await import("./scale.ts")).scaleCommand()] },
+  { names: ["port-forward"], load: async () => [(await import("./port-forward.ts")).portForwardCommand()] },
+  { names: ["rollout", "restart"], load: async () => (await import("./rollout.ts")).rolloutCommands() },
   { names: ["delete"], load: async () => [(await import("./delete.ts")).deleteCommand()] },
   { names: ["certs"], load: async () => [(await import("./certs.ts")).certsCommand()] },
   { names: ["backup"], load: async () => [(await import("./backup.ts")).backupCommand()] },
@@ -56,6 +61,8 @@ async function machineCommands(): Promise<readonly Command[]> {
 /** Builds the CLI with only the module for command `word`, or with all commands if `word` matches none. */
 export async function createProgram(word = ""): Promise<Command> {
   const program = new Command("tri").description("Trireme: a container orchestrator with the Kubernetes API");
+  // The options of a command in a container are not those of the program.
+  program.enablePositionalOptions();
   const matching = FAMILIES.filter(({ names }) => names.includes(word));
   const commands = await Promise.all((matching.length > 0 ? matching : FAMILIES).map(({ load }) => load()));
   return assemble(program, commands.flat());

@@ -1,5 +1,5 @@
-import { TriremeError } from "@trireme/base";
 import type { Command } from "commander";
+import { cliError } from "../errors/problem.ts";
 import { type Scope, createScope } from "../objects/scope.ts";
 import { type AccessOptions, withAccess, withClient } from "./access-options.ts";
 
@@ -26,6 +26,6 @@ export function inScope<T>(options: ScopeOptions, work: (scope: Scope) => Promis
 /** Accepts `-n=shop` as kubectl does. Rejects empty values, so that an unset shell variable does not select all objects. */
 function flagValue(text: string): string {
   const value = text.replace(/^=/, "").trim();
-  if (value === "") throw new TriremeError("BadRequest", "the values of -n and -l must not be empty");
+  if (value === "") throw cliError("usage", "the values of -n and -l must not be empty");
   return value;
 }

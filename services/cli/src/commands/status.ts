@@ -1,5 +1,4 @@
 import { Command } from "commander";
-import { kubeconfigPath } from "../local/cluster-plan.ts";
 import { observe } from "../local/observe.ts";
 import { readCluster } from "../local/state.ts";
 import { type ClusterStatus, statusOf } from "../local/status.ts";
@@ -34,11 +33,4 @@ function describe(status: ClusterStatus): string {
     ...Object.entries(status.elections).map(([name, holder]) => `${name.padEnd(11)} elected: ${holder}`),
   ];
   return `${lines.join("\n")}\n`;
-}
-
-export function kubeconfigCommand(): Command {
-  const command = new Command("kubeconfig").description("print the path of the administrator's kubeconfig");
-  return withCluster(command).action((options: ClusterOption) => {
-    process.stdout.write(`${kubeconfigPath(readCluster(options.cluster))}\n`);
-  });
 }

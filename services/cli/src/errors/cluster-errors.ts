@@ -88,6 +88,28 @@ export const CLUSTER_ERRORS = {
       "Most objects belong to a namespace, and a command searches only one unless -A is set. The namespace of a " +
       "compose application is its project name.",
   },
+  "ambiguous-name": {
+    code: "BadRequest",
+    title: "the arguments do not identify one object",
+    fix: "add the kind, as in deployment/web, and the namespace or compose project with -n",
+    details:
+      "A name is looked up in the default namespace and in all compose projects, unless -n, the context or a " +
+      "compose file in the working directory selects a namespace. `tri delete` always needs kind and namespace.",
+  },
+  "exec-failed": {
+    code: "BadRequest",
+    title: "the command cannot be started in the container",
+    fix: "use a program that the image contains",
+    details: "The command is not interpreted by a shell. For pipes and variables, run `sh -c 'COMMAND'`.",
+  },
+  "copy-failed": {
+    code: "BadRequest",
+    title: "files could not be copied",
+    fix: "check the path and its permissions with `tri exec NAME ls -l PATH`",
+    details:
+      "`tri cp` runs tar in the container, as the container's user. From a container it accepts only regular " +
+      "files and folders below the requested path. Files that were copied before the error remain.",
+  },
   conflict: {
     code: "Conflict",
     title: "the request conflicts with the current state",

@@ -1,6 +1,7 @@
 import type { KubeObject } from "@trireme/api";
-import { type ErrorCode, TriremeError, errorFrom, sleep } from "@trireme/base";
+import { type ErrorCode, errorFrom, sleep } from "@trireme/base";
 import type { ApiClient, ListOptions, ResourceClient } from "@trireme/client";
+import { cliError } from "../errors/problem.ts";
 import { type Target, clientFor, nameOf } from "./resolve.ts";
 
 const TRANSIENT: ReadonlySet<ErrorCode> = new Set([
@@ -19,7 +20,7 @@ export function isTransient(thrown: unknown): boolean {
   return TRANSIENT.has(errorFrom(thrown).code);
 }
 
-/** Receives first all objects and then the changes. */
+/** Receives first all objects that the caller has not listed itself, and then the changes. */
 type OnChange<T> = (changed: readonly T[], deleted: readonly T[]) => void;
 
 /** Lists and watches objects until the signal aborts. After an interruption it lists again and reports the difference. */
@@ -27,8 +28,9 @@ export async function follow<T extends KubeObject>(
   client: Pick<ResourceClient<T>, "list" | "watch">,
   options: ListOptions,
   onChange: OnChange<T>,
+  listed: readonly T[] = [],
 ): Promise<void> {
-  let known = new Map<string | undefined, T>();
+  let known = new Map(listed.map((item) => [item.metadata.uid, item]));
   let failures = 0;
   const isAborted = (): boolean => options.signal?.aborted === true;
   while (!isAborted()) {
@@ -76,6 +78,6 @@ export async function waitFor<T extends KubeObject, R>(
     result = check(current);
     if (result !== undefined) done.abort();
   });
-  if (result === undefined) throw new TriremeError("Timeout", `timed out waiting for ${nameOf(target)}`);
+  if (result === undefined) throw cliError("not-ready", `timed out waiting for ${nameOf(target)}`);
   return result;
 }

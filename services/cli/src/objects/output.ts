@@ -46,6 +46,11 @@ export function formatObjects(targets: readonly Target[], output: Output, isSing
   return output === "json" ? `${JSON.stringify(value, null, 2)}\n` : formatYaml(value);
 }
 
+/** Formats the objects of a watch, each as a document of its own. */
+export function formatStream(targets: readonly Target[], output: Output): string {
+  return targets.map((target) => (output === "yaml" ? "---\n" : "") + formatObjects([target], output, true)).join("");
+}
+
 /** Kubernetes reads YAML 1.1, in which strings such as `no` need quotes. */
 export function formatYaml(value: unknown): string {
   return stringify(value, { compat: "yaml-1.1", lineWidth: 0, indentSeq: false, aliasDuplicateObjects: false });

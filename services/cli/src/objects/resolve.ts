@@ -19,6 +19,7 @@ import {
 import { TriremeError } from "@trireme/base";
 import { type ApiClient, type ResourceClient, discoverResources } from "@trireme/client";
 import { ignoreNotFound } from "../access/access.ts";
+import { cliError } from "../errors/problem.ts";
 import { type Scope, ignoreForbidden, listIn, narrowed } from "./scope.ts";
 
 /** A built-in or custom resource. */
@@ -50,7 +51,7 @@ export async function findResource(client: ApiClient, word: string): Promise<Res
     ["", it.group, `${it.version}.${it.group}`].includes(rest.join("."));
   const found = RESOURCES.find(isWanted) ?? (await discoverResources(client)).find(isWanted);
   if (found !== undefined) return found;
-  throw new TriremeError("NotFound", `the server doesn't have a resource type "${word}"`);
+  throw cliError("unknown-kind", `the server doesn't have a resource type "${word}"`);
 }
 
 /** Parses `KIND[,KIND...] [NAME...]` or `KIND/NAME...`. Throws NotFound for an unknown kind. */
@@ -60,7 +61,7 @@ export async function parseReferences(client: ApiClient, words: readonly string[
       words.map(async (word) => {
         const [kind, name, ...rest] = word.split("/");
         if (kind && name && rest.length === 0) return { resource: await findResource(client, kind), name };
-        throw new TriremeError("BadRequest", `"${word}" must have the form KIND/NAME`);
+        throw cliError("usage", `"${word}" must have the form KIND/NAME`);
       }),
     );
   }
@@ -78,11 +79,18 @@ export async function parseReferences(client: ApiClient, words: readonly string[
 /**
  * Resolves kubectl's forms and the names of applications. An application takes precedence over a kind of the same name,
  * because `node`, `jobs` and `events` are common names of compose services. Throws NotFound, or BadRequest if a name is
- * ambiguous.
+ * ambiguous. With `wholeKinds`, a kind without names selects all its objects.
  */
-export async function resolveAll(scope: Scope, words: readonly string[]): Promise<Target[]> {
+export async function resolveAll(
+  scope: Scope,
+  words: readonly string[],
+  { wholeKinds = false } = {},
+): Promise<Target[]> {
   const known = words.every((word) => word.includes("/")) ? [] : await listApplications(scope);
-  const isByName = words.some((word) => word.includes("/")) || words.every((word) => named(known, word).length > 0);
+  const isByName =
+    (words.length === 1 && !wholeKinds) ||
+    words.some((word) => word.includes("/")) ||
+    words.every((word) => named(known, word).length > 0);
   const references = isByName ? undefined : await ignoreNotFound(parseReferences(scope.client, words));
   const found = await Promise.all(
     references?.map((one) => resolveReference(scope, one)) ?? words.map((word) => resolveWord(scope, known, word)),
@@ -103,7 +111,7 @@ export async function resolveReference(scope: Scope, { resource, name }: Referen
   const targets = (objects: readonly KubeObject[]): Target[] => objects.map((object) => ({ resource, object }));
   if (name === undefined) return targets(await listIn(narrowed(scope, scope.namespace), resource));
   if (scope.selectors.labelSelector !== undefined) {
-    throw new TriremeError("BadRequest", "name cannot be provided when a selector is specified");
+    throw cliError("usage", "name cannot be provided when a selector is specified");
   }
   if (scope.namespace !== undefined || !resource.namespaced) {
     const request = scope.client.resource<KubeObject>(resource, scope.namespace).get(name);
@@ -154,21 +162,23 @@ async function resolveWord(scope: Scope, known: readonly Target[], word: string)
     scope.namespace === undefined
       ? "any namespace"
       : `namespace ${[scope.namespace, ...(await scope.projects())].join(", ")}`;
-  const hint = names.length === 0 ? "tri ps -A lists the pods of all namespaces" : `applications: ${names.join(", ")}`;
-  throw new TriremeError("NotFound", `no application or pod "${word}" in ${where}; ${hint}`);
+  const hint = names.length === 0 ? "`tri ps -A` lists the pods of all namespaces" : `use one of: ${names.join(", ")}`;
+  throw cliError("not-found", `no application or pod "${word}" in ${where}`, { fix: hint });
 }
 
 function ambiguous(word: string, candidates: readonly Target[]): TriremeError {
-  return new TriremeError("BadRequest", `"${word}" is ambiguous; use one of:\n${formatCandidates(candidates)}`);
+  return cliError("ambiguous-name", `"${word}" matches several objects`, {
+    fix: `use ${formatCandidates(candidates)}`,
+  });
 }
 
 /** Formats each object as the arguments that select it. */
 export function formatCandidates(candidates: readonly Target[]): string {
   const lines = candidates.map(
     ({ resource, object: { metadata } }) =>
-      `  ${resource.singular}/${metadata.name}${resource.namespaced ? ` -n ${metadata.namespace}` : ""}`,
+      `${resource.singular}/${metadata.name}${resource.namespaced ? ` -n ${metadata.namespace}` : ""}`,
   );
-  return lines.toSorted().slice(0, MAX_SUGGESTIONS).join("\n");
+  return lines.toSorted().slice(0, MAX_SUGGESTIONS).join(", or ");
 }
 
 /** Appends a resource's group to one of its names. */
@@ -203,13 +213,25 @@ export function selects({ resource, object }: Target, pod: Pod): boolean {
       return Object.keys(matchLabels).length > 0 && labelSelectorMatches({ matchLabels }, labels);
     }
     default:
-      return labelSelectorMatches((object as Deployment).spec?.selector, labels);
+      // The selectors of other groups, such as that of a PersistentVolumeClaim, do not refer to pods.
+      return (
+        ["apps", "batch", "policy"].includes(resource.group) &&
+        labelSelectorMatches((object as Deployment).spec?.selector, labels)
+      );
   }
 }
 
 /** Returns the pods of a workload, Service or node, or the pod itself. */
 export async function podsOf(client: ApiClient, target: Target): Promise<Pod[]> {
   if (target.resource.kind === "Pod") return [target.object as Pod];
+  if (!("spec" in target.object)) return [];
   const { items } = await client.resource<Pod>(PODS, target.object.metadata.namespace).list();
   return items.filter((pod) => selects(target, pod));
+}
+
+/** Returns the pods of the named objects, or without names all pods in the scope. `matches` also applies to later pods. */
+export async function selectPods(scope: Scope, words: readonly string[]) {
+  const targets = words.length === 0 ? [] : await resolveAll({ ...scope, selectors: {} }, words);
+  const matches = (pod: Pod): boolean => words.length === 0 || targets.some((target) => selects(target, pod));
+  return { targets, matches, pods: (await listIn<Pod>(scope, PODS)).filter(matches) };
 }

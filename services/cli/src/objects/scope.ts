@@ -8,6 +8,8 @@ export interface Scope {
   readonly client: Access["client"];
   /** The namespace that kubectl would use. Undefined for all namespaces. */
   readonly namespace: string | undefined;
+  /** Whether `-n` or the compose file in the working directory selects the namespace. */
+  readonly isExplicit: boolean;
   readonly selectors: Pick<ListOptions, "labelSelector" | "fieldSelector">;
   /** Returns the compose projects that are searched too. Empty if an option or the context selects a namespace. */
   projects(): Promise<readonly string[]>;
@@ -27,6 +29,7 @@ export function createScope(access: Access, selection: Selection): Scope {
   return {
     client: access.client,
     namespace: allNamespaces ? undefined : (namespace ?? access.namespace),
+    isExplicit: namespace !== undefined,
     selectors: { ...(selector ? { labelSelector: selector } : {}), ...(fieldSelector ? { fieldSelector } : {}) },
     projects: async () => (isSelected ? [] : (projects ??= listProjects(access))),
   };
@@ -47,6 +50,10 @@ export function narrowed(scope: Scope, namespace: string | undefined): Scope {
 /** Returns the scope's namespace and its projects. */
 export async function namespacesOf(scope: Scope): Promise<(string | undefined)[]> {
   return [scope.namespace, ...(await scope.projects())];
+}
+
+export function needsNamespaceColumn(scope: Scope, objects: readonly KubeObject[]): boolean {
+  return scope.namespace === undefined || new Set(objects.map(({ metadata }) => metadata.namespace)).size > 1;
 }
 
 /** Lists objects in the scope's namespace and in those of its projects that the user may read. */

@@ -1,0 +1,56 @@
+import { existsSync, mkdirSync, readFileSync, realpathSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { dirname } from "node:path";
+import { isMap, isSeq, parse, parseDocument } from "yaml";
+import { cliError } from "../errors/problem.ts";
+
+const SECTIONS = ["clusters", "users", "contexts"] as const;
+const EMPTY = "apiVersion: v1\nkind: Config\n";
+
+/** A kubeconfig that Trireme has written. Its cluster, user and context have the same name. */
+type Generated = Record<(typeof SECTIONS)[number], [{ name: string }]> & { "current-context": string };
+
+/**
+ * Adds the entries of a generated kubeconfig to the text of another one. Replaces the cluster and the user of the same
+ * name; keeps an existing context, which may have a namespace, and all other entries and comments.
+ */
+export function mergeKubeconfig(text: string, generated: string, makeCurrent: boolean): string {
+  const added = parse(generated) as Generated;
+  const document = parseDocument(parseDocument(text).contents === null ? `${text}\n${EMPTY}`.trimStart() : text);
+  if (document.errors.length > 0 || !isMap(document.contents))
+    throw cliError("invalid-kubeconfig", "the file is not a kubeconfig");
+  for (const section of SECTIONS) {
+    const [entry] = added[section];
+    const list: unknown = document.get(section);
+    if (!isSeq(list) || list.items.length === 0) {
+      document.set(section, [entry]);
+      continue;
+    }
+    const at = list.items.findIndex((item) => isMap(item) && item.get("name") === entry.name);
+    if (at < 0) list.add(entry);
+    else if (section !== "contexts") list.set(at, entry);
+  }
+  if (makeCurrent) document.set("current-context", added["current-context"]);
+  // kubectl parses a file that starts with a brace as JSON.
+  return document.contents.flow
+    ? `${JSON.stringify(document, null, 2)}\n`
+    : document.toString({ lineWidth: 0, indentSeq: false });
+}
+
+/** Replaces a kubeconfig atomically, under kubectl's lock. A symbolic link is kept. */
+export function updateKubeconfig(file: string, update: (text: string) => string): void {
+  mkdirSync(dirname(file), { recursive: true, mode: 0o700 });
+  const exists = existsSync(file);
+  const path = exists ? realpathSync(file) : file;
+  const [lock, temporary] = [`${file}.lock`, `${path}.${process.pid}`];
+  writeFileSync(lock, "", { flag: "wx" });
+  try {
+    writeFileSync(temporary, update(exists ? readFileSync(path, "utf8") : ""), {
+      flag: "wx",
+      mode: 0o600,
+      flush: true,
+    });
+    renameSync(temporary, path);
+  } finally {
+    for (const leftover of [temporary, lock]) rmSync(leftover, { force: true });
+  }
+}

@@ -1,0 +1,65 @@
+import { execFileSync } from "node:child_process";
+import { existsSync, readFileSync } from "node:fs";
+import { loadKubeconfig } from "@trireme/client";
+import { Command, Option } from "commander";
+import { mergeKubeconfig, updateKubeconfig } from "../access/merge-kubeconfig.ts";
+import { withPlace } from "../errors/classify.ts";
+import { kubeconfigPath } from "../local/cluster-plan.ts";
+import { STATE_ROOT, findCluster, readCluster } from "../local/state.ts";
+import { isServer, kubeconfigFiles } from "./access-options.ts";
+import { type ClusterOption, DATA_DIR, dataDirOption, withCluster } from "./cluster-option.ts";
+
+interface KubeconfigOptions extends ClusterOption {
+  readonly dataDir: string;
+  readonly merge?: boolean;
+  readonly useContext?: boolean;
+  readonly kubeconfig?: string;
+}
+
+export function kubeconfigCommand(): Command {
+  const command = new Command("kubeconfig")
+    .description("print the path of the administrator's kubeconfig, or merge it into yours")
+    .option("--merge", "add a context to your kubeconfig; under sudo, to that of the calling user")
+    .addOption(new Option("--use-context", "merge, and replace the current context").implies({ merge: true }))
+    .option("--kubeconfig <file>", "the file to merge into (default: from KUBECONFIG, or ~/.kube/config)")
+    .addOption(dataDirOption());
+  return withCluster(command).action(async (options: KubeconfigOptions) => {
+    const { cluster, dataDir } = options;
+    const isOwnServer = cluster === "local" && isServer(dataDir) && (dataDir !== DATA_DIR || !findCluster(cluster));
+    const source = isOwnServer ? `${dataDir}/admin.kubeconfig` : kubeconfigPath(readCluster(cluster));
+    process.stdout.write(`${options.merge ? await merge(source, options) : source}\n`);
+  });
+}
+
+async function merge(source: string, { kubeconfig, useContext }: KubeconfigOptions): Promise<string> {
+  const generated = readFileSync(source, "utf8");
+  const name = loadKubeconfig([source]).currentContext ?? "";
+  becomeCaller();
+  // KUBECONFIG often names the file of a cluster, which is not the caller's own configuration.
+  const files =
+    kubeconfig === undefined
+      ? kubeconfigFiles((path) => path !== source && !path.startsWith(`${STATE_ROOT}/`))
+      : [kubeconfig];
+  const own = loadKubeconfig(files.filter(existsSync));
+  const file = own.cluster.get(name)?.file ?? own.files[0] ?? files[0]!;
+  const current = useContext ? name : (own.currentContext ?? name);
+  // The first file determines the current context.
+  for (const path of new Set([file, ...(useContext ? own.files.slice(0, 1) : [])])) {
+    await withPlace(path, () => updateKubeconfig(path, (text) => mergeKubeconfig(text, generated, current === name)));
+  }
+  const state =
+    current === name
+      ? "It is the current context."
+      : `The current context is still "${current}"; --use-context changes it.`;
+  return `Merged context "${name}" into ${file}. ${state}`;
+}
+
+/** Under sudo, switches to the calling user, so that the files are in that user's home and belong to that user. */
+function becomeCaller(): void {
+  const { SUDO_UID: uid, SUDO_GID: gid } = process.env;
+  if (process.getuid?.() !== 0 || !uid || !gid || uid === "0") return;
+  process.env.HOME = execFileSync("getent", ["passwd", uid], { encoding: "utf8" }).split(":")[5];
+  process.setgroups?.([]);
+  process.setgid?.(Number(gid));
+  process.setuid?.(Number(uid));
+}

@@ -1,0 +1,65 @@
+import type { Container, ContainerStatus, Pod, PodTemplateSpec } from "@trireme/api";
+import type { ApiClient } from "@trireme/client";
+import { cliError } from "../errors/problem.ts";
+import { printNote } from "../objects/output.ts";
+import { type Target, nameOf, podsOf } from "../objects/resolve.ts";
+
+/** One container of a pod. */
+export interface ContainerRef {
+  readonly pod: Pod;
+  readonly container: string;
+}
+
+export interface ContainerOptions {
+  readonly container?: string;
+  /** Position among the running pods, sorted by name and counted from 1. */
+  readonly index?: number;
+}
+
+export function containersOf({ spec }: PodTemplateSpec): Container[] {
+  return [...(spec?.initContainers ?? []), ...(spec?.containers ?? []), ...(spec?.ephemeralContainers ?? [])];
+}
+
+export function statusOfContainer({ pod: { status }, container }: ContainerRef): ContainerStatus | undefined {
+  const all = [status?.initContainerStatuses, status?.containerStatuses, status?.ephemeralContainerStatuses];
+  return all.flat().find((one) => one?.name === container);
+}
+
+/** Returns the container that kubectl uses without `-c`, and prints a note if that is merely the first of several. */
+export function defaultContainer({ metadata, spec }: PodTemplateSpec): string {
+  const names = (spec?.containers ?? []).map(({ name }) => name);
+  const annotated = metadata?.annotations?.["kubectl.kubernetes.io/default-container"] ?? "";
+  if (names.includes(annotated)) return annotated;
+  if (names.length > 1) printNote(`Defaulted container "${names[0]}" out of: ${names.join(", ")}`);
+  return names[0] ?? "";
+}
+
+export function isRunning({ metadata, status }: Pod): boolean {
+  return status?.phase === "Running" && metadata.deletionTimestamp === undefined;
+}
+
+/** Returns a running pod of an object, preferably a ready one. The choice is stable while the pods do not change. */
+export async function choosePod(client: ApiClient, target: Target, index?: number): Promise<Pod> {
+  if (target.resource.kind === "Pod") return target.object as Pod;
+  const running = (target.resource.namespaced ? await podsOf(client, target) : [])
+    .filter(isRunning)
+    .toSorted((a, b) => a.metadata.name.localeCompare(b.metadata.name, "en", { numeric: true }));
+  const ready = running.find((pod) =>
+    pod.status?.conditions?.some(({ type, status }) => type === "Ready" && status === "True"),
+  );
+  const pod = index === undefined ? (ready ?? running[0]) : running[index - 1];
+  if (pod !== undefined) return pod;
+  throw cliError(
+    "not-ready",
+    `${nameOf(target)} has no running pod${index === undefined ? "" : ` with index ${index}`}`,
+  );
+}
+
+export async function chooseContainer(
+  client: ApiClient,
+  target: Target,
+  options: ContainerOptions,
+): Promise<ContainerRef> {
+  const pod = await choosePod(client, target, options.index);
+  return { pod, container: options.container ?? defaultContainer(pod) };
+}
