@@ -19,6 +19,7 @@ export { resourcesInList, withVersions } from "./aggregated-resources.ts";
 export { BUILT_IN, type DiscoveredVersion, ResourceCatalog, type ServedGroups } from "./catalog.ts";
 export * from "./cluster-ports.ts";
 export * from "./kinds.ts";
+export { type KeyedSelector, mergeLabelKeys, withMergedLabelKeys } from "./label-keys.ts";
 export { DNS_NAMESPACE, DNS_SERVICE, DNS_SLICE } from "./cluster-dns.ts";
 export { BACKUP_SECRET } from "./settings/backup.ts";
 export { ANNOUNCED, addressPool, announcedAddresses, announcedBy, firstFree } from "./settings/load-balancer.ts";

@@ -9,7 +9,7 @@ import { HorizontalPodAutoscaler } from "./schema/autoscaling-v2.ts";
 import { HorizontalPodAutoscalerV1 } from "./schema/autoscaling.ts";
 import { Lease } from "./schema/coordination.ts";
 import { ComponentStatus } from "./schema/core-component.ts";
-import { ConfigMap, Namespace, Secret, ServiceAccount } from "./schema/core-config.ts";
+import { Binding, ConfigMap, Namespace, Secret, ServiceAccount } from "./schema/core-config.ts";
 import { Endpoints } from "./schema/core-endpoints.ts";
 import { Event } from "./schema/core-event.ts";
 import { LimitRange } from "./schema/core-limits.ts";
@@ -43,6 +43,7 @@ import { POLICY_RESOURCES } from "./resources/policies.ts";
 import { DRIVER_RESOURCES } from "./resources/storage.ts";
 
 export * from "./resources/apiextensions.ts";
+export { CSINODES } from "./resources/storage.ts";
 export * from "./resources/certificates.ts";
 export * from "./resources/networking.ts";
 export * from "./resources/node.ts";
@@ -248,6 +249,9 @@ export const REVIEW_RESOURCES: readonly Resource[] = [
   TOKENREVIEWS,
 ];
 
+/** Creating a Binding assigns a pod to a node. The Binding itself is not stored. */
+export const BINDINGS = define(Binding, "bindings", { verbs: ["create"] });
+
 const READ_ONLY = ["get", "list"];
 export const NODE_METRICS = define<NodeMetrics>(NodeMetrics, "nodes", { namespaced: false, verbs: READ_ONLY });
 export const POD_METRICS = define<PodMetrics>(PodMetrics, "pods", { verbs: READ_ONLY });
@@ -315,6 +319,7 @@ export const SERVED_RESOURCES: readonly Resource[] = [
   ...RESOURCES,
   ...CONVERTED_RESOURCES,
   ...REVIEW_RESOURCES,
+  BINDINGS,
   ...COMPUTED_RESOURCES,
 ];
 

@@ -20,7 +20,7 @@ import type { Message } from "../schema/message.ts";
 import { pathsOf, rootPath } from "./paths.ts";
 import { type OpenApiObject, schemaName, schemasOf } from "./schema.ts";
 
-/** Kinds that only subresources use. */
+/** Kinds that subresources use. */
 const SUBRESOURCE_KINDS: readonly Message[] = [
   Binding,
   Eviction,

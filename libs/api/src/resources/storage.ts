@@ -10,10 +10,12 @@ import {
 
 const CLUSTER = { namespaced: false };
 
+export const CSINODES = define<CSINode>(CSINode, "csinodes", CLUSTER);
+
 /** Resources used by CSI drivers. */
 export const DRIVER_RESOURCES: readonly Resource[] = [
   define<CSIDriver>(CSIDriver, "csidrivers", CLUSTER),
-  define<CSINode>(CSINode, "csinodes", CLUSTER),
+  CSINODES,
   define<CSIStorageCapacity>(CSIStorageCapacity, "csistoragecapacities", {}),
   define<VolumeAttachment>(VolumeAttachment, "volumeattachments", { ...CLUSTER, status: true }),
   define<VolumeAttributesClass>(VolumeAttributesClass, "volumeattributesclasses", { ...CLUSTER, shortNames: ["vac"] }),

@@ -4,8 +4,9 @@ import { jsonEqual } from "../patch/value.ts";
 import { validateContainer } from "./container.ts";
 import type { Problems } from "./field-error.ts";
 import { validateIp } from "./ip.ts";
-import { validateAnnotations, validateLabels, validateSelector } from "./metadata.ts";
+import { validateAnnotations, validateLabels } from "./metadata.ts";
 import { dnsLabelProblems, dnsSubdomainProblems, qualifiedNameProblems } from "./names.ts";
+import { validateTopology } from "./pod-topology.ts";
 import { validateContainerSecurity, validateSecurity } from "./security-context.ts";
 import { validateVolumes } from "./volume.ts";
 
@@ -19,6 +20,7 @@ export function validatePod(pod: Pod, problems: Problems): void {
 }
 
 export function validatePodCreate(pod: Pod, problems: Problems): void {
+  validateTopology(pod.spec, "spec", problems);
   if (pod.spec.ephemeralContainers?.length) {
     problems.forbidden("spec.ephemeralContainers", "cannot be set on create");
   }
@@ -74,11 +76,6 @@ export function validatePodSpec(spec: PodSpec, path: string, problems: Problems)
     for (const [nameIndex, name] of (alias.hostnames ?? []).entries()) {
       problems.each(`${at}.hostnames[${nameIndex}]`, name, dnsSubdomainProblems(name));
     }
-  }
-  for (const [index, constraint] of (spec.topologySpreadConstraints ?? []).entries()) {
-    const at = `${path}.topologySpreadConstraints[${index}]`;
-    if (constraint.maxSkew <= 0) problems.invalid(`${at}.maxSkew`, constraint.maxSkew, "must be greater than zero");
-    if (constraint.labelSelector) validateSelector(constraint.labelSelector, `${at}.labelSelector`, problems);
   }
   validateDns(spec, path, problems);
   validateAffinity(spec, path, problems);
@@ -178,15 +175,6 @@ function validateAffinity({ affinity }: PodSpec, path: string, problems: Problem
       "must have at least one node selector term",
     );
   }
-  for (const kind of ["podAffinity", "podAntiAffinity"] as const) {
-    const terms = affinity?.[kind]?.preferredDuringSchedulingIgnoredDuringExecution ?? [];
-    for (const [index, term] of terms.entries()) {
-      if (term.weight < 1 || term.weight > 100) {
-        const at = `${path}.affinity.${kind}.preferredDuringSchedulingIgnoredDuringExecution[${index}].weight`;
-        problems.invalid(at, term.weight, "must be in the range 1-100");
-      }
-    }
-  }
 }
 
 /** Validates a pod template. Workloads other than Jobs require the restart policy Always. */
@@ -203,6 +191,7 @@ export function validateTemplate(
     return;
   }
   validatePodSpec(template.spec, `${path}.spec`, problems);
+  validateTopology(template.spec, `${path}.spec`, problems);
   validateSecurity(template.spec, `${path}.spec`, problems);
   if (template.spec.restartPolicy && !restartPolicies.includes(template.spec.restartPolicy)) {
     problems.notSupported(`${path}.spec.restartPolicy`, template.spec.restartPolicy, [...restartPolicies]);

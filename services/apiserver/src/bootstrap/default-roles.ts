@@ -190,8 +190,9 @@ const COMPONENT_ROLES: readonly ClusterRole[] = [
   clusterRole("system:kube-scheduler", [
     // To discover the servers.
     ruleFor("get", "discovery.k8s.io", "endpointslices"),
-    ruleFor(READ_VERBS, CORE, "nodes", "pods"),
-    ruleFor("create", CORE, "pods/binding"),
+    ruleFor(READ_VERBS, CORE, "namespaces", "nodes", "pods", "services"),
+    ruleFor(READ_VERBS, "storage.k8s.io", "csinodes"),
+    ruleFor("create", CORE, "bindings", "pods/binding"),
     ruleFor("patch", CORE, "pods/status"),
     // For preemption.
     ruleFor("delete", CORE, "pods"),

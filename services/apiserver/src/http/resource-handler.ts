@@ -2,7 +2,7 @@ import type { IncomingMessage } from "node:http";
 import { TriremeError, ownValue } from "@trireme/base";
 import { groupResource } from "@trireme/api";
 import type { ApiMetrics } from "./metrics.ts";
-import { type AccessControl, isReview } from "../pipeline/access-control.ts";
+import { type AccessControl, isCreateOnly } from "../pipeline/access-control.ts";
 import type { ResourceOperations } from "../pipeline/operations.ts";
 import type { RequestPipeline } from "../pipeline/pipeline.ts";
 import { type NamedTarget, type PatchOptions, type Target, type Written, versionsOf } from "../request/request.ts";
@@ -260,7 +260,7 @@ function readTarget<T extends Target>(target: T, format: Format): T {
 
 /** Whether the response can be a Table. As in Kubernetes, reviews, bindings, evictions and token requests cannot. */
 function hasTable({ resource, subresource = "" }: Target): boolean {
-  return !isReview(resource) && !["binding", "eviction", "token"].includes(subresource);
+  return !isCreateOnly(resource) && !["binding", "eviction", "token"].includes(subresource);
 }
 
 function targetOf(info: RequestInfo): Target {

@@ -1,4 +1,4 @@
-import { type Resource, REVIEW_RESOURCES, groupResource, parseFieldSelector } from "@trireme/api";
+import { BINDINGS, type Resource, REVIEW_RESOURCES, groupResource, parseFieldSelector } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
 import type { Authorizer } from "../auth/authorizer.ts";
 import { impersonated, impersonationRights } from "../auth/impersonation.ts";
@@ -25,7 +25,7 @@ export class AccessControl {
   /** Throws Forbidden unless the request is authorized. A list may be allowed only because of its field selector. */
   async authorize(caller: Caller, verb: string, target: Target, fieldSelector?: string): Promise<void> {
     checkFenceIdentity(caller.actor ?? caller.user, caller.fence);
-    if (isReview(target.resource) && !target.resource.verbs.includes(verb)) {
+    if (isCreateOnly(target.resource) && !target.resource.verbs.includes(verb)) {
       throw new TriremeError("MethodNotAllowed", "the server does not allow this method on the requested resource");
     }
     const check = await this.prepare(caller.user, verb, target, fieldSelector);
@@ -77,9 +77,9 @@ export class AccessControl {
   }
 }
 
-/** Whether a resource is an access or token review, which is answered but not stored. */
-export function isReview(resource: Resource): boolean {
-  return REVIEW_RESOURCES.includes(resource);
+/** Whether a resource is a review or a binding, which is handled but not stored. */
+export function isCreateOnly(resource: Resource): boolean {
+  return resource === BINDINGS || REVIEW_RESOURCES.includes(resource);
 }
 
 function attributesOf(

@@ -1,4 +1,4 @@
-import { type Clock, TriremeError, errorFrom, hasCode } from "@trireme/base";
+import { type Clock, TriremeError, hasCode } from "@trireme/base";
 import * as api from "@trireme/api";
 import type { KubeObject, Resource } from "@trireme/api";
 import type { Authorizer } from "../auth/authorizer.ts";
@@ -31,7 +31,8 @@ import type { User } from "../request/user.ts";
 import type { LiveCatalog } from "../storage/catalog.ts";
 import type { ConsistentReads } from "../storage/consistent-reads.ts";
 import type { WatchCache } from "../storage/watch-cache.ts";
-import { type AccessControl, isReview } from "./access-control.ts";
+import type { AccessControl } from "./access-control.ts";
+import { bindAll, createBinding } from "./binding-requests.ts";
 import { checkCertificateRequest } from "./certificate-requests.ts";
 import { toDeletionOptions } from "./deletion-options.ts";
 import type { PodLogs } from "./pod-logs.ts";
@@ -153,16 +154,17 @@ export class ResourceOperations {
   async create(caller: Caller, target: Target, body: unknown, options: WriteOptions): Promise<Written> {
     const { authorizer, tokens, registry } = this.parts;
     const { resource, subresource } = target;
-    if (isReview(resource)) {
+    if (resource === api.BINDINGS || (resource.resource === "pods" && subresource === "binding")) {
+      const { warnings, ...status } = await createBinding(this.parts, caller, target, body, options);
+      return { object: { ...SUCCESS, ...status }, created: true, warnings };
+    }
+    if (api.REVIEW_RESOURCES.includes(resource)) {
       return answerReview({ access: this.access, authorizer, tokens }, caller, target, body, options);
     }
     if (resource.resource === "serviceaccounts" && subresource === "token" && target.name !== undefined) {
       return createToken(tokens, this.reader(), caller.user, { ...target, name: target.name }, body, options);
     }
     const named = { ...target, name: target.name ?? nameIn(body) };
-    if (resource.resource === "pods" && subresource === "binding") {
-      return this.createBinding(caller, named, body, options);
-    }
     if (resource.resource === "pods" && subresource === "eviction") {
       return this.createEviction(caller, named, body, options);
     }
@@ -242,25 +244,8 @@ export class ResourceOperations {
   }
 
   /** Runs admission on each binding and applies those that are admitted. */
-  async bindAll(caller: Caller, bindings: readonly PodBinding[]): Promise<BindingOutcome[]> {
-    const refusals = await Promise.all(
-      bindings.map((binding) => this.reviewBinding(caller, binding, false).then(() => undefined, errorFrom)),
-    );
-    const admitted = bindings.filter((_, i) => refusals[i] === undefined);
-    const outcomes = (await this.parts.bindings.bindAll(caller, admitted)).values();
-    return refusals.map((error) => (error === undefined ? outcomes.next().value! : { error }));
-  }
-
-  private reviewBinding(caller: Caller, binding: PodBinding, isDryRun: boolean): Promise<readonly string[]> {
-    const { namespace, pod: name, uid, node } = binding;
-    const object = {
-      apiVersion: "v1",
-      kind: "Binding",
-      metadata: { name, namespace, ...(uid === "" ? {} : { uid }) },
-      target: { kind: "Node", name: node },
-    };
-    const target = { resource: api.PODS as Resource, namespace, name, subresource: "binding" };
-    return this.parts.registry.review(caller, target, "CREATE", object as KubeObject, isDryRun);
+  bindAll(caller: Caller, bindings: readonly PodBinding[]): Promise<BindingOutcome[]> {
+    return bindAll(this.parts, caller, bindings);
   }
 
   /** Opens a container's log. */
@@ -322,25 +307,6 @@ export class ResourceOperations {
       if (!(await reads.fresh().catch(() => false))) throw thrown;
       return write();
     }
-  }
-
-  private async createBinding(
-    caller: Caller,
-    target: NamedTarget,
-    body: unknown,
-    options: WriteOptions,
-  ): Promise<Written> {
-    const decoded = api.decodeStrict(api.Binding, body, options.fieldValidation ?? "Ignore", options.repeated);
-    const kind = { group: "", version: "v1", kind: "Binding", namespaced: true };
-    const binding = adoptPath(kind, decoded.object as api.Binding, target.namespace, target.name);
-    if (binding.target?.name === undefined || binding.target.name === "") {
-      throw new TriremeError("Invalid", 'Binding "" is invalid: target.name: Required value');
-    }
-    const { name, namespace, uid } = binding.metadata;
-    const wanted = { namespace: namespace!, pod: name, uid: uid ?? "", node: binding.target.name };
-    const warnings = await this.reviewBinding(caller, wanted, options.dryRun === true);
-    await this.parts.bindings.bind(caller, wanted, options.dryRun);
-    return { object: SUCCESS, created: true, warnings: [...decoded.warnings, ...warnings] };
   }
 
   /** Deletes a pod unless a PodDisruptionBudget forbids it. */

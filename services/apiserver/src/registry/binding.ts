@@ -10,7 +10,7 @@ import { rfc3339 } from "./metadata.ts";
 import type { Location, ObjectStore } from "./object-store.ts";
 
 /** Maximum number of pods bound per transaction. The store allows 128 operations. */
-const BINDINGS_PER_TXN = 64;
+export const BINDINGS_PER_TXN = 64;
 
 export interface PodBinding {
   readonly namespace: string;
@@ -125,11 +125,15 @@ function bindPod(current: StoredObject | undefined, binding: PodBinding, nowMs: 
   if (nodeName !== undefined && nodeName !== "") {
     throw conflict(resource, binding.pod, `pod ${binding.pod} is already assigned to node "${nodeName}"`);
   }
+  if ((pod.spec.schedulingGates ?? []).length > 0) {
+    throw conflict(resource, binding.pod, `pod ${binding.pod} has non-empty .spec.schedulingGates`);
+  }
+  const { nominatedNodeName: _, ...status } = pod.status ?? {};
   const others = (pod.status?.conditions ?? []).filter((one) => one.type !== "PodScheduled");
   const scheduled = { type: "PodScheduled", status: "True", lastTransitionTime: rfc3339(nowMs) };
   return {
     ...pod,
     spec: { ...pod.spec, nodeName: binding.node },
-    status: { ...pod.status, conditions: [...others, scheduled] },
+    status: { ...status, conditions: [...others, scheduled] },
   } as KubeObject;
 }

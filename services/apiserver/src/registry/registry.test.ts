@@ -1,4 +1,5 @@
 import {
+  BINDINGS,
   CONFIGMAPS,
   type ConfigMap,
   DEPLOYMENTS,
@@ -287,6 +288,26 @@ describe("bindings", () => {
       spec: { nodeName: "node1" },
       status: { conditions: [{ type: "PodScheduled", status: "True" }] },
     });
+  });
+
+  it("are served as a resource, singly or as a list that is one transaction", async () => {
+    for (const name of ["a", "b", "c", "d"]) await fixture.create(podNamed(name));
+    const gated = podNamed("gated") as Pod;
+    await fixture.create({ ...gated, spec: { ...gated.spec, schedulingGates: [{ name: "wait" }] } } as Pod);
+    const binding = (name: string) => ({ metadata: { name }, target: { name: "node1" } });
+    const post = async (body: object) =>
+      (await fixture.pipeline.create(scheduler, { resource: BINDINGS, namespace: "default" }, body, {})).object;
+    const list = (...names: string[]) => post({ kind: "BindingList", items: names.map(binding) });
+    const stored = async (name: string) => (await fixture.pipeline.get(ADMIN, at(PODS, name))).object as Pod;
+    await post(binding("a"));
+    expect(await list("b", "c")).toMatchObject({ details: { causes: [] } });
+    expect((await stored("b")).metadata.resourceVersion).toBe((await stored("c")).metadata.resourceVersion);
+    const causes = ["items[0]", "items[2]"].map((field) => ({ field, reason: "Conflict" }));
+    expect(await list("a", "d", "gated")).toMatchObject({ details: { causes } });
+    expect((await stored("d")).spec.nodeName).toBe("node1");
+    const elsewhere = { ...binding("a"), metadata: { name: "a", namespace: "kube-system" } };
+    await expect(post({ kind: "BindingList", items: [elsewhere] })).rejects.toMatchObject({ code: "BadRequest" });
+    await expect(post({ target: { name: "node1" } })).rejects.toThrow("metadata.name: Required value");
   });
 
   it("bind a batch in one revision, and report each pod if one fails", async () => {

@@ -1,11 +1,19 @@
-import { type KubeObject, type Namespace, type Pod, type Resource, groupResource, qosClassOf } from "@trireme/api";
+import {
+  type KubeObject,
+  type Namespace,
+  type Pod,
+  type Resource,
+  groupResource,
+  qosClassOf,
+  withMergedLabelKeys,
+} from "@trireme/api";
 import { hasStatus } from "./metadata.ts";
 
 /** Sets the fields of a new object that clients cannot choose (Kubernetes' `PrepareForCreate`). */
 export function prepareForCreate(resource: Resource, object: KubeObject): KubeObject {
   switch (groupResource(resource)) {
     case "pods":
-      return withStatus(object, { phase: "Pending", qosClass: qosClassOf(object as Pod) });
+      return withStatus(withMergedLabelKeys(object as Pod), { phase: "Pending", qosClass: qosClassOf(object as Pod) });
     case "persistentvolumes":
     case "persistentvolumeclaims":
       return withStatus(object, { phase: "Pending" });

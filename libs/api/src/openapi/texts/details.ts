@@ -117,8 +117,8 @@ export const DETAIL_TEXTS: readonly Text[] = [
 
   text(Affinity, "Scheduling rules for nodes and other Pods.", {
     nodeAffinity: "Rules for labels of nodes.",
-    podAffinity: "Schedules the Pod near other Pods. Not supported yet.",
-    podAntiAffinity: "Schedules the Pod away from other Pods. Not supported yet.",
+    podAffinity: "Schedules the Pod near other Pods.",
+    podAntiAffinity: "Schedules the Pod away from other Pods.",
   }),
   text(NodeAffinity, "Scheduling rules for nodes.", AFFINITY),
   text(NodeSelector, "Selects nodes.", { nodeSelectorTerms: "Terms of which at least one must match." }),
@@ -135,8 +135,8 @@ export const DETAIL_TEXTS: readonly Text[] = [
     weight: "Weight from 1 to 100.",
     preference: "Selects the preferred nodes.",
   }),
-  text(PodAffinity, "Rules for scheduling near other Pods. Not supported yet.", AFFINITY),
-  text(PodAntiAffinity, "Rules for scheduling away from other Pods. Not supported yet.", AFFINITY),
+  text(PodAffinity, "Rules for scheduling near other Pods.", AFFINITY),
+  text(PodAntiAffinity, "Rules for scheduling away from other Pods.", AFFINITY),
   text(WeightedPodAffinityTerm, "Weighted rule for other Pods.", {
     weight: "Weight from 1 to 100.",
     podAffinityTerm: "Selects the Pods and the topology.",

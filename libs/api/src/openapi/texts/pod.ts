@@ -1,4 +1,5 @@
 import {
+  Binding,
   ConfigMapVolumeSource,
   ContainerState,
   ContainerStateRunning,
@@ -28,6 +29,7 @@ const ENTRIES = {
 };
 
 export const POD_TEXTS: readonly Text[] = [
+  text(Binding, "Assigns the Pod of the same name to a node.", { target: "The node." }),
   text(Pod, "Containers that run on the same node and share a network and volumes."),
   text(PodTemplateSpec, "Template of Pods.", {
     metadata: "Labels and annotations of the Pods.",
