@@ -22,6 +22,7 @@ import { AgentMetrics, registerGauges } from "./metrics.ts";
 import { agentPages } from "./metrics/pages.ts";
 import { Network } from "./network/network.ts";
 import { Heartbeat } from "./node/heartbeat.ts";
+import { ImageReport } from "./node/image-report.ts";
 import { HealthReader, readMachine } from "./node/machine.ts";
 import { PeerIdentity, rejectPeers } from "./node/peer-identity.ts";
 import { Registration } from "./node/registration.ts";
@@ -134,7 +135,19 @@ export class Agent {
     await this.run(new GrpcServer({ address, port, tls, logs, streams: new PodStreams(cri, index), log }));
     const health = new HealthReader(cri, () => kubelet.health, clock);
     const { nodes } = informers;
-    void this.run(new Registration({ client, machine, health, bus, nodes, network, clock, log })).then((node) => {
+    void this.run(
+      new Registration({
+        images: new ImageReport(cri, clock, log),
+        client,
+        machine,
+        health,
+        bus,
+        nodes,
+        network,
+        clock,
+        log,
+      }),
+    ).then((node) => {
       this.run(new Heartbeat(bus, name, clock));
       this.run(new UsageSampler({ bus, node: name, cgroupParent, index, clock, log }));
       this.isReady = true;

@@ -33,6 +33,8 @@ export interface NodeHealth {
   readonly pressures: ReadonlySet<Pressure>;
   /** Why the pods of other nodes are unreachable. */
   readonly networkProblem?: string | undefined;
+  /** Undefined until the runtime has listed them. */
+  readonly images?: NodeStatus["images"];
 }
 
 /** Maximum pods per node, as in Kubernetes. Fits within a node's pod CIDR. */
@@ -80,8 +82,9 @@ export function nodeStatus(
   };
   // Preserve extended resources that users or device agents have added to the capacity.
   const capacity = { ...last?.capacity, ...resources };
-  return {
+  const status: NodeStatus = {
     ...last,
+    images: health.images ?? last?.images ?? [],
     capacity,
     allocatable: capacity,
     conditions: conditionsOf(health, last, now),
@@ -103,6 +106,9 @@ export function nodeStatus(
       architecture: machine.architecture,
     },
   };
+  // The API omits an empty list, and any difference from the stored status causes a write.
+  if (status.images?.length === 0) delete status.images;
+  return status;
 }
 
 function conditionsOf(health: NodeHealth, last: NodeStatus | undefined, now: number): NodeCondition[] {

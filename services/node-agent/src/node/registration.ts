@@ -12,6 +12,7 @@ import type { Bus } from "@trireme/bus";
 import type { ApiClient, ResourceClient } from "@trireme/client";
 import type { Informer } from "@trireme/controller";
 import type { Logger } from "@trireme/telemetry";
+import type { ImageReport } from "./image-report.ts";
 import type { HealthReader } from "./machine.ts";
 import type { MachineFacts, NodeHealth } from "./node-object.ts";
 import { annotationsOf, labelsOf, newNode, nodeStatus } from "./node-object.ts";
@@ -35,6 +36,7 @@ export interface RegistrationOptions {
   readonly client: ApiClient;
   readonly machine: MachineFacts;
   readonly health: HealthReader;
+  readonly images: ImageReport;
   readonly bus: Pick<Bus, "status">;
   readonly nodes: Pick<Informer<Node>, "get" | "onChange">;
   /** The pod network. Notified of Node updates, and reports connectivity problems. */
@@ -150,7 +152,8 @@ export class Registration {
   }
 
   private async readHealth(): Promise<NodeHealth> {
-    return { ...(await this.options.health.read()), networkProblem: this.options.network.problem };
+    const { health, images, network } = this.options;
+    return { ...(await health.read()), networkProblem: network.problem, images: images.read() };
   }
 
   private async renewLease(): Promise<void> {
