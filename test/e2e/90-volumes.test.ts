@@ -216,20 +216,22 @@ describe("volumes", () => {
     await kubectl("cordon", nodeName);
     await remove("second");
     await applyText(writer("third", "data"));
-    const why = "0/3 nodes are available: 1 node(s) were unschedulable, 2 node(s) had volume node affinity conflict.";
+    const preemption = "preemption: 0/3 nodes are available: 3 Preemption is not helpful for scheduling.";
+    const reasons = "1 node(s) were unschedulable, 2 node(s) didn't match PersistentVolume's node affinity";
+    const why = `0/3 nodes are available: ${reasons}. ${preemption}`;
     await eventually("the pod has the reason in a condition", async () => {
       const condition = scheduled(await get("pod", "third"));
       expect(condition).toMatchObject({ status: "False", reason: "Unschedulable", message: why });
     });
     await eventually("the event exists", async () => {
-      expect(await kubectl("describe", "pod", "third", "-n", NS)).toMatch(/FailedScheduling .*volume node affinity/);
+      expect(await kubectl("describe", "pod", "third", "-n", NS)).toMatch(/FailedScheduling .*Volume's node affinity/);
     });
     await kubectl("uncordon", nodeName);
     cordoned = "";
     await ready("third");
     expect(await sh("third", "cat /data/file")).toBe("kept\n");
     expect(scheduled(await get("pod", "lost"))?.message).toBe(
-      '0/3 nodes are available: persistentvolumeclaim "nowhere" not found.',
+      `0/3 nodes are available: persistentvolumeclaim "nowhere" not found. ${preemption}`,
     );
   });
 

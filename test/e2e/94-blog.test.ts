@@ -261,7 +261,7 @@ describe("the example blog", () => {
         const scheduled = (waiting.status.conditions ?? []).find((it: Any) => it.type === "PodScheduled");
         expectThat(scheduled?.status === "False", JSON.stringify(waiting.status));
         expect(scheduled.message).toContain("1 node(s) were unschedulable");
-        expect(scheduled.message).toContain("2 node(s) had volume node affinity conflict");
+        expect(scheduled.message).toContain("2 node(s) didn't match PersistentVolume's node affinity");
       });
       figure("drained", started);
     } finally {

@@ -47,7 +47,7 @@ describe("permissions per component", () => {
   });
 
   it("grants the scheduler what it schedules by, and Secrets only to the garbage collector", () => {
-    expect(among(schedulerPermissions().sub)).toEqual([core("nodes"), core("pods")]);
+    expect(among(schedulerPermissions().sub)).toEqual(["nodes", "pods", "services"].map(core));
     const others = [nodePermissions("n1"), dnsPermissions(), schedulerPermissions(), relayPermissions()];
     for (const { sub } of others) expect(among(sub)).not.toContain(core("secrets"));
   });

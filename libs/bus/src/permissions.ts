@@ -24,6 +24,8 @@ const NODES: GroupResource = { group: "", resource: "nodes" };
 const VOLUMES: GroupResource = { group: "", resource: "persistentvolumes" };
 const CLAIMS: GroupResource = { group: "", resource: "persistentvolumeclaims" };
 const CLASSES: GroupResource = { group: "storage.k8s.io", resource: "storageclasses" };
+const CSI_NODES: GroupResource = { group: "storage.k8s.io", resource: "csinodes" };
+const BUDGETS: GroupResource = { group: "policy", resource: "poddisruptionbudgets" };
 const NAMESPACES: GroupResource = { group: "", resource: "namespaces" };
 const POLICIES: GroupResource = { group: "networking.k8s.io", resource: "networkpolicies" };
 
@@ -32,9 +34,10 @@ export function relayPermissions(): BusPermissions {
   return { pub: [ALL.events], sub: [ALL.samples] };
 }
 
-/** Scheduler: receives events for the resources that affect scheduling. */
+/** Scheduler: receives events for the resources that affect scheduling; publishes its supervision decisions. */
 export function schedulerPermissions(): BusPermissions {
-  return { pub: [], sub: [PODS, NODES, CLAIMS, VOLUMES, CLASSES].map(eventSubject) };
+  const resources = [PODS, NODES, CLAIMS, VOLUMES, CLASSES, CSI_NODES, NAMESPACES, SERVICES, BUDGETS];
+  return { pub: [actorSubject("scheduler")], sub: resources.map(eventSubject) };
 }
 
 /** Controllers: receive all events, heartbeats and samples; publish their supervision decisions. */

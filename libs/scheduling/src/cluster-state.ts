@@ -1,149 +1,199 @@
-import { type Node, type Pod, isPodTerminal, keyOf } from "@trireme/api";
-import { controllerUid, hostPortKeys } from "./pod-context.ts";
-import { addTo, amountsOf, podRequests, podRequestsForScoring } from "./resources.ts";
-import type { NodeState, Snapshot } from "./snapshot.ts";
+import { LOCAL_PATH_ROOT, type Node, type Pod, isPodTerminal, keyOf } from "@trireme/api";
+import { type ClusterObjects, type ClusterView, viewOf } from "./cluster-view.ts";
+import { imagesOf } from "./image-locality.ts";
+import { LruCache } from "./lru-cache.ts";
+import { NodeSet, type PodCounts } from "./node-set.ts";
+import { NodeState } from "./node-state.ts";
+import { type AffinityTerm, type PodInfo, podInfo } from "./pod-info.ts";
+import { amountsOf } from "./resources.ts";
 
-interface MutableNodeState extends NodeState {
-  node: Node;
-  allocatable: Readonly<Record<string, number>>;
-  requested: Record<string, number>;
-  requestedForScoring: Record<string, number>;
-  readonly pods: Map<string, Pod>;
-  readonly podsByOwner: Map<string, number>;
-  readonly hostPorts: Map<string, number>;
-  /** False if pods are bound to the node but the Node object does not exist (yet). */
-  exists: boolean;
+/** Every pod that is added or removed is matched against each cached query. */
+const MAX_CACHED_QUERIES = 128;
+
+/** A set of pods. `inputs` must name the query and contain everything that `matches` reads except the pod. */
+export interface PodQuery {
+  readonly inputs: readonly unknown[];
+  readonly matches: (pod: PodInfo) => boolean;
+}
+
+/** A pod and the node that it is bound to, assumed on or nominated for. */
+export interface PlacedPod {
+  readonly info: PodInfo;
+  readonly node: NodeState;
+  readonly status: "bound" | "assumed" | "nominated";
 }
 
 /**
- * The scheduler's cache: nodes and pods from informers, plus assumed pods whose bindings have not been observed yet.
- * Per-node totals are maintained incrementally, so snapshots are cheap.
+ * The snapshot that decisions are based on: nodes, their pods and indexes of both, all maintained incrementally.
  *
- * Invariant: each pod is counted on at most one node, and a node's totals equal the sum over its pods.
+ * Invariant: a pod is on at most one node, and every total and index equals the one computed from scratch.
  */
 export class ClusterState {
-  private readonly nodes = new Map<string, MutableNodeState>();
-  private readonly nodeOfPod = new Map<string, string>();
-  private readonly assumed = new Map<string, Pod>();
+  readonly view: ClusterView;
+  private readonly states = new Map<string, NodeState>();
+  private readonly existing = new Set<NodeState>();
+  private readonly pods = new Map<string, PlacedPod>();
+  private readonly terms = new Map<string, { term: AffinityTerm; counts: Map<NodeState, number> }>();
+  private readonly queries = new LruCache<{ matches: PodQuery["matches"]; counts: Map<NodeState, number> }>(
+    MAX_CACHED_QUERIES,
+  );
+  private nodeSet: NodeSet | undefined;
 
-  /** Adds or updates a node. */
-  setNode(node: Node): void {
+  constructor(view: ClusterView = viewOf({})) {
+    this.view = view;
+  }
+
+  get nodes(): NodeSet {
+    return (this.nodeSet ??= new NodeSet([...this.existing]));
+  }
+
+  /** Adds or updates a node. Returns whether filters may treat it differently, which a heartbeat does not cause. */
+  setNode(node: Node): boolean {
     const state = this.stateOf(node.metadata.name);
+    const isChanged = !this.existing.has(state) || differ(state.node, node, filteredFields);
+    if (isChanged || differ(state.node, node, ({ status }) => status?.images)) {
+      state.allocatable = amountsOf(node.status?.allocatable ?? node.status?.capacity);
+      state.images = imagesOf(node);
+      this.existing.add(state);
+      this.nodeSet = undefined;
+    }
     state.node = node;
-    state.allocatable = amountsOf(node.status?.allocatable ?? node.status?.capacity);
-    state.exists = true;
+    return isChanged;
   }
 
   removeNode(name: string): void {
-    const state = this.nodes.get(name);
+    const state = this.states.get(name);
     if (state === undefined) return;
-    state.exists = false;
-    this.deleteIfUnused(name, state);
+    state.index = -1;
+    this.existing.delete(state);
+    this.nodeSet = undefined;
+    this.deleteIfUnused(state);
   }
 
-  /** Adds or updates a pod. Once it is bound, `spec.nodeName` overrides the assumed node. */
+  /**
+   * Adds or updates a pod. The caller's copy may be older than an assumption or nomination, so these are kept until the
+   * pod is bound or, for a nomination, until `status.nominatedNodeName` changes.
+   */
   setPod(pod: Pod): void {
     const key = keyOf(pod);
-    const bound = pod.spec.nodeName !== undefined && pod.spec.nodeName !== "";
-    const assumed = this.assumed.get(key);
-    // The informer may still hold the pod as unbound while its binding is being written.
-    if (!bound && assumed !== undefined && assumed.metadata.uid === pod.metadata.uid && !isPodTerminal(pod)) return;
-    this.assumed.delete(key);
-    this.removeFromNode(key);
-    if (bound && !isPodTerminal(pod)) this.addToNode(key, pod, pod.spec.nodeName!);
+    const placed = this.pods.get(key);
+    if (isPodTerminal(pod)) this.removePod(key);
+    else if (pod.spec.nodeName) this.place(pod, pod.spec.nodeName, "bound");
+    else if (pod.metadata.deletionTimestamp !== undefined) this.removePod(key);
+    else if (placed === undefined || isSuperseded(placed, pod)) {
+      this.nominate(pod, pod.status?.nominatedNodeName);
+    } else this.place(pod, placed.node.name, placed.status);
   }
 
   removePod(key: string): void {
-    this.assumed.delete(key);
-    this.removeFromNode(key);
+    const placed = this.pods.get(key);
+    if (placed === undefined) return;
+    const { info, node, status } = placed;
+    this.pods.delete(key);
+    if (status === "nominated") {
+      node.nominated = node.nominated.filter((one) => one !== info);
+    } else {
+      node.remove(info);
+      this.index(info, node, -1);
+    }
+    this.deleteIfUnused(node);
   }
 
   /** Assumes a pod onto a node, reserving its resources before the binding is observed. */
   assume(pod: Pod, node: string): void {
-    const key = keyOf(pod);
-    this.removeFromNode(key);
-    this.assumed.set(key, pod);
-    this.addToNode(key, pod, node);
+    this.place(pod, node, "assumed");
   }
 
   /** Removes an assumed pod after its binding failed. No-op once the binding has been observed. */
   forget(key: string): void {
-    if (this.assumed.delete(key)) this.removeFromNode(key);
+    if (this.pods.get(key)?.status === "assumed") this.removePod(key);
   }
 
-  isAssumed(key: string): boolean {
-    return this.assumed.has(key);
+  /** Sets or clears the node on which room is reserved for a pending pod against pods of equal or lower priority. */
+  nominate(pod: Pod, node: string | undefined): void {
+    if (node) this.place(pod, node, "nominated");
+    else this.removePod(keyOf(pod));
   }
 
-  /** Returns a view of the current state. It changes with the state, so use it synchronously. */
-  snapshot(): Snapshot {
-    return { nodes: [...this.nodes.values()].filter((state) => state.exists) };
+  /** Returns where a pod is bound, assumed or nominated. */
+  placementOf(key: string): PlacedPod | undefined {
+    return this.pods.get(key);
   }
 
-  private addToNode(key: string, pod: Pod, node: string): void {
-    const state = this.stateOf(node);
-    this.nodeOfPod.set(key, node);
-    state.pods.set(key, pod);
-    this.count(state, pod, 1);
+  /** Counts the pods that match a query. Only the first call scans all pods; the result is then kept up to date. */
+  count({ inputs, matches }: PodQuery): PodCounts {
+    return this.queries.get(JSON.stringify(inputs), () => {
+      const counts = new Map<NodeState, number>();
+      for (const { info, node, status } of this.pods.values()) {
+        if (status !== "nominated" && matches(info)) increment(counts, node, 1);
+      }
+      return { matches, counts };
+    }).counts;
   }
 
-  private removeFromNode(key: string): void {
-    const node = this.nodeOfPod.get(key);
-    if (node === undefined) return;
-    this.nodeOfPod.delete(key);
-    const state = this.nodes.get(node)!;
-    const pod = state.pods.get(key)!;
-    const isExact = Object.values(state.requested).every(Number.isSafeInteger);
-    state.pods.delete(key);
-    this.count(state, pod, -1);
-    if (!isExact) sumRequests(state);
-    this.deleteIfUnused(node, state);
+  /** Returns the distinct affinity terms of all pods on nodes, each with the number of pods that have it. */
+  affinityTerms(): Iterable<{ readonly term: AffinityTerm; readonly counts: PodCounts }> {
+    return this.terms.values();
   }
 
-  private count(state: MutableNodeState, pod: Pod, sign: 1 | -1): void {
-    addTo(state.requested, podRequests(pod), sign);
-    addTo(state.requestedForScoring, podRequestsForScoring(pod), sign);
-    for (const key of hostPortKeys(pod)) bump(state.hostPorts, key, sign);
-    const owner = controllerUid(pod);
-    if (owner !== undefined && pod.metadata.deletionTimestamp === undefined) bump(state.podsByOwner, owner, sign);
-  }
-
-  private stateOf(name: string): MutableNodeState {
-    let state = this.nodes.get(name);
-    if (state === undefined) {
-      state = {
-        node: { metadata: { name } },
-        name,
-        allocatable: {},
-        requested: {},
-        requestedForScoring: {},
-        pods: new Map(),
-        podsByOwner: new Map(),
-        hostPorts: new Map(),
-        exists: false,
-      };
-      this.nodes.set(name, state);
+  private place(pod: Pod, name: string, status: PlacedPod["status"]): void {
+    const info = podInfo(pod);
+    this.removePod(info.key);
+    const node = this.stateOf(name);
+    this.pods.set(info.key, { info, node, status });
+    if (status === "nominated") {
+      node.nominated = [...node.nominated, info];
+    } else {
+      node.add(info);
+      this.index(info, node, 1);
     }
-    return state;
   }
 
-  private deleteIfUnused(name: string, state: MutableNodeState): void {
-    if (!state.exists && state.pods.size === 0) this.nodes.delete(name);
+  private index(pod: PodInfo, node: NodeState, sign: 1 | -1): void {
+    for (const { matches, counts } of this.queries.values()) if (matches(pod)) increment(counts, node, sign);
+    for (const term of pod.terms) {
+      const key = JSON.stringify(term);
+      const entry = this.terms.get(key) ?? { term, counts: new Map<NodeState, number>() };
+      increment(entry.counts, node, sign);
+      if (entry.counts.size === 0) this.terms.delete(key);
+      else this.terms.set(key, entry);
+    }
+  }
+
+  private stateOf(name: string): NodeState {
+    if (!this.states.has(name)) this.states.set(name, new NodeState({ metadata: { name } }));
+    return this.states.get(name)!;
+  }
+
+  private deleteIfUnused(state: NodeState): void {
+    if (!this.existing.has(state) && state.pods.length + state.nominated.length === 0) this.states.delete(state.name);
   }
 }
 
-/** Recomputes a node's total requests from scratch, because subtraction loses precision above 2^53. */
-function sumRequests(state: MutableNodeState): void {
-  state.requested = {};
-  state.requestedForScoring = {};
-  for (const pod of state.pods.values()) {
-    addTo(state.requested, podRequests(pod));
-    addTo(state.requestedForScoring, podRequestsForScoring(pod));
-  }
+/** Builds the state from plain lists. */
+export function clusterOf(objects: ClusterObjects): ClusterState {
+  const cluster = new ClusterState(viewOf(objects));
+  for (const node of objects.nodes ?? []) cluster.setNode(node);
+  for (const pod of objects.pods ?? []) cluster.setPod(pod);
+  return cluster;
 }
 
-function bump(counts: Map<string, number>, key: string, by: number): void {
-  const count = (counts.get(key) ?? 0) + by;
-  if (count === 0) counts.delete(key);
-  else counts.set(key, count);
+function isSuperseded({ info: { pod: before }, status }: PlacedPod, pod: Pod): boolean {
+  if (before.metadata.uid !== pod.metadata.uid) return true;
+  return status === "nominated" && before.status?.nominatedNodeName !== pod.status?.nominatedNodeName;
+}
+
+function filteredFields({ metadata, spec, status }: Node): unknown {
+  const root = metadata.annotations?.[LOCAL_PATH_ROOT];
+  return [metadata.labels, root, spec?.taints, spec?.unschedulable, status?.allocatable ?? status?.capacity];
+}
+
+function differ(a: Node, b: Node, fields: (node: Node) => unknown): boolean {
+  return JSON.stringify(fields(a)) !== JSON.stringify(fields(b));
+}
+
+function increment(counts: Map<NodeState, number>, node: NodeState, by: number): void {
+  const count = (counts.get(node) ?? 0) + by;
+  if (count === 0) counts.delete(node);
+  else counts.set(node, count);
 }

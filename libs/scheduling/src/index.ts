@@ -6,22 +6,22 @@
  * - `assume` each placement that {@link schedule} returns before scheduling the next pod, and `forget` it if its
  *   binding fails.
  *
- * The same snapshot, pod, time and seed yield the same result.
+ * The result depends only on the objects in the cluster, not on the order in which they were added.
  */
-export { ClusterState } from "./cluster-state.ts";
-export { FILTERS, type Filter } from "./filters.ts";
+export { ClusterState, clusterOf } from "./cluster-state.ts";
+export type { ClusterObjects, ClusterView } from "./cluster-view.ts";
+export { type FilterFailure, type NodeExplanation, type SchedulingExplanation, explainScheduling } from "./explain.ts";
+export type { FilterName, Remedy } from "./filter.ts";
+export { hostPortKeys, hostPortsOf, isPortFree } from "./host-ports.ts";
 export { matchesNodeSelector } from "./node-affinity.ts";
-export { type PodContext, controllerUid, hostPortKeys, hostPortsOf, isPortFree, podContext } from "./pod-context.ts";
-export { type Preemption, preempt } from "./preemption.ts";
+export { controllerUid } from "./pod-info.ts";
+export type { Preemption } from "./preemption.ts";
+export { type ClusterEvent, eventsBetween, mayBecomeSchedulable } from "./queueing-hints.ts";
 export { type ResourceAmounts, addTo, amountsOf, podRequests } from "./resources.ts";
-export { type NodeScore, type Placement, type ScheduleResult, type Unschedulable, schedule } from "./schedule.ts";
-export { SCORERS, type Scorer } from "./scorers.ts";
-export type { NodeState, Snapshot, StorageView } from "./snapshot.ts";
+export { type Placement, type ScheduleResult, type Unschedulable, schedule } from "./schedule.ts";
 export { tolerates, untoleratedTaint } from "./taints.ts";
 export {
   BIND_COMPLETED,
-  type VolumeNeeds,
-  type UnboundClaim,
   canProvisionOn,
   claimNamesOf,
   hostnameOf,

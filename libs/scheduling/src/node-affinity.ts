@@ -54,3 +54,33 @@ function compare(
   if (value === undefined || bound === undefined || !integer.test(value) || !integer.test(bound)) return false;
   return holds(Number(value), Number(bound));
 }
+
+/** Returns the names of the only nodes that the pod's affinity allows, or undefined if it does not select by name. */
+export function pinnedNodes(pod: Pod): ReadonlySet<string> | undefined {
+  const terms = pod.spec.affinity?.nodeAffinity?.requiredDuringSchedulingIgnoredDuringExecution?.nodeSelectorTerms;
+  const names = terms?.map(({ matchFields }) => matchFields?.find(({ operator }) => operator === "In")?.values);
+  return names?.every((one) => one !== undefined) ? new Set(names.flat()) : undefined;
+}
+
+/**
+ * Returns the fewest label requirements that the node must meet in addition to be selected by the pod, or undefined if
+ * no labels can achieve that.
+ */
+export function unmetRequirements(pod: Pod, node: Node): NodeSelectorRequirement[] | undefined {
+  const unmet = (requirements: readonly NodeSelectorRequirement[] = []): NodeSelectorRequirement[] =>
+    requirements.filter((one) => !matchesRequirement(one, ownValue(node.metadata.labels, one.key)));
+  const selector = Object.entries(pod.spec.nodeSelector ?? {}).map(([key, value]) => ({
+    key,
+    operator: "In",
+    values: [value],
+  }));
+  const required = pod.spec.affinity?.nodeAffinity?.requiredDuringSchedulingIgnoredDuringExecution;
+  if (required === undefined) return unmet(selector);
+  const [closest] = required.nodeSelectorTerms
+    .filter(({ matchFields = [], matchExpressions = [] }) =>
+      matchFields.length > 0 ? matchesTerm({ matchFields }, node) : matchExpressions.length > 0,
+    )
+    .map((term) => unmet(term.matchExpressions))
+    .toSorted((a, b) => a.length - b.length);
+  return closest && [...unmet(selector), ...closest];
+}

@@ -1,7 +1,7 @@
 import type { Node, Pod, PodDisruptionBudget } from "@trireme/api";
 import { createPrng } from "@trireme/base";
 import { describe, expect, it } from "vitest";
-import { ClusterState, preempt, schedule } from "./index.ts";
+import { clusterOf, schedule } from "./index.ts";
 
 const node = (name: string, cpu = "300m"): Node => ({
   metadata: { name },
@@ -24,12 +24,9 @@ const needing = (cpu: string, priority = 10, spec: object = {}): Pod =>
   pod("new", priority, { containers: [{ name: "c", resources: { requests: { cpu } } }], ...spec });
 
 function decide(nodes: Node[], pods: Pod[], one: Pod, budgets: PodDisruptionBudget[] = []): string | undefined {
-  const state = new ClusterState();
-  for (const each of nodes) state.setNode(each);
-  for (const each of pods) state.setPod(each);
-  const result = schedule(state.snapshot(), one, 0, createPrng(1));
+  const result = schedule(clusterOf({ nodes, pods, budgets }), one, createPrng(1));
   if (result.kind !== "unschedulable") throw new Error("the pod fits without preemption");
-  const found = preempt(state.snapshot(), one, result, budgets, createPrng(1));
+  const found = result.preemption;
   return found && `${found.node}: ${found.victims.map(({ metadata }) => metadata.name).join()}`;
 }
 
@@ -65,6 +62,30 @@ describe("preemption", () => {
         one,
       ),
     ).toBe(expected);
+  });
+
+  it("reserves a nominated node against pods of equal or lower priority only", () => {
+    const nominated = { ...pod("waiting", 10), status: { nominatedNodeName: "n1" } };
+    const cluster = clusterOf({ nodes: [node("n1", "100m")], pods: [nominated] });
+    const kinds = [pod("equal", 10), pod("higher", 11), nominated].map(
+      (one) => schedule(cluster, one, createPrng(1)).kind,
+    );
+    expect(kinds).toEqual(["unschedulable", "placement", "placement"]);
+  });
+
+  it("takes the nomination from a pod of lower priority", () => {
+    const nominated = { ...pod("waiting", 5), status: { nominatedNodeName: "n1" } };
+    const cluster = clusterOf({ nodes: [node("n1")], pods: [...N1, nominated] });
+    expect(schedule(cluster, needing("100m"), createPrng(1))).toMatchObject({ preemption: { displaced: [nominated] } });
+  });
+
+  it("reports why it does not help", () => {
+    const nodes = [node("n1"), node("n2"), node("tiny", "1m")];
+    expect(schedule(clusterOf({ nodes, pods: [...N1, ...N2] }), needing("300m", 3), createPrng(1))).toMatchObject({
+      message:
+        "0/3 nodes are available: 3 Insufficient cpu. preemption: 0/3 nodes are available: 1 Insufficient cpu, " +
+        "1 No preemption victims found for incoming pod, 1 Preemption is not helpful for scheduling.",
+    });
   });
 
   it("violates a disruption budget only if there is no alternative", () => {

@@ -1,136 +1,136 @@
-import { type Pod, type PodDisruptionBudget, keyOf, labelSelectorMatches } from "@trireme/api";
-import type { Prng } from "@trireme/base";
-import { ClusterState } from "./cluster-state.ts";
-import { FILTERS } from "./filters.ts";
-import { type PodContext, podContext } from "./pod-context.ts";
-import type { Unschedulable } from "./schedule.ts";
-import type { NodeState, Snapshot } from "./snapshot.ts";
+import { type Pod, type PodDisruptionBudget, labelSelectorMatches } from "@trireme/api";
+import { type Prng, ownValue } from "@trireme/base";
+import type { ClusterState } from "./cluster-state.ts";
+import type { ClusterView } from "./cluster-view.ts";
+import { type FilterChain, summarize } from "./filter-chain.ts";
+import type { Rejection } from "./filter.ts";
+import type { NodeState } from "./node-state.ts";
+import type { PodInfo } from "./pod-info.ts";
 
-/**
- * A node on which the pod fits once the victims are evicted. `victims` is empty if terminating pods will free enough
- * room.
- */
+/** The node to nominate for a pod. */
 export interface Preemption {
   readonly node: string;
+  /** The pods to delete. Empty if terminating pods will free enough room. */
   readonly victims: readonly Pod[];
+  /** Pending pods of lower priority that lose their nomination for the node. */
+  readonly displaced: readonly Pod[];
 }
 
-/** Filters whose failure preemption can resolve. */
-const RESOLVABLE: ReadonlySet<string> = new Set(["NodePorts", "NodeResourcesFit"]);
+interface Candidate {
+  readonly node: NodeState;
+  readonly victims: readonly PodInfo[];
+  /** Compared lexicographically; lower is better. The first element is the number of budget violations. */
+  readonly cost: readonly number[];
+}
 
-/** Maximum number of candidate nodes per preemption attempt, as in Kubernetes. */
-const MAX_NODES = 100;
+type Refusal = Pick<Rejection, "reasons">;
 
-/**
- * Chooses a node and lower-priority victims for an unschedulable pod. Like Kubernetes it prefers nodes with fewer
- * violated disruption budgets, then with victims of lower priority, then with fewer victims.
- */
+/** The search ends after this many candidates, unless all of them violate a disruption budget. */
+const ENOUGH_CANDIDATES = 100;
+
+const NOT_HELPFUL: Refusal = { reasons: ["Preemption is not helpful for scheduling"] };
+const NO_VICTIMS: Refusal = { reasons: ["No preemption victims found for incoming pod"] };
+
+/** Chooses a node and victims of lower priority for a pod that all nodes rejected. `refusal` says why there are none. */
 export function preempt(
-  snapshot: Snapshot,
-  pod: Pod,
-  rejected: Unschedulable,
-  budgets: readonly PodDisruptionBudget[],
+  { nodes: { all }, view }: ClusterState,
+  chain: FilterChain,
+  { rejections, nominated }: { readonly rejections: readonly Rejection[]; readonly nominated: NodeState | undefined },
   prng: Prng,
-): Preemption | undefined {
-  if (pod.spec.preemptionPolicy === "Never") return undefined;
-  const priority = priorityOf(pod);
-  const candidates = snapshot.nodes.filter(
-    (node) => RESOLVABLE.has(rejected.nodes.get(node.name)?.filter ?? "") && hasLowerPriority(node, priority),
-  );
-  const first = candidates.length > MAX_NODES ? prng.int(0, candidates.length - 1) : 0;
-  const context = podContext(pod, snapshot);
-  const budgetsOf = Map.groupBy(budgets, ({ metadata }) => metadata.namespace);
-  let best: { found: Preemption; cost: number[] } | undefined;
-  for (let i = 0; i < Math.min(candidates.length, MAX_NODES); i++) {
-    const node = candidates[(first + i) % candidates.length]!;
-    const victims = victimsOn(node, context, priority, budgetsOf);
-    if (victims === undefined) continue;
-    const cost = costOf(victims.all, victims.violating);
-    if (best === undefined || isLess(cost, best.cost))
-      best = { found: { node: node.name, victims: victims.all }, cost };
+): { readonly preemption?: Preemption; readonly refusal?: string } {
+  const { pod, priority } = chain.pod;
+  if (pod.spec.preemptionPolicy === "Never") return { refusal: "not eligible due to preemptionPolicy=Never." };
+  if (
+    nominated !== undefined &&
+    rejections[nominated.index]!.isResolvable &&
+    hasTerminatingVictim(nominated, priority)
+  ) {
+    const preemption = { node: nominated.name, victims: [], displaced: [] };
+    return { preemption, refusal: "not eligible due to a terminating pod on the nominated node." };
   }
-  return best?.found;
-}
-
-function priorityOf(pod: Pod): number {
-  return pod.spec.priority ?? 0;
-}
-
-function hasLowerPriority(node: NodeState, priority: number): boolean {
-  for (const pod of node.pods.values()) if (isEvictable(pod, priority)) return true;
-  return false;
-}
-
-/** Skip assumed pods: they are not bound yet, so evicting them would not make room. */
-function isEvictable(pod: Pod, priority: number): boolean {
-  return priorityOf(pod) < priority && (pod.spec.nodeName ?? "") !== "";
-}
-
-type Budgets = ReadonlyMap<string | undefined, readonly PodDisruptionBudget[]>;
-
-/**
- * Returns the least important victims that make room for the pod, or undefined if evicting all candidates is not
- * enough.
- */
-function victimsOn(
-  node: NodeState,
-  context: PodContext,
-  priority: number,
-  budgets: Budgets,
-): { all: Pod[]; violating: number } | undefined {
-  const trial = new ClusterState();
-  trial.setNode(node.node);
-  const evictable: Pod[] = [];
-  for (const pod of node.pods.values()) {
-    if (pod.metadata.deletionTimestamp !== undefined) continue;
-    if (isEvictable(pod, priority)) evictable.push(pod);
-    else trial.assume(pod, node.name);
+  // Starting at the nominated node selects the same victims again if their deletion has not been observed yet.
+  const first = nominated?.index ?? (all.length > ENOUGH_CANDIDATES ? prng.int(0, all.length - 1) : 0);
+  const refusals: Refusal[] = [];
+  let best: Candidate | undefined;
+  for (let i = 0; i < all.length; i++) {
+    if (i - refusals.length >= ENOUGH_CANDIDATES && best?.cost[0] === 0) break;
+    const node = all[(first + i) % all.length]!;
+    const found = rejections[node.index]!.isResolvable ? dryRun(view, chain, node) : NOT_HELPFUL;
+    if ("reasons" in found) refusals.push(found);
+    else if (best === undefined || isLess(found.cost, best.cost)) best = found;
   }
-  const filters = FILTERS.filter((filter) => filter.applies(context));
-  const fits = (): boolean => filters.every((filter) => filter.check(context, trial.snapshot().nodes[0]!));
-  if (!fits()) return undefined;
-  evictable.sort(byImportance);
-  const protectedPods = violatingPods(evictable, budgets);
-  const all: Pod[] = [];
-  // Reprieve as many pods as possible: first those whose eviction would violate a PDB, then the rest by importance.
-  for (const pod of [...protectedPods, ...evictable.filter((one) => !protectedPods.has(one))]) {
-    trial.assume(pod, node.name);
-    if (fits()) continue;
-    trial.forget(keyOf(pod));
-    all.push(pod);
+  if (best === undefined) return { refusal: summarize(refusals) };
+  const displaced = best.node.nominated.filter((one) => one.priority < priority).map((one) => one.pod);
+  return { preemption: { node: best.node.name, victims: best.victims.map((one) => one.pod), displaced } };
+}
+
+function hasTerminatingVictim({ pods }: NodeState, priority: number): boolean {
+  const isPreempted = ({ status }: Pod): boolean =>
+    (status?.conditions ?? []).some(
+      ({ type, reason }) => type === "DisruptionTarget" && reason === "PreemptionByScheduler",
+    );
+  return pods.some((one) => one.isTerminating && one.priority < priority && isPreempted(one.pod));
+}
+
+/** Removes all pods of lower priority from a copy of the node, then adds back as many as the new pod allows. */
+function dryRun(view: ClusterView, chain: FilterChain, node: NodeState): Candidate | Refusal {
+  const { priority } = chain.pod;
+  const lower = node.pods.filter((pod) => pod.priority < priority);
+  if (lower.length === 0) return NO_VICTIMS;
+  const trial = node.withPods(node.pods.filter((pod) => pod.priority >= priority));
+  chain.update(lower, node, -1);
+  const rejection = chain.reject(trial);
+  if (rejection !== undefined) {
+    chain.update(lower, node, 1);
+    return rejection;
   }
-  return { all, violating: all.filter((pod) => protectedPods.has(pod)).length };
+  const running = lower.filter((pod) => !pod.isTerminating).toSorted(byImportance);
+  const violating = violatingPods(view, running);
+  const victims: PodInfo[] = [];
+  for (const pod of [...violating, ...running.filter((one) => !violating.has(one))]) {
+    trial.add(pod);
+    chain.update([pod], node, 1);
+    if (chain.reject(trial) === undefined) continue;
+    trial.remove(pod);
+    chain.update([pod], node, -1);
+    victims.push(pod);
+  }
+  chain.update([...victims, ...lower.filter((pod) => pod.isTerminating)], node, 1);
+  return { node, victims, cost: costOf(victims, violating) };
 }
 
-function byImportance(a: Pod, b: Pod): number {
-  return priorityOf(b) - priorityOf(a) || startOf(a) - startOf(b);
-}
-
-function startOf(pod: Pod): number {
-  return Date.parse(pod.status?.startTime ?? "") || 0;
+function byImportance(a: PodInfo, b: PodInfo): number {
+  return b.priority - a.priority || a.startedAt - b.startedAt || (a.key < b.key ? -1 : 1);
 }
 
 /** Returns the pods whose eviction would violate a PodDisruptionBudget if `pods` were evicted in order. */
-function violatingPods(pods: readonly Pod[], budgets: Budgets): Set<Pod> {
+function violatingPods(view: ClusterView, pods: readonly PodInfo[]): Set<PodInfo> {
   const evicted = new Map<PodDisruptionBudget, number>();
-  const violating = new Set<Pod>();
-  for (const pod of pods) {
-    for (const budget of budgets.get(pod.metadata.namespace) ?? []) {
-      if (!labelSelectorMatches(budget.spec?.selector, pod.metadata.labels ?? {})) continue;
+  const violating = new Set<PodInfo>();
+  for (const one of pods) {
+    for (const budget of view.budgets(one.namespace)) {
+      if (!labelSelectorMatches(budget.spec?.selector, one.labels)) continue;
+      // The budget already accounts for an eviction that is in progress.
+      if (ownValue(budget.status?.disruptedPods, one.pod.metadata.name) !== undefined) continue;
       const count = (evicted.get(budget) ?? 0) + 1;
       evicted.set(budget, count);
-      if (count > (budget.status?.disruptionsAllowed ?? 0)) violating.add(pod);
+      if (count > (budget.status?.disruptionsAllowed ?? 0)) violating.add(one);
     }
   }
   return violating;
 }
 
-/** Returns the cost of evicting `victims` as a tuple that is compared lexicographically. Lower is better. */
-function costOf(victims: readonly Pod[], violating: number): number[] {
-  const priorities = victims.map(priorityOf);
-  const highest = Math.max(...priorities);
-  const starts = victims.filter((pod) => priorityOf(pod) === highest).map(startOf);
-  return [violating, highest, priorities.reduce((sum, one) => sum + one, 0), victims.length, -Math.min(...starts)];
+/** Kubernetes' order: budget violations, highest priority, sum of priorities, number of victims, latest start. */
+function costOf(victims: readonly PodInfo[], violating: ReadonlySet<PodInfo>): number[] {
+  const [first] = victims.toSorted(byImportance);
+  return [
+    victims.filter((pod) => violating.has(pod)).length,
+    first?.priority ?? -Infinity,
+    // The offset makes all priorities positive, so that an additional victim never lowers the sum.
+    victims.reduce((sum, { priority }) => sum + priority + 2 ** 31, 0),
+    victims.length,
+    -(first?.startedAt ?? 0),
+  ];
 }
 
 function isLess(a: readonly number[], b: readonly number[]): boolean {

@@ -68,7 +68,7 @@ function containerRequests(container: Container): ResourceAmounts {
 
 /** Adds `more` to `total` in place, or subtracts it if `sign` is -1. */
 export function addTo(total: Record<string, number>, more: ResourceAmounts, sign: 1 | -1 = 1): void {
-  for (const [name, amount] of Object.entries(more)) total[name] = (total[name] ?? 0) + sign * amount;
+  for (const name in more) total[name] = (total[name] ?? 0) + sign * more[name]!;
 }
 
 function raiseTo(total: Record<string, number>, least: ResourceAmounts): void {

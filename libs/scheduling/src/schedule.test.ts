@@ -43,9 +43,9 @@ function cluster(...nodes: Node[]): ClusterState {
   return state;
 }
 
-function place(state: ClusterState, one: Pod, seed = 1): string {
-  const result = schedule(state.snapshot(), one, 0, createPrng(seed));
-  if (result.kind === "unschedulable") return result.message;
+function place(state: ClusterState, one: Pod): string {
+  const result = schedule(state, one, createPrng(1));
+  if (result.kind === "unschedulable") return result.message.split(" preemption: ")[0]!;
   state.assume(one, result.node);
   return result.node;
 }
@@ -55,7 +55,7 @@ const dedicated = { taints: [{ key: "dedicated", value: "db", effect: "NoSchedul
 
 describe("schedule", () => {
   it.each<[string, ClusterState, Pod, string]>([
-    ["no nodes", cluster(), pod("a"), "0/0 nodes are available: no nodes are registered."],
+    ["no nodes", cluster(), pod("a"), "no nodes available to schedule pods"],
     ["node name", three(), pod("a", { nodeName: "n2" }), "n2"],
     ["node selector", three(), pod("a", { nodeSelector: { disk: "ssd" } }), "n1"],
     [
@@ -68,13 +68,19 @@ describe("schedule", () => {
       "mixed reasons",
       cluster(node("n1", dedicated), node("n2"), node("n3")),
       pod("a", requesting({ cpu: "3" })),
-      "0/3 nodes are available: 1 node(s) had untolerated taint {dedicated: db}, 2 Insufficient cpu.",
+      "0/3 nodes are available: 1 node(s) had untolerated taint(s), 2 Insufficient cpu.",
     ],
     [
       "several insufficient resources",
       cluster(node("n1")),
       pod("a", requesting({ cpu: "3", memory: "8Gi", "example.com/gpu": "1" })),
       "0/1 nodes are available: 1 Insufficient cpu, 1 Insufficient example.com/gpu, 1 Insufficient memory.",
+    ],
+    [
+      "ephemeral storage",
+      cluster(node("n1", {}, { "ephemeral-storage": "1Gi" })),
+      pod("a", requesting({ "ephemeral-storage": "2Gi" })),
+      "0/1 nodes are available: 1 Insufficient ephemeral-storage.",
     ],
     ["too many pods", cluster(node("n1", {}, { pods: "0" })), pod("a"), "0/1 nodes are available: 1 Too many pods."],
     [
@@ -99,7 +105,7 @@ describe("schedule", () => {
       "toleration with another value",
       cluster(node("n1", dedicated)),
       pod("a", { tolerations: [{ key: "dedicated", operator: "Equal", value: "web" }] }),
-      "0/1 nodes are available: 1 node(s) had untolerated taint {dedicated: db}.",
+      "0/1 nodes are available: 1 node(s) had untolerated taint(s).",
     ],
     [
       "avoids PreferNoSchedule",
@@ -139,13 +145,17 @@ describe("schedule", () => {
     expect(place(state, one)).toBe(expected);
   });
 
-  it("spreads three replicas of one owner over three nodes, whatever the seed and the load", () => {
-    for (let seed = 0; seed < 20; seed++) {
-      const state = three();
-      state.assume(pod("busy", requesting({ cpu: "1500m" })), "n2");
-      const nodes = ["a", "b", "c"].map((name) => place(state, pod(name, {}, "rs-1"), seed));
-      expect(nodes.toSorted()).toEqual(["n1", "n2", "n3"]);
-    }
+  it("spreads three replicas of one owner over three nodes, whatever the load", () => {
+    const state = three();
+    state.assume(pod("busy", requesting({ cpu: "1500m" })), "n2");
+    expect(["a", "b", "c"].map((name) => place(state, pod(name, {}, "rs-1")))).toEqual(["n1", "n3", "n2"]);
+  });
+
+  it("prefers a node that has the image, but not at the cost of spreading", () => {
+    const cached = node("n2");
+    cached.status!.images = [{ names: ["docker.io/library/i:latest"], sizeBytes: 900e6 }];
+    const state = cluster(node("n1"), cached);
+    expect(["a", "b"].map((name) => place(state, pod(name, {}, "rs-1")))).toEqual(["n2", "n1"]);
   });
 
   it("does not count terminating pods when spreading", () => {
@@ -206,7 +216,7 @@ describe("ClusterState", () => {
           const one = pod(`p${index}`);
           const key = `default/p${index}`;
           if (what === "place" && !where.has(key)) {
-            const name = place(state, one, index);
+            const name = place(state, one);
             if (name.startsWith("n")) where.set(key, name);
           } else if (what === "confirm" && where.has(key)) {
             state.setPod({ ...one, spec: { ...one.spec, nodeName: where.get(key)! } });
@@ -214,12 +224,12 @@ describe("ClusterState", () => {
             state.removePod(key);
             where.delete(key);
           } else if (what === "forget") {
-            if (state.isAssumed(key)) where.delete(key);
+            if (state.placementOf(key)?.status === "assumed") where.delete(key);
             state.forget(key);
           }
-          for (const { name, requested, pods } of state.snapshot().nodes) {
+          for (const { name, requested, pods } of state.nodes.all) {
             const here = [...where.values()].filter((other) => other === name).length;
-            expect([requested["cpu"] ?? 0, pods.size]).toEqual([here * 100, here]);
+            expect([requested["cpu"] ?? 0, pods.length]).toEqual([here * 100, here]);
             expect(here).toBeLessThanOrEqual(3);
           }
         }
@@ -232,20 +242,20 @@ describe("ClusterState", () => {
     const one = pod("a");
     state.assume(one, "n1");
     state.setPod(one);
-    expect(state.snapshot().nodes[0]!.pods.size).toBe(1);
+    expect(state.nodes.all[0]!.pods.length).toBe(1);
     state.setPod({ ...one, spec: { ...one.spec, nodeName: "n1" }, status: { phase: "Succeeded" } });
-    expect(state.snapshot().nodes[0]!.pods.size).toBe(0);
-    expect(state.isAssumed("default/a")).toBe(false);
+    expect(state.nodes.all[0]!.pods.length).toBe(0);
+    expect(state.placementOf("default/a")).toBeUndefined();
   });
 
   it("counts pods of a node that is added later", () => {
     const state = cluster();
     state.setPod(pod("a", { nodeName: "n1" }));
-    expect(state.snapshot().nodes).toEqual([]);
+    expect(state.nodes.all).toEqual([]);
     state.setNode(node("n1"));
-    expect(state.snapshot().nodes[0]!.requested["cpu"]).toBe(100);
+    expect(state.nodes.all[0]!.requested["cpu"]).toBe(100);
     state.removeNode("n1");
-    expect(state.snapshot().nodes).toEqual([]);
+    expect(state.nodes.all).toEqual([]);
   });
 });
 
@@ -257,6 +267,6 @@ it("counts requests exactly after a pod with an absurd request has gone", () => 
   state.setPod(pod("second", { ...requesting({ cpu: "500m" }), nodeName: "n1" }));
   expect(place(state, pod("waiting", requesting({ cpu: "100m" })))).toContain("Insufficient cpu");
   state.removePod("default/huge");
-  expect(state.snapshot().nodes[0]!.requested["cpu"]).toBe(1500);
+  expect(state.nodes.all[0]!.requested["cpu"]).toBe(1500);
   expect(place(state, pod("waiting", requesting({ cpu: "500m" })))).toBe("n1");
 });

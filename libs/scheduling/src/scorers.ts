@@ -1,86 +1,116 @@
+import type { Node } from "@trireme/api";
+import type { ClusterState } from "./cluster-state.ts";
+import { imageLocality } from "./image-locality.ts";
 import { matchesTerm } from "./node-affinity.ts";
-import type { PodContext } from "./pod-context.ts";
-import type { NodeState } from "./snapshot.ts";
+import type { NodeSet } from "./node-set.ts";
+import type { NodeState } from "./node-state.ts";
+import { podAffinityPoints } from "./pod-affinity.ts";
+import type { PodInfo } from "./pod-info.ts";
+import type { ResourceAmounts } from "./resources.ts";
 import { untoleratedTaint } from "./taints.ts";
+import { defaultSpreadPenalty, spreadPenalty } from "./topology-spread.ts";
 
-/** A preference among feasible nodes. */
-export interface Scorer {
-  readonly name: string;
+type RawScore = (node: NodeState) => number;
+
+/** A preference that ranks the feasible nodes relative to each other. */
+interface Scorer {
   readonly weight: number;
-  /** Returns the raw score, which the caller scales according to `normalize`. */
-  score(context: PodContext, node: NodeState): number;
-  /**
-   * How to interpret the raw score. `percent`: 0 (worst) to 100 (best). `most`: higher is better. `least`: lower is
-   * better.
-   */
-  readonly normalize: "percent" | "most" | "least";
+  /** Returns undefined if the preference does not apply. A node whose raw score is NaN gets no points. */
+  readonly prepare: (cluster: ClusterState, pod: PodInfo, feasible: readonly NodeState[]) => RawScore | undefined;
+  /** Maps a raw score to the range from 0 (worst) to 1 (best), given the extremes among the feasible nodes. */
+  readonly normalize: (raw: number, min: number, max: number) => number;
 }
 
-const BALANCED = ["cpu", "memory"];
-
-const leastAllocated: Scorer = {
-  name: "NodeResourcesFit",
-  weight: 1,
-  normalize: "percent",
-  score(context, node) {
-    const shares = usedShares(context, node);
-    if (shares.length === 0) return 0;
-    return (100 * shares.reduce((sum, share) => sum + (1 - share), 0)) / shares.length;
-  },
-};
-
-const balancedAllocation: Scorer = {
-  name: "NodeResourcesBalancedAllocation",
-  weight: 1,
-  normalize: "percent",
-  score(context, node) {
-    const shares = usedShares(context, node);
-    if (shares.length < 2) return 100;
-    const mean = shares.reduce((sum, share) => sum + share, 0) / shares.length;
-    const variance = shares.reduce((sum, share) => sum + (share - mean) ** 2, 0) / shares.length;
-    return 100 * (1 - Math.sqrt(variance));
-  },
-};
-
-/** Spreads a workload's replicas across nodes. Weighted above free resources, to limit the impact of losing a node. */
-const spread: Scorer = {
-  name: "PodTopologySpread",
-  weight: 10,
-  normalize: "least",
-  score: ({ owner }, node) => (owner === undefined ? 0 : (node.podsByOwner.get(owner) ?? 0)),
-};
-
-const taintPreference: Scorer = {
-  name: "TaintToleration",
-  weight: 30,
-  normalize: "least",
-  score({ pod }, { node }) {
-    const soft = (node.spec?.taints ?? []).filter((taint) => taint.effect === "PreferNoSchedule");
-    return soft.filter((taint) => untoleratedTaint([taint], pod.spec.tolerations, ["PreferNoSchedule"])).length;
-  },
-};
-
-const affinityPreference: Scorer = {
-  name: "NodeAffinity",
-  weight: 20,
-  normalize: "most",
-  score({ pod }, { node }) {
-    const terms = pod.spec.affinity?.nodeAffinity?.preferredDuringSchedulingIgnoredDuringExecution ?? [];
-    return terms.reduce((sum, { weight, preference }) => sum + (matchesTerm(preference, node) ? weight : 0), 0);
-  },
-};
-
-/** All scorers. Preferences stated in the manifest have the greatest weights. */
-export const SCORERS: readonly Scorer[] = [
-  leastAllocated,
-  balancedAllocation,
-  spread,
-  taintPreference,
-  affinityPreference,
+/**
+ * Preferences stated in a manifest have ten times their weight in Kubernetes. That leaves room for the default
+ * spreading to outweigh free resources, their balance and image locality, which each have the weight 1.
+ */
+const SCORERS: readonly Scorer[] = [
+  { weight: 30, prepare: softTaints, normalize: (raw, _min, max) => ratio(max - raw, max) },
+  { weight: 20, prepare: nodePreferences, normalize: (raw, _min, max) => ratio(raw, max) },
+  { weight: 20, prepare: podAffinityPoints, normalize: (raw, min, max) => ratio(raw - min, max - min) },
+  { weight: 20, prepare: spreadPenalty, normalize: (raw, min, max) => ratio(max + min - raw, max) },
+  { weight: 10, prepare: defaultSpreadPenalty, normalize: (raw, min, max) => ratio(max - raw, max - min) },
 ];
 
-function usedShares({ requestsForScoring }: PodContext, { allocatable, requestedForScoring }: NodeState): number[] {
-  return BALANCED.filter((name) => (allocatable[name] ?? 0) > 0).map((name) =>
-    Math.min(1, ((requestedForScoring[name] ?? 0) + (requestsForScoring[name] ?? 0)) / allocatable[name]!),
+/** Returns the feasible node with the highest score. Ties go to the node with fewer pods, then to the first by name. */
+export function bestNode(cluster: ClusterState, pod: PodInfo, feasible: readonly NodeState[]): NodeState {
+  if (feasible.length === 1) return feasible[0]!;
+  const points = new Int32Array(feasible.length);
+  for (const scorer of SCORERS) {
+    const score = scorer.prepare(cluster, pod, feasible);
+    if (score !== undefined) addPoints(points, feasible.map(score), scorer);
+  }
+  const inputs = ["resources", pod.requests, pod.requestsForScoring];
+  const resources = cluster.nodes.map(inputs, (node) => leastAllocated(pod, node) + balancedAllocation(pod, node));
+  const images = imageLocality(cluster.nodes, pod.pod);
+  let best = feasible[0]!;
+  let highest = -1;
+  for (let i = 0; i < feasible.length; i++) {
+    const node = feasible[i]!;
+    const total = points[i]! + resources[node.index]! + images[node.index]!;
+    if (total < highest || (total === highest && node.pods.length >= best.pods.length)) continue;
+    best = node;
+    highest = total;
+  }
+  return best;
+}
+
+function addPoints(points: Int32Array, raw: readonly number[], { weight, normalize }: Scorer): void {
+  let min = Infinity;
+  let max = -Infinity;
+  for (const value of raw) {
+    if (value < min) min = value;
+    if (value > max) max = value;
+  }
+  for (let i = 0; i < raw.length; i++) {
+    if (!Number.isNaN(raw[i])) points[i]! += Math.round(100 * weight * normalize(raw[i]!, min, max));
+  }
+}
+
+function ratio(part: number, whole: number): number {
+  return whole === 0 ? 1 : part / whole;
+}
+
+function softTaints({ nodes }: ClusterState, { pod }: PodInfo): RawScore | undefined {
+  const { tolerations } = pod.spec;
+  return cachedScore(
+    nodes,
+    ["soft taints", tolerations],
+    ({ spec }) =>
+      (spec?.taints ?? []).filter((taint) => untoleratedTaint([taint], tolerations, ["PreferNoSchedule"])).length,
   );
+}
+
+function nodePreferences({ nodes }: ClusterState, { pod }: PodInfo): RawScore | undefined {
+  const terms = pod.spec.affinity?.nodeAffinity?.preferredDuringSchedulingIgnoredDuringExecution ?? [];
+  return cachedScore(nodes, ["node preferences", terms], (node) =>
+    terms.reduce((sum, { weight, preference }) => sum + (matchesTerm(preference, node) ? weight : 0), 0),
+  );
+}
+
+function cachedScore(nodes: NodeSet, inputs: readonly unknown[], score: (node: Node) => number): RawScore | undefined {
+  const scores = nodes.cached(inputs, () => {
+    const all = nodes.all.map(({ node }) => score(node));
+    return all.some((one) => one !== 0) ? all : [];
+  });
+  return scores.length === 0 ? undefined : ({ index }) => scores[index]!;
+}
+
+function leastAllocated({ requestsForScoring }: PodInfo, node: NodeState): number {
+  const [cpu, memory] = usedShares(node, node.requestedForScoring, requestsForScoring);
+  return Math.floor(100 * (1 - (cpu + memory) / 2));
+}
+
+function balancedAllocation({ requests }: PodInfo, node: NodeState): number {
+  // A pod without requests does not change the balance, so all such pods would go to the best balanced node.
+  if (!requests["cpu"] && !requests["memory"]) return 0;
+  const [cpu, memory] = usedShares(node, node.requested, requests);
+  return Math.floor(100 * (1 - Math.abs(cpu - memory) / 2));
+}
+
+function usedShares({ allocatable }: NodeState, used: ResourceAmounts, more: ResourceAmounts): [number, number] {
+  const share = (name: string): number =>
+    Math.min(1, ratio((used[name] ?? 0) + (more[name] ?? 0), allocatable[name] ?? 0));
+  return [share("cpu"), share("memory")];
 }

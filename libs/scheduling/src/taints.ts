@@ -19,3 +19,6 @@ export function untoleratedTaint(
     (taint) => effects.includes(taint.effect) && !(tolerations ?? []).some((one) => tolerates(one, taint)),
   );
 }
+
+/** Effects of the taints that keep new pods off a node. */
+export const SCHEDULING_EFFECTS: readonly string[] = ["NoSchedule", "NoExecute"];

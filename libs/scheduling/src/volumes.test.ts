@@ -1,7 +1,7 @@
 import type { Node, PersistentVolume, PersistentVolumeClaim, Pod, StorageClass } from "@trireme/api";
 import { createPrng } from "@trireme/base";
 import { describe, expect, it } from "vitest";
-import { ClusterState, type StorageView, schedule } from "./index.ts";
+import { clusterOf, schedule } from "./index.ts";
 
 const node = (name: string, unschedulable = false): Node => ({
   metadata: {
@@ -59,17 +59,15 @@ function place(
   nodes?: Node[],
   other?: Pod,
 ): string {
-  const state = new ClusterState();
-  for (const one of nodes ?? [node("n1"), node("n2"), node("n3")]) state.setNode(one);
-  if (other !== undefined) state.setPod(other);
-  const storage: StorageView = {
-    claim: (namespace, name) => (namespace === "default" && name === "data" ? of : undefined),
-    volume: (name) => volumes.find((one) => one.metadata.name === name),
-    volumes: () => volumes,
-    storageClass: (name) => CLASSES.find((one) => one.metadata.name === name),
-  };
-  const result = schedule({ ...state.snapshot(), storage }, user, 0, createPrng(1));
-  if (result.kind === "unschedulable") return result.message;
+  const cluster = clusterOf({
+    nodes: nodes ?? [node("n1"), node("n2"), node("n3")],
+    pods: other ? [other] : [],
+    claims: of ? [of] : [],
+    volumes,
+    classes: CLASSES,
+  });
+  const result = schedule(cluster, user, createPrng(1));
+  if (result.kind === "unschedulable") return result.message.split(" preemption: ")[0]!;
   return [result.node, ...result.claims.map(({ metadata }) => metadata.name)].join(" ");
 }
 
@@ -110,7 +108,7 @@ describe("a pod with a claim", () => {
     const volumes = [volume("v", "n2", "local-path", "Bound")];
     expect(place(bound, volumes)).toBe("n2");
     expect(place(bound, volumes, [node("n1"), node("n2", true), node("n3")])).toBe(
-      "0/3 nodes are available: 1 node(s) were unschedulable, 2 node(s) had volume node affinity conflict.",
+      "0/3 nodes are available: 1 node(s) were unschedulable, 2 node(s) didn't match PersistentVolume's node affinity.",
     );
   });
 
@@ -127,6 +125,33 @@ describe("a pod with a claim", () => {
     expect(place(claim({ storageClassName: "local-path" }, "Pending", { annotations }))).toBe("n3 data");
   });
 
+  it("with ReadWriteOncePod preempts a user of lower priority on that user's node", () => {
+    const other = {
+      metadata: { name: "other", namespace: "default" },
+      spec: { ...user.spec, nodeName: "n2", priority: -1 },
+    };
+    const claims = [claim({ storageClassName: "local-path", accessModes: ["ReadWriteOncePod"] })];
+    const cluster = clusterOf({ nodes: [node("n1"), node("n2")], pods: [other], claims, classes: CLASSES });
+    expect(schedule(cluster, user, createPrng(1))).toMatchObject({ preemption: { node: "n2", victims: [other] } });
+  });
+
+  it.each([
+    ["logs", 1, { message: expect.stringContaining("1 node(s) exceed max volume count.") }],
+    ["logs", 2, { node: "n1" }],
+    ["data", 1, { node: "n1" }],
+  ])("beside a user of %s respects a limit of %d volumes", (claimName, count, expected) => {
+    const volumes = [{ name: "v", persistentVolumeClaim: { claimName } }];
+    const drivers = [{ name: CLASSES[0]!.provisioner, nodeID: "n1", allocatable: { count } }];
+    const cluster = clusterOf({
+      nodes: [node("n1")],
+      csiNodes: [{ metadata: { name: "n1" }, spec: { drivers } }],
+      pods: [{ metadata: { name: "other", namespace: "default" }, spec: { ...user.spec, nodeName: "n1", volumes } }],
+      claims: ["data", "logs"].map((name) => claim({ storageClassName: "local-path" }, "Pending", { name })),
+      classes: CLASSES,
+    });
+    expect(schedule(cluster, user, createPrng(1))).toMatchObject(expected);
+  });
+
   it("with ReadWriteOncePod stays pending while another pod uses the claim", () => {
     const alone = claim({ volumeName: "v", accessModes: ["ReadWriteOncePod"] }, "Bound");
     const volumes = [volume("v", "n1", "local-path", "Bound")];
@@ -137,7 +162,7 @@ describe("a pod with a claim", () => {
     };
     expect(place(alone, volumes)).toBe("n1");
     expect(place(alone, volumes, [node("n1")], other)).toBe(
-      "0/1 nodes are available: 1 node has pod using PersistentVolumeClaim with the same name and ReadWriteOncePod access mode.",
+      "0/1 nodes are available: 1 node(s) unavailable due to PersistentVolumeClaim with ReadWriteOncePod access mode already in-use by another pod.",
     );
     expect(place(alone, volumes, [node("n1")], { ...other, metadata: { ...other.metadata, namespace: "x" } })).toBe(
       "n1",

@@ -13,29 +13,22 @@ import {
   parseQuantity,
 } from "@trireme/api";
 import { matchesTerm } from "./node-affinity.ts";
-import type { Snapshot, StorageView } from "./snapshot.ts";
-
-const NO_STORAGE: StorageView = {
-  claim: () => undefined,
-  volume: () => undefined,
-  volumes: () => [],
-  storageClass: () => undefined,
-};
+import type { ClusterView } from "./cluster-view.ts";
 
 /** Scheduling constraints imposed by a pod's PVCs. */
 export interface VolumeNeeds {
   /** Why the pod cannot be scheduled on any node, in Kubernetes' wording. If set, the other fields are empty. */
-  readonly error?: string;
-  /** The volume for each bound claim. An entry is undefined if its volume does not exist. */
-  readonly bound: readonly (PersistentVolume | undefined)[];
+  readonly error?: { readonly claim: string; readonly message: string };
+  /** The volume of each bound claim, by the claim's name. Undefined if the volume does not exist. */
+  readonly bound: ReadonlyMap<string, PersistentVolume | undefined>;
   /** Unbound claims whose class binds volumes when the first consumer is scheduled. */
   readonly unbound: readonly UnboundClaim[];
-  /** Whether one of this pod's ReadWriteOncePod claims is in use by another pod. */
-  readonly hasConflict: boolean;
+  /** Names of the claims with access mode ReadWriteOncePod. */
+  readonly exclusive: readonly string[];
 }
 
 /** An unbound claim with volumeBindingMode WaitForFirstConsumer. */
-export interface UnboundClaim {
+interface UnboundClaim {
   readonly claim: PersistentVolumeClaim;
   readonly storageClass: StorageClass;
   /** Existing volumes that match the claim. */
@@ -50,12 +43,17 @@ export function claimNamesOf(pod: Pod): string[] {
 }
 
 /** Returns the scheduling constraints imposed by a pod's PVCs. */
-export function volumeNeeds(pod: Pod, { storage = NO_STORAGE, nodes }: Snapshot): VolumeNeeds {
-  const bound: (PersistentVolume | undefined)[] = [];
+export function volumeNeeds(pod: Pod, storage: ClusterView): VolumeNeeds {
+  const bound = new Map<string, PersistentVolume | undefined>();
   const unbound: UnboundClaim[] = [];
-  let hasConflict = false;
-  const failed = (error: string): VolumeNeeds => ({ error, bound: [], unbound: [], hasConflict });
+  const exclusive: string[] = [];
   for (const name of new Set(claimNamesOf(pod))) {
+    const failed = (message: string): VolumeNeeds => ({
+      error: { claim: name, message },
+      bound: new Map(),
+      unbound: [],
+      exclusive: [],
+    });
     const claim = storage.claim(pod.metadata.namespace ?? "", name);
     if (claim === undefined) return failed(`persistentvolumeclaim "${name}" not found`);
     if (claim.metadata.deletionTimestamp !== undefined) {
@@ -66,28 +64,18 @@ export function volumeNeeds(pod: Pod, { storage = NO_STORAGE, nodes }: Snapshot)
         `persistentvolumeclaim "${name}" bound to non-existent persistentvolume "${claim.spec.volumeName}"`,
       );
     }
-    if (claim.spec.accessModes?.includes("ReadWriteOncePod")) hasConflict ||= isUsedByAnother(name, pod, nodes);
+    if (claim.spec.accessModes?.includes("ReadWriteOncePod")) exclusive.push(name);
     if (isBound(claim)) {
-      bound.push(storage.volume(claim.spec.volumeName ?? ""));
+      bound.set(name, storage.volume(claim.spec.volumeName ?? ""));
       continue;
     }
     const storageClass = storage.storageClass(claim.spec.storageClassName ?? "");
     if (storageClass?.volumeBindingMode !== "WaitForFirstConsumer" || claim.spec.volumeName) {
       return failed("pod has unbound immediate PersistentVolumeClaims");
     }
-    unbound.push({ claim, storageClass, candidates: [...storage.volumes()].filter((one) => volumeSuits(claim, one)) });
+    unbound.push({ claim, storageClass, candidates: storage.volumes().filter((one) => volumeSuits(claim, one)) });
   }
-  return { bound, unbound, hasConflict };
-}
-
-function isUsedByAnother(claim: string, { metadata }: Pod, nodes: Snapshot["nodes"]): boolean {
-  for (const { pods } of nodes) {
-    for (const other of pods.values()) {
-      if (other.metadata.namespace !== metadata.namespace || other.metadata.name === metadata.name) continue;
-      if (claimNamesOf(other).includes(claim)) return true;
-    }
-  }
-  return false;
+  return { bound, unbound, exclusive };
 }
 
 /** Annotation on a claim whose binding is complete: claim and volume reference each other. */

@@ -1,17 +1,5 @@
-import {
-  NODES,
-  type Node,
-  PERSISTENTVOLUMECLAIMS,
-  PERSISTENTVOLUMES,
-  PODDISRUPTIONBUDGETS,
-  PODS,
-  type PersistentVolume,
-  type PersistentVolumeClaim,
-  type Pod,
-  type PodDisruptionBudget,
-  STORAGECLASSES,
-  type StorageClass,
-} from "@trireme/api";
+import { ActorSystem } from "@trireme/actor";
+import { NODES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, PODS } from "@trireme/api";
 import type { Clock, Prng } from "@trireme/base";
 import type { Bus } from "@trireme/bus";
 import type { ApiClient } from "@trireme/client";
@@ -21,10 +9,13 @@ import {
   waitForFreshCaches,
   createEventRecorder,
   createInformerFactory,
+  decisionPublisher,
 } from "@trireme/controller";
 import type { Logger, Registry } from "@trireme/telemetry";
+import { SCHEDULER_NAME } from "./core.ts";
+import { createInformers } from "./informers.ts";
 import { createSchedulerMetrics } from "./metrics.ts";
-import { SCHEDULER_NAME, Scheduler } from "./scheduler.ts";
+import { Scheduler } from "./scheduler.ts";
 
 export interface SchedulerAppOptions {
   readonly identity: string;
@@ -53,22 +44,21 @@ export function createSchedulerApp(options: SchedulerAppOptions): SchedulerApp {
   const { bus, clock, log, registry, identity, prng } = options;
   const client = options.connect(() => leadership.fence());
   const factory = createInformerFactory({ client, ...(bus === undefined ? {} : { bus }), clock, log, registry });
-  const pods = factory.informer<Pod>(PODS);
-  const nodes = factory.informer<Node>(NODES);
-  const claims = factory.informer<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS);
-  const volumes = factory.informer<PersistentVolume>(PERSISTENTVOLUMES);
-  const classes = factory.informer<StorageClass>(STORAGECLASSES);
-  const budgets = factory.informer<PodDisruptionBudget>(PODDISRUPTIONBUDGETS);
+  const informers = createInformers(factory);
+  const { pods, nodes, claims, volumes } = informers;
+  const system = new ActorSystem({
+    component: "scheduler",
+    clock,
+    log,
+    registry,
+    ...(bus === undefined ? {} : { onDecision: decisionPublisher(bus, "scheduler") }),
+  });
   const events = createEventRecorder({ client, component: SCHEDULER_NAME, host: identity, clock, log });
   const metrics = createSchedulerMetrics(registry);
   const scheduler = new Scheduler({
     client,
-    pods,
-    nodes,
-    claims,
-    volumes,
-    classes,
-    budgets,
+    ...informers,
+    system,
     events,
     clock,
     prng,
@@ -102,13 +92,12 @@ export function createSchedulerApp(options: SchedulerAppOptions): SchedulerApp {
     leadership,
     synced,
     start() {
-      scheduler.start();
       factory.start();
       leadership.start();
     },
     async stop() {
       await leadership.stop();
-      scheduler.stop();
+      scheduler.stopLeading();
       events.stop();
       factory.stop();
       client.close();

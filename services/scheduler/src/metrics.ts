@@ -16,6 +16,7 @@ export interface PendingPods {
 /** Scheduler metrics, named as in kube-scheduler so that existing dashboards work. */
 export interface SchedulerMetrics {
   readonly algorithmSeconds: Histogram;
+  readonly preemptions: Counter;
   attempt(result: "scheduled" | "unschedulable" | "error", seconds: number): void;
   /** Records the time from a pod's creation to its binding and the number of attempts. */
   scheduled(seconds: number, attempts: number): void;
@@ -45,6 +46,7 @@ export function createSchedulerMetrics(registry: Registry): SchedulerMetrics {
       "scheduler_scheduling_algorithm_duration_seconds",
       "Duration of the scheduling algorithm.",
     ),
+    preemptions: registry.counter("scheduler_preemption_attempts_total", "Attempts to preempt pods."),
     attempt(result, seconds) {
       attempts.inc({ result, profile: PROFILE });
       attemptSeconds.observe(seconds, { result, profile: PROFILE });

@@ -2,6 +2,8 @@ import type { Pod } from "@trireme/api";
 import { describe, expect, it } from "vitest";
 import { INITIAL_BACKOFF_MS, SchedulingQueue, UNSCHEDULABLE_RETRY_MS } from "./queue.ts";
 
+const NO_ROOM = new Set(["NodeResourcesFit"] as const);
+
 function pod(name: string, spec: Partial<Pod["spec"]> = {}, uid = name): Pod {
   return { metadata: { name, namespace: "ns", uid }, spec: { containers: [], ...spec } };
 }
@@ -29,7 +31,7 @@ describe("SchedulingQueue", () => {
     queue.add(pod("a"));
     expect(popName(queue, 0)).toBeUndefined();
     queue.remove("ns/a");
-    expect(queue.size).toBe(0);
+    expect(queue.counts().inFlight).toBe(0);
   });
 
   it("keeps an unschedulable pod until a cluster event, a change of its spec, or a minute passes", () => {
@@ -37,13 +39,16 @@ describe("SchedulingQueue", () => {
       const queue = new SchedulingQueue();
       queue.add(pod("a"));
       queue.pop(0);
-      queue.failed("ns/a", true, 0);
+      queue.reject(pod("a"), NO_ROOM);
+      queue.requeue(pod("a"), 0);
       return queue;
     };
     expect(popName(unschedulable(), UNSCHEDULABLE_RETRY_MS - 1)).toBeUndefined();
     expect(popName(unschedulable(), UNSCHEDULABLE_RETRY_MS)).toBe("a");
     const afterEvent = unschedulable();
-    afterEvent.clusterChanged(1);
+    afterEvent.notify({ type: "storageChanged" });
+    expect(afterEvent.nextReadyAt()).toBe(UNSCHEDULABLE_RETRY_MS);
+    afterEvent.notify({ type: "podRemoved" });
     expect(popName(afterEvent, 1)).toBeUndefined();
     expect(afterEvent.nextReadyAt()).toBe(INITIAL_BACKOFF_MS);
     expect(popName(afterEvent, INITIAL_BACKOFF_MS)).toBe("a");
@@ -59,8 +64,9 @@ describe("SchedulingQueue", () => {
     const queue = new SchedulingQueue();
     queue.add(pod("a"));
     queue.pop(0);
-    queue.clusterChanged(0);
-    queue.failed("ns/a", true, 0);
+    queue.reject(pod("a"), NO_ROOM);
+    queue.notify({ type: "podRemoved" });
+    queue.requeue(pod("a"), 0);
     expect(queue.nextReadyAt()).toBe(INITIAL_BACKOFF_MS);
   });
 
@@ -71,9 +77,9 @@ describe("SchedulingQueue", () => {
     let now = 0;
     for (let i = 0; i < 10; i++) {
       expect(popName(queue, now)).toBe("a");
-      queue.failed("ns/a", false, now);
-      waits.push(queue.nextReadyAt()! - now);
-      now = queue.nextReadyAt()!;
+      queue.retry(pod("a"), now);
+      waits.push(queue.nextReadyAt() - now);
+      now = queue.nextReadyAt();
     }
     expect(waits).toEqual([100, 200, 400, 800, 1600, 3200, 6400, 10_000, 10_000, 10_000]);
   });
@@ -82,7 +88,8 @@ describe("SchedulingQueue", () => {
     const queue = new SchedulingQueue();
     queue.add(pod("a"));
     queue.pop(0);
-    queue.failed("ns/a", true, 0);
+    queue.reject(pod("a"), NO_ROOM);
+    queue.requeue(pod("a"), 0);
     queue.add(pod("a", {}, "second-life"));
     expect(queue.pop(1)?.metadata.uid).toBe("second-life");
   });

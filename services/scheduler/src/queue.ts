@@ -1,36 +1,38 @@
 import { type Pod, keyOf } from "@trireme/api";
+import { type ClusterEvent, type FilterName, mayBecomeSchedulable } from "@trireme/scheduling";
 
 /** Backoff after the first failed attempt. Kubernetes uses 1 s; attempts are cheap here. */
 export const INITIAL_BACKOFF_MS = 100;
 /** Maximum backoff, as in Kubernetes. */
-export const MAX_BACKOFF_MS = 10_000;
+const MAX_BACKOFF_MS = 10_000;
 /** Retry interval of unschedulable pods, in case a cluster event was missed. */
 export const UNSCHEDULABLE_RETRY_MS = 60_000;
 
+type QueueName = "active" | "backoff" | "unschedulable" | "inFlight";
+
 interface Entry {
   pod: Pod;
+  readonly priority: number;
   attempts: number;
-  /** Arrival order, for fairness among pods of equal priority. */
-  readonly order: number;
-  /** When a pod in `backoff` or `unschedulable` becomes active. */
-  readyAt: number;
-  /** Whether the cluster changed during the current attempt, in which case a failure may already be outdated. */
-  clusterEvent: boolean;
-  queue: "active" | "backoff" | "unschedulable" | "inFlight";
+  queue: QueueName;
+  backoffUntil: number;
 }
 
 /**
  * Queue of pending pods. Active pods are ready to be scheduled, pods in backoff wait for a delay, and unschedulable
  * pods wait for a cluster event or at most a minute. The caller supplies the current time. Each pod is in exactly one
- * queue; an in-flight pod must be requeued with `failed` or dropped with `remove`.
+ * queue; an in-flight pod must be returned with `requeue` or dropped with `remove`.
  */
 export class SchedulingQueue {
   private readonly entries = new Map<string, Entry>();
-  private nextOrder = 0;
-
-  get size(): number {
-    return this.entries.size;
-  }
+  /** By priority, each in the order of activation. No set is empty. */
+  private readonly active = new Map<number, Set<Entry>>();
+  /** When each pod in backoff or unschedulable becomes active. */
+  private readonly waiting = new Map<Entry, number>();
+  /** The pods that wait for a cluster event, including those whose rejection is still being reported. */
+  private readonly rejected = new Map<Entry, ReadonlySet<FilterName>>();
+  /** A lower bound of the times in `waiting`. */
+  private earliest = Infinity;
 
   /** Returns a pod's number of scheduling attempts, including any in flight, or 0 if it is not queued. */
   attempts(key: string): number {
@@ -38,93 +40,126 @@ export class SchedulingQueue {
   }
 
   /** Number of pods per queue. */
-  counts(): Record<"active" | "backoff" | "unschedulable" | "inFlight", number> {
+  counts(): Record<QueueName, number> {
     const counts = { active: 0, backoff: 0, unschedulable: 0, inFlight: 0 };
     for (const entry of this.entries.values()) counts[entry.queue] += 1;
     return counts;
   }
 
-  /** Adds or updates an unscheduled pod. An unschedulable pod becomes active if its spec changed. */
+  /** Adds or updates an unscheduled pod. A rejected pod becomes active if its spec or labels changed. */
   add(pod: Pod): void {
     const key = keyOf(pod);
-    const entry = this.entries.get(key);
-    if (entry === undefined || entry.pod.metadata.uid !== pod.metadata.uid) {
-      const queue = entry?.queue === "inFlight" ? "inFlight" : "active";
-      this.entries.set(key, { pod, attempts: 0, order: this.nextOrder++, readyAt: 0, clusterEvent: true, queue });
+    const known = this.entryOf(pod);
+    if (known !== undefined) {
+      if (hasNewSpec(known.pod, pod)) this.activate(key);
+      known.pod = pod;
       return;
     }
-    const changed = hasNewSpec(entry.pod, pod);
-    entry.pod = pod;
-    if (!changed) return;
-    if (entry.queue === "unschedulable") entry.queue = "active";
-    entry.clusterEvent = true;
+    this.remove(key);
+    const entry: Entry = { pod, priority: pod.spec.priority ?? 0, attempts: 0, queue: "active", backoffUntil: 0 };
+    this.entries.set(key, entry);
+    this.makeActive(entry);
   }
 
   /** Removes a pod that was bound, finished or deleted. */
   remove(key: string): void {
+    const entry = this.entries.get(key);
+    if (entry !== undefined) this.unlink(entry);
     this.entries.delete(key);
   }
 
-  /**
-   * Pops the highest-priority active pod, oldest first. The pod stays in flight until `failed` or `remove` is called.
-   */
+  /** Pops the active pod of the highest priority that has been active for longest. */
   pop(now: number): Pod | undefined {
-    let best: Entry | undefined;
-    for (const entry of this.entries.values()) {
-      if (entry.queue !== "active" && entry.queue !== "inFlight" && entry.readyAt <= now) entry.queue = "active";
-      if (entry.queue === "active" && (best === undefined || precedes(entry, best))) best = entry;
-    }
-    if (best === undefined) return undefined;
-    best.queue = "inFlight";
-    best.attempts += 1;
-    best.clusterEvent = false;
-    return best.pod;
+    if (now >= this.earliest) this.activateDue(now);
+    const [entry] = this.active.get(Math.max(...this.active.keys())) ?? [];
+    if (entry === undefined) return undefined;
+    this.unlink(entry);
+    entry.queue = "inFlight";
+    entry.attempts += 1;
+    entry.backoffUntil = now + Math.min(MAX_BACKOFF_MS, INITIAL_BACKOFF_MS * 2 ** (entry.attempts - 1));
+    return entry.pod;
   }
 
-  /** Requeues a pod after a failed attempt. `unschedulable` means that no node fit, rather than a transient error. */
-  failed(key: string, unschedulable: boolean, now: number): void {
+  /** Records which filters rejected a pod in flight. Cluster events count from now on, even before `requeue`. */
+  reject(pod: Pod, filters: ReadonlySet<FilterName>): void {
+    this.rejected.set(this.entryOf(pod)!, filters);
+  }
+
+  /** Ends an attempt. A pod that is still rejected becomes unschedulable; any other goes into backoff. */
+  requeue(pod: Pod, now: number): void {
+    const entry = this.entryOf(pod);
+    if (entry?.queue !== "inFlight") return;
+    if (this.rejected.has(entry)) this.wait(entry, "unschedulable", now + UNSCHEDULABLE_RETRY_MS);
+    else this.wait(entry, "backoff", entry.backoffUntil);
+  }
+
+  /** Ends an attempt whose write failed. The pod is retried after its backoff, and not before `notBefore`. */
+  retry(pod: Pod, notBefore: number): void {
+    const entry = this.entryOf(pod);
+    if (entry?.queue !== "inFlight") return;
+    this.rejected.delete(entry);
+    this.wait(entry, "backoff", Math.max(notBefore, entry.backoffUntil));
+  }
+
+  /** Moves the unschedulable pods that the event may help into backoff. */
+  notify(event: ClusterEvent): void {
+    for (const [entry, filters] of this.rejected) {
+      if (!mayBecomeSchedulable(entry.pod, filters, event)) continue;
+      this.rejected.delete(entry);
+      if (entry.queue !== "inFlight") this.wait(entry, "backoff", entry.backoffUntil);
+    }
+  }
+
+  /** Makes a pod active without backoff, or once its attempt in flight has ended. */
+  activate(key: string): void {
     const entry = this.entries.get(key);
-    if (entry === undefined || entry.queue !== "inFlight") return;
-    const backoff = Math.min(MAX_BACKOFF_MS, INITIAL_BACKOFF_MS * 2 ** Math.min(entry.attempts - 1, 20));
-    const wait = unschedulable && !entry.clusterEvent;
-    entry.queue = wait ? "unschedulable" : "backoff";
-    entry.readyAt = now + (wait ? UNSCHEDULABLE_RETRY_MS : backoff);
+    if (entry === undefined || entry.queue === "active") return;
+    this.rejected.delete(entry);
+    entry.backoffUntil = 0;
+    if (entry.queue !== "inFlight") this.makeActive(entry);
   }
 
-  /** Moves unschedulable pods to backoff after a cluster event that may make them schedulable. */
-  clusterChanged(now: number): void {
-    for (const entry of this.entries.values()) {
-      if (entry.queue === "inFlight") entry.clusterEvent = true;
-      if (entry.queue !== "unschedulable") continue;
-      const backoff = Math.min(MAX_BACKOFF_MS, INITIAL_BACKOFF_MS * 2 ** Math.min(entry.attempts - 1, 20));
-      const since = entry.readyAt - UNSCHEDULABLE_RETRY_MS;
-      entry.queue = "backoff";
-      entry.readyAt = Math.max(now, since + backoff);
-    }
+  activateAll(matches: (pod: Pod) => boolean): void {
+    for (const [key, { pod }] of this.entries) if (matches(pod)) this.activate(key);
   }
 
-  /** Makes the matching pods active without backoff. */
-  activate(matches: (pod: Pod) => boolean): void {
-    for (const entry of this.entries.values()) {
-      if (!matches(entry.pod)) continue;
-      entry.clusterEvent = true;
-      if (entry.queue !== "inFlight") entry.queue = "active";
-    }
+  /** Returns when `pop` may next return a pod: 0 if one is active, Infinity if none is waiting. */
+  nextReadyAt(): number {
+    if (this.active.size > 0) return 0;
+    return this.waiting.size === 0 ? Infinity : this.earliest;
   }
 
-  /** Returns when the next backed-off or unschedulable pod becomes active, or undefined if there is none. */
-  nextReadyAt(): number | undefined {
-    let next: number | undefined;
-    for (const { queue, readyAt } of this.entries.values()) {
-      if (queue === "backoff" || queue === "unschedulable") next = Math.min(next ?? readyAt, readyAt);
-    }
-    return next;
+  private entryOf(pod: Pod): Entry | undefined {
+    const entry = this.entries.get(keyOf(pod));
+    return entry?.pod.metadata.uid === pod.metadata.uid ? entry : undefined;
   }
-}
 
-function precedes(a: Entry, b: Entry): boolean {
-  const [left, right] = [a.pod.spec.priority ?? 0, b.pod.spec.priority ?? 0];
-  return left === right ? a.order < b.order : left > right;
+  private activateDue(now: number): void {
+    this.earliest = Infinity;
+    this.waiting.forEach((readyAt, entry) => {
+      if (readyAt <= now) this.makeActive(entry);
+      else this.earliest = Math.min(this.earliest, readyAt);
+    });
+  }
+
+  private makeActive(entry: Entry): void {
+    this.unlink(entry);
+    entry.queue = "active";
+    this.active.set(entry.priority, (this.active.get(entry.priority) ?? new Set<Entry>()).add(entry));
+  }
+
+  private wait(entry: Entry, queue: QueueName, readyAt: number): void {
+    entry.queue = queue;
+    this.waiting.set(entry, readyAt);
+    this.earliest = Math.min(this.earliest, readyAt);
+  }
+
+  private unlink(entry: Entry): void {
+    this.waiting.delete(entry);
+    this.rejected.delete(entry);
+    const peers = this.active.get(entry.priority);
+    if (peers?.delete(entry) && peers.size === 0) this.active.delete(entry.priority);
+  }
 }
 
 /** Whether fields that affect scheduling changed. The scheduler's own status updates must not requeue the pod. */
@@ -135,8 +170,6 @@ function hasNewSpec(before: Pod, after: Pod): boolean {
       spec.nodeSelector,
       spec.affinity,
       spec.tolerations,
-      spec.schedulingGates,
-      spec.priority,
       spec.containers.map((container) => container.resources),
     ]);
   return view(before) !== view(after);

@@ -1,18 +1,20 @@
+import { ActorSystem } from "@trireme/actor";
 import type {
+  Binding,
   KubeObject,
   Node,
   PersistentVolume,
   PersistentVolumeClaim,
   Pod,
-  PodDisruptionBudget,
   Resource,
   StorageClass,
 } from "@trireme/api";
 import { ManualClock, TriremeError, createPrng } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
-import type { Change, Informer } from "@trireme/controller";
+import type { Change } from "@trireme/controller";
 import { createRegistry, silentLogger } from "@trireme/telemetry";
 import { describe, expect, it } from "vitest";
+import type { SchedulerInformers } from "./informers.ts";
 import { createSchedulerMetrics } from "./metrics.ts";
 import { Scheduler } from "./scheduler.ts";
 
@@ -23,6 +25,28 @@ interface Patch {
   readonly status?: { readonly conditions: readonly { readonly message: string }[] };
 }
 
+/** An informer whose contents the test sets. */
+class Cache<T extends KubeObject> {
+  private readonly objects = new Map<string, T>();
+  private readonly listeners = new Set<(change: Change<T>) => void>();
+  readonly get = (_namespace: string, name: string): T | undefined => this.objects.get(name);
+  readonly list = (): T[] => [...this.objects.values()];
+  readonly byIndex = this.list;
+  addIndex(): void {}
+
+  onChange(listener: (change: Change<T>) => void): () => void {
+    this.listeners.add(listener);
+    return () => void this.listeners.delete(listener);
+  }
+
+  apply(object: T, type: Change<T>["type"] = "modified"): void {
+    const { namespace = "", name } = object.metadata;
+    if (type === "deleted") this.objects.delete(name);
+    else this.objects.set(name, object);
+    for (const listener of this.listeners) listener({ type, key: `${namespace}/${name}`, object });
+  }
+}
+
 /** A scheduler with fake caches and a fake API, both controlled by the test. */
 class Fixture {
   readonly clock = new ManualClock();
@@ -31,31 +55,28 @@ class Fixture {
   readonly events: string[] = [];
   readonly deletions: string[] = [];
   fenced = 0;
-  inFlight = 0;
-  mostInFlight = 0;
+  readonly batches: number[] = [];
+  servesBatches = true;
   respond: Responder = async () => ({});
   readonly scheduler: Scheduler;
-  private readonly nodeListeners: ((change: Change<Node>) => void)[] = [];
-  private readonly podListeners: ((change: Change<Pod>) => void)[] = [];
-  private readonly pods = new Map<string, Pod>();
-  private readonly claimListeners: ((change: Change<PersistentVolumeClaim>) => void)[] = [];
-  private readonly claims = new Map<string, PersistentVolumeClaim>();
-  private readonly volumes = new Map<string, PersistentVolume>();
+  private readonly nodes = new Cache<Node>();
+  private readonly pods = new Cache<Pod>();
+  private readonly claims = new Cache<PersistentVolumeClaim>();
+  private readonly volumes = new Cache<PersistentVolume>();
 
   constructor() {
-    const resource = ({ resource: plural }: Resource, namespace: string) => ({
-      subresource: async (_method: string, name: string, _sub: string, body: { target: { name: string } }) => {
-        this.inFlight += 1;
-        this.mostInFlight = Math.max(this.mostInFlight, this.inFlight);
-        try {
-          this.bindings.push(`${namespace}/${name} -> ${body.target.name}`);
-          return await this.respond();
-        } finally {
-          this.inFlight -= 1;
-        }
-      },
+    const bind = (items: Binding[]): Promise<unknown> => {
+      this.batches.push(items.length);
+      this.bindings.push(...items.map(({ metadata, target }) => `ns/${metadata.name} -> ${target.name}`));
+      return this.respond();
+    };
+    const resource = ({ resource: plural }: Resource) => ({
+      subresource: (_method: string, _name: string, _subresource: string, body: Binding) => bind([body]),
+      create: ({ items }: { items: Binding[] }) =>
+        this.servesBatches ? bind(items) : Promise.reject(new TriremeError("NotFound", "no such resource")),
       patch: async (name: string, { body }: { body: Patch }) => {
-        if (plural === "pods") this.conditions.push(`${name}: ${body.status!.conditions[0]!.message}`);
+        if (plural === "pods")
+          this.conditions.push(`${name}: ${body.status!.conditions[0]!.message.split(" preemption: ")[0]}`);
         else this.claim(name, { annotations: body.metadata.annotations! });
         return {};
       },
@@ -66,33 +87,25 @@ class Fixture {
     });
     const record = (object: KubeObject, reason: string, message: string): void =>
       void this.events.push(`${object.metadata.name} ${reason}: ${message}`);
+    const { clock, nodes, pods, claims, volumes } = this;
+    const classes = new Cache<StorageClass>();
+    classes.apply({ metadata: { name: "late" }, provisioner: "any", volumeBindingMode: "WaitForFirstConsumer" });
+    const none = new Cache();
+    const caches = {
+      nodes,
+      pods,
+      claims,
+      volumes,
+      classes,
+      csiNodes: none,
+      namespaces: none,
+      services: none,
+      budgets: none,
+    };
     this.scheduler = new Scheduler({
       client: { resource } as unknown as ApiClient,
-      pods: {
-        list: () => [...this.pods.values()],
-        onChange: (listener: (change: Change<Pod>) => void) => this.podListeners.push(listener),
-      } as unknown as Informer<Pod>,
-      nodes: {
-        onChange: (listener: (change: Change<Node>) => void) => this.nodeListeners.push(listener),
-      } as unknown as Informer<Node>,
-      claims: {
-        get: (_: string, name: string) => this.claims.get(name),
-        onChange: (listener: (change: Change<PersistentVolumeClaim>) => void) => this.claimListeners.push(listener),
-      } as unknown as Informer<PersistentVolumeClaim>,
-      volumes: {
-        get: (_: string, name: string) => this.volumes.get(name),
-        list: () => [...this.volumes.values()],
-        onChange: () => {},
-      } as unknown as Informer<PersistentVolume>,
-      classes: {
-        get: (_: string, name: string): StorageClass => ({
-          metadata: { name },
-          provisioner: "example.com/any",
-          volumeBindingMode: "WaitForFirstConsumer",
-        }),
-        onChange: () => {},
-      } as unknown as Informer<StorageClass>,
-      budgets: { list: () => [] } as unknown as Informer<PodDisruptionBudget>,
+      ...(caches as unknown as SchedulerInformers),
+      system: new ActorSystem({ component: "scheduler", clock, schedule: (turn) => void clock.after(0, turn) }),
       events: { normal: record, warning: record, stop() {} },
       clock: this.clock,
       prng: createPrng(1),
@@ -103,23 +116,23 @@ class Fixture {
         this.scheduler.stopLeading();
       },
     });
-    this.scheduler.start();
   }
 
   node(name: string, cpu = "1"): void {
-    const object: Node = { metadata: { name }, status: { allocatable: { cpu, memory: "1Gi", pods: "100" } } };
-    for (const listener of this.nodeListeners) listener({ type: "added", key: `/${name}`, object });
+    const object: Node = {
+      metadata: { name, labels: { host: name } },
+      status: { allocatable: { cpu, memory: "1Gi", pods: "100" } },
+    };
+    this.nodes.apply(object);
   }
 
   pod(name: string, change: Partial<Pod["spec"]> = {}): Pod {
     const containers = [{ name: "c", resources: { requests: { cpu: "100m" } } }];
-    const object: Pod = { metadata: { name, namespace: "ns", uid: name }, spec: { containers, ...change } };
-    const old = this.pods.get(name);
-    this.pods.set(name, object);
-    const known = { key: `ns/${name}`, object };
-    for (const listener of this.podListeners) {
-      listener(old === undefined ? { type: "added", ...known } : { type: "modified", ...known, old });
-    }
+    const object: Pod = {
+      metadata: { name, namespace: "ns", uid: name, labels: { name } },
+      spec: { containers, ...change },
+    };
+    this.pods.apply(object);
     return object;
   }
 
@@ -134,27 +147,24 @@ class Fixture {
     if (volume !== undefined) {
       const terms = [{ matchFields: [{ key: "metadata.name", operator: "In", values: [node] }] }];
       const nodeAffinity = { required: { nodeSelectorTerms: terms } };
-      this.volumes.set(volume, { metadata: { name: volume }, spec: { nodeAffinity } });
+      this.volumes.apply({ metadata: { name: volume }, spec: { nodeAffinity } });
     }
-    const type = this.claims.has(name) ? "modified" : "added";
-    this.claims.set(name, object);
-    for (const listener of this.claimListeners) listener({ type, key: `ns/${name}`, object });
+    this.claims.apply(object);
   }
 
   selectedNode(name: string): string | undefined {
-    return this.claims.get(name)?.metadata.annotations?.["volume.kubernetes.io/selected-node"];
+    return this.claims.get("ns", name)?.metadata.annotations?.["volume.kubernetes.io/selected-node"];
   }
 
   remove(name: string): void {
-    const object = this.pods.get(name)!;
-    this.pods.delete(name);
-    for (const listener of this.podListeners) listener({ type: "deleted", key: `ns/${name}`, object });
+    this.pods.apply(this.pods.get("ns", name)!, "deleted");
   }
 
   async settle(ms = 0): Promise<void> {
+    if (ms > 0) await this.settle();
     this.clock.advance(ms);
     // Flush microtasks and zero-delay timers for enough rounds that the scheduler settles.
-    for (let i = 0; i < 20; i++) {
+    for (let i = 0; i < 50; i++) {
       await Promise.resolve();
       this.clock.advance(0);
     }
@@ -234,7 +244,7 @@ describe("the scheduler", () => {
     fixture.scheduler.startLeading();
     fixture.pod("a");
     await fixture.settle();
-    expect(fixture.events).toEqual(["a FailedScheduling: 0/0 nodes are available: no nodes are registered."]);
+    expect(fixture.events).toEqual(["a FailedScheduling: no nodes available to schedule pods"]);
     fixture.node("n1");
     await fixture.settle(100);
     expect(fixture.bindings).toEqual(["ns/a -> n1"]);
@@ -309,14 +319,69 @@ describe("the scheduler", () => {
     expect(fixture.bindings).toEqual(["ns/gated -> n1"]);
   });
 
-  it("limits concurrent bindings and binds all pods of a burst", async () => {
+  it("binds a burst in batches, with a limited number in flight", async () => {
     const fixture = new Fixture();
-    for (const name of ["n1", "n2", "n3"]) fixture.node(name, "100");
+    for (let i = 0; i < 11; i++) fixture.node(`n${i}`, "100");
+    const response = Promise.withResolvers<object>();
+    fixture.respond = () => response.promise;
     fixture.scheduler.startLeading();
-    for (let i = 0; i < 100; i++) fixture.pod(`p${i}`);
+    for (let i = 0; i < 1100; i++) fixture.pod(`p${i}`);
     await fixture.settle();
-    for (let i = 0; i < 20; i++) await fixture.settle();
-    expect(fixture.bindings).toHaveLength(100);
-    expect(fixture.mostInFlight).toBe(16);
+    expect(fixture.batches).toEqual(Array.from({ length: 16 }, () => 64));
+    response.resolve({});
+    await fixture.settle();
+    expect(fixture.bindings).toHaveLength(1100);
+  });
+
+  it("retries only the pods of a batch that failed", async () => {
+    const fixture = new Fixture();
+    fixture.node("n1");
+    fixture.respond = async () => ({
+      details: { causes: [{ field: "items[1]", reason: "Forbidden", message: "no" }] },
+    });
+    for (const name of ["a", "b"]) fixture.pod(name);
+    fixture.scheduler.startLeading();
+    await fixture.settle(100);
+    expect(fixture.bindings).toEqual(["ns/a -> n1", "ns/b -> n1", "ns/b -> n1"]);
+    expect(fixture.events).toContain("b FailedScheduling: Binding rejected: no");
+  });
+
+  it("binds pods one by one through an apiserver of an earlier release", async () => {
+    const fixture = new Fixture();
+    fixture.servesBatches = false;
+    fixture.node("n1");
+    for (const name of ["a", "b"]) fixture.pod(name);
+    fixture.scheduler.startLeading();
+    await fixture.settle();
+    expect(fixture.batches).toEqual([1, 1]);
+  });
+
+  it("retries a pod with affinity when the pod that it selects is placed, and not for others", async () => {
+    const fixture = new Fixture();
+    fixture.node("n1");
+    fixture.scheduler.startLeading();
+    const terms = [{ topologyKey: "host", labelSelector: { matchLabels: { name: "db" } } }];
+    fixture.pod("web", { affinity: { podAffinity: { requiredDuringSchedulingIgnoredDuringExecution: terms } } });
+    for (const name of ["other", "db"]) {
+      fixture.pod(name);
+      await fixture.settle(1000);
+    }
+    expect(fixture.conditions).toHaveLength(1);
+    expect(fixture.bindings.at(-1)).toBe("ns/web -> n1");
+  });
+
+  it("rebuilds its state from the caches after a failure", async () => {
+    const fixture = new Fixture();
+    fixture.node("n1", "200m");
+    fixture.pod("a", { nodeName: "n1" });
+    fixture.scheduler.startLeading();
+    await fixture.settle();
+    fixture.node("broken", "not a quantity");
+    for (const name of ["b", "c"]) fixture.pod(name);
+    await fixture.settle();
+    expect(fixture.bindings).toEqual([]);
+    fixture.node("broken", "0");
+    await fixture.settle(5000);
+    expect(fixture.bindings).toEqual(["ns/b -> n1"]);
   });
 });

@@ -1,35 +1,10 @@
 import type { Pod } from "@trireme/api";
-import type { Snapshot } from "./snapshot.ts";
-import { type VolumeNeeds, volumeNeeds } from "./volumes.ts";
-import { type ResourceAmounts, podRequests, podRequestsForScoring } from "./resources.ts";
 
 /** A host port that a pod requests. */
 interface HostPort {
   readonly protocol: string;
   readonly ip: string;
   readonly port: number;
-}
-
-/** A pod with the values that filters and scorers derive from it. */
-export interface PodContext {
-  readonly pod: Pod;
-  readonly requests: ResourceAmounts;
-  readonly requestsForScoring: ResourceAmounts;
-  readonly hostPorts: readonly HostPort[];
-  /** uid of the controlling owner, shared by the replicas of a workload. */
-  readonly owner: string | undefined;
-  readonly volumes: VolumeNeeds;
-}
-
-export function podContext(pod: Pod, snapshot: Snapshot = { nodes: [] }): PodContext {
-  return {
-    pod,
-    requests: podRequests(pod),
-    requestsForScoring: podRequestsForScoring(pod),
-    hostPorts: hostPortsOf(pod),
-    owner: controllerUid(pod),
-    volumes: volumeNeeds(pod, snapshot),
-  };
 }
 
 /** Returns the host ports of a pod. With `hostNetwork` these are all container ports. */
@@ -53,11 +28,6 @@ export function hostPortKeys(pod: Pod): string[] {
 export function isPortFree(used: { has(key: string): boolean }, { ip, port, protocol }: HostPort): boolean {
   const key = `${protocol}/${port}`;
   return ip === "0.0.0.0" ? !used.has(key) : !used.has(`${key}/${ip}`) && !used.has(`${key}/0.0.0.0`);
-}
-
-/** Returns the uid of the owner reference with `controller: true`. */
-export function controllerUid(pod: Pod): string | undefined {
-  return pod.metadata.ownerReferences?.find((owner) => owner.controller === true)?.uid;
 }
 
 function isSidecar(container: { restartPolicy?: string }): boolean {

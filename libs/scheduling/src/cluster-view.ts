@@ -1,0 +1,64 @@
+import type {
+  CSINode,
+  KubeObject,
+  Namespace,
+  Node,
+  PersistentVolume,
+  PersistentVolumeClaim,
+  Pod,
+  PodDisruptionBudget,
+  Service,
+  StorageClass,
+} from "@trireme/api";
+
+/** Read access to the objects other than nodes and pods. Nothing derived from them is cached between decisions. */
+export interface ClusterView {
+  claim(namespace: string, name: string): PersistentVolumeClaim | undefined;
+  volume(name: string): PersistentVolume | undefined;
+  volumes(): readonly PersistentVolume[];
+  storageClass(name: string): StorageClass | undefined;
+  csiNode(name: string): CSINode | undefined;
+  namespace(name: string): Namespace | undefined;
+  namespaces(): readonly Namespace[];
+  services(namespace: string): readonly Service[];
+  budgets(namespace: string): readonly PodDisruptionBudget[];
+}
+
+/** The objects of all namespaces that scheduling depends on. An omitted list is empty. */
+export interface ClusterObjects {
+  readonly nodes?: readonly Node[];
+  readonly pods?: readonly Pod[];
+  readonly claims?: readonly PersistentVolumeClaim[];
+  readonly volumes?: readonly PersistentVolume[];
+  readonly classes?: readonly StorageClass[];
+  readonly csiNodes?: readonly CSINode[];
+  readonly namespaces?: readonly Namespace[];
+  readonly services?: readonly Service[];
+  readonly budgets?: readonly PodDisruptionBudget[];
+}
+
+/** Returns a view of plain lists. */
+export function viewOf(objects: ClusterObjects): ClusterView {
+  const claims = byNamespace(objects.claims);
+  return {
+    claim: (namespace, name) => claims(namespace).find(({ metadata }) => metadata.name === name),
+    volume: byName(objects.volumes),
+    volumes: () => objects.volumes ?? [],
+    storageClass: byName(objects.classes),
+    csiNode: byName(objects.csiNodes),
+    namespace: byName(objects.namespaces),
+    namespaces: () => objects.namespaces ?? [],
+    services: byNamespace(objects.services),
+    budgets: byNamespace(objects.budgets),
+  };
+}
+
+function byName<T extends KubeObject>(objects: readonly T[] = []): (name: string) => T | undefined {
+  const index = new Map(objects.map((one) => [one.metadata.name, one]));
+  return (name) => index.get(name);
+}
+
+function byNamespace<T extends KubeObject>(objects: readonly T[] = []): (namespace: string) => readonly T[] {
+  const index = Map.groupBy(objects, ({ metadata }) => metadata.namespace);
+  return (namespace) => index.get(namespace) ?? [];
+}

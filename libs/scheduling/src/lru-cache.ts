@@ -1,0 +1,22 @@
+/** A bounded cache that evicts the least recently used entry. */
+export class LruCache<V extends object> {
+  private readonly entries = new Map<string, V>();
+  private readonly capacity: number;
+
+  constructor(capacity: number) {
+    this.capacity = capacity;
+  }
+
+  /** Returns the entry, calling `create` if there is none. */
+  get(key: string, create: () => V): V {
+    const value = this.entries.get(key) ?? create();
+    this.entries.delete(key);
+    this.entries.set(key, value);
+    if (this.entries.size > this.capacity) this.entries.delete(this.entries.keys().next().value!);
+    return value;
+  }
+
+  values(): Iterable<V> {
+    return this.entries.values();
+  }
+}

@@ -1,0 +1,125 @@
+/** The filters that read only one node and its pods, so that their results can be cached per node. */
+import type { Pod } from "@trireme/api";
+import { type Filter, type Rejection, podKeys, resolvable, unresolvable } from "./filter.ts";
+import { hostPortsOf, isPortFree } from "./host-ports.ts";
+import { matchesNodeSelector, pinnedNodes, unmetRequirements } from "./node-affinity.ts";
+import type { NodeState } from "./node-state.ts";
+import type { PodInfo } from "./pod-info.ts";
+import { SCHEDULING_EFFECTS, untoleratedTaint } from "./taints.ts";
+
+const NOT_PINNED = unresolvable("NodeAffinity", "node(s) didn't satisfy plugin(s) [NodeAffinity]");
+const CORDONED = unresolvable("NodeUnschedulable", "node(s) were unschedulable");
+const OTHER_NAME = unresolvable("NodeName", "node(s) didn't match the requested node name");
+const TAINTED = unresolvable("TaintToleration", "node(s) had untolerated taint(s)");
+const NOT_SELECTED = unresolvable("NodeAffinity", "node(s) didn't match Pod's node affinity/selector");
+const PORT_IN_USE = resolvable("NodePorts", "node(s) didn't have free ports for the requested pod ports");
+
+const CORDON_TAINT = { key: "node.kubernetes.io/unschedulable", effect: "NoSchedule" };
+
+/** Returns the filters that apply to the pod, in Kubernetes' order, and all fields of the pod that they read. */
+export function nodeFilters(info: PodInfo): { readonly filters: Filter[]; readonly inputs: readonly unknown[] } {
+  const { pod, requests, hostPortKeys } = info;
+  const { nodeName, nodeSelector, affinity, tolerations } = pod.spec;
+  const filters = [
+    namedNodes(pinnedNodes(pod), NOT_PINNED),
+    nodeUnschedulable(pod),
+    namedNodes(nodeName ? new Set([nodeName]) : undefined, OTHER_NAME),
+    taintToleration(pod),
+    nodeAffinity(pod),
+    nodePorts(pod),
+    nodeResourcesFit(info),
+  ].filter((filter) => filter !== undefined);
+  return {
+    filters,
+    inputs: ["filters", nodeName, nodeSelector, affinity?.nodeAffinity, tolerations, hostPortKeys, requests],
+  };
+}
+
+function namedNodes(names: ReadonlySet<string> | undefined, rejection: Rejection): Filter | undefined {
+  if (names === undefined) return undefined;
+  return { reject: ({ name }) => (names.has(name) ? undefined : rejection), remedies: () => [{ type: "unpin" }] };
+}
+
+function nodeUnschedulable({ spec }: Pod): Filter | undefined {
+  if (untoleratedTaint([CORDON_TAINT], spec.tolerations, SCHEDULING_EFFECTS) === undefined) return undefined;
+  return {
+    reject: ({ node }) => (node.spec?.unschedulable === true ? CORDONED : undefined),
+    remedies: () => [{ type: "uncordon" }],
+  };
+}
+
+function taintToleration({ spec: { tolerations } }: Pod): Filter {
+  return {
+    reject: ({ node }) => (untoleratedTaint(node.spec?.taints, tolerations, SCHEDULING_EFFECTS) ? TAINTED : undefined),
+    remedies: ({ node: { spec } }) =>
+      (spec?.taints ?? [])
+        .filter((taint) => untoleratedTaint([taint], tolerations, SCHEDULING_EFFECTS))
+        // Uncordoning the node also removes this taint.
+        .filter((taint) => taint.key !== CORDON_TAINT.key || spec?.unschedulable !== true)
+        .map((taint) => ({ type: "tolerate", taint })),
+  };
+}
+
+function nodeAffinity(pod: Pod): Filter | undefined {
+  if (pod.spec.nodeSelector === undefined && pod.spec.affinity?.nodeAffinity === undefined) return undefined;
+  return {
+    reject: ({ node }) => (matchesNodeSelector(pod, node) ? undefined : NOT_SELECTED),
+    remedies: ({ node }) =>
+      unmetRequirements(pod, node)?.map((requirement) => ({ type: "labelNode", requirement })) ?? [{ type: "unpin" }],
+  };
+}
+
+function nodePorts(pod: Pod): Filter | undefined {
+  const ports = hostPortsOf(pod);
+  if (ports.length === 0) return undefined;
+  const taken = ({ pods }: NodeState): typeof ports => {
+    const used = new Set(pods.flatMap(({ hostPortKeys }) => hostPortKeys));
+    return ports.filter((port) => !isPortFree(used, port));
+  };
+  return {
+    reject: (node) => (taken(node).length > 0 ? PORT_IN_USE : undefined),
+    remedies: (node) =>
+      taken(node).map((one) => {
+        const pods = podKeys([node], ({ hostPortKeys }) => !isPortFree(new Set(hostPortKeys), one));
+        return { type: "freePort", port: one.port, protocol: one.protocol, pods };
+      }),
+  };
+}
+
+function nodeResourcesFit({ requests }: PodInfo): Filter {
+  const needs = Object.entries(requests)
+    .filter(([, amount]) => amount > 0)
+    .map(([resource, amount]) => ({
+      resource,
+      amount,
+      reason: resource === "pods" ? "Too many pods" : `Insufficient ${resource}`,
+    }));
+  const shortages = (node: NodeState): typeof needs =>
+    needs.filter(({ resource, amount }) => amount > freeOn(node, resource));
+  return {
+    reject(node) {
+      const short = shortages(node);
+      if (short.length === 0) return undefined;
+      const isResolvable = short.every(
+        ({ resource, amount }) => resource === "pods" || amount <= (node.allocatable[resource] ?? 0),
+      );
+      return { filter: "NodeResourcesFit", reasons: short.map(({ reason }) => reason), isResolvable };
+    },
+    remedies: (node) =>
+      shortages(node).map(({ resource, amount: requested }) => {
+        const free = Math.max(0, freeOn(node, resource));
+        return {
+          type: "reduceRequest",
+          resource,
+          by: requested - free,
+          requested,
+          free,
+          allocatable: node.allocatable[resource] ?? 0,
+        };
+      }),
+  };
+}
+
+function freeOn({ allocatable, requested }: NodeState, resource: string): number {
+  return (allocatable[resource] ?? 0) - (requested[resource] ?? 0);
+}

@@ -1,0 +1,90 @@
+import type { ClusterState } from "./cluster-state.ts";
+import type { ClusterView } from "./cluster-view.ts";
+import { type Filter, type Remedy, podKeys, resolvable, unresolvable } from "./filter.ts";
+import type { NodeState } from "./node-state.ts";
+import type { PodInfo } from "./pod-info.ts";
+import { type VolumeNeeds, canHaveVolumeOn, nodeCanAccessVolume } from "./volumes.ts";
+
+const CLAIM_IN_USE = resolvable(
+  "VolumeRestrictions",
+  "node(s) unavailable due to PersistentVolumeClaim with ReadWriteOncePod access mode already in-use by another pod",
+);
+const TOO_MANY_VOLUMES = resolvable("NodeVolumeLimits", "node(s) exceed max volume count");
+const VOLUME_MISSING = "node(s) unavailable due to one or more pvc(s) bound to non-existent pv(s)";
+const VOLUME_ELSEWHERE = "node(s) didn't match PersistentVolume's node affinity";
+const NO_VOLUME = "node(s) didn't find available persistent volumes to bind";
+
+/** Rejects all nodes while another pod uses one of the pod's ReadWriteOncePod claims. */
+export function volumeRestrictions(
+  cluster: ClusterState,
+  { namespace }: PodInfo,
+  { exclusive }: VolumeNeeds,
+): Filter | undefined {
+  if (exclusive.length === 0) return undefined;
+  const uses = (pod: PodInfo, claim: string): boolean => pod.namespace === namespace && pod.claims.includes(claim);
+  const matches = (pod: PodInfo): boolean => exclusive.some((claim) => uses(pod, claim));
+  const counts = cluster.count({ inputs: ["claims", namespace, exclusive], matches });
+  let users = [...counts.values()].reduce((sum, count) => sum + count, 0);
+  return {
+    reject: () => (users > 0 ? CLAIM_IN_USE : undefined),
+    remedies: (node) =>
+      exclusive.flatMap((claim) => {
+        const pods = [...new Set(podKeys([node, ...counts.keys()], (pod) => uses(pod, claim)))];
+        return pods.length === 0 ? [] : [{ type: "releaseClaim", claim, pods }];
+      }),
+    update(pod, _node, sign) {
+      if (matches(pod)) users += sign;
+    },
+  };
+}
+
+/** Enforces the number of volumes per driver that a node's CSINode allows. A shared volume counts once. */
+export function nodeVolumeLimits(view: ClusterView, pod: PodInfo): Filter | undefined {
+  if (pod.claims.length === 0) return undefined;
+  const remedies = (node: NodeState): Remedy[] =>
+    (view.csiNode(node.name)?.spec.drivers ?? []).flatMap(({ name: driver, allocatable }) => {
+      const limit = allocatable?.count;
+      if (limit === undefined) return [];
+      const attached = new Set(node.pods.flatMap((other) => volumeIds(view, other, driver)));
+      const { size } = new Set([...attached, ...volumeIds(view, pod, driver)]);
+      return size > attached.size && size > limit ? [{ type: "reduceVolumes", driver, by: size - limit, limit }] : [];
+    });
+  return { reject: (node) => (remedies(node).length > 0 ? TOO_MANY_VOLUMES : undefined), remedies };
+}
+
+/** Identifies the pod's volumes of one driver. A volume that is not provisioned yet is identified by its claim. */
+function volumeIds(view: ClusterView, { namespace, claims }: PodInfo, driver: string): string[] {
+  return claims.flatMap((name) => {
+    const { volumeName = "", storageClassName = "" } = view.claim(namespace, name)?.spec ?? {};
+    const volume = view.volume(volumeName)?.spec;
+    if (volume !== undefined) return volume.csi?.driver === driver ? [`volume ${volume.csi.volumeHandle}`] : [];
+    return view.storageClass(storageClassName)?.provisioner === driver ? [`claim ${namespace}/${name}`] : [];
+  });
+}
+
+/** Requires that each claim has, or can get, a volume that the node can access. */
+export function volumeBinding({ error, bound, unbound }: VolumeNeeds): Filter | undefined {
+  if (error === undefined && bound.size + unbound.length === 0) return undefined;
+  const conflicts = ({ node }: NodeState): [reason: string, remedy: Remedy][] => {
+    if (error !== undefined) return [[error.message, { type: "provideVolume", claim: error.claim }]];
+    const found: [string, Remedy][] = [];
+    for (const [claim, volume] of bound) {
+      if (volume === undefined) found.push([VOLUME_MISSING, { type: "provideVolume", claim }]);
+      else if (!nodeCanAccessVolume(volume, node)) {
+        found.push([VOLUME_ELSEWHERE, { type: "moveVolume", claim, volume: volume.metadata.name }]);
+      }
+    }
+    for (const one of unbound) {
+      if (!canHaveVolumeOn(one, node))
+        found.push([NO_VOLUME, { type: "provideVolume", claim: one.claim.metadata.name }]);
+    }
+    return found;
+  };
+  return {
+    reject(node) {
+      const reasons = conflicts(node).map(([reason]) => reason);
+      return reasons.length === 0 ? undefined : unresolvable("VolumeBinding", ...new Set(reasons));
+    },
+    remedies: (node) => conflicts(node).map(([, remedy]) => remedy),
+  };
+}

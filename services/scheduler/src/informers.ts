@@ -1,0 +1,93 @@
+import {
+  CSINODES,
+  type CSINode,
+  type KubeObject,
+  NAMESPACES,
+  NODES,
+  type Namespace,
+  type Node,
+  PERSISTENTVOLUMECLAIMS,
+  PERSISTENTVOLUMES,
+  PODDISRUPTIONBUDGETS,
+  PODS,
+  type PersistentVolume,
+  type PersistentVolumeClaim,
+  type Pod,
+  type PodDisruptionBudget,
+  SERVICES,
+  STORAGECLASSES,
+  type Service,
+  type StorageClass,
+} from "@trireme/api";
+import type { Informer, InformerFactory } from "@trireme/controller";
+import type { ClusterView } from "@trireme/scheduling";
+import type { Message } from "./core.ts";
+
+/** The caches that the scheduler reads. */
+export interface SchedulerInformers {
+  readonly pods: Informer<Pod>;
+  readonly nodes: Informer<Node>;
+  readonly claims: Informer<PersistentVolumeClaim>;
+  readonly volumes: Informer<PersistentVolume>;
+  readonly classes: Informer<StorageClass>;
+  readonly csiNodes: Informer<CSINode>;
+  readonly namespaces: Informer<Namespace>;
+  readonly services: Informer<Service>;
+  readonly budgets: Informer<PodDisruptionBudget>;
+}
+
+export function createInformers(factory: Pick<InformerFactory, "informer">): SchedulerInformers {
+  return {
+    pods: factory.informer(PODS),
+    nodes: factory.informer(NODES),
+    claims: factory.informer(PERSISTENTVOLUMECLAIMS),
+    volumes: factory.informer(PERSISTENTVOLUMES),
+    classes: factory.informer(STORAGECLASSES),
+    csiNodes: factory.informer(CSINODES),
+    namespaces: factory.informer(NAMESPACES),
+    services: factory.informer(SERVICES),
+    budgets: factory.informer(PODDISRUPTIONBUDGETS),
+  };
+}
+
+export function viewOf(informers: SchedulerInformers): ClusterView {
+  const { claims, volumes, classes, csiNodes, namespaces, services, budgets } = informers;
+  return {
+    claim: (namespace, name) => claims.get(namespace, name),
+    volume: (name) => volumes.get("", name),
+    volumes: () => volumes.list(),
+    storageClass: (name) => classes.get("", name),
+    csiNode: (name) => csiNodes.get("", name),
+    namespace: (name) => namespaces.get("", name),
+    namespaces: () => namespaces.list(),
+    services: byNamespace(services),
+    budgets: byNamespace(budgets),
+  };
+}
+
+/** Sends a message for each later change that affects pending pods. Returns a function that unsubscribes. */
+export function subscribe(informers: SchedulerInformers, deliver: (message: Message) => void): () => void {
+  const { pods, nodes, claims, volumes, classes, csiNodes, namespaces } = informers;
+  // An informer first replays its cache, which the `started` message already contains.
+  let send: typeof deliver | undefined;
+  const stops = [
+    nodes.onChange(({ type, object }) =>
+      send?.({ type: "node", key: object.metadata.name, object: type === "deleted" ? undefined : object }),
+    ),
+    pods.onChange(({ type, key, object }) =>
+      send?.({ type: "pod", key, object: type === "deleted" ? undefined : object }),
+    ),
+    claims.onChange(({ key }) => send?.({ type: "claim", key })),
+    namespaces.onChange(() => send?.({ type: "event", key: "namespaceChanged" })),
+    ...[volumes, classes, csiNodes].map((one) => one.onChange(() => send?.({ type: "event", key: "storageChanged" }))),
+  ];
+  send = deliver;
+  return () => {
+    for (const stop of stops) stop();
+  };
+}
+
+function byNamespace<T extends KubeObject>(informer: Informer<T>): (namespace: string) => readonly T[] {
+  informer.addIndex("namespace", ({ metadata }) => [metadata.namespace ?? ""]);
+  return (namespace) => informer.byIndex("namespace", namespace);
+}
