@@ -19,6 +19,8 @@ export interface RaftConfig {
   readonly prng: Prng;
   readonly electionTicks?: number;
   readonly heartbeatTicks?: number;
+  /** Heartbeat interval while all members are up to date and no read is pending. Default: `heartbeatTicks`. */
+  readonly idleHeartbeatTicks?: number;
   /** Maximum in-flight appends per follower (etcd: 512). Limits how much is resent after a stream breaks. */
   readonly maxInflightMsgs?: number;
   /** Maximum in-flight bytes per follower. Bounds the memory used by transport queues. */
@@ -51,6 +53,7 @@ export function resolveConfig(config: RaftConfig): ResolvedConfig {
     prng: config.prng,
     electionTicks,
     heartbeatTicks: config.heartbeatTicks ?? 1,
+    idleHeartbeatTicks: config.idleHeartbeatTicks ?? config.heartbeatTicks ?? 1,
     maxInflightMsgs: config.maxInflightMsgs ?? 512,
     maxInflightBytes: config.maxInflightBytes ?? 32 * 1024 * 1024,
     maxMessageBytes: config.maxMessageBytes ?? 1024 * 1024,
@@ -64,6 +67,7 @@ export function resolveConfig(config: RaftConfig): ResolvedConfig {
   assert(resolved.id > 0n, "member ID must be a positive uint64");
   assert(resolved.heartbeatTicks > 0, "heartbeatTicks must be positive");
   assert(resolved.electionTicks > resolved.heartbeatTicks, "electionTicks must be greater than heartbeatTicks");
+  assert(resolved.electionTicks > resolved.idleHeartbeatTicks, "electionTicks must be greater than idleHeartbeatTicks");
   assert(resolved.maxInflightMsgs > 0, "maxInflightMsgs must be positive");
   assert(resolved.maxInflightBytes >= resolved.maxMessageBytes, "maxInflightBytes must be at least maxMessageBytes");
   return resolved;

@@ -246,6 +246,7 @@ export class Core {
 
   /** Sends a heartbeat to all members. Its commit index is capped at the receiver's match index. */
   broadcastHeartbeat(): void {
+    this.heartbeatElapsed = 0;
     const readSeq = this.reads.currentSeq;
     for (const [to, progress] of this.progress) {
       if (to === this.id) continue;

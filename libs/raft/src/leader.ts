@@ -132,10 +132,16 @@ export function tickLeader(core: Core): void {
     stepDownOnHungStorage(core);
     return;
   }
-  if (core.heartbeatElapsed >= core.config.heartbeatTicks) {
-    core.heartbeatElapsed = 0;
-    core.broadcastHeartbeat();
+  const { heartbeatTicks, idleHeartbeatTicks } = core.config;
+  if (core.heartbeatElapsed >= (isIdle(core) ? idleHeartbeatTicks : heartbeatTicks)) core.broadcastHeartbeat();
+}
+
+/** Whether heartbeats only maintain leadership. Otherwise they also trigger the retransmission of lost messages. */
+function isIdle(core: Core): boolean {
+  for (const { state, match } of core.progress.values()) {
+    if (state !== "replicate" || match < core.log.last) return false;
   }
+  return core.reads.currentSeq === 0;
 }
 
 /** Steps down because the leader cannot persist entries, and its heartbeats would prevent an election (B26). */

@@ -132,6 +132,7 @@ export class Sim {
       maxMessageBytes: 200,
       maxInflightBytes: 1000,
       maxApplyingBytes: 300,
+      idleHeartbeatTicks: 1 + (this.options.seed % 3),
       piggybackCommit: this.options.seed % 2 === 1,
     });
   }
