@@ -18,6 +18,7 @@ export {
   type ServingTls,
 } from "./metrics-server.ts";
 export { type Page, registerPage, registryPage } from "./pages.ts";
+export { collectProfiles, serveProfiles } from "./profiling.ts";
 export { type LogKeys, type LogLevel, type Logger, type LoggerOptions, createLogger, silentLogger } from "./log.ts";
 export {
   type Counter,

@@ -1,6 +1,6 @@
 import { collectWhenIdle, errorFrom, systemClock } from "@trireme/base";
 import { parseConfigOrExit } from "@trireme/config";
-import { createLogger } from "@trireme/telemetry";
+import { createLogger, serveProfiles } from "@trireme/telemetry";
 import { createControl } from "./app.ts";
 import { controlFlags } from "./config.ts";
 
@@ -30,3 +30,4 @@ for (const signal of ["SIGTERM", "SIGINT"] as const) {
 
 await control.start().catch(exitWithError);
 collectWhenIdle(systemClock);
+serveProfiles("apiserver", log);

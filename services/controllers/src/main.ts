@@ -2,7 +2,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { parseConfigOrExit } from "@trireme/config";
 import { openComponentClients, runComponent } from "@trireme/controller";
-import { createLogger, registerPage } from "@trireme/telemetry";
+import { createLogger, registerPage, serveProfiles } from "@trireme/telemetry";
 import { createControllersApp } from "./app.ts";
 import { controllersFlags } from "./config.ts";
 
@@ -15,3 +15,4 @@ const app = createControllersApp({ ...clients, rootCa, serviceCidr, defaultToler
 
 registerPage("state", app.state);
 runComponent(app, clients);
+serveProfiles("controllers", clients.log);

@@ -1,6 +1,6 @@
 import { collectWhenIdle, systemClock } from "@trireme/base";
 import { parseConfigOrExit } from "@trireme/config";
-import { createLogger, createRegistry } from "@trireme/telemetry";
+import { createLogger, createRegistry, serveProfiles } from "@trireme/telemetry";
 import { ClusterDns } from "./app.ts";
 import { dnsFlags } from "./config.ts";
 
@@ -8,9 +8,11 @@ import { dnsFlags } from "./config.ts";
 const STOP_MS = 2000;
 
 const config = parseConfigOrExit("dns", dnsFlags);
-const dns = new ClusterDns(config, createLogger("dns", { keys: { node: config.name } }), createRegistry());
+const log = createLogger("dns", { keys: { node: config.name } });
+const dns = new ClusterDns(config, log, createRegistry());
 await dns.start();
 collectWhenIdle(systemClock);
+serveProfiles("dns", log);
 let stopping = false;
 for (const signal of ["SIGTERM", "SIGINT"] as const) {
   process.on(signal, () => {

@@ -1,6 +1,6 @@
 import { collectWhenIdle, systemClock } from "@trireme/base";
 import { parseConfigOrExit } from "@trireme/config";
-import { createLogger, createRegistry } from "@trireme/telemetry";
+import { createLogger, createRegistry, serveProfiles } from "@trireme/telemetry";
 import { Agent } from "./app.ts";
 import { agentFlags } from "./config.ts";
 
@@ -12,6 +12,7 @@ const log = createLogger("node-agent", { keys: { node: config.name, cluster: con
 const agent = new Agent(config, log, createRegistry());
 await agent.start();
 collectWhenIdle(systemClock);
+serveProfiles("agent", log);
 let stopping = false;
 for (const signal of ["SIGTERM", "SIGINT"] as const) {
   process.on(signal, () => {

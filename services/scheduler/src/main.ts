@@ -1,6 +1,6 @@
 import { parseConfigOrExit } from "@trireme/config";
 import { openComponentClients, runComponent } from "@trireme/controller";
-import { createLogger } from "@trireme/telemetry";
+import { createLogger, serveProfiles } from "@trireme/telemetry";
 import { createSchedulerApp } from "./app.ts";
 import { schedulerFlags } from "./config.ts";
 
@@ -10,3 +10,4 @@ const clients = openComponentClients("scheduler", config, log);
 const app = createSchedulerApp(clients);
 
 runComponent(app, clients);
+serveProfiles("scheduler", clients.log);

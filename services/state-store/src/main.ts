@@ -1,7 +1,7 @@
 import { setPriority } from "node:os";
 import { EXIT_REMOVED, collectWhenIdle, errorFrom, systemClock } from "@trireme/base";
 import { parseConfigOrExit } from "@trireme/config";
-import { createLogger } from "@trireme/telemetry";
+import { createLogger, serveProfiles } from "@trireme/telemetry";
 import { StoreApp } from "./app.ts";
 import { programFlags } from "./config.ts";
 import { restoreStore } from "./restore.ts";
@@ -46,6 +46,7 @@ await app.start().catch((error: unknown) => {
   process.exit(code === "Gone" ? EXIT_REMOVED : 1);
 });
 collectWhenIdle(systemClock);
+serveProfiles("store", log);
 
 for (const signal of ["SIGTERM", "SIGINT"] as const) {
   process.once(signal, () => {

@@ -3,6 +3,7 @@ import { Command } from "commander";
 import { repoRoot } from "../machine/programs.ts";
 import { type SuiteResult, summary } from "../testing/results.ts";
 import { SUITES, benchmarks, runBenchmark, runSuites, startDownloads, suiteOf } from "../testing/suites.ts";
+import { profileCommand } from "./profile.ts";
 
 /** Returns the commands for Trireme developers: `test`, `bench` and `dev`. */
 export function developCommands(): Command[] {
@@ -49,7 +50,7 @@ function benchCommand(): Command {
 }
 
 function devCommand(): Command {
-  const command = new Command("dev").description("development tasks");
+  const command = new Command("dev").description("development tasks").addCommand(profileCommand());
   command.addCommand(
     new Command("gen")
       .description("generate code from proto/; every ./tri command does this if necessary")
