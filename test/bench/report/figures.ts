@@ -1,0 +1,19 @@
+// Output of benchmarks: one JSON line per figure.
+
+export function median(values: readonly number[]): number {
+  return values.toSorted((a, b) => a - b)[values.length >> 1]!;
+}
+
+/** Prints a figure with four significant digits, and its ratio to a baseline that was measured in the same run. */
+export function printFigure(line: {
+  readonly bench: string;
+  readonly figure: string;
+  readonly unit: string;
+  readonly value: number;
+  readonly baseline?: number | undefined;
+}): void {
+  const ratio = line.baseline === undefined ? undefined : line.value / line.baseline;
+  const round = (_: string, value: unknown): unknown =>
+    typeof value === "number" ? Number(value.toPrecision(4)) : value;
+  console.log(JSON.stringify({ ...line, ratio }, round));
+}
