@@ -57,6 +57,8 @@ const SERVER_OPTIONS = {
   "grpc.max_send_message_length": -1,
   "grpc.keepalive_time_ms": 2000,
   "grpc.keepalive_timeout_ms": 2000,
+  // A grpc-js channel that is closed during its backoff still reconnects, and never closes that connection.
+  "grpc.max_connection_idle_ms": 30_000,
   // Disable channelz to avoid the overhead of per-call statistics.
   "grpc.enable_channelz": 0,
 };
@@ -147,13 +149,15 @@ function createMember(
   const { config, tls, log, clock, metrics } = options;
   const { self } = cluster;
   const { electionMs, heartbeatMs, snapshotBytes, trailingEntries, quotaBytes } = config;
+  const electionTicks = Math.max(2, Math.round(electionMs / heartbeatMs));
   const raft = new Raft({
     id: self,
     initial,
     prng: createPrng(randomInt(2 ** 32)),
     heartbeatTicks: 1,
+    idleHeartbeatTicks: Math.ceil(electionTicks / 4),
     piggybackCommit: true,
-    electionTicks: Math.max(2, Math.round(electionMs / heartbeatMs)),
+    electionTicks,
   });
   const request: PeerTransport["request"] = (id, body, timeoutMs) => transport.request(id, body, timeoutMs);
   const leases = new LeaseKeeper({ store, self, electionMs, clock, log, request });

@@ -28,7 +28,7 @@ const MAX_WATCHERS = 10_000;
 
 /** A require-leader stream is closed once the member has had no leader for this long. */
 const NO_LEADER_MS = 2000;
-const LEADER_CHECK_MS = 250;
+const LEADER_CHECK_MS = 500;
 
 /** Special watch ID that addresses every watcher on a stream, as in etcd. */
 const ALL_WATCHERS = -1n;

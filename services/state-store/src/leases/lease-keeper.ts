@@ -58,7 +58,6 @@ export class LeaseKeeper {
 
   start(replica: Replica): void {
     this.replica = replica;
-    this.timer = setInterval(() => this.expire(), CHECK_MS);
   }
 
   stop(): void {
@@ -72,6 +71,8 @@ export class LeaseKeeper {
     this.expired = [];
     if (isLeader) this.lessor.promote(this.options.clock.monotonic(), this.options.electionMs);
     else this.lessor.demote();
+    clearInterval(this.timer);
+    if (isLeader) this.timer = setInterval(() => this.expire(), CHECK_MS);
   }
 
   /** Updates the lessor after a command has been applied. */
