@@ -30,6 +30,16 @@ export const systemClock: Clock = {
 };
 
 /**
+ * Returns the milliseconds until the next multiple of `periodMs` on the monotonic clock. Periodic tasks that use this
+ * delay run together, so an idle process wakes up once per period and their messages share a packet.
+ */
+export function untilNextPeriod(clock: Pick<Clock, "monotonic">, periodMs: number): number {
+  const leftMs = Math.ceil(periodMs - (clock.monotonic() % periodMs));
+  // A timer can fire slightly early. Its task must not run twice in that period.
+  return leftMs < periodMs / 10 ? leftMs + periodMs : leftMs;
+}
+
+/**
  * Resolves after `ms` (capped at {@link MAX_TIMEOUT_MS}), or rejects with the signal's reason once it aborts. The timer
  * keeps the process alive.
  */

@@ -17,8 +17,8 @@ export interface LeaseObject {
 
 /** Reads and writes Leases. Errors are TriremeErrors. */
 export interface LeasePort {
-  /** Returns undefined if the Lease does not exist. */
-  get(name: string): Promise<LeaseObject | undefined>;
+  /** Returns undefined if the Lease does not exist. `allowStale` reads the apiserver's cache, without a Raft round. */
+  get(name: string, options?: { readonly allowStale: boolean }): Promise<LeaseObject | undefined>;
   create(lease: LeaseObject): Promise<LeaseObject>;
   /** Fails with `Conflict` unless the resourceVersion is current. */
   update(lease: LeaseObject): Promise<LeaseObject>;
@@ -49,9 +49,10 @@ export function leasesOf(client: ApiClient): LeasePort {
     }
   }
   return {
-    async get(name) {
+    async get(name, options) {
+      const query = options?.allowStale === true ? "?resourceVersion=0" : "";
       try {
-        return await call("GET", `${collection}/${encodeURIComponent(name)}`);
+        return await call("GET", `${collection}/${encodeURIComponent(name)}${query}`);
       } catch (thrown) {
         if (errorFrom(thrown).code === "NotFound") return undefined;
         throw thrown;

@@ -1,4 +1,4 @@
-import { type Clock, assert, errorFrom, systemClock } from "@trireme/base";
+import { type Clock, assert, errorFrom, systemClock, untilNextPeriod } from "@trireme/base";
 import { type Logger, type Registry, silentLogger } from "@trireme/telemetry";
 import { ELECTION_TIMING, ElectionObserver, type ElectionTiming } from "./election-core.ts";
 import { ELECTION_NAMESPACE, type LeaseObject, type LeasePort } from "./election-lease.ts";
@@ -131,17 +131,17 @@ class LeaseElection implements Election {
 
   private nextDelayMs(): number {
     const { renewMs } = this.timing;
-    if (this.term !== undefined) {
-      // The next renewal is due one period after the last successful one was sent, so failures are retried promptly.
-      return Math.max(MIN_DELAY_MS, this.term.renewedAt + renewMs - this.clock.monotonic());
-    }
-    return Math.max(MIN_DELAY_MS, Math.min(renewMs, this.observer.expiresInMs(this.clock.monotonic())));
+    const now = this.clock.monotonic();
+    // A renewal is due at most one period after the last successful one was sent, so failures are retried promptly.
+    const dueMs = this.term === undefined ? this.observer.expiresInMs(now) : this.term.renewedAt + renewMs - now;
+    return Math.max(MIN_DELAY_MS, Math.min(dueMs, untilNextPeriod(this.clock, renewMs)));
   }
 
   /** Reads the Lease and acquires it if it is free. */
   private async tryAcquire(): Promise<void> {
     const name = `trireme-${this.options.name}`;
-    const current = await this.options.leases.get(name);
+    // A stale read is safe, because the update that acquires the Lease has a resourceVersion precondition.
+    const current = await this.options.leases.get(name, { allowStale: true });
     this.holder = current?.spec.holderIdentity ?? "";
     const observed =
       current === undefined

@@ -1,4 +1,4 @@
-import { type Clock, hasCode, systemClock } from "@trireme/base";
+import { type Clock, hasCode, systemClock, untilNextPeriod } from "@trireme/base";
 import { type Bus, type StreamMessage, listen, streamCodec } from "@trireme/bus";
 import type { ApiObject, WatchEvent } from "@trireme/client";
 import { type Logger, type Registry, silentLogger } from "@trireme/telemetry";
@@ -112,9 +112,15 @@ class CachingInformer<T extends ApiObject> implements Informer<T> {
       this.cleanups.add(
         stream.bus.onStatus((status) => status === "disconnected" && this.handle(this.core.onBusDown())),
       );
-      this.every(TICK_MS, () => this.handle(this.core.onTick(this.clock.monotonic())));
+      this.every(
+        () => untilNextPeriod(this.clock, TICK_MS),
+        () => this.handle(this.core.onTick(this.clock.monotonic())),
+      );
     }
-    this.every(RELIST_MS * (1 + RELIST_SPREAD * (Math.random() - 0.5)), () => this.handle(this.core.relist()));
+    this.every(
+      () => RELIST_MS * (1 + RELIST_SPREAD * (Math.random() - 0.5)),
+      () => this.handle(this.core.relist()),
+    );
     this.metrics.streaming.set(0, { resource: name });
     this.handle(this.core.start());
   }
@@ -126,10 +132,10 @@ class CachingInformer<T extends ApiObject> implements Informer<T> {
     this.handle(this.core.stop());
   }
 
-  private every(ms: number, run: () => void): void {
+  private every(delayMs: () => number, run: () => void): void {
     let cancel: () => void = () => {};
     const arm = (): void => {
-      cancel = this.clock.after(ms, () => {
+      cancel = this.clock.after(delayMs(), () => {
         run();
         arm();
       });

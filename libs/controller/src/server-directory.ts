@@ -10,7 +10,7 @@ const SLICE = { namespace: "default", name: "kubernetes" } as const;
 /** `resourceVersion=0` reads the apiserver's cache. */
 const SLICE_PATH = "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices/kubernetes?resourceVersion=0";
 /** How often processes without an EndpointSlice informer poll the slice. */
-const POLL_MS = 2_000;
+const POLL_MS = 5_000;
 
 /** A control plane server. */
 export interface Server {

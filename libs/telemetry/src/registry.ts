@@ -65,8 +65,8 @@ export const DURATION_BUCKETS: readonly number[] = [
   0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30,
 ];
 
-/** Sampling interval for event loop lag: precise enough for 100 ms heartbeats, without measurable cost. */
-const EVENT_LOOP_PRECISION_MS = 20;
+/** Sampling interval for event loop lag. Each sample wakes up the thread. */
+const EVENT_LOOP_SAMPLE_MS = 500;
 
 /** Key of the global that exposes a worker thread's latest registry to its parent; see services/control. */
 const THREAD_REGISTRY = Symbol.for("trireme.registry");
@@ -74,12 +74,20 @@ const THREAD_REGISTRY = Symbol.for("trireme.registry");
 /** Discards all values. Used where a caller passes no registry. */
 export const noopMetric = { inc() {}, dec() {}, set() {}, remove() {}, observe() {} };
 
+function addProcessMetrics(register: prom.Registry): void {
+  prom.collectDefaultMetrics({ register, eventLoopMonitoringPrecision: EVENT_LOOP_SAMPLE_MS });
+  // Node records the time between two samples. Subtract the interval to obtain the lag.
+  for (const statistic of ["min", "max", "mean", "p50", "p90", "p99"]) {
+    const gauge = register.getSingleMetric(`nodejs_eventloop_lag_${statistic}_seconds`) as prom.Gauge;
+    const set = gauge.set.bind(gauge);
+    gauge.set = (_labels, seconds: number = 0) => set(Math.max(0, seconds - EVENT_LOOP_SAMPLE_MS / 1000));
+  }
+}
+
 /** Creates an empty registry. */
 export function createRegistry(options: RegistryOptions = {}): Registry {
   const register = new prom.Registry();
-  if (options.processMetrics ?? true) {
-    prom.collectDefaultMetrics({ register, eventLoopMonitoringPrecision: EVENT_LOOP_PRECISION_MS });
-  }
+  if (options.processMetrics ?? true) addProcessMetrics(register);
   const registered = new Map<string, { shape: string; metric: unknown }>();
 
   function once<M>(kind: string, name: string, labels: readonly string[], create: () => M): M {

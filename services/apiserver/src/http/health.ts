@@ -1,4 +1,4 @@
-import { type Clock, errorFrom } from "@trireme/base";
+import { type Clock, errorFrom, untilNextPeriod } from "@trireme/base";
 import type { Logger } from "@trireme/telemetry";
 import { ANONYMOUS } from "../request/user.ts";
 import type { ConsistentReads } from "../storage/consistent-reads.ts";
@@ -70,7 +70,7 @@ export class Readiness {
       this.wasReady = problems.length === 0;
       this.log.info(this.wasReady ? "ready" : "not ready", { problems });
     }
-    this.cancel = this.clock.after(PROBE_EVERY_MS, () => void this.probe());
+    this.cancel = this.clock.after(untilNextPeriod(this.clock, PROBE_EVERY_MS), () => void this.probe());
   }
 }
 

@@ -11,9 +11,9 @@ const CALLER: Caller = { user: RELAY, userAgent: "trireme-relay" };
 export function pipelineLeases(pipeline: RequestPipeline): LeasePort {
   const at = (name: string): NamedTarget => ({ resource: LEASES as Resource, namespace: ELECTION_NAMESPACE, name });
   return {
-    async get(name) {
+    async get(name, options) {
       try {
-        return (await pipeline.get(CALLER, at(name))).object as LeaseObject;
+        return (await pipeline.get(CALLER, at(name), options?.allowStale === true ? "0" : "")).object as LeaseObject;
       } catch (thrown) {
         if (hasCode(thrown, "NotFound")) return undefined;
         throw thrown;

@@ -1,4 +1,4 @@
-import type { Clock } from "@trireme/base";
+import { type Clock, untilNextPeriod } from "@trireme/base";
 import { type KubeObject, NODES, PODS, type Resource, SECRETS, groupResource } from "@trireme/api";
 import { type Bus, StreamPublisher, eventSubject, podAddressesSubject, podsOnNodeSubject } from "@trireme/bus";
 import { type Election, createElection } from "@trireme/controller";
@@ -148,7 +148,7 @@ export class Relay {
   }
 
   private scheduleBookmarks(): void {
-    this.cancelBookmarks = this.options.clock.after(BOOKMARK_EVERY_MS, () => {
+    this.cancelBookmarks = this.options.clock.after(untilNextPeriod(this.options.clock, BOOKMARK_EVERY_MS), () => {
       this.publisher?.bookmarks(this.options.cache.revision);
       this.scheduleBookmarks();
     });

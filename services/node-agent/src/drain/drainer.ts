@@ -1,5 +1,5 @@
 import { type EndpointSlice, type Node, type Pod, isNodeReady, keyOf } from "@trireme/api";
-import type { Clock } from "@trireme/base";
+import { type Clock, untilNextPeriod } from "@trireme/base";
 import type { Ack, Bus } from "@trireme/bus";
 import { ackCodec, ackSubject, acksOfTopic, listen } from "@trireme/bus";
 import type { Informer } from "@trireme/controller";
@@ -132,7 +132,9 @@ export class Drainer {
   private heartbeat(): void {
     this.publish();
     this.record(this.options.node, {});
-    this.cancelHeartbeat = this.options.clock.after(HEARTBEAT_MS, () => this.heartbeat());
+    this.cancelHeartbeat = this.options.clock.after(untilNextPeriod(this.options.clock, HEARTBEAT_MS), () =>
+      this.heartbeat(),
+    );
   }
 
   private publish(): void {

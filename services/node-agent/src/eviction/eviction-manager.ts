@@ -1,5 +1,5 @@
 import { type ClusterSettings, type Node, type Pod, evictionThresholds } from "@trireme/api";
-import { type Clock, errorFrom } from "@trireme/base";
+import { type Clock, errorFrom, untilNextPeriod } from "@trireme/base";
 import type { Logger } from "@trireme/telemetry";
 import type { AgentMetrics } from "../metrics.ts";
 import type { EndFact } from "../pods/facts.ts";
@@ -58,7 +58,7 @@ export class EvictionManager {
   start(): void {
     const { clock, log } = this.options;
     if (this.stopped) return;
-    this.cancel = clock.after(CHECK_MS, () => {
+    this.cancel = clock.after(untilNextPeriod(clock, CHECK_MS), () => {
       void this.check()
         .catch((error: unknown) => log.warn("failed to check the node's resources", { err: errorFrom(error) }))
         .then(() => this.start());

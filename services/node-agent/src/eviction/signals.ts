@@ -1,15 +1,12 @@
-import { readFile, statfs } from "node:fs/promises";
+import { readFileSync } from "node:fs";
+import { statfs } from "node:fs/promises";
 import type { Signals } from "./pressure.ts";
 
 /** Reads the node's eviction signals, omitting any that are unavailable. `dir` is a path on nodefs. */
 export async function readSignals(dir: string): Promise<Signals> {
-  const [meminfo, pidMax, threadsMax, load, disk] = await Promise.all([
-    textOf("/proc/meminfo"),
-    textOf("/proc/sys/kernel/pid_max"),
-    textOf("/proc/sys/kernel/threads-max"),
-    textOf("/proc/loadavg"),
-    statfs(dir).catch(() => undefined),
-  ]);
+  const disk = await statfs(dir).catch(() => undefined);
+  const [meminfo, load] = [textOf("/proc/meminfo"), textOf("/proc/loadavg")];
+  const [pidMax, threadsMax] = [textOf("/proc/sys/kernel/pid_max"), textOf("/proc/sys/kernel/threads-max")];
   const bytes = (name: string): number => Number(new RegExp(`^${name}:\\s+(\\d+) kB$`, "m").exec(meminfo)?.[1]) * 1024;
   const pids = Math.min(Number(pidMax), Number(threadsMax));
   // The fourth field is runnable/total threads, such as 2/345.
@@ -30,6 +27,11 @@ export async function readSignals(dir: string): Promise<Signals> {
   );
 }
 
-async function textOf(path: string): Promise<string> {
-  return readFile(path, "utf8").catch(() => "");
+/** Synchronous, because procfs does not block and each asynchronous read takes five trips to the thread pool. */
+function textOf(path: string): string {
+  try {
+    return readFileSync(path, "utf8");
+  } catch {
+    return "";
+  }
 }

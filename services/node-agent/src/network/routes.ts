@@ -10,8 +10,9 @@ import type { Tunnels } from "./tunnels.ts";
 
 /** Protocol number that marks the agent's routes (`ip route ... proto`). Other routes are left alone. */
 const PROTO = "84";
-/** Resync interval. */
-const REFRESH_MS = 5000;
+/** Resync interval after an update that failed or changed routes, and after one that found nothing to do. */
+const RETRY_MS = 5000;
+const REFRESH_MS = 30_000;
 /**
  * Debounce delay for kernel events. The kernel removes an interface's routes when it goes down, and emits a burst of
  * events when it comes back up.
@@ -120,21 +121,25 @@ export class Routes {
     }
     const { clock, log } = this.options;
     this.isSyncing = true;
+    let delayMs = RETRY_MS;
     try {
+      let wasCurrent: boolean;
       do {
         this.isStale = false;
-        await this.update();
+        wasCurrent = await this.update();
       } while (this.isStale);
+      if (wasCurrent) delayMs = REFRESH_MS;
     } catch (error) {
       log.warn("failed to set routes to other nodes' pods", { err: error });
     } finally {
       this.isSyncing = false;
       this.cancel?.();
-      this.cancel = this.stopped ? undefined : clock.after(REFRESH_MS, () => this.requestUpdate());
+      this.cancel = this.stopped ? undefined : clock.after(delayMs, () => this.requestUpdate());
     }
   }
 
-  private async update(): Promise<void> {
+  /** Returns whether the routes were already up to date and the tunnel works. */
+  private async update(): Promise<boolean> {
     const { onPaths, tunnels } = this.options;
     const links = await readLinks();
     const paths = this.paths(links);
@@ -145,6 +150,7 @@ export class Routes {
     const commands = routeCommands(wanted, present);
     if (commands.length > 0) await this.apply(commands);
     await tunnels.remove(paths, links);
+    return hasTunnel && commands.length === 0;
   }
 
   /** Syncs the tunnel and returns whether it is usable. If not, traffic to its peers must not be sent in clear text. */

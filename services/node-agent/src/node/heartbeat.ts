@@ -1,6 +1,6 @@
 import type { Bus } from "@trireme/bus";
 import { heartbeatCodec, heartbeatSubject } from "@trireme/bus";
-import type { Clock } from "@trireme/base";
+import { type Clock, untilNextPeriod } from "@trireme/base";
 
 /** A node is NotReady after five missed heartbeats. */
 const HEARTBEAT_MS = 1000;
@@ -26,7 +26,7 @@ export class Heartbeat {
     this.sequence += 1;
     const message = { v: 1, node, sequence: this.sequence, startedAtMs } as const;
     this.bus.publish(heartbeatSubject(node), heartbeatCodec.encode(message));
-    this.cancel = this.clock.after(HEARTBEAT_MS, () => this.start());
+    this.cancel = this.clock.after(untilNextPeriod(this.clock, HEARTBEAT_MS), () => this.start());
   }
 
   stop(): void {

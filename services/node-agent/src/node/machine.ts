@@ -60,7 +60,10 @@ async function osImage(): Promise<string> {
 }
 
 /** How long the node stays Ready while the runtime is down. Covers a containerd restart, which pods survive. */
-const RUNTIME_GRACE_MS = 10_000;
+const RUNTIME_GRACE_MS = 15_000;
+
+/** Interval between status calls to a healthy runtime, as in the kubelet. Counts toward the grace period. */
+const RUNTIME_CHECK_MS = 5000;
 
 /** The node health fields that the kubelet provides. */
 type KubeletHealth = Pick<NodeHealth, "pressures" | "isShuttingDown">;
@@ -80,6 +83,10 @@ export class HealthReader {
   }
 
   async read(): Promise<NodeHealth> {
+    if (this.good !== undefined && this.clock.monotonic() - this.goodAt < RUNTIME_CHECK_MS) {
+      const { runtimeReady, runtimeMessage, networkReady } = this.good;
+      return { runtimeReady, runtimeMessage, networkReady, ...this.kubeletHealth() };
+    }
     const health = await this.readNow();
     if (health.runtimeReady && health.networkReady) {
       this.good = health;

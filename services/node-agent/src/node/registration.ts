@@ -7,7 +7,7 @@ import {
   formatMicroTime,
   isAgentRestarting,
 } from "@trireme/api";
-import { type Clock, errorFrom, hasCode } from "@trireme/base";
+import { type Clock, errorFrom, hasCode, untilNextPeriod } from "@trireme/base";
 import type { Bus } from "@trireme/bus";
 import type { ApiClient, ResourceClient } from "@trireme/client";
 import type { Informer } from "@trireme/controller";
@@ -109,7 +109,7 @@ export class Registration {
       this.failures += 1;
       if (this.failures === 1) log.warn("failed to update node status", { err: error });
     }
-    this.schedule(STATUS_CHECK_MS);
+    this.schedule(untilNextPeriod(this.options.clock, STATUS_CHECK_MS));
   }
 
   private async register(): Promise<Node> {
@@ -159,7 +159,8 @@ export class Registration {
   private async renewLease(): Promise<void> {
     const { bus, clock, machine } = this.options;
     const interval = bus.status() === "connected" ? LEASE_MS : LEASE_WITHOUT_BUS_MS;
-    if (this.node === undefined || clock.monotonic() - this.renewedAt < interval) return;
+    // Renew at the last check within the interval.
+    if (this.node === undefined || clock.monotonic() + STATUS_CHECK_MS - this.renewedAt <= interval) return;
     const renewTime = formatMicroTime(clock.now());
     const spec = { holderIdentity: machine.name, leaseDurationSeconds: LEASE_SECONDS, renewTime };
     for (let attempt = 1; ; attempt++) {

@@ -1,6 +1,6 @@
 import { readFileSync } from "node:fs";
 import type { Node, Pod } from "@trireme/api";
-import type { Clock } from "@trireme/base";
+import { type Clock, untilNextPeriod } from "@trireme/base";
 import type { Logger } from "@trireme/telemetry";
 import type { EndFact } from "../pods/facts.ts";
 import type { PodEvents } from "../pods/messages.ts";
@@ -43,7 +43,7 @@ export class NodeShutdown {
   start(): void {
     if (this.options.file === undefined) return;
     this.check();
-    this.cancel = this.options.clock.after(CHECK_MS, () => this.start());
+    this.cancel = this.options.clock.after(untilNextPeriod(this.options.clock, CHECK_MS), () => this.start());
   }
 
   stop(): void {
