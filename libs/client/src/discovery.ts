@@ -45,3 +45,14 @@ export async function discoverResources(client: Pick<ApiClient, "raw">): Promise
     ),
   );
 }
+
+export const EMPTY_RESOURCES_PATH = "/trireme/v1/empty-resources";
+
+/**
+ * Returns the custom resources, as `<plural>.<group>`, that have no objects in the apiserver's cache. Returns none if
+ * the apiserver does not serve this list, as in older releases.
+ */
+export async function discoverEmptyResources(client: Pick<ApiClient, "raw">): Promise<ReadonlySet<string>> {
+  const { status, body } = await client.raw("GET", EMPTY_RESOURCES_PATH);
+  return new Set(status === 200 ? (JSON.parse(body.toString()) as { resources: string[] }).resources : []);
+}

@@ -10,7 +10,12 @@
  */
 export { type ClientOptions, createApiClient } from "./client.ts";
 export { delegatedAuthorizer } from "./delegated-authorizer.ts";
-export { type DiscoveredResource, discoverResources } from "./discovery.ts";
+export {
+  type DiscoveredResource,
+  EMPTY_RESOURCES_PATH,
+  discoverEmptyResources,
+  discoverResources,
+} from "./discovery.ts";
 export { type ContextSettings, clusterOfContext, contextSettings, loadKubeconfig } from "./kubeconfig.ts";
 export { type LogLine, LogLines } from "./log-lines.ts";
 export { collectionPath, objectPath, queryString } from "./paths.ts";

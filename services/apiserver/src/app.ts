@@ -24,6 +24,7 @@ import { AggregatedApis } from "./http/aggregation/aggregated-apis.ts";
 import { Availability } from "./http/aggregation/availability.ts";
 import { ProxyCertificate } from "./http/aggregation/proxy-certificate.ts";
 import { Discovery } from "./http/discovery.ts";
+import { emptyResourcesRoute } from "./http/empty-resources.ts";
 import { Readiness, healthRoutes } from "./http/health.ts";
 import { type ApiMetrics, createApiMetrics, metricsRoute, renderHealth } from "./http/metrics.ts";
 import { openIdRoutes } from "./http/openid-discovery.ts";
@@ -246,6 +247,7 @@ function createRoutes(context: Context, metrics: ApiMetrics, tls: LiveIdentity):
     ...openIdRoutes(authorize, tokenKeys),
     ...sealingRoutes(authorize, keys, rotator),
     ...tokenKeyRoutes(authorize, tokenKeys, new TokenKeyRotator(tokenKeys, tokenKeyPeers(servers), log)),
+    emptyResourcesRoute(authorize, core.catalog, core.cache),
     metricsRoute(authorize, metrics),
   ];
   return new RouteTable(routes, discovery.find);

@@ -9,9 +9,15 @@ it("watches few resources without objects, and others once they have objects or 
   const names = Array.from({ length: 60 }, (_, i) => `things${i}`);
   const resources = names.map((resource) => ({ resource, responseKind: { kind: resource }, scope: "Namespaced" }));
   const document = { items: [{ metadata: { name: "example.com" }, versions: [{ version: "v1", resources }] }] };
-  const list = (resource: string): object[] => (resource === "things55" ? [{ metadata: { name: "a" } }] : []);
+  const empty = { resources: names.slice(0, 55).map((name) => `${name}.example.com`) };
+  const listed = new Set<string>();
+  const list = (resource: string): object[] => {
+    listed.add(resource);
+    return resource === "things55" ? [{ metadata: { name: "a" } }] : [];
+  };
   const client = {
-    raw: () => Promise.resolve({ status: 200, body: Buffer.from(JSON.stringify(document)) }),
+    raw: (_: string, path: string) =>
+      Promise.resolve({ status: 200, body: Buffer.from(JSON.stringify(path === "/apis" ? document : empty)) }),
     metadataOnly: () => ({
       resource: ({ resource }: { resource: string }) => ({
         list: () => Promise.resolve({ items: list(resource), resourceVersion: "1" }),
@@ -29,5 +35,6 @@ it("watches few resources without objects, and others once they have objects or 
   expect(watched.slice(50)).toEqual(["things58"]);
   clock.advance(30_000);
   await expect.poll(() => watched.slice(51)).toEqual(["things55"]);
+  expect(names.filter((name) => !listed.has(name))).toEqual(names.slice(50, 55));
   stop();
 });

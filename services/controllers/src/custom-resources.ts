@@ -1,6 +1,6 @@
 import { BUILT_IN, type KubeObject, type Resource, apiVersionOf, groupResource } from "@trireme/api";
 import type { Clock } from "@trireme/base";
-import { type ApiClient, type DiscoveredResource, discoverResources } from "@trireme/client";
+import { type ApiClient, type DiscoveredResource, discoverEmptyResources, discoverResources } from "@trireme/client";
 import { type Informer, createInformer, listWatchOf } from "@trireme/controller";
 import type { Logger } from "@trireme/telemetry";
 
@@ -128,8 +128,10 @@ export class CustomResources {
 
   /** Starts watching resources that now have objects. */
   private async checkUnwatched(): Promise<void> {
+    if (this.unwatched.size === 0) return;
+    const empty = await discoverEmptyResources(this.options.client);
     const client = this.options.client.metadataOnly();
-    const queue = [...this.unwatched];
+    const queue = [...this.unwatched].filter(([name]) => !empty.has(name));
     const work = async (): Promise<void> => {
       for (let next = queue.pop(); next !== undefined && this.listeners.size > 0; next = queue.pop()) {
         const [name, resource] = next;

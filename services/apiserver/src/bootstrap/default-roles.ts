@@ -13,6 +13,7 @@ import {
   SETTINGS_CONFIGMAP,
   aggregatedRules,
 } from "@trireme/api";
+import { EMPTY_RESOURCES_PATH } from "@trireme/client";
 import { DELEGATED_AUTH_RULES, NODE_RULES } from "../auth/node/node-authorizer.ts";
 import { READ_VERBS, ruleFor } from "../auth/rbac/rules.ts";
 import { CONTROLLER_RULES, OWN_SERVICES_ACCOUNTS, OWN_SERVICES_RULES, controllerRole } from "./controller-roles.ts";
@@ -207,6 +208,7 @@ const COMPONENT_ROLES: readonly ClusterRole[] = [
   // For shared informers and events. Each controller acts as its own ServiceAccount (controller-roles.ts).
   clusterRole("system:kube-controller-manager", [
     ruleFor("list watch", "*", "*"),
+    paths(EMPTY_RESOURCES_PATH),
     ruleFor("get", "discovery.k8s.io", "endpointslices"),
     EVENTS,
   ]),
