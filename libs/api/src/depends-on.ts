@@ -12,6 +12,9 @@ export const NAME_LABEL = "app.kubernetes.io/name";
  */
 export const DEPENDS_ON = "trireme.dev/depends-on";
 
+/** Name prefix of init containers that wait for the dependencies on other clusters. The gate replaces them. */
+export const DEPENDS_ON_CONTAINER = "depends-on-";
+
 const CONDITIONS = ["started", "healthy", "completed"] as const;
 
 export interface Dependency {

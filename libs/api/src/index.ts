@@ -98,7 +98,9 @@ export { type OffsetAt, formatTimeIn, timeZoneOffsets } from "./schedule/time-zo
 export * from "./storage-class.ts";
 export * from "./volume-task.ts";
 export { formatMicroTime, formatTime, parseTime } from "./time.ts";
-export { fromBase64 } from "./base64.ts";
+export { fromBase64, toBase64 } from "./base64.ts";
+export * from "./compose.ts";
+export { envNameProblems, qualifiedNameProblems } from "./validate/names.ts";
 export {
   type LevelVersion,
   type PodSecurityPolicy,

@@ -7,8 +7,6 @@ export interface ConvertOptions {
    * ports that are bound to 127.0.0.1, because only this machine can reach a local cluster.
    */
   readonly target: "kubernetes" | "trireme" | "local";
-  /** Images that replace those in the file, by {@link Build.service}. */
-  readonly images?: ReadonlyMap<string, string>;
 }
 
 export interface Conversion {
@@ -30,6 +28,8 @@ export interface Conversion {
 export type WorkloadKind = "Deployment" | "StatefulSet" | "DaemonSet" | "Job";
 
 export interface ConvertedService {
+  /** The name in the file. */
+  readonly key: string;
   /** The name of the workload, and the value of its label `app.kubernetes.io/name`. */
   readonly name: string;
   readonly kind: WorkloadKind;

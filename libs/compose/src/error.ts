@@ -7,7 +7,7 @@ export interface Place {
   readonly column: number;
 }
 
-export type ComposeErrorKind = "syntax" | "key" | "value" | "variable" | "reference" | "file";
+export type ComposeErrorKind = "syntax" | "tab" | "key" | "value" | "variable" | "reference" | "file";
 
 /** A mistake in a compose project. The message contains neither the place nor the fix. */
 export class ComposeError extends TriremeError {

@@ -1,2 +1,11 @@
+/**
+ * Converts compose files to Kubernetes objects. Pure: callers provide the files and the environment.
+ *
+ * Callers pass the result of {@link loadProject} to {@link convert}, show the report, and build the listed images before
+ * they apply the objects. Both functions throw a {@link ComposeError} for a mistake in the project.
+ */
 export type * from "./conversion.ts";
+export { convert } from "./convert/convert.ts";
 export { ComposeError, type ComposeErrorKind, type Place } from "./error.ts";
+export type { FileInfo, Files } from "./files.ts";
+export { type LoadOptions, type Project, loadProject } from "./load/load.ts";

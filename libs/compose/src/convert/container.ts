@@ -1,0 +1,117 @@
+import type { Probe } from "@trireme/api";
+import { splitWords } from "../load/short-syntax.ts";
+import { dnsLabel } from "../names.ts";
+import type { Value } from "../value.ts";
+import { type Service, annotationsOf, assign, quantityOf } from "./context.ts";
+import { literal } from "./environment.ts";
+
+/** Defaults of Docker. */
+const STOP_GRACE_SECONDS = 10;
+const CPU_PERIOD_MICROSECONDS = 100_000;
+const HEALTH = { interval: 30, timeout: 30, start_interval: 5, retries: 3 };
+
+/** A failure threshold that is not reached in practice. */
+const UNLIMITED = 1_000_000;
+
+/** Converts the keys that describe the process of a container. */
+export function convertContainer(service: Service): void {
+  const { container, note, pod, source } = service;
+  const [entrypoint, command] = ["entrypoint", "command"].map((key) => wordsOf(service, key)?.map(literal));
+  // Kubernetes treats an empty list like a missing one, so the command takes the place of an empty entrypoint.
+  assign(container, entrypoint?.length === 0 ? { command } : { command: entrypoint, args: command });
+  if (!container.command && !container.args && (entrypoint ?? command)) {
+    note(
+      entrypoint ? "entrypoint" : "command",
+      "ignored",
+      "an empty value cannot replace that of the image; name the program",
+    );
+  }
+  assign(container, {
+    workingDir: source.given("working_dir")?.text,
+    stdin: source.isTrue("stdin_open") || undefined,
+    tty: source.isTrue("tty") || undefined,
+  });
+  const grace = source.given("stop_grace_period")?.seconds() ?? STOP_GRACE_SECONDS;
+  pod.spec.terminationGracePeriodSeconds = Math.max(grace, pod.spec.terminationGracePeriodSeconds ?? 0);
+  Object.assign(pod.annotations, annotationsOf(service, "labels"), annotationsOf(service, "annotations"));
+  convertRuntime(service);
+  convertResources(service);
+  convertHealthcheck(service);
+  convertHooks(service);
+}
+
+function wordsOf({ note, source }: Service, key: string, value = source.get(key)): string[] | undefined {
+  if (value === undefined) return undefined;
+  const { dropped, words } = splitWords(value);
+  if (dropped !== "") note(key, "adapted", `ends at "${dropped[0]}", as in compose; use sh -c to run a shell`);
+  return words;
+}
+
+function convertRuntime({ note, pod, source }: Service): void {
+  const runtime = source.given("runtime")?.text;
+  if (runtime === undefined) return;
+  if (runtime === "runc") return note("runtime", "honoured", "the default runtime");
+  pod.spec.runtimeClassName = dnsLabel(runtime.replace(/^io\.containerd\.(.+)\.v\d+$/, "$1"));
+  note("runtime", "adapted", `the cluster needs the RuntimeClass ${pod.spec.runtimeClassName}`);
+}
+
+function convertResources({ container, source }: Service): void {
+  const find = (key: string, legacy = key): Value | undefined =>
+    source.given(`deploy.resources.${key}`) ?? source.given(legacy);
+  const amounts = (cores = 0, memory?: Value): Record<string, string> => ({
+    ...(cores > 0 && { cpu: Number.isInteger(cores) ? String(cores) : `${Math.max(1, Math.round(cores * 1000))}m` }),
+    ...(memory && memory.text !== "-1" && memory.bytes() > 0 && { memory: quantityOf(memory) }),
+  });
+  const quota =
+    (source.given("cpu_quota")?.integer(-1) ?? 0) / (source.given("cpu_period")?.integer() || CPU_PERIOD_MICROSECONDS);
+  const limits = amounts(find("limits.cpus", "cpus")?.number() ?? quota, find("limits.memory", "mem_limit"));
+  const requests = amounts(find("reservations.cpus")?.number(), find("reservations.memory", "mem_reservation"));
+  // A request defaults to the limit, whereas a limit in compose reserves nothing.
+  for (const name of Object.keys(limits)) requests[name] ??= "0";
+  assign(container, { resources: assign<NonNullable<typeof container.resources>>({}, { limits, requests }) });
+}
+
+function convertHealthcheck({ container, note, source }: Service): void {
+  const check = source.get("healthcheck");
+  if (check === undefined) return;
+  const [first, ...rest] = check.list("test");
+  const type = check.isTrue("disable") ? "NONE" : first?.oneOf("CMD", "CMD-SHELL", "NONE");
+  if (type === "NONE") return note("healthcheck", "honoured", "no probes");
+  if (rest.length === 0)
+    return note("healthcheck", "ignored", "the HEALTHCHECK of an image does not run; add the key test");
+  const exec = { command: [...(type === "CMD" ? [] : ["/bin/sh", "-c"]), ...rest.map(({ text }) => text)] };
+  const seconds = (key: keyof typeof HEALTH): number => check.given(key)?.seconds() || HEALTH[key];
+  const failureThreshold = check.given("retries")?.integer() || HEALTH.retries;
+  const probe = { exec, periodSeconds: seconds("interval"), timeoutSeconds: seconds("timeout"), failureThreshold };
+  // Docker lets a container become healthy at any time, so a slow start must not cause a restart.
+  const periodSeconds = Math.min(seconds("start_interval"), probe.periodSeconds);
+  container.startupProbe = { ...probe, periodSeconds, failureThreshold: UNLIMITED };
+  container.readinessProbe = probe;
+  container.livenessProbe = assign<Probe>(
+    { ...probe },
+    { initialDelaySeconds: check.given("start_period")?.seconds() || undefined },
+  );
+}
+
+function convertHooks(service: Service): void {
+  const { container, note, pod, source } = service;
+  const commandsOf = (key: string): string[][] =>
+    source.list(key).map((hook) => wordsOf(service, key, hook.require("command")) ?? []);
+  const preStop = commandsOf("pre_stop");
+  const signal = source.given("stop_signal");
+  const name =
+    signal &&
+    (/^(?:SIG)?([A-Z\d+]+)$/.exec(signal.text.toUpperCase())?.[1] ?? signal.invalid("a signal such as SIGINT"));
+  if (name === "TERM") note("stop_signal", "honoured", "the default, unless the image sets another");
+  else if (name && (pod.spec.shareProcessNamespace || pod.spec.hostPID)) {
+    note("stop_signal", "ignored", "with init or pid, the main process is not PID 1");
+  } else if (name)
+    preStop.push(["/bin/sh", "-c", `kill -${name} 1 && sleep ${pod.spec.terminationGracePeriodSeconds}`]);
+  for (const [hook, commands] of Object.entries({ postStart: commandsOf("post_start"), preStop })) {
+    const script = commands
+      .map((words) => words.map((word) => `'${word.replaceAll("'", "'\\''")}'`).join(" "))
+      .join(" && ");
+    const command = commands.length > 1 ? ["/bin/sh", "-c", script] : commands[0];
+    if (command) container.lifecycle = { ...container.lifecycle, [hook]: { exec: { command } } };
+  }
+}

@@ -1,0 +1,156 @@
+import {
+  type Container,
+  type KubeObject,
+  NAME_LABEL,
+  PART_OF_LABEL,
+  type PodSpec,
+  RESOURCES,
+  apiVersionOf,
+  applyDefaults,
+  decodeStrict,
+  qualifiedNameProblems,
+  validateCreate,
+} from "@trireme/api";
+import { assert } from "@trireme/base";
+import type { ConvertOptions } from "../conversion.ts";
+import type { Project } from "../load/load.ts";
+import type { Value } from "../value.ts";
+import { type Note, Report } from "./report.ts";
+
+/** A pod template under construction. */
+export interface Draft {
+  readonly name: string;
+  readonly spec: PodSpec;
+  readonly labels: Record<string, string>;
+  readonly annotations: Record<string, string>;
+  /** Data outside the template whose change must replace the pods. */
+  readonly inputs: unknown[];
+}
+
+/** A compose service. Services with `network_mode: service:NAME` share the pod of that service. */
+export interface Service {
+  /** The name in the file. */
+  readonly key: string;
+  readonly name: string;
+  readonly source: Value;
+  readonly container: Container;
+  readonly pod: Draft;
+  readonly note: Note;
+}
+
+/** The kinds that a project consists of, in the order in which they are applied. Workloads follow. */
+const ORDER = [
+  "Namespace",
+  "ServiceAccount",
+  "Role",
+  "RoleBinding",
+  "Secret",
+  "ConfigMap",
+  "PersistentVolumeClaim",
+  "NetworkPolicy",
+  "Service",
+];
+
+interface Content {
+  readonly annotations?: Readonly<Record<string, string>> | undefined;
+  readonly [field: string]: unknown;
+}
+
+/** The state of one conversion. */
+export class Context {
+  readonly project: Project;
+  readonly target: ConvertOptions["target"];
+  readonly report = new Report();
+  /** By key, dependencies first. */
+  readonly services = new Map<string, Service>();
+  private readonly added = new Map<string, { readonly object: KubeObject; readonly source: Value }>();
+
+  constructor(project: Project, { target }: ConvertOptions) {
+    this.project = project;
+    this.target = target;
+  }
+
+  get isPortable(): boolean {
+    return this.target === "kubernetes";
+  }
+
+  /** The services that have a workload of their own. */
+  get owners(): Service[] {
+    return [...this.services.values()].filter(({ name, pod }) => name === pod.name);
+  }
+
+  selector({ name }: Draft): Record<string, string> {
+    return { [NAME_LABEL]: name, [PART_OF_LABEL]: this.project.name };
+  }
+
+  /** Adds an object, unless the same source has added it before. Omits undefined fields. Fails if it is invalid. */
+  add(
+    kind: string,
+    name: string,
+    owner: { source: Value; pod?: Draft },
+    { annotations = {}, ...content }: Content,
+  ): void {
+    const { pod, source } = owner;
+    const other = this.added.get(`${kind}/${name}`)?.source;
+    if (other === source) return;
+    if (other !== undefined)
+      source.fail(`${other.origin.path} also needs a ${kind} named "${name}"`, "rename one of them");
+    const resource = RESOURCES.find((one) => one.kind === kind);
+    assert(resource !== undefined, `unknown kind ${kind}`);
+    const metadata = {
+      name,
+      namespace: resource.namespaced ? this.project.name : undefined,
+      labels: { ...(pod && this.selector(pod)), [PART_OF_LABEL]: this.project.name },
+      annotations: unlessEmpty(annotations),
+    };
+    const json = JSON.stringify({ apiVersion: apiVersionOf(resource), kind, metadata, ...content });
+    const [error] = validateCreate(resource, applyDefaults(resource, decodeStrict(resource, JSON.parse(json)).object));
+    if (error !== undefined) {
+      source.fail(
+        `${kind} "${name}" is invalid: ${error.field}: ${error.message}`,
+        "correct the key that sets this field",
+      );
+    }
+    this.added.set(`${kind}/${name}`, { object: JSON.parse(json) as KubeObject, source });
+  }
+
+  objects(): KubeObject[] {
+    const rank = ({ kind = "" }: KubeObject): number => (ORDER.includes(kind) ? ORDER.indexOf(kind) : ORDER.length);
+    return [...this.added.values()].map(({ object }) => object).toSorted((a, b) => rank(a) - rank(b));
+  }
+}
+
+export function unlessEmpty<T extends object>(value: T): T | undefined {
+  return Object.values(value).some((one) => one !== undefined) ? value : undefined;
+}
+
+/** Sets those fields of `target` for which `fields` has a value other than undefined or an empty collection. */
+export function assign<T extends object>(target: T, fields: { [K in keyof T]?: T[K] | undefined }): T {
+  const isSet = (value: unknown): boolean =>
+    (typeof value === "object" && value !== null ? unlessEmpty(value) : value) !== undefined;
+  return Object.assign(target, Object.fromEntries(Object.entries(fields).filter(([, value]) => isSet(value))));
+}
+
+/** Returns whether the service may use the node's files or namespaces. If not, reports the key as ignored. */
+export function hasHostAccess({ note, source }: Service, key: string, subject: string, at?: Value): boolean {
+  if (source.isTrue("x-trireme.host_access")) return true;
+  note(key, "ignored", `${subject} belongs to the node; permit it with x-trireme.host_access: true`, at);
+  return false;
+}
+
+/** Returns the entries of a mapping of labels that are valid annotations, and reports the others. */
+export function annotationsOf({ note, source }: Pick<Service, "note" | "source">, key: string): Record<string, string> {
+  const valid = source.entries(key).filter(([name, value]) => {
+    if (qualifiedNameProblems(name).length === 0) return true;
+    note(key, "ignored", `${name} is not a valid name for an annotation`, value);
+    return false;
+  });
+  return Object.fromEntries(valid.map(([name, { text }]) => [name, text]));
+}
+
+/** Formats a size as a Kubernetes quantity in canonical form. */
+export function quantityOf(size: Value): string {
+  const bytes = size.bytes();
+  const power = [4, 3, 2, 1].find((one) => bytes > 0 && bytes % 1024 ** one === 0) ?? 0;
+  return `${bytes / 1024 ** power}${["", "Ki", "Mi", "Gi", "Ti"][power]}`;
+}

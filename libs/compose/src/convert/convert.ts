@@ -1,0 +1,95 @@
+import type { Conversion, ConvertOptions, PublishedPort } from "../conversion.ts";
+import type { Project } from "../load/load.ts";
+import { serviceName } from "../names.ts";
+import type { Value } from "../value.ts";
+import { colocate } from "./claims.ts";
+import { convertContainer } from "./container.ts";
+import { Context, type Draft, type Service } from "./context.ts";
+import { convertDependencies, networkOwner, startOrder } from "./dependencies.ts";
+import { addServices, convertResolver } from "./discovery.ts";
+import { convertEnvironment } from "./environment.ts";
+import { buildOf, convertImage } from "./images.ts";
+import { addIngress } from "./ingress.ts";
+import { convertPlacement } from "./placement.ts";
+import { addPolicy } from "./policies.ts";
+import { type Port, publishPorts } from "./ports.ts";
+import { convertSecurity } from "./security.ts";
+import { needsServerSideApply } from "./stored-files.ts";
+import { convertVolumes } from "./volumes.ts";
+import { addWorkload, isReplicated, kindOf, reportSharedPod } from "./workload.ts";
+
+/** Converts a project to valid objects. Equal projects give equal results. Throws a ComposeError. */
+export function convert(project: Project, options: ConvertOptions): Conversion {
+  const context = new Context(project, options);
+  context.add("Namespace", project.name, { source: project.root }, {});
+  for (const [key, source] of startOrder(project)) context.services.set(key, createService(context, key, source));
+  const { owners } = context;
+  const services = [...context.services.values()];
+
+  for (const service of services) {
+    convertImage(context, service);
+    convertSecurity(context, service);
+    convertContainer(service);
+    convertEnvironment(context, service);
+    convertResolver(service);
+    convertVolumes(context, service);
+    convertPlacement(context, service);
+    if (!owners.includes(service)) reportSharedPod(service);
+  }
+  const kinds = new Map(owners.map((service) => [service.pod, kindOf(context, service)]));
+  for (const service of services) convertDependencies(context, service, kinds);
+  colocate(context, (pod) => owners.some((service) => service.pod === pod && isReplicated(service.source)));
+  const ports = convertNetworking(context);
+  for (const service of owners) addWorkload(context, service, kinds.get(service.pod)!);
+
+  const objects = context.objects();
+  const large = context.isPortable ? objects.filter(needsServerSideApply) : [];
+  return {
+    name: project.name,
+    objects,
+    services: owners.map(({ key, name, pod, source }) => ({
+      key,
+      name,
+      kind: kinds.get(pod)!,
+      place: source.origin.keyPlace,
+    })),
+    inactive: project.root.entries("services").flatMap(([key]) => (project.services.has(key) ? [] : serviceName(key))),
+    builds: services.flatMap((service) => buildOf(context, service)),
+    ports,
+    report: context.report.entries(project),
+    warnings: [
+      ...project.warnings,
+      ...large.map(({ kind, metadata }) => `${kind} ${metadata.name} is large; use kubectl apply --server-side`),
+    ],
+  };
+}
+
+function createService(context: Context, key: string, source: Value): Service {
+  if (!/^[\w.-]+$/.test(key)) source.fail("invalid service name", 'use letters, digits, ".", "_" and "-"', "key");
+  const name = serviceName(key);
+  const pod: Draft = context.services.get(networkOwner(source) ?? "")?.pod ?? {
+    name,
+    // Service links would set variables such as REDIS_PORT=tcp://10.0.0.1:6379, which applications misread.
+    spec: { enableServiceLinks: false, automountServiceAccountToken: false, containers: [] },
+    labels: {},
+    annotations: {},
+    inputs: [],
+  };
+  const container = { name };
+  pod.spec.containers.push(container);
+  return { key, name, source, container, pod, note: context.report.noteFor(`services.${key}`, source) };
+}
+
+function convertNetworking(context: Context): PublishedPort[] {
+  const published: PublishedPort[] = [];
+  const open = new Map<Draft, Port[]>(context.owners.map(({ pod }) => [pod, []]));
+  for (const service of context.services.values()) {
+    const routed = addIngress(context, service);
+    addServices(context, service, routed);
+    const own = publishPorts(context, service, published);
+    published.push(...own);
+    open.get(service.pod)!.push(...routed, ...own.map(({ protocol, target }) => ({ port: target, protocol })));
+  }
+  for (const service of context.owners) addPolicy(context, service, open.get(service.pod)!);
+  return published;
+}

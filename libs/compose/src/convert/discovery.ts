@@ -1,0 +1,129 @@
+import { ALL_PORTS, DNS_ALIASES, type PodSpec } from "@trireme/api";
+import { dnsLabel, serviceName } from "../names.ts";
+import type { Value } from "../value.ts";
+import { type Context, type Service, assign, hasHostAccess } from "./context.ts";
+import { hostNamesOf } from "./host-names.ts";
+import { MAX_PORTS, type Port, containerPorts, distinctPorts, portName, tcp } from "./ports.ts";
+
+/** A Service with a cluster IP needs a port, even if it forwards all of them. */
+const PLACEHOLDER = tcp(80);
+
+/** Adds one Service for each name of a service. `routed` are the ports that its Ingress uses. */
+export function addServices(context: Context, service: Service, routed: readonly Port[]): void {
+  const { container, note, pod, source } = service;
+  const names = hostNamesOf(context, service);
+  const declared = distinctPorts([...routed, ...containerPorts(source)]);
+  assign(container, {
+    ports: containerPorts(source)
+      .slice(0, MAX_PORTS)
+      .map(({ port, protocol }) => ({ containerPort: port, protocol })),
+  });
+  const ports = context.isPortable ? distinctPorts([...declared, ...mentionedPorts(context, names)]) : declared;
+  // Proxies such as nginx resolve a name only once, so a stable address is preferable. On other clusters it forwards
+  // only the listed ports.
+  const isHeadless =
+    source.given("deploy.endpoint_mode")?.oneOf("vip", "dnsrr") === "dnsrr" ||
+    pod.spec.hostNetwork === true ||
+    (context.isPortable && (declared.length === 0 || ports.length > MAX_PORTS));
+  const checksItself = wordsIn(source.get("healthcheck.test")).some((word) => names.has(word.split(":")[0]!));
+  const listed = ports.length === 0 && !isHeadless ? [PLACEHOLDER] : ports.slice(0, MAX_PORTS);
+  const spec = {
+    clusterIP: isHeadless ? "None" : undefined,
+    publishNotReadyAddresses: isHeadless || (context.isPortable && checksItself) || undefined,
+    selector: context.selector(pod),
+    ports: listed.length === 0 ? undefined : listed.map((port) => ({ name: portName(port), ...port })),
+  };
+  for (const [name, spellings] of Map.groupBy(names, ([host]) => serviceName(host))) {
+    const holder = name === service.name ? service : holderOf(context, name);
+    const invalid = spellings.filter(([host]) => host !== name);
+    if (holder !== service) {
+      for (const [host, key] of spellings) note(key, "ignored", `the name ${host} resolves only to ${holder.key}`);
+      continue;
+    }
+    for (const [host, key] of invalid) {
+      note(
+        key,
+        "adapted",
+        `the Service is named ${name}; ${host} ${context.isPortable ? "resolves only on Trireme" : "also resolves"}`,
+      );
+    }
+    const annotations = {
+      ...(!isHeadless && { [ALL_PORTS]: "true" }),
+      ...(invalid.length > 0 && { [DNS_ALIASES]: invalid.map(([host]) => host).join(",") }),
+    };
+    context.add("Service", name, service, { annotations, spec });
+  }
+}
+
+/** Returns the service that gets a name: the one that has it as its own, or else the first with it as an alias. */
+function holderOf(context: Context, name: string): Service {
+  const all = [...context.services.values()];
+  const hasAlias = (one: Service): boolean =>
+    [...hostNamesOf(context, one).keys()].some((host) => serviceName(host) === name);
+  return all.find((one) => one.name === name) ?? all.find(hasAlias)!;
+}
+
+/** Returns the words in a value and its children that look like `host` or `host:port`. */
+function wordsIn(value: Value | undefined): string[] {
+  if (value === undefined) return [];
+  const own = value.text.toLowerCase().match(/[\w.-]+(?::\d+\b)?/g) ?? [];
+  return [...own, ...[...value.items, ...value.fields.values()].flatMap(wordsIn)];
+}
+
+/** Returns the ports that the project uses with one of these names: `db:5432`, or `DB_HOST=db` with `DB_PORT=5432`. */
+function mentionedPorts({ project }: Context, names: ReadonlyMap<string, string>): Port[] {
+  const addresses = [...project.services.values()].flatMap((source) => {
+    const variables = new Map(source.entries("environment"));
+    const paired = [...variables].map(
+      ([name, { text }]) => `${text}:${variables.get(name.replace(/HOST(?:NAME)?$/, "PORT"))?.text}`,
+    );
+    return [
+      ...paired,
+      ...["environment", "command", "entrypoint", "healthcheck"].flatMap((key) => wordsIn(source.get(key))),
+    ];
+  });
+  return addresses.flatMap((address) => {
+    const [, host = "", port] = /^([^:]+):([1-9]\d*)$/.exec(address) ?? [];
+    return names.has(host) && Number(port) <= 65_535 ? tcp(Number(port)) : [];
+  });
+}
+
+/** Converts the keys that configure the pod's own network and resolver. */
+export function convertResolver(service: Service): void {
+  const { note, pod, source } = service;
+  const mode = source.given("network_mode")?.text ?? "bridge";
+  if (mode === "host") {
+    if (hasHostAccess(service, "network_mode", "the host network"))
+      assign(pod.spec, { hostNetwork: true, dnsPolicy: "ClusterFirstWithHostNet" });
+  } else if (!/^(?:bridge|default|none|service:.+)$/.test(mode)) {
+    note("network_mode", "ignored", "only a service of this project can share its network: use service:NAME");
+  }
+  const hostname = source.given("hostname")?.text;
+  if (hostname !== undefined) pod.spec.hostname = dnsLabel(hostname.split(".")[0]!);
+  if (hostname !== undefined && hostname !== pod.spec.hostname)
+    note("hostname", "adapted", `the host name is ${pod.spec.hostname}`);
+
+  for (const item of source.list("extra_hosts")) {
+    const [, host = "", ip = ""] =
+      /^([^=:]+)[=:]\s*\[?(.+?)\]?$/.exec(item.text.toLowerCase()) ?? item.invalid("HOST=ADDRESS");
+    if (ip === "host-gateway")
+      note("extra_hosts", "ignored", `${host}: pods run on any node; use the machine's address`, item);
+    else if (host.includes("_")) note("extra_hosts", "ignored", `${host} is not a valid host name`, item);
+    else {
+      const known = pod.spec.hostAliases?.find((alias) => alias.ip === ip);
+      if (known) known.hostnames?.push(host);
+      else (pod.spec.hostAliases ??= []).push({ ip, hostnames: [host] });
+    }
+  }
+  const texts = (key: string): string[] => source.list(key).flatMap(({ text }) => text || []);
+  const options = texts("dns_opt").map((text) => {
+    const [name = "", value] = text.split(":");
+    return value === undefined ? { name } : { name, value };
+  });
+  const config = {
+    nameservers: texts("dns").slice(0, 3),
+    searches: texts("dns_search").filter((one) => one !== "."),
+    options,
+  };
+  assign(pod.spec, { dnsConfig: assign<NonNullable<PodSpec["dnsConfig"]>>({}, config) });
+}

@@ -1,0 +1,110 @@
+import { isImageName, repositoryOf } from "@trireme/api";
+import { ownValue } from "@trireme/base";
+import type { Build } from "../conversion.ts";
+import { baseName, resolvePath } from "../files.ts";
+import { type Value, definitionOf } from "../value.ts";
+import type { Context, Service } from "./context.ts";
+import { variablesOf } from "./environment.ts";
+
+/** The default TCP ports of common servers, by the last component of the image name. */
+const DATABASES: Readonly<Record<string, readonly number[]>> = {
+  postgres: [5432],
+  postgresql: [5432],
+  postgis: [5432],
+  pgvector: [5432],
+  timescaledb: [5432],
+  mysql: [3306],
+  mariadb: [3306],
+  mongo: [27_017],
+  mongodb: [27_017],
+  redis: [6379],
+  valkey: [6379],
+  "clickhouse-server": [8123, 9000],
+  couchdb: [5984],
+  elasticsearch: [9200, 9300],
+  opensearch: [9200, 9300],
+  meilisearch: [7700],
+  minio: [9000, 9001],
+  rabbitmq: [5672, 15_672],
+};
+const SERVERS: typeof DATABASES = {
+  ...DATABASES,
+  mailhog: [1025, 8025],
+  mailpit: [1025, 8025],
+  memcached: [11_211],
+  nats: [4222, 8222],
+};
+
+const programOf = (source: Value): string => baseName(repositoryOf(source.get("image")?.text ?? ""));
+
+export const isDatabase = (source: Value): boolean => Object.hasOwn(DATABASES, programOf(source));
+
+/** Returns the ports of a common server, unless the service may run another program or use another port. */
+export function wellKnownPorts(source: Value): readonly number[] {
+  const isChanged =
+    source.get("command") ??
+    source.get("entrypoint") ??
+    source.entries("environment").find(([name]) => name.includes("PORT"));
+  return isChanged ? [] : (ownValue(SERVERS, programOf(source)) ?? []);
+}
+
+const ARCHITECTURES: Readonly<Record<string, string>> = { x86_64: "amd64", aarch64: "arm64" };
+
+export const architectureOf = (name: string): string => ownValue(ARCHITECTURES, name) ?? name;
+
+export function convertImage({ project }: Context, { container, name, note, pod, source }: Service): void {
+  const image = source.given("image");
+  if (!image && !source.get("build"))
+    source.fail("neither an image nor a build is given", 'add the key "image" or "build"');
+  if (image && !isImageName(image.text)) image.invalid("a name such as nginx:1.27, and set the variables in it");
+  container.image = image?.text ?? `${project.name}-${name}:latest`;
+
+  // Kubernetes would pull the tag `latest` at every start. Compose does not.
+  const policy = source.given("pull_policy");
+  if (policy && /^(?:daily|weekly|refresh|every_.+)$/.test(policy.text)) {
+    container.imagePullPolicy = "Always";
+    note("pull_policy", "adapted", "the image is pulled whenever a container starts");
+  } else {
+    const chosen = policy?.oneOf("always", "never", "missing", "if_not_present", "build");
+    container.imagePullPolicy = chosen === "always" ? "Always" : chosen === "never" ? "Never" : "IfNotPresent";
+  }
+
+  const [system, architecture] = source.given("platform")?.text.split("/") ?? ["linux"];
+  if (system !== "linux") note("platform", "ignored", "only linux/ARCHITECTURE selects nodes");
+  else if (architecture) pod.spec.nodeSelector = { "kubernetes.io/arch": architectureOf(architecture) };
+}
+
+/** Returns the folder or the URL from which the service's image is built. */
+export function buildContext(source: Value): string | undefined {
+  const context = source.given("build.context") ?? source.get("build")?.with(".");
+  return context && locationOf(context);
+}
+
+const locationOf = (value: Value): string => (/^(?:[\w-]+:|git@)/.test(value.text) ? value.text : value.path());
+
+export function buildOf({ isPortable, project }: Context, { container, name, note, source }: Service): Build[] {
+  const [build, context, image = ""] = [source.get("build"), buildContext(source), container.image];
+  if (build === undefined || context === undefined) return [];
+  if (isPortable) note("build", "adapted", `the cluster needs the image ${image}: build and push it first`);
+  const flag = (option: string, value?: Value): string[] => (value ? [`--${option}=${value.text}`] : []);
+  const flags = [
+    ...["target", "network", "shm_size"].flatMap((key) => flag(key.replace("_", "-"), build.given(key))),
+    ...flag("platform", source.given("platform")),
+    ...["no_cache", "pull"].flatMap((key) => (build.isTrue(key) ? `--${key.replace("_", "-")}` : [])),
+    ...variablesOf(build, "args").map(([key, text]) => `--build-arg=${key}=${text}`),
+    ...build.entries("labels").map(([key, { text }]) => `--label=${key}=${text}`),
+    ...build.entries("additional_contexts").map(([key, value]) => `--build-context=${key}=${locationOf(value)}`),
+    ...build.entries("ssh").map(([key, value]) => `--ssh=${key}${value.text && `=${value.path()}`}`),
+    ...build.list("extra_hosts").map(({ text }) => `--add-host=${text.replace("=", ":")}`),
+    ...build.list("secrets").map((item) => {
+      const secret = definitionOf(project.root, "secrets", item.require("source"));
+      const variable = secret.given("environment");
+      const from = variable ? `env=${variable.text}` : `src=${secret.require("file").path()}`;
+      return `--secret=id=${(item.given("target") ?? item.require("source")).text},${from}`;
+    }),
+  ];
+  const file = build.given("dockerfile")?.text;
+  const dockerfile = file !== undefined && context.startsWith("/") ? resolvePath(context, file) : file;
+  const dockerfileInline = build.given("dockerfile_inline")?.text;
+  return [{ service: name, image, context, dockerfile, dockerfileInline, flags, place: build.origin.keyPlace }];
+}

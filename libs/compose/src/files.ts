@@ -1,0 +1,30 @@
+export interface FileInfo {
+  readonly type: "file" | "folder" | "other";
+  readonly bytes: number;
+  readonly isExecutable: boolean;
+}
+
+/** Read access to the files of a project. Paths are absolute, and symbolic links are followed. */
+export interface Files {
+  /** Returns undefined if the path does not exist. */
+  stat(path: string): FileInfo | undefined;
+  read(path: string): Uint8Array;
+  /** Returns the names in a folder, in any order. */
+  list(path: string): readonly string[];
+}
+
+/** Resolves `path` against the absolute path `directory`. */
+export function resolvePath(directory: string, path: string): string {
+  const parts: string[] = [];
+  for (const part of (path.startsWith("/") ? path : `${directory}/${path}`).split("/")) {
+    if (part === "..") parts.pop();
+    else if (part !== "" && part !== ".") parts.push(part);
+  }
+  return `/${parts.join("/")}`;
+}
+
+export const parentOf = (path: string): string => resolvePath(path, "..");
+export const baseName = (path: string): string => path.slice(path.lastIndexOf("/") + 1);
+
+/** Returns whether `path` is `folder` or lies below it. */
+export const isWithin = (path: string, folder: string): boolean => `${path}/`.startsWith(`${folder}/`);

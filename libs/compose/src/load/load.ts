@@ -1,0 +1,203 @@
+import { ComposeError, type Place } from "../error.ts";
+import { type Files, baseName, parentOf, resolvePath } from "../files.ts";
+import { dnsLabel } from "../names.ts";
+import { type Scope, type Value, type Variables, definitionOf } from "../value.ts";
+import { parseEnvFile } from "./env-file.ts";
+import { interpolate } from "./interpolate.ts";
+import { parseFile } from "./parse.ts";
+import { PROJECT, SECTIONS, SERVICE } from "./schema.ts";
+import { compact, merge, normalize } from "./shape.ts";
+
+export interface LoadOptions {
+  /** Absolute paths of the files to merge. Relative paths in all of them start from the folder of the first. */
+  readonly paths: readonly [string, ...string[]];
+  readonly files: Files;
+  readonly environment: Variables;
+  readonly name?: string | undefined;
+  readonly profiles?: readonly string[] | undefined;
+  /** Absolute paths of the files that replace `.env`. */
+  readonly envFiles?: readonly string[] | undefined;
+}
+
+export interface Project {
+  /** A valid name for a Namespace. */
+  readonly name: string;
+  readonly directory: string;
+  /** The merged files in the long syntax. */
+  readonly root: Value;
+  /** The services of the active profiles, with the content of `env_file` and `label_file` merged in. */
+  readonly services: ReadonlyMap<string, Value>;
+  readonly files: Files;
+  readonly warnings: readonly string[];
+}
+
+/** Bounds `include` and `extends`, which can multiply the work at each level. */
+const MAX_READS = 2000;
+
+/** Loads a project as docker compose does. Throws a ComposeError. */
+export function loadProject(options: LoadOptions): Project {
+  const { files, paths } = options;
+  const loader = new Loader(files);
+  const directory = parentOf(paths[0]);
+  const variables = loader.variables(directory, options.environment, options.envFiles);
+  const name =
+    options.name ||
+    variables.get("COMPOSE_PROJECT_NAME") ||
+    loader.declaredName(paths, { directory, variables }) ||
+    baseName(directory)
+      .toLowerCase()
+      .replaceAll(/[^a-z0-9_-]/g, "");
+  if (!/[a-z0-9]/i.test(name)) {
+    throw new ComposeError("value", undefined, `invalid project name "${name}"`, "set one with --project-name");
+  }
+  const root = loader.project(paths, { directory, variables: variables.set("COMPOSE_PROJECT_NAME", name) }, []);
+  const profiles = options.profiles ?? variables.get("COMPOSE_PROFILES")?.split(/\s*,\s*/) ?? [];
+  const active = root.entries("services").filter(([, service]) => {
+    const own = service.list("profiles");
+    return own.length === 0 || profiles.includes("*") || own.some(({ text }) => profiles.includes(text));
+  });
+  if (active.length === 0) root.fail("no service selected", 'define one under "services", or pass --profile');
+  const services = new Map(active.map(([key, service]) => [key, loader.withEnvFiles(service)]));
+  const warnings = [...loader.unset].map(
+    ([variable, { file, line }]) =>
+      `${baseName(file)}:${line}: the variable ${variable} is not set; using an empty string`,
+  );
+  return { name: dnsLabel(name), directory, root, services, files, warnings };
+}
+
+/** Reads a file that an option or a value names. */
+export function readFile(files: Files, source: string | Value): Uint8Array {
+  const path = pathOf(source);
+  const type = files.stat(path)?.type;
+  if (type !== undefined && type !== "folder") return files.read(path);
+  const place = typeof source === "string" ? undefined : source.origin.place;
+  throw new ComposeError("file", place, `${path}: no such file`, "create the file, or correct the path");
+}
+
+type Source = string | Value;
+
+const pathOf = (source: Source): string => (typeof source === "string" ? source : source.path());
+
+class Loader {
+  readonly unset = new Map<string, Place>();
+  private readonly files: Files;
+  private reads = 0;
+
+  constructor(files: Files) {
+    this.files = files;
+  }
+
+  /** Returns the variables of `outer`, and with lower precedence those of the given files or of `.env`. */
+  variables(directory: string, outer: Variables, given: readonly Source[] = []): Map<string, string> {
+    const fallback = [resolvePath(directory, ".env")].filter((path) => this.files.stat(path)?.type === "file");
+    let found = new Map(outer);
+    for (const source of given.length > 0 ? given : fallback) {
+      found = new Map([...found, ...this.envFile(source, found), ...outer]);
+    }
+    return found;
+  }
+
+  /** Returns the key `name`, which is needed before the rest of the files can be interpolated. */
+  declaredName(paths: readonly string[], scope: Scope): string | undefined {
+    const documents = paths.flatMap((path) => parseFile(path, this.text(path), scope, (text) => text));
+    const name = documents.flatMap((document) => document.given("name") ?? []).at(-1);
+    return name && this.interpolate(name.text, name.origin.place, scope);
+  }
+
+  /** Loads and merges files. `parents` are the files that include them. */
+  project(sources: readonly Source[], scope: Scope, parents: readonly string[]): Value {
+    let root: Value | undefined;
+    for (const document of sources.flatMap((source) => this.documents(source, scope))) {
+      const whole = this.withIncludes(document, [...parents, document.origin.place.file]);
+      const own = new Map(document.entries("services"));
+      const services = whole
+        .entries("services")
+        .map(([name, service]): [string, Value] => [name, own.has(name) ? this.extended(whole, service, []) : service]);
+      root = compact(merge(root, withField(whole, "services", new Map(services)), PROJECT), PROJECT);
+    }
+    if (root !== undefined) return root;
+    const place = { file: pathOf(sources[0] ?? ""), line: 1, column: 1 };
+    throw new ComposeError("value", place, "empty compose file", 'define a service under "services"');
+  }
+
+  /** Merges `env_file` into `environment`, and `label_file` into `labels`. */
+  withEnvFiles(service: Value): Value {
+    let result = service;
+    for (const [from, to] of [
+      ["env_file", "environment"],
+      ["label_file", "labels"],
+    ] as const) {
+      const found = new Map<string, Value>();
+      for (const item of service.list(from)) {
+        const path = item.type === "scalar" ? item : item.require("path");
+        if (item.given("required")?.boolean() === false && this.files.stat(path.path()) === undefined) continue;
+        const earlier = [...found].map(([name, { text }]) => [name, text] as const);
+        const known = new Map([...earlier, ...item.origin.scope.variables]);
+        const isRaw = item.given("format")?.oneOf("raw") !== undefined;
+        for (const [name, text] of this.envFile(path, known, isRaw)) found.set(name, path.with(text));
+      }
+      if (found.size > 0) result = withField(result, to, new Map([...found, ...service.entries(to)]));
+    }
+    return result;
+  }
+
+  private withIncludes(document: Value, parents: readonly string[]): Value {
+    let whole = document;
+    for (const item of document.list("include")) {
+      const paths = item.require("path").items;
+      const first = paths[0] ?? item.fail("no path given", "name a compose file");
+      paths
+        .find((path) => parents.includes(path.path()))
+        ?.fail("the file includes itself", "remove this item", "reference");
+      const directory = item.given("project_directory")?.path() ?? parentOf(first.path());
+      const variables = this.variables(directory, item.origin.scope.variables, item.list("env_file"));
+      const included = this.project(paths, { directory, variables }, parents);
+      const sections = [...included.fields].filter(([key]) => Object.hasOwn(SECTIONS, key));
+      whole = merge(whole.with(new Map(sections)), whole, PROJECT);
+    }
+    return whole;
+  }
+
+  private extended(document: Value, service: Value, visited: readonly string[]): Value {
+    const reference = service.get("extends")?.require("service");
+    if (reference === undefined) return service;
+    const id = `${service.origin.place.file} ${service.origin.path}`;
+    if (visited.includes(id)) reference.fail("the service extends itself", "remove this key", "reference");
+    const file = service.given("extends.file");
+    const [other = document.with(null)] =
+      file === undefined
+        ? [document]
+        : this.documents(file, { ...file.origin.scope, directory: parentOf(file.path()) });
+    const base = this.extended(other, definitionOf(other, "services", reference), [...visited, id]);
+    return service.with(merge(base, service, SERVICE).data);
+  }
+
+  private documents(source: Source, scope: Scope): Value[] {
+    const substitute = (text: string, place: Place): string => this.interpolate(text, place, scope);
+    return parseFile(pathOf(source), this.text(source), scope, substitute).map((one) => normalize(one, PROJECT));
+  }
+
+  private interpolate(text: string, place: Place, { variables }: Scope): string {
+    return interpolate(text, place, { lookup: (name) => variables.get(name), unset: this.unset });
+  }
+
+  private envFile(source: Source, known: Variables, isRaw = false): Variables {
+    return parseEnvFile(
+      pathOf(source),
+      this.text(source),
+      { lookup: (name) => known.get(name), unset: this.unset },
+      isRaw,
+    );
+  }
+
+  private text(source: Source): string {
+    if (++this.reads > MAX_READS) {
+      throw new ComposeError("value", undefined, `the project reads more than ${MAX_READS} files`, "split the project");
+    }
+    return new TextDecoder().decode(readFile(this.files, source));
+  }
+}
+
+function withField(parent: Value, key: string, fields: ReadonlyMap<string, Value>): Value {
+  return parent.with(new Map(parent.fields).set(key, (parent.fields.get(key) ?? parent).with(fields)));
+}
