@@ -1,6 +1,6 @@
 import { mkdirSync, rmSync } from "node:fs";
 import { writeImages } from "./archive.ts";
-import { helloImages } from "./hello.ts";
+import { busyboxImage, helloImages } from "./hello.ts";
 import { pauseImage } from "./pause.ts";
 
 /** `node build.ts DIR` writes the images that every node needs to `DIR`; see {@link writeImages}. */
@@ -8,4 +8,4 @@ const dir = process.argv[2];
 if (dir === undefined) throw new Error("usage: node build.ts DIR");
 rmSync(dir, { recursive: true, force: true });
 mkdirSync(dir, { recursive: true });
-writeImages(dir, [pauseImage(process.arch), ...helloImages()], process.arch);
+writeImages(dir, [pauseImage(process.arch), busyboxImage(), ...helloImages()], process.arch);

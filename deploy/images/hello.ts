@@ -1,5 +1,6 @@
 import { execFileSync } from "node:child_process";
 import { readFileSync } from "node:fs";
+import { BUSYBOX_IMAGE } from "@trireme/api";
 import { type Image, layerOf } from "./image.ts";
 import type { TarEntry } from "./tar.ts";
 
@@ -111,6 +112,11 @@ export function helloImages(): Image[] {
     layers,
     config: { entrypoint: ["/bin/hello"], env: [`VERSION=${version}`], exposedPorts: ["8080/tcp"] },
   }));
+}
+
+/** Returns the image whose init containers fill the volumes of compose projects. It shares the layer of hello. */
+export function busyboxImage(): Image {
+  return { name: BUSYBOX_IMAGE, layers: [layerOf(rootFilesystem())], config: { entrypoint: [] } };
 }
 
 function rootFilesystem(): TarEntry[] {

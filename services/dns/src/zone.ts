@@ -1,4 +1,4 @@
-import { type Endpoint, type EndpointSlice, type Ipv4, type Service, parseIpv4 } from "@trireme/api";
+import { DNS_ALIASES, type Endpoint, type EndpointSlice, type Ipv4, type Service, parseIpv4 } from "@trireme/api";
 
 /** A DNS record in dns-packet's format. */
 export type ZoneRecord =
@@ -56,10 +56,15 @@ export interface Zone {
   /** SOA serial number, taken from the revision of the Services and EndpointSlices. */
   readonly serial: number;
   readonly entries: ReadonlyMap<string, Entry>;
+  /** Entries by namespace and a name from the annotation {@link DNS_ALIASES}. Names of Services take precedence. */
+  readonly aliases: ReadonlyMap<string, Entry>;
   readonly namespaces: ReadonlySet<string>;
   /** PTR names by IP address. */
   readonly reverse: ReadonlyMap<string, readonly string[]>;
 }
+
+/** Maximum number of aliases of one Service. */
+const MAX_ALIASES = 16;
 
 /** Builds the zone. Skips invalid addresses and names. Pure. */
 export function buildZone(
@@ -83,6 +88,7 @@ export function buildZone(
     }
   }
   const entries = new Map<string, Entry>();
+  const aliases = new Map<string, Entry>();
   const namespaces = new Set<string>();
   const reverse = new Map<string, string[]>();
   const addReverse = (ip: string, name: string): void => {
@@ -95,13 +101,16 @@ export function buildZone(
     const key = `${namespace}/${service.metadata.name}`;
     const found = [...(backends.get(key)?.values() ?? [])].toSorted((a, b) => (a.ip < b.ip ? -1 : 1));
     entries.set(key, { service, backends: found });
+    for (const alias of service.metadata.annotations?.[DNS_ALIASES]?.toLowerCase().split(",", MAX_ALIASES) ?? []) {
+      aliases.set(`${namespace}/${alias}`, { service, backends: found });
+    }
     namespaces.add(namespace);
     const base = `${service.metadata.name}.${namespace}.svc.${domain}`;
     const ip = service.spec.clusterIP ?? "";
     if (isIPv4(ip)) addReverse(ip, base);
     else for (const backend of found) addReverse(backend.ip, `${backend.label}.${base}`);
   }
-  return { domain, serial, entries, namespaces, reverse };
+  return { domain, serial, entries, aliases, namespaces, reverse };
 }
 
 /** Whether a name is valid in DNS (RFC 1035, 2.3.4). Kubernetes allows longer labels in an ExternalName. */
@@ -176,8 +185,9 @@ function lookup(zone: Zone, name: string, qname: string, type: string): Found | 
   const serviceName = labels.at(-3);
   if (serviceName === undefined) return found([]);
   const entry = zone.entries.get(`${namespace}/${serviceName}`);
-  if (entry === undefined) return undefined;
-  return resolveService(zone, entry, labels.slice(0, -3), qname, type);
+  const alias = zone.aliases.get(`${namespace}/${labels.slice(0, -2).join(".")}`);
+  const own = entry && resolveService(zone, entry, labels.slice(0, -3), qname, type);
+  return own ?? (alias && resolveService(zone, alias, [], qname, type));
 }
 
 /** Resolves `10-244-1-5.<namespace>.pod.<domain>` for any address, as CoreDNS does. */

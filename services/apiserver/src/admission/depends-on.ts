@@ -1,4 +1,4 @@
-import { DEPENDS_ON, type Pod, parseDependencies } from "@trireme/api";
+import { DEPENDS_ON, DEPENDS_ON_CONTAINER, type Pod, parseDependencies } from "@trireme/api";
 import { forbidden } from "../registry/errors.ts";
 import { type AdmissionPlugin, isCreateOf } from "./plugin.ts";
 import { hasTemplate, templateOf } from "./pod-templates.ts";
@@ -14,7 +14,10 @@ export const dependsOn: AdmissionPlugin = {
     const pod = request.object as Pod;
     if (!pod.metadata.annotations?.[DEPENDS_ON] || pod.spec.nodeName) return pod;
     const others = (pod.spec.schedulingGates ?? []).filter(({ name }) => name !== DEPENDS_ON);
-    return { ...pod, spec: { ...pod.spec, schedulingGates: [...others, { name: DEPENDS_ON }] } };
+    const { initContainers: all = [], ...rest } = pod.spec;
+    const initContainers = all.filter(({ name }) => !name?.startsWith(DEPENDS_ON_CONTAINER));
+    const schedulingGates = [...others, { name: DEPENDS_ON }];
+    return { ...pod, spec: { ...rest, ...(initContainers.length > 0 && { initContainers }), schedulingGates } };
   },
   validate({ resource, object }) {
     const pod = hasTemplate(resource) ? templateOf(resource, object) : (object as Pod);

@@ -9,7 +9,7 @@ import { TERMINATION_POLICY } from "./labels.ts";
 import { limitsOf, overheadOf } from "./limits.ts";
 import { oomScoreOf } from "./oom-score.ts";
 import { portMappingsOf } from "./port-mappings.ts";
-import type { ImageUser } from "./run-as.ts";
+import { type ImageUser, namedUser } from "./run-as.ts";
 import { RUNTIME_DEFAULT, containerSecurity, selinuxOf, sysctlsOf } from "./security.ts";
 
 /** Host-specific settings of a pod's sandbox. */
@@ -163,7 +163,7 @@ export function containerConfig(
   const user = own?.runAsUser ?? shared?.runAsUser;
   const group = own?.runAsGroup ?? shared?.runAsGroup;
   // The runtime rejects runAsGroup without a user, so fall back to the image's user.
-  const imageUser = user === undefined && group !== undefined ? settings.imageUser : undefined;
+  const imageUser = namedUser(pod, container) ?? (group === undefined ? undefined : settings.imageUser);
   const privileged = own?.privileged ?? false;
   const bare = privileged || own?.procMount === "Unmasked";
   const limits = limitsOf(container);

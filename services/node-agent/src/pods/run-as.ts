@@ -1,4 +1,4 @@
-import type { Container, Pod } from "@trireme/api";
+import { type Container, type Pod, RUN_AS_USERNAME } from "@trireme/api";
 
 /** The user that an image runs as, by name or UID. If neither is set, it runs as root. */
 export interface ImageUser {
@@ -21,6 +21,12 @@ export function userSettings(pod: Pod, container: Container): UserSettings {
   const group = own?.runAsGroup ?? shared?.runAsGroup;
   const nonRoot = own?.runAsNonRoot ?? shared?.runAsNonRoot ?? false;
   return { user, nonRoot, needsImage: nonRoot || (user === undefined && group !== undefined) };
+}
+
+/** Returns the user that an annotation names. It does not apply with `runAsNonRoot`, since any name may have UID 0. */
+export function namedUser(pod: Pod, container: Container): ImageUser | undefined {
+  const name = pod.metadata.annotations?.[RUN_AS_USERNAME + container.name];
+  return name && !userSettings(pod, container).nonRoot ? { name } : undefined;
 }
 
 /** Returns kubelet's error message if the container violates `runAsNonRoot`. Pure. */

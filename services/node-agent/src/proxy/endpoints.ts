@@ -1,7 +1,7 @@
 import type { Endpoint, EndpointSlice, Ipv4, Port, ServicePort } from "@trireme/api";
 import { MAX_WEIGHT, endpointWeights, isUnicastIpv4, parseIpv4, parsePort } from "@trireme/api";
 import type { Report } from "./fault.ts";
-import { type NodeNetwork, isPrivatePort } from "./node-network.ts";
+import { type NodeNetwork, isPodAddress, isPrivatePort } from "./node-network.ts";
 
 /** One endpoint of a Service's port. */
 export interface Target {
@@ -75,6 +75,14 @@ export function endpointsOf(
     );
   }
   return chosen.slice(0, MAX_TARGETS).map(([, entry]) => entry);
+}
+
+/** Returns the addresses of the ready pods or, if there are none, of the pods that are not terminating. */
+export function podAddressesOf(slices: readonly EndpointSlice[], network: NodeNetwork): Ipv4[] {
+  const all = slices.flatMap(({ endpoints = [] }) => endpoints).filter(({ conditions }) => !conditions?.terminating);
+  const ready = all.filter((endpoint) => poolOf(endpoint) === "ready");
+  const addresses = (ready.length > 0 ? ready : all).flatMap((endpoint) => parseIpv4(endpoint.addresses?.[0]) ?? []);
+  return [...new Set(addresses.filter((ip) => isPodAddress(network, ip)))].toSorted().slice(0, MAX_TARGETS);
 }
 
 /**

@@ -33,7 +33,9 @@ export function serviceTable(rules: readonly PortRule[]): NftTable {
     set(
       "hairpins",
       "ipv4_addr . ipv4_addr",
-      rules.flatMap((rule) => allTargets(rule).map((target) => `${target.ip} . ${target.ip}`)),
+      rules
+        .flatMap((rule) => [...allTargets(rule).map(({ ip }) => ip), ...(rule.fallback ?? [])])
+        .map((ip) => `${ip} . ${ip}`),
     ),
     ...servicePorts(rules),
     ...rules.flatMap(clientSets),
@@ -129,6 +131,11 @@ function serviceChains(rule: PortRule): [string, NftChain][] {
       chains.push(chain(balanced, ...sourceRanges.map((range) => `ip saddr ${range} goto ${external}`), "drop"));
     }
   }
+  if (rule.fallback?.length) {
+    const list = rule.fallback.map((ip, index) => `${index} : ${ip}`);
+    const select = `dnat to numgen random mod ${list.length} map { ${list.join(", ")} }`;
+    chains.push(chain(`all/${rule.clusterIP}`, `${FROM_OUTSIDE} jump mark-masquerade`, select));
+  }
   return chains;
 }
 
@@ -136,6 +143,7 @@ function serviceChains(rule: PortRule): [string, NftChain][] {
 function servicePorts(rules: readonly PortRule[]): [string, NftSet][] {
   const addresses: string[] = [];
   const nodePorts: string[] = [];
+  const fallbacks: string[] = [];
   const refused: string[] = [];
   const refusedPorts: string[] = [];
   for (const rule of rules) {
@@ -144,6 +152,7 @@ function servicePorts(rules: readonly PortRule[]): [string, NftSet][] {
     const keyOf = (ip: Ipv4): string => `${ip} . ${protocol} . ${port}`;
     if (targets.length > 0) addresses.push(`${keyOf(clusterIP)} : goto ${internal}`);
     else refused.push(`${keyOf(clusterIP)} : goto refuse`);
+    if (rule.fallback?.length) fallbacks.push(`${clusterIP} : goto all/${clusterIP}`);
     const isOpen = clusterTargets(rule).length > 0;
     if (isOpen) {
       addresses.push(...externalIPs.map((ip) => `${keyOf(ip)} : goto ${external}`));
@@ -155,6 +164,7 @@ function servicePorts(rules: readonly PortRule[]): [string, NftSet][] {
   }
   return [
     verdictMap("service-addresses", BY_ADDRESS, addresses),
+    verdictMap("service-fallbacks", "ipv4_addr", fallbacks),
     verdictMap("service-node-ports", BY_PORT, nodePorts),
     verdictMap("refused-addresses", BY_ADDRESS, refused),
     verdictMap("refused-node-ports", BY_PORT, refusedPorts),
@@ -184,6 +194,7 @@ function filters(): [string, NftChain][] {
       // A Service must not take over ports of the node's own processes, on any of its addresses.
       "fib daddr type local meta l4proto . th dport @cluster-ports return",
       `${ADDRESS_KEY} vmap @service-addresses`,
+      "ip daddr vmap @service-fallbacks",
       `${LOCAL} meta l4proto . th dport vmap @service-node-ports`,
     ),
     baseChain("filter-input", "filter hook input priority filter", ...input),

@@ -1,7 +1,7 @@
 import type { EndpointSlice, Ipv4, Ipv4Cidr, Port, Service } from "@trireme/api";
-import { isClusterPort, ipv4RangeOf, isUnicastIpv4, parseIpv4, parsePort } from "@trireme/api";
+import { ALL_PORTS, isClusterPort, ipv4RangeOf, isUnicastIpv4, parseIpv4, parsePort } from "@trireme/api";
 import type { Target } from "./endpoints.ts";
-import { endpointsOf, preferredEndpoints } from "./endpoints.ts";
+import { endpointsOf, podAddressesOf, preferredEndpoints } from "./endpoints.ts";
 import type { Report } from "./fault.ts";
 import type { NodeNetwork } from "./node-network.ts";
 import { NO_NETWORK, isPodAddress } from "./node-network.ts";
@@ -28,6 +28,8 @@ export interface PortRule {
   readonly localTargets?: readonly Target[];
   /** Cluster-wide targets. Set if `internalTrafficPolicy: Local` restricts `targets` to this node. */
   readonly clusterTargets?: readonly Target[];
+  /** Pods that receive the cluster IP's traffic that no port forwards. Set on the first port; see {@link ALL_PORTS}. */
+  readonly fallback?: readonly Ipv4[];
 }
 
 /** Returns all internal and external targets of a Service port. May contain duplicates. */
@@ -67,6 +69,7 @@ export function portRules(
       .externalAddresses(service, loadBalancerAddresses(service))
       .filter((ip) => !externalIPs.includes(ip));
     const sourceRanges = sourceRangesOf(service);
+    const fallbackPort = service.metadata.annotations?.[ALL_PORTS] === "true" ? service.spec.ports?.[0] : undefined;
     for (const port of service.spec.ports ?? []) {
       const protocol = PROTOCOLS[port.protocol ?? "TCP"];
       const number = parsePort(port.port);
@@ -92,6 +95,7 @@ export function portRules(
           ? { targets: local(), clusterTargets: targets }
           : { targets }),
         ...(service.spec.externalTrafficPolicy === "Local" ? { localTargets: local() } : {}),
+        ...(port === fallbackPort ? { fallback: podAddressesOf(own, network) } : {}),
       });
     }
   }

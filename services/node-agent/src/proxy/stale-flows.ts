@@ -54,6 +54,11 @@ export function staleFlows(before: readonly PortRule[], after: readonly PortRule
     const removed = [...addressesOf(rule)].filter((ip) => !kept.has(ip));
     return removed.length === 0 ? [] : [{ removed, filters: destinationsOf(rule) }];
   });
+  const remaining = new Set(after.flatMap(({ fallback = [] }) => fallback));
+  for (const { clusterIP, fallback = [] } of before) {
+    const removed = fallback.filter((ip) => !remaining.has(ip));
+    if (removed.length > 0) stale.push({ removed, filters: [["--orig-dst", clusterIP]] });
+  }
   if (stale.reduce((sum, { filters, removed }) => sum + filters.length * removed.length, 0) > MAX_RUNS) {
     return [["--orig-dst", before[0]!.clusterIP], ...stale.flatMap(({ filters }) => filters.slice(1))];
   }
