@@ -23,7 +23,7 @@ const FOLDER_LAYERS: Readonly<Record<string, readonly (readonly string[])[]>> = 
     ["objects"],
     ["local"],
     ["machine"],
-    ["access", "doctor", "monitoring"],
+    ["access", "compose", "doctor", "monitoring"],
     ["errors", "colour.ts", "progress.ts", "shell.ts", "table.ts"],
   ],
   "services/state-store": [

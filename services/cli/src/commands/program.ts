@@ -22,6 +22,7 @@ export const FAMILIES: readonly Family[] = [
   { names: ["image"], load: async () => [(await import("./image.ts")).imageCommand()] },
   { names: ["volume"], load: async () => [(await import("./volume.ts")).volumeCommand()] },
   { names: ["apply"], load: async () => (await import("./objects.ts")).objectCommands() },
+  { names: ["compose"], load: async () => [(await import("./compose.ts")).composeCommand()] },
   { names: ["secrets"], load: async () => [(await import("./secrets.ts")).secretsCommand()] },
   { names: ["get"], load: async () => [(await import("./get.ts")).getCommand()] },
   { names: ["describe"], load: async () => [(await import("./describe.ts")).describeCommand()] },

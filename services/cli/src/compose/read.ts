@@ -1,0 +1,143 @@
+import { accessSync, constants, existsSync, readFileSync, readdirSync, statSync } from "node:fs";
+import { basename, delimiter, dirname, join, relative, resolve } from "node:path";
+import {
+  ComposeError,
+  type ComposeErrorKind,
+  type Conversion,
+  type ConvertOptions,
+  type FileInfo,
+  type Files,
+  type Place,
+  type Project,
+  convert,
+  loadProject,
+} from "@trireme/compose";
+import type { Command } from "commander";
+import type { ErrorId } from "../errors/catalogue.ts";
+import { type SourcePlace, cliError } from "../errors/problem.ts";
+
+export interface ComposeOptions {
+  readonly projectName?: string;
+  readonly profile?: readonly string[];
+  readonly envFile?: readonly string[];
+  readonly strict?: boolean;
+}
+
+/** The default names, in compose's order of preference. */
+const NAMES = ["compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml"];
+const OVERRIDES = NAMES.map((name) => name.replace(".", ".override."));
+
+const ERROR_IDS: Readonly<Record<ComposeErrorKind, ErrorId>> = {
+  syntax: "yaml-syntax",
+  tab: "yaml-tab",
+  file: "file-not-found",
+  key: "compose-invalid",
+  value: "compose-invalid",
+  variable: "compose-invalid",
+  reference: "compose-invalid",
+};
+
+export function withComposeOptions(command: Command): Command {
+  const append = (value: string, previous: readonly string[] = []): string[] => [...previous, value];
+  return command
+    .option("-p, --project-name <name>", "name of the compose project and its namespace (default: its folder's name)")
+    .option("--profile <name>", "also run the services of this compose profile; repeatable", append)
+    .option("--env-file <file>", "read variables from this file instead of .env; repeatable", append)
+    .option("--strict", "fail if a key of the compose file would be ignored");
+}
+
+/** Returns whether a path is a compose file or a folder with one. Does not parse it, so that it may be malformed. */
+export function isCompose(path: string): boolean {
+  const type = stat(path)?.type;
+  if (type === "folder") return defaultFiles(path).length > 0;
+  if (type !== "file") return false;
+  const text = readFileSync(path, "utf8");
+  if (/^(?:apiVersion|kind):|^[\s{]*"apiVersion":/m.test(text)) return false;
+  return (
+    /^\uFEFF?(?:services|include|volumes|networks|name|version)\s*:|^[\s{]*"services":/m.test(text) ||
+    basename(path).includes("compose")
+  );
+}
+
+/** Loads files or folders; `-` is stdin. Without any, uses COMPOSE_FILE or searches upwards, as compose does. */
+export function readProject(given: readonly string[], options: ComposeOptions): Project {
+  const named = given.length > 0 ? given : (process.env.COMPOSE_FILE || nearestProject(resolve())).split(delimiter);
+  const [first = "", ...rest] = named.flatMap((path) => {
+    const found = stat(path)?.type === "folder" ? defaultFiles(path) : [path];
+    if (found.length > 0) return found.map((file) => resolve(file));
+    throw cliError("file-not-found", "no compose file found", {
+      place: path,
+      fix: "create compose.yaml, or name a file with -f",
+    });
+  });
+  const environment = new Map(Object.entries(process.env).map(([name, value = ""]) => [name, value]));
+  const { envFile, profile: profiles, projectName: name } = options;
+  const envFiles = envFile?.map((file) => resolve(file));
+  return withCliErrors(() =>
+    loadProject({ paths: [first, ...rest], files: createFiles(), environment, name, profiles, envFiles }),
+  );
+}
+
+export function convertProject(project: Project, options: ConvertOptions): Conversion {
+  return withCliErrors(() => convert(project, options));
+}
+
+/** Returns the place with a relative path, if the file is below the current directory. */
+export function shownPlace(place: Place): SourcePlace {
+  const file = relative(".", place.file);
+  return file.startsWith("..") ? place : { ...place, file };
+}
+
+function withCliErrors<T>(work: () => T): T {
+  try {
+    return work();
+  } catch (thrown) {
+    if (!(thrown instanceof ComposeError)) throw thrown;
+    const { fix, kind, message, place } = thrown;
+    throw cliError(ERROR_IDS[kind], message, { place: place && shownPlace(place), fix, cause: thrown });
+  }
+}
+
+/** Returns a folder's compose file, followed by its override file. */
+function defaultFiles(folder: string): string[] {
+  const [main, override] = [NAMES, OVERRIDES].map((names) => names.map((name) => join(folder, name)).find(existsSync));
+  if (main === undefined) return [];
+  return override === undefined ? [main] : [main, override];
+}
+
+function nearestProject(folder: string): string {
+  if (defaultFiles(folder).length > 0) return folder;
+  return folder === dirname(folder) ? resolve() : nearestProject(dirname(folder));
+}
+
+const SPECIAL: FileInfo = { type: "other", bytes: 0, isExecutable: false };
+
+/** Caches content, because a pipe can be read only once. */
+function createFiles(): Files {
+  const stdin = resolve("-");
+  const cache = new Map<string, Uint8Array>();
+  return {
+    stat: (path) => (path === stdin ? SPECIAL : stat(path)),
+    list: (path) => readdirSync(path),
+    read(path) {
+      const content = cache.get(path) ?? readFileSync(path === stdin ? 0 : path);
+      cache.set(path, content);
+      return content;
+    },
+  };
+}
+
+function stat(path: string): FileInfo | undefined {
+  try {
+    accessSync(path, constants.R_OK);
+    const info = statSync(path);
+    if (!info.isFile() && !info.isDirectory()) return SPECIAL;
+    return { type: info.isFile() ? "file" : "folder", bytes: info.size, isExecutable: (info.mode & 0o100) !== 0 };
+  } catch (thrown) {
+    const { code } = thrown as NodeJS.ErrnoException;
+    if (code === "ENOENT" || code === "ENOTDIR") return undefined;
+    // The data folders of earlier containers often belong to another user.
+    if (code === "EACCES" || code === "ELOOP") return SPECIAL;
+    throw thrown;
+  }
+}

@@ -1,0 +1,50 @@
+import type { Conversion, ReportEntry } from "@trireme/compose";
+import { type Paint, painter } from "../colour.ts";
+import { CliError, formatPlace } from "../errors/problem.ts";
+import { progressMode } from "../progress.ts";
+import { type ComposeOptions, shownPlace } from "./read.ts";
+
+/** Prints the result for each key on stderr. With `--strict`, throws if a key was ignored. */
+export function printReport(conversion: Conversion, { strict }: ComposeOptions): void {
+  const { report, warnings } = conversion;
+  const events = [
+    ...report.map((entry) => ({ type: "key", ...entry })),
+    ...warnings.map((message) => ({ type: "warning", message })),
+  ];
+  const lines =
+    progressMode() === "json"
+      ? events.map((event) => JSON.stringify(event))
+      : reportLines(conversion, painter(process.stderr));
+  process.stderr.write(`${lines.join("\n")}\n`);
+
+  const ignored = report.filter(({ outcome }) => outcome === "ignored");
+  if (!strict || ignored.length === 0) return;
+  throw new CliError(
+    ignored.map(({ key, place, reason, section }) => ({
+      id: "compose-strict",
+      message: `${section && `${section}.`}${key} would be ignored: ${reason}`,
+      place: shownPlace(place),
+    })),
+  );
+}
+
+function reportLines({ name, report, services, warnings }: Conversion, paint: Paint): string[] {
+  const lines = [paint("bold", `project ${name}`)];
+  for (const [section, entries] of Map.groupBy(report, (entry) => entry.section)) {
+    const service = services.find(({ key }) => section === `services.${key}`);
+    const result = service
+      ? ` -> ${service.kind} ${service.name}`
+      : section.startsWith("services.")
+        ? " -> no workload"
+        : "";
+    if (section !== "") lines.push(paint("bold", section) + result);
+    const { honoured = [], adapted = [], ignored = [] } = Object.groupBy(entries, ({ outcome }) => outcome);
+    const textOf = ({ key, reason }: ReportEntry): string => `${key}: ${reason}`;
+    if (honoured.length > 0)
+      lines.push(`  ${paint("green", "honoured")}  ${[...new Set(honoured.map(({ key }) => key))].join(", ")}`);
+    for (const entry of adapted) lines.push(`  ${paint("cyan", "adapted")}   ${textOf(entry)}`);
+    for (const entry of ignored)
+      lines.push(`  ${paint("yellow", "ignored")}   ${textOf(entry)} (${formatPlace(shownPlace(entry.place))})`);
+  }
+  return [...lines, ...warnings.map((text) => `${paint("yellow", "warning")}: ${text}`)];
+}
