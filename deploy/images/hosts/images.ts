@@ -110,7 +110,7 @@ const node: FilesLayer = {
 /** Returns the `copy` entries for the named bundles and the CLI. */
 const bundlesOf = (names: readonly string[]): Readonly<Record<string, string>> =>
   Object.fromEntries(
-    [...names.map((name) => `${name}.mjs`), "cli.mjs", "cli"].map((file) => [
+    [...names.flatMap((name) => [`${name}.mjs`, `${name}.js`]), "cli.mjs", "cli"].map((file) => [
       `opt/trireme/.build/${file}`,
       `../../../.build/${file}`,
     ]),

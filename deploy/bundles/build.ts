@@ -1,0 +1,73 @@
+// Bundles the services and the command line into the directory given as the argument.
+import { rmSync } from "node:fs";
+import { builtinModules } from "node:module";
+import { type BuildOptions, type Plugin, build } from "esbuild";
+
+const outdir = process.argv[2]!;
+const SERVICES = ["state-store", "control", "scheduler", "controllers", "node-agent", "dns", "supervisor", "balancer"];
+const PROGRAMS = {
+  ...Object.fromEntries(SERVICES.map((name) => [name, `services/${name}/src/main.ts`])),
+  // The apiserver's worker thread for YAML.
+  yaml: "services/apiserver/src/yaml/main.ts",
+};
+
+/**
+ * Turns imports of Node's modules into calls of `require`. An import evaluates all lazy exports: for node:http, it
+ * loads a WebSocket client, which takes 100 ms and 13 MB.
+ */
+const requireBuiltins: Plugin = {
+  name: "require-builtins",
+  setup(plugin) {
+    plugin.onResolve({ filter: new RegExp(`^(node:)?(${builtinModules.join("|")})$`) }, ({ kind, path }) =>
+      kind !== "require-call" ? { path, namespace: "builtin", sideEffects: false } : undefined,
+    );
+    plugin.onLoad({ filter: /./, namespace: "builtin" }, ({ path }) => ({
+      contents: `module.exports = process.getBuiltinModule("${path}");`,
+    }));
+  },
+};
+
+const common = {
+  outdir,
+  bundle: true,
+  platform: "node",
+  format: "esm",
+  target: "node24",
+  minifySyntax: true,
+  minifyWhitespace: true,
+  sourcemap: "external",
+  logLevel: "warning",
+  plugins: [requireBuiltins],
+} satisfies BuildOptions;
+
+/** Defines the variables that CommonJS packages use. */
+const commonJs = (meta: string): string =>
+  `const require=process.getBuiltinModule("module").createRequire(${meta}.url),` +
+  `__filename=${meta}.filename,__dirname=${meta}.dirname;`;
+
+await Promise.all([
+  // NAME.js is a script that evaluates to a function. NAME.mjs, a copy of loader.ts, runs it.
+  build({
+    ...common,
+    entryPoints: PROGRAMS,
+    define: { "import.meta": "__meta" },
+    banner: { js: `(async function(__meta){"use strict";${commonJs("__meta")}` },
+    footer: { js: "})" },
+  }),
+  build({
+    ...common,
+    entryPoints: Object.keys(PROGRAMS).map((name) => ({ in: "deploy/bundles/loader.ts", out: name })),
+    outExtension: { ".js": ".mjs" },
+    sourcemap: false,
+  }),
+  // Each command loads only the chunks that it needs.
+  build({
+    ...common,
+    entryPoints: { cli: "services/cli/src/main.ts" },
+    outExtension: { ".js": ".mjs" },
+    banner: { js: commonJs("import.meta") },
+    splitting: true,
+    chunkNames: "cli/[name]-[hash]",
+  }),
+]);
+rmSync(`${outdir}/code-cache`, { recursive: true, force: true });
