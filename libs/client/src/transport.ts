@@ -2,6 +2,7 @@ import { type Clock, TriremeError, sleep, systemClock } from "@trireme/base";
 import { type Logger, type Registry, silentLogger } from "@trireme/telemetry";
 import type { IncomingMessage } from "node:http";
 import { ApiServer, type ClientTls, ExchangeError, type OpenedRequest, type Outgoing } from "./api-server.ts";
+import { ListQueue } from "./list-queue.ts";
 import { type ClientMetrics, clientMetrics } from "./metrics.ts";
 import { ServerPool } from "./server-pool.ts";
 import { type ClientTiming, DEFAULT_TIMING } from "./timing.ts";
@@ -17,6 +18,8 @@ export type TransportOptions = ClientIdentity & {
   readonly registry?: Registry;
   readonly clock?: Clock;
   readonly timing?: Partial<ClientTiming>;
+  /** For clients with many informers; see {@link ListQueue}. */
+  readonly queueLists?: true;
 };
 
 /** Maximum response size. A list of 10,000 pods is about 50 MB. */
@@ -41,6 +44,7 @@ export interface OpenResponse {
 export class Transport {
   readonly timing: ClientTiming;
   readonly clock: Clock;
+  readonly lists: ListQueue | undefined;
   private readonly pool: ServerPool;
   private readonly servers = new Map<string, ApiServer>();
   private readonly tls: ClientTls;
@@ -52,6 +56,7 @@ export class Transport {
   constructor(options: TransportOptions) {
     this.timing = { ...DEFAULT_TIMING, ...options.timing };
     this.clock = options.clock ?? systemClock;
+    this.lists = options.queueLists && new ListQueue(this.clock);
     this.log = options.log ?? silentLogger;
     this.metrics = clientMetrics(options.registry);
     this.pool = new ServerPool(options.servers);

@@ -86,7 +86,7 @@ export function openComponentClients(
   return {
     identity: name,
     connect: (fence) => {
-      const created = createApiClient({ ...client, fence });
+      const created = createApiClient({ ...client, fence, queueLists: true });
       servers.addClient(created, apiServers);
       return created;
     },
