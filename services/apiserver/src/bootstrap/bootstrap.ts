@@ -81,15 +81,17 @@ export async function bootstrap(options: BootstrapOptions): Promise<void> {
 }
 
 async function ensureAll(options: BootstrapOptions): Promise<void> {
-  const { pipeline, cache, reads, serviceCidr, apiServers, self } = options;
-  for (const name of SYSTEM_NAMESPACES) {
-    await createOnce(pipeline, NAMESPACES as Resource, undefined, { metadata: { name } });
-  }
+  const { pipeline, cache, reads, serviceCidr, self } = options;
+  // This also brings the cache up to date, which createOnce relies on.
+  const hosts = await freshHosts(cache, reads);
+  // Independent objects are created in parallel, so that the store can batch the writes.
+  await Promise.all(
+    SYSTEM_NAMESPACES.map((name) => createOnce(options, NAMESPACES as Resource, undefined, { metadata: { name } })),
+  );
   // Create the host record early, since machines may join immediately. Only the first server creates its own record;
   // all other records are created on join.
-  const hosts = await freshHosts(cache, reads);
   if (!hosts.some((host) => host.role === "server")) {
-    await ensureEndpoints(pipeline, apiServers);
+    await ensureEndpoints(options);
     if (self !== undefined) await recordFirstServer(pipeline, self.record, Date.now());
   }
   // After an upgrade, record that this server trusts the node CA. That CA is used only once all servers trust it.
@@ -99,24 +101,24 @@ async function ensureAll(options: BootstrapOptions): Promise<void> {
   }
   if (self?.nodeCa !== undefined) {
     const object = { metadata: { name: NODE_CA_CONFIGMAP }, data: { "ca.crt": self.nodeCa } };
-    await createOnce(pipeline, CONFIGMAPS as Resource, "kube-public", object);
+    await createOnce(options, CONFIGMAPS as Resource, "kube-public", object);
   }
   if (options.rootCa !== undefined) {
     const object = extensionAuthentication(options.rootCa);
-    await createOnce(pipeline, CONFIGMAPS as Resource, "kube-system", object);
+    await createOnce(options, CONFIGMAPS as Resource, "kube-system", object);
   }
-  // Create the system PriorityClasses before the default roles, so that they exist before clients can create pods.
-  for (const priorityClass of SYSTEM_PRIORITY_CLASSES) {
-    await createOnce(pipeline, PRIORITYCLASSES as Resource, undefined, priorityClass);
-  }
+  // Create the classes before the default roles, so that they exist before clients can create pods.
+  await Promise.all([
+    ...SYSTEM_PRIORITY_CLASSES.map((one) => createOnce(options, PRIORITYCLASSES as Resource, undefined, one)),
+    createOnce(options, STORAGECLASSES as Resource, undefined, LOCAL_PATH),
+    createOnce(options, INGRESSCLASSES as Resource, undefined, INGRESS_CLASS),
+  ]);
   await ensureDefaultPolicy(pipeline, CALLER);
-  await createOnce(pipeline, SERVICES as Resource, "default", kubernetesService(serviceCidr));
-  await createOnce(pipeline, STORAGECLASSES as Resource, undefined, LOCAL_PATH);
-  await createOnce(pipeline, INGRESSCLASSES as Resource, undefined, INGRESS_CLASS);
+  await createOnce(options, SERVICES as Resource, "default", kubernetesService(serviceCidr));
   await ensureServiceCidr(pipeline, cache, CALLER, serviceCidr, Date.now());
   await ensureIpAddresses(pipeline, cache, CALLER);
   await ensureApiServices(pipeline, cache, CALLER);
-  await ensureSettings(pipeline);
+  await ensureSettings(options);
 }
 
 /** Returns the ConfigMap from which extension API servers read the CAs and client names to trust. */
@@ -134,11 +136,12 @@ function extensionAuthentication(ca: string): KubeObject {
 }
 
 /** Ensures that the cluster settings ConfigMap exists and that its description annotation is up to date. */
-async function ensureSettings(pipeline: RequestPipeline): Promise<void> {
+async function ensureSettings(options: BootstrapOptions): Promise<void> {
+  const { pipeline } = options;
   const { namespace, name } = SETTINGS_CONFIGMAP;
   const resource = CONFIGMAPS as Resource;
   const annotations = { "kubernetes.io/description": describeClusterSettings() };
-  await createOnce(pipeline, resource, namespace, { metadata: { name, annotations } });
+  await createOnce(options, resource, namespace, { metadata: { name, annotations } });
   const { metadata } = (await pipeline.get(CALLER, { resource, namespace, name })).object;
   if (deepEqual({ ...metadata.annotations, ...annotations }, metadata.annotations)) return;
   await pipeline.patch(CALLER, { resource, namespace, name }, { type: "merge", body: { metadata: { annotations } } });
@@ -159,18 +162,13 @@ const INGRESS_CLASS: IngressClass = {
 };
 
 async function createOnce(
-  pipeline: RequestPipeline,
+  { pipeline, cache }: BootstrapOptions,
   resource: Resource,
   namespace: string | undefined,
   object: KubeObject,
 ): Promise<void> {
-  try {
-    // Read first to avoid a write, since the object usually exists.
-    await pipeline.get(CALLER, { resource, namespace, name: object.metadata.name! });
-    return;
-  } catch (thrown) {
-    if (!hasCode(thrown, "NotFound")) throw thrown;
-  }
+  const name = object.metadata.name!;
+  if (cache.of(resource).get(namespace === undefined ? name : `${namespace}/${name}`) !== undefined) return;
   try {
     await pipeline.create(CALLER, { resource, namespace }, object, {});
   } catch (thrown) {
@@ -191,11 +189,12 @@ function kubernetesService(serviceCidr: string): Service {
   } as Service;
 }
 
-async function ensureEndpoints(pipeline: RequestPipeline, apiServers: readonly string[]): Promise<void> {
+async function ensureEndpoints(options: BootstrapOptions): Promise<void> {
+  const { pipeline, apiServers } = options;
   const resource = ENDPOINTSLICES as Resource;
   const wanted = kubernetesEndpoints(apiServers);
   const target = { resource, namespace: "default", name: "kubernetes" };
-  await createOnce(pipeline, resource, "default", wanted);
+  await createOnce(options, resource, "default", wanted);
   const present = (await pipeline.get(CALLER, target)).object as EndpointSlice;
   if (deepEqual(addressesOf(present), addressesOf(wanted)) && deepEqual(present.ports, wanted.ports)) return;
   const { endpoints, ports } = wanted;

@@ -13,7 +13,7 @@ import type { RequestPipeline } from "../../pipeline/pipeline.ts";
 import { deepEqual } from "../../registry/equality.ts";
 import type { ConsistentReads } from "../../storage/consistent-reads.ts";
 import type { WatchCache } from "../../storage/watch-cache.ts";
-import { type HostRecord, freshHosts } from "../../auth/node/host-records.ts";
+import { type HostRecord, cachedHosts, freshHosts, subscribeHosts } from "../../auth/node/host-records.ts";
 import { JOIN_CALLER } from "./record-host.ts";
 
 /** Interval between Lease renewals. */
@@ -55,6 +55,16 @@ export class ServerList {
   }
 
   start(): void {
+    const { cache, log } = this.parts;
+    const count = (): number => cachedHosts(cache).filter(({ role }) => role === "server").length;
+    let known = count();
+    // List a new server at once. Otherwise machines that start with it in their configuration would drop it again.
+    subscribeHosts(cache, () => {
+      const before = known;
+      known = count();
+      if (known <= before || this.stopped) return;
+      this.reconcile().catch((err: unknown) => log.debug("failed to reconcile server list", { err }));
+    });
     void this.turn();
   }
 
