@@ -70,7 +70,7 @@ async function listedServers(): Promise<string[]> {
 
 beforeAll(async () => {
   await machines.add("server1", "server2", "server3", "server4", "node1", "node2");
-  await machines.follow("One machine");
+  await machines.follow("A server and a node");
   nodeToken = machines.newestToken;
   ({ client, close: closeClient } = await followingClient(KUBECONFIG));
 }, 300_000);
@@ -83,7 +83,7 @@ afterAll(async () => {
 
 describe("machines that join", () => {
   it("has commands to follow", () => {
-    expect(readmeCommands("One machine").map(({ host }) => host)).toEqual(["server1", "server1", "node1"]);
+    expect(readmeCommands("A server and a node").map(({ host }) => host)).toEqual(["server1", "server1", "node1"]);
     expect(readmeCommands("Three servers")).toHaveLength(4);
     expect(readmeCommands("Replace a failed server")).toHaveLength(2);
   });

@@ -72,7 +72,7 @@ async function moveBehindRouter(host: string): Promise<string> {
 beforeAll(async () => {
   await machines.add("server1", "node1", "node2");
   machines.addresses.set("node2", await moveBehindRouter("node2"));
-  await machines.follow("One machine");
+  await machines.follow("A server and a node");
   await machines.type({ host: "server1", command: "./tri token create --role node" });
   const join = "--join https://10.0.0.11:6443 --token TOKEN";
   await machines.type({ host: "node2", command: `./tri agent --name node2 --address 10.0.0.22 ${join}` });
