@@ -1,5 +1,4 @@
 // Bundles the services and the command line into the directory given as the argument.
-import { rmSync } from "node:fs";
 import { builtinModules } from "node:module";
 import { type BuildOptions, type Plugin, build } from "esbuild";
 
@@ -70,4 +69,3 @@ await Promise.all([
     chunkNames: "cli/[name]-[hash]",
   }),
 ]);
-rmSync(`${outdir}/code-cache`, { recursive: true, force: true });

@@ -39,7 +39,7 @@ export { isAlive, processIdOf, readLivePid, readPidFile, writePidFile } from "./
 export {
   type Programs,
   NODE_ENVIRONMENT,
-  NODE_FLAGS,
+  SMALL_NODE_FLAGS,
   STORE_NODE_FLAGS,
   childrenOf,
   criSocketOf,

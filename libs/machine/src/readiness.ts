@@ -1,5 +1,6 @@
 import { readFileSync } from "node:fs";
-import { type RequestOptions, request } from "node:https";
+import { Agent, type RequestOptions, request } from "node:https";
+import { createSecureContext } from "node:tls";
 import { TriremeError, sleep } from "@trireme/base";
 import { type Machine, PORTS, isNode } from "./machine.ts";
 
@@ -13,7 +14,9 @@ const REQUEST_TIMEOUT_MS = 10_000;
 export async function waitReady(host: Machine): Promise<void> {
   const deadline = performance.now() + READY_TIMEOUT_MS;
   for (const endpoint of endpointsOf(host)) {
-    while (!(await respondsOk({ host: host.address, ...endpoint }))) {
+    // Reuse the connection, because handshakes slow down a starting machine.
+    const agent = new Agent({ keepAlive: true, secureContext: createSecureContext(endpoint) });
+    while (!(await respondsOk({ host: host.address, ...endpoint, agent }))) {
       if (performance.now() > deadline) {
         throw new TriremeError(
           "Timeout",
@@ -22,6 +25,7 @@ export async function waitReady(host: Machine): Promise<void> {
       }
       await sleep(POLL_MS);
     }
+    agent.destroy();
   }
 }
 
@@ -37,7 +41,7 @@ function endpointsOf(host: Machine): RequestOptions[] {
 
 function respondsOk(options: RequestOptions): Promise<boolean> {
   return new Promise((resolve) => {
-    const probe = request({ ...options, path: "/readyz", agent: false, timeout: REQUEST_TIMEOUT_MS });
+    const probe = request({ ...options, path: "/readyz", timeout: REQUEST_TIMEOUT_MS });
     probe.on("response", (response) => {
       response.resume();
       resolve(response.statusCode === 200);

@@ -1,5 +1,6 @@
 import { readFileSync } from "node:fs";
 import { Agent, get } from "node:https";
+import { createSecureContext } from "node:tls";
 import { sleep } from "@trireme/base";
 import { type CheckResult, type ServerHealth, UNKNOWN_HEALTH, decideHealth } from "./decide.ts";
 
@@ -67,7 +68,10 @@ export class HealthChecker {
       certFile === undefined || keyFile === undefined
         ? {}
         : { cert: readFileSync(certFile), key: readFileSync(keyFile) };
-    this.agent = new Agent({ ca: readFileSync(caFile), ...identity, keepAlive: true });
+    this.agent = new Agent({
+      secureContext: createSecureContext({ ca: readFileSync(caFile), ...identity }),
+      keepAlive: true,
+    });
     this.setServers(options.servers);
   }
 

@@ -17,7 +17,7 @@ export interface Programs {
 const STORE_NICE = -10;
 
 /** Suppresses the warning for the experimental Node API that `collectWhenIdle` uses. */
-export const NODE_FLAGS = ["--disable-warning=ExperimentalWarning"];
+const NODE_FLAGS = ["--disable-warning=ExperimentalWarning"];
 
 /**
  * Makes malloc return freed memory to the kernel. Unless the thresholds are fixed, glibc raises them up to 32 MiB after
@@ -34,6 +34,9 @@ export const NODE_ENVIRONMENT = {
  * more often; the old generation may grow by a third between collections instead of doubling.
  */
 export const STORE_NODE_FLAGS = [...NODE_FLAGS, "--max-semi-space-size=2", "--heap-growing-percent=30"];
+
+/** For processes that hold little state. Their young generation need not grow. */
+export const SMALL_NODE_FLAGS = [...NODE_FLAGS, "--max-semi-space-size=2"];
 
 /** Returns the processes to run on a host, in start order. */
 export function childrenOf(file: HostFile, host: Machine, programs: Programs): ChildSpec[] {
@@ -105,7 +108,7 @@ function nodeChildren(file: HostFile, host: Machine, programs: Programs): ChildS
       `--cluster-name=${file.cluster}`,
       `--shutdown-file=${shutdownFileOf(host)}`,
     ]),
-    bundle(host, programs, "dns", "dns", common),
+    bundle(host, programs, "dns", "dns", common, SMALL_NODE_FLAGS),
     ingress(host),
   ];
 }

@@ -3,9 +3,9 @@ import {
   type ChildSpec,
   type Machine,
   NODE_ENVIRONMENT,
-  NODE_FLAGS,
   PORTS,
   type Programs,
+  SMALL_NODE_FLAGS,
   specFileOf,
   supervisorCommand,
 } from "@trireme/machine";
@@ -37,7 +37,13 @@ export function holdFileOf(host: Machine): string {
 export function balancerChild(plan: ClusterPlan, programs: Programs): ChildSpec {
   return {
     name: "balancer",
-    command: [programs.node, ...NODE_FLAGS, `${programs.bundles}/balancer.mjs`, `--config=${plan.dir}/balancer.json`],
+    command: [
+      programs.node,
+      ...SMALL_NODE_FLAGS,
+      `${programs.bundles}/balancer.mjs`,
+      `--config=${plan.dir}/balancer.json`,
+    ],
+    needsFile: `${plan.dir}/pki/balancer.crt`,
     env: NODE_ENVIRONMENT,
     logFile: `${plan.dir}/log/balancer.log`,
     pidFile: `${plan.dir}/run/balancer.pid`,

@@ -1,27 +1,55 @@
-import { type ConfigMap, type Node, isNodeReady } from "@trireme/api";
+import { type ConfigMap, type Node, SETTINGS_CONFIGMAP, isNodeReady } from "@trireme/api";
 import { TriremeError, sleep } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
+import { waitReady } from "@trireme/machine";
 import { HOST_LABEL, hostRecordName } from "@trireme/pki";
 import type { Progress } from "../progress.ts";
 import { tryGet, withAdminClient } from "./api.ts";
 import type { ClusterPlan } from "./cluster-plan.ts";
+import { findElections } from "./elections.ts";
 
 /** Startup usually takes seconds, but minutes on an overloaded machine. */
 const READY_TIMEOUT_MS = 120_000;
-/** Poll interval. Not shorter, because each failed request costs a TLS handshake while the machine is busy. */
+/** Poll interval. Not shorter, because requests take CPU time from the starting cluster. */
 const POLL_MS = 100;
 
 /**
  * Waits until a server is reachable through the load balancer and ready to accept joins. Returns the names of the hosts
  * that have already joined.
  */
-export async function waitForApi(plan: ClusterPlan, progress: Progress): Promise<ReadonlySet<string>> {
-  return withAdminClient(plan, (client) => progress.step("API ready", () => waitForServerRecord(plan, client)));
+export async function waitForApi(plan: ClusterPlan, isNew: boolean, progress: Progress): Promise<ReadonlySet<string>> {
+  return withAdminClient(plan, (client) =>
+    progress.step("API ready", async () => {
+      if (isNew) await waitForBootstrap(plan, client);
+      return waitForServerRecord(plan, client);
+    }),
+  );
 }
 
-/** Waits until every node is Ready. */
+/** Waits until every node is Ready and the control plane has its leaders. */
 export async function waitForNodes(plan: ClusterPlan, progress: Progress): Promise<void> {
-  await withAdminClient(plan, (client) => progress.step("nodes ready", () => waitForNodesReady(plan, client)));
+  await withAdminClient(plan, async (client) => {
+    await progress.step("nodes ready", () => waitForNodesReady(plan, client));
+    await progress.step("controllers ready", () => waitForLeaders(plan, client));
+  });
+}
+
+/** Waits until the first server of a new cluster has created the default objects, of which the settings are the last. */
+async function waitForBootstrap(plan: ClusterPlan, client: ApiClient): Promise<void> {
+  // Polling the server directly is much cheaper than failed requests through the load balancer.
+  await waitReady({ ...plan.servers[0]!, withNode: undefined });
+  const path = `/api/v1/namespaces/${SETTINGS_CONFIGMAP.namespace}/configmaps/${SETTINGS_CONFIGMAP.name}`;
+  await poll(
+    async () => (await tryGet(client, path)) !== undefined,
+    () => `the default objects were not created; see control.log in ${plan.dir}/hosts/server1/log`,
+  );
+}
+
+function waitForLeaders(plan: ClusterPlan, client: ApiClient): Promise<void> {
+  return poll(
+    () => findElections(client).then((leaders) => "scheduler" in leaders && "controllers" in leaders),
+    () => `scheduler and controllers have no leader; see control.log in ${plan.dir}/hosts/server1/log`,
+  );
 }
 
 /** Waits for a server's host record. The first server of a new cluster creates its own before it accepts joins. */

@@ -1,5 +1,5 @@
 import { existsSync } from "node:fs";
-import { type Programs, createCgroup, enterCgroup } from "@trireme/machine";
+import { type Programs, createCgroup, enterCgroup, readHostFile } from "@trireme/machine";
 import { builtinImages, loadImages } from "../machine/images.ts";
 import { findPrograms } from "../machine/programs.ts";
 import type { Progress } from "../progress.ts";
@@ -23,15 +23,16 @@ export async function up(options: UpOptions, progress: Progress): Promise<Cluste
   const fresh = keeperPid(plan) === undefined;
   if (fresh) await clearStaleState(plan);
   else await restoreHosts(plan);
-  await Promise.all([
-    progress.step("network", () => createNetwork(plan)),
-    progress.step("identities", () => createIdentities(plan)),
-  ]);
-  await progress.step("processes", () => startProcesses(plan, programs));
+  await progress.step("network", () => createNetwork(plan));
+  const isNew = plan.servers.length > 0 && plan.servers.every(({ dir }) => readHostFile(dir) === undefined);
+  // Containerd needs no certificates, so it loads images while they are issued.
+  if (isNew) await startProcesses(plan, programs);
+  const started = progress.step("identities", () => createIdentities(plan)).then(() => startProcesses(plan, programs));
+  if (!isNew) await started;
   const images = builtinImages();
   await Promise.all([
     ...plan.nodes.map((node) => progress.step(`${node.name}: images`, () => loadImages(node, images))),
-    joinAndWait(plan, programs, progress),
+    started.then(() => joinAndWait(plan, isNew, programs, progress)),
   ]);
   return plan;
 }
@@ -46,8 +47,8 @@ function enterClusterCgroup(plan: ClusterPlan): void {
 }
 
 /** Waits for the API, joins missing hosts and waits for the nodes. */
-async function joinAndWait(plan: ClusterPlan, programs: Programs, progress: Progress): Promise<void> {
-  const recorded = await waitForApi(plan, progress);
+async function joinAndWait(plan: ClusterPlan, isNew: boolean, programs: Programs, progress: Progress): Promise<void> {
+  const recorded = await waitForApi(plan, isNew, progress);
   await joinHosts(plan, programs, recorded, progress);
   await waitForNodes(plan, progress);
 }
