@@ -16,7 +16,7 @@ function nowOf(current: MetricValueStatus | undefined, target: MetricTarget): st
     const wanted = `${target.averageUtilization}%`;
     return `${current?.averageUtilization === undefined ? "<unknown>" : `${current.averageUtilization}%`}/${wanted}`;
   }
-  return `${current?.averageValue ?? "<unknown>"}/${target.averageValue ?? target.value ?? "<auto>"}`;
+  return `${current?.averageValue ?? current?.value ?? "<unknown>"}/${target.averageValue ?? target.value ?? "<auto>"}`;
 }
 
 function targetText(spec: MetricSpec, status: MetricStatus | undefined): string {
@@ -27,26 +27,17 @@ function targetText(spec: MetricSpec, status: MetricStatus | undefined): string 
     const { name, container, target } = spec.containerResource;
     return `${name}/${container}: ${nowOf(status?.containerResource?.current, target)}`;
   }
-  return `<unknown type>/${spec.type}`;
-}
-
-function sameMetric(spec: MetricSpec, status: MetricStatus): boolean {
+  if (spec.pods !== undefined) return nowOf(status?.pods?.current, spec.pods.target);
+  const { target } = spec.object ?? spec.external ?? {};
+  if (target === undefined) return "<unknown type>";
   return (
-    spec.type === status.type &&
-    spec.resource?.name === status.resource?.name &&
-    spec.containerResource?.name === status.containerResource?.name &&
-    spec.containerResource?.container === status.containerResource?.container
+    nowOf((status?.object ?? status?.external)?.current, target) + (target.averageValue === undefined ? "" : " (avg)")
   );
 }
 
 function targetsText({ spec, status }: HorizontalPodAutoscaler): string {
   const metrics = spec.metrics ?? [];
-  const shown = metrics.slice(0, TARGETS_SHOWN).map((metric) =>
-    targetText(
-      metric,
-      status?.currentMetrics?.find((one) => sameMetric(metric, one)),
-    ),
-  );
+  const shown = metrics.slice(0, TARGETS_SHOWN).map((metric, i) => targetText(metric, status?.currentMetrics?.[i]));
   const more = metrics.length - shown.length;
   return shown.length === 0 ? "<none>" : `${shown.join(", ")}${more > 0 ? ` + ${more} more...` : ""}`;
 }

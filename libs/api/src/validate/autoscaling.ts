@@ -1,6 +1,8 @@
 import type { HPAScalingRules, HorizontalPodAutoscaler, MetricSpec, MetricTarget } from "../kinds.ts";
 import { parseQuantity, isQuantity } from "../quantity.ts";
 import type { Problems } from "./field-error.ts";
+import { validateSelector } from "./metadata.ts";
+import { pathSegmentProblems } from "./names.ts";
 
 const MAX_PERIOD_SECONDS = 1800;
 const MAX_WINDOW_SECONDS = 3600;
@@ -13,6 +15,7 @@ const SOURCES = {
   Object: "object",
   External: "external",
 } as const;
+type Source = (typeof SOURCES)[keyof typeof SOURCES];
 
 export function validateAutoscaler({ spec }: HorizontalPodAutoscaler, problems: Problems): void {
   if (spec === undefined) return;
@@ -47,24 +50,41 @@ function validateMetric(metric: MetricSpec, at: string, problems: Problems): voi
       problems.forbidden(`${at}.${other}`, "must populate the given metric source only");
     }
   }
-  const source = own === "resource" || own === "containerResource" ? metric[own] : undefined;
-  if (source?.target !== undefined) validateTarget(source.target, `${at}.${own}.target`, problems);
+  const source = metric[own];
+  if (source?.target !== undefined) validateTarget(own, source.target, `${at}.${own}.target`, problems);
+  if (source === undefined || !("metric" in source)) return;
+  // These names become parts of a request path.
+  const names = { "metric.name": source.metric?.name, "describedObject.name": metric.object?.describedObject?.name };
+  for (const [field, name] of Object.entries(names)) {
+    if (name) problems.each(`${at}.${own}.${field}`, name, pathSegmentProblems(name));
+  }
+  if (source.metric?.selector) validateSelector(source.metric.selector, `${at}.${own}.metric.selector`, problems);
 }
 
-function validateTarget(target: MetricTarget, at: string, problems: Problems): void {
-  const { averageUtilization: utilization, averageValue: amount } = target;
+function validateTarget(source: Source, target: MetricTarget, at: string, problems: Problems): void {
+  const { averageUtilization: utilization, averageValue, value } = target;
   if (!["Utilization", "Value", "AverageValue"].includes(target.type)) {
     problems.notSupported(`${at}.type`, target.type, ["Utilization", "Value", "AverageValue"]);
   }
-  if (utilization === undefined && amount === undefined) {
+  if (source === "pods") {
+    if (averageValue === undefined)
+      problems.required(`${at}.averageValue`, "must specify a positive target averageValue");
+  } else if (source === "object" || source === "external") {
+    if (value === undefined && averageValue === undefined) {
+      problems.required(`${at}.averageValue`, "must set either a target value or averageValue");
+    } else if (source === "external" && value !== undefined && averageValue !== undefined) {
+      problems.forbidden(`${at}.value`, "may not set both a target value for metric and a per-pod target");
+    }
+  } else if (utilization === undefined && averageValue === undefined) {
     problems.required(`${at}.averageUtilization`, "must set either a target raw value or a target utilization");
-  } else if (utilization !== undefined && amount !== undefined) {
+  } else if (utilization !== undefined && averageValue !== undefined) {
     problems.forbidden(`${at}.averageValue`, "may not set both a target raw value and a target utilization");
   }
   if (utilization !== undefined && utilization < 1)
     problems.invalid(`${at}.averageUtilization`, utilization, "must be greater than 0");
-  if (isQuantity(amount) && parseQuantity(amount!).nanos <= 0n) {
-    problems.invalid(`${at}.averageValue`, amount, "must be positive");
+  for (const [field, amount] of Object.entries({ averageValue, value })) {
+    if (isQuantity(amount) && parseQuantity(amount!).nanos <= 0n)
+      problems.invalid(`${at}.${field}`, amount, "must be positive");
   }
 }
 

@@ -121,9 +121,6 @@ const FIELDS: Readonly<Record<string, readonly UnenforcedField[]>> = {
   ],
   persistentvolumeclaims: claimFields("spec"),
   "statefulsets.apps": claimFields("spec.volumeClaimTemplates.spec"),
-  "horizontalpodautoscalers.autoscaling": ["pods", "object", "external"].map((source) =>
-    field(`spec.metrics.${source}`),
-  ),
   "endpointslices.discovery.k8s.io": [field("addressType", "only IPv4 endpoints receive traffic", isNot("IPv4"))],
   "ingresses.networking.k8s.io": [
     field("spec.defaultBackend.resource"),

@@ -65,6 +65,8 @@ const RULES: Readonly<Record<ClusterWide, readonly PolicyRule[]>> = {
     ruleFor("get", "autoscaling", "horizontalpodautoscalers"),
     ruleFor("update", "autoscaling", "horizontalpodautoscalers/status"),
     ruleFor("get update", "*", "*/scale"),
+    ruleFor("get list", "custom.metrics.k8s.io", "*"),
+    ruleFor("get list", "external.metrics.k8s.io", "*"),
   ],
   "ingress-controller": [ruleFor("update", "networking.k8s.io", "ingresses/status")],
   "job-controller": [ruleFor("delete get", "batch", "jobs"), ruleFor("update", "batch", "jobs/status"), PODS_OF_OWNER],

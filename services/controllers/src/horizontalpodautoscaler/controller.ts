@@ -17,9 +17,12 @@ import { withKind } from "../ownership.ts";
 import { type History, NO_HISTORY, withScaling } from "./behavior.ts";
 import type { CustomResources, ServedResource } from "../custom-resources.ts";
 import { decideAutoscaler, unscalable } from "./decide.ts";
+import { MetricsClient } from "./metrics-client.ts";
 
 /** Sync interval of an autoscaler. Usage samples arrive every two seconds. */
 const SYNC_MS = 3_000;
+/** Sync interval of an autoscaler that queries an adapter. It is Kubernetes' default, for which adapters are sized. */
+const ADAPTER_SYNC_MS = 15_000;
 
 /** Minimum interval between status updates that change only the metric values. */
 const METRICS_WRITE_MS = 15_000;
@@ -38,14 +41,15 @@ interface AutoscalerState {
   writtenMs: number;
 }
 
-/** Scales workloads to keep pod resource usage near each HorizontalPodAutoscaler's targets. */
+/** Scales workloads to keep their metrics near each HorizontalPodAutoscaler's targets. */
 export class AutoscalerController implements ReconcilerSpec {
   readonly name = "horizontalpodautoscaler";
-  readonly workers = 2;
+  readonly workers = 8;
   private readonly context: ControllerContext;
   private readonly autoscalers: Informer<HorizontalPodAutoscaler>;
   private readonly usage: UsageCache;
   private readonly custom: AutoscalerOptions["custom"];
+  private readonly metrics: MetricsClient;
   private readonly states = new Map<string, AutoscalerState>();
 
   constructor(context: ControllerContext, { autoscalers, usage, custom }: AutoscalerOptions) {
@@ -53,6 +57,7 @@ export class AutoscalerController implements ReconcilerSpec {
     this.autoscalers = autoscalers;
     this.usage = usage;
     this.custom = custom;
+    this.metrics = new MetricsClient(context.client, custom, context.clock);
   }
 
   watch(enqueue: (key: string) => void): () => void {
@@ -87,9 +92,14 @@ export class AutoscalerController implements ReconcilerSpec {
       return { requeueAfterMs: SYNC_MS };
     }
     const specReplicas = scale.spec.replicas ?? 0;
-    const pods = this.selected(namespace, scale.status?.selector ?? "");
+    const selector = scale.status?.selector ?? "";
+    const readings = await this.metrics.read(autoscaler.spec.metrics ?? [], namespace, selector);
+    const pods = this.selected(namespace, selector);
     const statusReplicas = scale.status?.replicas ?? 0;
-    const decision = decideAutoscaler({ autoscaler, specReplicas, statusReplicas, pods, history: state.history }, now);
+    const decision = decideAutoscaler(
+      { autoscaler, specReplicas, statusReplicas, pods, readings, history: state.history },
+      now,
+    );
     state.history = decision.history;
     const self = withKind(HORIZONTALPODAUTOSCALERS, autoscaler);
     if (decision.failure !== undefined)
@@ -103,7 +113,7 @@ export class AutoscalerController implements ReconcilerSpec {
       this.context.events.normal(self, "SuccessfulRescale", `New size: ${replicas}; reason: ${decision.reason}`);
     }
     await this.writeStatus(autoscaler, decision.status, state);
-    return { requeueAfterMs: SYNC_MS };
+    return { requeueAfterMs: readings.size === 0 ? SYNC_MS : ADAPTER_SYNC_MS };
   }
 
   /** Emits a warning event, unless a status condition already reports this reason. */
@@ -163,5 +173,5 @@ function withoutMeasurements(status: HorizontalPodAutoscaler["status"]): unknown
   if (status === undefined) return undefined;
   const { currentMetrics, ...rest } = status;
   const conditions = rest.conditions?.map(({ type, status: is, reason }) => ({ type, is, reason }));
-  return { ...rest, conditions, measured: currentMetrics?.length };
+  return { ...rest, conditions, measured: currentMetrics?.map((one) => Object.keys(one).length) };
 }

@@ -58,7 +58,14 @@ function decide(
 ) {
   const autoscaler = autoscalerOf({ behavior: EAGER, ...spec });
   return decideAutoscaler(
-    { autoscaler, specReplicas: replicas, statusReplicas: replicas, pods: pods.map(podOf), history },
+    {
+      autoscaler,
+      specReplicas: replicas,
+      statusReplicas: replicas,
+      pods: pods.map(podOf),
+      readings: new Map(),
+      history,
+    },
     NOW,
   );
 }

@@ -2,11 +2,13 @@ import {
   type HorizontalPodAutoscaler,
   type HorizontalPodAutoscalerCondition,
   type HorizontalPodAutoscalerStatus,
+  type MetricSpec,
   type MetricStatus,
   parseQuantity,
   formatTime,
 } from "@trireme/api";
 import { type History, applyBehavior } from "./behavior.ts";
+import { type Reading, recommendFromReading } from "./custom-metrics.ts";
 import {
   DEFAULT_TOLERANCE,
   type MeasuredPod,
@@ -23,6 +25,8 @@ export interface ObservedTarget {
   readonly specReplicas: number;
   readonly statusReplicas: number;
   readonly pods: readonly MeasuredPod[];
+  /** Readings of the Pods, Object and External metrics. */
+  readonly readings: ReadonlyMap<MetricSpec, Reading>;
   readonly history: History;
 }
 
@@ -104,23 +108,30 @@ export function decideAutoscaler(observed: ObservedTarget, now: number): Autosca
 }
 
 function recommendAll(
-  { autoscaler, specReplicas, pods }: ObservedTarget,
+  observed: ObservedTarget,
   now: number,
 ): { best: Recommendation | undefined; statuses: MetricStatus[]; failures: MetricFailure[] } {
+  const { autoscaler, specReplicas, pods, readings } = observed;
   const tolerances = tolerancesOf(autoscaler);
   let best: Recommendation | undefined;
   const statuses: MetricStatus[] = [];
   const failures: MetricFailure[] = [];
   for (const metric of autoscaler.spec.metrics ?? []) {
-    const recommendation = recommend(metric, specReplicas, pods, tolerances, now);
+    const reading = readings.get(metric);
+    const recommendation =
+      reading === undefined
+        ? recommend(metric, specReplicas, pods, tolerances, now)
+        : recommendFromReading(metric, reading, observed, tolerances);
     if ("failure" in recommendation) {
       failures.push(recommendation);
+      // Clients match metrics and their statuses by position.
+      statuses.push({ type: metric.type });
       continue;
     }
     statuses.push(recommendation.status);
     if (best === undefined || recommendation.replicas > best.replicas) best = recommendation;
   }
-  return { best, statuses, failures };
+  return { best, statuses: best === undefined ? [] : statuses, failures };
 }
 
 function tolerancesOf({ spec }: HorizontalPodAutoscaler): Tolerances {

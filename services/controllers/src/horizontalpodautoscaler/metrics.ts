@@ -47,7 +47,7 @@ export interface MetricFailure {
   readonly message: string;
 }
 
-/** Computes a metric's recommended replica count as Kubernetes does, or returns why the metric is unavailable. */
+/** Computes a resource metric's recommended replica count as Kubernetes does, or returns why the metric is unavailable. */
 export function recommend(
   metric: MetricSpec,
   replicas: number,
@@ -57,8 +57,7 @@ export function recommend(
 ): Recommendation | MetricFailure {
   const source = sourceOf(metric);
   if (source === undefined) {
-    const message = `metrics of type ${metric.type} are not supported: use Resource or ContainerResource`;
-    return { failure: `FailedGet${metric.type}Metric`, message };
+    return { failure: "InvalidMetricSourceType", message: `unknown metric source type "${metric.type}"` };
   }
   const { name, container, target } = source;
   const of = container === undefined ? "" : ` of container ${container}`;
@@ -167,7 +166,13 @@ function quantityOf(name: string, amount: number): string {
   return name === "cpu" ? Quantity.ofMilli(amount).toString() : Quantity.of(amount).toString();
 }
 
-function replicasFor(
+/** Whether the ratio of a value to its target is too close to 1 to cause scaling. */
+export function isWithin({ up, down }: Tolerances, ratio: number): boolean {
+  return ratio >= 1 - down && ratio <= 1 + up;
+}
+
+/** Returns the sums over the measured pods, and the replica count at which each pod uses `share` of its desired value. */
+export function replicasFor(
   { measured, missing, unready }: PodGroups,
   replicas: number,
   share: number,
@@ -175,12 +180,11 @@ function replicasFor(
 ): { readonly used: number; readonly desired: number; readonly next: number } {
   const used = measured.reduce((sum, one) => sum + one.used, 0);
   const desired = measured.reduce((sum, one) => sum + one.desired, 0);
-  const isNear = (ratio: number): boolean => ratio >= 1 - tolerances.down && ratio <= 1 + tolerances.up;
   const ratio = used / desired / share;
   const isUp = ratio > 1;
   const withUnready = unready.length > 0 && isUp;
   if (!withUnready && missing.length === 0) {
-    return { used, desired, next: isNear(ratio) ? replicas : Math.ceil(ratio * measured.length) };
+    return { used, desired, next: isWithin(tolerances, ratio) ? replicas : Math.ceil(ratio * measured.length) };
   }
   // Be conservative about pods with missing metrics: assume no usage on scale-up and full usage on scale-down.
   const assumed = [
@@ -193,5 +197,5 @@ function replicasFor(
   const isReversed = (isUp && adjusted < 1) || (!isUp && adjusted > 1);
   const next = Math.ceil(adjusted * assumed.length);
   const isOpposite = (adjusted < 1 && next > replicas) || (adjusted > 1 && next < replicas);
-  return { used, desired, next: isNear(adjusted) || isReversed || isOpposite ? replicas : next };
+  return { used, desired, next: isWithin(tolerances, adjusted) || isReversed || isOpposite ? replicas : next };
 }
