@@ -2,6 +2,7 @@ import { AssertionError, ManualClock } from "@trireme/base";
 import { createRegistry } from "@trireme/telemetry";
 import { describe, expect, it } from "vitest";
 import { type ActorSpec, ActorSystem, type Behaviour, FaultInjector, type SupervisionDecision } from "./index.ts";
+import { actorsPage } from "./page.ts";
 
 type Message = { type: "add"; n: number } | { type: "fail"; error: Error } | { type: "fork"; n: number };
 type Effect = { type: "total"; total: number } | { type: "async"; n: number };
@@ -165,6 +166,13 @@ describe("supervision", () => {
       ["restart", 2],
     ]);
     expect(await registry.render()).toContain('tri_actor_restarts_total{behaviour="adder"} 2');
+    const worker = async (): Promise<string> => JSON.stringify({ actors: [{ id: "of a worker" }] });
+    expect(JSON.parse(await actorsPage([worker])()).actors).toEqual(
+      expect.arrayContaining([
+        expect.objectContaining({ behaviour: "adder", mailboxDepth: 0, restarts: 2 }),
+        { id: "of a worker" },
+      ]),
+    );
   });
 
   it("escalates only when the restarts within the window exceed the limit", () => {

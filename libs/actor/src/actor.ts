@@ -4,7 +4,7 @@ import { Mailbox } from "./mailbox.ts";
 import type { ActorMetrics } from "./metrics.ts";
 import type { FaultInjector } from "./fault-injector.ts";
 import { type Supervision, decideSupervision, supervisionOf } from "./supervision.ts";
-import type { ActorRef, ActorSpec, SupervisionDecision } from "./types.ts";
+import type { ActorRef, ActorSpec, ActorStatus, SupervisionDecision } from "./types.ts";
 
 /** The services that an actor system provides to its actors. */
 export interface ActorRuntime {
@@ -51,7 +51,14 @@ export class Actor<S, M, E> implements Runnable, ActorRef<M> {
     this.mailbox = new Mailbox(spec.mailbox ?? { capacity: DEFAULT_CAPACITY, overflow: "rejectNewest" });
     this.supervision = supervisionOf(spec.supervision);
     this.state = spec.behaviour.initial();
+    // Create the series now: a counter that first appears with the value 1 shows no increase.
+    runtime.metrics.restarts.inc({ behaviour: spec.behaviour.name }, 0);
+    runtime.metrics.depth.inc({ behaviour: spec.behaviour.name }, 0);
     this.begin();
+  }
+
+  describe(): Omit<ActorStatus, "component"> {
+    return { behaviour: this.spec.behaviour.name, id: this.id, mailboxDepth: this.depth, restarts: this.incarnation };
   }
 
   get depth(): number {

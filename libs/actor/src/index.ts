@@ -7,10 +7,12 @@
  * - set `onEscalate` unless an escalated failure should end the process.
  */
 export { FaultInjector } from "./fault-injector.ts";
+export { ACTORS_PATH, actorsPage } from "./page.ts";
 export { ActorSystem, type ActorSystemOptions } from "./system.ts";
 export type {
   ActorRef,
   ActorSpec,
+  ActorStatus,
   Behaviour,
   Directive,
   MailboxPolicy,

@@ -3,7 +3,8 @@ import { type Logger, type Registry, silentLogger } from "@trireme/telemetry";
 import { Actor, type ActorRuntime, type Runnable } from "./actor.ts";
 import { actorMetrics } from "./metrics.ts";
 import { type FaultInjector, processFaults } from "./fault-injector.ts";
-import type { ActorRef, ActorSpec, SupervisionDecision } from "./types.ts";
+import { exposeActors } from "./page.ts";
+import type { ActorRef, ActorSpec, ActorStatus, SupervisionDecision } from "./types.ts";
 
 export interface ActorSystemOptions {
   /** The component that the actors belong to, e.g. `agent`. */
@@ -34,7 +35,7 @@ export class ActorSystem {
   readonly component: string;
   private readonly runtime: ActorRuntime;
   private readonly schedule: (turn: () => void) => void;
-  private readonly actors = new Map<string, ActorRef<never>>();
+  private readonly actors = new Map<string, Pick<Actor<never, never, never>, "stop" | "describe">>();
   private queue: Runnable[] = [];
   private scheduled = false;
 
@@ -60,6 +61,11 @@ export class ActorSystem {
       },
       onStopped: (id) => this.actors.delete(id),
     };
+    if (options.registry !== undefined) exposeActors(this.component, () => this.status());
+  }
+
+  status(): ActorStatus[] {
+    return [...this.actors.values()].map((actor) => ({ component: this.component, ...actor.describe() }));
   }
 
   /** Number of running actors. */
@@ -72,7 +78,7 @@ export class ActorSystem {
     assert(!this.actors.has(spec.id), `actor id ${spec.id} is already in use`);
     assert(this.actors.size < MAX_ACTORS, `a system must not have more than ${MAX_ACTORS} actors`);
     const actor = new Actor(spec, this.runtime);
-    this.actors.set(spec.id, actor as ActorRef<never>);
+    this.actors.set(spec.id, actor);
     return actor;
   }
 

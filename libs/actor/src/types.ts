@@ -88,3 +88,13 @@ export interface SupervisionDecision {
   /** Number of restarts within the window, including this one. */
   readonly restarts: number;
 }
+
+/** A running actor, as `tri status` shows it. */
+export interface ActorStatus {
+  readonly component: string;
+  readonly behaviour: string;
+  readonly id: string;
+  readonly mailboxDepth: number;
+  /** Number of restarts since the actor was spawned. */
+  readonly restarts: number;
+}

@@ -29,9 +29,9 @@ const BUDGETS: GroupResource = { group: "policy", resource: "poddisruptionbudget
 const NAMESPACES: GroupResource = { group: "", resource: "namespaces" };
 const POLICIES: GroupResource = { group: "networking.k8s.io", resource: "networkpolicies" };
 
-/** Apiserver: publishes event streams; receives usage samples for the metrics API. */
+/** Apiserver: publishes event streams and supervision decisions; receives usage samples for the metrics API. */
 export function relayPermissions(): BusPermissions {
-  return { pub: [ALL.events], sub: [ALL.samples] };
+  return { pub: [ALL.events, actorSubject("apiserver")], sub: [ALL.samples] };
 }
 
 /** Scheduler: receives events for the resources that affect scheduling; publishes its supervision decisions. */

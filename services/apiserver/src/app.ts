@@ -1,5 +1,6 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
+import { ACTORS_PATH, actorsPage } from "@trireme/actor";
 import { CUSTOMRESOURCEDEFINITIONS, type EndpointSlice, RESOURCES } from "@trireme/api";
 import { type Clock, ConnectionGuard, sleep, systemClock } from "@trireme/base";
 import { type Bus, UsageCache } from "@trireme/bus";
@@ -77,6 +78,8 @@ export interface MetricsEndpoint {
   /** Port to listen on; 0 disables the endpoint. */
   readonly port: number;
   readonly page: Page;
+  /** The component's actors, if it runs in a worker thread of this process. */
+  readonly actors?: Page;
 }
 
 /** The ports that an apiserver is bound to. A port configured as 0 is assigned by the kernel. */
@@ -208,6 +211,7 @@ function createServers(context: Context, usage: UsageCache) {
   const own = new Map<string, Page>([
     ["/metrics", () => metrics.render()],
     ["/metrics/slis", async () => renderHealth(readiness.problems())],
+    [ACTORS_PATH, actorsPage(context.deps.metricsEndpoints?.flatMap(({ actors }) => actors ?? []))],
   ]);
   const metricsEndpoints = (context.deps.metricsEndpoints ?? []).filter(({ port }) => port !== 0);
   const metricsServers = [

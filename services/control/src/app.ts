@@ -25,8 +25,8 @@ export async function createControl(config: ControlConfig, log: Logger): Promise
   const workers = WORKERS.map((name) => new SupervisedWorker(workerSpec(name, config), systemClock, log));
   const [scheduler, controllers] = workers;
   const metricsEndpoints: readonly MetricsEndpoint[] = [
-    { name: "scheduler", port: config.schedulerMetricsPort, page: () => scheduler!.metrics() },
-    { name: "controllers", port: config.controllersMetricsPort, page: () => controllers!.metrics() },
+    { name: "scheduler", port: config.schedulerMetricsPort, ...pagesOf(scheduler!) },
+    { name: "controllers", port: config.controllersMetricsPort, ...pagesOf(controllers!) },
     { name: "state", port: config.stateMetricsPort, page: () => controllers!.metrics("state") },
     { name: "store", port: config.storeMetricsPort, page: storePage(config) },
     { name: "nats", port: config.natsMetricsPort, page: natsPage(config.natsMonitorPort) },
@@ -47,6 +47,10 @@ export async function createControl(config: ControlConfig, log: Logger): Promise
       await apiserver.stop();
     },
   };
+}
+
+function pagesOf(worker: SupervisedWorker): Pick<MetricsEndpoint, "page" | "actors"> {
+  return { page: () => worker.metrics(), actors: () => worker.metrics("actors") };
 }
 
 /** Returns the program and flags of a worker. */

@@ -10,7 +10,7 @@ import {
   streamCodec,
 } from "@trireme/bus";
 import { silentLogger } from "@trireme/telemetry";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { ADMIN, type Fixture, podNamed, startPipeline } from "../fixture.ts";
 import { Relay } from "./relay.ts";
 
@@ -28,12 +28,12 @@ afterEach(async () => {
   await fixture.stop();
 });
 
-async function startRelay(name: string, on = fixture): Promise<Relay> {
+async function startRelay(name: string, on = fixture, bus = hub.connect()): Promise<Relay> {
   const { pipeline, cache } = on;
   const relay = new Relay({
     pipeline,
     cache,
-    bus: hub.connect(),
+    bus,
     clock,
     log: silentLogger,
     name,
@@ -89,6 +89,23 @@ describe("the relay", () => {
       expect(["next", "current"]).toContain(compareStreamMessage(position, message));
       position = { epoch: message.epoch, seq: message.seq };
     }
+  });
+
+  it("is restarted after a failure, with a new epoch so that consumers notice the lost event", async () => {
+    const pods = listen(eventSubject(PODS));
+    const bus = hub.connect();
+    await startRelay("server1", fixture, bus);
+    await until(() => pods.length > 0);
+    const publish = vi.spyOn(bus, "publish").mockImplementationOnce(() => {
+      throw new Error("injected");
+    });
+    await fixture.create(podNamed("lost"));
+    await until(() => publish.mock.calls.length > 0);
+    clock.advance(100);
+    await until(() => Number(pods.at(-1)!.epoch) > Number(pods[0]!.epoch));
+    await fixture.create(podNamed("next"));
+    await until(() => events(pods).length > 0);
+    expect(events(pods)).toMatchObject([{ seq: 1, key: "default/next" }]);
   });
 
   it("publishes to a node only its own pods, from the binding on", async () => {

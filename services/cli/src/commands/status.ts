@@ -1,4 +1,5 @@
 import { Command } from "commander";
+import { observeActors } from "../local/actors.ts";
 import { observe } from "../local/observe.ts";
 import { readCluster } from "../local/state.ts";
 import { type ClusterStatus, statusOf } from "../local/status.ts";
@@ -10,8 +11,10 @@ export function statusCommand(): Command {
     .option("-o, --output <format>", "output format: json or text (default)");
   return withCluster(command).action(async (options: ClusterOption & { output?: string }) => {
     const plan = readCluster(options.cluster);
-    const status = statusOf(plan, await observe(plan));
-    process.stdout.write(options.output === "json" ? `${JSON.stringify(status, null, 2)}\n` : describe(status));
+    const isJson = options.output === "json";
+    const [observed, actors] = await Promise.all([observe(plan), isJson ? observeActors(plan) : []]);
+    const status = statusOf(plan, observed);
+    process.stdout.write(isJson ? `${JSON.stringify({ ...status, actors }, null, 2)}\n` : describe(status));
   });
 }
 

@@ -1,4 +1,5 @@
 import { readFileSync } from "node:fs";
+import { ACTORS_PATH, actorsPage } from "@trireme/actor";
 import type { Pod } from "@trireme/api";
 import type { Page, Registry } from "@trireme/telemetry";
 import type { RuntimeIndex } from "../pods/runtime-index.ts";
@@ -43,6 +44,7 @@ export function agentPages(sources: PageSources): ReadonlyMap<string, Page> {
     ["/metrics/resource", async () => renderResource(usage.read(), readMachineUsage())],
     ["/metrics/probes", async () => renderProbes(prober.tallies())],
     ["/metrics/proxy", () => proxy.render()],
+    [ACTORS_PATH, actorsPage()],
     ["/stats/summary", async () => renderSummary(node, usage.read(), readMachineUsage(), now())],
     ["/pods", async () => JSON.stringify({ kind: "PodList", apiVersion: "v1", metadata: {}, items: pods.list() })],
   ]);
