@@ -1,0 +1,37 @@
+import { readFileSync } from "node:fs";
+import { expect, it } from "vitest";
+import { parse } from "yaml";
+import { projectOf } from "../testing/project.ts";
+import { convert } from "./index.ts";
+
+const FILES = {
+  ".env": "PASSWORD=hunter2\nDOMAIN=example.com\nTZ=UTC\nHOME=/home/ada\nPWD=/shop",
+  "app.env": "MODE=production\nAPI_TOKEN=${PASSWORD}",
+  "password.txt": "hunter2",
+  "conf/app.conf": "listen 80",
+  "src/init.sql": "select 1",
+  "src/lib/run.sh": "#!/bin/sh",
+};
+
+const corpus = readFileSync(new URL("../testdata/corpus.txt", import.meta.url), "utf8").split("\n== ").slice(1).map((part) => {
+  const [head = "", ...lines] = part.split("\n");
+  const [name, ...ignored] = head.split(" ");
+  return { name, ignored, text: lines.join("\n") };
+});
+
+it("has at least 100 files", () => expect(corpus.length).toBeGreaterThanOrEqual(100));
+
+// `convert` validates each object as the API does.
+it.each(corpus)("converts $name and reports all keys", ({ ignored, text }) => {
+  const project = projectOf(text, FILES);
+  const { report, warnings } = convert(project, { target: "trireme" });
+  expect(warnings).toEqual([]);
+  expect(new Set(report.flatMap(({ key, outcome }) => (outcome === "ignored" ? key : [])))).toEqual(new Set(ignored));
+
+  const portable = convert(project, { target: "kubernetes" });
+  const { services } = parse(text, { merge: true }) as { services: Record<string, object> };
+  for (const name of project.services.keys()) {
+    const reported = portable.report.flatMap(({ key, section }) => (section === `services.${name}` ? key.split(".")[0] : []));
+    expect(reported).toEqual(expect.arrayContaining(Object.keys(services[name]!)));
+  }
+});
