@@ -13,11 +13,14 @@ const FILES = {
   "src/lib/run.sh": "#!/bin/sh",
 };
 
-const corpus = readFileSync(new URL("../testdata/corpus.txt", import.meta.url), "utf8").split("\n== ").slice(1).map((part) => {
-  const [head = "", ...lines] = part.split("\n");
-  const [name, ...ignored] = head.split(" ");
-  return { name, ignored, text: lines.join("\n") };
-});
+const corpus = readFileSync(new URL("../testdata/corpus.txt", import.meta.url), "utf8")
+  .split("\n== ")
+  .slice(1)
+  .map((part) => {
+    const [head = "", ...lines] = part.split("\n");
+    const [name, ...ignored] = head.split(" ");
+    return { name, ignored, text: lines.join("\n") };
+  });
 
 it("has at least 100 files", () => expect(corpus.length).toBeGreaterThanOrEqual(100));
 
@@ -31,7 +34,9 @@ it.each(corpus)("converts $name and reports all keys", ({ ignored, text }) => {
   const portable = convert(project, { target: "kubernetes" });
   const { services } = parse(text, { merge: true }) as { services: Record<string, object> };
   for (const name of project.services.keys()) {
-    const reported = portable.report.flatMap(({ key, section }) => (section === `services.${name}` ? key.split(".")[0] : []));
+    const reported = portable.report.flatMap(({ key, section }) =>
+      section === `services.${name}` ? key.split(".")[0] : [],
+    );
     expect(reported).toEqual(expect.arrayContaining(Object.keys(services[name]!)));
   }
 });

@@ -1,8 +1,14 @@
 import { type Files, type LoadOptions, type Project, loadProject } from "../src/index.ts";
 
 /** Loads a project in the folder /shop from memory. Files that start with `#!` are executable. */
-export function projectOf(compose: string, others: Record<string, string> = {}, options: Partial<LoadOptions> = {}): Project {
-  const texts = new Map(Object.entries({ "compose.yaml": compose, ...others }).map(([path, text]) => [`/shop/${path}`, text]));
+export function projectOf(
+  compose: string,
+  others: Record<string, string> = {},
+  options: Partial<LoadOptions> = {},
+): Project {
+  const texts = new Map(
+    Object.entries({ "compose.yaml": compose, ...others }).map(([path, text]) => [`/shop/${path}`, text]),
+  );
   const files: Files = {
     read: (path) => new TextEncoder().encode(texts.get(path)),
     list(path) {

@@ -1,5 +1,6 @@
 import {
   type Container,
+  type Job,
   type KubeObject,
   NAME_LABEL,
   PART_OF_LABEL,
@@ -104,7 +105,10 @@ export class Context {
       annotations: unlessEmpty(annotations),
     };
     const json = JSON.stringify({ apiVersion: apiVersionOf(resource), kind, metadata, ...content });
-    const [error] = validateCreate(resource, applyDefaults(resource, decodeStrict(resource, JSON.parse(json)).object));
+    const stored = applyDefaults(resource, decodeStrict(resource, JSON.parse(json)).object);
+    // The apiserver generates the selector of a Job before it validates it.
+    if (kind === "Job" && pod) (stored as Job).spec.selector = { matchLabels: this.selector(pod) };
+    const [error] = validateCreate(resource, stored);
     if (error !== undefined) {
       source.fail(
         `${kind} "${name}" is invalid: ${error.field}: ${error.message}`,

@@ -3,13 +3,15 @@ import { describe, expect, it } from "vitest";
 import { projectOf } from "../../testing/project.ts";
 import { type ConvertOptions, convert } from "../index.ts";
 
-const DEFINITIONS = "volumes: {data: {x-trireme: {size: 2g}}}\nnetworks: {back: {internal: true}}\nsecrets: {pw: {file: pw}}";
+const DEFINITIONS =
+  "volumes: {data: {x-trireme: {size: 2g}}}\nnetworks: {back: {internal: true}}\nsecrets: {pw: {file: pw}}";
 
 /** Converts services, each given as the content of a flow mapping. */
 function converted(services: Record<string, string>, target: ConvertOptions["target"] = "trireme", files = {}) {
   const lines = Object.entries(services).map(([name, keys]) => `  ${name}: {image: app, ${keys}}`);
   const result = convert(projectOf(["services:", ...lines, DEFINITIONS].join("\n"), files), { target });
-  const find = (kind: string, name = "web") => result.objects.find((one) => one.kind === kind && one.metadata.name.startsWith(name));
+  const find = (kind: string, name = "web") =>
+    result.objects.find((one) => one.kind === kind && one.metadata.name.startsWith(name));
   const { kind } = result.services.find(({ name }) => name === "web")!;
   const { template } = (find(kind) as Deployment).spec;
   return { ...result, find, kind, template, pod: template.spec!, container: template.spec!.containers[0]! };
@@ -32,9 +34,18 @@ describe("workloads", () => {
     ["command: [$$(A), $$$$, $$A]", { args: ["$$(A)", "$$$", "$A"] }],
     ["entrypoint: [], command: a", { command: ["a"] }],
     ["environment: [B=$$(A), A=, UNSET]", { env: [{ name: "A" }, { name: "B", value: "$$(A)" }] }],
-    ["cpus: 0.5, mem_limit: 1.5g", { resources: { limits: { cpu: "500m", memory: "1536Mi" }, requests: { cpu: "0", memory: "0" } } }],
+    [
+      "cpus: 0.5, mem_limit: 1.5g",
+      { resources: { limits: { cpu: "500m", memory: "1536Mi" }, requests: { cpu: "0", memory: "0" } } },
+    ],
     ["user: 1000:root", { securityContext: { runAsUser: 1000, runAsGroup: 0 } }],
-    ["healthcheck: {test: ok, interval: 1m, retries: 2}", { startupProbe: { periodSeconds: 5, failureThreshold: 1_000_000 }, livenessProbe: { exec: { command: ["/bin/sh", "-c", "ok"] }, periodSeconds: 60, failureThreshold: 2 } }],
+    [
+      "healthcheck: {test: ok, interval: 1m, retries: 2}",
+      {
+        startupProbe: { periodSeconds: 5, failureThreshold: 1_000_000 },
+        livenessProbe: { exec: { command: ["/bin/sh", "-c", "ok"] }, periodSeconds: 60, failureThreshold: 2 },
+      },
+    ],
   ])("converts %s", (web, expected) => expect(converted({ web }).container).toMatchObject(expected));
 
   it("leaves the number of replicas to the autoscaler", () => {
@@ -53,7 +64,10 @@ describe("workloads", () => {
   });
 
   it("does not depend on the order of services and variables", () => {
-    const [a, b] = [{ web: "environment: [A=1, B=2]", db: "" }, { db: "", web: "environment: {B: 2, A: 1}" }];
+    const [a, b] = [
+      { web: "environment: [A=1, B=2]", db: "" },
+      { db: "", web: "environment: {B: 2, A: 1}" },
+    ];
     expect(JSON.stringify(converted(a).objects)).toBe(JSON.stringify(converted(b).objects));
   });
 
@@ -78,18 +92,28 @@ describe("workloads", () => {
 describe("network", () => {
   it("makes undeclared ports and invalid names reachable", () => {
     const services = { My_db: "", web: "environment: [DB=my_db, DB_HOST=my_db, URL=pg://my_db@my_db/my_db]" };
-    expect(converted(services).find("Service", "my-db")?.metadata.annotations).toEqual({ [ALL_PORTS]: "true", [DNS_ALIASES]: "my_db" });
+    expect(converted(services).find("Service", "my-db")?.metadata.annotations).toEqual({
+      [ALL_PORTS]: "true",
+      [DNS_ALIASES]: "my_db",
+    });
     const { container, find } = converted(services, "kubernetes");
     expect(find("Service", "my-db")).toMatchObject({ spec: { clusterIP: "None", publishNotReadyAddresses: true } });
     expect(container.env?.map(({ value }) => value)).toEqual(["my_db", "my-db", "pg://my_db@my-db/my_db"]);
   });
 
   it("lists the ports that other services use", () => {
-    const { find } = converted({ mail: "expose: [80]", web: "command: mail:110, environment: [A_HOST=mail, A_PORT=25]" }, "kubernetes");
+    const { find } = converted(
+      { mail: "expose: [80]", web: "command: mail:110, environment: [A_HOST=mail, A_PORT=25]" },
+      "kubernetes",
+    );
     expect(find("Service", "mail")).toMatchObject({ spec: { ports: [{ port: 80 }, { port: 25 }, { port: 110 }] } });
   });
 
-  it.each([["local", [81, 82]], ["trireme", [81]], ["kubernetes", [81]]] as const)("publishes loopback ports only locally: %s", (target, ports) => {
+  it.each([
+    ["local", [81, 82]],
+    ["trireme", [81]],
+    ["kubernetes", [81]],
+  ] as const)("publishes loopback ports only locally: %s", (target, ports) => {
     const { find } = converted({ web: "ports: [81:1, 127.0.0.1:82:2, 10.0.0.1:83:3]" }, target);
     expect(find("Service", "web-published")).toMatchObject({ spec: { ports: ports.map((port) => ({ port })) } });
   });
@@ -98,14 +122,19 @@ describe("network", () => {
     expect(converted({ web: "", db: "" }).find("NetworkPolicy")).toBeUndefined();
     const { find } = converted({ web: "ports: [80:81]", api: "networks: [default, back]", db: "networks: [back]" });
     const from = (...values: string[]) => ({ from: [{ podSelector: { matchExpressions: [{ values }] } }] });
-    expect(find("NetworkPolicy", "db")).toMatchObject({ spec: { policyTypes: ["Ingress", "Egress"], ingress: [from("api", "db")] } });
+    expect(find("NetworkPolicy", "db")).toMatchObject({
+      spec: { policyTypes: ["Ingress", "Egress"], ingress: [from("api", "db")] },
+    });
     expect(find("NetworkPolicy")).toMatchObject({ spec: { ingress: [from("api", "web"), { ports: [{ port: 81 }] }] } });
   });
 
   it("serves a host with HTTPS", () => {
     expect(converted({ web: "expose: [81], x-trireme: {host: a.example/api}" }).find("Ingress")).toMatchObject({
       metadata: { annotations: { "kubernetes.io/tls-acme": "true" } },
-      spec: { tls: [{ hosts: ["a.example"] }], rules: [{ http: { paths: [{ path: "/api", backend: { service: { port: { number: 81 } } } }] } }] },
+      spec: {
+        tls: [{ hosts: ["a.example"] }],
+        rules: [{ http: { paths: [{ path: "/api", backend: { service: { port: { number: 81 } } } }] } }],
+      },
     });
   });
 });
@@ -126,13 +155,23 @@ describe("volumes", () => {
     ["./missing:/m", { persistentVolumeClaim: {} }],
     ["./tls.key:/k", { secret: {} }],
   ])("mounts %s", (mount, expected) => {
-    const { container, pod } = converted({ web: `volumes: [${mount}]` }, "trireme", { "conf/run": "#!", "conf/sub/a b": "\0", "tls.key": "k" });
+    const { container, pod } = converted({ web: `volumes: [${mount}]` }, "trireme", {
+      "conf/run": "#!",
+      "conf/sub/a b": "\0",
+      "tls.key": "k",
+    });
     expect(pod.volumes?.find(({ name }) => name === container.volumeMounts?.[0]?.name)).toMatchObject(expected);
   });
 
   it("reports files that are too large for an object or for client-side apply", () => {
-    const { report, warnings } = converted({ web: "volumes: [./a:/a, ./b:/b]" }, "kubernetes", { "a/x": "x".repeat(2 ** 20 + 1), b: "x".repeat(2 ** 18) });
-    expect(report.filter(({ key }) => key === "volumes")).toMatchObject([{ outcome: "ignored" }, { outcome: "adapted" }]);
+    const { report, warnings } = converted({ web: "volumes: [./a:/a, ./b:/b]" }, "kubernetes", {
+      "a/x": "x".repeat(2 ** 20 + 1),
+      b: "x".repeat(2 ** 18),
+    });
+    expect(report.filter(({ key }) => key === "volumes")).toMatchObject([
+      { outcome: "ignored" },
+      { outcome: "adapted" },
+    ]);
     expect(warnings).toEqual([expect.stringContaining("--server-side")]);
   });
 });

@@ -24,7 +24,11 @@ describe("variables", () => {
   });
 
   it("prefers the environment to .env, and warns about unset variables", () => {
-    const project = projectOf("services: {web: {user: $A$B$C}}", { ".env": "A=1\nB=$A" }, { environment: new Map([["A", "2"]]) });
+    const project = projectOf(
+      "services: {web: {user: $A$B$C}}",
+      { ".env": "A=1\nB=$A" },
+      { environment: new Map([["A", "2"]]) },
+    );
     expect(web(project, "user")).toBe("22");
     expect(project.warnings).toEqual(["compose.yaml:1: the variable C is not set; using an empty string"]);
   });
@@ -34,23 +38,40 @@ describe("variables", () => {
       a: `# note\r\nexport A = x#y # note\r\nB='$A\\n'\nC="$A\\n\\$A" # note\nD="two\nlines"\nE=1\nF=1\nG`,
       b: 'E="$A"',
     });
-    expect(web(project, "environment")).toEqual({ A: "x#y", B: "$A\\n", C: "x#y\n$A", D: "two\nlines", E: '"$A"', F: "own" });
+    expect(web(project, "environment")).toEqual({
+      A: "x#y",
+      B: "$A\\n",
+      C: "x#y\n$A",
+      D: "two\nlines",
+      E: '"$A"',
+      F: "own",
+    });
   });
 });
 
 it("gives own keys and earlier anchors precedence", () => {
-  const project = projectOf("x-a: &a {A: a, B: a}\nx-b: &b {B: b, C: b}\nservices: {web: {labels: {A: own, <<: [*a, *b]}}}");
+  const project = projectOf(
+    "x-a: &a {A: a, B: a}\nx-b: &b {B: b, C: b}\nservices: {web: {labels: {A: own, <<: [*a, *b]}}}",
+  );
   expect(web(project, "labels")).toEqual({ A: "own", B: "a", C: "b" });
 });
 
 it("merges files across syntaxes", () => {
   const project = projectOf(
     "services: {gone: {}, web: {command: [a], environment: [A=1, B=1, C=1], ports: [80], volumes: [a:/x], dns: [a], expose: [1]}}",
-    { more: "services: {gone: !reset null, web: {command: [b], environment: {B: 2, C: !reset null}, ports: [{target: 80}, 81], volumes: [b:/x/], dns: !override [b], expose: !reset []}}" },
+    {
+      more: "services: {gone: !reset null, web: {command: [b], environment: {B: 2, C: !reset null}, ports: [{target: 80}, 81], volumes: [b:/x/], dns: !override [b], expose: !reset []}}",
+    },
     { paths: ["/shop/compose.yaml", "/shop/more"] },
   );
   expect(plain(project.root.require("services"))).toEqual({
-    web: { command: ["b"], environment: { A: "1", B: "2" }, ports: [{ target: "80" }, { target: "81" }], volumes: [{ type: "volume", source: "b", target: "/x/" }], dns: ["b"] },
+    web: {
+      command: ["b"],
+      environment: { A: "1", B: "2" },
+      ports: [{ target: "80" }, { target: "81" }],
+      volumes: [{ type: "volume", source: "b", target: "/x/" }],
+      dns: ["b"],
+    },
   });
 });
 
@@ -68,7 +89,8 @@ it("resolves the paths of extended and included files in their folders", () => {
 
 it("selects services by profile", () => {
   const text = "services: {a: {}, b: {profiles: [x]}, c: {profiles: [y]}}";
-  const active = (profiles?: string[]) => [...projectOf(text, { ".env": "COMPOSE_PROFILES=x" }, { profiles }).services.keys()].join("");
+  const active = (profiles?: string[]) =>
+    [...projectOf(text, { ".env": "COMPOSE_PROFILES=x" }, { profiles }).services.keys()].join("");
   expect([active(), active([]), active(["y"]), active(["*"])]).toEqual(["ab", "a", "ac", "abc"]);
 });
 
@@ -94,6 +116,10 @@ it.each([
   ["command: echo 'a", 14, "unterminated", "close"],
 ])("locates the mistake in %s", (line, column, message, fix) => {
   expect(() => convert(projectOf(`services:\n  web:\n    image: a\n    ${line}`), { target: "trireme" })).toThrow(
-    expect.objectContaining({ place: { file: "/shop/compose.yaml", line: 4, column }, message: expect.stringContaining(message), fix: expect.stringContaining(fix) }),
+    expect.objectContaining({
+      place: { file: "/shop/compose.yaml", line: 4, column },
+      message: expect.stringContaining(message),
+      fix: expect.stringContaining(fix),
+    }),
   );
 });
