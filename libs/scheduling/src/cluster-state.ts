@@ -2,8 +2,9 @@ import { LOCAL_PATH_ROOT, type Node, type Pod, isPodTerminal, keyOf } from "@tri
 import { type ClusterObjects, type ClusterView, viewOf } from "./cluster-view.ts";
 import { imagesOf } from "./image-locality.ts";
 import { LruCache } from "./lru-cache.ts";
-import { NodeSet, type PodCounts } from "./node-set.ts";
+import { NodeSet } from "./node-set.ts";
 import { NodeState } from "./node-state.ts";
+import { PodCounts } from "./pod-counts.ts";
 import { type AffinityTerm, type PodInfo, podInfo } from "./pod-info.ts";
 import { amountsOf } from "./resources.ts";
 
@@ -33,10 +34,8 @@ export class ClusterState {
   private readonly states = new Map<string, NodeState>();
   private readonly existing = new Set<NodeState>();
   private readonly pods = new Map<string, PlacedPod>();
-  private readonly terms = new Map<string, { term: AffinityTerm; counts: Map<NodeState, number> }>();
-  private readonly queries = new LruCache<{ matches: PodQuery["matches"]; counts: Map<NodeState, number> }>(
-    MAX_CACHED_QUERIES,
-  );
+  private readonly terms = new Map<string, { term: AffinityTerm; counts: PodCounts }>();
+  private readonly queries = new LruCache<{ matches: PodQuery["matches"]; counts: PodCounts }>(MAX_CACHED_QUERIES);
   private nodeSet: NodeSet | undefined;
 
   constructor(view: ClusterView = viewOf({})) {
@@ -90,6 +89,7 @@ export class ClusterState {
     if (placed === undefined) return;
     const { info, node, status } = placed;
     this.pods.delete(key);
+    this.nodeSet?.touch(node);
     if (status === "nominated") {
       node.nominated = node.nominated.filter((one) => one !== info);
     } else {
@@ -123,9 +123,9 @@ export class ClusterState {
   /** Counts the pods that match a query. Only the first call scans all pods; the result is then kept up to date. */
   count({ inputs, matches }: PodQuery): PodCounts {
     return this.queries.get(JSON.stringify(inputs), () => {
-      const counts = new Map<NodeState, number>();
+      const counts = new PodCounts();
       for (const { info, node, status } of this.pods.values()) {
-        if (status !== "nominated" && matches(info)) increment(counts, node, 1);
+        if (status !== "nominated" && matches(info)) counts.add(node, 1);
       }
       return { matches, counts };
     }).counts;
@@ -141,6 +141,7 @@ export class ClusterState {
     this.removePod(info.key);
     const node = this.stateOf(name);
     this.pods.set(info.key, { info, node, status });
+    this.nodeSet?.touch(node);
     if (status === "nominated") {
       node.nominated = [...node.nominated, info];
     } else {
@@ -150,12 +151,12 @@ export class ClusterState {
   }
 
   private index(pod: PodInfo, node: NodeState, sign: 1 | -1): void {
-    for (const { matches, counts } of this.queries.values()) if (matches(pod)) increment(counts, node, sign);
+    for (const { matches, counts } of this.queries.values()) if (matches(pod)) counts.add(node, sign);
     for (const term of pod.terms) {
       const key = JSON.stringify(term);
-      const entry = this.terms.get(key) ?? { term, counts: new Map<NodeState, number>() };
-      increment(entry.counts, node, sign);
-      if (entry.counts.size === 0) this.terms.delete(key);
+      const entry = this.terms.get(key) ?? { term, counts: new PodCounts() };
+      entry.counts.add(node, sign);
+      if (entry.counts.byNode.size === 0) this.terms.delete(key);
       else this.terms.set(key, entry);
     }
   }
@@ -190,10 +191,4 @@ function filteredFields({ metadata, spec, status }: Node): unknown {
 
 function differ(a: Node, b: Node, fields: (node: Node) => unknown): boolean {
   return JSON.stringify(fields(a)) !== JSON.stringify(fields(b));
-}
-
-function increment(counts: Map<NodeState, number>, node: NodeState, by: number): void {
-  const count = (counts.get(node) ?? 0) + by;
-  if (count === 0) counts.delete(node);
-  else counts.set(node, count);
 }

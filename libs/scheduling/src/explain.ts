@@ -45,7 +45,7 @@ export function explainScheduling(objects: ClusterObjects, pod: Pod): Scheduling
 }
 
 function failureOf(filter: Filter, node: NodeState): FilterFailure | undefined {
-  const rejection = filter.reject(node);
+  const rejection = filter.reject(node, node.index);
   const remedies = rejection === undefined ? [] : filter.remedies(node);
   // A rejection without a remedy of its own follows from an earlier one.
   if (rejection === undefined || remedies.length === 0) return undefined;

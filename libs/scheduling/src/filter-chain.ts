@@ -44,10 +44,14 @@ export class FilterChain {
   /** Returns {@link reject} of each node by its index, reusing the results for identical pods on unchanged nodes. */
   rejectAll(): (Rejection | undefined)[] {
     const { inputs, filters } = this.cacheable;
-    const cached = this.nodes.map(inputs, (node) => firstRejection(filters, node));
-    return this.nodes.all.map(
-      (node, i) => cached[i] ?? firstRejection(this.others, node) ?? this.rejectWithNominated(node),
-    );
+    const { all } = this.nodes;
+    const results = this.nodes.map(inputs, (node) => firstRejection(filters, node)).slice();
+    for (const filter of this.others) {
+      if (filter.acceptsAll !== true) for (let i = 0; i < all.length; i++) results[i] ??= filter.reject(all[i]!, i);
+    }
+    const isNominated = this.nodes.map(["nominated"], (node) => node.nominated.length > 0);
+    for (let i = 0; i < all.length; i++) if (isNominated[i]) results[i] ??= this.rejectWithNominated(all[i]!);
+    return results;
   }
 
   /** Calls `run` with the node as it will be once the nominated pods of at least this pod's priority have arrived. */
@@ -74,7 +78,7 @@ export class FilterChain {
 
 function firstRejection(filters: readonly Filter[], node: NodeState): Rejection | undefined {
   for (const filter of filters) {
-    const rejection = filter.reject(node);
+    const rejection = filter.reject(node, node.index);
     if (rejection !== undefined) return rejection;
   }
   return undefined;
@@ -83,7 +87,11 @@ function firstRejection(filters: readonly Filter[], node: NodeState): Rejection 
 /** Counts reasons over nodes: "0/3 nodes are available: 1 Insufficient cpu, 2 node(s) were unschedulable." */
 export function summarize(nodes: readonly Pick<Rejection, "reasons">[]): string {
   const counts = new Map<string, number>();
-  for (const { reasons } of nodes) for (const reason of reasons) counts.set(reason, (counts.get(reason) ?? 0) + 1);
+  // Consecutive nodes often share a rejection.
+  for (let start = 0, end = 0; start < nodes.length; start = end) {
+    while (nodes[end] === nodes[start]) end += 1;
+    for (const reason of nodes[start]!.reasons) counts.set(reason, (counts.get(reason) ?? 0) + end - start);
+  }
   const counted = [...counts].map(([reason, count]) => `${count} ${reason}`).toSorted();
   return `0/${nodes.length} nodes are available: ${counted.join(", ")}.`;
 }

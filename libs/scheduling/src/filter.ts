@@ -27,8 +27,10 @@ export interface Rejection {
 
 /** A hard constraint, prepared for one decision about one pod. */
 export interface Filter {
-  /** Returns undefined if the node satisfies the constraint. */
-  reject(node: NodeState): Rejection | undefined;
+  /** Returns undefined if the node satisfies the constraint. `index` is `node.index`, which is slower to read. */
+  reject(node: NodeState, index: number): Rejection | undefined;
+  /** Whether all nodes pass unless a dry run adds pods. */
+  readonly acceptsAll?: boolean;
   /** Returns the smallest changes that together satisfy the constraint on a rejected node. */
   remedies(node: NodeState): Remedy[];
   /** Accounts for a pod that a dry run adds or removes. Only filters that read other nodes need it. */

@@ -96,6 +96,7 @@ function nodeResourcesFit({ requests }: PodInfo): Filter {
     }));
   const shortages = (node: NodeState): typeof needs =>
     needs.filter(({ resource, amount }) => amount > freeOn(node, resource));
+  let last: Rejection | undefined;
   return {
     reject(node) {
       const short = shortages(node);
@@ -103,7 +104,12 @@ function nodeResourcesFit({ requests }: PodInfo): Filter {
       const isResolvable = short.every(
         ({ resource, amount }) => resource === "pods" || amount <= (node.allocatable[resource] ?? 0),
       );
-      return { filter: "NodeResourcesFit", reasons: short.map(({ reason }) => reason), isResolvable };
+      const reasons = short.map(({ reason }) => reason);
+      // Sharing equal rejections keeps cached results small.
+      if (last?.isResolvable !== isResolvable || last.reasons.join() !== reasons.join()) {
+        last = { filter: "NodeResourcesFit", reasons, isResolvable };
+      }
+      return last;
     },
     remedies: (node) =>
       shortages(node).map(({ resource, amount: requested }) => {

@@ -5,9 +5,6 @@ import type { NodeState } from "./node-state.ts";
 /** A cached result has a few bytes per node, so the cache stays below 10 MB with 5,000 nodes. */
 const MAX_CACHED_RESULTS = 128;
 
-/** A number of pods per node. Nodes without such pods are omitted. */
-export type PodCounts = ReadonlyMap<NodeState, number>;
-
 /** The partition of the nodes by the values of one label. Domains are numbered from 0. */
 export interface Topology {
   /** The domain of each node by its index, or -1 if the node lacks the label. */
@@ -17,13 +14,22 @@ export interface Topology {
 
 /** The existing nodes, and results computed for them. It is replaced whenever a Node changes in a relevant way. */
 export class NodeSet {
-  /** Sorted by name. */
+  readonly id = Symbol();
+  /** Sorted by name. Passes over all nodes use arrays with the same indexes, because visiting the objects is slow. */
   readonly all: readonly NodeState[];
   private readonly results = new LruCache<object>(MAX_CACHED_RESULTS);
+  /** Increases for a node whenever its pods change. */
+  private readonly generations: Uint32Array;
 
   constructor(nodes: readonly NodeState[]) {
     this.all = nodes.toSorted((a, b) => (a.name < b.name ? -1 : 1));
     for (const [index, node] of this.all.entries()) node.index = index;
+    this.generations = new Uint32Array(nodes.length).fill(1);
+  }
+
+  /** Invalidates the results of {@link map} for a node whose pods have changed. */
+  touch({ index }: NodeState): void {
+    if (index >= 0) this.generations[index]! += 1;
   }
 
   /** Caches a result. `inputs` must name the computation and contain everything that it reads except the Nodes. */
@@ -36,16 +42,15 @@ export class NodeSet {
    * again for the nodes whose pods have changed since the last call with equal `inputs`.
    */
   map<T>(inputs: readonly unknown[], compute: (node: NodeState) => T): readonly T[] {
-    const { all } = this;
+    const { all, generations: current } = this;
     const { values, generations } = this.cached(inputs, () => ({
       values: [] as T[],
-      generations: new Float64Array(all.length),
+      generations: new Uint32Array(all.length),
     }));
     for (let i = 0; i < all.length; i++) {
-      const node = all[i]!;
-      if (generations[i] === node.generation) continue;
-      generations[i] = node.generation;
-      values[i] = compute(node);
+      if (generations[i] === current[i]!) continue;
+      generations[i] = current[i]!;
+      values[i] = compute(all[i]!);
     }
     return values;
   }
@@ -61,37 +66,5 @@ export class NodeSet {
       });
       return { domainOf, size: domains.size };
     });
-  }
-}
-
-/** A sum for each domain of a topology. */
-export class DomainSums {
-  readonly domainOf: Int32Array;
-  readonly sums: Int32Array;
-  /** The sum over all domains. */
-  total = 0;
-
-  constructor({ domainOf, size }: Topology) {
-    this.domainOf = domainOf;
-    this.sums = new Int32Array(size);
-  }
-
-  /** Adds to the node's domain, if it has one. */
-  add({ index }: NodeState, amount: number): void {
-    const domain = index < 0 ? -1 : this.domainOf[index]!;
-    if (domain < 0) return;
-    this.sums[domain]! += amount;
-    this.total += amount;
-  }
-
-  addAll(counts: PodCounts, weight = 1): this {
-    counts.forEach((count, node) => this.add(node, count * weight));
-    return this;
-  }
-
-  /** Returns the sum of the node's domain, or undefined if the node lacks the label. */
-  at({ index }: NodeState): number | undefined {
-    const domain = this.domainOf[index]!;
-    return domain < 0 ? undefined : this.sums[domain];
   }
 }

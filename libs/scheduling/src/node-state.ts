@@ -8,8 +8,6 @@ export class NodeState {
   node: Node;
   /** Position in the current `NodeSet`, or -1 if pods refer to a node that does not exist. */
   index = -1;
-  /** Increases whenever a pod is added or removed. */
-  generation = 1;
   allocatable: ResourceAmounts = {};
   /** Size in bytes of each image on the node, by its full name. */
   images: ReadonlyMap<string, number> | undefined;
@@ -50,14 +48,12 @@ export class NodeState {
   }
 
   private recount(): void {
-    this.generation += 1;
     this.requested = {};
     this.requestedForScoring = {};
     for (const pod of this.pods) this.count(pod, 1);
   }
 
   private count(pod: PodInfo, sign: 1 | -1): void {
-    this.generation += 1;
     addTo(this.requested, pod.requests, sign);
     addTo(this.requestedForScoring, pod.requestsForScoring, sign);
   }

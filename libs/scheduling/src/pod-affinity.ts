@@ -3,8 +3,8 @@ import { formatLabelSelector, labelSelectorMatches } from "@trireme/api";
 import type { ClusterState, PodQuery } from "./cluster-state.ts";
 import type { ClusterView } from "./cluster-view.ts";
 import { type Filter, type Remedy, addLabel, podKeys, resolvable, unresolvable } from "./filter.ts";
-import { DomainSums, type NodeSet } from "./node-set.ts";
-import type { NodeState } from "./node-state.ts";
+import type { NodeSet } from "./node-set.ts";
+import { DomainSums } from "./pod-counts.ts";
 import type { AffinityTerm, PodInfo } from "./pod-info.ts";
 
 const NO_AFFINITY = unresolvable("InterPodAffinity", "node(s) didn't match pod affinity rules");
@@ -20,23 +20,26 @@ export function podAffinity(cluster: ClusterState, pod: PodInfo): Filter | undef
   const query = queryOf(cluster.view, terms);
   const counts = cluster.count(query);
   const keys = [...new Set(terms.map(({ topologyKey }) => topologyKey))];
-  const sums = keys.map((key) => new DomainSums(cluster.nodes.topology(key)).addAll(counts));
+  const sums = keys.map((key) => new DomainSums(cluster.nodes, cluster.nodes.topology(key)).addAll(counts));
   const matchesItself = query.matches(pod);
   const isMet = (count: number | undefined): boolean =>
     // Without the exception, the first of a group of pods with affinity to each other could never be scheduled.
     count !== undefined && (count > 0 || (matchesItself && sums.every(({ total }) => total === 0)));
   return {
-    reject: (node) => (sums.every((one) => isMet(one.at(node))) ? undefined : NO_AFFINITY),
+    reject(_node, index) {
+      for (const one of sums) if (!isMet(one.at(index))) return NO_AFFINITY;
+      return undefined;
+    },
     remedies(node) {
       const selector = [...new Set(terms.map((term) => formatLabelSelector(term.selector)))].join();
       return keys.flatMap((topologyKey, i): Remedy[] => {
-        const count = sums[i]!.at(node);
+        const count = sums[i]!.at(node.index);
         if (count === undefined) return [addLabel(topologyKey)];
         return isMet(count) ? [] : [{ type: "colocate", topologyKey, selector }];
       });
     },
     update(other, node, sign) {
-      if (query.matches(other)) for (const one of sums) one.add(node, sign);
+      if (query.matches(other)) for (const one of sums) one.add(node.index, sign);
     },
   };
 }
@@ -61,7 +64,7 @@ export function existingAntiAffinity(cluster: ClusterState, pod: PodInfo): Filte
 }
 
 /** Returns the points of a node from the pod's preferences and from the terms of other pods that select it. */
-export function podAffinityPoints(cluster: ClusterState, pod: PodInfo): ((node: NodeState) => number) | undefined {
+export function podAffinityPoints(cluster: ClusterState, pod: PodInfo): ((index: number) => number) | undefined {
   const points = new TopologySums(cluster.nodes);
   for (const term of pod.terms) {
     if (term.kind !== "preference") continue;
@@ -70,7 +73,7 @@ export function podAffinityPoints(cluster: ClusterState, pod: PodInfo): ((node: 
   for (const { term, counts } of cluster.affinityTerms()) {
     if (term.weight !== 0 && selects(cluster.view, term, pod)) points.of(term.topologyKey).addAll(counts, term.weight);
   }
-  return points.all.length === 0 ? undefined : (node) => points.at(node);
+  return points.all.length === 0 ? undefined : (index) => points.at(index);
 }
 
 /** `violated` returns the terms that forbid the pod to share a domain with another pod. */
@@ -81,10 +84,11 @@ function separation(
 ): Filter {
   const rejection = ANTI_AFFINITY[declaredBy];
   return {
-    reject: (node) => (conflicts.at(node) > 0 ? rejection : undefined),
+    acceptsAll: conflicts.all.length === 0,
+    reject: (_node, index) => (conflicts.at(index) > 0 ? rejection : undefined),
     remedies: (node) =>
       conflicts.all
-        .filter(({ sums }) => (sums.at(node) ?? 0) > 0)
+        .filter(({ sums }) => (sums.at(node.index) ?? 0) > 0)
         .map(({ topologyKey, sums: { domainOf } }) => {
           const peers = conflicts.nodes.all.filter(
             ({ index }) => index !== node.index && domainOf[index] === domainOf[node.index],
@@ -95,7 +99,7 @@ function separation(
           return { type: "separate", topologyKey, pods, declaredBy };
         }),
     update(other, node, sign) {
-      for (const { topologyKey } of violated(other)) conflicts.of(topologyKey).add(node, sign);
+      for (const { topologyKey } of violated(other)) conflicts.of(topologyKey).add(node.index, sign);
     },
   };
 }
@@ -113,7 +117,7 @@ class TopologySums {
   of(topologyKey: string): DomainSums {
     let sums = this.byKey.get(topologyKey);
     if (sums === undefined) {
-      sums = new DomainSums(this.nodes.topology(topologyKey));
+      sums = new DomainSums(this.nodes, this.nodes.topology(topologyKey));
       this.byKey.set(topologyKey, sums);
       this.all.push({ topologyKey, sums });
     }
@@ -121,9 +125,9 @@ class TopologySums {
   }
 
   /** Returns the total of all domains that contain the node. */
-  at(node: NodeState): number {
+  at(index: number): number {
     let total = 0;
-    for (const { sums } of this.all) total += sums.at(node) ?? 0;
+    for (const { sums } of this.all) total += sums.at(index) ?? 0;
     return total;
   }
 }

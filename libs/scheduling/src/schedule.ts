@@ -2,7 +2,7 @@ import type { PersistentVolumeClaim, Pod } from "@trireme/api";
 import type { Prng } from "@trireme/base";
 import type { ClusterState } from "./cluster-state.ts";
 import { FilterChain, summarize } from "./filter-chain.ts";
-import { type FilterName, unresolvable } from "./filter.ts";
+import { type FilterName, type Rejection, unresolvable } from "./filter.ts";
 import type { NodeState } from "./node-state.ts";
 import { podInfo } from "./pod-info.ts";
 import { type Preemption, preempt } from "./preemption.ts";
@@ -54,14 +54,26 @@ export function schedule(cluster: ClusterState, pod: Pod, prng: Prng): ScheduleR
   if (nominated !== undefined && chain.reject(nominated) === undefined) return placeOn(nominated);
 
   const results = error === undefined ? chain.rejectAll() : all.map(() => unresolvable("VolumeBinding"));
-  const feasible = all.filter((_, index) => results[index] === undefined);
+  const feasible = feasibleIndexes(results);
   if (feasible.length > 0) return placeOn(bestNode(cluster, chain.pod, feasible));
 
-  const rejections = results.filter((one) => one !== undefined);
+  const rejections = results as Rejection[];
   // The error of a claim does not depend on the node, so it is reported once.
   const summary =
     error === undefined ? summarize(rejections) : `0/${all.length} nodes are available: ${error.message}.`;
   const { preemption, refusal } = preempt(cluster, chain, { rejections, nominated }, prng);
   const message = refusal === undefined ? summary : `${summary} preemption: ${refusal}`;
-  return { kind: "unschedulable", message, filters: new Set(rejections.map(({ filter }) => filter)), preemption };
+  return {
+    kind: "unschedulable",
+    message,
+    filters: new Set([...new Set(rejections)].map(({ filter }) => filter)),
+    preemption,
+  };
+}
+
+function feasibleIndexes(results: readonly (Rejection | undefined)[]): Int32Array {
+  const indexes = new Int32Array(results.length);
+  let count = 0;
+  for (let i = 0; i < results.length; i++) if (results[i] === undefined) indexes[count++] = i;
+  return indexes.subarray(0, count);
 }

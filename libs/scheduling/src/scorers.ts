@@ -10,15 +10,16 @@ import type { ResourceAmounts } from "./resources.ts";
 import { untoleratedTaint } from "./taints.ts";
 import { defaultSpreadPenalty, spreadPenalty } from "./topology-spread.ts";
 
-type RawScore = (node: NodeState) => number;
+/** Scores the node with this index. */
+type RawScore = (index: number) => number;
 
 /** A preference that ranks the feasible nodes relative to each other. */
 interface Scorer {
   readonly weight: number;
   /** Returns undefined if the preference does not apply. A node whose raw score is NaN gets no points. */
-  readonly prepare: (cluster: ClusterState, pod: PodInfo, feasible: readonly NodeState[]) => RawScore | undefined;
-  /** Maps a raw score to the range from 0 (worst) to 1 (best), given the extremes among the feasible nodes. */
-  readonly normalize: (raw: number, min: number, max: number) => number;
+  readonly prepare: (cluster: ClusterState, pod: PodInfo, feasible: Int32Array) => RawScore | undefined;
+  /** Returns the raw scores that earn no points and all points, given the extremes among the feasible nodes. */
+  readonly scale: (min: number, max: number) => [worst: number, best: number];
 }
 
 /**
@@ -26,45 +27,49 @@ interface Scorer {
  * spreading to outweigh free resources, their balance and image locality, which each have the weight 1.
  */
 const SCORERS: readonly Scorer[] = [
-  { weight: 30, prepare: softTaints, normalize: (raw, _min, max) => ratio(max - raw, max) },
-  { weight: 20, prepare: nodePreferences, normalize: (raw, _min, max) => ratio(raw, max) },
-  { weight: 20, prepare: podAffinityPoints, normalize: (raw, min, max) => ratio(raw - min, max - min) },
-  { weight: 20, prepare: spreadPenalty, normalize: (raw, min, max) => ratio(max + min - raw, max) },
-  { weight: 10, prepare: defaultSpreadPenalty, normalize: (raw, min, max) => ratio(max - raw, max - min) },
+  { weight: 30, prepare: softTaints, scale: (_min, max) => [max, 0] },
+  { weight: 20, prepare: nodePreferences, scale: (_min, max) => [0, max] },
+  { weight: 20, prepare: podAffinityPoints, scale: (min, max) => [min, max] },
+  { weight: 20, prepare: spreadPenalty, scale: (min, max) => [max + min, min] },
+  { weight: 10, prepare: defaultSpreadPenalty, scale: (min, max) => [max, min] },
 ];
 
 /** Returns the feasible node with the highest score. Ties go to the node with fewer pods, then to the first by name. */
-export function bestNode(cluster: ClusterState, pod: PodInfo, feasible: readonly NodeState[]): NodeState {
-  if (feasible.length === 1) return feasible[0]!;
+export function bestNode(cluster: ClusterState, pod: PodInfo, feasible: Int32Array): NodeState {
+  if (feasible.length === 1) return cluster.nodes.all[feasible[0]!]!;
   const points = new Int32Array(feasible.length);
   for (const scorer of SCORERS) {
     const score = scorer.prepare(cluster, pod, feasible);
-    if (score !== undefined) addPoints(points, feasible.map(score), scorer);
+    if (score !== undefined) addPoints(points, feasible, score, scorer);
   }
   const inputs = ["resources", pod.requests, pod.requestsForScoring];
   const resources = cluster.nodes.map(inputs, (node) => leastAllocated(pod, node) + balancedAllocation(pod, node));
   const images = imageLocality(cluster.nodes, pod.pod);
+  const pods = cluster.nodes.map(["pods"], (node) => node.pods.length);
   let best = feasible[0]!;
   let highest = -1;
   for (let i = 0; i < feasible.length; i++) {
-    const node = feasible[i]!;
-    const total = points[i]! + resources[node.index]! + images[node.index]!;
-    if (total < highest || (total === highest && node.pods.length >= best.pods.length)) continue;
-    best = node;
+    const index = feasible[i]!;
+    const total = points[i]! + resources[index]! + images[index]!;
+    if (total < highest || (total === highest && pods[index]! >= pods[best]!)) continue;
+    best = index;
     highest = total;
   }
-  return best;
+  return cluster.nodes.all[best]!;
 }
 
-function addPoints(points: Int32Array, raw: readonly number[], { weight, normalize }: Scorer): void {
+function addPoints(points: Int32Array, feasible: Int32Array, score: RawScore, { weight, scale }: Scorer): void {
+  const raw = new Float64Array(feasible.length);
   let min = Infinity;
   let max = -Infinity;
-  for (const value of raw) {
+  for (let i = 0; i < raw.length; i++) {
+    const value = (raw[i] = score(feasible[i]!));
     if (value < min) min = value;
     if (value > max) max = value;
   }
+  const [worst, best] = scale(min, max);
   for (let i = 0; i < raw.length; i++) {
-    if (!Number.isNaN(raw[i])) points[i]! += Math.round(100 * weight * normalize(raw[i]!, min, max));
+    if (!Number.isNaN(raw[i])) points[i]! += Math.trunc(100 * weight * ratio(raw[i]! - worst, best - worst));
   }
 }
 
@@ -94,7 +99,7 @@ function cachedScore(nodes: NodeSet, inputs: readonly unknown[], score: (node: N
     const all = nodes.all.map(({ node }) => score(node));
     return all.some((one) => one !== 0) ? all : [];
   });
-  return scores.length === 0 ? undefined : ({ index }) => scores[index]!;
+  return scores.length === 0 ? undefined : (index) => scores[index]!;
 }
 
 function leastAllocated({ requestsForScoring }: PodInfo, node: NodeState): number {

@@ -4,14 +4,13 @@ import { ownValue } from "@trireme/base";
 import type { ClusterState, PodQuery } from "./cluster-state.ts";
 import { type Filter, addLabel, resolvable, unresolvable } from "./filter.ts";
 import { matchesNodeSelector } from "./node-affinity.ts";
-import { DomainSums, type NodeSet, type Topology } from "./node-set.ts";
-import type { NodeState } from "./node-state.ts";
+import { DomainSums } from "./pod-counts.ts";
 import { type PodInfo, selectorOf } from "./pod-info.ts";
 import { SCHEDULING_EFFECTS, untoleratedTaint } from "./taints.ts";
 
 type Constraint = NonNullable<PodSpec["topologySpreadConstraints"]>[number];
 type Scope = Pick<Constraint, "topologyKey" | "nodeAffinityPolicy" | "nodeTaintsPolicy">;
-type Penalty = (node: NodeState) => number;
+type Penalty = (index: number) => number;
 
 const ZONE_LABEL = "topology.kubernetes.io/zone";
 const REASON = "node(s) didn't match pod topology spread constraints";
@@ -25,28 +24,28 @@ export function topologySpread(cluster: ClusterState, pod: PodInfo): Filter[] {
   return constraints.map((constraint) => {
     const { topologyKey, maxSkew, minDomains = 1 } = constraint;
     const query = queryOf(pod, selectorOf(constraint, pod.labels));
-    const { sums, isEligible, domains } = countByDomain(cluster, pod, constraint, keys, query);
+    const { sums, domains } = countByDomain(cluster, pod, constraint, keys, query);
     const own = query.matches(pod) ? 1 : 0;
     // A dry run changes only the domain of its node, so the two smallest counts always yield the minimum.
     const { domain, least, second } =
       domains.length < minDomains ? { domain: -1, least: 0, second: 0 } : twoSmallest(sums.sums, domains);
-    const skewOn = (node: NodeState): number | undefined => {
-      const count = sums.at(node);
+    const skewOn = (index: number): number | undefined => {
+      const count = sums.at(index);
       if (count === undefined) return undefined;
-      return count + own - Math.min(count, sums.domainOf[node.index] === domain ? second : least);
+      return count + own - Math.min(count, sums.domainOf[index] === domain ? second : least);
     };
     return {
-      reject(node) {
-        const skew = skewOn(node);
+      reject(_node, index) {
+        const skew = skewOn(index);
         if (skew === undefined) return NO_LABEL;
         return skew > maxSkew ? SKEWED : undefined;
       },
-      remedies(node) {
-        const to = skewOn(node);
+      remedies({ index }) {
+        const to = skewOn(index);
         return [to === undefined ? addLabel(topologyKey) : { type: "raiseMaxSkew", topologyKey, from: maxSkew, to }];
       },
       update(other, node, sign) {
-        if (isEligible[node.index] && query.matches(other)) sums.add(node, sign);
+        if (query.matches(other)) sums.add(node.index, sign);
       },
     };
   });
@@ -56,33 +55,25 @@ export function topologySpread(cluster: ClusterState, pod: PodInfo): Filter[] {
  * Returns the penalty of a feasible node under the constraints with `whenUnsatisfiable: ScheduleAnyway`. It is NaN if
  * the node lacks one of their labels.
  */
-export function spreadPenalty(
-  cluster: ClusterState,
-  pod: PodInfo,
-  feasible: readonly NodeState[],
-): Penalty | undefined {
+export function spreadPenalty(cluster: ClusterState, pod: PodInfo, feasible: Int32Array): Penalty | undefined {
   const constraints = constraintsOf(pod, "ScheduleAnyway");
   if (constraints.length === 0) return undefined;
   const keys = constraints.map(({ topologyKey }) => topologyKey);
   const counts = constraints.map(
     (one) => countByDomain(cluster, pod, one, keys, queryOf(pod, selectorOf(one, pod.labels))).sums,
   );
-  const labelled = feasible.filter((node) => counts.every((sums) => sums.at(node) !== undefined));
+  const labelled = feasible.filter((index) => counts.every((sums) => sums.at(index) !== undefined));
   const weights = counts.map((sums) => weightOf(domainCount(sums, labelled)));
   // A constant offset reduces the relative differences between nodes, so a greater maxSkew is a weaker preference.
   const offset = constraints.reduce((sum, { maxSkew }) => sum + maxSkew - 1, 0);
-  return (node) => Math.round(counts.reduce((sum, sums, i) => sum + (sums.at(node) ?? NaN) * weights[i]!, offset));
+  return (index) => Math.round(counts.reduce((sum, sums, i) => sum + (sums.at(index) ?? NaN) * weights[i]!, offset));
 }
 
 /**
  * Returns the penalty of a feasible node for a pod without constraints, which is spread over nodes and zones with the
  * pods that have the same controller and belong to all of its Services.
  */
-export function defaultSpreadPenalty(
-  cluster: ClusterState,
-  pod: PodInfo,
-  feasible: readonly NodeState[],
-): Penalty | undefined {
+export function defaultSpreadPenalty(cluster: ClusterState, pod: PodInfo, feasible: Int32Array): Penalty | undefined {
   if ((pod.pod.spec.topologySpreadConstraints ?? []).length > 0) return undefined;
   const labels = cluster.view
     .services(pod.namespace)
@@ -91,19 +82,11 @@ export function defaultSpreadPenalty(
     .flat();
   if (labels.length === 0 && pod.owner === undefined) return undefined;
   const query = queryOf(pod, { matchLabels: Object.fromEntries(labels) }, pod.owner);
-  const nodes = new DomainSums(singleNodes(cluster.nodes)).addAll(cluster.count(query));
+  const nodes = cluster.count(query).byIndex(cluster.nodes);
   const zones = countByDomain(cluster, pod, { topologyKey: ZONE_LABEL }, [ZONE_LABEL], query).sums;
   const nodeWeight = weightOf(feasible.length);
   const zoneWeight = weightOf(domainCount(zones, feasible));
-  return (node) => nodes.at(node)! * nodeWeight + (zones.at(node) ?? 0) * zoneWeight;
-}
-
-/** Returns the topology in which each node is a domain, whether or not it has a hostname label. */
-function singleNodes(nodes: NodeSet): Topology {
-  return nodes.cached(["single nodes"], () => ({
-    domainOf: Int32Array.from(nodes.all.keys()),
-    size: nodes.all.length,
-  }));
+  return (index) => nodes[index]! * nodeWeight + (zones.at(index) ?? 0) * zoneWeight;
 }
 
 function constraintsOf({ pod }: PodInfo, action: string): Constraint[] {
@@ -131,11 +114,11 @@ function countByDomain(
   scope: Scope,
   keys: readonly string[],
   query: PodQuery,
-): { sums: DomainSums; isEligible: readonly boolean[]; domains: readonly number[] } {
+): { sums: DomainSums; domains: readonly number[] } {
   const { nodes } = cluster;
   const { topologyKey, nodeAffinityPolicy, nodeTaintsPolicy } = scope;
   const { nodeSelector, affinity, tolerations } = pod.spec;
-  const sums = new DomainSums(nodes.topology(topologyKey));
+  const topology = nodes.topology(topologyKey);
   const inputs = [
     topologyKey,
     keys,
@@ -145,19 +128,17 @@ function countByDomain(
     affinity?.nodeAffinity,
     tolerations,
   ];
-  const eligible = nodes.cached(["eligible", ...inputs], () => {
+  const { countedIn, domains } = nodes.cached(["eligible", ...inputs], () => {
     const isEligible = nodes.all.map(
       ({ node }) =>
         keys.every((key) => ownValue(node.metadata.labels, key) !== undefined) &&
         (nodeAffinityPolicy === "Ignore" || matchesNodeSelector(pod, node)) &&
         (nodeTaintsPolicy !== "Honor" || !untoleratedTaint(node.spec?.taints, tolerations, SCHEDULING_EFFECTS)),
     );
-    return { isEligible, domains: [...new Set(sums.domainOf.filter((_, index) => isEligible[index]))] };
+    const eligible = topology.domainOf.map((domain, index) => (isEligible[index] ? domain : -1));
+    return { countedIn: eligible, domains: [...new Set(eligible)].filter((domain) => domain >= 0) };
   });
-  cluster.count(query).forEach((count, node) => {
-    if (eligible.isEligible[node.index]) sums.add(node, count);
-  });
-  return { sums, ...eligible };
+  return { sums: new DomainSums(nodes, topology, countedIn).addAll(cluster.count(query)), domains };
 }
 
 function twoSmallest(
@@ -173,9 +154,9 @@ function twoSmallest(
   return found;
 }
 
-function domainCount({ domainOf, sums }: DomainSums, nodes: readonly NodeState[]): number {
+function domainCount({ domainOf, sums }: DomainSums, nodes: Int32Array): number {
   const seen = new Uint8Array(sums.length);
-  for (const { index } of nodes) if (domainOf[index]! >= 0) seen[domainOf[index]!] = 1;
+  for (const index of nodes) if (domainOf[index]! >= 0) seen[domainOf[index]!] = 1;
   return seen.reduce((sum, one) => sum + one, 0);
 }
 

@@ -23,7 +23,7 @@ export function volumeRestrictions(
   if (exclusive.length === 0) return undefined;
   const uses = (pod: PodInfo, claim: string): boolean => pod.namespace === namespace && pod.claims.includes(claim);
   const matches = (pod: PodInfo): boolean => exclusive.some((claim) => uses(pod, claim));
-  const counts = cluster.count({ inputs: ["claims", namespace, exclusive], matches });
+  const counts = cluster.count({ inputs: ["claims", namespace, exclusive], matches }).byNode;
   let users = [...counts.values()].reduce((sum, count) => sum + count, 0);
   return {
     reject: () => (users > 0 ? CLAIM_IN_USE : undefined),
