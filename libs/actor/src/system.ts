@@ -42,7 +42,7 @@ export class ActorSystem {
   constructor(options: ActorSystemOptions) {
     this.component = options.component;
     const log = options.log ?? silentLogger;
-    this.schedule = options.schedule ?? ((turn) => void setImmediate(turn));
+    this.schedule = options.schedule ?? options.clock?.defer ?? ((turn) => void setImmediate(turn));
     const escalate =
       options.onEscalate ??
       ((decision: SupervisionDecision) => {

@@ -6,6 +6,8 @@ export interface Clock {
   monotonic(): number;
   /** Runs `callback` once after `ms`; returns a function that cancels it. */
   after(ms: number, callback: () => void): () => void;
+  /** Replaces `setImmediate` if this clock also simulates the event loop. */
+  readonly defer?: (callback: () => void) => void;
 }
 
 /** Maximum timer delay (24.8 days). Node fires timers with a longer delay immediately. */
@@ -62,4 +64,9 @@ export function sleep(ms: number, signal?: AbortSignal): Promise<void> {
     );
     signal?.addEventListener("abort", onAbort, { once: true });
   });
+}
+
+/** Resolves after `ms` on the given clock. */
+export function sleepOn(clock: Clock, ms: number): Promise<void> {
+  return new Promise((resolve) => clock.after(ms, resolve));
 }

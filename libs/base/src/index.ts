@@ -8,9 +8,10 @@
 export { AssertionError, assert, assertSafeInteger, unreachable } from "./assert.ts";
 export { BlockAllocator } from "./block-allocator.ts";
 export { BoundedQueue } from "./bounded-queue.ts";
-export { type Clock, MAX_TIMEOUT_MS, sleep, systemClock, untilNextPeriod } from "./clock.ts";
+export { type Clock, MAX_TIMEOUT_MS, sleep, sleepOn, systemClock, untilNextPeriod } from "./clock.ts";
 export { type Connection, type ConnectionBounds, ConnectionGuard, connectionKey } from "./connection-guard.ts";
 export { type ErrorCause, type ErrorCode, type ErrorDetails, TriremeError, errorFrom, hasCode } from "./error.ts";
+export { EventQueue } from "./event-queue.ts";
 export { EXIT_REMOVED } from "./exit-codes.ts";
 export { nextBacklogTurn } from "./backlog-turn.ts";
 export { FairSet, type FairSetBounds } from "./fair-set.ts";

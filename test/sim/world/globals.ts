@@ -1,4 +1,4 @@
-import type { SimEvent } from "./event-queue.ts";
+import type { SimEvent } from "./event.ts";
 import { world } from "./world.ts";
 
 /** Implements the subset of the Node.js timer API that the store uses. */

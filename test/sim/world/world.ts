@@ -1,6 +1,6 @@
-import { type Prng, createPrng } from "@trireme/base";
+import { EventQueue, type Prng, createPrng } from "@trireme/base";
 import { crc32 } from "node:zlib";
-import { EventQueue, type SimEvent } from "./event-queue.ts";
+import type { SimEvent } from "./event.ts";
 import type { Host } from "./host.ts";
 import type { SimNetwork } from "./network.ts";
 
@@ -32,7 +32,7 @@ export class World {
   steps = 0;
   /** Called after each step of a machine. */
   afterStep: (host: Host) => void = () => undefined;
-  private readonly queue = new EventQueue();
+  private readonly queue = new EventQueue<SimEvent>();
   private sequence = 0;
   private readonly scratch = Buffer.alloc(24);
 

@@ -1,28 +1,17 @@
-import type { Host } from "./host.ts";
-
-/** A scheduled callback. */
-export interface SimEvent {
-  at: number;
+interface Timed {
+  readonly at: number;
   readonly sequence: number;
-  /** The machine on which the callback runs. Undefined for clients and fault injection. */
-  readonly host: Host | undefined;
-  readonly incarnation: number;
-  readonly act: () => void;
-  /** Whether the event fires even while the process is paused. */
-  readonly kernel: boolean;
-  /** False once the event has run or been cancelled. */
-  live: boolean;
 }
 
 /** A binary heap, ordered by time, then by sequence number. */
-export class EventQueue {
-  private readonly heap: SimEvent[] = [];
+export class EventQueue<E extends Timed> {
+  private readonly heap: E[] = [];
 
-  peek(): SimEvent | undefined {
+  peek(): E | undefined {
     return this.heap[0];
   }
 
-  push(event: SimEvent): void {
+  push(event: E): void {
     const { heap } = this;
     let at = heap.push(event) - 1;
     while (at > 0) {
@@ -51,6 +40,6 @@ export class EventQueue {
   }
 }
 
-function before(a: SimEvent, b: SimEvent): boolean {
+function before(a: Timed, b: Timed): boolean {
   return a.at < b.at || (a.at === b.at && a.sequence < b.sequence);
 }
