@@ -14,6 +14,7 @@ export interface Change<T> {
   /** `<namespace>/<name>`; the namespace is empty for cluster-scoped objects. */
   readonly key: string;
   readonly object: T;
+  /** The previous version. For a deletion, it is the same as `object`. */
   readonly old?: T;
 }
 

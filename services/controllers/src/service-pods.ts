@@ -26,13 +26,13 @@ export function watchServices(caches: Caches, enqueue: (key: string) => void): (
   };
   return combineSubscriptions(
     caches.services.onChange(({ key }) => enqueue(key)),
-    caches.pods.onChange(({ object, old }) => {
-      if (old !== undefined && endpointFields(old) === endpointFields(object)) return;
+    caches.pods.onChange(({ type, object, old }) => {
+      if (type === "modified" && endpointFields(old!) === endpointFields(object)) return;
       enqueueServicesOf(object);
       if (old !== undefined) enqueueServicesOf(old);
     }),
-    caches.nodes.onChange(({ object, old }) => {
-      if (old !== undefined && readiness(old) === readiness(object)) return;
+    caches.nodes.onChange(({ type, object, old }) => {
+      if (type === "modified" && readiness(old!) === readiness(object)) return;
       for (const pod of caches.pods.byIndex(BY_NODE, object.metadata.name)) enqueueServicesOf(pod);
     }),
   );
