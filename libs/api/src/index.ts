@@ -72,7 +72,8 @@ export {
 } from "./ingress/text.ts";
 export { indexRanges } from "./index-ranges.ts";
 export { AGENT_RESTARTING, NODE_SHUTTING_DOWN, isAgentRestarting, isShuttingDown } from "./node-shutdown.ts";
-export { isPodTerminal } from "./pod-phase.ts";
+export { controllerOf } from "./controller-of.ts";
+export { isPodReady, isPodTerminal } from "./pod-phase.ts";
 export { qosClassOf } from "./qos.ts";
 export * from "./priority.ts";
 export { accessValues } from "./rules/access-checks.ts";

@@ -4,3 +4,8 @@ import type { Pod } from "./kinds.ts";
 export function isPodTerminal({ status }: Pod): boolean {
   return status?.phase === "Succeeded" || status?.phase === "Failed";
 }
+
+/** Whether the pod's Ready condition is True. */
+export function isPodReady(pod: Pod): boolean {
+  return pod.status?.conditions?.some((one) => one.type === "Ready" && one.status === "True") ?? false;
+}

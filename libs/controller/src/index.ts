@@ -58,4 +58,7 @@ export {
   runComponent,
 } from "./component-clients.ts";
 export { type Backoff, DEFAULT_BACKOFF, WorkQueue } from "./work-queue.ts";
-export { type CachedResource, Leadership, type LeadershipOptions, waitForFreshCaches } from "./leadership.ts";
+export { Leadership, type LeadershipOptions } from "./leadership.ts";
+export { type CachedResource, waitForFreshCaches } from "./fresh-caches.ts";
+export { type DrainEvent, type DrainOptions, drainNode, podsToDrain, setUnschedulable } from "./drain.ts";
+export { FORECAST_RESOURCES, type Forecast, type ForecastRequest, type WhatIf } from "./forecast.ts";

@@ -1,9 +1,7 @@
-import { type Clock, assert, errorFrom, sleep, systemClock } from "@trireme/base";
-import type { ApiClient, ApiObject, ResourceRef } from "@trireme/client";
+import { type Clock, assert, errorFrom, systemClock } from "@trireme/base";
 import { type Logger, type Registry, silentLogger } from "@trireme/telemetry";
 import type { LeasePort } from "./election-lease.ts";
 import { type Election, createElection } from "./election.ts";
-import type { Informer } from "./informer-types.ts";
 
 export interface LeadershipOptions {
   /** Name of the election, e.g. `scheduler`. */
@@ -11,7 +9,7 @@ export interface LeadershipOptions {
   /** Identity of this candidate: the server name. */
   readonly identity: string;
   readonly leases: LeasePort;
-  /** Resolves once the caches reflect every write made by previous leaders; see {@link waitForFreshCaches}. */
+  /** Resolves once the caches reflect every write made by previous leaders; see `waitForFreshCaches`. */
   readonly catchUp: (signal: AbortSignal) => Promise<void>;
   /** Starts the leader-only work. */
   readonly onStartedLeading: () => void;
@@ -32,6 +30,7 @@ export class Leadership {
   private readonly clock: Clock;
   private readonly log: Logger;
   private leading = false;
+  private lastFence: string | undefined;
   private stopped = false;
   private restarting: Promise<void> | undefined;
   private election: Election;
@@ -56,9 +55,12 @@ export class Leadership {
     await this.election.stop();
   }
 
-  /** Returns the value of the `Trireme-Fence` header, or undefined if not leading. */
+  /**
+   * Returns the value of the `Trireme-Fence` header, or undefined before the first term. The token outlives its term:
+   * without one, the writes of work that is still in flight would be accepted.
+   */
   fence(): string | undefined {
-    return this.election.fence();
+    return this.lastFence;
   }
 
   /** Must be called when a write fails with `Fenced`: another server has become the leader. */
@@ -85,12 +87,12 @@ export class Leadership {
       clock: this.clock,
       log,
       ...(registry === undefined ? {} : { registry }),
-      onAcquired: (_fence, signal) => void this.startLeading(signal),
+      onAcquired: (fence, signal) => void this.startLeading(fence, signal),
       onLost: () => this.stopLeading(),
     });
   }
 
-  private async startLeading(signal: AbortSignal): Promise<void> {
+  private async startLeading(fence: string, signal: AbortSignal): Promise<void> {
     const since = this.clock.monotonic();
     try {
       await this.options.catchUp(signal);
@@ -103,6 +105,7 @@ export class Leadership {
     }
     if (signal.aborted) return;
     this.log.info("started leading", { catchUpMs: Math.round(this.clock.monotonic() - since) });
+    this.lastFence = fence;
     this.leading = true;
     this.options.onStartedLeading();
   }
@@ -127,44 +130,4 @@ export class Leadership {
         this.election.start();
       });
   }
-}
-
-/** A resource and the informer that caches it. */
-export interface CachedResource {
-  readonly resource: ResourceRef;
-  readonly informer: Informer<ApiObject>;
-}
-
-// Poll interval; the first check usually succeeds.
-const POLL_MS = 10;
-// If the caches take longer than this to catch up, another server should lead.
-const CATCH_UP_TIMEOUT_MS = 10_000;
-
-/**
- * Waits until every informer holds the state that a linearizable list returns now. Earlier leaders are fenced, so they
- * cannot write later. The caches may still hold deleted objects, which is harmless for level-triggered code, whereas a
- * missing object would be created twice.
- */
-export async function waitForFreshCaches(
-  client: ApiClient,
-  sources: readonly CachedResource[],
-  signal: AbortSignal,
-  clock: Clock = systemClock,
-): Promise<void> {
-  const deadline = clock.monotonic() + CATCH_UP_TIMEOUT_MS;
-  await Promise.all(
-    sources.map(async ({ resource, informer }) => {
-      const { items } = await client.resource<ApiObject>(resource).list({ signal });
-      const revision = items.reduce((newest, item) => Math.max(newest, Number(item.metadata.resourceVersion ?? 0)), 0);
-      const isCached = ({ metadata }: ApiObject): boolean => {
-        const cached = informer.get(metadata.namespace ?? "", metadata.name ?? "");
-        return Number(cached?.metadata.resourceVersion ?? 0) >= Number(metadata.resourceVersion ?? 0);
-      };
-      while (informer.revision < revision && !items.every(isCached)) {
-        signal.throwIfAborted();
-        if (clock.monotonic() > deadline) throw new Error(`${resource.resource}: cache is too stale`);
-        await sleep(POLL_MS, signal);
-      }
-    }),
-  );
 }

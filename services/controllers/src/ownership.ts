@@ -6,14 +6,12 @@ import {
   type Pod,
   type Resource,
   apiVersionOf,
+  controllerOf,
   isPodTerminal,
   labelSelectorMatches,
 } from "@trireme/api";
 
-/** Returns the owner reference with `controller: true`. */
-export function controllerOf(object: KubeObject): OwnerReference | undefined {
-  return object.metadata.ownerReferences?.find((owner) => owner.controller === true);
-}
+export { controllerOf, isPodReady as isReady } from "@trireme/api";
 
 /** Returns a controller reference to `owner`, with `blockOwnerDeletion` set. */
 export function controllerReference(resource: Resource, owner: KubeObject): OwnerReference {
@@ -69,11 +67,6 @@ export function claim<T extends KubeObject>(
 /** Whether a pod is neither finished nor terminating. */
 export function isActive(pod: Pod): boolean {
   return !isPodTerminal(pod) && pod.metadata.deletionTimestamp === undefined;
-}
-
-/** Whether the pod's Ready condition is True. */
-export function isReady(pod: Pod): boolean {
-  return pod.status?.conditions?.some((one) => one.type === "Ready" && one.status === "True") ?? false;
 }
 
 /** Whether a node's agent no longer reports, so that the status of the node and its pods is unknown. */

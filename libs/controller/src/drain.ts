@@ -1,0 +1,218 @@
+import {
+  type KubeObject,
+  type LabelSelector,
+  NODES,
+  type Node,
+  PODS,
+  type Pod,
+  controllerOf,
+  formatLabelSelector,
+  isPodTerminal,
+  keyOf,
+  resourceForKind,
+} from "@trireme/api";
+import { TriremeError, errorFrom, hasCode } from "@trireme/base";
+import type { ApiClient } from "@trireme/client";
+
+/** The flags of `kubectl drain` that select pods and control their eviction. */
+export interface DrainOptions {
+  readonly force?: boolean;
+  readonly ignoreDaemonsets?: boolean;
+  readonly deleteEmptydirData?: boolean;
+  readonly disableEviction?: boolean;
+  readonly podSelector?: string;
+  /** In seconds. If unset or negative, the pod's own grace period applies. */
+  readonly gracePeriod?: number;
+  /** Pods whose deletionTimestamp is older than this many seconds are not waited for. */
+  readonly skipWaitForDeleteTimeout?: number;
+}
+
+export type DrainEvent =
+  | { readonly type: "evicting" | "evicted"; readonly pod: Pod }
+  /** Reported once per pod. */
+  | { readonly type: "blocked"; readonly pod: Pod; readonly reason: string }
+  | { readonly type: "replaced"; readonly pod: Pod; readonly replacement: Pod };
+
+export interface DrainContext {
+  readonly client: ApiClient;
+  /** Wall-clock milliseconds. */
+  readonly now: () => number;
+  readonly sleep: (ms: number) => Promise<void>;
+  /** Wall-clock time at which the drain fails with Timeout. */
+  readonly deadline: number;
+  readonly report: (event: DrainEvent) => void;
+}
+
+const POLL_MS = 250;
+/** A pod that a budget blocks for this long moves to the end of the queue, so that the other pods are evicted. */
+const BLOCKED_MS = 60_000;
+/** How long to wait for a controller or the scheduler. Covers a change of leader, and the first backoff of a Job. */
+const CONTROLLER_MS = 20_000;
+
+/** Cordons or uncordons a node. Returns whether it changed. */
+export async function setUnschedulable(client: ApiClient, name: string, unschedulable: boolean): Promise<boolean> {
+  const nodes = client.resource<Node>(NODES);
+  if (((await nodes.get(name)).spec?.unschedulable ?? false) === unschedulable) return false;
+  await nodes.patch(name, { type: "merge", body: { spec: { unschedulable: unschedulable || null } } });
+  return true;
+}
+
+/** Returns the pods that a drain evicts, in order, and a message for each flag that it requires but lacks. */
+export async function podsToDrain(
+  client: ApiClient,
+  node: string,
+  options: DrainOptions,
+): Promise<{ readonly pods: Pod[]; readonly refusals: string[] }> {
+  const selectors = { fieldSelector: `spec.nodeName=${node}`, labelSelector: options.podSelector ?? "" };
+  const { items } = await client.resource<Pod>(PODS).list(selectors);
+  const isDaemon = (pod: Pod): boolean => controllerOf(pod)?.kind === "DaemonSet" && !isPodTerminal(pod);
+  const refuse = (what: string, matches: (pod: Pod) => boolean, isAllowed = false): string[] => {
+    const keys = items.filter((pod) => !isPodTerminal(pod) && matches(pod)).map(keyOf);
+    return isAllowed || keys.length === 0 ? [] : [`cannot delete ${what}: ${keys.join(", ")}`];
+  };
+  const hasLocalData = (pod: Pod): boolean => !isDaemon(pod) && (pod.spec.volumes ?? []).some((one) => one.emptyDir);
+  return {
+    pods: items
+      .filter((pod) => !isDaemon(pod))
+      .sort((a, b) => (b.spec.priority ?? 0) - (a.spec.priority ?? 0) || (keyOf(a) < keyOf(b) ? -1 : 1)),
+    refusals: [
+      ...refuse("DaemonSet-managed Pods (use --ignore-daemonsets to ignore)", isDaemon, options.ignoreDaemonsets),
+      ...refuse(
+        "Pods that declare no controller (use --force to override)",
+        (pod) => !controllerOf(pod),
+        options.force,
+      ),
+      ...refuse(
+        "Pods with local storage (use --delete-emptydir-data to override)",
+        hasLocalData,
+        options.deleteEmptydirData,
+      ),
+    ],
+  };
+}
+
+/**
+ * Evicts the pods of a cordoned node and waits until they are gone. Each eviction waits until the replacement of the
+ * previous pod is scheduled. So placements do not depend on timing, and a simulation of this function predicts them.
+ * Throws BadRequest if a flag is missing, and Timeout.
+ */
+export async function drainNode(context: DrainContext, node: string, options: DrainOptions): Promise<void> {
+  const { client, report } = context;
+  // The taint shows that the cordon has reached the caches of the control plane.
+  await poll(context, `the taint of node ${node}`, CONTROLLER_MS, async () => {
+    const { spec } = await client.resource<Node>(NODES).get(node);
+    return (spec?.taints ?? []).some(({ key }) => key === "node.kubernetes.io/unschedulable");
+  });
+  const { pods, refusals } = await podsToDrain(client, node, options);
+  if (refusals.length > 0) throw new TriremeError("BadRequest", refusals.join("\n"));
+  const queue = pods.filter((pod) => pod.metadata.deletionTimestamp === undefined);
+  const blocked = new Set<Pod>();
+  while (queue.length > 0) {
+    const pod = queue.shift()!;
+    const siblings = await siblingsOf(client, pod);
+    const isEvicted = await poll(context, `the eviction of pod ${keyOf(pod)}`, BLOCKED_MS, async () => {
+      const reason = await evict(client, pod, options);
+      if (reason === undefined) return true;
+      if (!blocked.has(pod)) report({ type: "blocked", pod, reason });
+      blocked.add(pod);
+      return false;
+    });
+    if (!isEvicted) {
+      queue.push(pod);
+      continue;
+    }
+    report({ type: "evicting", pod });
+    if (siblings.length > 0) await waitForReplacement(context, pod, siblings, options);
+  }
+  for (const pod of pods) {
+    await waitUntilGone(context, pod, Infinity, options);
+    report({ type: "evicted", pod });
+  }
+}
+
+/** Evicts a pod. Returns the reason if a budget forbids it. */
+async function evict(client: ApiClient, pod: Pod, options: DrainOptions): Promise<string | undefined> {
+  const { name, namespace, uid = "" } = pod.metadata;
+  const { gracePeriod = -1, disableEviction = false } = options;
+  const deleteOptions = { preconditions: { uid }, ...(gracePeriod < 0 ? {} : { gracePeriodSeconds: gracePeriod }) };
+  const eviction = { apiVersion: "policy/v1", kind: "Eviction", metadata: { name, namespace }, deleteOptions };
+  const api = client.resource<Pod>(PODS, namespace);
+  try {
+    await (disableEviction ? api.delete(name, deleteOptions) : api.subresource("POST", name, "eviction", eviction));
+  } catch (thrown) {
+    const { code, details, message } = errorFrom(thrown);
+    if (code === "TooManyRequests") return details.causes?.[0]?.message ?? message;
+    if (code !== "NotFound" && code !== "Conflict") throw thrown;
+  }
+  return undefined;
+}
+
+async function waitForReplacement(
+  context: DrainContext,
+  pod: Pod,
+  before: readonly Pod[],
+  options: DrainOptions,
+): Promise<void> {
+  // The replacement has the same name, so it cannot be created earlier.
+  if (controllerOf(pod)?.kind === "StatefulSet") {
+    await waitUntilGone(context, pod, (pod.spec.terminationGracePeriodSeconds ?? 0) * 1000, options);
+  }
+  const known = new Set(before.map(({ metadata }) => metadata.uid));
+  const isDecided = ({ status }: Pod): boolean =>
+    (status?.conditions ?? []).some(({ type }) => type === "PodScheduled");
+  await poll(context, `the replacement of pod ${keyOf(pod)}`, CONTROLLER_MS, async () => {
+    const siblings = await siblingsOf(context.client, pod);
+    const replacement = siblings.find((one) => !known.has(one.metadata.uid) && isDecided(one));
+    if (replacement !== undefined) context.report({ type: "replaced", pod, replacement });
+    return replacement !== undefined;
+  });
+}
+
+async function waitUntilGone(context: DrainContext, pod: Pod, withinMs: number, options: DrainOptions): Promise<void> {
+  const { name, namespace, uid } = pod.metadata;
+  const skipAfterMs = (options.skipWaitForDeleteTimeout || Infinity) * 1000;
+  await poll(context, `the termination of pod ${keyOf(pod)}`, withinMs, async () => {
+    const live = await unlessNotFound(context.client.resource<Pod>(PODS, namespace).get(name));
+    return (
+      live?.metadata.uid !== uid || context.now() - Date.parse(live?.metadata.deletionTimestamp ?? "") > skipAfterMs
+    );
+  });
+}
+
+/** Returns the pods with the same controller, or none if no built-in controller will replace the pod. */
+async function siblingsOf(client: ApiClient, pod: Pod): Promise<readonly Pod[]> {
+  const { namespace } = pod.metadata;
+  const reference = controllerOf(pod);
+  const resource = reference && resourceForKind(reference.apiVersion, reference.kind);
+  if (reference === undefined || resource === undefined || isPodTerminal(pod)) return [];
+  const owners = client.resource<KubeObject & { spec?: { selector?: LabelSelector } }>(resource, namespace);
+  const selector = (await unlessNotFound(owners.get(reference.name)))?.spec?.selector;
+  if (selector === undefined) return [];
+  const { items } = await client.resource<Pod>(PODS, namespace).list({ labelSelector: formatLabelSelector(selector) });
+  return items.filter((one) => controllerOf(one)?.uid === reference.uid);
+}
+
+/** Returns whether `check` succeeded within the given time. Throws Timeout at the deadline of the drain. */
+async function poll(
+  { now, sleep, deadline }: DrainContext,
+  what: string,
+  withinMs: number,
+  check: () => Promise<boolean>,
+): Promise<boolean> {
+  const end = now() + withinMs;
+  while (!(await check())) {
+    if (now() >= deadline) throw new TriremeError("Timeout", `timed out waiting for ${what}`);
+    if (now() >= end) return false;
+    await sleep(POLL_MS);
+  }
+  return true;
+}
+
+async function unlessNotFound<T>(request: Promise<T>): Promise<T | undefined> {
+  try {
+    return await request;
+  } catch (thrown) {
+    if (hasCode(thrown, "NotFound")) return undefined;
+    throw thrown;
+  }
+}

@@ -1,0 +1,67 @@
+/** The messages between `tri simulate` and the simulation in services/control. */
+import { type KubeObject, RESOURCES, type Resource } from "@trireme/api";
+import type { DrainOptions } from "./drain.ts";
+
+const KINDS = new Set([
+  ...["Namespace", "Node", "CSINode", "Pod", "Service", "ServiceAccount", "PodDisruptionBudget"],
+  ...["Deployment", "ReplicaSet", "ReplicationController", "StatefulSet", "DaemonSet", "ControllerRevision", "Job"],
+  ...["PersistentVolume", "PersistentVolumeClaim", "StorageClass"],
+  ...["PriorityClass", "RuntimeClass", "LimitRange", "ResourceQuota"],
+]);
+
+/**
+ * The resources that determine which pods exist and where they run. Only these are copied, so a simulation reads no
+ * Secrets and calls neither webhooks nor certificate issuers.
+ */
+export const FORECAST_RESOURCES: readonly Resource[] = RESOURCES.filter(({ kind }) => KINDS.has(kind));
+
+export type WhatIf =
+  | { readonly type: "drain"; readonly nodes: readonly string[]; readonly options: DrainOptions }
+  | { readonly type: "lose"; readonly nodes: readonly string[] }
+  | { readonly type: "apply"; readonly objects: readonly KubeObject[] };
+
+export interface ForecastRequest {
+  readonly whatIf: WhatIf;
+  /** The state of the cluster at one revision. */
+  readonly objects: readonly KubeObject[];
+  readonly nowMs: number;
+}
+
+interface OfWorkload {
+  readonly namespace: string;
+  /** For example `deployment/web`, or `pod/web` for a pod without a controller. */
+  readonly workload: string;
+}
+
+/** The predicted effects of a change. Durations are estimates. */
+export interface Forecast {
+  /** Pods that end (`pod` and `from` are set), start (`to` or `pending` is set), or are replaced (both). */
+  readonly moves: readonly (OfWorkload & {
+    readonly pod?: string | undefined;
+    readonly from?: string | undefined;
+    readonly to?: string | undefined;
+    /** The reason why the new pod is not scheduled. */
+    readonly pending?: string | undefined;
+    readonly readyAfterSeconds?: number | undefined;
+  })[];
+  /** Workloads that have fewer ready pods for some time. A duration is null if that state does not end. */
+  readonly unavailable: readonly (OfWorkload & {
+    readonly ready: number;
+    readonly lowestReady: number;
+    readonly degradedSeconds: number | null;
+    /** Time without any ready pod. */
+    readonly downSeconds: number | null;
+  })[];
+  /** Evictions that a PodDisruptionBudget delays. `seconds` is null if the eviction is never allowed. */
+  readonly blocked: readonly {
+    readonly namespace: string;
+    readonly pod: string;
+    readonly reason: string;
+    readonly seconds: number | null;
+  }[];
+  /** Reasons why the drain or apply would not succeed. */
+  readonly failures: readonly string[];
+  readonly warnings: readonly string[];
+  /** Time until the last change of a pod. */
+  readonly seconds: number;
+}
