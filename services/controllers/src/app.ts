@@ -26,6 +26,7 @@ import { DeploymentController } from "./deployment/controller.ts";
 import { DisruptionController } from "./disruption/controller.ts";
 import { EndpointsController } from "./endpoints/controller.ts";
 import { EndpointSliceController } from "./endpointslice/controller.ts";
+import { MAX_CACHE_LAG_MS } from "./freshness.ts";
 import { GarbageCollector } from "./garbage/controller.ts";
 import { AutoscalerController } from "./horizontalpodautoscaler/controller.ts";
 import { type Informers, createInformers } from "./informers.ts";
@@ -85,6 +86,7 @@ export function createControllersApp(options: ControllersOptions): ControllersAp
   const contextOf = (account: ControllerAccount, component: string = account): ControllerContext => ({
     client: client.as(controllerUser(account)),
     caches: informers,
+    catchUp: (sources) => waitForFreshCaches(client, sources, undefined, clock, MAX_CACHE_LAG_MS),
     clock,
     prng,
     events: events.withComponent(component),

@@ -11,7 +11,7 @@ import type {
 } from "@trireme/api";
 import type { Clock, Prng } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
-import type { EventRecorder, Informer } from "@trireme/controller";
+import type { CachedResource, EventRecorder, Informer } from "@trireme/controller";
 import type { Logger } from "@trireme/telemetry";
 import { controllerOf } from "./ownership.ts";
 
@@ -30,6 +30,8 @@ export interface ControllerContext {
   /** API client whose writes carry the fencing token. */
   readonly client: ApiClient;
   readonly caches: Caches;
+  /** Waits until the given caches hold all changes committed before the call. Throws Timeout. */
+  readonly catchUp: (sources: readonly CachedResource[]) => Promise<void>;
   readonly clock: Clock;
   readonly prng: Prng;
   readonly events: EventRecorder;

@@ -92,6 +92,7 @@ export class FakeCluster {
     this.context = {
       client: client as unknown as ApiClient,
       caches,
+      catchUp: async () => this.deliver(),
       clock: this.clock,
       prng: createPrng(1),
       events: recorder,
@@ -123,7 +124,7 @@ export class FakeCluster {
     const object = this.objects.get(key);
     if (object === undefined) return;
     this.objects.delete(key);
-    this.addChange(resource.resource, { type: "deleted", key: `${namespace}/${name}`, object });
+    this.addChange(resource.resource, { type: "deleted", key: `${namespace}/${name}`, object, old: object });
   }
 
   /** Delivers the next `count` pending events to the informers. Delivers all of them by default. */

@@ -8,8 +8,8 @@ import {
   labelSelectorMatches,
   splitKey,
 } from "@trireme/api";
-import { type TriremeError, hasCode } from "@trireme/base";
-import type { Informer } from "@trireme/controller";
+import { type TriremeError, errorFrom, hasCode } from "@trireme/base";
+import type { CachedResource, Informer } from "@trireme/controller";
 import { canonical } from "./canonical.ts";
 import {
   BY_NODE,
@@ -22,6 +22,7 @@ import {
   combineSubscriptions,
 } from "./context.ts";
 import { Expectations, STALE_CACHE_REQUEUE_MS } from "./expectations.ts";
+import { Freshness, cacheOf } from "./freshness.ts";
 import { controllerOf, controllerReference, isLost, withKind } from "./ownership.ts";
 import { ignoring, inParallel, slowStart } from "./parallel.ts";
 
@@ -49,12 +50,14 @@ export abstract class PodController<T extends PodOwner> implements ReconcilerSpe
   abstract readonly name: string;
   abstract readonly workers: number;
   protected readonly context: ControllerContext;
+  private readonly freshness: Freshness;
   protected readonly informer: Informer<T>;
   private readonly resource: Resource<T>;
   private readonly expectations = new Expectations();
 
   constructor(context: ControllerContext, resource: Resource<T>, informer: Informer<T>) {
     this.context = context;
+    this.freshness = new Freshness(context);
     this.resource = resource;
     this.informer = informer;
   }
@@ -62,7 +65,11 @@ export abstract class PodController<T extends PodOwner> implements ReconcilerSpe
   /** Creates, deletes, adopts and releases pods for `owner`. `pods` contains its own pods and any orphans. */
   protected abstract sync(owner: T, pods: readonly Pod[]): Promise<SyncResult>;
 
-  async reconcile(key: string): Promise<Outcome | void> {
+  reconcile(key: string): Promise<Outcome | void> {
+    return this.freshness.run(key, () => this.reconcileOnce(key));
+  }
+
+  private async reconcileOnce(key: string): Promise<Outcome | void> {
     const { namespace, name } = splitKey(key);
     const owner = this.informer.get(namespace, name);
     if (owner === undefined) return this.expectations.forget(key);
@@ -71,6 +78,7 @@ export abstract class PodController<T extends PodOwner> implements ReconcilerSpe
       pods.byIndex(BY_UID, uid).every((pod) => pod.metadata.deletionTimestamp !== undefined);
     if (!this.expectations.met(key, isGone)) return { requeueAfterMs: STALE_CACHE_REQUEUE_MS };
     const { status, failure, requeueAfterMs } = await this.sync(owner, claimable(pods, owner));
+    if (this.freshness.willRepeat(key)) return;
     if (canonical(status) !== canonical(owner.status ?? {})) {
       const api = this.context.client.resource<T>(this.resource, namespace);
       const written = await api.updateStatus({ ...withKind(this.resource, owner), status });
@@ -83,6 +91,17 @@ export abstract class PodController<T extends PodOwner> implements ReconcilerSpe
 
   protected selectorOf({ spec }: T): LabelSelector | undefined {
     return (spec as { readonly selector?: LabelSelector }).selector;
+  }
+
+  /** Returns the cached objects from which the actions for `owner` are derived. */
+  protected sourcesOf(owner: T): CachedResource[] {
+    const pods = { resource: PODS, informer: this.context.caches.pods, namespace: owner.metadata.namespace };
+    return [cacheOf(this.resource, this.informer, owner), { ...pods, selector: this.selectorOf(owner) }];
+  }
+
+  /** See {@link Freshness.allows}. */
+  protected mayDestroy(owner: T): boolean {
+    return this.freshness.allows(keyOf(owner), this.sourcesOf(owner));
   }
 
   /** Called after a changed status has been written, e.g. to report it as events. */
@@ -102,16 +121,16 @@ export abstract class PodController<T extends PodOwner> implements ReconcilerSpe
     return error !== undefined && this.reportCreateFailure(owner, error) ? error : undefined;
   }
 
-  /** Creates a pod whose name is already set. If the response is lost, the pod is looked up by name. */
+  /** Creates a pod whose name is already set. */
   protected async createPod(owner: T, pod: Pod): Promise<void> {
-    const created = await this.createOnce(owner.metadata.namespace ?? "", pod);
+    const created = await this.createOnce(owner, pod);
     this.expectations.wrote(keyOf(owner), this.context.caches.pods, created);
     this.recordEvent(owner, "SuccessfulCreate", `Created pod: ${created.metadata.name}`);
   }
 
   /** Reports a failed creation. Returns false if the namespace is terminating, which makes the failure irrelevant. */
   protected reportCreateFailure(owner: T, error: TriremeError): boolean {
-    if (error.code === "Fenced") return true;
+    if (error.code === "Fenced" || error.code === "Unknown") return true;
     const { caches, events } = this.context;
     const namespace = caches.namespaces.get("", owner.metadata.namespace ?? "");
     if (namespace?.metadata.deletionTimestamp !== undefined) return false;
@@ -127,6 +146,7 @@ export abstract class PodController<T extends PodOwner> implements ReconcilerSpe
   }
 
   protected async deletePod(owner: T, pod: Pod): Promise<void> {
+    if (!this.mayDestroy(owner)) return;
     const key = keyOf(owner);
     const { name, namespace, uid = "" } = pod.metadata;
     this.expectations.deleting(key, uid);
@@ -134,9 +154,10 @@ export abstract class PodController<T extends PodOwner> implements ReconcilerSpe
       await this.context.client.resource<Pod>(PODS, namespace).delete(name, { preconditions: { uid } });
       this.recordEvent(owner, "SuccessfulDelete", `Deleted pod: ${name}`);
     } catch (thrown) {
-      // NotFound or a UID conflict means the pod is gone. If the outcome is unknown, wait for the informer.
+      // NotFound or a UID conflict means the pod is gone.
       if (hasCode(thrown, "NotFound") || hasCode(thrown, "Conflict")) return;
-      if (!hasCode(thrown, "Unknown")) this.expectations.deletionFailed(key, uid);
+      // The next deletion waits for fresh caches, which show whether this one took effect.
+      this.expectations.deletionFailed(key, uid);
       throw thrown;
     }
   }
@@ -181,17 +202,14 @@ export abstract class PodController<T extends PodOwner> implements ReconcilerSpe
     this.context.events.normal(withKind(this.resource, owner), reason, message);
   }
 
-  private async createOnce(namespace: string, pod: Pod): Promise<Pod> {
-    const pods = this.context.client.resource<Pod>(PODS, namespace);
+  private async createOnce(owner: T, pod: Pod): Promise<Pod> {
     try {
-      return await pods.create(pod);
+      return await this.context.client.resource<Pod>(PODS, owner.metadata.namespace).create(pod);
     } catch (thrown) {
-      if (!hasCode(thrown, "Unknown")) throw thrown;
-      this.context.log.debug("pod creation got no response, checking whether the pod exists", {
-        key: keyOf(pod),
-        err: thrown,
-      });
-      return await pods.get(pod.metadata.name);
+      // The pod may exist. Without it in the cache, the next reconciliation would create another one.
+      if (hasCode(thrown, "Unknown") || errorFrom(thrown).retryable)
+        this.freshness.require(keyOf(owner), this.sourcesOf(owner));
+      throw thrown;
     }
   }
 

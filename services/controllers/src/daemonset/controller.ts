@@ -1,13 +1,14 @@
 import {
   type ControllerRevision,
   DAEMONSETS,
+  NODES,
   type DaemonSet,
   type Node,
   type Pod,
   type Resource,
   keyOf,
 } from "@trireme/api";
-import type { Informer } from "@trireme/controller";
+import type { CachedResource, Informer } from "@trireme/controller";
 import { canonical } from "../canonical.ts";
 import { type ControllerContext, combineSubscriptions } from "../context.ts";
 import { controllerReference } from "../ownership.ts";
@@ -36,6 +37,10 @@ export class DaemonSetController extends PodController<DaemonSet> {
         for (const set of this.informer.list()) enqueue(keyOf(set));
       }),
     );
+  }
+
+  protected override sourcesOf(daemonSet: DaemonSet): CachedResource[] {
+    return [...super.sourcesOf(daemonSet), { resource: NODES, informer: this.context.caches.nodes }];
   }
 
   protected async sync(daemonSet: DaemonSet, pods: readonly Pod[]): Promise<SyncResult> {

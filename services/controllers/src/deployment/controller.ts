@@ -1,6 +1,7 @@
 import {
   DEPLOYMENTS,
   type Deployment,
+  PODS,
   REPLICASETS,
   type ReplicaSet,
   keyOf,
@@ -19,6 +20,7 @@ import {
   combineSubscriptions,
 } from "../context.ts";
 import { Expectations, STALE_CACHE_REQUEUE_MS } from "../expectations.ts";
+import { Freshness, cacheOf } from "../freshness.ts";
 import { controllerOf, controllerReference, withKind } from "../ownership.ts";
 import { ignoring } from "../parallel.ts";
 import { revisionOf } from "./annotations.ts";
@@ -32,10 +34,12 @@ export class DeploymentController implements ReconcilerSpec {
   readonly name = "deployment";
   readonly workers = 8;
   private readonly context: ControllerContext;
+  private readonly freshness: Freshness;
   private readonly expectations = new Expectations();
 
   constructor(context: ControllerContext) {
     this.context = context;
+    this.freshness = new Freshness(context);
   }
 
   watch(enqueue: (key: string) => void): () => void {
@@ -68,7 +72,11 @@ export class DeploymentController implements ReconcilerSpec {
       .map(keyOf);
   }
 
-  async reconcile(key: string): Promise<Outcome | void> {
+  reconcile(key: string): Promise<Outcome | void> {
+    return this.freshness.run(key, () => this.reconcileOnce(key));
+  }
+
+  private async reconcileOnce(key: string): Promise<Outcome | void> {
     const { namespace, name } = splitKey(key);
     const deployment = this.context.caches.deployments.get(namespace, name);
     if (deployment === undefined) {
@@ -84,6 +92,7 @@ export class DeploymentController implements ReconcilerSpec {
       },
       this.context.clock.now(),
     );
+    if (!this.mayExecute(deployment, decision.actions)) return;
     let current = deployment;
     let { status } = decision;
     for (const action of decision.actions) {
@@ -98,6 +107,21 @@ export class DeploymentController implements ReconcilerSpec {
       this.expectations.wrote(key, this.context.caches.deployments, written);
     }
     return decision.requeueAfterMs === undefined ? undefined : { requeueAfterMs: decision.requeueAfterMs };
+  }
+
+  /** Scaling down needs fresh caches. With Recreate, so does scaling up, which requires that no old pod exists. */
+  private mayExecute(deployment: Deployment, actions: readonly DeploymentAction[]): boolean {
+    const { deployments, replicaSets, pods } = this.context.caches;
+    const isRecreate = deployment.spec.strategy?.type === "Recreate";
+    const scalesDown = (action: DeploymentAction): boolean =>
+      action.type === "update" && replicasOf(action.replicaSet) < replicasOf(action.before);
+    if (!actions.some((action) => isRecreate || action.type === "delete" || scalesDown(action))) return true;
+    const scope = { namespace: deployment.metadata.namespace, selector: deployment.spec.selector };
+    return this.freshness.allows(keyOf(deployment), [
+      cacheOf(DEPLOYMENTS, deployments, deployment),
+      { resource: REPLICASETS, informer: replicaSets, ...scope },
+      ...(isRecreate ? [{ resource: PODS, informer: pods, ...scope }] : []),
+    ]);
   }
 
   /** Executes an action. Returns the Deployment if it changed, or "collision" if the new set's name is in use. */

@@ -1,7 +1,9 @@
 import { type KubeObject, type OwnerReference, groupResource, resourceForKind } from "@trireme/api";
 import { hasCode } from "@trireme/base";
+import { type CachedResource, revisionOf } from "@trireme/controller";
 import { BY_UID, type ControllerContext, type Outcome, type ReconcilerSpec } from "../context.ts";
 import type { Collected, CustomResources, ServedResource } from "../custom-resources.ts";
+import { Freshness } from "../freshness.ts";
 import { inParallel } from "../parallel.ts";
 import { FOREGROUND, type GarbageAction, ORPHAN, type OwnerState, decideGarbage, isWaiting } from "./decide.ts";
 
@@ -18,12 +20,14 @@ export class GarbageCollector implements ReconcilerSpec {
   readonly name = "garbage";
   readonly workers = 16;
   private readonly context: ControllerContext;
+  private readonly freshness: Freshness;
   private readonly collected: readonly Collected[];
   private readonly byName: ReadonlyMap<string, Collected>;
   private readonly custom: CustomResources;
 
   constructor(context: ControllerContext, collected: readonly Collected[], custom: CustomResources) {
     this.context = context;
+    this.freshness = new Freshness(context);
     this.collected = collected;
     this.custom = custom;
     this.byName = new Map(collected.map((one) => [groupResource(one.resource), one]));
@@ -39,15 +43,14 @@ export class GarbageCollector implements ReconcilerSpec {
     const follow = ({ resource, informer }: Collected): (() => void) =>
       informer.onChange(({ type, key, object, old }) => {
         const own = `${groupResource(resource)}|${key}`;
-        if (type === "deleted") {
-          enqueueDependents(object);
-          // The owner may be waiting for this dependent.
-          for (const owner of object.metadata.ownerReferences ?? []) {
-            const ownerKey = this.keyOfOwner(owner, object.metadata.namespace);
-            if (ownerKey !== undefined && isHeld(this.find(ownerKey)?.object)) enqueue(ownerKey);
-          }
-          return;
+        // An owner may be waiting until this dependent is deleted or orphaned.
+        const isReleased =
+          type === "deleted" || !sameOwners(object.metadata.ownerReferences ?? [], old?.metadata.ownerReferences);
+        for (const owner of isReleased ? (old?.metadata.ownerReferences ?? []) : []) {
+          const ownerKey = this.keyOfOwner(owner, object.metadata.namespace);
+          if (ownerKey !== undefined && isHeld(this.find(ownerKey)?.object)) enqueue(ownerKey);
         }
+        if (type === "deleted") return enqueueDependents(object);
         const owners = object.metadata.ownerReferences ?? [];
         if (owners.length > 0 && (old === undefined || !sameOwners(owners, old.metadata.ownerReferences))) enqueue(own);
         if (isHeld(object)) {
@@ -109,7 +112,11 @@ export class GarbageCollector implements ReconcilerSpec {
     return entry === undefined || object === undefined ? undefined : { resource: entry.resource, object };
   }
 
-  async reconcile(key: string): Promise<Outcome | void> {
+  reconcile(key: string): Promise<Outcome | void> {
+    return this.freshness.run(key, () => this.reconcileOnce(key));
+  }
+
+  private async reconcileOnce(key: string): Promise<Outcome | void> {
     await this.custom.synced();
     const self = this.find(key);
     if (self === undefined) return;
@@ -120,9 +127,22 @@ export class GarbageCollector implements ReconcilerSpec {
     const found = new Map(this.dependentsOf(object).map((dependent) => [dependent.object, dependent.resource]));
     const circular = isWaiting(object) ? this.waitingOwners(object) : new Set<KubeObject>();
     for (const action of decideGarbage({ object, owners, dependents: [...found.keys()], circular })) {
+      // A dependent that is not cached yet would be collected instead of orphaned.
+      const endsOrphaning = action.type === "dropFinalizer" && action.finalizer === ORPHAN;
+      if (endsOrphaning && !this.freshness.allows(key, this.cachesBehind(object))) return;
       await this.act(resource, object, action, found);
     }
     return isHeld(object) ? { requeueAfterMs: WAITING_REQUEUE_MS } : undefined;
+  }
+
+  /** Returns the caches that may lack dependents that were created before the owner's deletion. */
+  private cachesBehind(owner: KubeObject): CachedResource[] {
+    const { namespace } = owner.metadata;
+    // A custom resource that cannot be listed must not block all deletions.
+    return [...this.all()]
+      .filter(({ informer }) => informer.hasSynced && informer.revision < revisionOf(owner))
+      .filter(({ resource }) => resource.namespaced || namespace === undefined)
+      .map((cache) => ({ ...cache, namespace }));
   }
 
   /** Returns the object's transitive owners that are in foreground deletion, and thus waiting for it. */
@@ -202,7 +222,8 @@ export class GarbageCollector implements ReconcilerSpec {
     try {
       switch (action.type) {
         case "delete": {
-          const preconditions = { ...(uid === undefined ? {} : { uid }) };
+          // The version protects an object that has been orphaned or adopted since it was cached.
+          const preconditions = { uid: uid!, resourceVersion: resourceVersion! };
           await api.delete(name, { preconditions, propagationPolicy: action.propagationPolicy });
           this.context.log.debug("deleted an object without owners", {
             key: `${groupResource(resource)}/${namespace ?? ""}/${name}`,

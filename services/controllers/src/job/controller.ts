@@ -26,7 +26,7 @@ export class JobController extends PodController<Job> {
       if (action.type !== "track" && action.type !== "untrack") return;
       await this.patchMetadata(job, action.pod, { finalizers: finalizersOf(action.pod, action.type === "track") });
     });
-    if (actions.some(({ type }) => type === "expire")) await this.expire(job);
+    if (actions.some(({ type }) => type === "expire") && this.mayDestroy(job)) await this.expire(job);
     const missing = actions.filter((action) => action.type === "create");
     const createError = await this.createPods(job, missing, (pod) => podOf(job, pod, this.context.prng));
     const deleteError = finalizerError ?? (await this.deletePods(job, actions));

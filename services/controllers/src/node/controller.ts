@@ -15,11 +15,12 @@ import { errorFrom, hasCode } from "@trireme/base";
 import { ALL, type Bus, heartbeatCodec, nodeOfSubject } from "@trireme/bus";
 import type { Informer } from "@trireme/controller";
 import { BY_NODE, type ControllerContext, type Outcome, type ReconcilerSpec } from "../context.ts";
+import { Freshness, cacheOf } from "../freshness.ts";
 import { withKind } from "../ownership.ts";
 import { ignoring, inParallel } from "../parallel.ts";
 import { type NodeAction, decideNode } from "./decide.ts";
 import { EvictionLimiter } from "./eviction.ts";
-import { MASS_LOSS_SHARE, NodeHealth } from "./health.ts";
+import { HEARTBEAT_GRACE_MS, MASS_LOSS_SHARE, NodeHealth } from "./health.ts";
 
 const LEASE_NAMESPACE = "kube-node-lease";
 // Delay before deleting pods bound to a missing node, in case the informer has not observed the Node yet.
@@ -37,6 +38,7 @@ export class NodeController implements ReconcilerSpec {
   readonly name = "node";
   readonly workers = 4;
   private readonly context: ControllerContext;
+  private readonly freshness: Freshness;
   private readonly options: NodeControllerOptions;
   private readonly health = new NodeHealth();
   private readonly limiter = new EvictionLimiter();
@@ -49,6 +51,7 @@ export class NodeController implements ReconcilerSpec {
 
   constructor(context: ControllerContext, options: NodeControllerOptions) {
     this.context = context;
+    this.freshness = new Freshness(context);
     this.options = options;
     this.termStart = context.clock.now();
   }
@@ -111,7 +114,11 @@ export class NodeController implements ReconcilerSpec {
     };
   }
 
-  async reconcile(key: string): Promise<Outcome | void> {
+  reconcile(key: string): Promise<Outcome | void> {
+    return this.freshness.run(key, () => this.reconcileOnce(key));
+  }
+
+  private async reconcileOnce(key: string): Promise<Outcome | void> {
     const { name } = splitKey(key);
     const node = this.context.caches.nodes.get("", name);
     const pods = this.context.caches.pods.byIndex(BY_NODE, name);
@@ -136,6 +143,8 @@ export class NodeController implements ReconcilerSpec {
       },
       this.context.clock.now(),
     );
+    const deletes = decision.actions.some(({ type }) => type === "evict" || type === "forceDelete");
+    if (deletes && !this.freshness.allows(key, [cacheOf(NODES, this.context.caches.nodes, node)])) return;
     if (hasFailed && decision.actions.some(({ type }) => type === "evict")) this.limiter.admit(name, monotonic);
     if (decision.becameLost) {
       this.context.log.info("node is unreachable", { node: name });
@@ -153,7 +162,9 @@ export class NodeController implements ReconcilerSpec {
     });
     // Throw only now, so that a failed status update does not prevent evictions.
     if (failure !== undefined) throw failure;
-    return decision.requeueAfterMs === undefined ? undefined : { requeueAfterMs: Math.ceil(decision.requeueAfterMs) };
+    if (decision.requeueAfterMs === undefined) return;
+    // The grace period becomes shorter with a node's first heartbeat, which does not enqueue the node.
+    return { requeueAfterMs: Math.min(Math.ceil(decision.requeueAfterMs), HEARTBEAT_GRACE_MS) };
   }
 
   private async markUnready({ pod, condition }: Extract<NodeAction, { type: "unready" }>): Promise<void> {

@@ -88,7 +88,7 @@ describe("the ReplicaSet controller", () => {
     expect(pods()).toHaveLength(4);
   });
 
-  it("looks up a pod by name if the response to its creation was lost", async () => {
+  it("does not repeat a creation whose response was lost", async () => {
     const { cluster, controller, pods } = setup(3);
     cluster.resultOf = (request) => (request === "create pods" ? "lost response" : "ok");
     await controller.reconcile(KEY);

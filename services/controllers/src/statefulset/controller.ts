@@ -126,7 +126,8 @@ export class StatefulSetController extends PodController<StatefulSet> {
         if (claim === undefined && !pod.spec.nodeName) await this.ensureClaim(set, desired, ordinal);
         if (claim === undefined || claim.metadata.deletionTimestamp !== undefined) continue;
         const ownerReferences = ownersOf(set, pod, ordinal < start || ordinal >= end, claim);
-        if (ownerReferences === undefined) continue;
+        // An owner reference lets the garbage collector delete the claim.
+        if (ownerReferences === undefined || !this.mayDestroy(set)) continue;
         const { name, namespace, uid, resourceVersion } = claim.metadata;
         const body = { metadata: { uid, resourceVersion, ownerReferences } };
         const api = this.context.client.resource<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, namespace);
