@@ -8,6 +8,8 @@ const PROGRAMS = {
   ...Object.fromEntries(SERVICES.map((name) => [name, `services/${name}/src/main.ts`])),
   // The apiserver's worker thread for YAML.
   yaml: "services/apiserver/src/yaml/main.ts",
+  // The worker thread of `tri simulate`.
+  simulate: "services/control/src/simulation/main.ts",
 };
 
 /**

@@ -7,3 +7,4 @@
 export { type Apiserver, type ApiserverDeps, type MetricsEndpoint, createApiserver } from "./app.ts";
 export { type ApiserverConfig, apiserverFlags } from "./config.ts";
 export { type ConnectedApiserver, connectApiserver } from "./connections.ts";
+export { type MemoryApi, type MemoryRequest, type ObjectChange, startMemoryApi } from "./memory-api.ts";

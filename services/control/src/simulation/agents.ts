@@ -1,0 +1,144 @@
+import { NODES, type Node, PODS, type Pod, type PodStatus, formatTime, isPodReady, isPodTerminal } from "@trireme/api";
+import type { MemoryApi } from "@trireme/apiserver";
+import { hasCode, sleepOn } from "@trireme/base";
+import { type Bus, heartbeatCodec, heartbeatSubject } from "@trireme/bus";
+import type { ApiClient } from "@trireme/client";
+import type { VirtualTime } from "./virtual-time.ts";
+
+/** Returns the durations of a pod's life in milliseconds. Infinity means that the next stage is never reached. */
+export type PodModel = (pod: Pod) => {
+  /** From the binding until the pod is ready. */
+  readonly startMs: number;
+  /** From then until it succeeds. */
+  readonly runMs: number;
+  /** From its deletion until its containers have stopped. */
+  readonly stopMs: number;
+};
+
+export interface AgentsOptions {
+  readonly api: MemoryApi;
+  readonly client: ApiClient;
+  readonly bus: Bus;
+  readonly time: VirtualTime;
+  readonly model: PodModel;
+}
+
+type Step = "startMs" | "runMs" | "stopMs";
+
+const HEARTBEAT_MS = 1000;
+const READINESS = ["ContainersReady", "Ready"];
+
+/** A model of the agents of all nodes: they send heartbeats, and start, complete and stop pods. */
+export class Agents {
+  private readonly options: AgentsOptions;
+  private readonly lost = new Set<string>();
+  private readonly pods = new Map<string, Pod>();
+  /** The step that each pod is waiting for, by uid. */
+  private readonly steps = new Map<string, { readonly step: Step; readonly cancel: () => void }>();
+  private addresses = 0;
+
+  constructor(options: AgentsOptions) {
+    this.options = options;
+    const { api, time } = options;
+    for (const node of api.objects(NODES)) if (readinessOf(node) === "Unknown") this.lost.add(node.metadata.name);
+    for (const pod of api.objects(PODS)) this.plan(pod.metadata.uid!, pod);
+    api.onChange(PODS, ({ before, after }) => this.plan((after ?? before)!.metadata.uid!, after));
+    this.sendHeartbeats().catch(time.fail);
+  }
+
+  /** Whether no pod is about to start, complete or stop. */
+  get isIdle(): boolean {
+    return this.steps.size === 0;
+  }
+
+  /** Disconnects or reconnects a node. */
+  setLost(node: string, isLost: boolean): void {
+    if (isLost) this.lost.add(node);
+    else this.lost.delete(node);
+    for (const [uid, pod] of this.pods) this.plan(uid, pod);
+  }
+
+  private async sendHeartbeats(): Promise<never> {
+    const { api, bus, client, time } = this.options;
+    for (let sequence = 0; ; sequence++) {
+      for (const object of api.objects(NODES)) {
+        const node = object.metadata.name;
+        if (this.lost.has(node)) continue;
+        bus.publish(heartbeatSubject(node), heartbeatCodec.encode({ v: 1, node, sequence, startedAtMs: 0 }));
+        if (readinessOf(object) !== "Unknown") continue;
+        const conditions = [{ type: "Ready", status: "True", lastHeartbeatTime: formatTime(time.now()) }];
+        await client
+          .resource(NODES)
+          .patch(node, { type: "merge", subresource: "status", body: { status: { conditions } } });
+      }
+      await sleepOn(time, HEARTBEAT_MS);
+    }
+  }
+
+  private plan(uid: string, pod: Pod | undefined): void {
+    const { model, time } = this.options;
+    if (pod === undefined) this.pods.delete(uid);
+    else this.pods.set(uid, pod);
+    const step = pod && this.nextStep(pod);
+    if (step === this.steps.get(uid)?.step) return;
+    this.steps.get(uid)?.cancel();
+    this.steps.delete(uid);
+    if (pod === undefined || step === undefined) return;
+    const ms = model(pod)[step];
+    if (ms === Infinity) return;
+    this.steps.set(uid, { step, cancel: time.after(ms, () => void this.execute(uid, step).catch(time.fail)) });
+  }
+
+  private nextStep(pod: Pod): Step | undefined {
+    if (!pod.spec.nodeName || this.lost.has(pod.spec.nodeName)) return undefined;
+    const { deletionTimestamp, deletionGracePeriodSeconds } = pod.metadata;
+    if (isPodTerminal(pod)) return deletionGracePeriodSeconds ? "stopMs" : undefined;
+    if (deletionTimestamp !== undefined) return "stopMs";
+    return isPodReady(pod) ? "runMs" : "startMs";
+  }
+
+  /** Executes a step. After a conflict, it is repeated on the current pod if it is still due. */
+  private async execute(uid: string, step: Step): Promise<void> {
+    for (let pod = this.pods.get(uid); pod !== undefined && this.nextStep(pod) === step; pod = this.pods.get(uid)) {
+      const { name, namespace, finalizers = [] } = pod.metadata;
+      const pods = this.options.client.resource<Pod>(PODS, namespace);
+      try {
+        if (step === "stopMs" && (finalizers.length === 0 || isPodTerminal(pod))) {
+          await pods.delete(name, { gracePeriodSeconds: 0, preconditions: { uid } });
+        } else await pods.updateStatus({ ...pod, status: this.statusAfter(pod, step) });
+      } catch (thrown) {
+        if (!hasCode(thrown, "Conflict") && !hasCode(thrown, "NotFound")) throw thrown;
+      }
+    }
+  }
+
+  private statusAfter({ spec, status = {} }: Pod, step: Step): PodStatus {
+    const now = formatTime(this.options.time.now());
+    const ready = step === "startMs";
+    const podIP = status.podIP ?? `10.244.${(++this.addresses >> 8) & 0xff}.${this.addresses & 0xff}`;
+    const terminated = { exitCode: step === "runMs" ? 0 : 143, finishedAt: now };
+    const state = ready ? { running: { startedAt: now } } : { terminated };
+    return {
+      ...status,
+      phase: ({ startMs: "Running", runMs: "Succeeded", stopMs: "Failed" } as const)[step],
+      podIP,
+      conditions: [
+        ...(status.conditions ?? []).filter(({ type }) => !READINESS.includes(type)),
+        ...READINESS.map((type) => ({ type, status: ready ? "True" : "False", lastTransitionTime: now })),
+      ],
+      containerStatuses: spec.containers.map(({ name, image = "" }) => ({
+        name,
+        image,
+        imageID: "",
+        restartCount: 0,
+        ready,
+        started: ready,
+        state,
+      })),
+    };
+  }
+}
+
+function readinessOf({ status }: Node): string | undefined {
+  return status?.conditions?.find(({ type }) => type === "Ready")?.status;
+}

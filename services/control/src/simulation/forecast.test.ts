@@ -1,0 +1,114 @@
+import { type KubeObject, LOCAL_PATH_ROOT, NODES, PODS, resourceForKind } from "@trireme/api";
+import { createPrng, sleepOn } from "@trireme/base";
+import { FORECAST_RESOURCES, type Forecast, type WhatIf } from "@trireme/controller";
+import { silentLogger } from "@trireme/telemetry";
+import { describe, expect, it } from "vitest";
+import { SimulatedCluster } from "./cluster.ts";
+import { forecast } from "./forecast.ts";
+import { RELIABLE_NETWORK } from "./network.ts";
+import { VirtualTime } from "./virtual-time.ts";
+
+const DRAIN: WhatIf = { type: "drain", nodes: ["a"], options: {} };
+
+function object(apiVersion: string, kind: string, name: string, spec: object): KubeObject {
+  return { apiVersion, kind, metadata: { name }, spec } as KubeObject;
+}
+
+function workload(kind: string, name: string, replicas: number, { cpu = "100m", image = "app:1", spec = {} } = {}) {
+  const containers = [{ name, image, resources: { requests: { cpu } } }];
+  const template = { metadata: { labels: { name } }, spec: { containers } };
+  return object("apps/v1", kind, name, { replicas, selector: { matchLabels: { name } }, template, ...spec });
+}
+
+function budget(name: string, maxUnavailable: number): KubeObject {
+  return object("policy/v1", "PodDisruptionBudget", name, { selector: { matchLabels: { name } }, maxUnavailable });
+}
+
+/** Starts a cluster with the nodes a, b and c, whose pods need 7 s to start. */
+async function startCluster(...manifests: KubeObject[]) {
+  const time = new VirtualTime(Date.parse("2026-01-01T00:00:00Z"));
+  const model = () => ({ startMs: 7000, runMs: Infinity, stopMs: 3000 });
+  const options = { time, model, objects: [], relayed: [], network: RELIABLE_NETWORK, log: silentLogger };
+  const cluster = await time.run(SimulatedCluster.create({ ...options, prng: createPrng(1) }));
+  cluster.start("scheduler");
+  cluster.start("controllers");
+  const status = {
+    allocatable: { cpu: "1", memory: "1Gi", pods: "110" },
+    conditions: [{ type: "Ready", status: "True" }],
+  };
+  for (const name of ["a", "b", "c"]) {
+    const metadata = { name, labels: { "kubernetes.io/hostname": name }, annotations: { [LOCAL_PATH_ROOT]: "/v" } };
+    await time.run(cluster.client.resource(NODES).create({ metadata, status } as KubeObject));
+  }
+  for (const manifest of manifests) {
+    await time.run(
+      cluster.client.resource(resourceForKind(manifest.apiVersion!, manifest.kind!)!, "default").create(manifest),
+    );
+    await time.run(sleepOn(time, 30_000));
+  }
+  const objects = FORECAST_RESOURCES.flatMap((resource) => cluster.api.objects(resource));
+  const predict = (whatIf: WhatIf): Promise<Forecast> => forecast({ whatIf, objects, nowMs: time.now() });
+  return { cluster, time, predict };
+}
+
+describe("forecast", { timeout: 120_000 }, () => {
+  it("predicts the placements of a drain, and how long a budget delays it", async () => {
+    const manifests = [workload("Deployment", "web", 6), workload("StatefulSet", "db", 3), budget("web", 1)];
+    const { cluster, time, predict } = await startCluster(...manifests);
+    const { moves, blocked, unavailable, failures } = await predict(DRAIN);
+    const actual: object[] = [];
+    await time.run(
+      cluster.drain(["a"], {}, (event) => {
+        if (event.type === "replaced")
+          actual.push({ pod: event.pod.metadata.name, to: event.replacement.spec.nodeName });
+      }),
+    );
+    expect(actual).toHaveLength(3);
+    expect(new Set(moves.map(({ pod, to }) => ({ pod, to })))).toEqual(new Set(actual));
+    expect(cluster.api.objects(PODS).filter(({ spec }) => spec.nodeName === "a")).toEqual([]);
+    expect(blocked).toMatchObject([
+      { reason: expect.stringContaining("web needs 5"), seconds: expect.closeTo(7, -0.5) },
+    ]);
+    expect(unavailable[0]).toMatchObject({
+      workload: "deployment/web",
+      lowestReady: 5,
+      degradedSeconds: 14,
+      downSeconds: 0,
+    });
+    expect(failures).toEqual([]);
+  });
+
+  it("reports a budget that never allows an eviction, and a pod that fits nowhere", async () => {
+    const large = workload("Deployment", "large", 1, { cpu: "900m" });
+    const { predict } = await startCluster(large, workload("Deployment", "api", 3), budget("api", 0));
+    const result = await predict({ ...DRAIN, nodes: ["a", "b", "c"] });
+    expect(result.blocked).toMatchObject([{ seconds: null }]);
+    expect(result.moves).toMatchObject([{ from: "a", pending: expect.stringContaining("0/3 nodes are available") }]);
+    expect(result.unavailable).toMatchObject([{ workload: "deployment/large", downSeconds: null }]);
+    expect(result.failures).toEqual(["the drain would not complete"]);
+  });
+
+  it("includes detection and toleration in the outage after the loss of a node", async () => {
+    const { predict } = await startCluster(workload("Deployment", "web", 1), workload("StatefulSet", "db", 3));
+    const { unavailable, warnings } = await predict({ type: "lose", nodes: ["a"] });
+    expect(unavailable).toMatchObject([
+      { workload: "deployment/web", downSeconds: expect.closeTo(5 + 5 + 7, -0.5) },
+      { workload: "statefulset/db", lowestReady: 2, degradedSeconds: null },
+    ]);
+    expect(warnings).toEqual([expect.stringContaining("replaced only when its node returns")]);
+  });
+
+  it("reports the outage of an update, but not of a scale-down, and rejected objects", async () => {
+    const spec = { strategy: { type: "Recreate" } };
+    const { predict } = await startCluster(workload("Deployment", "db", 1, { spec }), workload("Deployment", "web", 2));
+    const objects = [
+      workload("Deployment", "db", 1, { spec, image: "app:2" }),
+      workload("Deployment", "web", 1),
+      workload("Deployment", "bad", -1),
+    ];
+    const { moves, unavailable, failures } = await predict({ type: "apply", objects });
+    expect(moves.map(({ to }) => to)).toEqual(["a", undefined]);
+    expect(unavailable).toMatchObject([{ workload: "deployment/db", downSeconds: 8 }]);
+    expect(failures).toEqual([expect.stringContaining("spec.replicas")]);
+  });
+});
