@@ -1,14 +1,13 @@
-import { BUGS, type Bug } from "./bugs.ts";
+import type { Bug } from "./bugs.ts";
 import { Progress } from "./progress.ts";
-import { profileOf } from "./scenario.ts";
-import type { SeedReport } from "./seed-report.ts";
+import type { SeedReport, Simulation } from "./seed-report.ts";
 import { Worker, inParallel } from "./worker.ts";
 
 /** Maximum number of seeds to try per bug. */
 const MAX_SEEDS = 500;
 
 interface Hunt {
-  readonly bug: Bug;
+  readonly bug: Bug<string>;
   readonly found: SeedReport | undefined;
   /** Reason why the seed's failure cannot be attributed to the bug, if any. */
   readonly void?: string;
@@ -16,20 +15,21 @@ interface Hunt {
 }
 
 /** Returns the seeds to try, starting with those that match the bug's profile. */
-function seedsFor({ profile }: Bug): number[] {
+function seedsFor({ profileOf }: Simulation, { profile }: Bug<string>): number[] {
   const all = Array.from({ length: MAX_SEEDS }, (_, at) => at + 1);
   const isFirst = (seed: number): boolean => profileOf(seed) === profile;
   return [...all.filter(isFirst), ...all.filter((seed) => !isFirst(seed))];
 }
 
 async function hunt(
-  bug: Bug,
+  simulation: Simulation,
+  bug: Bug<string>,
   { most, withControl }: { readonly most: number; readonly withControl: boolean },
   onProgress: (tried: number) => void,
 ): Promise<Hunt> {
-  const worker = new Worker(bug.name);
+  const worker = new Worker(simulation, bug.name);
   let [found, tried]: [SeedReport | undefined, number] = [undefined, 0];
-  for (const seed of seedsFor(bug).slice(0, most)) {
+  for (const seed of seedsFor(simulation, bug).slice(0, most)) {
     const report = await worker.run(seed);
     tried += 1;
     if (report.failure !== undefined) {
@@ -43,7 +43,7 @@ async function hunt(
   // A worker that failed to load does not count, and neither does a seed that fails without the bug.
   if (found.steps === 0) return { bug, found: undefined, void: found.failure!.message, tried };
   if (!withControl) return { bug, found, tried };
-  const control = new Worker();
+  const control = new Worker(simulation);
   const without = await control.run(found.seed);
   control.end();
   if (without.failure === undefined) return { bug, found, tried };
@@ -54,15 +54,17 @@ async function hunt(
  * Searches for planted bugs, `jobs` at a time: all of them within 500 seeds each, or the quick ones within 10. Prints a
  * table and returns whether every bug was found.
  */
-export async function huntBugs(quickOnly: boolean, jobs: number): Promise<boolean> {
-  const bugs = BUGS.filter((bug) => !quickOnly || bug.quick === true);
+export async function huntBugs(simulation: Simulation, quickOnly: boolean, jobs: number): Promise<boolean> {
+  const bugs = simulation.bugs.filter((bug) => !quickOnly || bug.quick === true);
+  if (bugs.length === 0) return true;
+  const width = Math.max(...bugs.map(({ name }) => name.length));
   const progress = new Progress();
   const under = new Map<string, number>();
-  const hunts = new Map<Bug, Hunt>();
+  const hunts = new Map<Bug<string>, Hunt>();
   await inParallel(jobs, bugs, async (bug) => {
     // Quick mode skips the control run, because CI runs the same seeds without a bug right afterwards.
     const bounds = { most: quickOnly ? 10 : MAX_SEEDS, withControl: !quickOnly };
-    const done = await hunt(bug, bounds, (tried) => {
+    const done = await hunt(simulation, bug, bounds, (tried) => {
       under.set(bug.name, tried);
       const now = [...under].map(([name, seeds]) => `${name}, ${seeds} seeds`).join("; ");
       progress.print(`${hunts.size} of ${bugs.length} bugs searched for; running: ${now}`);
@@ -71,17 +73,15 @@ export async function huntBugs(quickOnly: boolean, jobs: number): Promise<boolea
     hunts.set(bug, done);
     // Print each row at once, so that an interrupted run has output.
     progress.end();
-    process.stdout.write(`${row(done)}\n`);
+    process.stdout.write(`${row(done, width)}\n`);
   });
   const missed = [...hunts.values()].filter(({ found }) => found === undefined);
   process.stdout.write(`${hunts.size - missed.length} of ${bugs.length} planted bugs found\n`);
   return missed.length === 0;
 }
 
-const WIDTH = Math.max(...BUGS.map(({ name }) => name.length));
-
-function row({ bug, found, void: reason = "", tried }: Hunt): string {
-  const name = bug.name.padEnd(WIDTH);
+function row({ bug, found, void: reason = "", tried }: Hunt, width: number): string {
+  const name = bug.name.padEnd(width);
   const seeds = `${tried} tried`.padStart(9);
   if (found === undefined) return `not ok ${name}  not found  ${seeds}  ${reason}`;
   return `ok ${name}  seed ${String(found.seed).padStart(3)}  ${seeds}  ${found.failure?.message}`;

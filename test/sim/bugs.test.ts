@@ -2,13 +2,14 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { BUGS } from "./bugs.ts";
+import { BUGS as CONTROL_BUGS } from "./control/bugs.ts";
 
 const ROOT = join(import.meta.dirname, "../..");
 
 describe("planted bugs", () => {
-  it.each(BUGS)("$name: applies to the current source", ({ changes }) => {
+  it.each([...BUGS, ...CONTROL_BUGS])("$name: applies to the current source", ({ changes }) => {
     for (const { file, from } of changes) {
-      const folder = file.startsWith("state-store/") ? "services" : "libs";
+      const folder = /^(state-store|controllers|scheduler|apiserver)\//.test(file) ? "services" : "libs";
       const text = readFileSync(join(ROOT, folder, file), "utf8");
       expect(text.split(from).length - 1, `occurrences in ${file} of ${from}`).toBe(1);
     }

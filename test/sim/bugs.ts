@@ -8,11 +8,11 @@ export interface Change {
 }
 
 /** A known bug, injected at module load time to verify that the simulation finds it. */
-export interface Bug {
+export interface Bug<Profile = ProfileName> {
   readonly name: string;
   readonly changes: readonly Change[];
   /** The profile most likely to expose the bug. Seeds with this profile run first. */
-  readonly profile?: ProfileName;
+  readonly profile?: Profile;
   /** Whether the first few seeds find this bug. CI only searches for such bugs. */
   readonly quick?: boolean;
 }
@@ -302,10 +302,3 @@ export const BUGS: readonly Bug[] = [
     changes: [{ file: CORE, from: '      case "vote":\n', to: "" }],
   },
 ];
-
-export function bugNamed(name: string): Bug {
-  const found = BUGS.find((bug) => bug.name === name);
-  if (found === undefined)
-    throw new Error(`unknown bug "${name}", must be one of: ${BUGS.map((bug) => bug.name).join("; ")}`);
-  return found;
-}

@@ -2,7 +2,7 @@ import { execFileSync } from "node:child_process";
 import { Coverage, USUAL_FROM_SEEDS } from "./coverage.ts";
 import { Progress } from "./progress.ts";
 import { real } from "./real-time.ts";
-import type { SeedReport } from "./seed-report.ts";
+import type { SeedReport, Simulation } from "./seed-report.ts";
 import { Worker, inParallel } from "./worker.ts";
 
 export interface CampaignOptions {
@@ -17,7 +17,7 @@ export interface CampaignOptions {
 interface CampaignResult {
   readonly ran: number;
   readonly failed: readonly SeedReport[];
-  readonly coverage: Coverage;
+  readonly coverage: Coverage<string>;
   readonly undecided: number;
   readonly steps: number;
   readonly seconds: number;
@@ -39,16 +39,16 @@ export function gitHash(): string {
 }
 
 /** Runs seeds until one fails, all have passed or the time limit is reached. Returns whether the campaign passed. */
-export async function runCampaign(options: CampaignOptions): Promise<boolean> {
+export async function runCampaign(simulation: Simulation, options: CampaignOptions): Promise<boolean> {
   const { first, seeds, jobs, withinSeconds } = options;
   const started = real.monotonic();
   const seconds = (): number => (real.monotonic() - started) / 1000;
   const progress = new Progress();
-  const coverage = new Coverage();
+  const coverage = new Coverage(simulation.counted);
   const failed: SeedReport[] = [];
   let [ran, undecided, steps, cpuSeconds] = [0, 0, 0, 0];
   let firstReport: SeedReport | undefined;
-  const workers = Array.from({ length: jobs }, () => new Worker());
+  const workers = Array.from({ length: jobs }, () => new Worker(simulation));
   const idle = [...workers];
   function* wanted(): Generator<number> {
     for (let seed = first; seed < first + seeds && failed.length === 0; seed++) {
@@ -75,34 +75,34 @@ export async function runCampaign(options: CampaignOptions): Promise<boolean> {
   for (const worker of workers) worker.end();
   let replay: CampaignResult["replay"];
   if (firstReport !== undefined && failed.length === 0) {
-    const another = new Worker();
+    const another = new Worker(simulation);
     replay = [firstReport, await another.run(first)];
     another.end();
   }
   progress.end();
-  return printReport({ ran, failed, coverage, undecided, steps, seconds: seconds(), cpuSeconds, replay });
+  return printReport(simulation, { ran, failed, coverage, undecided, steps, seconds: seconds(), cpuSeconds, replay });
 }
 
 /** Prints the result in lines that `tri test` counts. Returns whether the campaign passed. */
-function printReport(result: CampaignResult): boolean {
+function printReport(simulation: Simulation, result: CampaignResult): boolean {
   const { ran, failed, coverage, undecided, steps, seconds, cpuSeconds, replay } = result;
   const each = (cpuSeconds / Math.max(1, ran)).toFixed(2);
-  write(`${ran} seeds of 60 virtual seconds, ${seconds.toFixed(1)} s, ${each} s of CPU each, ${steps} steps`);
+  write(`${ran} seeds, ${seconds.toFixed(1)} s, ${each} s of CPU each, ${steps} steps`);
   write(coverage.describe());
   if (undecided > 0) write(`${undecided} key histories were too concurrent to check`);
-  for (const seed of [...failed].sort((a, b) => a.seed - b.seed)) printFailure(seed);
+  for (const seed of [...failed].sort((a, b) => a.seed - b.seed)) printFailure(simulation, seed);
   if (failed.length > 0) return false;
   write(`ok ${ran} seeds without a violation (at ${gitHash()})`);
   return checkReplay(replay) && checkCoverage(ran, coverage);
 }
 
 /** Prints a failure and the command that reproduces it. */
-export function printFailure({ seed, failure, trace }: SeedReport, bug?: string): void {
+export function printFailure({ suite }: Simulation, { seed, failure, trace }: SeedReport, bug?: string): void {
   if (failure === undefined) return;
   for (const line of failure.lines) write(`  ${line}`);
   write(failure.stack);
   const planted = bug === undefined ? "" : ` --bug "${bug}"`;
-  write(`reproduce: ./tri test sim${planted} --seed ${seed}   (at ${gitHash()}, trace ${trace})`);
+  write(`reproduce: ./tri test ${suite}${planted} --seed ${seed}   (at ${gitHash()}, trace ${trace})`);
   write(`not ok seed ${seed}: ${failure.message}`);
 }
 
@@ -115,7 +115,7 @@ function checkReplay(replay: CampaignResult["replay"]): boolean {
   return same;
 }
 
-function checkCoverage(ran: number, coverage: Coverage): boolean {
+function checkCoverage(ran: number, coverage: Coverage<string>): boolean {
   if (ran < USUAL_FROM_SEEDS) return true;
   const missing = coverage.missing(ran);
   if (missing.length > 0) write(`not ok not covered in ${ran} seeds: ${missing.join(", ")}`);

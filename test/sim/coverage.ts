@@ -45,36 +45,41 @@ export type Counted = (typeof COUNTED)[number];
 export const USUAL_FROM_SEEDS = 100;
 
 /** Events that are too rare to expect in short campaigns. A torn WAL tail occurs in about 1% of seeds. */
-const RARE: ReadonlySet<Counted> = new Set(["torn tails"]);
+const RARE: ReadonlySet<string> = new Set(["torn tails"]);
 const RARE_FROM_SEEDS = 500;
 
-export class Coverage {
-  private readonly times = new Map<Counted, number>();
+export class Coverage<C extends string = Counted> {
+  private readonly times = new Map<C, number>();
+  private readonly counted: readonly C[];
 
-  add(what: Counted, times = 1): void {
+  constructor(counted = COUNTED as readonly string[] as readonly C[]) {
+    this.counted = counted;
+  }
+
+  add(what: C, times = 1): void {
     if (times > 0) this.times.set(what, this.count(what) + times);
   }
 
-  count(what: Counted): number {
+  count(what: C): number {
     return this.times.get(what) ?? 0;
   }
 
   /** Returns the counts in a serializable form. */
-  counts(): readonly (readonly [Counted, number])[] {
+  counts(): readonly (readonly [C, number])[] {
     return [...this.times];
   }
 
-  addAll(counts: readonly (readonly [Counted, number])[]): void {
+  addAll(counts: readonly (readonly [C, number])[]): void {
     for (const [what, times] of counts) this.add(what, times);
   }
 
   /** Returns the events that are expected for this number of seeds but never occurred. */
-  missing(seeds: number): Counted[] {
-    const due = (what: Counted): boolean => seeds >= (RARE.has(what) ? RARE_FROM_SEEDS : USUAL_FROM_SEEDS);
-    return COUNTED.filter((what) => this.count(what) === 0 && due(what));
+  missing(seeds: number): C[] {
+    const due = (what: C): boolean => seeds >= (RARE.has(what) ? RARE_FROM_SEEDS : USUAL_FROM_SEEDS);
+    return this.counted.filter((what) => this.count(what) === 0 && due(what));
   }
 
   describe(): string {
-    return COUNTED.map((what) => `${what} ${this.count(what)}`).join(", ");
+    return this.counted.map((what) => `${what} ${this.count(what)}`).join(", ");
   }
 }

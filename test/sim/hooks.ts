@@ -15,12 +15,8 @@ const REPLACEMENTS: ReadonlyMap<string, string> = new Map([
 /** The modules whose imports are replaced: the store, the generated gRPC stubs, and the TLS listener. */
 const UNDER_TEST = /\/(services\/state-store\/src\/|libs\/proto\/src\/gen\/|libs\/pki\/src\/tls-listener\.ts)/;
 
-/**
- * Replaces the store's dependencies with simulated ones in all later imports and plants `bug` in the source. Throws
- * unless each of the bug's patches matches the source exactly once.
- */
-export function simulateModules(bug: Bug | undefined): { readonly planted: () => number } {
-  let planted = 0;
+/** Replaces the store's dependencies with simulated ones in all later imports. */
+export function simulateModules(): void {
   registerHooks({
     resolve(specifier, context, nextResolve) {
       const replacement = REPLACEMENTS.get(specifier);
@@ -29,19 +25,23 @@ export function simulateModules(bug: Bug | undefined): { readonly planted: () =>
       }
       return { url: new URL(replacement, import.meta.url).href, format: "module-typescript", shortCircuit: true };
     },
+  });
+}
+
+/** Plants a bug in all later imports. They throw unless each patch matches the source exactly once. */
+export function plantBug(bug: Bug<string>): void {
+  registerHooks({
     load(url, context, nextLoad) {
       const loaded = nextLoad(url, context);
-      const changes = bug?.changes.filter(({ file }) => url.endsWith(file)) ?? [];
+      const changes = bug.changes.filter(({ file }) => url.endsWith(file));
       if (changes.length === 0) return loaded;
       let source = String(loaded.source);
       for (const { file, from, to } of changes) {
         const places = source.split(from).length - 1;
-        if (places !== 1) throw new Error(`bug "${bug!.name}": ${file} contains "${from}" ${places} times, must be 1`);
+        if (places !== 1) throw new Error(`bug "${bug.name}": ${file} contains "${from}" ${places} times, must be 1`);
         source = source.replace(from, () => to);
-        planted += 1;
       }
       return { ...loaded, source };
     },
   });
-  return { planted: () => planted };
 }

@@ -1,4 +1,19 @@
-import type { Counted } from "./coverage.ts";
+import type { Bug } from "./bugs.ts";
+
+/** What campaigns and the search for planted bugs need to know about a simulation. */
+export interface Simulation {
+  /** Name of the suite in `tri test`. */
+  readonly suite: string;
+  /** Path of the program, which serves seeds when started with `--worker`. */
+  readonly main: string;
+  readonly bugs: readonly Bug<string>[];
+  readonly profileOf: (seed: number) => string;
+  /** The events that a campaign must cover. */
+  readonly counted: readonly string[];
+  /** Default number of seeds, and the number in CI. */
+  readonly seeds: number;
+  readonly ciSeeds: number;
+}
 
 /** The result of one seed, as a worker sends it to its parent. */
 export interface SeedReport {
@@ -11,7 +26,7 @@ export interface SeedReport {
         readonly lines: readonly string[];
       }
     | undefined;
-  readonly counts: readonly (readonly [Counted, number])[];
+  readonly counts: readonly (readonly [string, number])[];
   /** Hash of the event trace. Deterministic for a given seed and code version. */
   readonly trace: string;
   readonly steps: number;

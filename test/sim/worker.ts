@@ -1,7 +1,6 @@
 import { type ChildProcess, fork } from "node:child_process";
-import { fileURLToPath } from "node:url";
 import { real } from "./real-time.ts";
-import type { SeedReport } from "./seed-report.ts";
+import type { SeedReport, Simulation } from "./seed-report.ts";
 
 /** Per-seed timeout. A seed usually takes about a second, but the machine may be busy. */
 const SEED_TIMEOUT_SECONDS = 600;
@@ -11,8 +10,7 @@ export class Worker {
   private readonly child: ChildProcess;
   private readonly ready: Promise<unknown>;
 
-  constructor(bug?: string) {
-    const main = fileURLToPath(new URL("./main.ts", import.meta.url));
+  constructor({ main }: Simulation, bug?: string) {
     this.child = fork(main, ["--worker", ...(bug === undefined ? [] : ["--bug", bug])]);
     this.ready = this.next("to load");
     // run() reports a worker that failed to load; the rejection must not end this process.

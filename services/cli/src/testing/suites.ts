@@ -66,16 +66,22 @@ export const SUITES: readonly Suite[] = [
     ci: ["--ci"],
     run: (root, extra) => runScript("faults", [process.execPath, "test/chaos/store/main.ts"], root, extra),
   },
-  {
-    name: "sim",
-    help: "the store under faults in virtual time: --seed N, --seeds N, --bugs",
-    ci: ["--ci"],
+  simulationSuite("sim", "the store", "test/sim/main.ts", ["--ci"]),
+  // One worker, since each process spends seconds on loading and compiling.
+  simulationSuite("sim-control", "the control plane", "test/sim/control/main.ts", ["--ci", "--jobs=1"]),
+];
+
+function simulationSuite(name: string, subject: string, main: string, ci: readonly string[]): Suite {
+  return {
+    name,
+    help: `${subject} under faults in virtual time: --seed N, --seeds N, --bugs`,
+    ci,
     beside: "integration",
     // Runs at idle priority: a busy machine does not affect virtual time.
     run: (root, extra, show) =>
-      runScript("sim", [...(show === undefined ? [] : IDLE), process.execPath, "test/sim/main.ts"], root, extra, show),
-  },
-];
+      runScript(name, [...(show === undefined ? [] : IDLE), process.execPath, main], root, extra, show),
+  };
+}
 
 /** Returns a suite by name. Throws a NotFound error that lists the valid names. */
 export function suiteOf(name: string): Suite {

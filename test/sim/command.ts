@@ -1,0 +1,69 @@
+/** The command line of the simulations of the store and of the control plane. */
+import { availableParallelism } from "node:os";
+import { parseArgs } from "node:util";
+import { huntBugs } from "./bug-hunt.ts";
+import { printFailure, runCampaign } from "./campaign.ts";
+import { plantBug } from "./hooks.ts";
+import type { SeedReport, Simulation } from "./seed-report.ts";
+
+/** Time limit in CI, where simulations run at idle priority alongside other suites. */
+const CI_SECONDS = 900;
+
+export const { values: flags } = parseArgs({
+  options: {
+    /** Runs these seeds in this process. */
+    seed: { type: "string", multiple: true },
+    /** Number of seeds to run in worker processes, starting at --first. */
+    seeds: { type: "string" },
+    first: { type: "string", default: "1" },
+    /** Number of worker processes. */
+    jobs: { type: "string", default: String(availableParallelism()) },
+    /** Time limit in seconds, after which no new seed is started. */
+    within: { type: "string" },
+    /** Uses the CI seed count and time limit. */
+    ci: { type: "boolean", default: false },
+    /** Searches for all planted bugs, each within 500 seeds. */
+    bugs: { type: "boolean", default: false },
+    /** With --seed: plants this bug. */
+    bug: { type: "string" },
+    /** With --seed: prints the logs. */
+    log: { type: "boolean", default: false },
+    /** Set for worker processes. */
+    worker: { type: "boolean", default: false },
+  },
+});
+
+export const show = flags.log ? (line: string): void => void process.stdout.write(`${line}\n`) : undefined;
+
+/** Runs a campaign in worker processes and exits. If this process is to run seeds itself, only plants `--bug`. */
+export async function dispatch(simulation: Simulation): Promise<void> {
+  if (!flags.worker && flags.seed === undefined) process.exit((await runAll(simulation)) ? 0 : 1);
+  if (flags.bug === undefined) return;
+  const bug = simulation.bugs.find(({ name }) => name === flags.bug);
+  const names = simulation.bugs.map(({ name }) => name).join("; ");
+  if (bug === undefined) throw new Error(`unknown bug "${flags.bug}", must be one of: ${names}`);
+  plantBug(bug);
+}
+
+async function runAll(simulation: Simulation): Promise<boolean> {
+  const jobs = Number(flags.jobs);
+  if (flags.bugs) return huntBugs(simulation, false, jobs);
+  const areFound = flags.seeds !== undefined || (await huntBugs(simulation, true, jobs));
+  const isFine = await runCampaign(simulation, {
+    first: Number(flags.first),
+    seeds: Number(flags.seeds ?? (flags.ci ? simulation.ciSeeds : simulation.seeds)),
+    jobs,
+    withinSeconds: Number(flags.within ?? (flags.ci ? CI_SECONDS : Infinity)),
+  });
+  return areFound && isFine;
+}
+
+/** Prints the result of a seed, and sets the exit code if it failed. */
+export function printSeed(simulation: Simulation, report: SeedReport): void {
+  const { seed, failure, steps, trace } = report;
+  if (failure === undefined) process.stdout.write(`ok seed ${seed}: no violation (trace ${trace}, ${steps} steps)\n`);
+  else {
+    printFailure(simulation, report, flags.bug);
+    process.exitCode = 1;
+  }
+}

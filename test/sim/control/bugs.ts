@@ -1,0 +1,56 @@
+import type { Bug } from "../bugs.ts";
+import type { ProfileName } from "./profiles.ts";
+
+const PODS = "controllers/src/pod-controller.ts";
+const GARBAGE = "controllers/src/garbage/controller.ts";
+
+function bug(name: string, profile: ProfileName, file: string, from: string, to: string): Bug<ProfileName> {
+  return { name, profile, changes: [{ file, from, to }] };
+}
+
+/** Every bug that the simulation must be able to find. */
+export const BUGS: readonly Bug<ProfileName>[] = [
+  bug("ignore expectations", "stalls", PODS, "!this.expectations.met(key, isGone)", "false"),
+  bug("assume that a creation without a response failed", "requests", PODS, "this.freshness.require(", "void ("),
+  bug("wait for a deletion that never arrived", "requests", PODS, "this.expectations.deletionFailed(key, uid);", ""),
+  bug("delete pods on a stale cache", "requests", PODS, "!this.mayDestroy(owner)", "false"),
+  bug("evict for a stale taint", "stalls", "controllers/src/node/controller.ts", "if (deletes &&", "if (false &&"),
+  bug("finish orphaning on a stale cache", "stalls", GARBAGE, "if (endsOrphaning &&", "if (false &&"),
+  bug("collect without a version precondition", "stalls", GARBAGE, ", resourceVersion: resourceVersion! }", " }"),
+  bug(
+    "write without a fence after the term",
+    "failovers",
+    "controller/src/leadership.ts",
+    "return this.lastFence;",
+    "return this.election.fence();",
+  ),
+  bug(
+    "ignore a gap in the stream",
+    "events",
+    "controller/src/informer-core.ts",
+    'case "gap":',
+    'case "gap": this.position = message; return NO_OUTPUT;',
+  ),
+  bug(
+    "keep the endpoints of removed pods",
+    "mixed",
+    "controllers/src/service-pods.ts",
+    'type === "modified" && endpointFields',
+    "old !== undefined && endpointFields",
+  ),
+  bug("do not assume scheduled pods", "stalls", "scheduler/src/core.ts", "cluster.assume(pod, result.node);", ""),
+  bug(
+    "surge by one more pod",
+    "mixed",
+    "controllers/src/deployment/rolling.ts",
+    "const surge = desired +",
+    "const surge = 1 + desired +",
+  ),
+  bug(
+    "evict without charging the budget",
+    "stalls",
+    "apiserver/src/registry/eviction.ts",
+    "disruptionsAllowed - 1;",
+    "disruptionsAllowed;",
+  ),
+];

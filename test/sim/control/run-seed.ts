@@ -1,0 +1,43 @@
+import { crc32 } from "node:zlib";
+import { createPrng } from "@trireme/base";
+import { Coverage } from "../coverage.ts";
+import type { SeedReport } from "../seed-report.ts";
+import { COUNTED, NO_FAULTS, PROFILES, type Profile, profileOf } from "./profiles.ts";
+import { Run } from "./run.ts";
+import { generateScenario } from "./scenario.ts";
+
+/** Number of trailing log lines to print with a violation. */
+const LAST_LINES = 60;
+
+const setup = new Run({ seed: 0, objects: [], profile: NO_FAULTS, count() {}, note() {} });
+const objects = await setup.time.run(setup.initialObjects());
+
+/** Runs the scenario of a seed without faults, and then with them. `show` receives the log lines. */
+export async function runSeed(seed: number, show?: (line: string) => void): Promise<SeedReport> {
+  const cpu = process.cpuUsage();
+  const coverage = new Coverage(COUNTED);
+  const lines: string[] = [];
+  const note = (line: string): void => {
+    show?.(line);
+    lines.push(line);
+  };
+  const name = profileOf(seed);
+  // A restart after every write is expensive, so that profile gets the smallest scenarios.
+  const rounds = generateScenario(createPrng(seed), name === "crashes" ? 1 : 2);
+  let steps = 0;
+  const play = (profile: Profile, expected?: readonly string[][]): Promise<string[][]> => {
+    note(expected === undefined ? "run without faults" : `run with the profile ${name}`);
+    const run = new Run({ seed, objects, profile, note, count: (what) => coverage.add(what) });
+    return run.time.run(run.play(rounds, expected)).finally(() => (steps += run.time.steps));
+  };
+  let failure: SeedReport["failure"];
+  try {
+    await play(PROFILES[name], await play(NO_FAULTS));
+  } catch (thrown) {
+    const { message, stack = "" } = thrown as Error;
+    failure = { message, stack, lines: lines.slice(-LAST_LINES) };
+  }
+  const { user, system } = process.cpuUsage(cpu);
+  const trace = crc32(lines.join("\n")).toString(16).padStart(8, "0");
+  return { seed, failure, counts: coverage.counts(), trace, steps, undecided: 0, cpuSeconds: (user + system) / 1e6 };
+}
