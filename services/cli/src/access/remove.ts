@@ -14,6 +14,7 @@ import {
   isNodeReady,
 } from "@trireme/api";
 import { TriremeError, errorFrom, hasCode, sleep } from "@trireme/base";
+import { drainNode, setUnschedulable } from "@trireme/controller";
 import { type Members, openMembers } from "@trireme/machine";
 import { type ServerAddress, hostRecordName, tokenSecretName } from "@trireme/pki";
 import type { Progress } from "../progress.ts";
@@ -128,7 +129,7 @@ export async function removeMachine(
   progress: Progress,
 ): Promise<void> {
   const nodes = access.client.resource<Node>(NODES);
-  const node = await ignoreNotFound(nodes.patch(name, { type: "merge", body: { spec: { unschedulable: true } } }));
+  const node = await ignoreNotFound(setUnschedulable(access.client, name, true));
   if (node !== undefined && !force) await progress.step(`drain ${name}`, () => drain(access, name));
   await deleteMachineRecord(access, name, role);
   await ignoreNotFound(nodes.delete(name));
@@ -139,34 +140,17 @@ export async function removeMachine(
   }
 }
 
-async function drain(access: Access, node: string): Promise<void> {
-  const deadline = performance.now() + DRAIN_TIMEOUT_MS;
-  for (;;) {
-    const left = (await podsOn(access, node)).filter((pod) => !isSkipped(pod));
-    if (left.length === 0) return;
-    if (performance.now() > deadline) {
-      const names = left.map((pod) => `${pod.metadata.namespace}/${pod.metadata.name}`).join(", ");
-      throw new TriremeError("Timeout", `node "${node}" is not drained: ${names}; use --force to remove it anyway`);
-    }
-    for (const pod of left) {
-      if (pod.metadata.deletionTimestamp !== undefined) continue;
-      const { name, namespace } = pod.metadata;
-      const eviction = { apiVersion: "policy/v1", kind: "Eviction", metadata: { name, namespace } };
-      try {
-        await podsOf(access, pod).subresource("POST", nameOf(pod), "eviction", eviction);
-      } catch (thrown) {
-        // Blocked by a PodDisruptionBudget, or already deleted.
-        if (!hasCode(thrown, "TooManyRequests") && !hasCode(thrown, "NotFound")) throw thrown;
-      }
-    }
-    await sleep(RETRY_MS);
+async function drain({ client }: Access, node: string): Promise<void> {
+  const context = { client, now: Date.now, sleep, deadline: Date.now() + DRAIN_TIMEOUT_MS, report() {} };
+  try {
+    await drainNode(context, node, { force: true, ignoreDaemonsets: true, deleteEmptydirData: true });
+  } catch (thrown) {
+    if (!hasCode(thrown, "Timeout")) throw thrown;
+    throw new TriremeError(
+      "Timeout",
+      `node "${node}" is not drained: ${errorFrom(thrown).message}; use --force to remove it anyway`,
+    );
   }
-}
-
-/** Whether a drain skips this pod. DaemonSet pods would be recreated, and finished pods need no eviction. */
-function isSkipped(pod: Pod): boolean {
-  const isDaemon = pod.metadata.ownerReferences?.some((owner) => owner.kind === "DaemonSet") === true;
-  return isDaemon || pod.status?.phase === "Succeeded" || pod.status?.phase === "Failed";
 }
 
 async function podsOn({ client }: Access, node: string): Promise<readonly Pod[]> {

@@ -41,6 +41,8 @@ export const FAMILIES: readonly Family[] = [
   { names: ["restore"], load: async () => [(await import("./restore.ts")).restoreCommand()] },
   { names: ["server", "agent"], load: machineCommands },
   { names: ["node"], load: async () => [(await import("./remove.ts")).nodeCommand()] },
+  { names: ["cordon", "uncordon", "drain"], load: async () => (await import("./drain.ts")).drainCommands() },
+  { names: ["simulate"], load: async () => [(await import("./simulate.ts")).simulateCommand()] },
   { names: ["token"], load: async () => [(await import("./token.ts")).tokenCommand()] },
   { names: ["metrics"], load: async () => [(await import("./metrics.ts")).metricsCommand()] },
   { names: ["doctor"], load: async () => [(await import("./doctor.ts")).doctorCommand()] },
