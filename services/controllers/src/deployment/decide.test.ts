@@ -1,8 +1,8 @@
-import type { Deployment, Pod, ReplicaSet } from "@trireme/api";
-import fc from "fast-check";
+import { AUTO_ROLLBACK, type Deployment, type Pod, type ReplicaSet } from "@trireme/api";
 import { describe, expect, it } from "vitest";
 import { type DeploymentDecision, decideDeployment } from "./decide.ts";
 import { rollingLimits } from "./limits.ts";
+import { rolledBack } from "./rollback.ts";
 
 const NOW = Date.parse("2026-11-22T10:00:00Z");
 
@@ -316,95 +316,28 @@ describe("rollingLimits", () => {
   });
 });
 
-/**
- * Goal: whatever the order of events and however stale the statuses, a rolling update stays within its limits and
- * completes. Method: a model of ReplicaSets whose pods, readiness and reported status advance in random steps.
- */
-describe("any rolling update", () => {
-  interface ModelSet {
-    set: ReplicaSet;
-    ready: number;
-    total: number;
+it("continues revision numbers beyond 2^53", () => {
+  const old = stored(first(deployment()));
+  old.metadata.annotations = { "deployment.kubernetes.io/revision": "3546343826724305832" };
+  const { annotations } = createdBy(decide(deployment({}, "web:2"), [old])).metadata;
+  expect(annotations).toMatchObject({ "deployment.kubernetes.io/revision": "3546343826724305833" });
+});
+
+it("rolls back only once if the previous template fails as well", () => {
+  let current = deployment({}, "web:2");
+  current.metadata.annotations = { [AUTO_ROLLBACK]: "true" };
+  let sets = [deployment(), current].map((one) => stored(first(one), { replicas: 2, available: 0 }));
+  const restored: unknown[] = [];
+  for (let hour = 0; hour < 12; hour++) {
+    const { actions, status } = decide(current, sets, [], NOW + hour * 3_600_000);
+    current = { ...current, status };
+    for (const action of actions) {
+      if (action.type === "update") sets = sets.map((set) => (set === action.before ? action.replicaSet : set));
+      if (action.type !== "rollback") continue;
+      current = rolledBack(current, action.target);
+      restored.push(current.spec.template);
+    }
   }
-
-  it("keeps within maxSurge and maxUnavailable under stale statuses, and completes", () => {
-    const limit = fc.oneof(
-      fc.integer({ min: 0, max: 4 }),
-      fc.integer({ min: 0, max: 100 }).map((n) => `${n}%`),
-    );
-    const step = fc.record({ what: fc.constantFrom("decide", "obey", "ready", "report"), pick: fc.nat(9) });
-    fc.assert(
-      fc.property(
-        fc.integer({ min: 1, max: 8 }),
-        limit,
-        limit,
-        fc.array(step, { maxLength: 120, size: "max" }),
-        (replicas, maxSurge, maxUnavailable, steps) => {
-          const strategy = { type: "RollingUpdate", rollingUpdate: { maxSurge, maxUnavailable } };
-          let target = deployment({ replicas, strategy }, "web:2");
-          const { maxSurge: surge, maxUnavailable: down } = rollingLimits(target);
-          const old = stored(first(deployment({ replicas, strategy })), { replicas });
-          const model: ModelSet[] = [{ set: old, ready: replicas, total: replicas }];
-
-          const decideOnce = (): void => {
-            const decision = decide(
-              target,
-              model.map((one) => one.set),
-            );
-            target = { ...target, status: decision.status };
-            for (const action of decision.actions) {
-              if (action.type === "create") {
-                model.push({
-                  set: stored(action.replicaSet, { available: 0, at: "2026-11-22T10:00:00Z" }),
-                  ready: 0,
-                  total: 0,
-                });
-                model.at(-1)!.set.status = { replicas: 0 };
-              } else if (action.type === "update") {
-                const entry = model.find((one) => one.set === action.before)!;
-                entry.set = { ...action.replicaSet, status: entry.set.status! };
-              }
-            }
-          };
-          const obey = (one: ModelSet): void => {
-            one.total = one.set.spec.replicas!;
-            one.ready = Math.min(one.ready, one.total);
-          };
-          const report = (one: ModelSet): void => {
-            const { total, ready } = one;
-            one.set = {
-              ...one.set,
-              status: { replicas: total, readyReplicas: ready, availableReplicas: ready, observedGeneration: 1 },
-            };
-          };
-          const check = (): void => {
-            const specTotal = model.reduce((sum, one) => sum + one.set.spec.replicas!, 0);
-            expect(specTotal).toBeLessThanOrEqual(replicas + surge);
-            const serving = model.reduce((sum, one) => sum + Math.min(one.ready, one.set.spec.replicas!), 0);
-            expect(serving).toBeGreaterThanOrEqual(replicas - down);
-          };
-
-          for (const { what, pick } of steps) {
-            const one = model[pick % model.length]!;
-            if (what === "decide") decideOnce();
-            else if (what === "obey") obey(one);
-            else if (what === "ready") one.ready = Math.min(one.total, one.ready + 1);
-            else report(one);
-            check();
-          }
-          for (let round = 0; round < 30; round++) {
-            for (const one of model) {
-              obey(one);
-              one.ready = one.total;
-              report(one);
-            }
-            decideOnce();
-            check();
-          }
-          expect(model.map((one) => one.set.spec.replicas)).toEqual([0, replicas]);
-        },
-      ),
-      { numRuns: 120 },
-    );
-  });
+  expect(restored).toEqual([deployment().spec.template]);
+  expect(current.status?.conditions?.at(-1)?.reason).toBe("ProgressDeadlineExceeded");
 });

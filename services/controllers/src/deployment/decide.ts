@@ -21,7 +21,7 @@ import {
 import { isRollingUpdate, replicasOf } from "./limits.ts";
 import { becameStable, rollbackTarget } from "./rollback.ts";
 import { newSetReplicas, scaleProportionally, scaleDownOldSets } from "./rolling.ts";
-import { conditionOf, deploymentStatus, isComplete } from "./status.ts";
+import { conditionOf, deploymentStatus, isComplete, isProgressStale } from "./status.ts";
 import { POD_TEMPLATE_HASH, templateHash, templatesEqual } from "./template.ts";
 
 /** Observed state of a Deployment. */
@@ -106,7 +106,7 @@ function planFor(observed: DeploymentObserved, { newSet, old }: Plan): Plan {
 function rollingUpdate(deployment: Deployment, newSet: ReplicaSet | undefined, old: readonly ReplicaSet[]): Plan {
   const current = newSet ?? newReplicaSet(deployment, nextRevision(old));
   const revised = withRevision(current, nextRevision(old), deployment);
-  const grown = withReplicas(revised, newSetReplicas(deployment, replicasOf(revised), old), deployment);
+  const grown = withReplicas(revised, newSetReplicas(deployment, revised, old), deployment);
   return {
     newSet: grown,
     old: scaleDownOldSets(deployment, grown, old),
@@ -209,7 +209,7 @@ function progressCondition(
   }
   // The return to an earlier template is a new rollout with its own deadline.
   const isReused = revisionOf(found) !== revisionOf(current);
-  if (!isReused && conditionOf(deployment.status, "Progressing") !== undefined) return {};
+  if (!isReused && !isProgressStale(deployment.status, current)) return {};
   const message = `Found new replica set "${name}"`;
   return { condition: { type: "Progressing", status: "True", reason: "FoundNewReplicaSet", message } };
 }

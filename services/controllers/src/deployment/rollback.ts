@@ -2,7 +2,7 @@
 import { AUTO_ROLLBACK, type Deployment, type DeploymentStatus, type ReplicaSet } from "@trireme/api";
 import { STABLE_REPLICA_SET, byRevision } from "./annotations.ts";
 import { availableOf, replicasOf } from "./limits.ts";
-import { hasTimedOut, isComplete } from "./status.ts";
+import { hasTimedOut, isComplete, isProgressStale } from "./status.ts";
 import { POD_TEMPLATE_HASH } from "./template.ts";
 
 const CHANGE_CAUSE = "kubernetes.io/change-cause";
@@ -17,7 +17,7 @@ export function rollbackTarget(
   const { annotations = {} } = deployment.metadata;
   if (annotations[AUTO_ROLLBACK] !== "true" || deployment.spec.paused === true) return undefined;
   // The failure must be stored first, so that clients that wait for the rollout report it.
-  if (!hasTimedOut(deployment.status, newSet) || !hasTimedOut(status, newSet)) return undefined;
+  if (!hasTimedOut(deployment.status) || !hasTimedOut(status) || isProgressStale(status, newSet)) return undefined;
   const stable = annotations[STABLE_REPLICA_SET];
   // A rollback is never rolled back: two broken templates would alternate forever.
   if (stable === newSet.metadata.name) return undefined;

@@ -4,11 +4,14 @@ import { maxReplicasOf, withReplicas } from "./annotations.ts";
 import { availableOf, availableTotal, desiredTotal, replicasOf, rollingLimits } from "./limits.ts";
 
 /** Returns the new ReplicaSet's size during a rolling update, keeping the total within replicas + maxSurge. */
-export function newSetReplicas(deployment: Deployment, newReplicas: number, others: readonly ReplicaSet[]): number {
+export function newSetReplicas(deployment: Deployment, newSet: ReplicaSet, others: readonly ReplicaSet[]): number {
+  const newReplicas = replicasOf(newSet);
   const desired = replicasOf(deployment);
   const surge = desired + rollingLimits(deployment).maxSurge - desiredTotal(others) - newReplicas;
   if (newReplicas > desired) return desired;
-  if (surge <= 0) return newReplicas;
+  // Wait until the status reflects an earlier scale-down. Growing now would count the deleted pods as available.
+  const isShrinking = (newSet.status?.availableReplicas ?? 0) > newReplicas;
+  if (surge <= 0 || isShrinking) return newReplicas;
   return newReplicas + Math.min(surge, desired - newReplicas);
 }
 

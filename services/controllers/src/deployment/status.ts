@@ -56,10 +56,16 @@ export function isComplete(deployment: Deployment, status: DeploymentStatus): bo
   );
 }
 
-/** Whether the status reports that the rollout of this ReplicaSet, and not an earlier one, has exceeded its deadline. */
-export function hasTimedOut(status: DeploymentStatus | undefined, { metadata }: ReplicaSet): boolean {
-  const { reason, message = "" } = conditionOf(status, "Progressing") ?? {};
-  return reason === "ProgressDeadlineExceeded" && message.includes(`"${metadata.name}"`);
+export function hasTimedOut(status: DeploymentStatus | undefined): boolean {
+  return conditionOf(status, "Progressing")?.reason === "ProgressDeadlineExceeded";
+}
+
+/** Whether the Progressing condition is missing, or reports the end of a rollout other than that of `newSet`. */
+export function isProgressStale(status: DeploymentStatus | undefined, newSet: ReplicaSet): boolean {
+  const condition = conditionOf(status, "Progressing");
+  if (condition === undefined) return true;
+  const hasEnded = condition.reason === "NewReplicaSetAvailable" || hasTimedOut(status);
+  return hasEnded && condition.message?.includes(`"${newSet.metadata.name}"`) !== true;
 }
 
 export function conditionOf(status: DeploymentStatus | undefined, type: string): DeploymentCondition | undefined {

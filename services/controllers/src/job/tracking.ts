@@ -68,9 +68,12 @@ export function resultsOf(job: Job, pods: readonly Pod[]): Results {
   const { status = {} } = job;
   const listedSucceeded = new Set(status.uncountedTerminatedPods?.succeeded);
   const listedFailed = new Set(status.uncountedTerminatedPods?.failed);
+  const listedIndexes = parseIndexes(status.completedIndexes, job.spec.completions ?? 0);
   const byResult = Map.groupBy(pods, (pod) => {
     if (listedFailed.has(uidOf(pod))) return "failed";
-    return listedSucceeded.has(uidOf(pod)) ? "succeeded" : resultOf(job, pod);
+    const isListed =
+      listedSucceeded.has(uidOf(pod)) || (pod.status?.phase === "Succeeded" && listedIndexes.has(indexOf(pod)));
+    return isListed ? "succeeded" : resultOf(job, pod);
   });
   const successes = byResult.get("succeeded") ?? [];
   const failures = (byResult.get("failed") ?? []).map((pod) => ({ pod, ...matchFailurePolicy(job, pod) }));

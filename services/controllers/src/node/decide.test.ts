@@ -53,6 +53,18 @@ describe("decideNode", () => {
     expect(decide(node("True"))).toEqual({ actions: [], becameLost: false, requeueAfterMs: 3000 });
   });
 
+  it("deletes terminating pods by force only if the node is both out of service and not ready", () => {
+    const taint = { key: "node.kubernetes.io/out-of-service", effect: "NoExecute" };
+    const metadata = { name: "p", deletionTimestamp: "2026-11-22T10:00:00Z", deletionGracePeriodSeconds: 30 };
+    const pods = [{ ...pod("p"), metadata }];
+    const forces = (one: Node): boolean => decide(one, { pods }).actions.some(({ type }) => type === "forceDelete");
+    expect([node("Unknown", [taint]), node("True", [taint]), node("Unknown")].map(forces)).toEqual([
+      true,
+      false,
+      false,
+    ]);
+  });
+
   it("sets the conditions of an unreachable node to Unknown and taints it in one reconciliation", () => {
     const { actions, becameLost } = decide(node("True"), { msUntilLost: 0 });
     expect(becameLost).toBe(true);

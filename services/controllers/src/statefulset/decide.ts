@@ -101,15 +101,16 @@ function nextSteps(
     } else if (isPodTerminal(member.pod) && !member.isTerminating) steps.push({ type: "delete", pod: member.pod });
     if (isOrdered && !isHealthy(member)) {
       // Only the first unhealthy pod may be replaced, since a later one could not be created again.
-      return steps.length > 0 ? steps : updates.filter((one) => one === member).map(remove);
+      const next = updates.filter((one, i) => one === member && (i === 0 || isAbandoned(one, currentRevision)));
+      return steps.length > 0 ? steps : next.map(remove);
     }
   }
   const surplus = members.filter(({ ordinal }) => ordinal < start || ordinal >= end).toReversed();
   const firstUnhealthy = members.find((member) => !isHealthy(member));
   for (const member of surplus) {
     // An unhealthy pod blocks scale-down unless it is the lowest unhealthy ordinal, so that a set with a single broken
-    // pod can still shrink.
-    if (isOrdered && !isHealthy(member) && member !== firstUnhealthy) return steps;
+    // pod can still shrink. A pod that has terminated cannot recover, so it never waits.
+    if (isOrdered && !isHealthy(member) && member !== firstUnhealthy && !isPodTerminal(member.pod)) return steps;
     if (!member.isTerminating) steps.push(remove(member));
     if (isOrdered || steps.length >= MAX_STEPS_PER_RECONCILE) return steps;
   }
@@ -139,14 +140,17 @@ function rollingUpdate(
     }
     // Replacing a pod that is not ready costs no availability, so only the pods that are being updated limit it.
     isInOrder &&= (member.isReady ? unavailable : updating) < maxUnavailable;
-    // The broken pods of an abandoned rollout must not block the template that repairs them.
-    const isAbandoned = !member.isReady && member.revision !== currentRevision;
-    if (!isInOrder && !isAbandoned) continue;
+    if (!isInOrder && !isAbandoned(member, currentRevision)) continue;
     replaced.push(member);
     updating += 1;
     if (isHealthy(member)) unavailable += 1;
   }
   return replaced;
+}
+
+/** Whether an outdated pod is a broken one of an unfinished rollout. It must not block the template that repairs it. */
+function isAbandoned(member: Member, currentRevision: string): boolean {
+  return !member.isReady && member.revision !== currentRevision;
 }
 
 function remove({ pod }: Member): StatefulSetAction {
