@@ -13,6 +13,7 @@ import {
   inHost,
   kubectl,
   livePods,
+  triOk,
   tryKubectl,
 } from "./cluster.ts";
 import { expectThat, eventually } from "./process.ts";
@@ -65,6 +66,60 @@ spec:
     await kubectl("wait", "--for=condition=complete", "job/many", "-n", NS, "--timeout=90s");
     expect((await getJson("job", "many", "-n", NS)).status).toMatchObject({ succeeded: 4, completedIndexes: "0-3" });
     await kubectl("wait", "--for=delete", "job/brief", "-n", NS, "--timeout=90s");
+  });
+
+  it("a Job counts the pods that its deadline stops, and releases them", async () => {
+    await applyText(`
+apiVersion: batch/v1
+kind: Job
+metadata: { name: late, namespace: ${NS} }
+spec:
+  parallelism: 2
+  template:
+    spec:
+      restartPolicy: Never
+      terminationGracePeriodSeconds: 1
+      containers: [{ name: c, image: "trireme.local/hello:1" }]
+`);
+    await kubectl("wait", "--for=jsonpath={.status.ready}=2", "job/late", "-n", NS, "--timeout=90s");
+    await kubectl("patch", "job/late", "-n", NS, "-p", '{"spec":{"activeDeadlineSeconds":1}}');
+    await kubectl("wait", "--for=condition=failed", "job/late", "-n", NS, "--timeout=90s");
+    expect((await getJson("job", "late", "-n", NS)).status).toMatchObject({ failed: 2, ready: 0, terminating: 0 });
+  });
+
+  it("a Deployment returns to its last complete template if it has opted in", async () => {
+    await applyText(`
+apiVersion: apps/v1
+kind: Deployment
+metadata: { name: careful, namespace: ${NS} }
+spec:
+  selector: { matchLabels: { app: careful } }
+  template:
+    metadata: { labels: { app: careful } }
+    spec:
+      terminationGracePeriodSeconds: 0
+      containers: [{ name: c, image: "trireme.local/hello:1" }]
+`);
+    await kubectl("rollout", "status", "deployment/careful", "-n", NS, "--timeout=90s");
+    const metadata = { annotations: { "trireme.dev/auto-rollback": "true" } };
+    const spec = { progressDeadlineSeconds: 2, template: { spec: { nodeSelector: { no: "where" } } } };
+    await kubectl("patch", "deployment/careful", "-n", NS, "-p", JSON.stringify({ metadata, spec }));
+    await eventually("the template is restored", async () => {
+      const now = await getJson("deployment", "careful", "-n", NS);
+      expect(now.spec.template.spec.nodeSelector).toBeUndefined();
+      expect(now.metadata.annotations["deployment.kubernetes.io/revision"]).toBe("3");
+      expect(now.status).toMatchObject({ replicas: 1, updatedReplicas: 1, availableReplicas: 1 });
+    });
+  });
+
+  it("tri status lists their controllers, the scheduler, the relay and the pods as actors", async () => {
+    await eventually("all kinds of actors are listed", async () => {
+      const actors = JSON.parse(await triOk("status", "-o", "json")).actors.flatMap((one: Any) => one.actors);
+      const numbers = { mailboxDepth: expect.any(Number), restarts: expect.any(Number) };
+      for (const kind of [{ id: "job" }, { component: "scheduler" }, { id: "relay" }, { behaviour: "pod" }]) {
+        expect(actors).toContainEqual(expect.objectContaining({ ...kind, ...numbers }));
+      }
+    });
   });
 
   it("a DaemonSet runs one pod per node and updates them one by one", async () => {

@@ -1,8 +1,8 @@
 /**
  * Goal: operators written with a public client library run unchanged. Method: the example operator, with its custom
- * resource, serves a website while its leader is killed and its objects are changed.
+ * resource, serves a website while its leader is killed and its objects are changed. Its image also runs a metrics adapter.
  */
-import { beforeAll, afterAll, describe, expect, it } from "vitest";
+import { beforeAll, afterAll, describe, expect, it, onTestFinished } from "vitest";
 import {
   type Any,
   applyText,
@@ -15,6 +15,7 @@ import {
   tri,
   tryKubectl,
 } from "./cluster.ts";
+import { startAdapter, unregisterAdapter } from "./metrics-adapter.ts";
 import { expectThat, eventually } from "./process.ts";
 
 const NS = "sites";
@@ -106,6 +107,32 @@ describe("the example operator", () => {
     expect(await catalog()).not.toHaveProperty("hello");
     await eventually("its pods are deleted", async () => {
       expectThat((await livePods("example.com/website=hello", NS)).length === 0, "pods exist");
+    });
+  });
+
+  it("has an image in which an adapter serves custom and external metrics to an autoscaler", async () => {
+    const namespace = "adapter";
+    await freshNamespace(namespace);
+    onTestFinished(async () => {
+      await unregisterAdapter();
+      await leaveNamespace(namespace);
+    });
+    await startAdapter(namespace, "trireme.local/website-operator:1");
+    const scaleTargetRef = { apiVersion: "apps/v1", kind: "Deployment", name: "adapter" };
+    const target = { type: "AverageValue", averageValue: "10" };
+    const metrics = [
+      { type: "Pods", pods: { metric: { name: "load-3" }, target } },
+      {
+        type: "Object",
+        object: { metric: { name: "load-4" }, describedObject: scaleTargetRef, target: { type: "Value", value: "10" } },
+      },
+      { type: "External", external: { metric: { name: "load-20" }, target } },
+    ];
+    const autoscaler = { metadata: { name: "adapter", namespace }, spec: { scaleTargetRef, maxReplicas: 5, metrics } };
+    await applyText(JSON.stringify({ apiVersion: "autoscaling/v2", kind: "HorizontalPodAutoscaler", ...autoscaler }));
+    await eventually("all metrics are read, and the external one scales the Deployment", async () => {
+      expect(await kubectl("get", "hpa", "-n", namespace)).toContain("3/10, 4/10 + 1 more...");
+      expect((await getJson("deployment", "adapter", "-n", namespace)).spec.replicas).toBe(2);
     });
   });
 });
