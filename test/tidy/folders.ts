@@ -18,13 +18,14 @@ const FOLDER_LAYERS: Readonly<Record<string, readonly (readonly string[])[]>> = 
   // `tri server` and `tri agent` (machine) work without the local cluster (local).
   "services/cli": [
     ["commands"],
+    ["stack"],
     ["backup", "images", "manifests", "testing", "volumes"],
     ["pods"],
     ["objects"],
     ["local"],
     ["machine"],
     ["access", "compose", "doctor", "monitoring"],
-    ["errors", "colour.ts", "progress.ts", "shell.ts", "table.ts"],
+    ["errors", "colour.ts", "progress.ts", "shell.ts", "stdin.ts", "table.ts"],
   ],
   "services/state-store": [
     ["grpc"],

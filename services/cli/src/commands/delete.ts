@@ -3,7 +3,7 @@ import { Command, Option } from "commander";
 import { cliError } from "../errors/problem.ts";
 import { ignoreNotFound } from "../access/access.ts";
 import { deadlineAfter } from "../access/duration.ts";
-import { readManifests } from "../manifests/apply.ts";
+import { type ComposeOptions, withComposeOptions } from "../compose/read.ts";
 import { type Deletion, deleteTargets } from "../objects/delete.ts";
 import { printNote } from "../objects/output.ts";
 import {
@@ -16,12 +16,15 @@ import {
   resolveReference,
 } from "../objects/resolve.ts";
 import { type Scope, narrowed } from "../objects/scope.ts";
+import { removeApplication } from "../stack/remove.ts";
+import { readSource } from "../stack/source.ts";
 import { collect, count } from "./cluster-option.ts";
 import { type ScopeOptions, inScope, withScope } from "./scope-options.ts";
 
 const CASCADES = { background: "Background", foreground: "Foreground", orphan: "Orphan" } as const;
 
-interface DeleteOptions extends ScopeOptions {
+interface DeleteOptions extends ScopeOptions, ComposeOptions {
+  readonly volumes?: boolean;
   readonly file?: string[];
   readonly all?: boolean;
   readonly ignoreNotFound?: boolean;
@@ -38,7 +41,8 @@ export function deleteCommand(): Command {
   const command = new Command("delete")
     .description("delete objects by name, by label or from files")
     .argument("[objects...]", "KIND NAME..., KIND/NAME..., or KIND with -l or --all")
-    .option("-f, --file <file>", "manifest or folder with the objects, - for stdin; repeatable", collect)
+    .option("-f, --file <file>", "compose file, manifest or folder, - for stdin; repeatable", collect)
+    .option("-v, --volumes", "also delete the volumes of a compose application, with their data")
     .option("--all", "all objects of the kind in the namespace")
     .option("--field-selector <fields>", "only objects with these fields, e.g. status.phase=Failed")
     .option("--ignore-not-found", "succeed if an object does not exist")
@@ -53,15 +57,17 @@ export function deleteCommand(): Command {
     .addOption(new Option("--dry-run [mode]", "only print the objects").choices(["none", "client"]))
     .addOption(new Option("--wait [boolean]", "wait until the objects are gone (default)").choices(["true", "false"]))
     .option("--timeout <duration>", "maximum time to wait, e.g. 30s");
-  return withScope(command, { all: true, selector: true }).action((words: string[], options: DeleteOptions) => {
-    const { file } = options;
-    if ((file === undefined) === (words.length === 0)) {
-      throw cliError("usage", "specify either objects, such as deployment/web, or -f FILE");
-    }
-    return inScope(options, (scope) =>
-      file === undefined ? deleteNamed(scope, words, options) : deleteFiles(scope, file, options),
-    );
-  });
+  return withScope(withComposeOptions(command), { all: true, selector: true }).action(
+    (words: string[], options: DeleteOptions) => {
+      const { file } = options;
+      if ((file === undefined) === (words.length === 0)) {
+        throw cliError("usage", "specify either objects, such as deployment/web, or -f FILE");
+      }
+      return inScope(options, (scope) =>
+        file === undefined ? deleteNamed(scope, words, options) : deleteFiles(scope, file, options),
+      );
+    },
+  );
 }
 
 async function deleteNamed(scope: Scope, words: readonly string[], options: DeleteOptions): Promise<void> {
@@ -90,17 +96,16 @@ async function deleteNamed(scope: Scope, words: readonly string[], options: Dele
   await deleteFound(scope, targets, missing, options);
 }
 
-async function deleteFiles(scope: Scope, files: readonly string[], options: DeleteOptions): Promise<void> {
+export async function deleteFiles(scope: Scope, files: readonly string[], options: DeleteOptions): Promise<void> {
   if (options.all || scope.namespace === undefined || Object.keys(scope.selectors).length > 0) {
     throw cliError("usage", "-f cannot be combined with --all, -A or a selector");
   }
+  const source = readSource(files, options);
+  const application = source.convert("trireme");
   const targets: Target[] = [];
   const missing: string[] = [];
-  for (const { object, place, resource: builtIn } of readManifests(files)) {
-    const { name, namespace = scope.namespace } = object.metadata;
-    if (namespace !== (options.namespace ?? namespace)) {
-      throw cliError("usage", `${place}: namespace "${namespace}" does not match -n ${options.namespace}`);
-    }
+  for (const { object, place, resource: builtIn } of source.manifests) {
+    const { name, namespace = application?.name ?? scope.namespace } = object.metadata;
     const resource =
       builtIn ??
       (await ignoreNotFound(findResource(scope.client, `${object.kind}.${object.apiVersion?.split("/")[0]}`)));
@@ -109,6 +114,8 @@ async function deleteFiles(scope: Scope, files: readonly string[], options: Dele
     else targets.push(...found);
   }
   await deleteFound(scope, targets, missing, options);
+  if (application)
+    await removeApplication(scope.client, application, { ...deletionOf(options), volumes: options.volumes });
 }
 
 async function deleteFound(scope: Scope, targets: Target[], missing: string[], options: DeleteOptions): Promise<void> {

@@ -1,4 +1,4 @@
-import { accessSync, constants, existsSync, readFileSync, readdirSync, statSync } from "node:fs";
+import { accessSync, constants, existsSync, readdirSync, statSync } from "node:fs";
 import { basename, delimiter, dirname, join, relative, resolve } from "node:path";
 import {
   ComposeError,
@@ -15,6 +15,7 @@ import {
 import type { Command } from "commander";
 import type { ErrorId } from "../errors/catalogue.ts";
 import { type SourcePlace, cliError } from "../errors/problem.ts";
+import { readInput } from "../stdin.ts";
 
 export interface ComposeOptions {
   readonly projectName?: string;
@@ -50,8 +51,8 @@ export function withComposeOptions(command: Command): Command {
 export function isCompose(path: string): boolean {
   const type = stat(path)?.type;
   if (type === "folder") return defaultFiles(path).length > 0;
-  if (type !== "file") return false;
-  const text = readFileSync(path, "utf8");
+  if (type !== "file" && path !== "-") return false;
+  const text = readInput(path).toString();
   if (/^(?:apiVersion|kind):|^[\s{]*"apiVersion":/m.test(text)) return false;
   return (
     /^\uFEFF?(?:services|include|volumes|networks|name|version)\s*:|^[\s{]*"services":/m.test(text) ||
@@ -120,7 +121,7 @@ function createFiles(): Files {
     stat: (path) => (path === stdin ? SPECIAL : stat(path)),
     list: (path) => readdirSync(path),
     read(path) {
-      const content = cache.get(path) ?? readFileSync(path === stdin ? 0 : path);
+      const content = cache.get(path) ?? readInput(path === stdin ? "-" : path);
       cache.set(path, content);
       return content;
     },

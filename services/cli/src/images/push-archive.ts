@@ -12,11 +12,21 @@ export async function pushArchive(
   options: PushOptions,
   report: (name: string, result: PushResult) => void,
 ): Promise<void> {
-  const architectures = options.nodes.flatMap(({ status }) => status?.nodeInfo?.architecture ?? []);
+  await withArchivedImages(path, options.nodes, async (images) => {
+    for (const { image, name: own } of namedImages(images, name)) report(own, await pushImage(image, own, options));
+  });
+}
+
+/** Runs `work` with the images of an archive for the architecture of the nodes. */
+export async function withArchivedImages<T>(
+  path: string,
+  nodes: PushOptions["nodes"],
+  work: (images: readonly ArchivedImage[]) => Promise<T>,
+): Promise<T> {
+  const architectures = nodes.flatMap(({ status }) => status?.nodeInfo?.architecture ?? []);
   const archive = await ImageArchive.open(path);
   try {
-    const images = await archive.images([...new Set(architectures)]);
-    for (const { image, name: own } of namedImages(images, name)) report(own, await pushImage(image, own, options));
+    return await work(await archive.images([...new Set(architectures)]));
   } finally {
     await archive.close();
   }

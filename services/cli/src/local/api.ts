@@ -39,12 +39,18 @@ export async function withAdminClient<T>(plan: ClusterPlan, work: (client: ApiCl
 
 /** Requests JSON from a cluster that may still be starting. Returns undefined after any failure. */
 export async function tryGet<T>(client: ApiClient, path: string, timeoutMs = 10_000): Promise<T | undefined> {
+  const text = await tryGetText(client, path, timeoutMs);
+  return text === undefined ? undefined : (JSON.parse(text) as T);
+}
+
+/** Like {@link tryGet}, for plain text. */
+export async function tryGetText(client: ApiClient, path: string, timeoutMs = 10_000): Promise<string | undefined> {
   try {
     const response = await client.raw("GET", path, { timeoutMs });
-    return response.status === 200 ? (JSON.parse(response.body.toString()) as T) : undefined;
+    return response.status === 200 ? response.body.toString() : undefined;
   } catch (thrown) {
     const { code } = errorFrom(thrown);
-    if (code === "InternalError" && !(thrown instanceof SyntaxError)) throw thrown;
+    if (code === "InternalError") throw thrown;
     return undefined;
   }
 }

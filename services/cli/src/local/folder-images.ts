@@ -1,6 +1,6 @@
 import { spawn } from "node:child_process";
 import { createHash } from "node:crypto";
-import { existsSync, mkdirSync } from "node:fs";
+import { existsSync, mkdirSync, readFileSync } from "node:fs";
 import { basename, join, relative, resolve } from "node:path";
 import { TriremeError } from "@trireme/base";
 import { type ImageArchive, loadImages, readArchive } from "../machine/images.ts";
@@ -8,9 +8,11 @@ import { repoRoot } from "../machine/programs.ts";
 import type { Progress } from "../progress.ts";
 import type { ClusterPlan } from "./cluster-plan.ts";
 
-/** Returns the folders that contain an `images.ts`. */
+/** Returns the folders that contain an `images.ts` with recipes. A project may have an unrelated file of that name. */
 export function imageFolders(paths: readonly string[]): string[] {
-  return paths.filter((path) => existsSync(join(path, "images.ts")));
+  const hasRecipes = (file: string): boolean =>
+    existsSync(file) && /\bImageRecipe\b|\blayers:/.test(readFileSync(file, "utf8"));
+  return paths.filter((path) => hasRecipes(join(path, "images.ts")));
 }
 
 /** Builds the images defined in each folder, reusing cached images that have not changed. */

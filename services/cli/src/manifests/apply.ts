@@ -1,152 +1,144 @@
-import { readFileSync, readdirSync, statSync } from "node:fs";
-import { join } from "node:path";
-import { CUSTOMRESOURCEDEFINITIONS, type CustomResourceDefinition, type KubeObject, apiVersionOf } from "@trireme/api";
-import { type ErrorCode, TriremeError, errorFrom, sleep } from "@trireme/base";
-import { type ApiClient, type RawResponse, discoverResources } from "@trireme/client";
+import { isDeepStrictEqual } from "node:util";
+import type { Job, KubeObject } from "@trireme/api";
+import { type ErrorCode, errorFrom, hasCode, sleep } from "@trireme/base";
+import type { ApiClient, RawResponse } from "@trireme/client";
+import { ignoreNotFound } from "../access/access.ts";
+import { CliError, type Problem, cliError } from "../errors/problem.ts";
 import { parseResponse } from "../local/api.ts";
-import { type ManifestObject, type ManifestResource, parseManifests } from "./parse.ts";
+import { clientFor, nameOf } from "../objects/resolve.ts";
+import { problemsIn } from "./parse.ts";
+import { type ResolvedManifest, namespaceOf, pathOf, resourcesDefinedBy } from "./resolve.ts";
 
-export type { ManifestObject } from "./parse.ts";
-
-/** A manifest whose kind has been resolved to an API resource. */
-export interface ResolvedManifest extends ManifestObject {
-  readonly resource: ManifestResource;
-}
-
-/** The result of applying one object. */
-export interface Applied {
+/** A planned or applied change to one object. */
+export interface Change {
   readonly manifest: ResolvedManifest;
-  readonly result: "created" | "configured" | "unchanged";
-  readonly object: KubeObject;
+  readonly result: "created" | "configured" | "replaced" | "unchanged" | "deleted";
+  readonly before?: KubeObject | undefined;
+  readonly after?: KubeObject | undefined;
 }
 
 /** Field manager name used for server-side apply. */
 const FIELD_MANAGER = "tri";
-const DEFAULT_NAMESPACE = "default";
 
-const MANIFEST = /\.(ya?ml|json)$/;
-
-/** Returns a folder's manifest files sorted by name, as kubectl does, or the path itself if it is not a folder. */
-export function manifestFiles(path: string): string[] {
-  if (statSync(path, { throwIfNoEntry: false })?.isDirectory() !== true) return [path];
-  const files = readdirSync(path).filter((name) => MANIFEST.test(name));
-  if (files.length === 0)
-    throw new TriremeError("NotFound", `${path}: no *.yaml, *.yml or *.json files in this folder`);
-  return files.toSorted().map((name) => join(path, name));
-}
-
-/** Reads manifest files and folders. Aggregates all errors into a single BadRequest. */
-export function readManifests(paths: readonly string[]): ManifestObject[] {
-  const problems: string[] = [];
-  const found: ManifestObject[] = [];
-  for (const file of paths.flatMap(manifestFiles)) {
+/** Dry-runs the objects, so that an invalid one does not cause a partial apply. */
+export async function planChanges(client: ApiClient, manifests: readonly ResolvedManifest[]): Promise<Change[]> {
+  const changes: Change[] = [];
+  const problems: Problem[] = [];
+  for (const manifest of manifests) {
     try {
-      const name = file === "-" ? "stdin" : file;
-      found.push(...parseManifests(name, readFileSync(file === "-" ? 0 : file, "utf8")));
+      const before = await readLive(client, manifest);
+      if (changes.some((earlier) => isPrerequisite(earlier, manifest))) {
+        changes.push({ manifest, result: before ? "configured" : "created", before, after: manifest.object });
+      } else changes.push(await planChange(client, manifest, before));
     } catch (thrown) {
-      const code = (thrown as NodeJS.ErrnoException).code;
-      problems.push(code === "ENOENT" ? `${file}: no such file` : errorFrom(thrown).message);
+      problems.push(...problemsIn(manifest, thrown));
     }
   }
-  if (problems.length > 0) throw new TriremeError("BadRequest", problems.join("\n"));
-  return found;
+  if (problems.length > 0) throw new CliError(problems, { outcome: "nothing was applied" });
+  return changes;
 }
 
-/**
- * Dry-runs the objects and then applies them in order, so that an invalid object does not cause a partial apply. The
- * dry run skips objects whose Namespace or CRD is defined in the same manifests.
- */
-export async function applyManifests(client: ApiClient, given: readonly ManifestObject[]): Promise<Applied[]> {
-  const defined = resourcesDefinedBy(given);
-  const manifests = await resolve(client, given, defined);
-  const newNamespaces = new Set(
-    manifests.filter((it) => it.resource.kind === "Namespace").map((it) => it.object.metadata?.name ?? ""),
+/** Whether a dry run of an object may fail only because an earlier change is not applied yet. */
+function isPrerequisite({ manifest, result }: Change, { resource, object }: ResolvedManifest): boolean {
+  const { kind, metadata } = manifest.object;
+  if (result === "unchanged") return false;
+  if (kind === "Namespace") return result === "created" && metadata.name === object.metadata.namespace;
+  if (kind === "ServiceAccount" || kind === "PriorityClass") return result === "created" && resource.kind === "Pod";
+  return resourcesDefinedBy([manifest]).some((one) => one.group === resource.group && one.kind === resource.kind);
+}
+
+async function planChange(
+  client: ApiClient,
+  manifest: ResolvedManifest,
+  before: KubeObject | undefined,
+): Promise<Change> {
+  try {
+    const after = parseResponse<KubeObject>(await send(client, manifest, true));
+    if (before === undefined) return { manifest, result: "created", after };
+    if (manifest.isReplaceable && isFailedJob(before)) return { manifest, result: "replaced", before, after };
+    const isSame = isDeepStrictEqual(desiredState(before), desiredState(after));
+    return { manifest, result: isSame ? "unchanged" : "configured", before, after };
+  } catch (thrown) {
+    if (before === undefined || !manifest.isReplaceable || !hasCode(thrown, "Invalid")) throw thrown;
+    // If the object is valid under a new name, then the update was rejected because of an immutable field.
+    const { name } = before.metadata;
+    const object = { ...manifest.object, metadata: { ...manifest.object.metadata, name: UNUSED_NAME } };
+    const response = await send(client, { ...manifest, object }, true);
+    if (response.status >= 400) throw thrown;
+    const { uid = UNUSED_NAME } = parseResponse<KubeObject>(response).metadata;
+    // The server copies the name and the uid of a Job into its labels and its selector.
+    const text = response.body
+      .toString()
+      .replaceAll(UNUSED_NAME, name)
+      .replaceAll(uid, before.metadata.uid ?? "");
+    return { manifest, result: "replaced", before, after: JSON.parse(text) as KubeObject };
+  }
+}
+
+const UNUSED_NAME = "tri-dry-run-replacement";
+
+function isFailedJob(object: KubeObject): boolean {
+  const conditions = object.kind === "Job" ? (object as Job).status?.conditions : undefined;
+  return conditions?.some(({ type, status }) => type === "Failed" && status === "True") ?? false;
+}
+
+const SERVER_METADATA = ["creationTimestamp", "generation", "managedFields", "resourceVersion", "uid"];
+
+/** Returns an object without its status and without the metadata that the server maintains. */
+export function desiredState(object: KubeObject): KubeObject {
+  const copy = structuredClone(object);
+  Reflect.deleteProperty(copy, "status");
+  for (const field of SERVER_METADATA) Reflect.deleteProperty(copy.metadata, field);
+  return copy;
+}
+
+/** Applies planned changes, and reports each when it is done. */
+export async function applyChanges(
+  client: ApiClient,
+  changes: readonly Change[],
+  report: (change: Change) => void,
+): Promise<Change[]> {
+  // Deletions come first: a renamed database must stop before its successor opens the same volume.
+  await Promise.all(
+    changes.filter(({ result }) => result === "deleted" || result === "replaced").map((one) => remove(client, one)),
   );
-  const problems: string[] = [];
-  for (const manifest of manifests) {
-    if (defined.includes(manifest.resource)) continue;
-    if (manifest.resource.namespaced && newNamespaces.has(namespaceOf(manifest.object))) continue;
+  const applied: Change[] = [];
+  for (const change of changes) {
+    const { manifest, result } = change;
     try {
-      parseResponse(await send(client, manifest, true));
-    } catch (thrown) {
-      problems.push(`${manifest.place}: ${displayNameOf(manifest)}: ${errorFrom(thrown).message}`);
-    }
-  }
-  if (problems.length > 0) throw new TriremeError("Invalid", `${problems.join("\n")}\nnothing was applied`);
-  const applied: Applied[] = [];
-  for (const manifest of manifests) {
-    try {
-      applied.push(await applyOne(client, manifest));
-    } catch (thrown) {
-      const done =
-        applied.length === 0 ? "nothing was" : `${applied.map((it) => displayNameOf(it.manifest)).join(", ")} were`;
-      throw new TriremeError(
-        "Invalid",
-        `${manifest.place}: ${displayNameOf(manifest)}: ${errorFrom(thrown).message}\n${done} applied before it`,
-        { cause: thrown },
-      );
+      const after = result === "deleted" ? undefined : parseResponse<KubeObject>(await send(client, manifest, false));
+      applied.push({ ...change, after });
+      report(change);
+    } catch (cause) {
+      const outcome = `${applied.length} of ${changes.length} objects were applied`;
+      throw new CliError(problemsIn(manifest, cause), { outcome, cause });
     }
   }
   return applied;
 }
 
-/** Returns the API resources defined by CRDs in the manifests. */
-function resourcesDefinedBy(manifests: readonly ManifestObject[]): ManifestResource[] {
-  return manifests.flatMap(({ resource, object }) => {
-    if (resource !== CUSTOMRESOURCEDEFINITIONS) return [];
-    const { group, names, scope, versions } = (object as CustomResourceDefinition & KubeObject).spec;
-    const { kind, plural, singular = kind.toLowerCase() } = names;
-    const namespaced = scope === "Namespaced";
-    return versions.map(({ name }) => ({ group, version: name, resource: plural, kind, namespaced, singular }));
-  });
+function readLive(client: ApiClient, manifest: ResolvedManifest): Promise<KubeObject | undefined> {
+  return ignoreNotFound(clientFor(client, manifest).get(manifest.object.metadata.name));
 }
 
-/** Maps custom kinds to their resources. Throws a NotFound error that lists all unknown kinds. */
-async function resolve(
-  client: ApiClient,
-  manifests: readonly ManifestObject[],
-  defined: readonly ManifestResource[],
-): Promise<ResolvedManifest[]> {
-  const isCustom = manifests.some(({ resource }) => resource === undefined);
-  const served = isCustom ? [...defined, ...(await discoverResources(client))] : [];
-  const problems: string[] = [];
-  const resolved = manifests.flatMap((manifest) => {
-    const { apiVersion, kind } = manifest.object;
-    const known = served.find((one) => one.kind === kind && apiVersionOf(one) === apiVersion);
-    const resource = manifest.resource ?? known;
-    if (resource !== undefined) return [{ ...manifest, resource }];
-    problems.push(`${manifest.place}: no matches for kind "${kind}" in version "${apiVersion}"`);
-    return [];
-  });
-  if (problems.length > 0) throw new TriremeError("NotFound", problems.join("\n"));
-  return resolved;
-}
+const DELETE_TIMEOUT_MS = 300_000;
 
-/** Formats an object's name like kubectl: `deployment.apps/hello`. */
-export function displayNameOf(manifest: ResolvedManifest): string {
-  const { singular, group } = manifest.resource;
-  return `${singular}${group === "" ? "" : `.${group}`}/${manifest.object.metadata?.name ?? ""}`;
-}
-
-export function namespaceOf(object: KubeObject): string {
-  return object.metadata?.namespace ?? DEFAULT_NAMESPACE;
-}
-
-/** Returns the API path of an object. */
-export function pathOf(manifest: ResolvedManifest): string {
-  const { resource, object } = manifest;
-  const prefix = resource.group === "" ? `/api/${resource.version}` : `/apis/${resource.group}/${resource.version}`;
-  const scope = resource.namespaced ? `/namespaces/${encodeURIComponent(namespaceOf(object))}` : "";
-  return `${prefix}${scope}/${resource.resource}/${encodeURIComponent(object.metadata?.name ?? "")}`;
-}
-
-async function applyOne(client: ApiClient, manifest: ResolvedManifest): Promise<Applied> {
-  const before = await client.raw("GET", pathOf(manifest));
-  const object = parseResponse<KubeObject>(await send(client, manifest, false));
-  if (before.status !== 200) return { manifest, result: "created", object };
-  const old = JSON.parse(before.body.toString()) as KubeObject;
-  const same = old.metadata?.resourceVersion === object.metadata?.resourceVersion;
-  return { manifest, result: same ? "unchanged" : "configured", object };
+/** Deletes an object, and waits until it and its pods are gone. */
+async function remove(client: ApiClient, { manifest, before }: Change): Promise<void> {
+  const { name, uid = "" } = (before ?? manifest.object).metadata;
+  const hasPods = ["apps", "batch"].includes(manifest.resource.group);
+  const propagationPolicy = hasPods ? "Foreground" : "Background";
+  await ignoreNotFound(clientFor(client, manifest).delete(name, { preconditions: { uid }, propagationPolicy }));
+  // A claim exists as long as pods use it, and they may stop only after a later change.
+  if (manifest.resource.kind === "PersistentVolumeClaim") return;
+  const deadline = performance.now() + DELETE_TIMEOUT_MS;
+  while ((await readLive(client, manifest))?.metadata.uid === uid) {
+    if (performance.now() > deadline) {
+      const place = nameOf(manifest);
+      throw cliError("not-ready", `${place} is still terminating`, { place });
+    }
+    await sleep(RETRY_MS);
+  }
 }
 
 /** Server-side apply is idempotent, so it is retried while a server fails over. */
@@ -160,7 +152,11 @@ const TRANSIENT_CODES: ReadonlySet<ErrorCode> = new Set([
 ]);
 
 async function send(client: ApiClient, manifest: ResolvedManifest, dryRun: boolean): Promise<RawResponse> {
-  const query = new URLSearchParams({ fieldManager: FIELD_MANAGER, force: "true", fieldValidation: "Strict" });
+  const query = new URLSearchParams({
+    fieldManager: manifest.fieldManager ?? FIELD_MANAGER,
+    force: "true",
+    fieldValidation: "Strict",
+  });
   if (dryRun) query.set("dryRun", "All");
   const deadline = performance.now() + SEND_TIMEOUT_MS;
   for (;;) {
@@ -177,8 +173,8 @@ async function send(client: ApiClient, manifest: ResolvedManifest, dryRun: boole
   }
 }
 
-/** Formats a result like kubectl. */
-export function describeApplied(applied: Applied): string {
-  const where = applied.manifest.resource.namespaced ? ` (${namespaceOf(applied.object)})` : "";
-  return `${displayNameOf(applied.manifest)} ${applied.result}${where === " (default)" ? "" : where}`;
+/** Formats a change like kubectl. */
+export function describeChange({ manifest, result }: Change): string {
+  const namespace = namespaceOf(manifest.object);
+  return `${nameOf(manifest)} ${result}${namespace === "default" ? "" : ` (${namespace})`}`;
 }

@@ -1,10 +1,23 @@
 import { readFileSync } from "node:fs";
 import { get as getHttp } from "node:http";
 import { get as getHttps } from "node:https";
-import type { Ingress, KubeObject, Service } from "@trireme/api";
+import {
+  type Deployment,
+  type Ingress,
+  type KubeObject,
+  NODES,
+  type Node,
+  type Service,
+  internalIpv4,
+  labelSelectorMatches,
+} from "@trireme/api";
 import { sleep } from "@trireme/base";
+import type { Access } from "../access/access.ts";
+import { localClusterOf } from "../local/api.ts";
 import type { ClusterPlan } from "../local/cluster-plan.ts";
-import type { Applied } from "./apply.ts";
+import { type Target, clientFor } from "../objects/resolve.ts";
+import { ignoreForbidden } from "../objects/scope.ts";
+import type { Progress } from "../progress.ts";
 
 const LOCALHOST = "127.0.0.1";
 const POLL_MS = 50;
@@ -12,10 +25,17 @@ const POLL_MS = 50;
 const URL_TIMEOUT_MS = 20_000;
 const REQUEST_TIMEOUT_MS = 2_000;
 
+/** Container ports of databases, brokers, mail and other servers that do not serve HTTP. */
+const NOT_HTTP = new Set([
+  21, 22, 25, 53, 389, 465, 587, 1025, 1433, 1883, 2181, 3306, 4222, 5432, 5672, 6379, 9042, 9092, 11211, 27017,
+]);
+const HTTPS = new Set([443, 8443, 9443]);
+
 /** A URL at which an applied Service or Ingress is exposed. */
 export interface PublishedUrl {
-  readonly scheme: "http" | "https";
-  readonly host: string;
+  readonly scheme: string;
+  /** The host name of an Ingress. */
+  readonly host?: string;
   /** The port on the nodes. The local port differs if this one is in use. */
   readonly port: number;
 }
@@ -28,9 +48,12 @@ export function urlsOf(object: KubeObject): PublishedUrl[] {
 
 function serviceUrls({ spec }: Service): PublishedUrl[] {
   const isBalanced = spec?.type === "LoadBalancer" && !spec.loadBalancerClass;
-  return (spec?.ports ?? []).flatMap(({ nodePort = 0, port, protocol = "TCP" }) => {
+  return (spec?.ports ?? []).flatMap(({ nodePort = 0, port, targetPort, protocol = "TCP" }) => {
     const published = isBalanced ? port : nodePort;
-    return protocol === "TCP" && published > 0 ? [{ scheme: "http", host: LOCALHOST, port: published }] : [];
+    const target = typeof targetPort === "number" ? targetPort : port;
+    const scheme =
+      protocol !== "TCP" || NOT_HTTP.has(target) ? protocol.toLowerCase() : HTTPS.has(target) ? "https" : "http";
+    return published > 0 ? [{ scheme, port: published }] : [];
   });
 }
 
@@ -42,32 +65,114 @@ function ingressUrls({ spec }: Ingress): PublishedUrl[] {
   );
 }
 
-/**
- * Waits for the local URLs of the applied objects to respond and returns them. Appends a hint to any URL that a browser
- * cannot open.
- */
-export async function localUrls(plan: ClusterPlan, applied: readonly Applied[]): Promise<string[]> {
-  const urls = applied.flatMap(({ object }) => urlsOf(object as KubeObject));
-  return Promise.all(urls.map((url) => waitForUrl(plan, url)));
+export interface PublishedUrls {
+  /** Returns the URLs that lead to a workload, as far as their addresses are known. */
+  readonly of: (workload: KubeObject) => string[];
+  /** Waits for all URLs to respond and returns them, with a hint for those that a browser cannot open. */
+  confirmed(): Promise<string[]>;
 }
 
-async function waitForUrl(plan: ClusterPlan, { host, port, scheme }: PublishedUrl): Promise<string> {
-  const deadline = performance.now() + URL_TIMEOUT_MS;
-  for (;;) {
-    const local = localPorts(plan)[port];
-    const shown = (local ?? port) === (scheme === "https" ? 443 : 80) ? "" : `:${local ?? port}`;
-    const url = `${scheme}://${host}${shown}/`;
-    // Any status code counts as a response. A timeout is not an error, since the application may not serve HTTP.
-    if (local !== undefined && (await responds(scheme, host, local))) return `${url}${hintOf(host)}`;
-    if (performance.now() > deadline) return `${url} (no HTTP response)`;
-    await sleep(POLL_MS);
-  }
+/** Where this machine connects to for a URL. */
+interface Endpoint {
+  readonly address: string;
+  readonly port: number;
 }
 
-/** Returns an /etc/hosts hint if needed. Browsers already resolve `*.localhost` to loopback. */
-function hintOf(host: string): string {
-  const isLocal = host === LOCALHOST || host === "localhost" || host.endsWith(".localhost");
-  return isLocal ? "" : ` (add "${LOCALHOST} ${host}" to /etc/hosts)`;
+/** Returns the URLs of the Services and Ingresses among `targets`, as seen from this machine. */
+export async function publishedUrls(
+  access: Pick<Access, "client">,
+  targets: readonly Target[],
+  progress: Progress,
+): Promise<PublishedUrls> {
+  const plan = localClusterOf(access);
+  const nodes = (await ignoreForbidden(access.client.resource<Node>(NODES).list()))?.items ?? [];
+  const node = nodes.find(({ status }) =>
+    status?.conditions?.some((one) => one.type === "Ready" && one.status === "True"),
+  );
+  const reload = (target: Target): Promise<KubeObject> =>
+    clientFor(access.client, target).get(target.object.metadata.name);
+  const exposed = await Promise.all(
+    targets
+      .filter(({ object }) => urlsOf(object).length > 0)
+      .map(async (one) => ({ ...one, object: await reload(one) })),
+  );
+  const endpointOf = (object: KubeObject, { scheme, port }: PublishedUrl): Endpoint | undefined => {
+    // The load balancer of a local cluster forwards only TCP.
+    if (plan !== undefined && scheme !== "udp") {
+      const local = localPorts(plan)[port];
+      return local === undefined ? undefined : { address: LOCALHOST, port: local };
+    }
+    const { spec, status } = object as Service;
+    const [balancer] = status?.loadBalancer?.ingress ?? [];
+    const address = spec.type === "NodePort" ? node && internalIpv4(node) : (balancer?.ip ?? balancer?.hostname);
+    return address === undefined ? undefined : { address, port };
+  };
+  const confirm = async (target: Target, url: PublishedUrl): Promise<string> => {
+    const deadline = performance.now() + URL_TIMEOUT_MS;
+    let { object } = target;
+    for (; ; await sleep(POLL_MS)) {
+      const endpoint = endpointOf(object, url);
+      const isLate = performance.now() > deadline;
+      if (endpoint === undefined) {
+        if (isLate) return `port ${url.port} of ${object.kind} ${object.metadata.name} has no address yet`;
+        object = await reload(target);
+        continue;
+      }
+      const scheme = await probe(url, endpoint);
+      if (scheme === undefined && !isLate) continue;
+      if (endpoint.port !== url.port) progress.note(await describeConflict(url.port, endpoint.port));
+      return scheme === undefined
+        ? `${format(url, endpoint)} (no HTTP response)`
+        : format({ ...url, scheme }, endpoint) + hintOf(url, endpoint);
+    }
+  };
+  return {
+    of: (workload) =>
+      exposed.flatMap(({ object }) =>
+        urlsOf(partLeadingTo(workload, object, targets)).flatMap((url) => {
+          const endpoint = endpointOf(object, url);
+          return endpoint === undefined ? [] : [format(url, endpoint)];
+        }),
+      ),
+    confirmed: () => Promise.all(exposed.flatMap((one) => urlsOf(one.object).map((url) => confirm(one, url)))),
+  };
+}
+
+/** Returns a Service or Ingress without the ports and rules that lead to other workloads. */
+function partLeadingTo(workload: KubeObject, object: KubeObject, all: readonly Target[]): KubeObject {
+  const { kind, metadata } = object;
+  const leads = (name: string | undefined): boolean => {
+    const service = all.find(
+      ({ object: one }) =>
+        one.kind === "Service" && one.metadata.name === name && one.metadata.namespace === metadata.namespace,
+    );
+    const matchLabels = (service?.object as Service | undefined)?.spec.selector;
+    const labels = (workload as Deployment).spec.template.metadata?.labels;
+    return (
+      metadata.namespace === workload.metadata.namespace &&
+      matchLabels !== undefined &&
+      labelSelectorMatches({ matchLabels }, labels)
+    );
+  };
+  if (kind === "Service") return leads(metadata.name) ? object : { metadata };
+  const { spec } = object as Ingress;
+  const rules = spec?.rules?.filter(({ http }) => http?.paths.some(({ backend }) => leads(backend.service?.name)));
+  return { ...object, spec: { ...spec, rules } } as KubeObject;
+}
+
+function format({ scheme, host }: PublishedUrl, { address, port }: Endpoint): string {
+  return new URL(`${scheme}://${host ?? address}:${port}`).href;
+}
+
+/** Browsers resolve `*.localhost` to loopback by themselves. */
+function hintOf({ host }: PublishedUrl, { address }: Endpoint): string {
+  if (host === undefined) return "";
+  if (address !== LOCALHOST) return ` (served at ${address})`;
+  return /(?:^|\.)localhost$/.test(host) ? "" : ` (add "${LOCALHOST} ${host}" to /etc/hosts)`;
+}
+
+async function describeConflict(port: number, instead: number): Promise<string> {
+  return `warning: port ${port} is in use; using port ${instead} instead`;
 }
 
 function localPorts(plan: ClusterPlan): Readonly<Record<string, number>> {
@@ -79,17 +184,26 @@ function localPorts(plan: ClusterPlan): Readonly<Record<string, number>> {
   }
 }
 
-function responds(scheme: PublishedUrl["scheme"], host: string, port: number): Promise<boolean> {
+/** Returns the scheme in which a server responds, or undefined if it does not. Any status code is a response. */
+async function probe({ scheme, host }: PublishedUrl, { address, port }: Endpoint): Promise<string | undefined> {
+  if (!scheme.startsWith("http")) return scheme;
   return new Promise((resolve) => {
-    const options = { host: LOCALHOST, port, headers: { host }, timeout: REQUEST_TIMEOUT_MS, agent: false as const };
+    const options = {
+      host: address,
+      port,
+      headers: { host: host ?? address },
+      timeout: REQUEST_TIMEOUT_MS,
+      agent: false,
+    };
     // Skip verification: without an issuer, the proxy serves its default certificate.
-    const tls = { ...options, servername: host, rejectUnauthorized: false };
+    const tls = { ...options, servername: host ?? "", rejectUnauthorized: false };
     const request = scheme === "https" ? getHttps(tls) : getHttp(options);
     request.on("response", (response) => {
       response.resume();
-      resolve(true);
+      resolve(scheme);
     });
     request.on("timeout", () => request.destroy());
-    request.on("error", () => resolve(false));
+    // A parse error means that the server has responded in another protocol.
+    request.on("error", ({ code }: NodeJS.ErrnoException) => resolve(code?.startsWith("HPE_") ? "tcp" : undefined));
   });
 }

@@ -40,7 +40,7 @@ export function rolloutState(kind: string, object: KubeObject): string | undefin
   return available < wanted ? `${available} of ${wanted} available` : undefined;
 }
 
-function countsOf(kind: string, object: KubeObject) {
+export function countsOf(kind: string, object: KubeObject) {
   const { spec, status } = object as StatefulSet;
   const daemons = kind === "DaemonSet" ? (object as DaemonSet).status : undefined;
   const wanted = kind === "DaemonSet" ? (daemons?.desiredNumberScheduled ?? 0) : (spec?.replicas ?? 1);

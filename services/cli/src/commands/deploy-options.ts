@@ -1,0 +1,80 @@
+import { type Command, Option } from "commander";
+import type { Conversion } from "@trireme/compose";
+import type { Access } from "../access/access.ts";
+import { parseDuration } from "../access/duration.ts";
+import { withComposeOptions } from "../compose/read.ts";
+import { printLine } from "../objects/output.ts";
+import type { Progress } from "../progress.ts";
+import { deployStack, prepareApplication } from "../stack/deploy.ts";
+import type { Source, SourceOptions } from "../stack/source.ts";
+import { collect } from "./cluster-option.ts";
+
+export interface FileOptions extends SourceOptions {
+  readonly file?: string[];
+  readonly volumes?: boolean;
+}
+
+export interface WaitOptions {
+  readonly detach?: boolean;
+  readonly wait?: boolean;
+  /** In milliseconds. */
+  readonly timeout: number;
+}
+
+export interface ApplyOptions extends FileOptions, WaitOptions {
+  readonly build?: boolean;
+  readonly dryRun?: true | string;
+}
+
+const FILE_HELP = `
+Several compose files are merged. A folder stands for its compose file or, if it has none, for its
+*.yaml, *.yml and *.json files. If the folder has an images.ts (see deploy/images/recipe.ts), the
+images that this file defines are built and pushed.`;
+
+export function withFileOptions(command: Command): Command {
+  command
+    .option("-f, --file <file>", "compose file, manifest or folder, - for stdin; repeatable", collect)
+    .option("--volumes", "delete volumes that have left the compose file, with their data");
+  return withComposeOptions(command);
+}
+
+export function withWaitOptions(command: Command): Command {
+  const timeout = new Option("--timeout <duration>", "maximum time to wait for the services");
+  return command
+    .option("-d, --detach", "do not wait for the services")
+    .option("--wait", "wait for the services; the default, except for manifests in `tri apply`")
+    .addOption(timeout.argParser(parseDuration).default(parseDuration("5m"), "5m"));
+}
+
+export function waitTimeout({ detach, wait, timeout }: WaitOptions, waitsByDefault = true): number | undefined {
+  return wait || (waitsByDefault && !detach) ? timeout : undefined;
+}
+
+/** Adds the options that `up` and `apply` share. */
+export function withApplyOptions(command: Command): Command {
+  const dryRun = new Option("--dry-run [mode]", "check the files and list their objects; see also `tri plan`");
+  return withWaitOptions(withFileOptions(command))
+    .option("--build", "build the images of services with a build key (default)")
+    .option("--no-build", "use the images that were last built or pushed")
+    .addOption(new Option("--remove-orphans", "remove services that have left the compose file (default)").hideHelp())
+    .addOption(dryRun.choices(["client"]))
+    .addHelpText("after", FILE_HELP);
+}
+
+export function printDryRun({ manifests }: Source, conversion: Conversion | undefined): void {
+  for (const { kind = "", metadata } of [...(conversion?.objects ?? []), ...manifests.map(({ object }) => object)]) {
+    printLine(`${kind.toLowerCase()}/${metadata.name} (dry run)`);
+  }
+}
+
+/** Builds and applies the files of `up` or `apply`. */
+export async function deployFiles(
+  access: Access,
+  { manifests }: Source,
+  conversion: Conversion | undefined,
+  options: ApplyOptions & { readonly progress: Progress; readonly timeoutMs: number | undefined },
+): Promise<void> {
+  const application =
+    conversion && (await prepareApplication(access.client, conversion, options.build ?? true, options.progress));
+  await deployStack(access, { manifests, application, conversion }, { ...options, cause: "apply" });
+}

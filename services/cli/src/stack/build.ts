@@ -1,0 +1,96 @@
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { mkdtemp, rm, writeFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { createInterface } from "node:readline";
+import { errorFrom } from "@trireme/base";
+import type { ApiClient } from "@trireme/client";
+import type { Build } from "@trireme/compose";
+import { ignoreNotFound } from "../access/access.ts";
+import { shownPlace } from "../compose/read.ts";
+import { cliError } from "../errors/problem.ts";
+import { withArchivedImages } from "../images/push-archive.ts";
+import { type PushOptions, pushImage } from "../images/push.ts";
+import { removePushedImage } from "../images/pushed-list.ts";
+import type { Progress } from "../progress.ts";
+import { run, runOk } from "../shell.ts";
+
+const BUILDERS = ["docker", "podman", "buildah"] as const;
+export type Builder = (typeof BUILDERS)[number];
+
+/** Returns the first builder that works. Docker may be installed without a running daemon. */
+export async function findBuilder(build: Build): Promise<Builder> {
+  const reasons: string[] = [];
+  for (const builder of BUILDERS) {
+    try {
+      const { code, stderr } = await run([builder, "info"]);
+      if (code === 0) return builder;
+      reasons.push(`${builder} fails (${stderr.trim().split("\n")[0]})`);
+    } catch (thrown) {
+      if ((errorFrom(thrown).cause as NodeJS.ErrnoException | undefined)?.code !== "ENOENT") throw thrown;
+      reasons.push(`${builder} is not installed`);
+    }
+  }
+  throw cliError("missing-program", `cannot build the image of ${build.service}: ${reasons.join(", ")}`, {
+    place: shownPlace(build.place),
+    fix: "install one of them (`apt-get install buildah`), or send the image with `tri image push` and add --no-build",
+  });
+}
+
+/**
+ * Builds and pushes the image of a service. Returns a name that is derived from the content, so that pods restart
+ * exactly when the image changes, and a rollback finds the old image.
+ */
+export async function buildImage(builder: Builder, project: string, build: Build, push: PushOptions): Promise<string> {
+  const dir = await mkdtemp(join(tmpdir(), "tri-build-"));
+  try {
+    const archive = join(dir, "image.tar");
+    const dockerfile = build.dockerfileInline === undefined ? build.dockerfile : join(dir, "Dockerfile");
+    if (build.dockerfileInline !== undefined) await writeFile(join(dir, "Dockerfile"), build.dockerfileInline);
+    await runBuilder(builder, { ...build, dockerfile }, push.progress);
+    const save =
+      builder === "buildah" ? ["push", build.image, `docker-archive:${archive}`] : ["save", "-o", archive, build.image];
+    await runOk([builder, ...save]);
+    return await withArchivedImages(archive, push.nodes, async ([image]) => {
+      if (image === undefined)
+        throw cliError("invalid-archive", `${builder} exported no image`, { place: build.place });
+      const name = `${repositoryPrefix(project)}${build.service}:${image.config.digest.replace("sha256:", "").slice(0, 12)}`;
+      // The name in the file is for other services that use the image, and for the output of `compose convert`.
+      for (const one of [name, build.image]) await pushImage(image, one, push);
+      return name;
+    });
+  } finally {
+    await rm(dir, { recursive: true, force: true });
+  }
+}
+
+async function runBuilder(builder: Builder, build: Build, progress: Progress): Promise<void> {
+  const { service, image, dockerfile, flags, context, place } = build;
+  // Buildah has no cache by default, so every build would produce another image.
+  const cache = builder === "buildah" ? ["--layers"] : [];
+  const file = dockerfile === undefined ? [] : [`--file=${dockerfile}`];
+  const args = ["build", ...cache, `--tag=${image}`, ...file, ...flags, context];
+  const child = spawn(builder, args, { stdio: ["ignore", "pipe", "pipe"] });
+  let lastError = "";
+  for (const input of [child.stdout, child.stderr]) {
+    createInterface({ input }).on("line", (line) => {
+      if (input === child.stderr && line.trim() !== "") lastError = line;
+      progress.note(`${service} | ${line}`);
+    });
+  }
+  await once(child, "close");
+  if (child.exitCode !== 0)
+    throw cliError("build-failed", `${builder} failed to build ${service}: ${lastError}`, { place: shownPlace(place) });
+}
+
+/** Removes built images. Users of the namespace can edit its history, so other names are skipped. */
+export async function removeImages(client: ApiClient, project: string, images: readonly string[]): Promise<void> {
+  for (const image of images) {
+    if (image.startsWith(repositoryPrefix(project))) await ignoreNotFound(removePushedImage(client, image));
+  }
+}
+
+function repositoryPrefix(project: string): string {
+  return `trireme.local/${project}/`;
+}

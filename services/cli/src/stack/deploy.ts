@@ -1,0 +1,141 @@
+import type { ApiClient } from "@trireme/client";
+import type { Conversion } from "@trireme/compose";
+import type { Access } from "../access/access.ts";
+import { pushArchive } from "../images/push-archive.ts";
+import { readNodes } from "../images/push.ts";
+import type { ImageArchive } from "../machine/images.ts";
+import { type Change, applyChanges, describeChange, planChanges } from "../manifests/apply.ts";
+import type { ManifestObject } from "../manifests/parse.ts";
+import { resolveManifests } from "../manifests/resolve.ts";
+import { publishedUrls } from "../manifests/urls.ts";
+import { printLine } from "../objects/output.ts";
+import type { Progress } from "../progress.ts";
+import { buildImage, findBuilder, removeImages } from "./build.ts";
+import { type Application, readHistory, recordRevision } from "./history.ts";
+import { checkPorts } from "./ports.ts";
+import { COMPOSE_MANAGER, isVolume, listMembers, orphansOf } from "./prune.ts";
+import { applicationOf, manifestsOf } from "./source.ts";
+import { waitForServices } from "./wait.ts";
+
+/** The desired state: manifests, a compose application, or both. */
+export interface Stack {
+  readonly manifests: readonly ManifestObject[];
+  readonly application?: Application | undefined;
+  /** The origin of the application, unless it comes from the history. */
+  readonly conversion?: Conversion | undefined;
+}
+
+export interface PlanOptions {
+  readonly namespace?: string | undefined;
+  /** Whether to delete the volumes that have left the compose file. */
+  readonly volumes?: boolean | undefined;
+  readonly progress: Progress;
+}
+
+export interface DeployOptions extends PlanOptions {
+  /** How long to wait for the services. Undefined skips the wait. */
+  readonly timeoutMs: number | undefined;
+  /** Describes the revision in the history. */
+  readonly cause: string;
+}
+
+/** Most programs with a wrong command or setting exit within this time. */
+const SETTLE_MS = 2_000;
+
+/** Builds the images of a project and returns its application. Without `build` the last built images are used. */
+export async function prepareApplication(
+  client: ApiClient,
+  conversion: Conversion,
+  build: boolean,
+  progress: Progress,
+): Promise<Application> {
+  const { name, builds, inactive } = conversion;
+  const previous = Object.entries((await readHistory(client, name)).at(-1)?.application.images ?? {});
+  const services = new Set([...inactive, ...builds.map(({ service }) => service)]);
+  const images = Object.fromEntries(previous.filter(([service]) => services.has(service)));
+  if (build && builds[0] !== undefined) {
+    const builder = await findBuilder(builds[0]);
+    const push = { client, nodes: await readNodes(client), progress };
+    for (const one of builds) {
+      images[one.service] = await progress.step(`build ${one.service} with ${builder}`, () =>
+        buildImage(builder, name, one, push),
+      );
+    }
+  }
+  return applicationOf(conversion, images);
+}
+
+/** Pushes the images that were built from `images.ts` files. */
+export async function pushArchives(
+  client: ApiClient,
+  archives: readonly ImageArchive[],
+  progress: Progress,
+): Promise<void> {
+  for (const { archive } of archives) {
+    await pushArchive(archive, undefined, { client, nodes: await readNodes(client), progress }, () => {});
+  }
+}
+
+/** Returns the changes that bring the cluster to the desired state. Changes nothing. */
+export async function planStack(
+  access: Access,
+  { manifests, application, conversion }: Stack,
+  options: PlanOptions,
+): Promise<Change[]> {
+  const { client } = access;
+  const converted = application === undefined ? [] : manifestsOf(application, conversion);
+  const namespace = options.namespace ?? application?.name ?? access.namespace;
+  const resolved = (await resolveManifests(client, [...converted, ...manifests], namespace)).map((one, i) =>
+    i < converted.length
+      ? { ...one, fieldManager: COMPOSE_MANAGER, isReplaceable: one.resource.namespaced && !isVolume(one) }
+      : one,
+  );
+  const deletions: Change[] = [];
+  if (application !== undefined) {
+    const desired = resolved.map(({ object }) => object);
+    for (const orphan of orphansOf(await listMembers(client, application.name), desired, application.inactive)) {
+      if (isVolume(orphan) && !options.volumes) {
+        options.progress.note(`volume ${orphan.object.metadata.name} is no longer used; apply --volumes deletes it`);
+      } else
+        deletions.push({ manifest: { ...orphan, place: application.name }, result: "deleted", before: orphan.object });
+    }
+  }
+  const changes = [...deletions, ...(await planChanges(client, resolved))];
+  await checkPorts(client, changes);
+  return changes;
+}
+
+/** Applies the desired state, waits for its services and prints their URLs. */
+export async function deployStack(access: Access, stack: Stack, options: DeployOptions): Promise<void> {
+  const { client } = access;
+  const { application } = stack;
+  const { progress, timeoutMs, cause } = options;
+  const changes = await planStack(access, stack, options);
+  const report = (change: Change): void => {
+    if (application === undefined || change.result !== "unchanged") printLine(describeChange(change));
+  };
+  // The revision is stored as soon as its Namespace exists, so that an interrupted update can be rolled back.
+  const first = changes.filter(({ manifest }) => application !== undefined && manifest.resource.kind === "Namespace");
+  await applyChanges(client, first, report);
+  const expired = application && (await recordRevision(client, application, cause, progress));
+  const applied = await applyChanges(
+    client,
+    changes.filter((one) => !first.includes(one)),
+    report,
+  );
+  if (application !== undefined) {
+    await removeImages(client, application.name, expired ?? []);
+    if (changes.every(({ result }) => result === "unchanged")) printLine(`application ${application.name} unchanged`);
+  }
+  if (timeoutMs === undefined) return;
+  const live = applied.flatMap(({ manifest, after }) => (after === undefined ? [] : [{ ...manifest, object: after }]));
+  const urls = await publishedUrls(access, live, progress);
+  const canRollBack = application !== undefined && (await readHistory(client, application.name)).length > 1;
+  await waitForServices(client, live, {
+    timeoutMs,
+    settleMs: application === undefined ? 0 : SETTLE_MS,
+    urlsOf: urls.of,
+    outcome: `the objects are applied${canRollBack ? `; \`tri rollback ${application.name}\` restores the previous version` : ""}`,
+  });
+  for (const url of await urls.confirmed()) printLine(url);
+}

@@ -1,0 +1,111 @@
+import { isDeepStrictEqual } from "node:util";
+import { gunzipSync, gzipSync } from "node:zlib";
+import { type KubeObject, NAME_LABEL, SECRETS, type Secret, apiVersionOf, formatTime } from "@trireme/api";
+import type { ApiClient } from "@trireme/client";
+import { ignoreNotFound } from "../access/access.ts";
+import { cliError } from "../errors/problem.ts";
+import type { Progress } from "../progress.ts";
+import { MEMBER_KINDS } from "./prune.ts";
+
+/** A compose project in the form in which it is applied. */
+export interface Application {
+  /** The name of the project and of its Namespace. */
+  readonly name: string;
+  readonly objects: readonly KubeObject[];
+  /** Services whose profiles are not active. They are neither applied nor removed. */
+  readonly inactive: readonly string[];
+  /** Built images by service. */
+  readonly images: Readonly<Record<string, string>>;
+}
+
+export interface Revision {
+  readonly revision: number;
+  readonly time: string;
+  readonly cause: string;
+  readonly application: Application;
+}
+
+/** A revision is a Secret because it contains the application's Secrets. The type carries the version of the format. */
+const TYPE = "trireme.dev/revision.v1";
+const LABEL = "trireme.dev/revision";
+/** The default `revisionHistoryLimit` of Kubernetes. */
+const MAX_REVISIONS = 10;
+const MAX_SECRET_BYTES = 1024 * 1024;
+const MAX_INFLATED_BYTES = 64 * MAX_SECRET_BYTES;
+
+/** Returns the revisions of an application, oldest first. */
+export async function readHistory(client: ApiClient, name: string): Promise<Revision[]> {
+  const { items } = await client.resource<Secret>(SECRETS, name).list({ labelSelector: LABEL });
+  return items
+    .filter(({ type }) => type === TYPE)
+    .map(({ data, metadata }) => {
+      const json = gunzipSync(Buffer.from(data?.["revision"] ?? "", "base64"), { maxOutputLength: MAX_INFLATED_BYTES });
+      const revision = JSON.parse(json.toString()) as Revision;
+      if (isConfinedTo(name, revision.application)) return revision;
+      const fix = `delete it: \`tri delete secret ${metadata.name} -n ${name}\``;
+      throw cliError("invalid-request", `${metadata.name} contains objects that are not part of ${name}`, { fix });
+    })
+    .toSorted((a, b) => a.revision - b.revision);
+}
+
+/** Users of a namespace can edit its history, but a rollback may run with the permissions of an administrator. */
+function isConfinedTo(name: string, application: Application): boolean {
+  const isMember = ({ apiVersion, kind, metadata }: KubeObject): boolean =>
+    metadata.namespace === name && MEMBER_KINDS.some((one) => one.kind === kind && apiVersionOf(one) === apiVersion);
+  return application.name === name && application.objects.every(isMember);
+}
+
+/** Returns the names of the services and other objects that differ between two versions. */
+export function changedNames(a: Application, b: Application): string[] {
+  const onlyIn = (one: Application, other: Application): KubeObject[] =>
+    one.objects.filter((object) => !other.objects.some((it) => isDeepStrictEqual(it, object)));
+  const names = [...onlyIn(a, b), ...onlyIn(b, a)].map(
+    ({ metadata }) => metadata.labels?.[NAME_LABEL] ?? metadata.name,
+  );
+  return [...new Set(names)].toSorted();
+}
+
+/** Stores a revision unless it equals the latest. Returns the images that only expired revisions used. */
+export async function recordRevision(
+  client: ApiClient,
+  applied: Application,
+  cause: string,
+  progress: Progress,
+): Promise<string[]> {
+  const application = { ...applied, objects: applied.objects.filter(({ kind }) => kind !== "Namespace") };
+  const history = await readHistory(client, application.name);
+  const latest = history.at(-1);
+  if (isDeepStrictEqual(latest?.application, JSON.parse(JSON.stringify(application)))) return [];
+  const next: Revision = { revision: (latest?.revision ?? 0) + 1, time: formatTime(Date.now()), cause, application };
+  const content = gzipSync(JSON.stringify(next));
+  if (content.length > MAX_SECRET_BYTES) {
+    progress.note(`warning: ${application.name} is too large for its history, so tri rollback is not available`);
+    // With a gap in the history, a rollback would skip a version.
+    await deleteRevisions(client, application.name, history);
+    return imagesOnlyIn(history, [next]);
+  }
+  await client.resource<Secret>(SECRETS, application.name).create({
+    metadata: { name: secretName(next), labels: { [LABEL]: String(next.revision) } },
+    type: TYPE,
+    data: { revision: content.toString("base64") },
+  });
+  const all = [...history, next];
+  const expired = all.slice(0, -MAX_REVISIONS);
+  await deleteRevisions(client, application.name, expired);
+  return imagesOnlyIn(expired, all.slice(-MAX_REVISIONS));
+}
+
+export async function deleteRevisions(client: ApiClient, name: string, revisions: readonly Revision[]): Promise<void> {
+  const secrets = client.resource<Secret>(SECRETS, name);
+  for (const revision of revisions) await ignoreNotFound(secrets.delete(secretName(revision)));
+}
+
+export function imagesOnlyIn(revisions: readonly Revision[], others: readonly Revision[]): string[] {
+  const imagesOf = ({ application }: Revision): string[] => Object.values(application.images);
+  const used = new Set(others.flatMap(imagesOf));
+  return [...new Set(revisions.flatMap(imagesOf))].filter((image) => !used.has(image));
+}
+
+function secretName({ revision }: Revision): string {
+  return `tri.revision.${revision}`;
+}

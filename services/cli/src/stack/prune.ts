@@ -1,0 +1,72 @@
+import {
+  CONFIGMAPS,
+  DAEMONSETS,
+  DEPLOYMENTS,
+  HORIZONTALPODAUTOSCALERS,
+  INGRESSES,
+  JOBS,
+  type KubeObject,
+  NAME_LABEL,
+  NETWORKPOLICIES,
+  PART_OF_LABEL,
+  PERSISTENTVOLUMECLAIMS,
+  SECRETS,
+  SERVICES,
+  STATEFULSETS,
+} from "@trireme/api";
+import type { ApiClient } from "@trireme/client";
+import type { ResourceType, Target } from "../objects/resolve.ts";
+import { ignoreForbidden } from "../objects/scope.ts";
+
+/** The field manager of converted objects. It distinguishes them from others with the labels of the application. */
+export const COMPOSE_MANAGER = "tri-compose";
+
+/** The namespaced kinds that a conversion produces, in the order of deletion. */
+export const MEMBER_KINDS: readonly ResourceType[] = [
+  INGRESSES,
+  HORIZONTALPODAUTOSCALERS,
+  DEPLOYMENTS,
+  STATEFULSETS,
+  DAEMONSETS,
+  JOBS,
+  SERVICES,
+  NETWORKPOLICIES,
+  CONFIGMAPS,
+  SECRETS,
+  PERSISTENTVOLUMECLAIMS,
+];
+
+/** Lists the objects with the label of an application. */
+export async function listMembers(client: ApiClient, name: string): Promise<Target[]> {
+  const lists = MEMBER_KINDS.map(async (resource) => {
+    const list = client.resource<KubeObject>(resource, name).list({ labelSelector: `${PART_OF_LABEL}=${name}` });
+    return ((await ignoreForbidden(list))?.items ?? []).map((object) => ({ resource, object }));
+  });
+  return (await Promise.all(lists)).flat();
+}
+
+/** Returns the members that came from the compose file and have left it. Pure. */
+export function orphansOf(
+  members: readonly Target[],
+  desired: readonly KubeObject[],
+  inactive: readonly string[],
+): Target[] {
+  const isInactive = ({ object }: Target): boolean => inactive.includes(object.metadata.labels?.[NAME_LABEL] ?? "");
+  // Volumes, configs and secrets belong to no service. They stay while an inactive service refers to them.
+  const references = JSON.stringify(members.filter(isInactive).map(({ object }) => Reflect.get(object, "spec")));
+  const isReferenced = ({ object: { metadata } }: Target): boolean =>
+    metadata.labels?.[NAME_LABEL] === undefined && references.includes(JSON.stringify(metadata.name));
+  return members.filter((one) => isConverted(one) && !isAmong(one, desired) && !isInactive(one) && !isReferenced(one));
+}
+
+export function isConverted({ object }: Target): boolean {
+  return (object.metadata.managedFields ?? []).some(({ manager }) => manager === COMPOSE_MANAGER);
+}
+
+export function isAmong({ resource, object }: Target, objects: readonly KubeObject[]): boolean {
+  return objects.some(({ kind, metadata }) => kind === resource.kind && metadata.name === object.metadata.name);
+}
+
+export function isVolume({ resource }: Target): boolean {
+  return resource.kind === "PersistentVolumeClaim";
+}

@@ -1,0 +1,58 @@
+import { BUILT_IN, type KubeObject, NAMESPACES, RESOURCES } from "@trireme/api";
+import { type ApiClient, discoverResources } from "@trireme/client";
+import { ignoreNotFound } from "../access/access.ts";
+import { type Deletion, deleteTargets } from "../objects/delete.ts";
+import { type Target, nameOf } from "../objects/resolve.ts";
+import { ignoreForbidden } from "../objects/scope.ts";
+import { createProgress } from "../progress.ts";
+import { removeImages } from "./build.ts";
+import { type Application, deleteRevisions, imagesOnlyIn, readHistory } from "./history.ts";
+import { isAmong, isConverted, isVolume, listMembers } from "./prune.ts";
+
+/** Removes an application with its history, as `docker compose down` does. Its namespace is deleted if that empties it. */
+export async function removeApplication(
+  client: ApiClient,
+  { name, objects }: Pick<Application, "name" | "objects">,
+  { volumes = false, ...deletion }: Deletion & { readonly volumes?: boolean | undefined },
+): Promise<void> {
+  const progress = createProgress();
+  const members = (await listMembers(client, name)).filter((one) => isConverted(one) || isAmong(one, objects));
+  if (members.length === 0) return progress.note(`there is no application "${name}"`);
+  const kept = volumes ? [] : members.filter(isVolume);
+  const targets = members.filter((one) => !kept.includes(one));
+  // Pods must be gone on return, or the next `up` could start a second database on the same volume.
+  const propagationPolicy = deletion.propagationPolicy === "Orphan" ? "Orphan" : "Foreground";
+  await deleteTargets(client, targets, { ...deletion, propagationPolicy });
+  for (const { object } of kept) progress.note(`volume ${object.metadata.name} is kept; --volumes deletes it`);
+  if (deletion.dryRun) return;
+  const history = await readHistory(client, name);
+  await removeImages(client, name, imagesOnlyIn(history, []));
+  await deleteRevisions(client, name, history);
+  if (kept.length > 0 || name === "default" || name.startsWith("kube-")) return;
+  const request = client.resource<KubeObject>(NAMESPACES).get(name);
+  const [object, other] = await Promise.all([ignoreNotFound(request), findOtherContent(client, name)]);
+  if (other !== undefined) progress.note(`namespace ${name} is kept: ${other}`);
+  else if (object !== undefined) await deleteTargets(client, [{ resource: NAMESPACES, object }], deletion);
+}
+
+/** Kinds and objects that the cluster creates by itself. */
+const AUTOMATIC = new Set(["Event", "Endpoints", "PodMetrics", "serviceaccount/default", "configmap/kube-root-ca.crt"]);
+
+/** Returns why a namespace may hold objects of a user, or undefined if it holds none. */
+async function findOtherContent(client: ApiClient, namespace: string): Promise<string | undefined> {
+  const custom = (await discoverResources(client)).filter(({ group }) => !BUILT_IN.groups.has(group));
+  for (const resource of [...RESOURCES, ...custom].filter(
+    ({ namespaced, kind }) => namespaced && !AUTOMATIC.has(kind),
+  )) {
+    const list = await ignoreForbidden(client.resource<KubeObject>(resource, namespace).list());
+    if (list === undefined) return `its ${resource.resource} cannot be listed`;
+    const found = list.items
+      .map((object): Target => ({ resource, object }))
+      .find((one) => {
+        const { ownerReferences = [], deletionTimestamp } = one.object.metadata;
+        return ownerReferences.length === 0 && deletionTimestamp === undefined && !AUTOMATIC.has(nameOf(one));
+      });
+    if (found !== undefined) return `it contains ${nameOf(found)}`;
+  }
+  return undefined;
+}

@@ -1,0 +1,142 @@
+import type { ContainerStatus, Deployment, Job, KubeObject, Pod, ReplicaSet, StatefulSet } from "@trireme/api";
+import type { ErrorId } from "../errors/catalogue.ts";
+import { countsOf, rolloutState } from "../objects/rollout.ts";
+
+/** A service is `waiting` while its dependencies are not up. */
+export type Phase = "ready" | "starting" | "waiting" | "failing";
+
+interface Diagnosis {
+  readonly phase: Phase;
+  readonly status: string;
+  /** Set if the service is unlikely to start, once this state has lasted for `graceMs`. */
+  readonly failure?: { readonly id: ErrorId; readonly graceMs: number } | undefined;
+  /** The container that is not ready. */
+  readonly container?: { readonly pod: string; readonly name: string; readonly hasLog: boolean };
+}
+
+export interface ServiceState extends Diagnosis {
+  readonly ready: number;
+  readonly desired: number;
+}
+
+/** The objects in the namespace of a workload. */
+export interface Dependents {
+  readonly pods: readonly Pod[];
+  readonly replicaSets: readonly ReplicaSet[];
+}
+
+/** Longer than the back-off before the third start, so that a program can succeed once its database is up. */
+const PERSISTENT = { id: "not-ready", graceMs: 25_000 } as const;
+const NO_IMAGE = { id: "image-not-found", graceMs: 3_000 } as const;
+const FINAL = { id: "not-ready", graceMs: 0 } as const;
+const IMAGE_REASONS = /^(?:ErrImage|ImagePullBackOff|InvalidImageName)/;
+const WRONG_ARCHITECTURE = /no match for platform|exec format error/;
+const PHASES: readonly Phase[] = ["failing", "starting", "waiting"];
+
+/** Summarizes a Deployment, StatefulSet, DaemonSet or Job. Pure. */
+export function serviceState(workload: KubeObject, dependents: Dependents): ServiceState {
+  const pods = currentPods(workload, dependents);
+  const [worst] = pods
+    .flatMap((pod) => diagnose(pod) ?? [])
+    .toSorted((a, b) => PHASES.indexOf(a.phase) - PHASES.indexOf(b.phase));
+  if (workload.kind === "Job") return jobState(workload as Job, pods, worst);
+  const { kind = "" } = workload;
+  const { wanted, available = 0 } = countsOf(kind, workload);
+  const counts = { ready: available, desired: wanted };
+  if ((workload as Deployment).spec.paused === true) return { ...counts, phase: "ready", status: "Paused" };
+  const isDone = rolloutState(kind, workload) === undefined;
+  if (isDone && worst === undefined)
+    return { ...counts, phase: "ready", status: counts.desired === 0 ? "Stopped" : "Running" };
+  const rejected = trueCondition(workload, "ReplicaFailure");
+  if (rejected !== undefined)
+    return { ...counts, phase: "failing", status: rejected.message ?? "", failure: PERSISTENT };
+  const replaces = ((workload as Deployment).status?.replicas ?? 0) > wanted;
+  const status = pods.length === 0 ? "Starting" : replaces ? "Replacing old pods" : "Started";
+  return { ...counts, ...(worst ?? { phase: "starting", status }) };
+}
+
+/** A running Job counts as ready, because it may run for ever. Services that need its result wait for it. */
+function jobState(job: Job, pods: readonly Pod[], worst: Diagnosis | undefined): ServiceState {
+  const counts = { ready: job.status?.succeeded ?? 0, desired: job.spec.completions ?? 1 };
+  if (trueCondition(job, "Complete")) return { ...counts, phase: "ready", status: "Completed" };
+  if (job.spec.suspend === true) return { ...counts, phase: "ready", status: "Suspended" };
+  const failed = trueCondition(job, "Failed");
+  if (failed) return { ...counts, status: failed.message ?? "Failed", ...worst, phase: "failing", failure: FINAL };
+  const ready = pods.filter((pod) => trueCondition(pod, "Ready")).length;
+  if (ready > 0) return { ...counts, ready, phase: "ready", status: "Running" };
+  return { ...counts, ...(worst ?? { phase: "starting", status: pods.length > 0 ? "Completing" : "Starting" }) };
+}
+
+/** Returns the pods of the latest template. Failures of older pods may be what the update repairs. */
+function currentPods(workload: KubeObject, { pods, replicaSets }: Dependents): Pod[] {
+  if (workload.kind === "Job") return ownedBy(workload, pods);
+  if (!isObserved(workload)) return [];
+  const active = pods.filter(({ status }) => status?.phase !== "Failed");
+  if (workload.kind === "Deployment") {
+    const revisionOf = ({ metadata }: KubeObject): number =>
+      Number(metadata.annotations?.["deployment.kubernetes.io/revision"]);
+    const [latest] = ownedBy(workload, replicaSets).toSorted((a, b) => revisionOf(b) - revisionOf(a));
+    return latest === undefined ? [] : ownedBy(latest, active);
+  }
+  const revision = (workload as StatefulSet).status?.updateRevision;
+  return ownedBy(workload, active).filter(
+    ({ metadata }) => revision === undefined || metadata.labels?.["controller-revision-hash"] === revision,
+  );
+}
+
+/** Returns why a pod is not ready, or undefined if it is ready or has succeeded. */
+function diagnose(pod: Pod): Diagnosis | undefined {
+  const { conditions = [], initContainerStatuses = [], containerStatuses = [], phase } = pod.status ?? {};
+  if (phase === "Succeeded" || trueCondition(pod, "Ready")) return undefined;
+  const { reason, message } = conditions.find(({ type }) => type === "PodScheduled") ?? {};
+  if ((pod.spec.schedulingGates ?? []).length > 0) return { phase: "waiting", status: message ?? "Waiting" };
+  if (reason === "Unschedulable") {
+    // Nodes have taints while they start or recover.
+    const failure = message?.includes("taint") ? undefined : PERSISTENT;
+    return { phase: "failing", status: `${reason}: ${message}`, failure };
+  }
+  const initializing = initContainerStatuses.filter(({ state }) => state?.terminated?.exitCode !== 0);
+  const found = [...initializing, ...containerStatuses]
+    .filter(({ ready }) => !ready)
+    .map((one) => {
+      const hasLog = one.state?.waiting === undefined || one.lastState?.terminated !== undefined;
+      return { ...diagnoseContainer(one), container: { pod: pod.metadata.name, name: one.name, hasLog } };
+    });
+  return found.find((one) => one.phase === "failing") ?? found[0] ?? { phase: "starting", status: "Starting" };
+}
+
+function diagnoseContainer({ state, lastState, restartCount }: ContainerStatus): Diagnosis {
+  if (state?.running !== undefined) return { phase: "starting", status: "Started, not healthy yet" };
+  const { reason = "", message = "" } = state?.waiting ?? {};
+  const status = `${reason}: ${message}`;
+  if (WRONG_ARCHITECTURE.test(message))
+    return { phase: "failing", status, failure: { ...FINAL, id: "wrong-architecture" } };
+  if (IMAGE_REASONS.test(reason)) return { phase: "failing", status, failure: NO_IMAGE };
+  if (reason.endsWith("Error")) return { phase: "failing", status, failure: PERSISTENT };
+  const exit = state?.terminated ?? (reason === "CrashLoopBackOff" ? lastState?.terminated : undefined);
+  if (exit === undefined) return { phase: "starting", status: message === "" ? "Starting" : `Starting: ${message}` };
+  const cause = exit.reason === "OOMKilled" ? "out of memory" : exit.message;
+  // The reason is unknown for containers that were lost with their node.
+  const isLoop = restartCount > 0 && !exit.reason?.endsWith("Unknown");
+  return {
+    phase: "failing",
+    status: `Exited with code ${exit.exitCode}${cause ? `: ${cause}` : ""}`,
+    failure: isLoop ? PERSISTENT : undefined,
+  };
+}
+
+function ownedBy<T extends KubeObject>(owner: KubeObject, objects: readonly T[]): T[] {
+  return objects.filter(
+    ({ metadata }) =>
+      metadata.deletionTimestamp === undefined &&
+      metadata.ownerReferences?.some(({ uid }) => uid === owner.metadata.uid),
+  );
+}
+
+function isObserved(workload: KubeObject): boolean {
+  return ((workload as Deployment).status?.observedGeneration ?? 0) >= (workload.metadata.generation ?? 0);
+}
+
+function trueCondition(object: KubeObject, type: string): { readonly message?: string | undefined } | undefined {
+  return (object as Job).status?.conditions?.find((one) => one.type === type && one.status === "True");
+}

@@ -1,0 +1,82 @@
+import { type Deployment, NAME_LABEL, resourceForKind } from "@trireme/api";
+import type { Conversion, ConvertOptions, ConvertedService, Place } from "@trireme/compose";
+import { type ComposeOptions, convertProject, isCompose, readProject, shownPlace } from "../compose/read.ts";
+import { cliError } from "../errors/problem.ts";
+import { imageFolders } from "../local/folder-images.ts";
+import type { ManifestObject } from "../manifests/parse.ts";
+import { readManifests } from "../manifests/read.ts";
+import type { Application } from "./history.ts";
+
+/** The content of the files that a command names with `-f`. */
+export interface Source {
+  readonly manifests: readonly ManifestObject[];
+  /** Converts the compose files, if there are any. */
+  readonly convert: (target: ConvertOptions["target"]) => Conversion | undefined;
+  /** Folders with an `images.ts`. */
+  readonly imageFolders: readonly string[];
+}
+
+export interface SourceOptions extends ComposeOptions {
+  readonly namespace?: string | undefined;
+}
+
+/** Reads compose files, which are merged into one project, and manifests. Needs no cluster. */
+export function readSource(paths: readonly string[], options: SourceOptions): Source {
+  const { namespace, projectName = namespace } = options;
+  const composePaths = paths.filter((path) => isCompose(path));
+  const project =
+    composePaths.length === 0
+      ? undefined
+      : readProject(composePaths, { ...options, ...(projectName && { projectName }) });
+  const others = paths.filter((path) => !composePaths.includes(path));
+  const manifests = readManifests(others);
+  if (project !== undefined && namespace !== undefined && projectName !== namespace) {
+    throw cliError("usage", "-n and -p differ", { fix: "omit one of them: a project is the namespace of its name" });
+  }
+  for (const { object, place, locate } of namespace === undefined ? [] : manifests) {
+    if ((object.metadata.namespace ?? namespace) === namespace) continue;
+    throw cliError("usage", `namespace "${object.metadata.namespace}" does not match -n ${namespace}`, {
+      place: locate?.("metadata.namespace") ?? place,
+      fix: "omit -n, or remove the namespace from the file",
+    });
+  }
+  return {
+    manifests,
+    convert: (target) => project && convertProject(project, { target }),
+    imageFolders: imageFolders(project === undefined ? others : [project.directory, ...others]),
+  };
+}
+
+/** Returns a converted project in which built images have the given names. */
+export function applicationOf(
+  { name, objects, inactive, builds }: Conversion,
+  images: Application["images"],
+): Application {
+  const renamed = new Map(builds.map(({ service, image }) => [image, images[service]]));
+  const copies = structuredClone(objects);
+  for (const object of copies) {
+    const { containers = [], initContainers = [] } = (object as Partial<Deployment>).spec?.template?.spec ?? {};
+    for (const container of [...containers, ...initContainers]) {
+      Object.assign(container, { image: renamed.get(container.image ?? "") ?? container.image });
+    }
+  }
+  return { name, objects: copies, inactive, images };
+}
+
+/** Returns the objects of an application. With a conversion, errors point into the compose file. */
+export function manifestsOf(
+  { name, objects }: Pick<Application, "name" | "objects">,
+  conversion?: Conversion,
+): ManifestObject[] {
+  return objects.map((object) => {
+    const manifest = { resource: resourceForKind(object.apiVersion ?? "", object.kind ?? ""), object, place: name };
+    const service = conversion?.services.find((one) => one.name === object.metadata.labels?.[NAME_LABEL]);
+    if (conversion === undefined || service === undefined) return manifest;
+    return { ...manifest, locate: (field: string) => shownPlace(placeOf(field, service, conversion)) };
+  });
+}
+
+function placeOf(field: string, service: ConvertedService, { report }: Conversion): Place {
+  const key = /\b(?:image|ports)\b/.exec(field)?.[0];
+  return report.find((one) => one.section === `services.${service.key}` && one.key === key)?.place ?? service.place;
+}
