@@ -1,7 +1,7 @@
 /**
  * Goal: the example blog works as its README describes, in a browser. Method: one command starts it; headless Chromium
  * reads and writes; meanwhile its backend is updated, the database's password is rotated, the database's pod is
- * deleted, and the database's node is drained.
+ * deleted, and the database's node is drained. Finally it is removed and created again from its converted manifests.
  */
 import { existsSync, mkdirSync } from "node:fs";
 import { join } from "node:path";
@@ -9,6 +9,7 @@ import { type Browser, type Page, chromium } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import {
   type Any,
+  applyText,
   ensureCluster,
   getJson,
   isReady,
@@ -17,12 +18,16 @@ import {
   livePods,
   ROOT,
   tri,
+  triOk,
   tryKubectl,
 } from "./cluster.ts";
 import { fetchText } from "./http.ts";
-import { expectThat, eventually } from "./process.ts";
+import { expectThat, eventually, must } from "./process.ts";
 
 const NS = "blog";
+const FILE = "deploy/examples/blog/compose.yaml";
+const DATABASE = "app.kubernetes.io/name=postgres";
+const WITH_PASSWORD = "app.kubernetes.io/name in (backend,worker,postgres)";
 const CHROMIUM = "/usr/bin/chromium";
 /** Chromium runs as root, so its sandbox is off. The other flags disable its own network requests. */
 const FLAGS = [
@@ -38,6 +43,7 @@ const FLAGS = [
 const READERS = 6;
 
 let url = "";
+let firstServices: unknown[];
 let browser: Browser;
 let page: Page;
 /** Error responses and failed requests since the last reset. */
@@ -71,14 +77,21 @@ function reloadUntilSeen(title: string): Promise<void> {
   return eventually(`"${title}" is listed`, () => expectListed(title));
 }
 
-async function rolledOut(name: string): Promise<void> {
-  await kubectl("rollout", "status", name, "-n", NS, "--timeout=60s");
+/** Waits for all services, and returns the containers and dependencies of each. */
+async function runningServices(): Promise<unknown[]> {
+  await kubectl("rollout", "status", "deployments,statefulsets", "-n", NS, "--timeout=150s");
+  const { items } = await getJson("deployments,statefulsets,jobs", "-n", NS);
+  return items.map(({ kind, spec: { template } }: Any) => [
+    kind,
+    template.metadata.annotations,
+    template.spec.containers,
+  ]);
 }
 
 /** Returns the database's pod once it is ready. `isNew` can exclude an older pod. */
 async function databaseReady(isNew: (pod: Any) => boolean): Promise<Any> {
   return eventually("the database is ready", async () => {
-    const [pod] = await livePods("app=postgres", NS);
+    const [pod] = await livePods(DATABASE, NS);
     if (pod !== undefined && isNew(pod) && isReady(pod)) return pod;
     const { stdout, stderr } = await tryKubectl(["logs", "-n", NS, "postgres-0", "--tail=5"]);
     throw new Error(`${JSON.stringify(pod?.status)}\n${stdout}${stderr}`);
@@ -98,11 +111,12 @@ describe("the example blog", () => {
     await tryKubectl(["delete", "namespace", NS, "--ignore-not-found", "--timeout=60s"]);
     const started = performance.now();
     // The timeout allows for image builds and package downloads.
-    const result = await tri(["up", "-f", "deploy/examples/blog"], { timeoutMs: 280_000 });
+    const result = await tri(["up", "-f", FILE], { timeoutMs: 280_000 });
     if (result.code !== 0) throw new Error(`tri up: exit ${result.code}\n${result.stdout}\n${result.stderr}`);
     figure("up", started);
     url = result.stdout.trim().split("\n").at(-1)!;
     expect(url).toMatch(/^http:\/\/127\.0\.0\.1:\d+\/$/);
+    firstServices = await runningServices();
     browser = await chromium.launch({ executablePath: CHROMIUM, args: FLAGS });
     page = await browser.newPage();
     page.setDefaultTimeout(60_000);
@@ -118,6 +132,22 @@ describe("the example blog", () => {
     await browser?.close();
     await leaveNamespace(NS);
     process.stdout.write(`blog: ${figures.join(", ")}\n`);
+  });
+
+  it("started the backend after the migration, and that after the database", async () => {
+    const [database, migration, backend] = await Promise.all(
+      ["postgres", "migrate", "backend"].map(async (name) => (await livePods(`app.kubernetes.io/name=${name}`, NS))[0]),
+    );
+    const since = (pod: Any, type: string): string =>
+      pod.status.conditions.find((it: Any) => it.type === type).lastTransitionTime;
+    const { finishedAt } = migration.status.containerStatuses[0].state.terminated;
+    const times = [
+      since(database, "Initialized"),
+      since(migration, "PodScheduled"),
+      finishedAt,
+      since(backend, "PodScheduled"),
+    ];
+    expect(times).toEqual(times.toSorted((a, b) => Date.parse(a) - Date.parse(b)));
   });
 
   it("stores an article and a comment from a browser, and sends a mail", async () => {
@@ -158,7 +188,6 @@ describe("the example blog", () => {
 
   it("works in the browser during a rolling update of the backend", async () => {
     const started = performance.now();
-    const image = "trireme.local/blog-backend:2";
     const served = new Set<string>();
     let reloads = 0;
     const reload = async (): Promise<void> => {
@@ -169,8 +198,11 @@ describe("the example blog", () => {
     await reload();
     let rolling = true;
     const roll = async (): Promise<void> => {
-      await kubectl("set", "image", "deployment/backend", `backend=${image}`, `migrate=${image}`, "-n", NS);
-      await rolledOut("deployment/backend");
+      const { code, stdout, stderr } = await tri(["apply", "-f", FILE, "--no-build"], {
+        env: { BACKEND_VERSION: "2" },
+      });
+      expect(code, stderr).toBe(0);
+      expect(stdout).toContain("job.batch/migrate replaced (blog)\ndeployment.apps/backend configured (blog)\n");
     };
     const done = roll().finally(() => (rolling = false));
     while (rolling) await reload();
@@ -182,16 +214,16 @@ describe("the example blog", () => {
   });
 
   it("receives a rotated password as a file, and posting still works", async () => {
-    const before = await livePods("app in (backend,worker,postgres)", NS);
+    const before = await livePods(WITH_PASSWORD, NS);
     const restarts = (pods: Any[]): string[] =>
       pods.flatMap((pod) => pod.status.containerStatuses.map((it: Any) => `${pod.metadata.uid} ${it.restartCount}`));
     const started = performance.now();
     const since = await sql("select now()");
     const patch = JSON.stringify({ stringData: { password: "rotated once" } });
-    await kubectl("patch", "secret", "database", "-n", NS, "-p", patch);
+    await kubectl("patch", "secret", "password", "-n", NS, "-p", patch);
     await eventually("all pods have the new password as a file", async () => {
       for (const { metadata } of before) {
-        const file = "/run/secrets/database/password";
+        const file = "/run/secrets/password";
         expect(await kubectl("exec", "-n", NS, metadata.name, "--", "cat", file)).toBe("rotated once");
       }
     });
@@ -204,9 +236,7 @@ describe("the example blog", () => {
     await write("After the rotation", "Nobody had to restart.");
     expect(failures).toEqual([]);
     // Existing pods were not restarted. The autoscaler may have added others.
-    expect(restarts(await livePods("app in (backend,worker,postgres)", NS))).toEqual(
-      expect.arrayContaining(restarts(before)),
-    );
+    expect(restarts(await livePods(WITH_PASSWORD, NS))).toEqual(expect.arrayContaining(restarts(before)));
     // The old password is rejected.
     const login = [
       "env",
@@ -240,7 +270,7 @@ describe("the example blog", () => {
   });
 
   it("keeps its articles when the database's pod is deleted", async () => {
-    const [pod] = await livePods("app=postgres", NS);
+    const [pod] = await livePods(DATABASE, NS);
     const started = performance.now();
     await kubectl("delete", "pod", "postgres-0", "-n", NS, "--timeout=60s");
     await databaseReady((now) => now.metadata.uid !== pod.metadata.uid);
@@ -250,13 +280,13 @@ describe("the example blog", () => {
   });
 
   it("reports why the database waits while its node is drained, and has its articles afterwards", async () => {
-    const [pod] = await livePods("app=postgres", NS);
+    const [pod] = await livePods(DATABASE, NS);
     const node = pod.spec.nodeName;
     const started = performance.now();
     try {
       await kubectl("drain", node, "--ignore-daemonsets", "--delete-emptydir-data", "--force", "--timeout=60s");
       await eventually("the waiting pod has the reason", async () => {
-        const [waiting] = await livePods("app=postgres", NS);
+        const [waiting] = await livePods(DATABASE, NS);
         expectThat(waiting !== undefined && waiting.metadata.uid !== pod.metadata.uid, "not replaced yet");
         const scheduled = (waiting.status.conditions ?? []).find((it: Any) => it.type === "PodScheduled");
         expectThat(scheduled?.status === "False", JSON.stringify(waiting.status));
@@ -274,5 +304,19 @@ describe("the example blog", () => {
       await reloadUntilSeen(title);
     figure("back after uncordon", back);
     await write("After the drain", "All there.");
+  });
+
+  it("keeps its volume when it is removed, and is the same application when kubectl applies its manifests", async () => {
+    const started = performance.now();
+    await triOk("down", "-f", FILE);
+    const { items } = await getJson("deployments,statefulsets,jobs,services,secrets,pvc", "-n", NS);
+    expect(items.map(({ metadata }: Any) => metadata.name)).toEqual(["data"]);
+    await applyText(await must(join(ROOT, "tri"), ["compose", "convert", "-f", join(ROOT, FILE)]));
+    expect(await runningServices()).toEqual(firstServices);
+    // The local port may differ, so the blog is opened at a node.
+    const { status } = await getJson("service", "frontend-published", "-n", NS);
+    url = `http://${status.loadBalancer.ingress[0].ip}:8090/`;
+    await reloadUntilSeen("After the drain");
+    figure("removed and applied by kubectl", started);
   });
 });

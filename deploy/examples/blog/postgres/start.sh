@@ -4,7 +4,7 @@
 set -eu
 
 PATH=$(echo /usr/lib/postgresql/*/bin):$PATH
-password_file=/run/secrets/database/password
+password_file=/run/secrets/password
 
 if [ ! -e "$PGDATA/PG_VERSION" ]; then
   # Delete the remains of an interrupted initialization.
@@ -15,9 +15,6 @@ if [ ! -e "$PGDATA/PG_VERSION" ]; then
   mv "$PGDATA.new" "$PGDATA"
 fi
 
-# fsGroup makes the volume group-writable, which PostgreSQL rejects.
-chmod 700 "$PGDATA"
-
 postgres -D "$PGDATA" -c listen_addresses='*' -c unix_socket_directories=/run/postgresql \
   -c shared_buffers=32MB -c max_connections=60 -c jit=off &
 server=$!
@@ -27,7 +24,7 @@ trap 'kill -INT "$server"' TERM INT
 # psql reads the file itself, so that the password appears in no command line or log.
 set_password() {
   psql --quiet --no-psqlrc --host=/run/postgresql --username=postgres --dbname=postgres --set=ON_ERROR_STOP=1 <<'SQL'
-\set password `cat /run/secrets/database/password`
+\set password `cat /run/secrets/password`
 select not exists (select from pg_roles where rolname = 'blog') as fresh \gset
 \if :fresh
 create role blog login;
