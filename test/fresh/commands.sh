@@ -4,6 +4,9 @@ set -uo pipefail
 cd /trireme
 failed=0
 
+# The commands of the first session, without their comments. The first starts the cluster and the last removes it.
+mapfile -t session < <(sed -n '/^## A first session/,/^Next steps/p' README.md | sed -n '/^```sh/,/^```$/{/^```/d;s/ *#.*//;p}')
+
 check() {
   local name=$1
   shift
@@ -29,7 +32,7 @@ nothing_installed() {
 
 up() {
   local started=$SECONDS
-  ./tri up -f deploy/examples/hello.yaml 2>&1 | tee "/tmp/up.log"
+  bash -c "${session[0]}" 2>&1 | tee "/tmp/up.log"
   local code=${PIPESTATUS[0]}
   echo "# ./tri up took $((SECONDS - started)) s"
   return "$code"
@@ -39,13 +42,13 @@ responds() {
   local url
   url=$(grep -oE '^http://127\.0\.0\.1:[0-9]+/' /tmp/up.log | tail -n 1)
   [ -n "$url" ] || return 1
-  request "$url" | grep -q '^hello-'
+  request "$url" | grep -q '^web-'
 }
 
 # It installs and builds nothing. The time limit allows for other suites that run meanwhile.
 repeat_up() {
   local started=$SECONDS
-  up && [ $((SECONDS - started)) -le 60 ] && grep -q 'hello unchanged' /tmp/up.log &&
+  up && [ $((SECONDS - started)) -le 60 ] && grep -q 'demo unchanged' /tmp/up.log &&
     ! grep -E '^  (apt-get|Node|npm|code from proto/|bundles) ' /tmp/up.log
 }
 
@@ -61,9 +64,9 @@ nothing_left() {
 }
 
 check "nothing is installed before" nothing_installed
-check "./tri up -f deploy/examples/hello.yaml" up
+check "${session[0]}" up
 check "the printed URL responds through the Service" responds
 check "a repeated ./tri up is fast and changes nothing" repeat_up
-check "./tri down --purge" ./tri down --purge
+for command in "${session[@]:1}"; do check "$command" bash -c "$command" </dev/null; done
 check "nothing is left" nothing_left
 exit "$failed"
