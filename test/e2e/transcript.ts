@@ -91,11 +91,16 @@ async function runSession(steps: readonly Step[], session: Session): Promise<Map
   const printed = new Map<Step, readonly string[]>();
   for (const step of steps) {
     const command = step.typed.map((line) => line.slice(2)).join("\n");
-    const { code, stdout } = await run("bash", ["-c", `{ ${command}\n} 2>&1`], {
-      cwd: session.cwd ?? process.cwd(),
-      env: session.env,
-      timeoutMs: COMMAND_TIMEOUT_MS,
-    });
+    // `timeout` also kills the background jobs of the step.
+    const { code, stdout } = await run(
+      "timeout",
+      ["-sKILL", `${COMMAND_TIMEOUT_MS / 1000}`, "bash", "-c", `{ ${command}\n} 2>&1`],
+      {
+        cwd: session.cwd ?? process.cwd(),
+        env: session.env,
+        timeoutMs: 2 * COMMAND_TIMEOUT_MS,
+      },
+    );
     const lines = normalised(stdout, session.names).split("\n");
     printed.set(step, [...trimmed(lines), ...(code === 0 ? [] : [`[exit ${code}]`])]);
   }

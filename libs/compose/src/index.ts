@@ -8,4 +8,5 @@ export type * from "./conversion.ts";
 export { convert } from "./convert/convert.ts";
 export { ComposeError, type ComposeErrorKind, type Place } from "./error.ts";
 export type { FileInfo, Files } from "./files.ts";
-export { type LoadOptions, type Project, loadProject } from "./load/load.ts";
+export { type LoadOptions, type Project, loadProject, projectNameOf } from "./load/load.ts";
+export { dnsLabel, serviceName } from "./names.ts";

@@ -37,19 +37,7 @@ const MAX_READS = 2000;
 /** Loads a project as docker compose does. Throws a ComposeError. */
 export function loadProject(options: LoadOptions): Project {
   const { files, paths } = options;
-  const loader = new Loader(files);
-  const directory = parentOf(paths[0]);
-  const variables = loader.variables(directory, options.environment, options.envFiles);
-  const name =
-    options.name ||
-    variables.get("COMPOSE_PROJECT_NAME") ||
-    loader.declaredName(paths, { directory, variables }) ||
-    baseName(directory)
-      .toLowerCase()
-      .replaceAll(/[^a-z0-9_-]/g, "");
-  if (!/[a-z0-9]/i.test(name)) {
-    throw new ComposeError("value", undefined, `invalid project name "${name}"`, "set one with --project-name");
-  }
+  const { loader, directory, variables, name } = identify(options);
   const root = loader.project(paths, { directory, variables: variables.set("COMPOSE_PROJECT_NAME", name) }, []);
   const profiles = options.profiles ?? variables.get("COMPOSE_PROFILES")?.split(/\s*,\s*/) ?? [];
   const active = root.entries("services").filter(([, service]) => {
@@ -63,6 +51,29 @@ export function loadProject(options: LoadOptions): Project {
       `${baseName(file)}:${line}: the variable ${variable} is not set; using an empty string`,
   );
   return { name: dnsLabel(name), directory, root, services, files, warnings };
+}
+
+/** Returns the name of a project, even if the variables that its services require are not set. */
+export function projectNameOf(options: LoadOptions): string {
+  return dnsLabel(identify(options).name);
+}
+
+function identify(options: LoadOptions) {
+  const { files, paths } = options;
+  const loader = new Loader(files);
+  const directory = parentOf(paths[0]);
+  const variables = loader.variables(directory, options.environment, options.envFiles);
+  const name =
+    options.name ||
+    variables.get("COMPOSE_PROJECT_NAME") ||
+    loader.declaredName(paths, { directory, variables }) ||
+    baseName(directory)
+      .toLowerCase()
+      .replaceAll(/[^a-z0-9_-]/g, "");
+  if (!/[a-z0-9]/i.test(name)) {
+    throw new ComposeError("value", undefined, `invalid project name "${name}"`, "set one with --project-name");
+  }
+  return { loader, directory, variables, name };
 }
 
 /** Reads a file that an option or a value names. */

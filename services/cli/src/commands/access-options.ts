@@ -66,7 +66,9 @@ async function openAccess(options: AccessOptions, isAdministrative: boolean): Pr
     return contextAccess(contextSettings(loadKubeconfig(files), context));
   }
   if (cluster !== undefined) return adminAccess(readCluster(cluster));
-  if (dataDir !== DATA_DIR && isServer(dataDir)) return ownServerAccess(dataDir);
+  // TRIREME_DATA_DIR is also set on nodes, which need a kubeconfig.
+  const isSelected = dataDir !== DATA_DIR && (dataDir !== process.env.TRIREME_DATA_DIR || isServer(dataDir));
+  if (isSelected) return ownServerAccess(dataDir);
   return defaultAccess(dataDir, isAdministrative);
 }
 

@@ -41,10 +41,20 @@ Environment:
   NO_COLOR        disables colour, which is used only on a terminal
   TRIREME_DEBUG   adds stack traces to errors`;
 
-/** Rewrites `help COMMAND` and `--version`, so that the first argument selects the module to load. */
+/** Options that kubectl and compose also accept before the command. */
+const LEADING_OPTION = /^(?:-n|-p|--(?:namespace|project-name|context|kubeconfig|cluster))(=.*)?$/;
+
+/** Rewrites leading options, `help COMMAND` and `--version`, so that the first argument selects the module to load. */
 export function canonicalArguments(args: readonly string[], commands: readonly string[]): string[] {
   const [first = "help", ...rest] = args;
   if (["--version", "-V", "-v"].includes(first)) return ["version", ...rest];
+  const [leading = "", value] = LEADING_OPTION.exec(first) ?? [];
+  const option = [first.replace(/^-p/, "--project-name"), ...rest.slice(0, value === undefined ? 1 : 0)];
+  if (leading !== "" && args.length > option.length) {
+    const [command = "", ...others] = canonicalArguments(args.slice(option.length), commands);
+    // The last arguments of exec and run belong to the container; the first of other commands may be a subcommand.
+    return ["exec", "run"].includes(command) ? [command, ...option, ...others] : [command, ...others, ...option];
+  }
   if (first !== "help") return [...args];
   if (rest[0] === undefined || rest[0] === "help") return ["--help"];
   return commands.includes(rest[0]) ? [...rest, "--help"] : ["help", rest[0]];

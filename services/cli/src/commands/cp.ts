@@ -23,9 +23,10 @@ export function cpCommand(): Command {
     .description("copy files and folders to and from containers")
     .argument("<source>", "local path or NAME:PATH")
     .argument("<destination>", "NAME:PATH or local path")
+    .option("-L, --follow-link", "copy the targets of symbolic links in the container")
     .addHelpText("after", HELP);
   return withScope(withContainer(command)).action(
-    (source: string, destination: string, options: ScopeOptions & ContainerOptions) => {
+    (source: string, destination: string, options: ScopeOptions & ContainerOptions & { followLink?: boolean }) => {
       const [from, to] = [REMOTE.exec(source), REMOTE.exec(destination)];
       if ((from === null) === (to === null))
         throw cliError("usage", "exactly one of source and destination must have the form NAME:PATH");
@@ -34,7 +35,7 @@ export function cpCommand(): Command {
         const { client } = scope;
         const target = await resolveRemote(scope, name);
         const first = await chooseContainer(client, target, options);
-        if (from !== null) return download(client, first, path, destination);
+        if (from !== null) return download(client, first, path, destination, options.followLink);
         const isSingle = options.index !== undefined || target.resource === PODS;
         const pods = isSingle ? [first.pod] : (await podsOf(client, target)).filter(isRunning);
         for (const pod of pods) await upload(client, { ...first, pod }, source, path);

@@ -32,7 +32,10 @@ async function describe(client: ApiClient, target: Target): Promise<string> {
     ignoreForbidden(client.resource<Event>(EVENTS, object.metadata.namespace).list()),
   ]);
   const summary = header.flatMap((title, i) => {
-    const label = title.replaceAll(/(?<=\w)\w+/g, (rest) => (rest === "P" ? rest : rest.toLowerCase()));
+    const label = title.replaceAll(
+      /\b(?!IP\b)(\w)(\w+)/g,
+      (_, first: string, rest: string) => first + rest.toLowerCase(),
+    );
     return title === "NAME" || ["", "<none>"].includes(cells[i] ?? "") ? [] : [[label, cells[i]!] as const];
   });
   const isOwn = (event: Event): boolean =>

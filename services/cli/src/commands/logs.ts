@@ -112,7 +112,8 @@ function printers(options: LogsOptions, hasPrefix: boolean, pods: readonly Pod[]
     const isMain = pod.spec.containers.every((one) => one.name === container);
     const label = `${hasNamespace ? `${namespace}/` : ""}${name}${isMain ? "" : `/${container}`}`;
     const colour = COLOURS[created++ % COLOURS.length]!;
-    width = Math.max(width, label.length);
+    // Most init containers print nothing.
+    if (pod.spec.containers.some((one) => one.name === container)) width = Math.max(width, label.length);
     return async ({ time, text }) => {
       const isMatch = (pattern: RegExp): boolean => pattern.test(text);
       if (options.include?.some(isMatch) === false || options.exclude?.some(isMatch)) return;

@@ -15,7 +15,7 @@ import {
   setPaused,
   undoRollout,
 } from "../objects/rollout.ts";
-import type { Scope } from "../objects/scope.ts";
+import { type Scope, narrowed } from "../objects/scope.ts";
 import { count } from "./cluster-option.ts";
 import { type ScopeOptions, inScope, withScope } from "./scope-options.ts";
 
@@ -86,6 +86,8 @@ function withAction(command: Command, action: Action, wholeKinds: boolean): Comm
 }
 
 async function wholeProject(scope: Scope): Promise<Target[]> {
+  const project = await scope.currentProject();
+  if (project !== undefined) return listApplications(narrowed(scope, project));
   const found = await listApplications(scope);
   const namespaces = [...new Set(found.map(({ object }) => `-n ${object.metadata.namespace}`))];
   if (scope.isExplicit || found.length === 0 || (scope.selectors.labelSelector && namespaces.length === 1))

@@ -1,6 +1,6 @@
 import { once } from "node:events";
 import { constants } from "node:os";
-import { DEPENDS_ON, PODS, type Pod } from "@trireme/api";
+import { DEPENDS_ON, PODS, type Pod, SERVICES, type Service } from "@trireme/api";
 import { Command, Option } from "commander";
 import { ignoreNotFound } from "../access/access.ts";
 import { deadlineAfter } from "../access/duration.ts";
@@ -64,7 +64,9 @@ export function runCommand(): Command {
     .addOption(outputOption())
     .addHelpText("after", HELP);
   return withScope(withProcess(command)).action((name: string, words: string[]) => {
-    const { line } = commandLineOf(command, words);
+    // The arguments of an entrypoint may start with an option, as in `--entrypoint sh web -c ls`.
+    const isVerbatim = command.getOptionValue("entrypoint") !== undefined && !words.includes("--");
+    const line = isVerbatim ? words : commandLineOf(command, words).line;
     const options = command.opts<RunOptions>();
     if (options.rm && options.detach) throw cliError("usage", "--rm cannot be combined with --detach");
     return inScope(options, (scope) => run(scope, name, line, options));
@@ -78,7 +80,7 @@ async function run(scope: Scope, name: string, line: string[], options: RunOptio
   const deadline = deadlineAfter(options.podRunningTimeout);
   const pod: Pod =
     image === undefined
-      ? oneOffPod(await resolveOne(scope, [name]))
+      ? await copyOf(scope, name)
       : {
           metadata: { name, labels: { run: name } },
           spec: { containers: [{ name: name.replaceAll(".", "-"), image }] },
@@ -105,6 +107,14 @@ async function run(scope: Scope, name: string, line: string[], options: RunOptio
     if (options.rm) await ignoreNotFound(pods.delete(created, { preconditions: { uid } }));
     if (options.rm && !options.quiet) printNote(`pod "${created}" deleted`);
   }
+}
+
+async function copyOf(scope: Scope, name: string): Promise<Pod> {
+  const target = await resolveOne(scope, [name]);
+  return oneOffPod(
+    target,
+    (await scope.client.resource<Service>(SERVICES, target.object.metadata.namespace).list()).items,
+  );
 }
 
 function applyOptions({ metadata, spec }: Pod, line: string[], options: RunOptions, { stdin, tty }: Interaction): void {

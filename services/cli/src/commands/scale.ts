@@ -30,8 +30,10 @@ export function scaleCommand(): Command {
     inScope(options, async (scope) => {
       const changes = await changesOf(scope, words, options);
       if (changes.length === 0) throw cliError("not-found", "no objects to scale");
-      for (const { target } of changes) await checkScalable(scope, target, options.currentReplicas);
-      for (const change of changes) await scale(scope, change, options.currentReplicas);
+      const checks = await Promise.all(
+        changes.map(({ target }) => checkScalable(scope, target, options.currentReplicas)),
+      );
+      for (const [i, change] of changes.entries()) await scale(scope, change, checks[i]!);
     }),
   );
 }
@@ -56,7 +58,8 @@ async function changesOf(
   );
 }
 
-async function checkScalable({ client }: Scope, target: Target, expected: number | undefined): Promise<void> {
+/** Returns the JSON patch operations that test the expected number of replicas. */
+async function checkScalable({ client }: Scope, target: Target, expected: number | undefined): Promise<object[]> {
   const found = await ignoreNotFound(
     clientFor(client, target).subresource("GET", target.object.metadata.name, "scale"),
   );
@@ -67,13 +70,11 @@ async function checkScalable({ client }: Scope, target: Target, expected: number
   const current = (found as Scale).spec?.replicas ?? 0;
   if (current !== (expected ?? current))
     throw cliError("conflict", `${nameOf(target)}: expected replicas to be ${expected}, was ${current}`);
+  return expected === undefined ? [] : [{ op: "test", path: "/spec", value: (found as Scale).spec }];
 }
 
-async function scale({ client }: Scope, { target, replicas }: Change, expected: number | undefined): Promise<void> {
+async function scale({ client }: Scope, { target, replicas }: Change, precondition: readonly object[]): Promise<void> {
   const { name, namespace } = target.object.metadata;
-  // A Scale omits a count of zero.
-  const precondition =
-    expected === undefined ? [] : [{ op: "test", path: "/spec", value: expected === 0 ? {} : { replicas: expected } }];
   const body = [...precondition, { op: "add", path: "/spec", value: { replicas } }];
   await clientFor(client, target).patch(name, { type: "json", subresource: "scale", body });
   printLine(`${nameOf(target)} scaled`);

@@ -1,3 +1,4 @@
+import { dnsLabel } from "@trireme/compose";
 import type { Command } from "commander";
 import { cliError } from "../errors/problem.ts";
 import { type Scope, createScope } from "../objects/scope.ts";
@@ -13,6 +14,13 @@ export interface ScopeOptions extends AccessOptions {
 /** Adds `-n` and the options of {@link withAccess}; on request also `-A` and `-l`. */
 export function withScope(command: Command, { all = false, selector = false } = {}): Command {
   command.option("-n, --namespace <name>", "namespace or compose project", flagValue);
+  // Compose's name for -n, unless the command has its own meaning for it.
+  if (!command.options.some(({ long }) => long === "--project-name")) {
+    const short = command.options.some((option) => option.short === "-p") || command.name() === "run" ? "" : "-p, ";
+    command
+      .option(`${short}--project-name <name>`, "same as -n")
+      .on("option:project-name", (name: string) => command.setOptionValue("namespace", dnsLabel(flagValue(name))));
+  }
   if (all) command.option("-A, --all-namespaces", "in all namespaces");
   if (selector) command.option("-l, --selector <labels>", "only objects with these labels, e.g. app=hello", flagValue);
   return withAccess(command);

@@ -7,10 +7,13 @@ import {
   type ConvertOptions,
   type FileInfo,
   type Files,
+  type LoadOptions,
   type Place,
   type Project,
   convert,
+  dnsLabel,
   loadProject,
+  projectNameOf,
 } from "@trireme/compose";
 import type { Command } from "commander";
 import type { ErrorId } from "../errors/catalogue.ts";
@@ -62,6 +65,18 @@ export function isCompose(path: string): boolean {
 
 /** Loads files or folders; `-` is stdin. Without any, uses COMPOSE_FILE or searches upwards, as compose does. */
 export function readProject(given: readonly string[], options: ComposeOptions): Project {
+  return withCliErrors(() => loadProject(loadOptions(given, options)));
+}
+
+/** Returns the name of the project that compose would use in the working directory, if there is one. */
+export function currentProject(): string | undefined {
+  const { COMPOSE_FILE, COMPOSE_PROJECT_NAME } = process.env;
+  if (COMPOSE_PROJECT_NAME) return dnsLabel(COMPOSE_PROJECT_NAME);
+  if (!COMPOSE_FILE && !isCompose(nearestProject(resolve()))) return undefined;
+  return withCliErrors(() => projectNameOf(loadOptions([], {})));
+}
+
+function loadOptions(given: readonly string[], options: ComposeOptions): LoadOptions {
   const named = given.length > 0 ? given : (process.env.COMPOSE_FILE || nearestProject(resolve())).split(delimiter);
   const [first = "", ...rest] = named.flatMap((path) => {
     const found = stat(path)?.type === "folder" ? defaultFiles(path) : [path];
@@ -74,9 +89,7 @@ export function readProject(given: readonly string[], options: ComposeOptions): 
   const environment = new Map(Object.entries(process.env).map(([name, value = ""]) => [name, value]));
   const { envFile, profile: profiles, projectName: name } = options;
   const envFiles = envFile?.map((file) => resolve(file));
-  return withCliErrors(() =>
-    loadProject({ paths: [first, ...rest], files: createFiles(), environment, name, profiles, envFiles }),
-  );
+  return { paths: [first, ...rest], files: createFiles(), environment, name, profiles, envFiles };
 }
 
 export function convertProject(project: Project, options: ConvertOptions): Conversion {

@@ -18,6 +18,7 @@ import {
 } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
 import { type ApiClient, type ResourceClient, discoverResources } from "@trireme/client";
+import { serviceName } from "@trireme/compose";
 import { ignoreNotFound } from "../access/access.ts";
 import { cliError } from "../errors/problem.ts";
 import { type Scope, ignoreForbidden, listIn, narrowed } from "./scope.ts";
@@ -136,7 +137,10 @@ export async function listApplications(scope: Scope): Promise<Target[]> {
 }
 
 /** Returns the workloads that have a name, or else those whose labels assign them to an application of that name. */
-function named(known: readonly Target[], name: string): Target[] {
+function named(known: readonly Target[], word: string): Target[] {
+  // Compose allows names such as `my_api`, which the conversion has changed.
+  const exists = known.some(({ object }) => object.metadata.name === word);
+  const name = exists || word.includes("/") ? word : serviceName(word);
   const labelled = (label: string) => known.filter(({ object }) => object.metadata.labels?.[label] === name);
   const exact = known.filter(({ object }) => object.metadata.name === name);
   const elsewhere = labelled(NAME_LABEL).filter(
@@ -147,7 +151,12 @@ function named(known: readonly Target[], name: string): Target[] {
 
 async function resolveWord(scope: Scope, known: readonly Target[], word: string): Promise<Target[]> {
   if (word.includes("/")) return resolveReference(scope, (await parseReferences(scope.client, [word]))[0]!);
-  const found = named(known, word);
+  const project = await scope.currentProject();
+  const own = named(
+    known.filter(({ object }) => object.metadata.namespace === project),
+    word,
+  );
+  const found = own.length > 0 ? own : named(known, word);
   const namespaces = new Set(found.map(({ object }) => object.metadata.namespace));
   if (namespaces.size > 1 || found.filter(({ object }) => object.metadata.name === word).length > 1) {
     throw ambiguous(word, found);

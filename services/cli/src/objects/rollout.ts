@@ -21,7 +21,7 @@ const RESTARTED_AT = "kubectl.kubernetes.io/restartedAt";
 
 /** A pod template that a workload has or had. */
 export interface Revision {
-  readonly number: number;
+  readonly number: bigint;
   readonly cause: string | undefined;
   readonly template: PodTemplateSpec;
 }
@@ -62,7 +62,7 @@ export async function revisionsOf(client: ApiClient, { resource, object }: Targe
   return items
     .filter(({ metadata }) => metadata.ownerReferences?.some(({ uid }) => uid === object.metadata.uid))
     .map(toRevision)
-    .toSorted((a, b) => a.number - b.number);
+    .toSorted((a, b) => Number(a.number - b.number));
 }
 
 function toRevision(object: KubeObject): Revision {
@@ -71,12 +71,13 @@ function toRevision(object: KubeObject): Revision {
   const template: PodTemplateSpec & { $patch?: string } = structuredClone((data as ReplicaSet).spec?.template ?? {});
   delete template.$patch;
   delete template.metadata?.labels?.["pod-template-hash"];
-  return { number: Number(revision ?? annotations[REVISION] ?? 0), cause: annotations[CHANGE_CAUSE], template };
+  const [digits = 0] = /^\d+$/.exec(String(revision ?? annotations[REVISION])) ?? [];
+  return { number: BigInt(digits), cause: annotations[CHANGE_CAUSE], template };
 }
 
 /** Returns the revision with a number. Throws NotFound. */
 export function findRevision(target: Target, revisions: readonly Revision[], wanted: number): Revision {
-  const found = revisions.find(({ number }) => number === wanted);
+  const found = revisions.find(({ number }) => number === BigInt(wanted));
   if (found !== undefined) return found;
   const known = revisions.map(({ number }) => number).join(", ");
   throw new TriremeError("NotFound", `${nameOf(target)} has no revision ${wanted}; revisions: ${known}`);

@@ -8,11 +8,13 @@ export interface Scope {
   readonly client: Access["client"];
   /** The namespace that kubectl would use. Undefined for all namespaces. */
   readonly namespace: string | undefined;
-  /** Whether `-n` or the compose file in the working directory selects the namespace. */
+  /** Whether an option selects the namespace. */
   readonly isExplicit: boolean;
   readonly selectors: Pick<ListOptions, "labelSelector" | "fieldSelector">;
   /** Returns the compose projects that are searched too. Empty if an option or the context selects a namespace. */
   projects(): Promise<readonly string[]>;
+  /** Returns the project of the compose file in the working directory. If there is one, no other is searched. */
+  currentProject(): Promise<string | undefined>;
 }
 
 interface Selection {
@@ -22,16 +24,23 @@ interface Selection {
   readonly fieldSelector?: string | undefined;
 }
 
+interface Projects {
+  readonly names: readonly string[];
+  readonly current?: string;
+}
+
 export function createScope(access: Access, selection: Selection): Scope {
   const { namespace, allNamespaces = false, selector, fieldSelector } = selection;
   const isSelected = allNamespaces || namespace !== undefined || access.namespace !== "default";
-  let projects: Promise<string[]> | undefined;
+  let found: Promise<Projects> | undefined;
+  const lookUp = async (): Promise<Projects> => (isSelected ? { names: [] } : (found ??= findProjects(access)));
   return {
     client: access.client,
     namespace: allNamespaces ? undefined : (namespace ?? access.namespace),
     isExplicit: namespace !== undefined,
     selectors: { ...(selector ? { labelSelector: selector } : {}), ...(fieldSelector ? { fieldSelector } : {}) },
-    projects: async () => (isSelected ? [] : (projects ??= listProjects(access))),
+    projects: async () => (await lookUp()).names,
+    currentProject: async () => (await lookUp()).current,
   };
 }
 
@@ -42,9 +51,21 @@ async function listProjects({ client }: Access): Promise<string[]> {
   );
 }
 
+async function findProjects(access: Access): Promise<Projects> {
+  const names = await listProjects(access);
+  const current = names.length === 0 ? undefined : (await import("../compose/read.ts")).currentProject();
+  if (current === undefined) return { names };
+  if (names.includes(current)) return { names: [current], current };
+  // Another project's service of the same name is not a substitute.
+  process.stderr.write(
+    `The compose project "${current}" of this folder is not deployed. For another one, add -n ${names.join(" or -n ")}\n`,
+  );
+  return { names: [] };
+}
+
 /** Returns a scope of exactly one namespace. */
 export function narrowed(scope: Scope, namespace: string | undefined): Scope {
-  return { ...scope, namespace, projects: async () => [] };
+  return { ...scope, namespace, projects: async () => [], currentProject: async () => undefined };
 }
 
 /** Returns the scope's namespace and its projects. */

@@ -60,7 +60,10 @@ export async function unpackArchive(
       written.add(path);
     } else {
       const what = `${type} ${join(entry.header.name)}${linkname ? ` -> ${linkname}` : ""}`;
-      if (parts.length === 0) throw cliError("copy-failed", `${what} is not a regular file or folder`);
+      if (parts.length === 0)
+        throw cliError("copy-failed", `${what} is not a regular file or folder`, {
+          fix: "add -L to copy the target of a link",
+        });
       warn(`skipped ${what}`);
     }
     entry.resume();

@@ -1,8 +1,11 @@
-import type { Container, ContainerStatus, Pod, PodTemplateSpec } from "@trireme/api";
+import { type Container, type ContainerStatus, type Pod, type PodTemplateSpec, isPodReady } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
 import { cliError } from "../errors/problem.ts";
 import { printNote } from "../objects/output.ts";
 import { type Target, nameOf, podsOf } from "../objects/resolve.ts";
+
+/** The readiness gate of pods from `tri run`. No controller sets it, so they receive no traffic from Services. */
+export const ONE_OFF = "trireme.dev/one-off";
 
 /** One container of a pod. */
 export interface ContainerRef {
@@ -34,7 +37,9 @@ export function defaultContainer({ metadata, spec }: PodTemplateSpec): string {
   return names[0] ?? "";
 }
 
-export function isRunning({ metadata, status }: Pod): boolean {
+/** Returns whether a pod is a running replica. */
+export function isRunning({ metadata, spec, status }: Pod): boolean {
+  if (spec.readinessGates?.some(({ conditionType }) => conditionType === ONE_OFF)) return false;
   return status?.phase === "Running" && metadata.deletionTimestamp === undefined;
 }
 
@@ -44,10 +49,7 @@ export async function choosePod(client: ApiClient, target: Target, index?: numbe
   const running = (target.resource.namespaced ? await podsOf(client, target) : [])
     .filter(isRunning)
     .toSorted((a, b) => a.metadata.name.localeCompare(b.metadata.name, "en", { numeric: true }));
-  const ready = running.find((pod) =>
-    pod.status?.conditions?.some(({ type, status }) => type === "Ready" && status === "True"),
-  );
-  const pod = index === undefined ? (ready ?? running[0]) : running[index - 1];
+  const pod = index === undefined ? (running.find(isPodReady) ?? running[0]) : running[index - 1];
   if (pod !== undefined) return pod;
   throw cliError(
     "not-ready",

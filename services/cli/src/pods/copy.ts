@@ -24,14 +24,22 @@ export async function upload(client: Client, ref: ContainerRef, source: string, 
 }
 
 /** Copies a file or folder out of a container. Destinations have the same meaning as for `cp -r`. */
-export async function download(client: Client, ref: ContainerRef, source: string, destination: string): Promise<void> {
+export async function download(
+  client: Client,
+  ref: ContainerRef,
+  source: string,
+  destination: string,
+  followLinks = false,
+): Promise<void> {
   const { folder, name } = split(source);
   const isFolder = destination.endsWith("/") || (existsSync(destination) && statSync(destination).isDirectory());
   const path = isFolder
     ? join(realpathSync(destination), name)
     : join(realpathSync(dirname(destination)), basename(destination));
   const archive = new PassThrough();
-  const sent = runTar(client, ref, ["-cf", "-", "-C", folder, `./${name}`], { stdout: (data) => write(archive, data) });
+  const sent = runTar(client, ref, [followLinks ? "-chf" : "-cf", "-", "-C", folder, `./${name}`], {
+    stdout: (data) => write(archive, data),
+  });
   // Extract everything that has arrived, even if tar fails to read a file.
   const outcome = Promise.allSettled([sent.finally(() => archive.end())]);
   await unpackArchive(archive, name, path, printNote);

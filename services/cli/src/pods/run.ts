@@ -1,4 +1,13 @@
-import { type Container, type CronJob, PART_OF_LABEL, type Pod, type StatefulSet, isPodTerminal } from "@trireme/api";
+import {
+  type Container,
+  type CronJob,
+  type Pod,
+  type Service,
+  type StatefulSet,
+  labelSelectorMatches,
+  labelSelectorRequirements,
+  isPodTerminal,
+} from "@trireme/api";
 import { hasCode } from "@trireme/base";
 import type { Access } from "../access/access.ts";
 import { cliError } from "../errors/problem.ts";
@@ -6,18 +15,16 @@ import { waitFor } from "../objects/follow.ts";
 import { printNote } from "../objects/output.ts";
 import { type Target, nameOf } from "../objects/resolve.ts";
 import { write } from "./channels.ts";
-import { type ContainerRef, defaultContainer, statusOfContainer } from "./containers.ts";
+import { type ContainerRef, ONE_OFF, defaultContainer, statusOfContainer } from "./containers.ts";
 import { type Interaction, connect, relay, standardStreams } from "./exec.ts";
 import { logPath } from "./logs.ts";
 
-/** No controller sets this condition, so the pod receives no traffic from Services. */
-const NEVER_READY = "trireme.dev/one-off";
 /** Maximum time between the end of a container's output and the report of its exit code. */
 const EXIT_TIMEOUT_MS = 60_000;
 const IMAGE_ERRORS = new Set(["ErrImagePull", "ImagePullBackOff", "ErrImageNeverPull", "InvalidImageName"]);
 
 /** Returns a pod that runs the main container of a workload once, with its environment and volumes. */
-export function oneOffPod(target: Target): Pod {
+export function oneOffPod(target: Target, services: readonly Service[]): Pod {
   const { name, namespace = "" } = target.object.metadata;
   const owner = ((target.object as CronJob).spec?.jobTemplate ?? target.object) as StatefulSet;
   const { template, selector, volumeClaimTemplates = [], ordinals } = structuredClone(owner.spec) ?? {};
@@ -27,14 +34,14 @@ export function oneOffPod(target: Target): Pod {
   const main = defaultContainer(template);
   const container: Container = spec.containers.find((one) => one.name === main)!;
   for (const field of ["ports", "livenessProbe", "readinessProbe", "startupProbe"] as const) delete container[field];
-  // Without the selected labels, the workload does not adopt the pod. Other labels may be needed for NetworkPolicies.
-  const selected = [
-    ...Object.keys(selector?.matchLabels ?? {}),
-    ...(selector?.matchExpressions ?? []).map(({ key }) => key),
+  // NetworkPolicies need the labels. Drop only those by which the pod would be adopted or receive traffic.
+  const given = template.metadata?.labels ?? {};
+  const selectors = [
+    ...(["Deployment", "StatefulSet"].includes(target.resource.kind) ? [] : [selector]),
+    ...services.flatMap((one) => (one.spec.publishNotReadyAddresses ? [{ matchLabels: one.spec.selector ?? {} }] : [])),
   ];
-  const labels = Object.entries(template.metadata?.labels ?? {}).filter(
-    ([key]) => !selected.includes(key) || (key === PART_OF_LABEL && selected.length > 1),
-  );
+  const dropped = selectors.filter((one) => labelSelectorMatches(one, given)).flatMap(labelSelectorRequirements);
+  const labels = Object.entries(given).filter(([label]) => !dropped.some(({ key }) => key === label));
   const claims = volumeClaimTemplates.map(({ metadata }) => ({
     name: metadata.name,
     persistentVolumeClaim: { claimName: `${metadata.name}-${name}-${ordinals?.start ?? 0}` },
@@ -51,7 +58,7 @@ export function oneOffPod(target: Target): Pod {
       ...spec,
       containers: [container],
       volumes: [...(spec.volumes ?? []), ...claims],
-      readinessGates: [{ conditionType: NEVER_READY }],
+      readinessGates: [{ conditionType: ONE_OFF }],
     },
   };
 }

@@ -1,0 +1,30 @@
+import { kubeconfigOf } from "@trireme/machine";
+import { expect, it } from "vitest";
+import { parse } from "yaml";
+import { mergeKubeconfig } from "./merge-kubeconfig.ts";
+
+const pem = Buffer.from("pem");
+const generated = (name: string, server = "https://old"): string =>
+  kubeconfigOf(name, server, { ca: pem, cert: pem, key: pem });
+
+it.each(["", "# mine", "clusters: null\nusers: []\n"])("merges into %j", (text) => {
+  const { clusters, users, contexts } = parse(generated("a")) as Record<string, unknown>;
+  expect(parse(mergeKubeconfig(text, generated("a"), true))).toMatchObject({ clusters, users, contexts });
+});
+
+it("replaces the cluster, and keeps comments and the namespace", () => {
+  const own = mergeKubeconfig("# mine", generated("a"), true).replace("default", "shop");
+  expect(own).toContain("# mine");
+  expect(mergeKubeconfig(own, generated("a", "https://new"), true)).toBe(own.replace("old", "new"));
+});
+
+it("keeps JSON, other entries and the current context", () => {
+  expect(JSON.parse(mergeKubeconfig(generated("a"), generated("b"), false))).toMatchObject({
+    "current-context": "trireme-a",
+    users: [{ name: "trireme-a" }, { name: "trireme-b" }],
+  });
+});
+
+it.each(["a: [", "text"])("does not overwrite %j", (text) => {
+  expect(() => mergeKubeconfig(text, generated("a"), true)).toThrow("not a kubeconfig");
+});
