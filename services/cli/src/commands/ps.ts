@@ -1,0 +1,93 @@
+import { PODS, type Pod } from "@trireme/api";
+import { Command } from "commander";
+import { podUrls } from "../manifests/pod-urls.ts";
+import {
+  type OutputOptions,
+  formatObjects,
+  formatRows,
+  isTable,
+  outputOption,
+  printLine,
+  printNote,
+} from "../objects/output.ts";
+import { selectPods } from "../objects/resolve.ts";
+import { type Scope, needsNamespaceColumn } from "../objects/scope.ts";
+import { rowsOf } from "../objects/tables.ts";
+import { isRunning } from "../pods/containers.ts";
+import { type ScopeOptions, inScope, withScope } from "./scope-options.ts";
+
+interface PsOptions extends ScopeOptions, OutputOptions {
+  readonly all?: boolean;
+  readonly quiet?: boolean;
+  readonly services?: boolean;
+}
+
+/** The columns of `get pods -o wide` that are rarely set. */
+const OMITTED = new Set(["NOMINATED NODE", "READINESS GATES"]);
+
+export function psCommand(): Command {
+  const command = new Command("ps")
+    .description("list the pods of applications, with their state and URLs")
+    .argument("[names...]", "applications (default: all)")
+    .option("-a, --all", "also pods that have completed")
+    .option("-q, --quiet", "only the names of the pods")
+    .option("--services", "only the names of the applications")
+    .option("--no-headers", "omit the header of the table")
+    .addOption(outputOption());
+  return withScope(command, { all: true, selector: true }).action((words: string[], options: PsOptions) =>
+    inScope(options, (scope) => ps(scope, words, options)),
+  );
+}
+
+async function ps(scope: Scope, words: readonly string[], options: PsOptions): Promise<void> {
+  const { pods: all } = await selectPods(scope, words);
+  const pods = all.filter(({ status }) => options.all || words.length > 0 || status?.phase !== "Succeeded");
+  if (options.services) for (const name of new Set(pods.map(serviceOf))) printLine(name);
+  else if (options.quiet) for (const { metadata } of pods) printLine(metadata.name);
+  else if (!isTable(options.output))
+    process.stdout.write(
+      formatObjects(
+        pods.map((object) => ({ resource: PODS, object })),
+        options.output,
+      ),
+    );
+  else if (pods.length > 0)
+    process.stdout.write(formatRows(await tableOf(scope, pods, options.output === "wide"), options));
+  else
+    printNote(
+      all.length > 0
+        ? "All pods have completed; -a lists them."
+        : `No pods found${scope.namespace ? "; -A includes all namespaces" : ""}.`,
+    );
+}
+
+async function tableOf(scope: Scope, pods: readonly Pod[], wide: boolean): Promise<string[][]> {
+  const urlsOf = await podUrls(scope);
+  const [titles = [], ...cells] = await rowsOf(scope.client, PODS, pods, { wide });
+  const state = (row: readonly string[] = []): string[] => row.filter((_, i) => i > 0 && !OMITTED.has(titles[i] ?? ""));
+  const rows = pods.map((pod, i) => {
+    const { metadata, spec } = pod;
+    const ports = spec.containers
+      .flatMap((one) => one.ports ?? [])
+      .map((port) => `${port.containerPort}/${port.protocol?.toLowerCase()}`);
+    const images = wide ? [spec.containers.map(({ image }) => image).join(",")] : [];
+    return [
+      metadata.namespace ?? "",
+      metadata.name,
+      serviceOf(pod),
+      ...state(cells[i]),
+      ...images,
+      (isRunning(pod) && urlsOf(pod).join(", ")) || ports.join(", "),
+    ];
+  });
+  const header = ["NAMESPACE", "NAME", "SERVICE", ...state(titles), ...(wide ? ["IMAGE"] : []), "PORTS"];
+  const skipped = needsNamespaceColumn(scope, pods) ? 0 : 1;
+  return [header, ...rows].map((row) => row.slice(skipped));
+}
+
+/** Returns the name under which other commands find a pod's application. */
+function serviceOf({ metadata: { name, labels = {}, ownerReferences } }: Pod): string {
+  const owner = ownerReferences?.find(({ controller }) => controller);
+  if (owner === undefined) return name;
+  return owner.name.replace(owner.kind === "Job" ? /-\d{8,}$/ : `-${labels["pod-template-hash"]}`, "");
+}
