@@ -6,6 +6,7 @@ import {
   type Node,
   formatMicroTime,
   isAgentRestarting,
+  isNodeReady,
 } from "@trireme/api";
 import { type Clock, errorFrom, hasCode, untilNextPeriod } from "@trireme/base";
 import type { Bus } from "@trireme/bus";
@@ -28,6 +29,9 @@ const LEASE_WITHOUT_BUS_MS = 2000;
 /** The status is checked at this interval, and written if it changed or is older than STATUS_WRITE_MS. */
 const STATUS_CHECK_MS = 1000;
 const STATUS_WRITE_MS = 60_000;
+/** A starting node checks more often, because the runtime loads the network configuration within moments. */
+const STARTING_CHECK_MS = 100;
+const STARTING_CHECKS = 20;
 const MAX_CONFLICTS = 4;
 const RETRY_FIRST_MS = 100;
 const RETRY_LAST_MS = 2000;
@@ -55,6 +59,7 @@ export class Registration {
   private writtenAt = Number.NEGATIVE_INFINITY;
   private renewedAt = Number.NEGATIVE_INFINITY;
   private failures = 0;
+  private checks = 0;
   private stopped = false;
   private cancel: (() => void) | undefined;
   private unsubscribe: (() => void) | undefined;
@@ -109,7 +114,9 @@ export class Registration {
       this.failures += 1;
       if (this.failures === 1) log.warn("failed to update node status", { err: error });
     }
-    this.schedule(untilNextPeriod(this.options.clock, STATUS_CHECK_MS));
+    this.checks += 1;
+    const isStarting = this.checks < STARTING_CHECKS && this.node !== undefined && !isNodeReady(this.node);
+    this.schedule(isStarting ? STARTING_CHECK_MS : untilNextPeriod(this.options.clock, STATUS_CHECK_MS));
   }
 
   private async register(): Promise<Node> {
