@@ -30,6 +30,7 @@ describe("workloads", () => {
 
   it.each([
     [`command: a "b c"d '' e\\ f`, { args: ["a", "b cd", "", "e f"] }],
+    ['command: a "b\\n" $$(c | d)', { args: ["a", "b\n", "$$(c | d)"] }],
     ["command: a && b", { args: ["a"] }],
     ["command: [$$(A), $$$$, $$A]", { args: ["$$(A)", "$$$", "$A"] }],
     ["entrypoint: [], command: a", { command: ["a"] }],

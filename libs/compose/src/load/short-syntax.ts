@@ -42,7 +42,10 @@ export const asHosts: Expand = (value) => {
 export const asTest: Expand = (value) =>
   value.type === "scalar" ? value.with([value.with("CMD-SHELL"), value]) : value;
 
-const WORD_PART = /\\(.)|'([^']*)'|"((?:\\.|[^"\\])*)"|(\s+)|(.)/gs;
+const WORD_PART = /(\\.)|'([^']*)'|"((?:\\.|[^"\\])*)"|(\s+)|(\$\([^)]*\)|`[^`]*`|.)/gs;
+
+const unescaped = (text: string): string =>
+  text.replaceAll(/\\(.)/gs, (_, one: string) => ({ n: "\n", t: "\t" })[one] ?? one);
 
 /**
  * Splits a command into words. As in compose, a backslash escapes any character outside single quotes, and an unquoted
@@ -55,13 +58,13 @@ export function splitWords(value: Value): { words: string[]; dropped: string } {
   let dropped = "";
   for (const match of value.text.matchAll(WORD_PART)) {
     const [, escaped, single, double, space, plain = ""] = match;
-    if (/["'\\]/.test(plain)) value.fail("unterminated quote or escape", "close it, or write the command as a list");
-    if (/[;&|<>]/.test(plain)) {
+    if (/^["'\\]/.test(plain)) value.fail("unterminated quote or escape", "close it, or write the command as a list");
+    if (/^[;&|<>]/.test(plain)) {
       if (plain === ">" && /^\d/.test(word ?? "")) word = undefined;
       dropped = value.text.slice(match.index);
       break;
     }
-    if (space === undefined) word = (word ?? "") + (escaped ?? single ?? double?.replaceAll(/\\(.)/gs, "$1") ?? plain);
+    if (space === undefined) word = (word ?? "") + (single ?? unescaped(escaped ?? double ?? plain));
     else if (word !== undefined) {
       words.push(word);
       word = undefined;
