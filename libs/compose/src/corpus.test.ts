@@ -3,6 +3,7 @@ import { expect, it } from "vitest";
 import { parse } from "yaml";
 import { projectOf } from "../testing/project.ts";
 import { convert } from "./index.ts";
+import { SERVICE } from "./load/schema.ts";
 
 const FILES = {
   ".env": "PASSWORD=hunter2\nDOMAIN=example.com\nTZ=UTC\nHOME=/home/ada\nPWD=/shop",
@@ -23,6 +24,11 @@ const corpus = readFileSync(new URL("../testdata/corpus.txt", import.meta.url), 
   });
 
 it("has at least 100 files", () => expect(corpus.length).toBeGreaterThanOrEqual(100));
+
+it("documents every key of a service", () => {
+  const page = readFileSync(new URL("../README.md", import.meta.url), "utf8");
+  expect(Object.keys(SERVICE.fields ?? {}).filter((key) => !new RegExp(`\`${key}[\`.:]`).test(page))).toEqual([]);
+});
 
 // `convert` validates each object as the API does.
 it.each(corpus)("converts $name and reports all keys", ({ ignored, text }) => {

@@ -201,3 +201,14 @@ describe("nameserversOf", () => {
     expect(nameserversOf(text, ["10.0.0.1"])).toEqual([{ address: "1.1.1.1", port: 53 }]);
   });
 });
+
+it("resolves aliases in their namespace, but not in place of a Service", () => {
+  const db = service("my-db", { clusterIP: "10.96.0.11" });
+  db.metadata.annotations = { "trireme.dev/dns-aliases": "my_db,db.web,web" };
+  const aliased = buildZone("cluster.local", [service("web", {}), db], [], 1);
+  const names = ["My_DB.default", "db.web.default", "web.default", "my_db.other"];
+  expect(names.map((name) => resolve(aliased, { name: `${name}.svc.cluster.local`, type: "A" }))).toMatchObject([
+    ...["10.96.0.11", "10.96.0.11", "10.96.0.10"].map((data) => ({ records: [{ data }] })),
+    { type: "nxdomain" },
+  ]);
+});

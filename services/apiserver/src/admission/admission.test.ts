@@ -294,6 +294,12 @@ describe("start dependencies", () => {
     expect((object as Pod).spec.schedulingGates).toEqual([{ name: "own" }, { name: DEPENDS_ON }]);
   });
 
+  it("replace the init containers that wait on other clusters", async () => {
+    const initContainers = ["depends-on-db", "own"].map((name) => ({ name, image: "i" }));
+    const { object } = await dependent("db=healthy", { initContainers });
+    expect((object as Pod).spec.initContainers).toMatchObject([{ name: "own" }]);
+  });
+
   it("are rejected if malformed", async () => {
     await expect(dependent("db=well")).rejects.toThrow("must be a list such as");
   });

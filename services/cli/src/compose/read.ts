@@ -58,7 +58,7 @@ export function isCompose(path: string): boolean {
   const text = readInput(path).toString();
   if (/^(?:apiVersion|kind):|^[\s{]*"apiVersion":/m.test(text)) return false;
   return (
-    /^\uFEFF?(?:services|include|volumes|networks|name|version)\s*:|^[\s{]*"services":/m.test(text) ||
+    /^\uFEFF?(?:services|include|volumes|networks|secrets|configs)\s*:|^[\s{]*"services":/m.test(text) ||
     basename(path).includes("compose")
   );
 }

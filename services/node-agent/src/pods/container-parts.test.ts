@@ -188,6 +188,20 @@ describe("cri configuration", () => {
     });
   });
 
+  it("runs as the annotated user, unless the security context restricts the user", () => {
+    const named = { ...pod(), metadata: { ...pod().metadata, annotations: { "username.trireme.dev/c": "root" } } };
+    const parts = { attempt: 0, crashStep: 0, imageRef: "i", env: new Map(), mounts: [], logPath: "l", memoryBytes: 1 };
+    const names = [{}, { runAsUser: 1 }, { runAsNonRoot: true }].map((securityContext) => {
+      const { linux } = containerConfig(
+        named,
+        { ...container, securityContext },
+        { ...parts, seccompDefault: "Unconfined" },
+      );
+      return linux?.securityContext?.runAsUsername;
+    });
+    expect(names).toEqual(["root", undefined, undefined]);
+  });
+
   it("does not let the pod's labels override kubelet's", () => {
     const forged = {
       ...pod().metadata,

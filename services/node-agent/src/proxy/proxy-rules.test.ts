@@ -43,6 +43,23 @@ it("targets get connections by the weights in the slice", () => {
   );
 });
 
+it("forwards all ports of an annotated Service to pods, preferring ready ones", () => {
+  const web = service("web", {});
+  web.metadata.annotations = { "trireme.dev/all-ports": "true" };
+  const starting = at("10.244.1.3", "n1", { ready: false });
+  const before = portRules(
+    [web],
+    [slice("web", [starting, at("10.244.1.2", "n1"), at("172.30.0.11", "n1")])],
+    "n1",
+    network,
+  );
+  const after = portRules([web], [slice("web", [starting])], "n1", network);
+  expect([before, after].map((rules) => proxyTable(rules, network).chains.get("all/10.96.0.10")?.rules.at(-1))).toEqual(
+    ["dnat to numgen random mod 1 map { 0 : 10.244.1.2 }", "dnat to numgen random mod 1 map { 0 : 10.244.1.3 }"],
+  );
+  expect(staleFlows(before, after)).toEqual([["--orig-dst", "10.96.0.10", "--reply-src", "10.244.1.2"]]);
+});
+
 describe("portRules", () => {
   it("returns the ready endpoints of the named port, sorted", () => {
     const slices = [

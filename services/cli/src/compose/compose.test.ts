@@ -1,0 +1,40 @@
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { YAML_OPTIONS } from "@trireme/api";
+import { expect, it, onTestFinished } from "vitest";
+import { parse } from "yaml";
+import { formatManifests } from "./manifests.ts";
+import { isCompose, readProject } from "./read.ts";
+
+function folderWith(files: Record<string, string>): string {
+  const folder = mkdtempSync(join(tmpdir(), "tri-project-"));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  for (const [name, text] of Object.entries(files)) writeFileSync(join(folder, name), text);
+  return folder;
+}
+
+it("distinguishes compose files from manifests by their content", () => {
+  const folder = folderWith({
+    "app.yaml": "services:\n\tweb:",
+    "from-compose.yaml": "apiVersion: v1",
+    "other.yaml": "name: a",
+  });
+  const names = ["app.yaml", "from-compose.yaml", "other.yaml", "missing.yaml", "."];
+  expect(names.filter((name) => isCompose(join(folder, name)))).toEqual(["app.yaml"]);
+});
+
+it("reads the override file for a folder, but not for a file", () => {
+  const folder = folderWith({
+    "docker-compose.yml": "services: {a: {}}",
+    "docker-compose.override.yml": "services: {b: {}}",
+  });
+  const servicesOf = (path: string): string[] => [...readProject([path], {}).services.keys()];
+  expect([folder, join(folder, "docker-compose.yml")].map(servicesOf)).toEqual([["a", "b"], ["a"]]);
+});
+
+it("quotes strings that kubectl would read as other types", () => {
+  const texts = ["yes", "N", "off", "1_000", "0o17", "0X1F", "1e3", "1_0e3", "~", "", " a\r\n\tb\n\n"];
+  const object = { metadata: { name: "a", finalizers: texts } };
+  expect(parse(formatManifests([object], "yaml"), YAML_OPTIONS)).toEqual(object);
+});
