@@ -13,7 +13,7 @@ export const BUGS: readonly Bug<ProfileName>[] = [
   bug("ignore expectations", "stalls", PODS, "!this.expectations.met(key, isGone)", "false"),
   bug("assume that a creation without a response failed", "requests", PODS, "this.freshness.require(", "void ("),
   bug("wait for a deletion that never arrived", "requests", PODS, "this.expectations.deletionFailed(key, uid);", ""),
-  bug("delete pods on a stale cache", "requests", PODS, "!this.mayDestroy(owner)", "false"),
+  bug("delete pods on a stale cache", "stalls", PODS, "!this.mayDestroy(owner)", "false"),
   bug("evict for a stale taint", "stalls", "controllers/src/node/controller.ts", "if (deletes &&", "if (false &&"),
   bug("finish orphaning on a stale cache", "stalls", GARBAGE, "if (endsOrphaning &&", "if (false &&"),
   bug("collect without a version precondition", "stalls", GARBAGE, ", resourceVersion: resourceVersion! }", " }"),

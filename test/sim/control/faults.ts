@@ -1,14 +1,16 @@
-import { LEASES, type Resource } from "@trireme/api";
+import { LEASES, PODS, type Resource } from "@trireme/api";
 import { type Prng, TriremeError, hasCode, sleepOn } from "@trireme/base";
 import { eventSubject } from "@trireme/bus";
 import type {
   Component,
   MemoryRequest,
   Network,
+  ObjectChange,
   SimulatedCluster,
   VirtualProcess,
   VirtualTime,
 } from "@trireme/control";
+import { isDeletion } from "./invariants.ts";
 import { type Counted, NO_FAULTS, type Profile } from "./profiles.ts";
 
 export interface FaultsOptions {
@@ -51,14 +53,11 @@ export class Faults implements Network {
   }
 
   /** May stall the caches of a resource. Must be called before its change is published. */
-  onChange(resource: Resource): void {
-    const { prng, note } = this.options;
-    const subject = eventSubject(resource);
+  onChange(resource: Resource, { before, after }: ObjectChange): void {
+    // Changes by users are rare, and missing them is most likely to cause harm.
+    const isByUser = this.writer === undefined && (resource !== PODS || isDeletion({ before, after }));
     for (const process of this.running.keys()) {
-      if (this.stallMs(process, subject) > 0 || !this.happens("stall", "caches stalled")) continue;
-      const ms = prng.int(0, 1) === 0 ? prng.int(50, 1000) : prng.int(4000, 9000);
-      this.stalls.set(`${process.name} ${subject}`, this.lasts(ms));
-      note(`fault: ${process.name} receives no ${resource.resource} for ${ms} ms`);
+      if (this.happens("stall", "caches stalled", isByUser ? 3 : 1)) this.stall(process, resource, isByUser || this.options.prng.int(0, 2) === 0);
     }
   }
 
@@ -74,12 +73,15 @@ export class Faults implements Network {
       return new TriremeError(isRead ? "ServiceUnavailable" : "Unknown", "no response");
     };
     if (this.happens("request", "requests lost", verb === "list" ? 0.05 : 0.5)) throw lose("request");
+    const losesResponse = !isRead && this.happens("request", "responses lost");
+    // A broken connection also delays the event of the write.
+    if (losesResponse) this.stall(from, resource, false);
     const { revision } = this.cluster!.api;
     const response = await this.attribute(from, request, execute);
     if (isRead || revision === this.cluster!.api.revision) return response;
     count("writes");
     this.interrupt(from);
-    if (this.happens("request", "responses lost")) throw lose("response to");
+    if (losesResponse) throw lose("response to");
     return response;
   }
 
@@ -117,6 +119,15 @@ export class Faults implements Network {
     } finally {
       this.writer = undefined;
     }
+  }
+
+  private stall(process: VirtualProcess, resource: Resource, isLong: boolean): void {
+    const { prng, note } = this.options;
+    const subject = eventSubject(resource);
+    if (this.stallMs(process, subject) > 0) return;
+    const ms = isLong ? prng.int(4000, 9000) : prng.int(50, 1000);
+    this.stalls.set(`${process.name} ${subject}`, this.lasts(ms));
+    note(`fault: ${process.name} receives no ${resource.resource} for ${ms} ms`);
   }
 
   private interrupt(process: VirtualProcess): void {

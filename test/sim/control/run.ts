@@ -94,7 +94,7 @@ export class Run {
       cluster.api.onChange(resource, (change) => {
         this.history.push({ until: time.monotonic(), state: this.state });
         this.state = read();
-        faults.onChange(resource);
+        faults.onChange(resource, change);
         this.check(cluster, change);
       });
     }

@@ -191,7 +191,7 @@ function deletePod(app: string): Action {
 }
 
 function inSequence(prng: Prng, first: Action, second: Action): Action {
-  const ms = pick(prng, [20, 300, 3500]);
+  const ms = pick(prng, [20, 300, 3500, 3500]);
   return {
     name: `${first.name}, after ${ms} ms ${second.name}`,
     isOrderly: first.isOrderly === true && second.isOrderly === true,
