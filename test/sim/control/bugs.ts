@@ -47,10 +47,10 @@ export const BUGS: readonly Bug<ProfileName>[] = [
     "const surge = 1 + desired +",
   ),
   bug(
-    "evict without charging the budget",
+    "evict despite an exhausted budget",
     "stalls",
     "apiserver/src/registry/eviction.ts",
-    "disruptionsAllowed - 1;",
-    "disruptionsAllowed;",
+    "disruptionsAllowed <= 0",
+    "false",
   ),
 ];

@@ -53,11 +53,12 @@ export class Faults implements Network {
   }
 
   /** May stall the caches of a resource. Must be called before its change is published. */
-  onChange(resource: Resource, { before, after }: ObjectChange): void {
+  onChange(resource: Resource, change: ObjectChange): void {
     // Changes by users are rare, and missing them is most likely to cause harm.
-    const isByUser = this.writer === undefined && (resource !== PODS || isDeletion({ before, after }));
+    const isByUser = this.writer === undefined && (resource !== PODS || isDeletion(change));
     for (const process of this.running.keys()) {
-      if (this.happens("stall", "caches stalled", isByUser ? 3 : 1)) this.stall(process, resource, isByUser || this.options.prng.int(0, 2) === 0);
+      if (this.happens("stall", "caches stalled", isByUser ? 3 : 1))
+        this.stall(process, resource, isByUser || this.options.prng.int(0, 2) === 0);
     }
   }
 

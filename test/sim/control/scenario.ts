@@ -34,6 +34,8 @@ interface Workload {
 }
 
 const NODE_NAMES = ["node1", "node2", "node3"];
+/** The scheduler breaks ties by name. */
+const FULLEST_NODE = "node1";
 
 /** Creates the objects with which every scenario begins. */
 export async function createFixtures(client: ApiClient): Promise<void> {
@@ -61,7 +63,8 @@ export function generateScenario(prng: Prng, size: number): Round[] {
   );
   const workloads = [...kinds].map((kind) => kind(prng));
   const change = (): Action => pick(prng, pick(prng, workloads).changes)();
-  const disruption = (): Action => pick(prng, [drain, drain, loseNode, taintBriefly])(pick(prng, NODE_NAMES), prng);
+  const disruption = (): Action =>
+    pick(prng, [drain, drain, loseNode, taintBriefly])(pick(prng, [FULLEST_NODE, ...NODE_NAMES]), prng);
   const round = (): Round => pick(prng, [[change], [change], [disruption], [change, disruption]]).map((one) => one());
   return [
     workloads.map((one) => one.create),
@@ -85,7 +88,9 @@ function web(prng: Prng): Workload {
   const update = (): Action => rollOut(prng, resource, name);
   const resize = (): Action => scale(resource, name, prng.int(0, 4));
   const twice = (): Action => inSequence(prng, pick(prng, [update, resize])(), pick(prng, [update, resize])());
-  const changes = [update, update, resize, twice, () => inSequence(prng, deletePod(name), resize())];
+  // A controller that misses the deletion would delete a second pod.
+  const shrink = (): Action => inSequence(prng, deletePod(name), scale(resource, name, spec.replicas - 1));
+  const changes = [update, update, resize, twice, shrink, shrink];
   return { resource, name, create: { name: `create web ${JSON.stringify(strategy)}`, run }, changes };
 }
 
@@ -251,8 +256,9 @@ function deletion(prng: Prng, { resource, name }: Workload): Action {
   if (propagationPolicy === undefined) {
     return { name: "delete the namespace", run: ({ client }) => client.resource(api.NAMESPACES).delete(NAMESPACE) };
   }
+  const isReleased = propagationPolicy !== "Orphan" && prng.int(0, 1) === 0;
   return {
-    name: `delete ${name} (${propagationPolicy})`,
+    name: `delete ${name} (${propagationPolicy})${isReleased ? " after releasing a dependent" : ""}`,
     async run({ client }) {
       const owners = client.resource<KubeObject>(resource, NAMESPACE);
       const { apiVersion, kind, metadata } = await owners.get(name);
@@ -262,6 +268,8 @@ function deletion(prng: Prng, { resource, name }: Workload): Action {
         metadata: { name: "late", ownerReferences },
         spec: { clusterIP: "None" },
       });
+      const body = { metadata: { ownerReferences: null } };
+      if (isReleased) await client.resource(api.SERVICES, NAMESPACE).patch("late", { type: "merge", body });
       await owners.delete(name, { propagationPolicy });
     },
   };

@@ -51,12 +51,9 @@ export class SimulatedCluster {
   static async create(options: ClusterOptions): Promise<SimulatedCluster> {
     const { time, objects, relayed, network, log } = options;
     const hub = new VirtualBus();
-    const bus = hub.connect(new VirtualProcess(time, "apiserver"), network);
-    return new SimulatedCluster(
-      options,
-      hub,
-      await startMemoryApi({ ...CONFIG, objects, relayed, bus, clock: time, log }),
-    );
+    const clock = new VirtualProcess(time, "apiserver");
+    const bus = hub.connect(clock, network);
+    return new SimulatedCluster(options, hub, await startMemoryApi({ ...CONFIG, objects, relayed, bus, clock, log }));
   }
 
   private constructor(options: ClusterOptions, bus: VirtualBus, api: MemoryApi) {
