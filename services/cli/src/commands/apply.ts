@@ -68,13 +68,13 @@ function planCommand(): Command {
   });
 }
 
-function readFiles(options: FileOptions): Source {
+export function readFiles(options: FileOptions): Source {
   if (options.file === undefined && !isCompose(".")) {
     throw cliError("usage", "there is no compose file in this folder", { fix: "name a file or folder with -f" });
   }
   return readSource(options.file ?? ["."], options);
 }
 
-function convertFor(access: Access, source: Source): Conversion | undefined {
+export function convertFor(access: Access, source: Source): Conversion | undefined {
   return source.convert(localClusterOf(access) === undefined ? "trireme" : "local");
 }

@@ -1,9 +1,18 @@
+import type { KubeObject } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
 import type { DrainOptions, WhatIf } from "@trireme/controller";
 import { Command, Option } from "commander";
+import type { Access } from "../access/access.ts";
 import { formatForecast } from "../forecast/format.ts";
 import { runForecast } from "../forecast/run.ts";
+import { createProgress } from "../progress.ts";
+import { prepareApplication } from "../stack/deploy.ts";
+import type { Source } from "../stack/source.ts";
+import { withClient } from "./access-options.ts";
+import { convertFor, readFiles } from "./apply.ts";
+import { type FileOptions, withFileOptions } from "./deploy-options.ts";
 import { type NodeOptions, onNodes, withDrainOptions, withNodes } from "./drain.ts";
+import { type ScopeOptions, withScope } from "./scope-options.ts";
 
 interface Output {
   readonly output: string;
@@ -18,15 +27,34 @@ export function simulateCommand(): Command {
     (names: string[], options: NodeOptions & Output) =>
       onNodes(names, options, (client, nodes) => show(client, { type: "lose", nodes }, options)),
   );
+  const apply = withScope(withFileOptions(subcommand("apply", "show the effects of applying files"))).action(
+    async (options: FileOptions & ScopeOptions & Output) => {
+      const source = readFiles(options);
+      await withClient(options, async (access) => {
+        await show(access.client, { type: "apply", objects: await objectsOf(access, source, options) }, options);
+      });
+    },
+  );
   return new Command("simulate")
     .description("run a change on a copy of the cluster, and show which pods would move or be unavailable")
     .addCommand(drain)
-    .addCommand(lose);
+    .addCommand(lose)
+    .addCommand(apply);
 }
 
 function subcommand(name: string, description: string): Command {
   const output = new Option("-o, --output <format>", "output format").choices(["table", "json"]).default("table");
   return new Command(name).description(description).addOption(output);
+}
+
+async function objectsOf(access: Access, source: Source, options: ScopeOptions): Promise<KubeObject[]> {
+  const conversion = convertFor(access, source);
+  const application = conversion && (await prepareApplication(access.client, conversion, false, createProgress()));
+  const namespace = options.namespace ?? access.namespace;
+  const manifests = source.manifests.map(({ resource, object }) =>
+    resource?.namespaced ? { ...object, metadata: { namespace, ...object.metadata } } : object,
+  );
+  return [...(application?.objects ?? []), ...manifests];
 }
 
 async function show(client: ApiClient, whatIf: WhatIf, { output }: Output): Promise<void> {
