@@ -8,7 +8,7 @@ import {
   readFileSync,
   renameSync,
   rmSync,
-  writeSync,
+  writeFileSync,
 } from "node:fs";
 import { dirname, join } from "node:path";
 import { type Ca, type KeyPair, caFromPem } from "./ca.ts";
@@ -20,12 +20,16 @@ export function writePrivateFile(path: string, content: string | Uint8Array): vo
   try {
     const file = openSync(temporary, "wx", 0o600);
     try {
-      writeSync(file, typeof content === "string" ? Buffer.from(content) : content);
+      // Unlike a single write, this fails if only a part fits on the disk.
+      writeFileSync(file, content);
       fsyncSync(file);
     } finally {
       closeSync(file);
     }
     renameSync(temporary, path);
+  } catch (thrown) {
+    // The error of a write has no path.
+    throw Object.assign(thrown as Error, { path });
   } finally {
     rmSync(temporary, { force: true });
   }

@@ -2,6 +2,7 @@ import { existsSync } from "node:fs";
 import { type FileHandle, open, rename, rm } from "node:fs/promises";
 import { TriremeError, errorFrom } from "@trireme/base";
 import { readSharedFolder } from "@trireme/pki";
+import { cliError } from "../errors/problem.ts";
 import { type Manifest, dataRecord, endRecord, fileRecord, manifestRecord } from "./archive.ts";
 import { BackupEncryptor, CHUNK_BYTES } from "./cipher.ts";
 import type { RecoveryPublic } from "./recovery-key.ts";
@@ -17,6 +18,8 @@ const MAX_ATTEMPTS = 3;
 
 /** A server to back up. */
 export interface BackupSource {
+  /** Shared files to include that the server has not stored yet, in base64 by name. */
+  readonly pending?: Readonly<Record<string, string>>;
   readonly pkiDir: string;
   /** The store's client address on this server, as `host:port`. */
   readonly store: string;
@@ -39,7 +42,7 @@ export async function createBackup(
   about: Omit<Manifest, "format" | "revision">,
 ): Promise<BackupReport> {
   if (existsSync(file)) {
-    throw new TriremeError("AlreadyExists", `${file} already exists; choose another name`);
+    throw cliError("file-exists", `${file} already exists`, { place: file });
   }
   const failures: string[] = [];
   for (const source of sources) {
@@ -68,7 +71,7 @@ async function fromSource(
       const written = await withSnapshot(source.store, source.pkiDir, async ({ revision, pieces }) => {
         const out = new Output(handle, new BackupEncryptor(to));
         await out.write(manifestRecord({ format: 1, ...about, revision }));
-        for (const [name, content] of Object.entries(shared)) {
+        for (const [name, content] of Object.entries({ ...shared, ...source.pending })) {
           await out.write(fileRecord(SHARED_PREFIX + name));
           await out.write(dataRecord(Buffer.from(content, "base64")));
         }

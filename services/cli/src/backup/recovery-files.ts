@@ -1,4 +1,4 @@
-import { existsSync, readFileSync } from "node:fs";
+import { existsSync, readFileSync, renameSync, rmSync } from "node:fs";
 import { TriremeError } from "@trireme/base";
 import { sharedFolderOf, writePrivateFile } from "@trireme/pki";
 import { RECOVERY_FILE, type RecoveryPublic, createRecoveryKey, parsePublic } from "./recovery-key.ts";
@@ -13,14 +13,21 @@ export function readRecoveryPublic(pkiDirs: readonly string[]): RecoveryPublic |
   return file === undefined ? undefined : parsePublic(readFileSync(file, "utf8"), file);
 }
 
-/** Creates a recovery key. The servers store the public key; the private key is returned and not stored. */
-export function replaceRecoveryKey(pkiDirs: readonly string[]): {
-  readonly typed: string;
-  readonly public: RecoveryPublic;
-} {
+/** Stores the public half of a new recovery key on the servers. The key takes effect only if `deliver` succeeds. */
+export async function replaceRecoveryKey(
+  pkiDirs: readonly string[],
+  deliver: (key: { readonly typed: string; readonly file: string; readonly public: RecoveryPublic }) => Promise<void>,
+): Promise<void> {
   const folders = pkiDirs.filter((dir) => existsSync(sharedFolderOf(dir)));
   if (folders.length === 0) throw new TriremeError("NotFound", `no server keys in ${pkiDirs.join(", ")}`);
   const { typed, file } = createRecoveryKey();
-  for (const dir of folders) writePrivateFile(recoveryFileOf(dir), file);
-  return { typed, public: parsePublic(file, RECOVERY_FILE) };
+  const staged = (dir: string): string => `${dir}/${RECOVERY_FILE}.${process.pid}`;
+  try {
+    // A full disk must be detected before the key is shown.
+    for (const dir of folders) writePrivateFile(staged(dir), file);
+    await deliver({ typed, file, public: parsePublic(file, RECOVERY_FILE) });
+    for (const dir of folders) renameSync(staged(dir), recoveryFileOf(dir));
+  } finally {
+    for (const dir of folders) rmSync(staged(dir), { force: true });
+  }
 }

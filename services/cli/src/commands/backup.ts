@@ -1,11 +1,14 @@
-import { existsSync } from "node:fs";
+import { existsSync, rmSync, writeFileSync } from "node:fs";
 import { TriremeError } from "@trireme/base";
 import { DEFAULT_RANGES, type Machine, PORTS, knownServers, readHostFile } from "@trireme/machine";
 import { sharedFolderOf } from "@trireme/pki";
 import { Command, Option } from "commander";
 import { createBackup } from "../backup/create.ts";
 import { readRecoveryPublic, replaceRecoveryKey } from "../backup/recovery-files.ts";
+import { RECOVERY_FILE, type RecoveryPublic } from "../backup/recovery-key.ts";
 import { backUpToRepository } from "../backup/to-repository.ts";
+import { withPlace } from "../errors/classify.ts";
+import { cliError } from "../errors/problem.ts";
 import { findCluster, readCluster } from "../local/state.ts";
 import { asAdministrator } from "./access-options.ts";
 import { dataDirOption } from "./cluster-option.ts";
@@ -48,37 +51,38 @@ export function backupCommand(): Command {
     const servers = serversOf(options);
     const pkiDirs = servers.hosts.map((host) => `${host.dir}/pki`);
     const known = readRecoveryPublic(pkiDirs);
-    if (known === undefined && to === undefined) {
-      // Do not generate a key here: a scheduled backup would leak the private key into its log.
-      throw new TriremeError("NotFound", "there is no recovery key yet: run tri backup recovery-key --new");
+    if (known !== undefined) {
+      const write = async (file: string, place = file): Promise<void> => {
+        process.stdout.write(await writeBackup(servers, known, { file, place }));
+      };
+      return to === undefined ? asAdministrator(options, ({ client }) => backUpToRepository(client, write)) : write(to);
     }
-    const key = known ?? showNewKey(pkiDirs);
-    const about = { cluster: servers.cluster, createdAt: new Date().toISOString(), facts: servers.facts };
-    const sources = servers.hosts.map((host) => ({
-      pkiDir: `${host.dir}/pki`,
-      store: `${host.address}:${PORTS.storeClient}`,
-    }));
-    const write = async (file: string, place = file): Promise<void> => {
-      const { revision, bytes } = await createBackup(file, sources, key, about);
-      process.stdout.write(
-        `backup of cluster ${servers.cluster} at revision ${revision}: ${place} (${bytes} bytes, recovery key ${key.id})\n`,
-      );
-    };
-    if (to !== undefined) return write(to);
-    await asAdministrator(options, ({ client }) => backUpToRepository(client, write));
+    if (to === undefined) {
+      // Do not generate a key here: a scheduled backup would leak the private key into its log.
+      throw cliError("not-found", "there is no recovery key yet", { fix: "run tri backup recovery-key --new" });
+    }
+    await replaceRecoveryKey(pkiDirs, async (key) => {
+      const pending = { [RECOVERY_FILE]: Buffer.from(key.file).toString("base64") };
+      const report = await writeBackup(servers, key.public, { file: to, place: to }, pending);
+      await showKey(key, report).catch((thrown: unknown) => {
+        // The backup cannot be restored without the key.
+        rmSync(to);
+        throw thrown;
+      });
+    });
   });
   command.addCommand(
     withServers(
       new Command("recovery-key")
         .description("show the id of the current recovery key, or create a new key")
         .option("--new", "create a new key; existing backups still need their old key", false),
-    ).action((_: object, sub: Command) => {
+    ).action(async (_: object, sub: Command) => {
       // The parent command has the same options and consumes them.
       const options = sub.optsWithGlobals<ServersOptions & { new: boolean }>();
       const { hosts } = serversOf(options);
       const pkiDirs = hosts.map((host) => `${host.dir}/pki`);
       if (options.new) {
-        showNewKey(pkiDirs);
+        await replaceRecoveryKey(pkiDirs, showKey);
         return;
       }
       const known = readRecoveryPublic(pkiDirs);
@@ -92,21 +96,36 @@ export function backupCommand(): Command {
   return command;
 }
 
-function showNewKey(pkiDirs: readonly string[]): ReturnType<typeof replaceRecoveryKey>["public"] {
-  const made = replaceRecoveryKey(pkiDirs);
-  process.stdout.write(
-    `recovery key ${made.public.id}. It is shown only this once; write it down and keep it separate from backups:\n\n` +
-      `  ${made.typed}\n\n`,
-  );
-  return made.public;
+/** Writes a backup and returns the line that reports it. */
+async function writeBackup(
+  { cluster, hosts, facts }: Servers,
+  key: RecoveryPublic,
+  { file, place }: { readonly file: string; readonly place: string },
+  pending: Readonly<Record<string, string>> = {},
+): Promise<string> {
+  const about = { cluster, createdAt: new Date().toISOString(), facts };
+  const sources = hosts.map(({ dir, address }) => ({
+    pkiDir: `${dir}/pki`,
+    store: `${address}:${PORTS.storeClient}`,
+    pending,
+  }));
+  const { revision, bytes } = await withPlace(file, () => createBackup(file, sources, key, about));
+  return `backup of cluster ${cluster} at revision ${revision}: ${place} (${bytes} bytes, recovery key ${key.id})\n`;
+}
+
+/** Prints a new key. Fails if stdout is closed or on a full disk. */
+function showKey(key: { readonly typed: string; readonly public: RecoveryPublic }, report = ""): Promise<void> {
+  const advice = "It is shown only this once; write it down and keep it separate from backups";
+  const text = `recovery key ${key.public.id}. ${advice}:\n\n  ${key.typed}\n\n${report}`;
+  return withPlace("stdout", () => writeFileSync(process.stdout.fd, text));
 }
 
 function serversOf({ cluster, dataDir }: ServersOptions): Servers {
   const isServer = existsSync(sharedFolderOf(`${dataDir}/pki`));
   if (cluster === undefined && isServer) return serverAt(dataDir);
   if (cluster === undefined && findCluster("local") === undefined) {
-    throw new TriremeError(
-      "NotFound",
+    throw cliError(
+      "no-cluster",
       `no server to back up: ${dataDir} is not a server's data directory (--data-dir), and there is no local cluster (--cluster)`,
     );
   }
