@@ -3,6 +3,7 @@ import { TriremeError } from "@trireme/base";
 import { type JoinOptions, type Machine, readHostFile, stopProcesses, waitReady } from "@trireme/machine";
 import type { HostRole } from "@trireme/pki";
 import { Command, Option } from "commander";
+import { checkFirstStart } from "../doctor/preflight.ts";
 import { checkNewNode, defaultAddress, defaultName } from "../machine/defaults.ts";
 import { installService } from "../machine/install.ts";
 import { findPrograms } from "../machine/programs.ts";
@@ -88,6 +89,7 @@ export function machineCommand(name: "server" | "agent", description: string): C
 async function start(options: MachineOptions, role: HostRole): Promise<void> {
   const host = await machineOf(options, role);
   const settings = acmeSettings(options);
+  await checkFirstStart(host, options.join !== undefined);
   const programs = findPrograms();
   const progress = createProgress();
   if (options.postStart) return finishStart(host, settings, programs, progress);

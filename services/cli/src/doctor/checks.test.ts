@@ -1,5 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { type Facts, checkFacts } from "./checks.ts";
+import { identify } from "./ports.ts";
 
 const healthy: Facts = {
   kernel: "6.1.0-18-amd64",
@@ -61,4 +62,18 @@ describe("checkFacts", () => {
     expect(results[0]).toMatchObject({ level });
     expect(results[0]?.remedy).toContain(remedy);
   });
+});
+
+it.each([
+  ["node /opt/.build/balancer.mjs --config=/var/lib/trireme/dev/balancer.json", "ok", 'local cluster "dev"'],
+  ["nats-server -c /data/nats/nats.conf", "ok", "Trireme's nats-server (pid 7)"],
+  ["node /opt/.build/control.mjs --pki-dir=/other/pki", "warn", "Trireme's control (pid 7)"],
+  ["/usr/bin/etcd --data-dir /data/etcd", "fail", "systemctl disable --now etcd"],
+  ["nginx: master process", "fail", "by nginx (pid 7)"],
+])("reports a port of %s", (command, level, text) => {
+  const listener = { pid: 7, ...identify(command.split(" "), "0::/system.slice/etcd.service", "/data") };
+  const results = checkFacts({ ...healthy, takenPorts: [{ port: 6443, purpose: "API", listener }] });
+  const result = results.find(({ check }) => check === "ports");
+  expect(result?.level).toBe(level);
+  expect(`${result?.message} ${result?.remedy}`).toContain(text);
 });

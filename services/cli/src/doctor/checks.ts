@@ -1,3 +1,5 @@
+import { type TakenPort, describePort } from "./ports.ts";
+
 export type Level = "ok" | "warn" | "fail";
 
 export interface CheckResult {
@@ -35,8 +37,8 @@ export interface Facts {
   /** Available cgroup controllers, v1 and v2 combined. */
   readonly cgroupControllers: ReadonlySet<string>;
   readonly programs: readonly ProgramFact[];
-  /** Required ports that are in use by other programs. */
-  readonly takenPorts: readonly { readonly port: number; readonly purpose: string }[];
+  /** Required ports that are in use. */
+  readonly takenPorts: readonly TakenPort[];
   /** Median duration of a 4 KiB write and its fsync in the data directory. */
   readonly fsyncMs: number | undefined;
   readonly freeBytes: number;
@@ -128,12 +130,13 @@ function checkProgram({ name, debianPackage, version }: ProgramFact): CheckResul
 
 function checkPorts({ takenPorts }: Facts): CheckResult[] {
   if (takenPorts.length === 0) return [ok("ports", "available")];
-  return takenPorts.map(({ port, purpose }) => ({
-    level: "fail",
-    check: "ports",
-    message: `${port} (${purpose}) is in use by another program`,
-    remedy: `find it with ss -ltnp 'sport = :${port}' and stop it, or give this machine its own --address`,
-  }));
+  return takenPorts.map((taken) => {
+    const { message, fix } = describePort(taken);
+    const { isOwn, cluster } = taken.listener ?? {};
+    // A local cluster listens only on loopback, which is no machine's address.
+    if (isOwn === true || cluster !== undefined) return ok("ports", message);
+    return { level: taken.listener?.isTrireme === true ? "warn" : "fail", check: "ports", message, remedy: fix };
+  });
 }
 
 function checkFsync({ fsyncMs }: Facts): CheckResult {

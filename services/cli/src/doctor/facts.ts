@@ -11,14 +11,14 @@ import {
   writeSync,
 } from "node:fs";
 import { request } from "node:https";
-import { createServer } from "node:net";
 import { release } from "node:os";
 import path from "node:path";
 import { errorFrom } from "@trireme/base";
-import { PORTS, knownServers, readHostFile, readLivePid, removedReason } from "@trireme/machine";
+import { PORTS, knownServers, readHostFile, removedReason } from "@trireme/machine";
 import type { HostRole, ServerAddress } from "@trireme/pki";
 import { run } from "../shell.ts";
 import type { Facts, ProgramFact, ServerFact } from "./checks.ts";
+import { type RequiredPort, takenPorts } from "./ports.ts";
 
 /** Number of timed writes; the median is used. */
 const SYNCS = 15;
@@ -40,18 +40,18 @@ const PROGRAMS: readonly (readonly [
   ["ip", "iproute2", ["ip", "-V"]],
 ];
 
-const SERVER_PORTS: readonly (readonly [port: number, purpose: string, process: string])[] = [
-  [PORTS.https, "API", "control"],
-  [PORTS.grpc, "gRPC API", "control"],
-  [PORTS.storeClient, "store, clients", "store"],
-  [PORTS.storePeer, "store, members", "store"],
-  [PORTS.natsClient, "NATS, clients", "nats"],
-  [PORTS.natsRoutes, "NATS, servers", "nats"],
+const SERVER_PORTS: readonly RequiredPort[] = [
+  [PORTS.https, "API"],
+  [PORTS.grpc, "gRPC API"],
+  [PORTS.storeClient, "store, clients"],
+  [PORTS.storePeer, "store, members"],
+  [PORTS.natsClient, "NATS, clients"],
+  [PORTS.natsRoutes, "NATS, servers"],
 ];
 const NODE_PORTS: typeof SERVER_PORTS = [
-  [PORTS.agentHttps, "agent, metrics", "agent"],
-  [PORTS.agentGrpc, "agent, streams", "agent"],
-  [PORTS.dns, "cluster DNS", "dns"],
+  [PORTS.agentHttps, "agent, metrics"],
+  [PORTS.agentGrpc, "agent, streams"],
+  [PORTS.dns, "cluster DNS"],
 ];
 
 /** Collects the facts about this machine. `role` and `address` are used until it has joined a cluster. */
@@ -59,7 +59,6 @@ export async function collectFacts(dataDir: string, role?: HostRole, address?: s
   const file = readHostFile(dataDir);
   const expectedRole = file?.withNode ? undefined : (file?.role ?? role);
   const servers = file === undefined ? [] : knownServers(dataDir, file);
-  const ports = [...(expectedRole === "node" ? [] : SERVER_PORTS), ...(expectedRole === "server" ? [] : NODE_PORTS)];
   const at = file?.address ?? address;
   return {
     kernel: release(),
@@ -70,7 +69,7 @@ export async function collectFacts(dataDir: string, role?: HostRole, address?: s
         programFact,
       ),
     ),
-    takenPorts: await takenPorts(dataDir, ports, at),
+    takenPorts: await takenPorts(dataDir, requiredPorts(expectedRole), at),
     fsyncMs: timeSync(dataDir),
     freeBytes: freeBytes(dataDir),
     servers: await Promise.all(servers.map((server) => probeServer(server, `${dataDir}/pki/ca.crt`))),
@@ -98,26 +97,9 @@ async function programFact([name, debianPackage, command]: (typeof PROGRAMS)[num
   }
 }
 
-/** Returns the required ports that are in use by processes other than Trireme's. */
-async function takenPorts(
-  dataDir: string,
-  ports: typeof SERVER_PORTS,
-  address: string | undefined,
-): Promise<Facts["takenPorts"]> {
-  const taken: { port: number; purpose: string }[] = [];
-  for (const [port, purpose, process] of ports) {
-    if (readLivePid(`${dataDir}/run/${process}.pid`) !== undefined) continue;
-    if (!(await isFree(port, address))) taken.push({ port, purpose });
-  }
-  return taken;
-}
-
-function isFree(port: number, address = "0.0.0.0"): Promise<boolean> {
-  return new Promise((resolve) => {
-    const probe = createServer();
-    probe.once("error", (error: NodeJS.ErrnoException) => resolve(error.code !== "EADDRINUSE"));
-    probe.listen(port, address, () => probe.close(() => resolve(true)));
-  });
+/** Returns the ports of a role, or of both. */
+export function requiredPorts(role: HostRole | undefined): RequiredPort[] {
+  return [...(role === "node" ? [] : SERVER_PORTS), ...(role === "server" ? [] : NODE_PORTS)];
 }
 
 /** Returns the data directory, or its nearest existing ancestor if it has not been created yet. */
@@ -148,7 +130,7 @@ function timeSync(dataDir: string): number | undefined {
   }
 }
 
-function freeBytes(dataDir: string): number {
+export function freeBytes(dataDir: string): number {
   const { bavail, bsize } = statfsSync(existingDir(dataDir));
   return bavail * bsize;
 }

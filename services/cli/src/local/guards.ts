@@ -1,23 +1,18 @@
-import { TriremeError } from "@trireme/base";
+import { requireRootFor } from "../doctor/root.ts";
+import { cliError } from "../errors/problem.ts";
 import { tryLock } from "./state.ts";
 
 export function requireRoot(): void {
-  if (process.getuid?.() !== 0) {
-    throw new TriremeError(
-      "Forbidden",
-      "a local cluster needs root (network namespaces, cgroups, containers); use sudo",
-    );
-  }
+  requireRootFor("a local cluster");
 }
 
 /** Runs `work` under the cluster's lock. Throws Conflict if another `tri` command holds it. */
 export async function withClusterLock<T>(cluster: string, work: () => Promise<T>): Promise<T> {
   const release = await tryLock(`cluster-${cluster}`);
   if (release === undefined) {
-    throw new TriremeError(
-      "Conflict",
-      `another tri command is changing cluster "${cluster}"; wait until it has finished`,
-    );
+    throw cliError("cluster-busy", `another tri command is changing cluster "${cluster}"`, {
+      place: `cluster ${cluster}`,
+    });
   }
   try {
     return await work();

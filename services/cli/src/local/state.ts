@@ -1,9 +1,10 @@
-import { existsSync, readFileSync, readdirSync } from "node:fs";
+import { existsSync, readFileSync, readdirSync, statSync } from "node:fs";
 import { createServer } from "node:net";
 import { networkInterfaces } from "node:os";
 import { TriremeError, errorFrom } from "@trireme/base";
 import { PORTS, readHostFile } from "@trireme/machine";
 import { writePrivateFile } from "@trireme/pki";
+import { cliError } from "../errors/problem.ts";
 import { type ClusterPlan, type ClusterShape, planCluster } from "./cluster-plan.ts";
 
 /** State directory for all local clusters on this machine. */
@@ -24,12 +25,18 @@ export function findCluster(name: string): ClusterPlan | undefined {
 export function readCluster(name: string): ClusterPlan {
   const plan = findCluster(name);
   if (plan !== undefined) return plan;
+  requireReadable(name);
   const others = clusterNames();
   const hint = others.length === 0 ? "there are no local clusters" : `existing clusters: ${others.join(", ")}`;
-  throw new TriremeError(
-    "NotFound",
-    `no local cluster "${name}" (${hint}); create it with ./tri up${name === "local" ? "" : ` --cluster ${name}`}`,
-  );
+  throw cliError("no-cluster", `no local cluster "${name}" (${hint})`, {
+    place: `${STATE_ROOT}/${name}`,
+    fix: `create it with ./tri up${name === "local" ? "" : ` --cluster ${name}`}`,
+  });
+}
+
+/** Throws if this user may not read local clusters, which would otherwise appear not to exist. */
+export function requireReadable(name: string): void {
+  statSync(clusterFile(name), { throwIfNoEntry: false });
 }
 
 /** Returns the names of all local clusters on this machine. */

@@ -1,5 +1,6 @@
 import { existsSync } from "node:fs";
 import { type Programs, createCgroup, enterCgroup, readHostFile } from "@trireme/machine";
+import { requirePorts, requireSpace } from "../doctor/preflight.ts";
 import { builtinImages, loadImages } from "../machine/images.ts";
 import { findPrograms } from "../machine/programs.ts";
 import type { Progress } from "../progress.ts";
@@ -12,15 +13,18 @@ import { joinHosts } from "./joining.ts";
 import { hostPid, keeperPid, localCgroup, startProcesses } from "./keeper.ts";
 import { createNetwork } from "./network.ts";
 import { waitForApi, waitForNodes } from "./readiness.ts";
+import { STATE_ROOT } from "./state.ts";
 
 /** Creates and starts the missing parts of a local cluster, and waits until it is ready. */
 export async function up(options: UpOptions, progress: Progress): Promise<ClusterPlan> {
   requireRoot();
   const programs = findPrograms();
+  requireSpace(`${STATE_ROOT}/${options.cluster}`);
   const plan = await choosePlan(options);
   rejectLegacy(plan);
   enterClusterCgroup(plan);
   const fresh = keeperPid(plan) === undefined;
+  if (fresh) await requireApiPorts(plan);
   if (fresh) await clearStaleState(plan);
   else await restoreHosts(plan);
   await progress.step("network", () => createNetwork(plan));
@@ -51,6 +55,15 @@ async function joinAndWait(plan: ClusterPlan, isNew: boolean, programs: Programs
   const recorded = await waitForApi(plan, isNew, progress);
   await joinHosts(plan, programs, recorded, progress);
   await waitForNodes(plan, progress);
+}
+
+/** Another program may have taken a port while the cluster was stopped. */
+async function requireApiPorts({ dir, shape }: ClusterPlan): Promise<void> {
+  const ports = [
+    [shape.httpsPort, "API"],
+    [shape.grpcPort, "gRPC API"],
+  ] as const;
+  await requirePorts(dir, ports, "127.0.0.1");
 }
 
 /** Removes state left behind by a machine shutdown or crash. */

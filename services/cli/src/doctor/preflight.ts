@@ -1,0 +1,42 @@
+import { type Machine, readHostFile } from "@trireme/machine";
+import { CliError, type Problem, cliError } from "../errors/problem.ts";
+import { freeBytes, requiredPorts } from "./facts.ts";
+import { type RequiredPort, describePort, listenError, takenPorts } from "./ports.ts";
+import { requireRootFor } from "./root.ts";
+
+/** The minimum for keys, logs and an empty store. `doctor` checks for the space that operation needs. */
+const MIN_FREE_MIB = 16;
+
+/**
+ * Reports conditions under which a machine's processes would crash repeatedly. A machine that has joined is not
+ * checked, because it must supervise its other processes even if one cannot start.
+ */
+export async function checkFirstStart(host: Machine, isJoining: boolean): Promise<void> {
+  const role = host.withNode === true ? undefined : host.role;
+  if (role !== "server") requireRootFor("a node");
+  if (readHostFile(host.dir) !== undefined) return;
+  requireSpace(host.dir);
+  // The server checks the address of a joining machine.
+  if (!isJoining && (await listenError(0, host.address)) === "EADDRNOTAVAIL") {
+    throw cliError("address-not-local", `no interface has the address ${host.address}`, {
+      place: `--address ${host.address}`,
+    });
+  }
+  await requirePorts(host.dir, requiredPorts(role), host.address);
+}
+
+export function requireSpace(dir: string): void {
+  const free = Math.floor(freeBytes(dir) / 1024 ** 2);
+  if (free >= MIN_FREE_MIB) return;
+  throw cliError("disk-full", `no space left: ${free} MiB are free, and a start needs ${MIN_FREE_MIB} MiB`, {
+    place: dir,
+  });
+}
+
+/** Throws if a process that does not belong to `dir` listens on one of the ports. */
+export async function requirePorts(dir: string, ports: readonly RequiredPort[], address: string): Promise<void> {
+  const problems = (await takenPorts(dir, ports, address))
+    .filter(({ listener }) => listener?.isOwn !== true)
+    .map((taken): Problem => ({ id: "port-in-use", place: `${address}:${taken.port}`, ...describePort(taken) }));
+  if (problems.length > 0) throw new CliError(problems);
+}
