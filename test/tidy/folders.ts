@@ -24,7 +24,7 @@ const FOLDER_LAYERS: Readonly<Record<string, readonly (readonly string[])[]>> = 
     ["objects"],
     ["local"],
     ["machine"],
-    ["access", "compose", "doctor", "monitoring"],
+    ["access", "completion", "compose", "doctor", "monitoring"],
     ["errors", "colour.ts", "progress.ts", "shell.ts", "stdin.ts", "table.ts"],
   ],
   "services/state-store": [

@@ -51,6 +51,12 @@ export const FAMILIES: readonly Family[] = [
   { names: ["doctor"], load: async () => [(await import("./doctor.ts")).doctorCommand()] },
   { names: ["test", "bench", "dev"], load: async () => (await import("./develop.ts")).developCommands() },
   { names: ["explain"], load: async () => [(await import("./explain.ts")).explainCommand()] },
+  { names: ["create"], load: async () => [(await import("./create.ts")).createCommand()] },
+  { names: ["version"], load: async () => [(await import("./version.ts")).versionCommand()] },
+  {
+    names: ["completion", "__complete"],
+    load: async () => (await import("./completion.ts")).completionCommands(createProgram),
+  },
 ];
 
 async function machineCommands(): Promise<readonly Command[]> {
