@@ -42,6 +42,8 @@ async function sessionOf(cluster: ClusterStatus, namespace: string, home: string
   return {
     release: "tri",
     cwd: dir,
+    // The marker of an error must be below the wrong token.
+    keepsSpaces: namespace.startsWith("tri-errors-"),
     env: { ...KUBECTL_ENV, PATH, ROOT, CLUSTER, HOME: home, KUBECONFIG: kubeconfig, NS: namespace, DIR: dir },
     names: new Map([
       [dir, "DIR"],

@@ -30,6 +30,8 @@ export interface Session {
   readonly cwd?: string;
   /** Environment variables for the commands. */
   readonly env: Readonly<Record<string, string>>;
+  /** Whether the width of columns is compared. */
+  readonly keepsSpaces?: boolean;
   /** Maps session-specific names to the names used in the transcript. */
   readonly names: ReadonlyMap<string, string>;
 }
@@ -101,7 +103,7 @@ async function runSession(steps: readonly Step[], session: Session): Promise<Map
         timeoutMs: 2 * COMMAND_TIMEOUT_MS,
       },
     );
-    const lines = normalised(stdout, session.names).split("\n");
+    const lines = normalised(stdout, session).split("\n");
     printed.set(step, [...trimmed(lines), ...(code === 0 ? [] : [`[exit ${code}]`])]);
   }
   return printed;
@@ -111,7 +113,7 @@ async function runSession(steps: readonly Step[], session: Session): Promise<Map
  * Replaces what differs between runs: the session's own names, addresses, ports, uids, versions, times, ages of seconds
  * and minutes (`AGE`), and generated parts of names (`HASH`, `RAND`). Columns keep their order, not their width.
  */
-function normalised(text: string, names: ReadonlyMap<string, string>): string {
+function normalised(text: string, { names, keepsSpaces }: Session): string {
   let out = text;
   for (const [name, called] of names) out = out.replaceAll(name, called);
   return (
@@ -133,7 +135,7 @@ function normalised(text: string, names: ReadonlyMap<string, string>): string {
       // Match whole-minute ages such as `5m`, but not CPU quantities, which look the same.
       .replaceAll(/(?<!cpu: *|\d)\b\d{1,3}m(?=\s|$|\))/gm, "AGE")
       .replaceAll(/ +$/gm, "")
-      .replaceAll(/(?<=\S) {2,}/g, "  ")
+      .replaceAll(/(?<=\S) {2,}/g, keepsSpaces === true ? "$&" : "  ")
   );
 }
 

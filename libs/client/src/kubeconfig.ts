@@ -152,5 +152,5 @@ function contentOf(entry: Entry, name: string): string | undefined {
 }
 
 function invalid(file: string, message: string): TriremeError {
-  return new TriremeError("BadRequest", `${file}: ${message}`);
+  return new TriremeError("BadRequest", `${file}: ${message}`, { details: { kind: "Config", name: file } });
 }

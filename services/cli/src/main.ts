@@ -7,9 +7,10 @@ import { reportFailure } from "./errors/report.ts";
 let running = "tri";
 process.on("uncaughtException", (error) => process.exit(reportFailure(error, running)));
 // A reader such as `head` may close the pipe early.
-process.stdout.on("error", (error: NodeJS.ErrnoException) =>
-  process.exit(error.code === "EPIPE" ? EXIT.brokenPipe : reportFailure(error, "stdout")),
-);
+process.stdout.on("error", (error: NodeJS.ErrnoException) => {
+  process.exitCode ??= error.code === "EPIPE" ? EXIT.brokenPipe : reportFailure(error, "stdout");
+  process.exit();
+});
 
 /** Runs a command. The `tri` script has already installed and built everything. */
 try {

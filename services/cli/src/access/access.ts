@@ -1,5 +1,7 @@
+import { X509Certificate } from "node:crypto";
 import { hasCode } from "@trireme/base";
 import { type ApiClient, type ContextSettings, type StreamingClient, createApiClient } from "@trireme/client";
+import { cliError } from "../errors/problem.ts";
 
 /** Access to a cluster. */
 export interface Access {
@@ -19,8 +21,25 @@ export function createAccess(
   tls: ContextSettings["tls"],
   { namespace = "default", token }: Partial<ContextSettings> = {},
 ): Access {
+  if (tls.cert !== undefined && token === undefined) rejectExpired(new X509Certificate(tls.cert));
   const client = createApiClient({ servers, tls, token, timing: TIMING, userAgent: "tri" });
   return { client, namespace, ca: tls.ca?.toString() };
+}
+
+/** A server reports an expired client certificate only as "Unauthorized". */
+function rejectExpired({ subject, validToDate }: X509Certificate): void {
+  const now = new Date();
+  if (validToDate >= now) return;
+  throw cliError(
+    "certificate-expired",
+    `the certificate expired at ${validToDate.toISOString()}; the time is ${now.toISOString()}`,
+    {
+      place: `client certificate ${subject.replaceAll("\n", ", ")}`,
+      fix:
+        "if this time is correct, delete admin.kubeconfig on a server, restart `tri server` and use the new file;\n" +
+        "for a local cluster, delete admin.kubeconfig and pki/admin.crt in /var/lib/trireme/NAME and run `tri up`",
+    },
+  );
 }
 
 /** Returns undefined instead of throwing NotFound. */

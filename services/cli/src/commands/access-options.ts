@@ -1,14 +1,16 @@
 import { existsSync } from "node:fs";
 import { homedir } from "node:os";
 import { delimiter, join } from "node:path";
-import { TriremeError } from "@trireme/base";
+import { hasCode } from "@trireme/base";
 import { type ContextSettings, clusterOfContext, contextSettings, loadKubeconfig } from "@trireme/client";
 import { sharedFolderOf } from "@trireme/pki";
 import { type Command, Option } from "commander";
 import { type Access, createAccess } from "../access/access.ts";
 import { chooseCluster } from "../access/choose-cluster.ts";
+import { problemsOf } from "../errors/classify.ts";
+import { CliError, cliError } from "../errors/problem.ts";
 import { adminAccess, localClusterAt } from "../local/api.ts";
-import { findCluster, readCluster } from "../local/state.ts";
+import { findCluster, readCluster, requireReadable } from "../local/state.ts";
 import { DATA_DIR, dataDirOption } from "./cluster-option.ts";
 
 /** Sources of credentials: a kubeconfig, a local cluster or a server's data directory. */
@@ -51,6 +53,9 @@ export function isServer(dataDir: string): boolean {
 async function runAndClose<T>(access: Access, work: (access: Access) => Promise<T>): Promise<T> {
   try {
     return await work(access);
+  } catch (cause) {
+    if (!hasCode(cause, "Unauthorized")) throw cause;
+    throw new CliError(problemsOf(cause, access.client.currentServer), { cause });
   } finally {
     access.client.close();
   }
@@ -60,7 +65,7 @@ async function openAccess(options: AccessOptions, isAdministrative: boolean): Pr
   const { cluster, context, dataDir, kubeconfig } = options;
   if (context !== undefined || kubeconfig !== undefined) {
     if (cluster !== undefined && cluster !== process.env.TRIREME_CLUSTER) {
-      throw new TriremeError("BadRequest", "--cluster cannot be combined with --context or --kubeconfig");
+      throw cliError("usage", "--cluster cannot be combined with --context or --kubeconfig");
     }
     const files = kubeconfig === undefined ? kubeconfigFiles().filter(existsSync) : [kubeconfig];
     return contextAccess(contextSettings(loadKubeconfig(files), context));
@@ -78,7 +83,9 @@ async function defaultAccess(dataDir: string, isAdministrative: boolean): Promis
   const isFromEnvironment = Boolean(process.env.KUBECONFIG);
   if (isFromEnvironment && name === undefined && !(isAdministrative && isServer(dataDir))) {
     const problem = config.files.length === 0 ? "no such file" : "no current context; add --context";
-    throw new TriremeError("BadRequest", `KUBECONFIG=${process.env.KUBECONFIG}: ${problem}`);
+    throw cliError("invalid-kubeconfig", `KUBECONFIG=${process.env.KUBECONFIG}: ${problem}`, {
+      place: process.env.KUBECONFIG,
+    });
   }
   const cluster = clusterOfContext(config, name ?? "");
   const address = URL.parse(cluster.server)?.host ?? "";
@@ -88,8 +95,9 @@ async function defaultAccess(dataDir: string, isAdministrative: boolean): Promis
   const chosen = chooseCluster({ own, context }, isAdministrative);
   if (chosen === "context") return contextAccess(contextSettings(config));
   if (chosen === undefined) {
-    throw new TriremeError(
-      "NotFound",
+    requireReadable("local");
+    throw cliError(
+      "no-cluster",
       `no cluster: ${dataDir} is not a server's data directory (--data-dir), KUBECONFIG is not set, and no local cluster exists`,
     );
   }

@@ -47,7 +47,7 @@ const BY_CODE: Partial<Record<ErrorCode, ErrorId>> = {
 };
 
 /** Libraries have no access to the catalogue. By convention, their messages end in "; " and an instruction. */
-const INSTRUCTION = /^(.+?); ((?:check|choose|create|delete|empty|remove|run|see|set|start|try|use|\.\/tri) .+)$/;
+const INSTRUCTION = /^(.+?); ((?:check|choose|copy|create|delete|empty|remove|run|see|set|start|try|use|\.\/tri) .+)$/;
 const ADDRESS = /(?<=^|\s)(?:[\w.-]+|\[[\da-f:]+\]):\d{1,5}\b/g;
 /** Maximum number of nested causes to inspect. */
 const MAX_CAUSES = 8;
@@ -78,6 +78,7 @@ function classify(error: TriremeError): Problem {
   const id = BY_CODE[error.code] ?? "unexpected";
   const { kind, name } = error.details;
   if (kind === undefined || name === undefined) return { id, message, fix, place: pathOf(error) };
+  if (kind === "Config" && error.code === "BadRequest") return { id: "invalid-kubeconfig", message, fix, place: name };
   const list = `check the name and the namespace (-n); \`tri get ${kind} -A\` lists all`;
   return { id, message, fix: id === "not-found" ? list : fix, place: `${kind.toLowerCase()}/${name}` };
 }

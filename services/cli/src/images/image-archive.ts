@@ -1,6 +1,6 @@
 import { createHash } from "node:crypto";
 import { type FileHandle, open } from "node:fs/promises";
-import { TriremeError } from "@trireme/base";
+import { cliError } from "../errors/problem.ts";
 import { type TarFile, indexTar, readAt } from "./tar-index.ts";
 
 const OCI = "application/vnd.oci.image";
@@ -82,7 +82,7 @@ export class ImageArchive {
       return [...found.values()];
     }
     if (!this.entries.has("manifest.json")) {
-      throw new TriremeError("Invalid", "the archive has neither index.json (OCI) nor manifest.json (docker save)");
+      throw cliError("invalid-archive", "the archive has neither index.json (OCI) nor manifest.json (docker save)");
     }
     const images = (await this.json("manifest.json")) as readonly DockerImage[];
     return Promise.all(images.map((image) => this.dockerImage(image, architectures)));
@@ -141,7 +141,7 @@ export class ImageArchive {
 
   private async json(path: string): Promise<unknown> {
     const { size, offset } = this.entry(path);
-    if (size > MAX_JSON) throw new TriremeError("Invalid", `${path} in the archive exceeds ${MAX_JSON} bytes`);
+    if (size > MAX_JSON) throw cliError("invalid-archive", `${path} in the archive exceeds ${MAX_JSON} bytes`);
     return JSON.parse((await readAt(this.file, offset, size)).toString());
   }
 
@@ -163,7 +163,7 @@ export class ImageArchive {
 
   private entry(path: string): TarFile {
     const entry = this.entries.get(path);
-    if (entry === undefined) throw new TriremeError("Invalid", `the archive is incomplete: it has no ${path}`);
+    if (entry === undefined) throw cliError("invalid-archive", `the archive is incomplete: it has no ${path}`);
     return entry;
   }
 }
@@ -175,9 +175,11 @@ function blobOf(content: Buffer): Blob {
   return { digest, size: content.length, read: async (at, size) => content.subarray(at, at + size) };
 }
 
-function otherPlatform(found: readonly (string | undefined)[], wanted: readonly string[]): TriremeError {
+function otherPlatform(found: readonly (string | undefined)[], wanted: readonly string[]): Error {
   const names = found.join(", ") || "no platform";
-  return new TriremeError("Invalid", `the image is for ${names}, but the nodes are ${wanted.join(", ")}`);
+  return cliError("wrong-architecture", `the image is for ${names}, but the nodes are ${wanted.join(", ")}`, {
+    fix: `build or pull the image with --platform linux/${wanted[0]}, and push it again`,
+  });
 }
 
 function describe({ digest, size }: Blob, mediaType: string): Descriptor {

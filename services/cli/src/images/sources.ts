@@ -7,6 +7,8 @@ import type { Readable } from "node:stream";
 import { pipeline } from "node:stream/promises";
 import { createGunzip } from "node:zlib";
 import { TriremeError } from "@trireme/base";
+import { problemsOf } from "../errors/classify.ts";
+import { CliError, cliError } from "../errors/problem.ts";
 import { run } from "../shell.ts";
 import { GZIP_MAGIC } from "./image-archive.ts";
 import { readAt } from "./tar-index.ts";
@@ -39,6 +41,8 @@ export async function withSource<T>(source: string, work: (source: Source) => Pr
     const uncompressed = join(dir, "uncompressed.tar");
     await pipeline(createReadStream(path), createGunzip(), createWriteStream(uncompressed));
     return await work({ path: uncompressed });
+  } catch (cause) {
+    throw new CliError(problemsOf(cause, source === "-" ? "stdin" : source), { cause });
   } finally {
     await rm(dir, { recursive: true, force: true });
   }
@@ -52,7 +56,9 @@ async function save(name: string, path: string): Promise<void> {
     if (found?.code === 0) return writeOutput([engine, "save", name], path);
     failures.push(`${engine} ${found === undefined ? "is not installed" : `has no such image`}`);
   }
-  throw new TriremeError("NotFound", `${name}: no such file, and ${failures.join(", and ")}`);
+  throw cliError("image-not-found", `${name}: no such file, and ${failures.join(", and ")}`, {
+    fix: "check the name (`docker images`), build the image, or pass the path of an archive",
+  });
 }
 
 async function writeOutput([program = "", ...args]: readonly string[], path: string): Promise<void> {

@@ -1,6 +1,6 @@
 import type { FileHandle } from "node:fs/promises";
 import { join, normalize } from "node:path";
-import { TriremeError } from "@trireme/base";
+import { cliError } from "../errors/problem.ts";
 
 const BLOCK = 512;
 
@@ -30,13 +30,13 @@ export async function indexTar(archive: FileHandle): Promise<ReadonlyMap<string,
   for (let at = 0; ;) {
     const header = await readAt(archive, at, BLOCK);
     if (header.length < BLOCK || header[0] === 0) break;
-    if (textOf(header, 257, 5) !== "ustar") throw new TriremeError("Invalid", "the file is not a tar archive");
+    if (textOf(header, 257, 5) !== "ustar") throw cliError("invalid-archive", "the file is not a tar archive");
     const type = textOf(header, 156, 1);
     const size = Number(extension.size ?? sizeOf(header));
     const offset = at + BLOCK;
     at = offset + Math.ceil(size / BLOCK) * BLOCK;
     if (type === "x" || type === "L" || type === "K") {
-      if (size > MAX_EXTENSION) throw new TriremeError("Invalid", "the tar archive has an oversized header");
+      if (size > MAX_EXTENSION) throw cliError("invalid-archive", "the tar archive has an oversized header");
       extension = { ...extension, ...parseExtension(type, await readAt(archive, offset, size)) };
       continue;
     }

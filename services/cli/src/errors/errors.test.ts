@@ -1,0 +1,53 @@
+import { readFileSync } from "node:fs";
+import { TriremeError } from "@trireme/base";
+import { expect, it } from "vitest";
+import { painter } from "../colour.ts";
+import { CATALOGUE, type ErrorId } from "./catalogue.ts";
+import { problemsOf } from "./classify.ts";
+import { renderProblem } from "./render.ts";
+
+it.each([
+  ["ctr failed: write /x: no space left on device", "disk-full", undefined],
+  ["listen EADDRINUSE: address already in use 127.0.0.1:8080", "port-in-use", "127.0.0.1:8080"],
+  ["EACCES: permission denied, mkdir '/var/lib/trireme/host'", "needs-root", undefined],
+  ["EACCES: permission denied, open 'a.yaml'", "permission-denied", undefined],
+  ["failed to run nft: spawn nft ENOENT", "missing-program", "nft"],
+  ["GET /: no apiserver is reachable: a:6443: certificate has expired", "certificate-expired", "a:6443"],
+  ["GET /: no apiserver is reachable: a:6443: timeout; b:6443: timeout", "server-unreachable", "a:6443, b:6443"],
+  ["x is not a function", "unexpected", undefined],
+])("classifies %j", (message, id, place) => {
+  expect(problemsOf(new Error(message))).toEqual([{ id, message, place }]);
+});
+
+it("uses the instruction at the end of a message as the fix", () => {
+  expect(problemsOf(new TriremeError("Timeout", "no start; see a.log"), "tri up")).toEqual([
+    { id: "unavailable", message: "no start", fix: "see a.log", place: "tri up" },
+  ]);
+});
+
+it("marks a token in a long line, and prints no escape sequences of the file", () => {
+  const text = `${"a".repeat(5000)}\u001b wrong: ${"b".repeat(5000)}`;
+  const place = { file: "f", line: 1, column: 5003, text };
+  const [, , source = "", marker = ""] = renderProblem({ id: "yaml-syntax", message: "m", place }, painter({})).split(
+    "\n",
+  );
+  expect(source.slice(marker.indexOf("^") - 2, marker.length)).toBe("? wrong");
+  expect(source.length).toBeLessThan(120);
+});
+
+it.each([
+  [true, {}, true],
+  [true, { NO_COLOR: "" }, true],
+  [true, { NO_COLOR: "1" }, false],
+  [true, { TERM: "dumb" }, false],
+  [false, {}, false],
+])("colour with terminal %s and environment %j: %s", (isTTY, env, isColoured) => {
+  expect(painter({ isTTY }, env)("red", "x") !== "x").toBe(isColoured);
+});
+
+it("has the errors of the script tri in the catalogue", () => {
+  const script = readFileSync(new URL("../../../../tri", import.meta.url), "utf8");
+  const ids = script.replaceAll(/^ *#.*/gm, "").match(/(?<=\bfail )\S+/g) ?? [];
+  expect(ids).toContain("needs-root");
+  for (const id of ids) expect(script).toContain(`[${id}]="${CATALOGUE[id as ErrorId].title}"`);
+});
