@@ -44,6 +44,7 @@ function differences({ manifest, before, after }: Change): string[] {
 function toYaml(object: KubeObject, other: KubeObject | undefined, side: string): string {
   const shown = desiredState(object);
   Reflect.deleteProperty(shown.metadata.annotations ?? {}, LAST_APPLIED);
+  if (Object.keys(shown.metadata.annotations ?? {}).length === 0) Reflect.deleteProperty(shown.metadata, "annotations");
   for (const field of object.kind === "Secret" ? (["data", "stringData"] as const) : []) {
     const values = (shown as Secret)[field] ?? {};
     for (const [key, value] of Object.entries(values)) {

@@ -102,7 +102,12 @@ function diagnose(pod: Pod): Diagnosis | undefined {
       const hasLog = one.state?.waiting === undefined || one.lastState?.terminated !== undefined;
       return { ...diagnoseContainer(one), container: { pod: pod.metadata.name, name: one.name, hasLog } };
     });
-  return found.find((one) => one.phase === "failing") ?? found[0] ?? { phase: "starting", status: "Starting" };
+  const starting: Diagnosis = { phase: "starting", status: "Starting", ...found[0] };
+  const isInitializing = initializing.some(({ ready }) => !ready);
+  return (
+    found.find((one) => one.phase === "failing") ??
+    (isInitializing ? { ...starting, status: "Initializing" } : starting)
+  );
 }
 
 function diagnoseContainer({ state, lastState, restartCount }: ContainerStatus): Diagnosis {

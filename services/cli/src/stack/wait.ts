@@ -16,6 +16,8 @@ const MAX_POLL_MS = 500;
 const LOG_INTERVAL_MS = 3_000;
 const MAX_LOG_LENGTH = 300;
 
+const UNKNOWN: ServiceState = { phase: "starting", status: "Cannot be read from the API", ready: 0, desired: 0 };
+
 export interface WaitOptions {
   readonly timeoutMs: number;
   /** How long all services must stay ready. A container without a probe is ready until it crashes. */
@@ -62,8 +64,6 @@ export async function waitForServices(
     await sleep(Math.min(MAX_POLL_MS, MIN_POLL_MS + (now - start) / 20));
   }
 }
-
-const UNKNOWN: ServiceState = { phase: "starting", status: "Cannot be read from the API", ready: 0, desired: 0 };
 
 async function observe(client: ApiClient, services: readonly Tracked[]): Promise<void> {
   for (const [namespace, group] of Map.groupBy(services, ({ manifest }) => namespaceOf(manifest.object))) {
