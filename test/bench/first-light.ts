@@ -16,6 +16,7 @@ import {
   applyText,
 } from "../e2e/cluster.ts";
 import { expectThat, within } from "../e2e/process.ts";
+import { median } from "./report/figures.ts";
 
 const ROUNDS = Number(process.env["TRIREME_BENCH_ROUNDS"] ?? 5);
 const MANIFEST = `
@@ -35,8 +36,6 @@ spec:
           readinessProbe: { httpGet: { path: /, port: 8080 }, periodSeconds: 1 }
           resources: { requests: { cpu: 10m, memory: 8Mi } }
 `;
-
-const median = (values: readonly number[]): number => values.toSorted((a, b) => a - b)[Math.floor(values.length / 2)]!;
 
 function print(figure: string, unit: string, runs: readonly number[], peers: Record<string, number>): void {
   const rounded = runs.map((value) => Number(value.toFixed(2)));

@@ -4,7 +4,7 @@ import { type ApiClient, type ServerSwitch, createApiClient } from "@trireme/cli
 import { ServerDirectory } from "@trireme/controller";
 import { silentLogger } from "@trireme/telemetry";
 import { parse } from "yaml";
-import type { Any } from "./cluster.ts";
+import { type Any, adminCredentials, status } from "./cluster.ts";
 
 export interface FollowingClient {
   readonly client: ApiClient & ServerSwitch;
@@ -35,4 +35,11 @@ export async function followingClient(kubeconfig: string): Promise<FollowingClie
       client.close();
     },
   };
+}
+
+/** Creates an administrator's client that bypasses the load balancer. It prefers the first server. */
+export async function adminClient(): Promise<ApiClient> {
+  const { server: _, ...tls } = await adminCredentials();
+  const servers = (await status()).servers.map(({ endpoints }) => endpoints.https);
+  return createApiClient({ servers, ...tls, userAgent: "test" });
 }

@@ -2,6 +2,7 @@
 import { readFileSync } from "node:fs";
 import { sleep } from "@trireme/base";
 import { type ClusterStatus, status } from "../../e2e/cluster.ts";
+import { median } from "../report/figures.ts";
 
 const READINGS = 5;
 const INTERVAL_MS = 2_000;
@@ -33,7 +34,6 @@ export async function medians(read: (cluster: ClusterStatus) => Map<string, Memo
     if (i > 0) await sleep(INTERVAL_MS);
     readings.push(read(await status()));
   }
-  const median = (values: readonly number[]): number => values.toSorted((a, b) => a - b)[values.length >> 1]!;
   return new Map(
     [...readings[0]!.keys()].map((figure) => {
       const all = readings.map((one) => one.get(figure)!);

@@ -4,6 +4,14 @@ export function median(values: readonly number[]): number {
   return values.toSorted((a, b) => a - b)[values.length >> 1]!;
 }
 
+export const ROUNDS = 3;
+
+export async function medianOfRounds(measure: () => Promise<number>): Promise<number> {
+  const values: number[] = [];
+  while (values.length < ROUNDS) values.push(await measure());
+  return median(values);
+}
+
 /** Prints a figure with four significant digits, and its ratio to a baseline that was measured in the same run. */
 export function printFigure(line: {
   readonly bench: string;
