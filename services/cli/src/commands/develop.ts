@@ -26,7 +26,10 @@ function testCommand(): Command {
         process.env["TRIREME_TEST_SHARE"] = "ci";
       }
       const only = suite === undefined ? undefined : { ...suiteOf(suite), ci: extra };
-      const results = await runSuites(root, only === undefined ? SUITES : [only]);
+      const results = await runSuites(
+        root,
+        only === undefined ? SUITES.filter(({ isManual }) => isManual !== true) : [only],
+      );
       process.stdout.write(`\n${summary(results)}`);
       if (results.some((result) => result.failed > 0)) process.exitCode = 1;
     });

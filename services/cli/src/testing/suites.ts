@@ -10,6 +10,8 @@ import { type SuiteResult, type VitestReport, countLines, countReport } from "./
 export interface Suite {
   readonly name: string;
   readonly help: string;
+  /** Whether the suite is left out of a full run. */
+  readonly isManual?: boolean;
   /** Arguments passed to this suite in a full run. */
   readonly ci?: readonly string[];
   /**
@@ -41,7 +43,7 @@ const IDLE = ["setpriv", "--pdeathsig", "TERM", "chrt", "--idle", "0"] as const;
 /** Unit tests spend about half of their time waiting, so two workers keep a core busy. */
 const UNIT_WORKERS = 2 * availableParallelism();
 
-/** The suites that run in CI, with the fast ones first. */
+/** The suites, with the fast ones first. */
 export const SUITES: readonly Suite[] = [
   { name: "check", help: "proto lint, types, lint, format, nothing unused", run: runChecks },
   vitestSuite("unit", "one module at a time", [`--maxWorkers=${UNIT_WORKERS}`]),
@@ -60,6 +62,12 @@ export const SUITES: readonly Suite[] = [
   },
   vitestSuite("e2e", "a local cluster with real clients"),
   chaosSuite(),
+  {
+    name: "soak",
+    help: "writes, rollouts and faults for an hour, to find leaks; not in CI: --minutes N, --seed N",
+    isManual: true,
+    run: (root, extra) => runScript("soak", [process.execPath, "test/soak/main.ts"], root, extra),
+  },
   {
     name: "faults",
     help: "the store's processes under faults F1-F26: [F1 F7 ...] [--rounds N]",

@@ -1,0 +1,44 @@
+import { readdirSync } from "node:fs";
+import { dirname } from "node:path";
+import { memoryOf } from "../bench/memory/readings.ts";
+import { MIB } from "../bounds/report.ts";
+import type { ClusterStatus } from "../e2e/cluster.ts";
+import { run } from "../e2e/process.ts";
+
+export const MEASURED_HOSTS = ["server1", "node1"];
+
+/** A measurement. `limit` returns the highest acceptable value, given an earlier one. */
+export interface Usage {
+  readonly name: string;
+  readonly unit: "MB" | "";
+  readonly value: number;
+  readonly limit: (earlier: number) => number;
+}
+
+/** Memory varies with garbage collections and snapshots. */
+const memoryLimit = (earlier: number): number => earlier * 1.1 + 8 * MIB;
+/** A failover moves the connections of whole hosts to another server. */
+const descriptorLimit = (earlier: number): number => Math.ceil(earlier * 1.25) + 10;
+/** The WAL grows and shrinks by segments of 64 MiB. */
+const SERVER_DISK_SLACK = 72 * MIB;
+const NODE_DISK_SLACK = 8 * MIB;
+
+/** Reads the resource usage of the measured hosts. Throws if one of their processes has exited. */
+export async function readUsage({ servers, nodes, kubeconfig }: ClusterStatus): Promise<Usage[]> {
+  const usages: Usage[] = [];
+  for (const host of [...servers, ...nodes].filter(({ name }) => MEASURED_HOSTS.includes(name))) {
+    for (const [program, pid] of Object.entries(host.pids)) {
+      const name = `${host.name}/${program}`;
+      usages.push(
+        { name: `${name} memory`, unit: "MB", value: memoryOf(pid).pss, limit: memoryLimit },
+        { name: `${name} descriptors`, unit: "", value: readdirSync(`/proc/${pid}/fd`).length, limit: descriptorLimit },
+      );
+    }
+    // `du` prints the total even if a file disappears while it runs.
+    const { stdout } = await run("du", ["-sxB1", `${dirname(kubeconfig)}/hosts/${host.name}`]);
+    const slack = "leader" in host ? SERVER_DISK_SLACK : NODE_DISK_SLACK;
+    const value = Number.parseInt(stdout, 10);
+    usages.push({ name: `${host.name} disk`, unit: "MB", value, limit: (earlier) => earlier + slack });
+  }
+  return usages;
+}
