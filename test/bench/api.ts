@@ -13,7 +13,7 @@ import { medianOfRounds, printFigure } from "./report/figures.ts";
 
 const CLIENTS = [1, 64, 1000];
 const ROUND_MS = 2000;
-const LISTED_OBJECTS = 100;
+const LISTED_OBJECTS = 20;
 const VALUE = "x".repeat(256);
 
 /** The operations that both the API and the store offer. Collections are namespaces or key prefixes. */

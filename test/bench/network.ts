@@ -15,7 +15,7 @@ import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
 import { INGRESS_PORTS } from "@trireme/api";
 import { must } from "../e2e/process.ts";
-import { median } from "./store/jobs.ts";
+import { median } from "./report/figures.ts";
 
 const ROUNDS = Number(process.env["TRIREME_BENCH_ROUNDS"] ?? 9);
 const SECONDS = process.env["TRIREME_BENCH_SECONDS"] ?? "3";

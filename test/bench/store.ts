@@ -9,7 +9,8 @@ import { fork } from "node:child_process";
 import { fileURLToPath } from "node:url";
 import { type Loss, outage } from "./store/failover.ts";
 import { cpuSeconds } from "./store/kernel.ts";
-import { type ClientLibrary, type Job, type Operation, type Sample, type Target, median } from "./store/jobs.ts";
+import { median } from "./report/figures.ts";
+import { type ClientLibrary, type Job, type Operation, type Sample, type Target } from "./store/jobs.ts";
 import { LoopbackStores, type Program } from "./store/loopback.ts";
 import { fill, recovery, resident } from "./store/recovery.ts";
 
