@@ -3,15 +3,16 @@ import { join } from "node:path";
 import { Metadata, type ServiceError, credentials, status } from "@grpc/grpc-js";
 import { readKeyPair } from "@trireme/pki";
 import {
-  ManifestServiceClient,
   type ApplyResponse,
   type BindBatchResponse,
   type DeleteResponse,
   type GetResponse,
   type ListResponse,
+  ManifestServiceClient,
   type PatchResponse,
   type ScaleResponse,
   type WatchResponse,
+  type WhyResponse,
 } from "@trireme/proto/trireme/api/v1/manifest";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { type ServerFixture, startServer } from "../server-fixture.ts";
@@ -214,6 +215,13 @@ describe("ManifestService", () => {
     await expect(bind(metadata)).rejects.toMatchObject({ code: status.FAILED_PRECONDITION });
     const { results } = await bind(new Metadata());
     expect(results.map((one) => one.error?.reason ?? "bound")).toEqual(["bound", "bound", "NotFound"]);
+  });
+
+  it("explains a pending pod", async () => {
+    await apply("apiVersion: v1\nkind: Pod\nmetadata: {name: pending}\nspec: {containers: [{name: c, image: x}]}\n");
+    const object = { resource: PODS, namespace: "default", name: "pending" };
+    const { diagnosis } = await call<WhyResponse>((done) => clientOf("admin").why({ object }, done));
+    expect(diagnosis).toMatchObject({ object: "pod/pending", healthy: false, message: "fits on no node" });
   });
 
   it("rejects missing credentials and forbidden calls", async () => {

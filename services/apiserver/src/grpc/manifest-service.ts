@@ -9,12 +9,13 @@ import { encode, encodeEvent, encodeServed, encodeStored, errorStatusOf } from "
 import { type CallHandler, send } from "./call-handler.ts";
 import { streamMethods } from "./stream-service.ts";
 import { objectTargetOf, patchTypeOf, required, targetOf, withSubresource } from "./targets.ts";
+import { whyMethod } from "./why.ts";
 
 /** Maximum number of attempts when a scale update conflicts. */
 const SCALE_TRIES = 5;
 
 type ScaleDocument = KubeObject & { spec: { replicas: number } };
-type ReadMethods = Pick<ManifestServiceServer, "get" | "list" | "watch" | "logs">;
+type ReadMethods = Pick<ManifestServiceServer, "get" | "list" | "watch" | "logs" | "why">;
 type WriteMethods = Pick<ManifestServiceServer, "apply" | "patch" | "delete" | "scale" | "bindBatch">;
 
 /** Returns the methods of `trireme.api.v1.ManifestService`. */
@@ -46,6 +47,7 @@ function readMethods(pipeline: RequestPipeline, calls: CallHandler): ReadMethods
         objects: readable ? items.map((item) => item.object!) : [],
       };
     }),
+    why: whyMethod(pipeline, calls),
     watch: calls.stream("watch", async ({ caller, signal, turn }, call) => {
       const { namespace, labelSelector, fieldSelector, resourceVersion, allowBookmarks, readable } = call.request;
       const of = await targetOf(catalog, call.request.resource, namespace);

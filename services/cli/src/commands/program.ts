@@ -29,6 +29,7 @@ export const FAMILIES: readonly Family[] = [
   { names: ["ps"], load: async () => [(await import("./ps.ts")).psCommand()] },
   { names: ["open"], load: async () => [(await import("./open.ts")).openCommand()] },
   { names: ["describe"], load: async () => [(await import("./describe.ts")).describeCommand()] },
+  { names: ["why"], load: async () => [(await import("./why.ts")).whyCommand()] },
   { names: ["events"], load: async () => [(await import("./events.ts")).eventsCommand()] },
   { names: ["top"], load: async () => [(await import("./top.ts")).topCommand()] },
   { names: ["logs"], load: async () => [(await import("./logs.ts")).logsCommand()] },

@@ -1,0 +1,50 @@
+import type { PersistentVolumeClaim } from "@trireme/api";
+import { type Diagnosis, type Fix, healthy, problem } from "./diagnosis.ts";
+import { type Facts, lastWarning, named } from "./facts.ts";
+import { fixIn, sh } from "./fixes.ts";
+
+/** The class that every cluster is created with. */
+const LOCAL_CLASS = "local-path";
+
+/** Returns undefined for a claim that only waits for its first pod to be scheduled. */
+export function diagnoseClaim(facts: Facts, claim: PersistentVolumeClaim): Diagnosis | undefined {
+  const { storageClassName: className, volumeName, accessModes = [] } = claim.spec;
+  if (claim.status?.phase === "Bound") return healthy(claim, `is bound to volume ${volumeName}`);
+  if (claim.status?.phase === "Lost") {
+    const fixes = [fixIn(claim, "Restore it from a backup", sh`tri volume restore ${claim.metadata.name}`)];
+    return problem(claim, `has lost its volume ${volumeName}`, { fixes });
+  }
+  const warning = lastWarning(facts, claim);
+  const pending = (cause: string, fix: Fix, details = warning === undefined ? [] : [warning]): Diagnosis =>
+    problem(claim, `is pending: ${cause}`, { details, fixes: [fix] });
+  const useLocal = recreate(claim, `the class ${LOCAL_CLASS}`, { storageClassName: LOCAL_CLASS });
+  if (volumeName) {
+    const fix = recreate(claim, "a new volume", { volumeName: null, storageClassName: LOCAL_CLASS });
+    return pending(`volume ${volumeName} does not exist, is in use or does not match`, fix);
+  }
+  if (!className) return pending("it has no StorageClass, and no existing volume matches it", useLocal);
+  const storageClass = named(facts.classes, className);
+  if (facts.classes !== undefined && storageClass === undefined) {
+    const names = facts.classes.map(({ metadata }) => metadata.name).join(", ");
+    return pending(`StorageClass "${className}" does not exist`, useLocal, [`existing classes: ${names}`]);
+  }
+  if (storageClass?.provisioner !== named(facts.classes, LOCAL_CLASS)?.provisioner) {
+    return pending(`provisioner ${storageClass?.provisioner} has not provided a volume`, useLocal);
+  }
+  if (accessModes.some((mode) => mode.endsWith("Many"))) {
+    const fix = recreate(claim, "ReadWriteOnce, which pods on one node can share", { accessModes: ["ReadWriteOnce"] });
+    return pending(`volumes of class ${className} are on one node and cannot be ${accessModes.join(", ")}`, fix);
+  }
+  if (warning === undefined) return undefined;
+  const plain = { volumeMode: "Filesystem", selector: null, storageClassName: LOCAL_CLASS };
+  return pending("its volume cannot be created", recreate(claim, "a plain local volume", plain));
+}
+
+/** The spec of a claim is immutable. A pending claim has no data, so it is safe to recreate. */
+function recreate({ metadata }: PersistentVolumeClaim, description: string, spec: object): Fix {
+  const patch = sh`kubectl patch pvc/${metadata.name} -n ${metadata.namespace} -p ${{ spec }}`;
+  return {
+    description: `Recreate the claim with ${description}`,
+    command: `${patch} --dry-run=client -o json | kubectl replace --force -f -`,
+  };
+}

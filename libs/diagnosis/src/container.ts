@@ -1,0 +1,155 @@
+import { type Container, type ContainerStatus, type Pod, registryOf } from "@trireme/api";
+import { amountsOf } from "@trireme/scheduling";
+import { type Diagnosis, type Fix, formatAmount, problem } from "./diagnosis.ts";
+import { type Facts, lastWarning } from "./facts.ts";
+import { changePod, containerPatch, fixIn, fixesForMessage, sh } from "./fixes.ts";
+
+/** One container of a pod. */
+export interface Subject {
+  readonly facts: Facts;
+  readonly pod: Pod;
+  readonly container: Container;
+  readonly status: ContainerStatus | undefined;
+  readonly isInit: boolean;
+}
+
+type Termination = NonNullable<NonNullable<ContainerStatus["state"]>["terminated"]>;
+type ProbeField = "readinessProbe" | "livenessProbe" | "startupProbe";
+
+/** Exit codes after SIGTERM and SIGKILL, and of a process that handles SIGTERM. */
+const STOPPED_CODES = [143, 137, 0];
+
+/** Explains why a container is not ready. */
+export function diagnoseContainer(subject: Subject): Diagnosis {
+  const { facts, pod, container, status } = subject;
+  const { waiting, running, terminated } = status?.state ?? {};
+  if (/Image/.test(waiting?.reason ?? "")) return diagnosePull(subject);
+  const probe = status?.started === false ? "startupProbe" : "readinessProbe";
+  const failingProbe = running === undefined ? undefined : diagnoseProbe(subject, probe, "is not ready");
+  const exit = terminated ?? status?.lastState?.terminated;
+  const isBlocked = waiting?.reason?.startsWith("CreateContainer") === true;
+  if (failingProbe !== undefined) return failingProbe;
+  if (exit !== undefined && !isBlocked) return diagnoseExit(subject, exit);
+  if (running !== undefined) {
+    return problem(
+      pod,
+      `is starting: ${nameOf(subject)} is running, but not ${subject.isInit ? "done" : "ready"} yet`,
+      {
+        log: { pod: pod.metadata.name, container: container.name, previous: false },
+      },
+    );
+  }
+  const message = waiting?.message ?? lastWarning(facts, pod, /^Failed(?!Scheduling)/);
+  if (message === undefined) return problem(pod, `is starting: ${nameOf(subject)} is being created`);
+  const fixes = message.includes("runAsNonRoot")
+    ? [change(subject, "Run it as another user", "user", { securityContext: { runAsUser: 1000 } })]
+    : fixesForMessage(pod, message);
+  return problem(pod, `cannot start ${nameOf(subject)}: ${message}`, { fixes });
+}
+
+function diagnosePull(subject: Subject): Diagnosis {
+  const { facts, pod, container, status } = subject;
+  const image = container.image ?? "";
+  const message = lastWarning(facts, pod, /Failed to pull/) ?? status?.state?.waiting?.message ?? "";
+  const fixes = [
+    change(subject, "Correct the name of the image", "image", { image: "IMAGE" }),
+    { description: "Or, if you built it on this machine, push it", command: sh`tri image push ${image}` },
+  ];
+  if (message.includes("credentials")) {
+    const create = sh`kubectl create secret docker-registry registry --docker-server=${registryOf(image)}`;
+    const patch = { imagePullSecrets: [{ name: "registry" }] };
+    fixes.push(
+      fixIn(pod, "Or, if it is private, store a login", `${create} --docker-username=USER --docker-password=PASSWORD`),
+      changePod(facts, pod, { description: "Then use that login", patch }),
+    );
+  }
+  if (message.includes("already present")) {
+    fixes.unshift(change(subject, "Use the image on the node", "pull_policy", { imagePullPolicy: "IfNotPresent" }));
+  }
+  return problem(pod, `cannot pull the image ${image} of ${nameOf(subject)}`, { details: [message], fixes });
+}
+
+/** Explains the latest exit of a container. */
+export function diagnoseExit(subject: Subject, { reason, exitCode = 0, message }: Termination): Diagnosis {
+  const { pod, container, status } = subject;
+  const name = nameOf(subject);
+  const outcome = pod.spec.restartPolicy === "Never" ? "has failed" : "keeps restarting";
+  const restarts = status?.restartCount ? [`restarts: ${status.restartCount}`] : [];
+  const details = [...(message ? [message.trim()] : []), ...restarts];
+  const explain = (cause: string, fixes: Fix[], rest: Partial<Diagnosis> = {}): Diagnosis =>
+    problem(pod, `${outcome}: ${name} ${cause}`, { details, fixes, ...rest });
+  const setCommand = (text: string): Fix => change(subject, text, "command", { command: ["PROGRAM", "ARGUMENT"] });
+  if (reason === "OOMKilled") {
+    const limit = amountsOf(container.resources?.limits)["memory"];
+    const [field, memory] =
+      limit === undefined ? ["requests", "AMOUNT"] : ["limits", formatAmount("memory", 2 * limit)];
+    const fix = change(subject, "Give it more memory", "deploy.resources", { resources: { [field]: { memory } } });
+    const exceeded = limit === undefined ? "the node's memory" : `its memory limit of ${formatAmount("memory", limit)}`;
+    return explain(`was killed for exceeding ${exceeded}`, [fix]);
+  }
+  if (reason === "StartError") return explain("cannot run its command", [setCommand("Use a program of the image")]);
+  const killedBy = diagnoseProbe(subject, "livenessProbe", outcome) ?? diagnoseProbe(subject, "startupProbe", outcome);
+  if (killedBy !== undefined && STOPPED_CODES.includes(exitCode)) return killedBy;
+  const previous = status?.state?.terminated === undefined;
+  const log = { pod: pod.metadata.name, container: container.name, previous };
+  if (exitCode === 0) {
+    const fix = setCommand("Run a program that stays in the foreground (or use a Job for a one-off task)");
+    return explain("exits with code 0, but is expected to keep running", [fix], { log });
+  }
+  const readLog = sh`tri logs pod/${log.pod} -c ${log.container}` + (previous ? " --previous" : "");
+  const fixes = [
+    change(subject, "If a setting is missing, add it", "environment", { env: [{ name: "NAME", value: "VALUE" }] }),
+    fixIn(pod, "Read the whole log", readLog),
+  ];
+  return explain(`exited with code ${exitCode}`, fixes, { log });
+}
+
+/** Returns undefined unless the probe has failed. */
+function diagnoseProbe(subject: Subject, field: ProbeField, outcome: string): Diagnosis | undefined {
+  const { facts, pod, container } = subject;
+  const kind = field.replace("Probe", "");
+  const failure = lastWarning(facts, pod, new RegExp(`^Unhealthy: ${kind}`, "i"));
+  const probe = container[field];
+  if (probe === undefined || failure === undefined) return undefined;
+  const [description, patch] = probeChange(container, probe, failure);
+  const { httpGet, tcpSocket, grpc, exec } = probe;
+  const request = httpGet === undefined ? "connects to" : `requests ${httpGet.path} on`;
+  const action = exec ? `runs ${exec.command?.join(" ")}` : `${request} port ${(httpGet ?? tcpSocket ?? grpc)?.port}`;
+  return problem(pod, `${outcome}: the ${kind} probe of ${nameOf(subject)} fails`, {
+    details: [`the probe ${action}`, failure.trim()],
+    fixes: [change(subject, description, "healthcheck", { [field]: patch })],
+    log: { pod: pod.metadata.name, container: container.name, previous: false },
+  });
+}
+
+function probeChange(
+  container: Container,
+  probe: NonNullable<Container[ProbeField]>,
+  failure: string,
+): [string, object] {
+  if (/time(d )?out|deadline/i.test(failure)) {
+    return ["Give the probe more time", { timeoutSeconds: 5 * (probe.timeoutSeconds ?? 1) }];
+  }
+  const action = (["httpGet", "tcpSocket", "grpc"] as const).find((key) => probe[key] !== undefined);
+  if (action === undefined) {
+    return ["If the application works, correct the probe", { exec: { command: ["PROGRAM", "ARGUMENT"] } }];
+  }
+  if (failure.includes("statuscode")) {
+    return ["If the application works, probe a path that returns 200", { httpGet: { path: "/PATH" } }];
+  }
+  const { ports = [] } = container;
+  const isDeclared = ports.some(({ name, containerPort }) => [name, containerPort].includes(probe[action]?.port));
+  if (ports.length > 0 && !isDeclared) {
+    return ["Probe the port that the container declares", { [action]: { port: ports[0]!.containerPort } }];
+  }
+  const description = "Check that the application listens on this port on 0.0.0.0. If it starts slowly, wait longer";
+  return [description, { initialDelaySeconds: (probe.initialDelaySeconds ?? 0) + 60 }];
+}
+
+function change({ facts, pod, container }: Subject, description: string, composeKey: string, fields: object): Fix {
+  return changePod(facts, pod, { description, composeKey, patch: containerPatch(pod, container, fields) });
+}
+
+function nameOf({ container, isInit }: Subject): string {
+  return `${isInit ? "init " : ""}container "${container.name}"`;
+}

@@ -1,0 +1,54 @@
+import { CONFIGMAPS, DEPENDS_ON, type KubeObject, NAME_LABEL, NODES, PODS, type Pod } from "@trireme/api";
+import { TriremeError } from "@trireme/base";
+import { expect, it } from "vitest";
+import { diagnose } from "./diagnose.ts";
+import { gatherFacts } from "./facts.ts";
+import { sh } from "./fixes.ts";
+
+function pod(name: string, spec: object, status: object = {}, annotations = {}): Pod {
+  const metadata = { name, namespace: "shop", uid: name, labels: { [NAME_LABEL]: name }, annotations };
+  return { kind: "Pod", metadata, spec: { containers: [{ name: "app" }], ...spec }, status } as Pod;
+}
+
+it("quotes values for the shell", () => {
+  expect(sh`push ${"a:1"} ${"x'; reboot"} ${{ a: "$(b)" }}`).toBe(`push a:1 'x'\\''; reboot' '{"a":"$(b)"}'`);
+});
+
+it("quotes the scheduler if the caller cannot read other namespaces", async () => {
+  const pending = pod("api", {}, { conditions: [{ type: "PodScheduled", message: "0/3 nodes are available" }] });
+  const list = async (resource: unknown, namespace: string | undefined): Promise<KubeObject[]> => {
+    if (namespace === undefined) throw new TriremeError("Forbidden", "forbidden");
+    return resource === PODS ? [pending] : [];
+  };
+  expect(diagnose(await gatherFacts(list, "shop", 0), PODS, pending).details).toEqual(["0/3 nodes are available"]);
+});
+
+it("follows dependencies to a failed node, and stops at cycles", async () => {
+  const waiting = (name: string, on: string): Pod =>
+    pod(name, { schedulingGates: [{ name: DEPENDS_ON }] }, {}, { [DEPENDS_ON]: on });
+  const pods = [waiting("web", "api"), waiting("api", "db,api"), pod("db", { nodeName: "node1" })];
+  const lists = new Map<unknown, KubeObject[]>([
+    [PODS, pods],
+    [NODES, [{ metadata: { name: "node1" } }]],
+  ]);
+  const facts = await gatherFacts(async (resource) => lists.get(resource) ?? [], "shop", 0);
+  expect(diagnose(facts, PODS, pods[0]!).causes).toMatchObject([
+    { object: "pod/api", causes: [{ object: "pod/db", causes: [{ object: "node/node1", healthy: false }] }] },
+  ]);
+});
+
+it("reports a container that is ready between two crashes", () => {
+  const state = { running: { startedAt: new Date(0).toISOString() } };
+  const containerStatuses = [{ name: "app", ready: true, state, lastState: { terminated: { exitCode: 3 } } }];
+  const crashing = pod(
+    "api",
+    { nodeName: "n" },
+    { conditions: [{ type: "Ready", status: "True" }], containerStatuses },
+  );
+  expect(diagnose({ now: 5000 }, PODS, crashing).message).toBe('keeps restarting: container "app" exited with code 3');
+  expect(diagnose({ now: 600_000 }, PODS, crashing).healthy).toBe(true);
+});
+
+it("rejects other resources", () => {
+  expect(() => diagnose({ now: 0 }, CONFIGMAPS, { metadata: { name: "a" } })).toThrow("supported resources: pods");
+});

@@ -1,0 +1,88 @@
+import * as api from "@trireme/api";
+import type { Event, KubeObject, Resource } from "@trireme/api";
+import { hasCode } from "@trireme/base";
+
+/** Resources that are read in the object's namespace. */
+const LOCAL = {
+  pods: api.PODS,
+  events: api.EVENTS,
+  services: api.SERVICES,
+  slices: api.ENDPOINTSLICES,
+  claims: api.PERSISTENTVOLUMECLAIMS,
+  deployments: api.DEPLOYMENTS,
+  replicaSets: api.REPLICASETS,
+  nodes: api.NODES,
+  classes: api.STORAGECLASSES,
+};
+
+/** Resources that the scheduler reads in all namespaces. They are only needed if a pod is unscheduled. */
+const GLOBAL = {
+  allPods: api.PODS,
+  allClaims: api.PERSISTENTVOLUMECLAIMS,
+  volumes: api.PERSISTENTVOLUMES,
+  csiNodes: api.CSINODES,
+  namespaces: api.NAMESPACES,
+};
+
+type Lists<R> = { readonly [K in keyof R]?: R[K] extends Resource<infer T> ? readonly T[] : never };
+
+/** The objects around one namespace. A list is undefined if the caller may not read it. */
+export interface Facts extends Lists<typeof LOCAL & typeof GLOBAL> {
+  /** Milliseconds since the epoch. */
+  readonly now: number;
+}
+
+/** Lists a resource in one namespace, or in all. */
+export type List = (resource: Resource, namespace: string | undefined) => Promise<readonly KubeObject[]>;
+
+/** Reads the facts about the objects of a namespace, or about nodes if it is undefined. */
+export async function gatherFacts(list: List, namespace: string | undefined, now: number): Promise<Facts> {
+  if (namespace === undefined) return { now };
+  const facts: Facts = { now, ...(await listEach(list, LOCAL, namespace)) };
+  const isUnscheduled = facts.pods?.some((pod) => !pod.spec.nodeName) === true;
+  return isUnscheduled ? { ...facts, ...(await listEach(list, GLOBAL, undefined)) } : facts;
+}
+
+async function listEach(
+  list: List,
+  resources: Record<string, Resource>,
+  namespace: string | undefined,
+): Promise<object> {
+  const facts: Record<string, readonly KubeObject[]> = {};
+  for (const [key, resource] of Object.entries(resources)) {
+    try {
+      const items = await list(resource, resource.namespaced ? namespace : undefined);
+      facts[key] = items.map((item) => ({ ...item, kind: resource.kind }));
+    } catch (thrown) {
+      if (!hasCode(thrown, "Forbidden")) throw thrown;
+    }
+  }
+  return facts;
+}
+
+export function named<T extends KubeObject>(
+  objects: readonly T[] | undefined,
+  name: string | undefined,
+): T | undefined {
+  return objects?.find(({ metadata }) => metadata.name === name);
+}
+
+export function ownedBy<T extends KubeObject>(objects: readonly T[] | undefined, owner: KubeObject): T[] {
+  return objects?.filter((object) => api.controllerOf(object)?.uid === owner.metadata.uid) ?? [];
+}
+
+/** Returns the message of an object's latest warning whose `<reason>: <message>` matches. */
+export function lastWarning(facts: Facts, { metadata }: KubeObject, pattern = /./): string | undefined {
+  const timeOf = (event: Event): string => event.lastTimestamp ?? event.eventTime ?? "";
+  return facts.events
+    ?.filter(({ type, involvedObject }) => type === "Warning" && involvedObject.uid === metadata.uid)
+    .toSorted((a, b) => timeOf(a).localeCompare(timeOf(b)))
+    .findLast(({ reason, message }) => pattern.test(`${reason}: ${message}`))?.message;
+}
+
+export function conditionIn<C extends { readonly type?: string | undefined }>(
+  status: { readonly conditions?: readonly C[] | undefined } | undefined,
+  type: string,
+): C | undefined {
+  return status?.conditions?.find((condition) => condition.type === type);
+}

@@ -1,0 +1,106 @@
+import { type Container, type KubeObject, NAME_LABEL, PART_OF_LABEL, type Pod, controllerOf } from "@trireme/api";
+import { type Fix, referenceTo } from "./diagnosis.ts";
+import { type Facts, named } from "./facts.ts";
+
+/** Builds a command line. Each value becomes one word for a POSIX shell; objects are written as JSON. */
+export function sh(parts: TemplateStringsArray, ...values: readonly unknown[]): string {
+  const words = values.map((value) => (typeof value === "string" ? value : JSON.stringify(value ?? null)));
+  const quote = (word: string): string => (/^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`);
+  return String.raw({ raw: parts }, ...words.map(quote));
+}
+
+/** Returns a fix whose command runs in the object's namespace. */
+export function fixIn({ metadata }: KubeObject, description: string, command: string): Fix {
+  return { description, command: command + sh` -n ${metadata.namespace}` };
+}
+
+/** Returns the workload whose template defines a pod as `<kind>/<name>`, or else the pod itself. */
+export function workloadOf(facts: Facts, pod: Pod): string {
+  const direct = controllerOf(pod);
+  const replicaSet = direct?.kind === "ReplicaSet" ? named(facts.replicaSets, direct.name) : undefined;
+  const owner = (replicaSet && controllerOf(replicaSet)) ?? direct;
+  return owner === undefined ? referenceTo(pod) : `${owner.kind?.toLowerCase()}/${owner.name}`;
+}
+
+/** A change to the spec of a pod. */
+export interface PodChange {
+  readonly description: string;
+  /** A strategic merge patch of the spec. */
+  readonly patch: object;
+  /** The key of a compose service that corresponds to the field. */
+  readonly composeKey?: string;
+}
+
+/** Returns the fix that makes a change where the pod is defined. */
+export function changePod(facts: Facts, pod: Pod, { description, patch, composeKey }: PodChange): Fix {
+  const { name, namespace, labels = {} } = pod.metadata;
+  const workload = workloadOf(facts, pod);
+  // A compose project is a namespace of the same name, and its pods have no service links.
+  const isCompose = labels[PART_OF_LABEL] === namespace && pod.spec.enableServiceLinks === false;
+  if (composeKey !== undefined && isCompose) {
+    const place = `services.${labels[NAME_LABEL]}.${composeKey}`;
+    return { description: `${description} (${place} in the compose file)`, command: "tri apply -f compose.yaml" };
+  }
+  const command = (body: object): string => sh`kubectl patch ${workload} -n ${namespace} -p ${body}`;
+  const ofTemplate = command({ spec: { template: { spec: patch } } });
+  switch (workload.split("/")[0]) {
+    case "deployment":
+    case "daemonset":
+      return { description, command: ofTemplate };
+    case "statefulset":
+    case "replicaset":
+    case "replicationcontroller":
+      // These controllers do not replace a pod that never became ready.
+      return { description, command: ofTemplate + sh` && tri delete pod ${name} -n ${namespace}` };
+    case "pod":
+      return {
+        description: `${description} (this recreates the pod)`,
+        command: `${command({ spec: patch })} --dry-run=client -o json | kubectl replace --force -f -`,
+      };
+    default:
+      return {
+        description: `${description} in the manifest of ${workload}`,
+        command: "kubectl replace --force -f FILE",
+      };
+  }
+}
+
+/** Returns the patch of a pod spec that sets fields of one container. */
+export function containerPatch(pod: Pod, { name }: Container, fields: object): object {
+  const list = pod.spec.containers.some((container) => container.name === name) ? "containers" : "initContainers";
+  return { [list]: [{ name, ...fields }] };
+}
+
+/** Returns the fixes for an error message of the apiserver or the agent that names another object. */
+export function fixesForMessage(object: KubeObject, message: string): Fix[] {
+  const [, kind, name] = /\b(configmap|secret|serviceaccount) "([\w.-]+)" not found/.exec(message) ?? [];
+  if (kind === "serviceaccount") {
+    return [fixIn(object, "Create the ServiceAccount", sh`kubectl create serviceaccount ${name}`)];
+  }
+  if (kind !== undefined) {
+    const keys = keysUsedBy(object as Pod, name).map((key) => sh` --from-literal=${key}=VALUE`);
+    const create = kind === "secret" ? sh`kubectl create secret generic ${name}` : sh`kubectl create configmap ${name}`;
+    return [fixIn(object, `Create the ${kind === "secret" ? "Secret" : "ConfigMap"}`, create + keys.join(""))];
+  }
+  const [, key, source = "", sourceName] = /couldn't find key (\S+) in (\w+) [\w-]+\/([\w.-]+)/.exec(message) ?? [];
+  if (key !== undefined) {
+    const patch = { [source === "Secret" ? "stringData" : "data"]: { [key]: "VALUE" } };
+    return [fixIn(object, "Add the key", sh`kubectl patch ${source.toLowerCase()} ${sourceName} -p ${patch}`)];
+  }
+  const [, quota, resource] = /exceeded quota: ([\w.-]+), requested: ([^=]+)=/.exec(message) ?? [];
+  if (resource !== undefined) {
+    const patch = { spec: { hard: { [resource]: "LIMIT" } } };
+    return [fixIn(object, "Raise the quota", sh`kubectl patch resourcequota ${quota} -p ${patch}`)];
+  }
+  return [];
+}
+
+/** Returns the keys of a ConfigMap or Secret that a pod's variables refer to, or a placeholder. */
+function keysUsedBy({ spec }: Pod, name: string | undefined): string[] {
+  const keys = [...(spec.initContainers ?? []), ...(spec.containers ?? [])]
+    .flatMap(({ env = [] }) =>
+      env.flatMap(({ valueFrom }) => valueFrom?.configMapKeyRef ?? valueFrom?.secretKeyRef ?? []),
+    )
+    .flatMap((reference) => (reference.name === name ? (reference.key ?? []) : []));
+  return keys.length > 0 ? [...new Set(keys)] : ["KEY"];
+}

@@ -1,0 +1,34 @@
+import type { Node } from "@trireme/api";
+import { type Diagnosis, type Fix, healthy, problem } from "./diagnosis.ts";
+import { conditionIn } from "./facts.ts";
+import { sh } from "./fixes.ts";
+
+export function isNodeReady(node: Node): boolean {
+  return conditionIn(node.status, "Ready")?.status === "True";
+}
+
+export function uncordon(node: string): Fix {
+  return { description: `Allow new pods on ${node}`, command: sh`tri uncordon ${node}` };
+}
+
+export function diagnoseNode(node: Node): Diagnosis {
+  const { name } = node.metadata;
+  const ready = conditionIn(node.status, "Ready");
+  if (ready?.status !== "True") {
+    const message = ready?.status === "False" ? `is not ready: ${ready.message}` : "has stopped sending heartbeats";
+    const fixes = [
+      { description: `Check ${name}, on the machine itself`, command: "tri doctor" },
+      { description: "Or, in a local cluster, start it", command: sh`tri host start ${name}` },
+      { description: "Or, if the machine is lost, remove it", command: sh`tri node remove ${name} --force` },
+    ];
+    return problem(node, message, { fixes });
+  }
+  const pressure = node.status?.conditions?.find(({ type, status }) => type !== "Ready" && status === "True");
+  if (pressure !== undefined) {
+    const fixes = [{ description: "Find the pods that use the most", command: "tri top pods -A" }];
+    return problem(node, `reports ${pressure.type}: ${pressure.message}`, { fixes });
+  }
+  return node.spec?.unschedulable
+    ? problem(node, "is cordoned", { fixes: [uncordon(name)] })
+    : healthy(node, "is ready");
+}

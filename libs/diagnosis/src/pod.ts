@@ -1,0 +1,101 @@
+import { DEPENDS_ON, NAME_LABEL, type Pod, controllerOf, isPodReady, parseDependencies } from "@trireme/api";
+import { type Subject, diagnoseContainer, diagnoseExit } from "./container.ts";
+import { type Diagnosis, healthy, problem } from "./diagnosis.ts";
+import { type Facts, conditionIn, named } from "./facts.ts";
+import { changePod, fixIn, sh } from "./fixes.ts";
+import { diagnoseNode, isNodeReady } from "./node.ts";
+import { diagnoseUnscheduled } from "./unscheduled.ts";
+
+/** Maximum number of pods examined for one object, and in all. Each may need a pass of the scheduler over all nodes. */
+const MAX_PODS = 3;
+const MAX_VISITED = 10;
+
+/** Diagnoses the pods that do not work, reporting replicas in the same state once. `visited` breaks dependency cycles. */
+export function diagnosePods(facts: Facts, pods: readonly Pod[], visited = new Set<Pod>()): Diagnosis[] {
+  const failing = pods.filter((pod) => pod.status?.phase !== "Succeeded" && (!isPodReady(pod) || crashOf(facts, pod)));
+  const current = failing.filter(({ metadata }) => metadata.deletionTimestamp === undefined);
+  const groups = Map.groupBy(current.length > 0 ? current : failing, (pod) =>
+    [controllerOf(pod)?.uid ?? pod.metadata.uid, pod.status?.phase, !pod.spec.nodeName].join(),
+  );
+  return [...groups.values()].slice(0, MAX_PODS).flatMap(([pod, ...others]) => {
+    if (visited.has(pod!) || visited.size >= MAX_VISITED) return [];
+    const diagnosis = diagnosePod(facts, pod!, visited.add(pod!));
+    if (others.length === 0) return diagnosis;
+    return { ...diagnosis, details: [...diagnosis.details, `other replicas in this phase: ${others.length}`] };
+  });
+}
+
+export function diagnosePod(facts: Facts, pod: Pod, visited = new Set([pod])): Diagnosis {
+  const { spec, status, metadata } = pod;
+  if (status?.phase === "Succeeded") return healthy(pod, "has completed");
+  if (status?.phase === "Failed" && status.reason) {
+    const fixes = [fixIn(pod, "Delete it; a workload replaces it", sh`tri delete pod ${metadata.name}`)];
+    return problem(pod, `has failed (${status.reason}): ${status.message}`, { fixes });
+  }
+  if (!spec.nodeName) return diagnoseUnbound(facts, pod, visited);
+  const node = named(facts.nodes, spec.nodeName);
+  if (facts.nodes !== undefined && node === undefined) {
+    const fixes = [changePod(facts, pod, { description: "Let the scheduler choose", patch: { nodeName: null } })];
+    return problem(pod, `is assigned to node ${spec.nodeName}, which does not exist`, { fixes });
+  }
+  if (node !== undefined && !isNodeReady(node)) {
+    return problem(pod, "is on a node that is not ready", { causes: [diagnoseNode(node)] });
+  }
+  if (metadata.deletionTimestamp !== undefined) {
+    return problem(pod, `is terminating; its grace period ends at ${metadata.deletionTimestamp}`);
+  }
+  const isDone = (one: Subject): boolean =>
+    one.status?.state?.terminated?.exitCode === 0 && (one.isInit || spec.restartPolicy !== "Always");
+  const unready = subjectsOf(facts, pod).find((one) => one.status?.ready !== true && !isDone(one));
+  if (unready !== undefined) return diagnoseContainer(unready);
+  if (isPodReady(pod)) return crashOf(facts, pod) ?? healthy(pod, `is ready on ${spec.nodeName}`);
+  const gate = spec.readinessGates?.find((one) => conditionIn(status, one.conditionType)?.status !== "True");
+  if (gate === undefined) return problem(pod, "is about to become ready");
+  const description = "Install the controller that sets this condition, or remove the gate";
+  return problem(pod, `is not ready: its readiness gate ${gate.conditionType} is not True`, {
+    fixes: [changePod(facts, pod, { description, patch: { readinessGates: null } })],
+  });
+}
+
+/** A container counts as restarting until it has run for this long since its last exit. */
+const STABLE_MS = 60_000;
+
+/** A crashing container without a readiness probe is ready between its crashes. */
+function crashOf(facts: Facts, pod: Pod): Diagnosis | undefined {
+  for (const subject of subjectsOf(facts, pod)) {
+    const exit = subject.status?.lastState?.terminated;
+    const runningMs = facts.now - Date.parse(subject.status?.state?.running?.startedAt ?? "");
+    if (exit !== undefined && runningMs < STABLE_MS) return diagnoseExit(subject, exit);
+  }
+  return undefined;
+}
+
+function diagnoseUnbound(facts: Facts, pod: Pod, visited: Set<Pod>): Diagnosis {
+  const { schedulingGates: [gate] = [], schedulerName = "default-scheduler" } = pod.spec;
+  if (gate?.name === DEPENDS_ON) return diagnoseDependencies(facts, pod, visited);
+  if (gate !== undefined) {
+    const command = sh`kubectl patch pod/${pod.metadata.name} -p ${{ spec: { schedulingGates: null } }}`;
+    return problem(pod, `is held by the scheduling gate ${gate.name}`, { fixes: [fixIn(pod, "Remove it", command)] });
+  }
+  if (schedulerName === "default-scheduler") return diagnoseUnscheduled(facts, pod);
+  const fixes = [changePod(facts, pod, { description: "Use the default scheduler", patch: { schedulerName: null } })];
+  return problem(pod, `is waiting for the scheduler "${schedulerName}", which has not assigned it a node`, { fixes });
+}
+
+function diagnoseDependencies(facts: Facts, pod: Pod, visited: Set<Pod>): Diagnosis {
+  const services = new Set(parseDependencies(pod.metadata.annotations?.[DEPENDS_ON] ?? "")?.map((one) => one.service));
+  const pods = facts.pods?.filter(({ metadata }) => services.has(metadata.labels?.[NAME_LABEL] ?? "")) ?? [];
+  const causes = diagnosePods(facts, pods, visited);
+  const fixes = causes.length > 0 ? [] : [fixIn(pod, "Check these services", "tri why")];
+  return problem(pod, `is waiting for the services that it depends on: ${[...services].join(", ")}`, { causes, fixes });
+}
+
+/** Returns the containers in the order in which they start. */
+function subjectsOf(facts: Facts, pod: Pod): Subject[] {
+  const { initContainers = [], containers } = pod.spec;
+  const statuses = [...(pod.status?.initContainerStatuses ?? []), ...(pod.status?.containerStatuses ?? [])];
+  const byName = new Map(statuses.map((status) => [status.name, status]));
+  return [...initContainers, ...containers].map((container, i) => {
+    return { facts, pod, container, status: byName.get(container.name), isInit: i < initContainers.length };
+  });
+}

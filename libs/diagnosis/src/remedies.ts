@@ -1,0 +1,125 @@
+import type { Container, NodeSelectorRequirement, Pod, Taint } from "@trireme/api";
+import { type Remedy, amountsOf } from "@trireme/scheduling";
+import { type Fix, formatAmount } from "./diagnosis.ts";
+import type { Facts } from "./facts.ts";
+import { changePod, containerPatch, fixIn, sh } from "./fixes.ts";
+import { uncordon } from "./node.ts";
+
+/** Returns the fix that applies one of the scheduler's remedies for a pod on a node. */
+export function fixOf(facts: Facts, pod: Pod, node: string, remedy: Remedy): Fix {
+  const change = (description: string, patch: object): Fix => changePod(facts, pod, { description, patch });
+  switch (remedy.type) {
+    case "uncordon":
+      return uncordon(node);
+    case "tolerate": {
+      const { key, value, effect } = remedy.taint;
+      const tolerations = [...ownTolerations(pod), { key, value, effect }];
+      return change(`Tolerate the taint ${formatTaint(remedy.taint)}`, { tolerations });
+    }
+    case "labelNode":
+      if (!isSetByNode(remedy.requirement)) return labelNode(node, remedy.requirement);
+      return change(
+        `Remove the constraint on ${remedy.requirement.key}`,
+        withoutNodeConstraint(pod, remedy.requirement),
+      );
+    case "unpin":
+      return change("Remove the node affinity", { affinity: { nodeAffinity: null } });
+    case "freePort": {
+      const isTaken = ({ hostPort }: { hostPort?: number | undefined }): boolean => hostPort === remedy.port;
+      const container = containersOf(pod).find(({ ports }) => ports?.some(isTaken)) ?? pod.spec.containers[0]!;
+      const ports = container.ports?.filter(isTaken).map(({ containerPort }) => ({ containerPort, hostPort: null }));
+      const description = `Remove host port ${remedy.port}, which ${listOf(remedy.pods)} uses`;
+      return change(description, containerPatch(pod, container, { ports }));
+    }
+    case "reduceRequest":
+      return reduceRequest(facts, pod, remedy);
+    case "releaseClaim":
+      return deletePod(`Stop ${listOf(remedy.pods)}, which uses claim ${remedy.claim}`, remedy.pods);
+    case "reduceVolumes":
+      return addNode(`this one is at its limit of ${remedy.limit} volumes of ${remedy.driver}`);
+    case "provideVolume":
+      return { description: `Create a volume for claim ${remedy.claim}`, command: "tri apply -f FILE" };
+    case "moveVolume":
+      return fixIn(pod, `Move the volume of claim ${remedy.claim}`, sh`tri volume move ${remedy.claim} --to ${node}`);
+    case "raiseMaxSkew":
+      return change(`Raise maxSkew for ${remedy.topologyKey} from ${remedy.from} to ${remedy.to}`, {
+        topologySpreadConstraints: [{ topologyKey: remedy.topologyKey, maxSkew: remedy.to }],
+      });
+    case "colocate":
+      return change(`Make the affinity to ${remedy.selector} a preference`, preferred(pod, "podAffinity"));
+    case "separate":
+      if (remedy.declaredBy === "existingPods") return addNode(`${listOf(remedy.pods)} excludes this pod from ${node}`);
+      return change(`Make the anti-affinity to ${listOf(remedy.pods)} a preference`, preferred(pod, "podAntiAffinity"));
+  }
+}
+
+/** Whether a label describes the machine itself, so that changing it would be wrong. */
+export function isSetByNode({ key = "" }: NodeSelectorRequirement): boolean {
+  return key.startsWith("kubernetes.io/");
+}
+
+export function addNode(reason: string): Fix {
+  return { description: `Add a node, since ${reason}. It joins with a token`, command: "tri token create" };
+}
+
+function labelNode(node: string, { key, operator, values = [] }: NodeSelectorRequirement): Fix {
+  const isExcluded = operator === "NotIn" || operator === "DoesNotExist";
+  const label = isExcluded ? `${key}-` : `${key}=${operator === "In" ? values[0] : "VALUE"}`;
+  const description = isExcluded ? `Remove the label ${key} from ${node}` : `Label ${node} with ${label}`;
+  return { description, command: sh`kubectl label node ${node} ${label} --overwrite` };
+}
+
+function withoutNodeConstraint({ spec }: Pod, { key = "" }: NodeSelectorRequirement): object {
+  const isSelector = spec.nodeSelector?.[key] !== undefined;
+  return isSelector ? { nodeSelector: { [key]: null } } : { affinity: { nodeAffinity: null } };
+}
+
+function reduceRequest(facts: Facts, pod: Pod, remedy: Remedy & { type: "reduceRequest" }): Fix {
+  const { resource, by, requested, free } = remedy;
+  const requestOf = ({ resources }: Container): number => amountsOf(resources?.requests)[resource] ?? 0;
+  const largest = containersOf(pod).toSorted((a, b) => requestOf(b) - requestOf(a))[0]!;
+  const format = (amount: number): string => formatAmount(resource, Math.max(0, amount));
+  const amounts = `the pod requests ${format(requested)}, and ${format(free)} is free`;
+  if (requestOf(largest) <= by) return addNode(`this one lacks ${resource}: ${amounts}`);
+  const amount = { [resource]: format(requestOf(largest) - by) };
+  // The limit of an extended resource must equal its request.
+  const resources = { requests: amount, ...(resource.includes("/") && { limits: amount }) };
+  return changePod(facts, pod, {
+    description: `Request ${formatAmount(resource, by, Math.ceil)} less ${resource}: ${amounts}`,
+    patch: containerPatch(pod, largest, { resources }),
+    composeKey: "deploy.resources",
+  });
+}
+
+/** Returns the patch that turns required terms into preferred ones. */
+function preferred(pod: Pod, field: "podAffinity" | "podAntiAffinity"): object {
+  const {
+    requiredDuringSchedulingIgnoredDuringExecution: required = [],
+    preferredDuringSchedulingIgnoredDuringExecution: others = [],
+  } = pod.spec.affinity?.[field] ?? {};
+  const terms = {
+    requiredDuringSchedulingIgnoredDuringExecution: null,
+    preferredDuringSchedulingIgnoredDuringExecution: [
+      ...others,
+      ...required.map((podAffinityTerm) => ({ weight: 100, podAffinityTerm })),
+    ],
+  };
+  return { affinity: { [field]: terms } };
+}
+
+function deletePod(description: string, [first = ""]: readonly string[]): Fix {
+  const [namespace, name] = first.split("/");
+  return { description, command: sh`tri delete pod ${name} -n ${namespace}` };
+}
+
+/** Omits the tolerations that admission adds. */
+function ownTolerations({ spec }: Pod): object[] {
+  return (
+    spec.tolerations?.filter(({ key }) => !/^node\.kubernetes\.io\/(not-ready|unreachable)$/.test(key ?? "")) ?? []
+  );
+}
+
+const containersOf = ({ spec }: Pod): Container[] => [...spec.containers, ...(spec.initContainers ?? [])];
+const formatTaint = ({ key, value, effect }: Taint): string => `${key}${value ? `=${value}` : ""}:${effect}`;
+const listOf = (pods: readonly string[]): string =>
+  `pod ${pods[0]}${pods.length > 1 ? ` (and ${pods.length - 1} more)` : ""}`;

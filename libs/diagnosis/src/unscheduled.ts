@@ -1,0 +1,100 @@
+import type { Pod } from "@trireme/api";
+import { type NodeExplanation, type Remedy, claimNamesOf, explainScheduling } from "@trireme/scheduling";
+import { diagnoseClaim } from "./claim.ts";
+import { type Diagnosis, type Fix, problem } from "./diagnosis.ts";
+import { type Facts, conditionIn, named } from "./facts.ts";
+import { fixIn, sh, workloadOf } from "./fixes.ts";
+import { diagnoseNode } from "./node.ts";
+import { addNode, fixOf, isSetByNode } from "./remedies.ts";
+
+/** Maximum number of nodes listed for a pod, beginning with those that need the smallest change. */
+const MAX_NODES = 20;
+
+/** Explains why a pod without scheduling gates has no node. */
+export function diagnoseUnscheduled(facts: Facts, pod: Pod): Diagnosis {
+  const causes = claimProblems(facts, pod);
+  if (causes.length > 0) return problem(pod, "is waiting for a volume", { causes });
+  const { nodes, allPods: pods, allClaims: claims, volumes } = facts;
+  if (nodes === undefined || pods === undefined || claims === undefined || volumes === undefined) {
+    const command = sh`tri why pod/${pod.metadata.name}`;
+    const fixes = [fixIn(pod, "For the details of each node, run this as an administrator", command)];
+    const message = conditionIn(pod.status, "PodScheduled")?.message ?? "the scheduler has not reported a reason";
+    return problem(pod, "is not scheduled", { details: [message], fixes });
+  }
+  const explanations = explainScheduling({ ...facts, pods, claims }, pod).nodes.toSorted(
+    (a, b) => Number(isExcluded(a)) - Number(isExcluded(b)),
+  );
+  const [best] = explanations;
+  if (best === undefined) return problem(pod, "fits on no node", { fixes: [addNode("the cluster has none")] });
+  if (best.failures.length === 0) return problem(pod, `fits on ${best.node} and is about to be scheduled`);
+  if (pod.status?.nominatedNodeName) {
+    return problem(pod, `is waiting for pods of lower priority to leave ${pod.status.nominatedNodeName}`);
+  }
+  const fixesOn = (one: NodeExplanation): Fix[] =>
+    remediesOf(one).flatMap((remedy) => (isNodeFault(remedy) ? [] : fixOf(facts, pod, one.node, remedy)));
+  const details = explanations.slice(0, MAX_NODES).map((one) => {
+    const reasons = one.failures[0]?.reasons
+      .join(", ")
+      .replaceAll("node(s) ", "")
+      .replace(/^were /, "");
+    return [
+      `${one.node}: ${reasons}`,
+      ...fixesOn(one).map(({ description }) => description.replace(/ \(.*\)$/, "")),
+    ].join(". ");
+  });
+  if (explanations.length > MAX_NODES) details.push(`and ${explanations.length - MAX_NODES} more nodes`);
+  return problem(pod, "fits on no node", {
+    details,
+    causes: remediesOf(best).some(isNodeFault) ? [diagnoseNode(named(nodes, best.node)!)] : [],
+    fixes: tooManyReplicas(facts, pod, best) ?? fixesOn(best),
+  });
+}
+
+function claimProblems(facts: Facts, pod: Pod): Diagnosis[] {
+  if (facts.claims === undefined) return [];
+  return claimNamesOf(pod).flatMap((name) => {
+    const claim = named(facts.claims, name);
+    if (claim !== undefined) return [diagnoseClaim(facts, claim) ?? []].flat().filter(({ healthy }) => !healthy);
+    const spec = { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1Gi" } } };
+    const missing = { apiVersion: "v1", kind: "PersistentVolumeClaim", metadata: { name }, spec };
+    const fixes = [fixIn(pod, "Create the claim", sh`echo ${missing} | kubectl create -f -`)];
+    return [problem(missing, "does not exist", { fixes })];
+  });
+}
+
+/**
+ * Returns the fixes for replicas that exclude each other. A changed template would not help, because the anti-affinity
+ * of the running replicas also excludes the new ones.
+ */
+function tooManyReplicas(facts: Facts, pod: Pod, best: NodeExplanation): Fix[] | undefined {
+  const workload = workloadOf(facts, pod);
+  const running = (facts.pods ?? []).filter((other) => other.spec.nodeName && workloadOf(facts, other) === workload);
+  const keys = new Set(running.map(({ metadata }) => `${metadata.namespace}/${metadata.name}`));
+  const isSibling = (remedy: Remedy): boolean =>
+    remedy.type === "separate" && remedy.pods.every((key) => keys.has(key));
+  if (!remediesOf(best).every(isSibling)) return undefined;
+  const hashOf = ({ metadata }: Pod): string | undefined => metadata.labels?.["pod-template-hash"];
+  if (running.some((other) => hashOf(other) !== hashOf(pod))) {
+    const patch = { spec: { strategy: { rollingUpdate: { maxUnavailable: 1 } } } };
+    const description = "The replicas exclude each other, so let the rollout stop an old pod first";
+    return [fixIn(pod, description, sh`kubectl patch ${workload} -p ${patch}`)];
+  }
+  const description = `The replicas exclude each other, and only ${running.length} fit. Add a node, or run fewer`;
+  return [fixIn(pod, description, sh`tri scale ${workload} --replicas ${running.length}`)];
+}
+
+function remediesOf({ failures }: NodeExplanation): Remedy[] {
+  return failures.flatMap(({ remedies }) => remedies);
+}
+
+/** Whether the pod is tied to other nodes, by their names, architecture or data. */
+function isExcluded(explanation: NodeExplanation): boolean {
+  return remediesOf(explanation).some((remedy) =>
+    remedy.type === "labelNode" ? isSetByNode(remedy.requirement) : ["unpin", "moveVolume"].includes(remedy.type),
+  );
+}
+
+/** The taints of an unhealthy node must not be tolerated; the node needs repair. */
+function isNodeFault(remedy: Remedy): boolean {
+  return remedy.type === "tolerate" && remedy.taint.key?.startsWith("node.kubernetes.io/") === true;
+}

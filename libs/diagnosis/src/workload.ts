@@ -1,0 +1,83 @@
+import type { DaemonSet, Deployment, Job, KubeObject, StatefulSet } from "@trireme/api";
+import { type Diagnosis, healthy, problem, referenceTo } from "./diagnosis.ts";
+import { type Facts, conditionIn, lastWarning, ownedBy } from "./facts.ts";
+import { fixIn, fixesForMessage, sh } from "./fixes.ts";
+import { diagnosePods } from "./pod.ts";
+
+const REVISION = "deployment.kubernetes.io/revision";
+
+interface Counts {
+  readonly wanted: number;
+  readonly ready: number;
+  readonly updated: number;
+  readonly total: number;
+}
+
+export function diagnoseDeployment(facts: Facts, deployment: Deployment): Diagnosis {
+  const { spec, status, metadata } = deployment;
+  const { readyReplicas: ready = 0, updatedReplicas: updated = 0, replicas: total = 0 } = status ?? {};
+  const counts = { wanted: spec.replicas ?? 1, ready, updated, total };
+  if (spec.paused) {
+    const fixes = [fixIn(deployment, "Resume it", sh`tri rollout resume ${referenceTo(deployment)}`)];
+    return problem(deployment, `is paused, with ${updated} of ${counts.wanted} pods up to date`, { fixes });
+  }
+  const revision = metadata.annotations?.[REVISION];
+  const sets = ownedBy(facts.replicaSets, deployment);
+  const newest = sets.find((set) => set.metadata.annotations?.[REVISION] === revision);
+  const diagnosis = diagnoseReplicas(facts, deployment, newest ?? deployment, counts);
+  const isOldServing = sets.some((set) => set !== newest && (set.status?.readyReplicas ?? 0) > 0);
+  if (!isOldServing || diagnosis.causes.length === 0) return diagnosis;
+  const undo = fixIn(deployment, "Or return to the previous version", sh`tri rollout undo ${referenceTo(deployment)}`);
+  return { ...diagnosis, details: ["the previous version is still serving"], fixes: [undo] };
+}
+
+/** Also handles ReplicaSets and ReplicationControllers, which have the same fields but no rollouts. */
+export function diagnoseStatefulSet(facts: Facts, set: StatefulSet): Diagnosis {
+  const { readyReplicas: ready = 0, replicas: total = 0, updatedReplicas = 0 } = set.status ?? {};
+  const { type, rollingUpdate } = set.spec.updateStrategy ?? {};
+  const updated = type === "RollingUpdate" ? Math.min(total, updatedReplicas + (rollingUpdate?.partition ?? 0)) : total;
+  return diagnoseReplicas(facts, set, set, { wanted: set.spec.replicas ?? 1, ready, updated, total });
+}
+
+export function diagnoseDaemonSet(facts: Facts, set: DaemonSet): Diagnosis {
+  const { desiredNumberScheduled: wanted = 0, numberReady: ready = 0 } = set.status ?? {};
+  const { currentNumberScheduled: total = 0, updatedNumberScheduled: updated = 0 } = set.status ?? {};
+  if (wanted > 0) return diagnoseReplicas(facts, set, set, { wanted, ready, updated, total });
+  const fixes = [{ description: "Compare them with the nodes", command: "tri describe nodes" }];
+  return problem(set, "has no pods: no node matches its node selector, affinity and tolerations", { fixes });
+}
+
+export function diagnoseJob(facts: Facts, job: Job): Diagnosis {
+  if (conditionIn(job.status, "Complete")?.status === "True") return healthy(job, "has completed");
+  if (job.spec.suspend) {
+    const command = sh`kubectl patch ${referenceTo(job)} -p ${{ spec: { suspend: false } }}`;
+    return problem(job, "is suspended", { fixes: [fixIn(job, "Resume it", command)] });
+  }
+  const causes = podProblems(facts, job, job, 1);
+  const failed = conditionIn(job.status, "Failed");
+  if (failed?.status === "True") return problem(job, `has failed: ${failed.message}`, { causes });
+  return causes.length > 0 ? problem(job, "has not completed", { causes }) : healthy(job, "is running");
+}
+
+/** `owner` is the object that creates the workload's up-to-date pods. */
+function diagnoseReplicas(facts: Facts, workload: KubeObject, owner: KubeObject, counts: Counts): Diagnosis {
+  const { wanted, ready, updated, total } = counts;
+  const causes = podProblems(facts, workload, owner, wanted);
+  if (updated < total) {
+    return problem(workload, `has not finished its rollout: ${total - updated} of ${total} pods are old`, { causes });
+  }
+  const message = `has ${ready} of ${wanted} pods ready`;
+  return ready >= wanted && causes.length === 0 ? healthy(workload, message) : problem(workload, message, { causes });
+}
+
+function podProblems(facts: Facts, workload: KubeObject, owner: KubeObject, wanted: number): Diagnosis[] {
+  const all = ownedBy(facts.pods, owner);
+  // A failed pod that has been replaced is not a cause.
+  const active = all.filter(({ status }) => status?.phase !== "Failed");
+  if (active.length >= wanted) return diagnosePods(facts, active);
+  const refusal = lastWarning(facts, owner, /^FailedCreate/)?.replace("Error creating: ", "");
+  if (refusal === undefined) return diagnosePods(facts, all);
+  const edit = fixIn(workload, "Correct the pod template", sh`kubectl edit ${referenceTo(workload)}`);
+  const [fix = edit] = fixesForMessage(owner, refusal);
+  return [problem(owner, "cannot create pods", { details: [refusal], fixes: [fix] }), ...diagnosePods(facts, all)];
+}

@@ -1,0 +1,101 @@
+import { stripVTControlCharacters } from "node:util";
+import type { KubeObject } from "@trireme/api";
+import { errorFrom } from "@trireme/base";
+import type { ApiClient } from "@trireme/client";
+import { type Diagnosis, type Fix, diagnose, gatherFacts } from "@trireme/diagnosis";
+import { Command, Option } from "commander";
+import { stringify } from "yaml";
+import { type Paint, painter } from "../colour.ts";
+import { printNote } from "../objects/output.ts";
+import { type Target, listApplications, resolveAll } from "../objects/resolve.ts";
+import { type ScopeOptions, inScope, withScope } from "./scope-options.ts";
+
+const LOG_LINES = 5;
+const LOG_BYTES = 2000;
+
+const HELP = `
+Explains pods, workloads, Services, claims and nodes. In the proposed commands, replace the words in
+capitals. Make the same change in your manifest, or the next apply reverts it.
+
+Examples:
+  tri why                 all applications
+  tri why api             one application
+  tri why pod/api-0 service/db pvc/data`;
+
+export function whyCommand(): Command {
+  const command = new Command("why")
+    .description("explain why something does not work, and how to fix it")
+    .argument("[objects...]", "applications, KIND [NAME...] or KIND/NAME... (default: all applications)")
+    .addOption(new Option("-o, --output <format>", "print a list of diagnoses").choices(["json", "yaml"]))
+    .addHelpText("after", HELP);
+  return withScope(command, { all: true, selector: true }).action(
+    (words: string[], options: ScopeOptions & { output?: string }) =>
+      inScope(options, async (scope) => {
+        const targets =
+          words.length > 0
+            ? await resolveAll(scope, words, { wholeKinds: true })
+            : (await listApplications(scope)).filter(({ resource }) => resource.kind !== "CronJob");
+        if (targets.length === 0) printNote("No resources found.");
+        const diagnoses = await diagnoseAll(scope.client, targets);
+        if (options.output === "json") process.stdout.write(`${JSON.stringify(diagnoses, null, 2)}\n`);
+        else if (options.output === "yaml") process.stdout.write(stringify(diagnoses));
+        else process.stdout.write(diagnoses.map((one) => render(one, painter(process.stdout))).join("\n"));
+      }),
+  );
+}
+
+async function diagnoseAll(client: ApiClient, targets: readonly Target[]): Promise<Diagnosis[]> {
+  const diagnoses: Diagnosis[] = [];
+  for (const [namespace, group] of Map.groupBy(targets, ({ object }) => object.metadata.namespace)) {
+    const facts = await gatherFacts(
+      async (resource, within) => (await client.resource<KubeObject>(resource, within).list()).items,
+      namespace,
+      Date.now(),
+    );
+    for (const { resource, object } of group) {
+      diagnoses.push(await withLogs(client, namespace ?? "", diagnose(facts, resource, object)));
+    }
+  }
+  return diagnoses;
+}
+
+/** Adds the last lines of the logs that a diagnosis refers to. */
+async function withLogs(client: ApiClient, namespace: string, { log, ...diagnosis }: Diagnosis): Promise<Diagnosis> {
+  const causes = await Promise.all(diagnosis.causes.map((cause) => withLogs(client, namespace, cause)));
+  if (log === undefined) return { ...diagnosis, causes };
+  const query = `container=${log.container}&previous=${log.previous}&tailLines=${LOG_LINES}&limitBytes=${LOG_BYTES}`;
+  const text = await client.raw("GET", `/api/v1/namespaces/${namespace}/pods/${log.pod}/log?${query}`).then(
+    ({ status, body }) => (status === 200 ? body.toString() : `(not available: status ${status})`),
+    (thrown: unknown) => `(not available: ${errorFrom(thrown).message})`,
+  );
+  const lines = text.split("\n").flatMap((line) => (line === "" ? [] : `log: ${line}`));
+  return { ...diagnosis, causes, details: [...diagnosis.details, ...lines] };
+}
+
+function render(diagnosis: Diagnosis, paint: Paint): string {
+  const fixes = new Map(fixesOf(diagnosis).map((fix) => [fix.description + fix.command, fix])).values();
+  const steps = [...fixes].flatMap(({ description, command }) => [
+    "",
+    `  ${printable(description)}:`,
+    `    ${paint("cyan", printable(command))}`,
+  ]);
+  return [...chainOf(diagnosis, paint, ""), ...steps, ""].join("\n");
+}
+
+function chainOf({ object, healthy, message, details, causes }: Diagnosis, paint: Paint, prefix: string): string[] {
+  return [
+    `${prefix}${paint(["bold", healthy ? "green" : "red"], object)} ${printable(message)}`,
+    ...details.map((line) => `    ${printable(line)}`),
+    ...causes.flatMap((cause) => chainOf(cause, paint, healthy ? "but " : "because ")).map((line) => `  ${line}`),
+  ];
+}
+
+/** Returns the fixes of the root causes first. */
+function fixesOf({ causes, fixes }: Diagnosis): Fix[] {
+  return [...causes.flatMap(fixesOf), ...fixes];
+}
+
+/** Messages and logs come from tenants, who must not be able to forge a proposed command on the terminal. */
+function printable(text: string): string {
+  return stripVTControlCharacters(text).replaceAll(/\p{Cc}+/gu, " ");
+}
