@@ -1,6 +1,7 @@
 /** A metrics adapter in a pod. Like real ones, it accepts only the front proxy of `extension-apiserver-authentication`. */
 import { createCa, issue } from "@trireme/pki";
-import { applyText, getJson, kubectl } from "./cluster.ts";
+import { type Any, applyText, getJson, kubectl } from "./cluster.ts";
+import { eventually, expectThat } from "./process.ts";
 
 const APIS = [
   { group: "custom.metrics.k8s.io", version: "v1beta2" },
@@ -22,7 +23,7 @@ require("https").createServer({ cert, key, ca, requestCert: true }, ({ url, head
 
 /** Starts the Deployment `adapter` and waits until its APIs are available. `image` must contain Node.js. */
 export async function startAdapter(namespace: string, image: string): Promise<void> {
-  const ca = await createCa("adapter");
+  const ca = await createCa("adapter CA");
   const pair = await issue({ ca, cn: "adapter", sans: [`adapter.${namespace}.svc`], server: true });
   const { data } = await getJson("configmap", "extension-apiserver-authentication", "-n", "kube-system");
   const config = {
@@ -51,7 +52,12 @@ export async function startAdapter(namespace: string, image: string): Promise<vo
     })),
   ];
   await applyText(JSON.stringify({ apiVersion: "v1", kind: "List", items }));
-  await kubectl("wait", "--for=condition=Available", "--timeout=90s", ...API_SERVICES);
+  await eventually("the APIs of the adapter are available", async () => {
+    const { items: services } = JSON.parse(await kubectl("get", "-o", "json", ...API_SERVICES));
+    const conditions = services.map(({ status }: Any) => status.conditions[0]);
+    const isAvailable = conditions.every(({ status }: Any) => status === "True");
+    expectThat(isAvailable, JSON.stringify(conditions));
+  });
 }
 
 export async function unregisterAdapter(): Promise<void> {

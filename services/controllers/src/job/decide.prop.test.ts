@@ -22,7 +22,7 @@ import { finalizersOf, isTracked, targetCondition } from "./tracking.ts";
 const COMPLETIONS = 8;
 const IGNORED_CODE = 7;
 const IGNORE = { rules: [{ action: "Ignore", onExitCodes: { operator: "In", values: [IGNORED_CODE] } }] };
-const oneOf = fc.constantFrom<Partial<JobSpec>>;
+const oneOf = (...specs: Partial<JobSpec>[]) => fc.constantFrom(...specs);
 const settings = fc.tuple(
   oneOf({ backoffLimit: 1 }, { backoffLimit: 100 }, { backoffLimit: 100, activeDeadlineSeconds: 40 }),
   oneOf({}, { podReplacementPolicy: "Failed" }, { podReplacementPolicy: "Failed", podFailurePolicy: IGNORE }),
