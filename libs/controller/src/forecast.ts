@@ -18,7 +18,11 @@ export const FORECAST_RESOURCES: readonly Resource[] = RESOURCES.filter(({ kind 
 export type WhatIf =
   | { readonly type: "drain"; readonly nodes: readonly string[]; readonly options: DrainOptions }
   | { readonly type: "lose"; readonly nodes: readonly string[] }
-  | { readonly type: "apply"; readonly objects: readonly KubeObject[] };
+  | {
+      readonly type: "apply";
+      readonly deleted: readonly KubeObject[];
+      readonly applied: readonly { readonly object: KubeObject; readonly fieldManager: string }[];
+    };
 
 export interface ForecastRequest {
   readonly whatIf: WhatIf;

@@ -7,6 +7,7 @@ import { printReport } from "../compose/report.ts";
 import { cliError } from "../errors/problem.ts";
 import { localClusterOf } from "../local/api.ts";
 import { buildImages } from "../local/folder-images.ts";
+import type { Change } from "../manifests/apply.ts";
 import { formatPlan } from "../manifests/diff.ts";
 import { createProgress } from "../progress.ts";
 import { planStack, prepareApplication, pushArchives } from "../stack/deploy.ts";
@@ -53,19 +54,28 @@ function planCommand(): Command {
   return withScope(withFileOptions(command)).action(async (options: FileOptions & ScopeOptions) => {
     const source = readFiles(options);
     await withClient(options, async (access) => {
-      const progress = createProgress();
-      const conversion = convertFor(access, source);
-      if (conversion !== undefined) {
-        const needsAttention =
-          conversion.warnings.length > 0 || conversion.report.some(({ outcome }) => outcome === "ignored");
-        if (needsAttention) printReport(conversion, options);
-        for (const { service } of conversion.builds) progress.note(`the image of ${service} is not built for a plan`);
-      }
-      const application = conversion && (await prepareApplication(access.client, conversion, false, progress));
-      const changes = await planStack(access, { ...source, application, conversion }, { ...options, progress });
+      const changes = await planFiles(access, source, options);
       process.stdout.write(formatPlan(changes, painter(process.stdout)));
     });
   });
+}
+
+/** Returns the changes that applying the files would make. */
+export async function planFiles(
+  access: Access,
+  source: Source,
+  options: FileOptions & ScopeOptions,
+): Promise<Change[]> {
+  const progress = createProgress();
+  const conversion = convertFor(access, source);
+  if (conversion !== undefined) {
+    const needsAttention =
+      conversion.warnings.length > 0 || conversion.report.some(({ outcome }) => outcome === "ignored");
+    if (needsAttention) printReport(conversion, options);
+    for (const { service } of conversion.builds) progress.note(`the image of ${service} is not built for a plan`);
+  }
+  const application = conversion && (await prepareApplication(access.client, conversion, false, progress));
+  return planStack(access, { ...source, application, conversion }, { ...options, progress });
 }
 
 export function readFiles(options: FileOptions): Source {
@@ -75,6 +85,6 @@ export function readFiles(options: FileOptions): Source {
   return readSource(options.file ?? ["."], options);
 }
 
-export function convertFor(access: Access, source: Source): Conversion | undefined {
+function convertFor(access: Access, source: Source): Conversion | undefined {
   return source.convert(localClusterOf(access) === undefined ? "trireme" : "local");
 }

@@ -1,15 +1,11 @@
-import type { KubeObject } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
 import type { DrainOptions, WhatIf } from "@trireme/controller";
 import { Command, Option } from "commander";
-import type { Access } from "../access/access.ts";
 import { formatForecast } from "../forecast/format.ts";
 import { runForecast } from "../forecast/run.ts";
-import { createProgress } from "../progress.ts";
-import { prepareApplication } from "../stack/deploy.ts";
-import type { Source } from "../stack/source.ts";
+import { type Change, FIELD_MANAGER } from "../manifests/apply.ts";
 import { withClient } from "./access-options.ts";
-import { convertFor, readFiles } from "./apply.ts";
+import { planFiles, readFiles } from "./apply.ts";
 import { type FileOptions, withFileOptions } from "./deploy-options.ts";
 import { type NodeOptions, onNodes, withDrainOptions, withNodes } from "./drain.ts";
 import { type ScopeOptions, withScope } from "./scope-options.ts";
@@ -31,7 +27,7 @@ export function simulateCommand(): Command {
     async (options: FileOptions & ScopeOptions & Output) => {
       const source = readFiles(options);
       await withClient(options, async (access) => {
-        await show(access.client, { type: "apply", objects: await objectsOf(access, source, options) }, options);
+        await show(access.client, whatIfApplied(await planFiles(access, source, options)), options);
       });
     },
   );
@@ -47,14 +43,16 @@ function subcommand(name: string, description: string): Command {
   return new Command(name).description(description).addOption(output);
 }
 
-async function objectsOf(access: Access, source: Source, options: ScopeOptions): Promise<KubeObject[]> {
-  const conversion = convertFor(access, source);
-  const application = conversion && (await prepareApplication(access.client, conversion, false, createProgress()));
-  const namespace = options.namespace ?? access.namespace;
-  const manifests = source.manifests.map(({ resource, object }) =>
-    resource?.namespaced ? { ...object, metadata: { namespace, ...object.metadata } } : object,
-  );
-  return [...(application?.objects ?? []), ...manifests];
+function whatIfApplied(changes: readonly Change[]): WhatIf {
+  return {
+    type: "apply",
+    deleted: changes.flatMap(({ result, manifest }) =>
+      result === "deleted" || result === "replaced" ? [manifest.object] : [],
+    ),
+    applied: changes
+      .filter(({ result }) => result !== "deleted" && result !== "unchanged")
+      .map(({ manifest: { object, fieldManager = FIELD_MANAGER } }) => ({ object, fieldManager })),
+  };
 }
 
 async function show(client: ApiClient, whatIf: WhatIf, { output }: Output): Promise<void> {

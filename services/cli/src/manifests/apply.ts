@@ -18,7 +18,7 @@ export interface Change {
 }
 
 /** Field manager name used for server-side apply. */
-const FIELD_MANAGER = "tri";
+export const FIELD_MANAGER = "tri";
 
 /** Dry-runs the objects, so that an invalid one does not cause a partial apply. */
 export async function planChanges(client: ApiClient, manifests: readonly ResolvedManifest[]): Promise<Change[]> {

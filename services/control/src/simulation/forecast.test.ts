@@ -11,7 +11,7 @@ import { VirtualTime } from "./virtual-time.ts";
 const DRAIN: WhatIf = { type: "drain", nodes: ["a"], options: {} };
 
 function object(apiVersion: string, kind: string, name: string, spec: object): KubeObject {
-  return { apiVersion, kind, metadata: { name }, spec } as KubeObject;
+  return { apiVersion, kind, metadata: { name, namespace: "default" }, spec } as KubeObject;
 }
 
 function workload(kind: string, name: string, replicas: number, { cpu = "100m", image = "app:1", spec = {} } = {}) {
@@ -106,7 +106,8 @@ describe("forecast", { timeout: 120_000 }, () => {
       workload("Deployment", "web", 1),
       workload("Deployment", "bad", -1),
     ];
-    const { moves, unavailable, failures } = await predict({ type: "apply", objects });
+    const applied = objects.map((one) => ({ object: one, fieldManager: "tri" }));
+    const { moves, unavailable, failures } = await predict({ type: "apply", deleted: [], applied });
     expect(moves.map(({ to }) => to)).toEqual(["a", undefined]);
     expect(unavailable).toMatchObject([{ workload: "deployment/db", downSeconds: 8 }]);
     expect(failures).toEqual([expect.stringContaining("spec.replicas")]);

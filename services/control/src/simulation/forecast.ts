@@ -11,6 +11,7 @@ import {
   resourceForKind,
 } from "@trireme/api";
 import { createPrng, errorFrom, sleepOn } from "@trireme/base";
+import type { ResourceClient } from "@trireme/client";
 import {
   type DrainEvent,
   FORECAST_RESOURCES,
@@ -100,7 +101,7 @@ class Change {
 
   async run(whatIf: WhatIf): Promise<void> {
     if (whatIf.type === "drain") await this.drain(whatIf);
-    else if (whatIf.type === "apply") await this.apply(whatIf.objects);
+    else if (whatIf.type === "apply") await this.apply(whatIf);
     else for (const node of whatIf.nodes) this.cluster.agents.setLost(node, true);
     this.isDone = true;
   }
@@ -128,21 +129,23 @@ class Change {
     }
   }
 
-  private async apply(objects: readonly KubeObject[]): Promise<void> {
+  private async apply({ deleted, applied }: Extract<WhatIf, { type: "apply" }>): Promise<void> {
     const skipped = new Set<string>();
-    const rank = ({ kind }: KubeObject): number => (kind === "Namespace" ? 0 : 1);
-    for (const body of objects.toSorted((a, b) => rank(a) - rank(b))) {
-      const { apiVersion = "", kind = "", metadata } = body;
-      if (!isSimulated(apiVersion, kind)) {
-        skipped.add(kind);
-        continue;
-      }
-      const api = this.cluster.client.resource(resourceForKind(apiVersion, kind)!, metadata.namespace ?? "default");
+    const write = async (object: KubeObject, send: (api: ResourceClient<KubeObject>) => Promise<unknown>) => {
+      const { apiVersion = "", kind = "", metadata } = object;
       try {
-        await api.patch(metadata.name, { type: "apply", fieldManager: "tri", force: true, body });
+        if (!isSimulated(apiVersion, kind)) skipped.add(kind);
+        else await send(this.cluster.client.resource(resourceForKind(apiVersion, kind)!, metadata.namespace));
       } catch (thrown) {
-        this.failures.push(`${nameOf(body)}: ${errorFrom(thrown).message}`);
+        this.failures.push(`${nameOf(object)}: ${errorFrom(thrown).message}`);
       }
+    };
+    for (const object of deleted) {
+      await write(object, (api) => api.delete(object.metadata.name, { propagationPolicy: "Background" }));
+    }
+    const rank = ({ kind }: KubeObject): number => (kind === "Namespace" ? 0 : 1);
+    for (const { object: body, fieldManager } of applied.toSorted((a, b) => rank(a.object) - rank(b.object))) {
+      await write(body, (api) => api.patch(body.metadata.name, { type: "apply", fieldManager, force: true, body }));
     }
     if (skipped.size > 0) this.warnings.push(`these kinds are not simulated: ${[...skipped].join(", ")}`);
   }
