@@ -20,7 +20,7 @@ const EXCLUDED_KEYS = [
 
 /** Deletes a server's data and identity. Logs are kept, and so are the volumes and images of its node. */
 export function deleteServerData(dir: string): void {
-  for (const name of ["store", "pki", "nats", "admin.kubeconfig", "servers.json", "host.json"]) {
+  for (const name of ["store", "pki", "nats", "admin.kubeconfig", "servers.json", "supervisor.json", "host.json"]) {
     rmSync(`${dir}/${name}`, { recursive: true, force: true });
   }
 }
