@@ -55,12 +55,6 @@ await Promise.all([
     banner: { js: `(async function(__meta){"use strict";${commonJs("__meta")}` },
     footer: { js: "})" },
   }),
-  build({
-    ...common,
-    entryPoints: Object.keys(PROGRAMS).map((name) => ({ in: "deploy/bundles/loader.ts", out: name })),
-    outExtension: { ".js": ".mjs" },
-    sourcemap: false,
-  }),
   // Each command loads only the chunks that it needs.
   build({
     ...common,
@@ -71,3 +65,10 @@ await Promise.all([
     chunkNames: "cli/[name]-[hash]",
   }),
 ]);
+// Written last, because `tri upgrade` restarts the processes that are older than their NAME.mjs.
+await build({
+  ...common,
+  entryPoints: Object.keys(PROGRAMS).map((name) => ({ in: "deploy/bundles/loader.ts", out: name })),
+  outExtension: { ".js": ".mjs" },
+  sourcemap: false,
+});
