@@ -69,7 +69,7 @@ export function checkFolderLayers(file: RepoFile): Violation[] {
   };
   const own = layerOf(file.path);
   return importedFiles(file)
-    .filter((target) => layerOf(target) < own)
+    .filter((target) => target !== `${home}/package.json` && layerOf(target) < own)
     .map((target) => ({ path: file.path, rule: "folder layers", message: `${target} is in a higher layer` }));
 }
 
