@@ -159,7 +159,7 @@ async function waitForReplacement(
   }
   const known = new Set(before.map(({ metadata }) => metadata.uid));
   const isDecided = ({ status }: Pod): boolean =>
-    (status?.conditions ?? []).some(({ type }) => type === "PodScheduled");
+    (status?.conditions ?? []).some(({ type, reason }) => type === "PodScheduled" && reason !== "SchedulingGated");
   await poll(context, `the replacement of pod ${keyOf(pod)}`, CONTROLLER_MS, async () => {
     const siblings = await siblingsOf(context.client, pod);
     const replacement = siblings.find((one) => !known.has(one.metadata.uid) && isDecided(one));

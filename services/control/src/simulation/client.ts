@@ -1,4 +1,4 @@
-import { EVENTS, type Event, LEASES, RESOURCEQUOTAS, resourceFor } from "@trireme/api";
+import { EVENTS, type Event, LEASES, resourceFor } from "@trireme/api";
 import type { MemoryApi, MemoryRequest } from "@trireme/apiserver";
 import { TriremeError, sleepOn } from "@trireme/base";
 import { eventSubject } from "@trireme/bus";
@@ -98,9 +98,7 @@ function resourceClient<T extends ApiObject>(
       send(connection, { ...at(), verb: VERBS[method], name, subresource, body }),
     async watch(options, onEvent) {
       const { api, network, process, user } = connection;
-      // Bookmarks cost time, and only the controller of quotas depends on them.
-      const body = { ...options, allowBookmarks: api.objects(RESOURCEQUOTAS).length > 0 };
-      const session = await api.watch({ ...at(), user, verb: "list", body });
+      const session = await api.watch({ ...at(), user, verb: "list", body: options });
       const subject = eventSubject(resource);
       try {
         for (let items = await session.next(); items !== undefined; items = await session.next()) {

@@ -1,4 +1,13 @@
-import { type KubeObject, LOCAL_PATH_ROOT, NODES, PODS, resourceForKind } from "@trireme/api";
+import {
+  DEPENDS_ON,
+  type KubeObject,
+  LOCAL_PATH_ROOT,
+  NAME_LABEL,
+  NODES,
+  PODS,
+  formatDependencies,
+  resourceForKind,
+} from "@trireme/api";
 import { createPrng, sleepOn } from "@trireme/base";
 import { FORECAST_RESOURCES, type Forecast, type WhatIf } from "@trireme/controller";
 import { silentLogger } from "@trireme/telemetry";
@@ -14,9 +23,14 @@ function object(apiVersion: string, kind: string, name: string, spec: object): K
   return { apiVersion, kind, metadata: { name, namespace: "default" }, spec } as KubeObject;
 }
 
-function workload(kind: string, name: string, replicas: number, { cpu = "100m", image = "app:1", spec = {} } = {}) {
+function workload(
+  kind: string,
+  name: string,
+  replicas: number,
+  { cpu = "100m", image = "app:1", spec = {}, annotations = {} } = {},
+) {
   const containers = [{ name, image, resources: { requests: { cpu } } }];
-  const template = { metadata: { labels: { name } }, spec: { containers } };
+  const template = { metadata: { labels: { name, [NAME_LABEL]: name }, annotations }, spec: { containers } };
   return object("apps/v1", kind, name, { replicas, selector: { matchLabels: { name } }, template, ...spec });
 }
 
@@ -53,7 +67,13 @@ async function startCluster(...manifests: KubeObject[]) {
 
 describe("forecast", { timeout: 120_000 }, () => {
   it("predicts the placements of a drain, and how long a budget delays it", async () => {
-    const manifests = [workload("Deployment", "web", 6), workload("StatefulSet", "db", 3), budget("web", 1)];
+    // The replacement of a pod with dependencies is gated at first.
+    const annotations = { [DEPENDS_ON]: formatDependencies([{ service: "web", condition: "started" }]) };
+    const manifests = [
+      workload("Deployment", "web", 6),
+      workload("StatefulSet", "db", 3, { annotations }),
+      budget("web", 1),
+    ];
     const { cluster, time, predict } = await startCluster(...manifests);
     const { moves, blocked, unavailable, failures } = await predict(DRAIN);
     const actual: object[] = [];
