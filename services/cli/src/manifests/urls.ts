@@ -13,8 +13,10 @@ import {
 } from "@trireme/api";
 import { sleep } from "@trireme/base";
 import type { Access } from "../access/access.ts";
+import { describePort, takenPorts } from "../doctor/ports.ts";
 import { localClusterOf } from "../local/api.ts";
 import type { ClusterPlan } from "../local/cluster-plan.ts";
+import { STATE_ROOT } from "../local/state.ts";
 import { type Target, clientFor } from "../objects/resolve.ts";
 import { ignoreForbidden } from "../objects/scope.ts";
 import type { Progress } from "../progress.ts";
@@ -172,7 +174,8 @@ function hintOf({ host }: PublishedUrl, { address }: Endpoint): string {
 }
 
 async function describeConflict(port: number, instead: number): Promise<string> {
-  return `warning: port ${port} is in use; using port ${instead} instead`;
+  const [taken] = await takenPorts(STATE_ROOT, [[port, "published"]], LOCALHOST);
+  return `warning: port ${taken ? describePort(taken).message : `${port} was in use`}; using port ${instead} instead`;
 }
 
 function localPorts(plan: ClusterPlan): Readonly<Record<string, number>> {
