@@ -112,7 +112,7 @@ function resultOf(job: Job, pod: Pod): "succeeded" | "failed" | "pending" | "irr
   // A pod that is stopped because the Job ends has not done its work, whatever its exit code.
   if (phase === "Succeeded" && !(isDeleted && target !== undefined)) return "succeeded";
   if (target === "SuccessCriteriaMet" && (isDeleted || phase !== "Failed")) return "irrelevant";
-  if (phase === "Failed" || target === "FailureTarget") return "failed";
+  if (phase === "Failed" || (target === "FailureTarget" && isTracked(pod))) return "failed";
   // No agent reports a final phase for a pod that was deleted by force or before it was scheduled.
   return isDeleted && (!waitsForTermination(job) || deletionGracePeriodSeconds === 0) ? "failed" : "pending";
 }
