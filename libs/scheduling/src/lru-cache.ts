@@ -1,3 +1,6 @@
+/** Keys contain fields of pods, which can be a megabyte long. Entries with longer keys than this are not retained. */
+const MAX_KEY_LENGTH = 64 * 1024;
+
 /** A bounded cache that evicts the least recently used entry. */
 export class LruCache<V extends object> {
   private readonly entries = new Map<string, V>();
@@ -9,6 +12,7 @@ export class LruCache<V extends object> {
 
   /** Returns the entry, calling `create` if there is none. */
   get(key: string, create: () => V): V {
+    if (key.length > MAX_KEY_LENGTH) return create();
     const value = this.entries.get(key) ?? create();
     this.entries.delete(key);
     this.entries.set(key, value);

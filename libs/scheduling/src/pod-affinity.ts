@@ -133,11 +133,12 @@ class TopologySums {
 }
 
 function selects(view: ClusterView, term: AffinityTerm, { namespace, labels }: PodInfo): boolean {
-  return labelSelectorMatches(term.selector, labels) && coversNamespace(view, term, namespace);
+  if (!labelSelectorMatches(term.selector, labels)) return false;
+  return term.namespaces.includes(namespace) || selectsNamespace(view, term, namespace);
 }
 
-function coversNamespace(view: ClusterView, { namespaces, namespaceSelector }: AffinityTerm, name: string): boolean {
-  return namespaces.includes(name) || labelSelectorMatches(namespaceSelector, view.namespace(name)?.metadata.labels);
+function selectsNamespace(view: ClusterView, { namespaceSelector }: AffinityTerm, name: string): boolean {
+  return labelSelectorMatches(namespaceSelector, view.namespace(name)?.metadata.labels);
 }
 
 /** Returns the query for the pods that all terms select. It resolves namespaces now, because their labels can change. */
@@ -147,9 +148,9 @@ function queryOf(view: ClusterView, terms: readonly AffinityTerm[]): PodQuery {
     const known = namespaceSelector === undefined ? [] : view.namespaces().map(({ metadata }) => metadata.name);
     // A namespace that is not in the view has no labels.
     const coversUnknown = labelSelectorMatches(namespaceSelector, undefined);
-    const exceptions = new Set(
-      [...namespaces, ...known].filter((name) => coversNamespace(view, term, name) !== coversUnknown),
-    );
+    const listed = new Set(namespaces);
+    const covers = (name: string): boolean => listed.has(name) || selectsNamespace(view, term, name);
+    const exceptions = new Set([...listed, ...known].filter((name) => covers(name) !== coversUnknown));
     return { selector, coversUnknown, exceptions };
   });
   return {

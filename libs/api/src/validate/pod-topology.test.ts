@@ -20,8 +20,14 @@ const spread = (...changes: object[]): Pod =>
       ...change,
     })),
   });
+const tooMany = Array.from({ length: 101 }, (_, i) => ({ topologyKey: `key${i}` }));
 
 it.each([
+  ["topologySpreadConstraints", spread(...tooMany)],
+  [
+    "requiredDuringSchedulingIgnoredDuringExecution",
+    pod({ affinity: { podAffinity: { requiredDuringSchedulingIgnoredDuringExecution: tooMany } } }),
+  ],
   ["topologyKey", apart({ topologyKey: "" })],
   ["topologyKey", apart({ topologyKey: "a b" })],
   ["matchLabelKeys", apart({ matchLabelKeys: ["hash"] })],

@@ -7,10 +7,18 @@ import { dnsLabelProblems, qualifiedNameProblems } from "./names.ts";
 const REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution";
 const PREFERRED = "preferredDuringSchedulingIgnoredDuringExecution";
 
+/** Limits each list of terms or constraints. Each item costs the scheduler a pass over all pods. */
+const MAX_TERMS = 100;
+
 /** Validates inter-pod affinity and topology spread constraints. Both are immutable in a pod. */
 export function validateTopology(spec: PodSpec, path: string, problems: Problems): void {
+  const limit = (field: string, { length }: readonly unknown[] = []): void => {
+    if (length > MAX_TERMS) problems.tooMany(`${path}.${field}`, length, MAX_TERMS);
+  };
+  limit("topologySpreadConstraints", spec.topologySpreadConstraints);
   for (const kind of ["podAffinity", "podAntiAffinity"] as const) {
     const rules = spec.affinity?.[kind];
+    for (const list of [REQUIRED, PREFERRED] as const) limit(`affinity.${kind}.${list}`, rules?.[list]);
     for (const [index, term] of (rules?.[REQUIRED] ?? []).entries()) {
       validateTerm(term, `${path}.affinity.${kind}.${REQUIRED}[${index}]`, problems);
     }
