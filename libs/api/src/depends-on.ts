@@ -15,6 +15,9 @@ export const DEPENDS_ON = "trireme.dev/depends-on";
 /** Name prefix of init containers that wait for the dependencies on other clusters. The gate replaces them. */
 export const DEPENDS_ON_CONTAINER = "depends-on-";
 
+/** Every change in a namespace checks each dependency of its gated pods against all of its pods. */
+export const MAX_DEPENDENCIES = 256;
+
 const CONDITIONS = ["started", "healthy", "completed"] as const;
 
 export interface Dependency {
@@ -27,13 +30,13 @@ export function formatDependencies(dependencies: readonly Dependency[]): string 
   return dependencies.map(({ service, condition }) => `${service}=${condition}`).join(",");
 }
 
-/** Parses the value of a {@link DEPENDS_ON} annotation. Returns undefined if it is malformed. */
+/** Parses the value of a {@link DEPENDS_ON} annotation. Returns undefined if it is malformed or too long. */
 export function parseDependencies(text: string): Dependency[] | undefined {
   const dependencies: Dependency[] = [];
   for (const part of text === "" ? [] : text.split(",")) {
     const [, service, given = "started"] = /^([\w.-]{1,63})(?:=(\w+))?$/.exec(part.trim()) ?? [];
     const condition = CONDITIONS.find((known) => known === given);
-    if (service === undefined || condition === undefined) return undefined;
+    if (service === undefined || condition === undefined || dependencies.length === MAX_DEPENDENCIES) return undefined;
     dependencies.push({ service, condition });
   }
   return dependencies;

@@ -1,4 +1,4 @@
-import { DEPENDS_ON, DEPENDS_ON_CONTAINER, type Pod, parseDependencies } from "@trireme/api";
+import { DEPENDS_ON, DEPENDS_ON_CONTAINER, MAX_DEPENDENCIES, type Pod, parseDependencies } from "@trireme/api";
 import { forbidden } from "../registry/errors.ts";
 import { type AdmissionPlugin, isCreateOf } from "./plugin.ts";
 import { hasTemplate, templateOf } from "./pod-templates.ts";
@@ -24,7 +24,7 @@ export const dependsOn: AdmissionPlugin = {
     const text = pod?.metadata?.annotations?.[DEPENDS_ON];
     if (text === undefined) return [];
     if (parseDependencies(text) === undefined) {
-      const reason = `annotation ${DEPENDS_ON} must be a list such as "cache=started,db=healthy,migrate=completed"`;
+      const reason = `annotation ${DEPENDS_ON} must be a list such as "cache=started,db=healthy,migrate=completed", with at most ${MAX_DEPENDENCIES} items`;
       throw forbidden(resource, object.metadata.name, reason);
     }
     return pod?.spec.nodeName ? [`annotation ${DEPENDS_ON} has no effect, because spec.nodeName is set`] : [];

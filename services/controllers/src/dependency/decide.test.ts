@@ -43,3 +43,10 @@ it("names the unmet dependencies", () => {
     message: "Waiting for cache (healthy), migrate (completed)",
   });
 });
+
+it("does not evaluate an unbounded list of dependencies", () => {
+  expect(decide(`${"db,".repeat(50_000)}db`, { pods: [ready] })).toEqual({
+    type: "wait",
+    message: `Annotation ${DEPENDS_ON} is malformed`,
+  });
+});
