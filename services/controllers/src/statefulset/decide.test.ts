@@ -109,6 +109,12 @@ describe("a StatefulSet", () => {
     expect(actionsOf(fast, "0 old unready", "1 old", "2 old", "3 unready")).toEqual([]);
   });
 
+  it("starts a Parallel update with a broken pod that uses up maxUnavailable", () => {
+    const parallel = set(3, { podManagementPolicy: "Parallel" }, { currentRevision: "db-old" });
+    expect(actionsOf(parallel, "0 old unready", "1 old unready", "2 old")).toEqual(["delete db-1"]);
+    expect(actionsOf(parallel, "0 old unready", "1 unready", "2 old")).toEqual([]);
+  });
+
   it("keeps the old template below the partition", () => {
     const split = { updateStrategy: { rollingUpdate: { partition: 2 } } };
     const half = set(3, split, { currentRevision: "db-old" });

@@ -140,7 +140,9 @@ function rollingUpdate(
     }
     // Replacing a pod that is not ready costs no availability, so only the pods that are being updated limit it.
     isInOrder &&= (member.isReady ? unavailable : updating) < maxUnavailable;
-    if (!isInOrder && !isAbandoned(member, currentRevision)) continue;
+    // Without an order to keep, a broken pod must not block the rollout that may repair it.
+    const isBlocking = set.spec.podManagementPolicy === "Parallel" && !member.isReady && updating === 0;
+    if (!isInOrder && !isBlocking && !isAbandoned(member, currentRevision)) continue;
     replaced.push(member);
     updating += 1;
     if (isHealthy(member)) unavailable += 1;
