@@ -1,16 +1,19 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { NODES, PODS, PRIORITYCLASSES, type Pod, type PriorityClass, ROLES } from "@trireme/api";
 import { hasCode, sleep } from "@trireme/base";
-import type { ApiClient } from "@trireme/client";
+import { type ApiClient, createApiClient } from "@trireme/client";
 import { ELECTION_TIMING } from "@trireme/controller";
 import { apiRequest } from "../../e2e/api-request.ts";
-import { CLUSTER, type ServerStatus, adminCredentials, kubeconfig, status, tri, triOk } from "../../e2e/cluster.ts";
-import { followingClient } from "../../e2e/following-client.ts";
+import { CLUSTER, type ServerStatus, adminCredentials, status, tri, triOk } from "../../e2e/cluster.ts";
 import { expectThat, within } from "../../e2e/process.ts";
 import { HIGH_PRIORITY, type Plan, type Workload, nodesOf } from "./workloads.ts";
 
 const CONCURRENT_WRITES = 32;
+const MAX_ATTEMPTS = 30;
+const RETRY_MS = 500;
 const TIMEOUT_MS = 30 * 60_000;
+/** The benchmark saturates the machine, so a slow server must not count as a failed one. */
+const TIMING = { connectMs: 60_000, silenceMs: 60_000, probeMs: 60_000, requestMs: 60_000 };
 const SCHEDULER_METRICS_PORT = 10_259;
 /** Each node needs a /24, and the default range has only 256 of them. */
 const POD_CIDR = "100.64.0.0/10";
@@ -20,7 +23,9 @@ export async function measureCluster({ nodes, servers: count, workloads }: Plan)
   await tri(["down", "--purge"]);
   try {
     const servers = await startServers(count);
-    const { client, close } = await followingClient(await kubeconfig());
+    const { server: _, ...identity } = await adminCredentials();
+    const addresses = servers.map(({ endpoints }) => endpoints.https);
+    const client = createApiClient({ servers: addresses, ...identity, userAgent: "bench", timing: TIMING });
     await prepare(client, nodes);
     for (const workload of workloads) {
       const figures = await measure(client, servers, workload);
@@ -32,7 +37,7 @@ export async function measureCluster({ nodes, servers: count, workloads }: Plan)
       );
       if (workload !== workloads.at(-1)) await deletePods(client, workload);
     }
-    close();
+    client.close();
   } finally {
     await tri(["down", "--purge"]);
   }
@@ -58,7 +63,7 @@ async function prepare(client: ApiClient, nodes: number): Promise<void> {
   const { priorityClassName: name, priority: value } = HIGH_PRIORITY;
   await client.resource<PriorityClass>(PRIORITYCLASSES).create({ metadata: { name }, value });
   // Concurrent creates would compete for the same pod CIDR.
-  for (const node of nodesOf(nodes)) await client.resource(NODES).create(node);
+  for (const node of nodesOf(nodes)) await withBackpressure(() => client.resource(NODES).create(node));
 }
 
 async function measure(client: ApiClient, servers: readonly ServerStatus[], { existing, measured }: Workload) {
@@ -98,9 +103,22 @@ function deletePods(client: ApiClient, { existing, measured }: Workload): Promis
 async function forEach(pods: readonly Pod[], write: (pod: Pod) => Promise<unknown>): Promise<void> {
   const remaining = pods.values();
   const work = async (): Promise<void> => {
-    for (const pod of remaining) await write(pod);
+    for (const pod of remaining) await withBackpressure(() => write(pod));
   };
   await Promise.all(Array.from({ length: CONCURRENT_WRITES }, work));
+}
+
+/** Repeats a write that an overloaded server rejected without applying it. The delay counts towards the result. */
+async function withBackpressure(write: () => Promise<unknown>): Promise<unknown> {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return await write();
+    } catch (thrown) {
+      const isOverload = hasCode(thrown, "ServiceUnavailable") || hasCode(thrown, "TooManyRequests");
+      if (!isOverload || attempt === MAX_ATTEMPTS) throw thrown;
+      await sleep(RETRY_MS);
+    }
+  }
 }
 
 /** Returns the cumulative histogram of the decision times of all schedulers, by upper bound in milliseconds. */
