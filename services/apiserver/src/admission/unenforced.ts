@@ -56,7 +56,6 @@ const KINDS: ReadonlySet<string> = new Set([
   "servicecidrs.networking.k8s.io",
   "ipaddresses.networking.k8s.io",
   "csidrivers.storage.k8s.io",
-  "csinodes.storage.k8s.io",
   "csistoragecapacities.storage.k8s.io",
   "volumeattachments.storage.k8s.io",
   "volumeattributesclasses.storage.k8s.io",

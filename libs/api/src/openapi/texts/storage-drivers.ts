@@ -37,7 +37,7 @@ export const DRIVER_TEXTS: readonly Text[] = [
     audience: "Audience of the token.",
     expirationSeconds: "Lifetime of the token.",
   }),
-  text(CSINode, `CSI drivers of a node. ${UNENFORCED}`),
+  text(CSINode, "CSI drivers of a node. The scheduler enforces their volume limits."),
   text(CSINodeSpec, "CSI drivers of a node.", { drivers: "Drivers by name." }),
   text(CSINodeDriver, "CSI driver of a node.", {
     allocatable: "Resources of the driver on the node.",
