@@ -83,7 +83,7 @@ async function runningServices(): Promise<unknown[]> {
   const { items } = await getJson("deployments,statefulsets,jobs", "-n", NS);
   return items.map(({ kind, spec: { template } }: Any) => [
     kind,
-    template.metadata.annotations,
+    template.metadata.annotations?.["trireme.dev/depends-on"],
     template.spec.containers,
   ]);
 }
