@@ -5,6 +5,8 @@ export interface Place {
   readonly file: string;
   readonly line: number;
   readonly column: number;
+  /** Set if the file typically holds credentials, so that errors must not quote it. */
+  readonly isSecret?: boolean;
 }
 
 export type ComposeErrorKind = "syntax" | "tab" | "key" | "value" | "variable" | "reference" | "file";

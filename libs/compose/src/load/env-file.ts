@@ -11,7 +11,7 @@ export function parseEnvFile(file: string, text: string, outer: Interpolation, i
   const context = { ...outer, lookup: (name: string) => outer.lookup(name) ?? found.get(name) };
   const lines = text.split(/\r?\n/);
   for (let at = 0; at < lines.length; at++) {
-    const place = { file, line: at + 1, column: 1 };
+    const place = { file, line: at + 1, column: 1, isSecret: true };
     if (/^\s*(?:#|$)/.test(lines[at]!)) continue;
     const [, name, written] = ASSIGNMENT.exec(lines[at]!) ?? [];
     if (name === undefined) throw new ComposeError("variable", place, "invalid line", "write NAME=value");

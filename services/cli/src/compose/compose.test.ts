@@ -33,6 +33,12 @@ it("reads the override file for a folder, but not for a file", () => {
   expect([folder, join(folder, "docker-compose.yml")].map(servicesOf)).toEqual([["a", "b"], ["a"]]);
 });
 
+it("does not quote an invalid .env file", () => {
+  const folder = folderWith({ "compose.yaml": "services: {a: {}}", ".env": "PASSWORD=hunter2\nnot valid" });
+  const problem = expect.objectContaining({ place: expect.objectContaining({ line: 2, text: "" }) });
+  expect(() => readProject([folder], {})).toThrow(expect.objectContaining({ problems: [problem] }));
+});
+
 it("quotes strings that kubectl would read as other types", () => {
   const texts = ["yes", "N", "off", "1_000", "0o17", "0X1F", "1e3", "1_0e3", "~", "", " a\r\n\tb\n\n"];
   const object = { metadata: { name: "a", finalizers: texts } };

@@ -97,9 +97,9 @@ export function convertProject(project: Project, options: ConvertOptions): Conve
 }
 
 /** Returns the place with a relative path, if the file is below the current directory. */
-export function shownPlace(place: Place): SourcePlace {
+export function shownPlace({ isSecret, ...place }: Place): SourcePlace {
   const file = relative(".", place.file);
-  return file.startsWith("..") ? place : { ...place, file };
+  return { ...place, file: file.startsWith("..") ? place.file : file, text: isSecret ? "" : undefined };
 }
 
 function withCliErrors<T>(work: () => T): T {

@@ -31,3 +31,14 @@ it("does not quote a Secret", () => {
   const [secret] = parseManifests("f", "{ apiVersion: v1, kind: Secret, metadata: { name: a }, stringData: { a: b } }");
   expect(secret?.locate?.("stringData.a")).toMatchObject({ line: 1, text: "" });
 });
+
+it.each([
+  ["a syntax error in it", "\tb: c"],
+  ["a duplicate key in it", "  a: b"],
+  ["an error in the next document", "---\nkind: Service"],
+])("does not quote a Secret for %s", (_, rest) => {
+  const text = `apiVersion: v1\nkind: Secret\nmetadata: { name: a }\nstringData:\n  a: hunter2\n${rest}\n`;
+  const place = expect.objectContaining({ text: expect.not.stringContaining("hunter2") });
+  const problems = [expect.objectContaining({ place })];
+  expect(() => parseManifests("f", text)).toThrow(expect.objectContaining({ problems }));
+});

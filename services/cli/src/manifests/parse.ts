@@ -40,9 +40,11 @@ const MAX_ALIASES = 1_000;
 /** Parses all objects in a YAML or JSON file, including List items. Throws a single error with all problems. */
 export function parseManifests(file: string, text: string): ManifestObject[] {
   const lines = new LineCounter();
+  const redacted = withoutSecrets(text);
   const at = (start: number, end?: number): SourcePlace => {
     const { line, col } = lines.linePos(start);
-    return { file, text, line, column: col, length: end === undefined ? undefined : end - start };
+    const shown = redacted[start] === text[start] ? redacted : "";
+    return { file, text: shown, line, column: col, length: end === undefined ? undefined : end - start };
   };
   const problems: Problem[] = [];
   const found: ManifestObject[] = [];
@@ -54,8 +56,7 @@ export function parseManifests(file: string, text: string): ManifestObject[] {
     for (const [prefix, value] of openList(valueOf(document, at(contents.range[0])))) {
       const locate: Locate = (field, part = "value") => {
         const [start = 0, end] = findField(contents, prefix + field, part).range ?? [];
-        // Errors end up in the logs of pipelines, so a Secret is not quoted.
-        return { ...at(start, end), text: (value as KubeObject | null)?.kind === "Secret" ? "" : text };
+        return at(start, end);
       };
       try {
         found.push(checkObject(value, locate));
@@ -67,6 +68,14 @@ export function parseManifests(file: string, text: string): ManifestObject[] {
   if (problems.length > 0) throw new CliError(problems);
   if (found.length === 0) throw cliError("not-a-manifest", `${file}: no objects found in this file`, { place: file });
   return found;
+}
+
+/** Blanks the documents that contain a Secret, because errors end up in logs. The text need not be valid YAML. */
+function withoutSecrets(text: string): string {
+  return text
+    .split(/^(?=---)/m)
+    .map((document) => (/\bkind["']?\s*:\s*["']?Secret\b/.test(document) ? document.replaceAll(/./g, " ") : document))
+    .join("");
 }
 
 /** Returns the first syntax error, because later ones follow from it, or else the duplicate keys. */
