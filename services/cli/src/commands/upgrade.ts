@@ -12,8 +12,8 @@ import { type ClusterOption, withCluster, dataDirOption } from "./cluster-option
 import { cgroupOption } from "./machine.ts";
 
 const HELP = `
-Unless --data-dir contains a host, the local cluster is upgraded: one server after the other, then
-one node after the other. On separate machines, run the new checkout's ./tri upgrade on each
+With --cluster, or if --data-dir contains no host, the local cluster is upgraded: first each server,
+then each node. On separate machines, run the new checkout's ./tri upgrade on each
 server, one after the other, then on each node. Containers keep running. Data and messages are
 compatible with the previous release; downgrades are not supported.`;
 
@@ -31,7 +31,7 @@ export function upgradeCommand(): Command {
   return withCluster(command).action(async ({ cluster, dataDir, cgroup }: UpgradeOptions) => {
     requireRoot();
     const progress = createProgress();
-    if (existsSync(`${dataDir}/host.json`)) {
+    if (command.getOptionValueSource("cluster") !== "cli" && existsSync(`${dataDir}/host.json`)) {
       const restarted = await progress.step("upgrade", () => upgradeMachine(dataDir, cgroup));
       process.stdout.write(`restarted: ${restarted.join(", ") || "nothing, all programs are up to date"}\n`);
       return;
