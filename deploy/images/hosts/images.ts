@@ -128,7 +128,7 @@ const serverFiles: FilesLayer = {
   from: "files",
   copy: {
     ...hostFiles,
-    ...bundlesOf(["supervisor", "state-store", "control", "yaml", "scheduler", "controllers"]),
+    ...bundlesOf(["supervisor", "state-store", "control", "yaml", "scheduler", "controllers", "simulate"]),
   },
   executable: EXECUTABLE,
 };
