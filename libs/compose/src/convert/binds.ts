@@ -98,7 +98,7 @@ class Bind {
       return { volume: this.store(content, "a read-only copy") };
     const volume = addVolume(service.pod, `copy-${this.name}`, { emptyDir: {} });
     if (content.length === 0) return { volume };
-    const filesVolume = this.store(content, "a temporary, writable copy in each pod", SEED_FOLDER);
+    const filesVolume = this.store(content, "changes are lost with the pod, which gets a copy", SEED_FOLDER);
     // The runtime cannot create the mount points of nested mounts in a read-only volume.
     return { volume, readOnly: false, seed: { filesVolume } };
   }
