@@ -103,19 +103,18 @@ export function signUser(claims: NatsUserClaims, publicKey: string, account: Nat
   return signClaims({ sub: publicKey, name: claims.name, ...exp, nats }, account.seed, nowMs);
 }
 
-/** Returns the claims of a JWT without verifying the signature. */
-export function readClaims(jwt: string): {
+interface JwtClaims {
   readonly name: string;
   readonly sub: string;
   readonly iat?: number;
   readonly exp?: number;
-} {
+  /** Permissions and limits. */
+  readonly nats: unknown;
+}
+
+/** Returns the claims of a JWT without verifying the signature. */
+export function readClaims(jwt: string): JwtClaims {
   const body = jwt.split(".")[1];
   if (body === undefined) throw new TriremeError("BadRequest", "not a JWT");
-  return JSON.parse(Buffer.from(body, "base64url").toString()) as {
-    name: string;
-    sub: string;
-    iat?: number;
-    exp?: number;
-  };
+  return JSON.parse(Buffer.from(body, "base64url").toString()) as JwtClaims;
 }

@@ -1,5 +1,6 @@
 import {
   type BusPermissions,
+  type NatsCredentials,
   type NatsSigner,
   controllersPermissions,
   createAccount,
@@ -10,6 +11,7 @@ import {
   natsServerConfig,
   nodePermissions,
   publicKeyOfSeed,
+  readClaims,
   relayPermissions,
   schedulerPermissions,
 } from "@trireme/bus";
@@ -37,6 +39,12 @@ export function createBusCredentials(identity: BusIdentityPlan, root: BusRoot): 
   // The agent renews credentials that expire, which also updates their permissions after an upgrade.
   const expiry = identity.node === undefined ? {} : { expires: Math.floor(Date.now() / 1000) + BUS_CLAIMS_SECONDS };
   return JSON.stringify(createUser({ name: identity.name, ...expiry, ...permissionsOf(identity) }, root.account));
+}
+
+/** Whether two credentials, as JSON, grant the same permissions. */
+export function haveSamePermissions(a: string, b: string): boolean {
+  const granted = (text: string): string => JSON.stringify(readClaims((JSON.parse(text) as NatsCredentials).jwt).nats);
+  return granted(a) === granted(b);
 }
 
 /** Renders a server's `nats.conf`. */

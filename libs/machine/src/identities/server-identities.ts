@@ -57,11 +57,13 @@ export async function createServerIdentities(host: Machine, file: HostFile): Pro
   }
   await Promise.all(certificatesOf(host, hostId).map((plan) => ensureCertificate(plan, authorities)));
   await ensureKubeconfig(host, file.cluster, readCa(shared, "ca"));
-  const { createBusCredentials, natsConfigOf } = await import("./bus-identities.ts");
+  const { createBusCredentials, haveSamePermissions, natsConfigOf } = await import("./bus-identities.ts");
   const root = JSON.parse(readFileSync(`${shared}/bus.json`, "utf8")) as BusRoot;
   for (const identity of busIdentitiesOf(host)) {
     const path = `${identity.dir}/nats-creds/${identity.file}.json`;
-    if (!existsSync(path)) writePrivateFile(path, createBusCredentials(identity, root));
+    const wanted = createBusCredentials(identity, root);
+    // A new release may need further subjects.
+    if (!existsSync(path) || !haveSamePermissions(readFileSync(path, "utf8"), wanted)) writePrivateFile(path, wanted);
   }
   const config = natsConfigOf(host, file, knownServers(host.dir, file), root);
   // Touch the certificate file to reload the configuration: the supervisor then sends SIGHUP to nats-server.
