@@ -50,3 +50,13 @@ it("does not evaluate an unbounded list of dependencies", () => {
     message: `Annotation ${DEPENDS_ON} is malformed`,
   });
 });
+
+it.each([
+  ["NewReplicaSetAvailable", "release"],
+  ["NewReplicaSetCreated", "wait"],
+])("without its Job, decides for a pod of a Deployment in state %s: %s", (reason, type) => {
+  const metadata = { name: "api", labels: { [NAME_LABEL]: "api" }, annotations: { [DEPENDS_ON]: "migrate=completed" } };
+  const own = { metadata, spec: {}, status: { conditions: [{ type: "Progressing", reason }] } };
+  const state = { pods: [], jobs: [], workloads: [own as never] };
+  expect(decideGate({ metadata, spec: { containers: [] } }, state).type).toBe(type);
+});

@@ -30,20 +30,37 @@ export function isGated({ metadata, spec }: Pod): boolean {
 export function decideGate(pod: Pod, state: DependencyState): GateDecision {
   const dependencies = parseDependencies(pod.metadata.annotations?.[DEPENDS_ON] ?? "");
   if (dependencies === undefined) return { type: "wait", message: `Annotation ${DEPENDS_ON} is malformed` };
-  const unmet = dependencies.filter((dependency) => !isMet(dependency, state));
+  const unmet = dependencies.filter((dependency) => !isMet(dependency, state, isReplacement(pod, state)));
   if (unmet.length === 0) return { type: "release" };
   const list = unmet.map(({ service, condition }) => `${service} (${condition})`);
   return { type: "wait", message: `Waiting for ${list.join(", ")}` };
 }
 
 /** One replica is enough, so that a degraded service does not block the replacement of its clients' pods. */
-function isMet({ service, condition }: Dependency, state: DependencyState): boolean {
+function isMet({ service, condition }: Dependency, state: DependencyState, replaces: boolean): boolean {
   const belongs = ({ metadata }: KubeObject): boolean =>
     metadata.labels?.[NAME_LABEL] === service && metadata.deletionTimestamp === undefined;
   const jobs = state.jobs.filter(belongs);
   if (jobs.length > 0 && jobs.every(isComplete)) return true;
+  // A Job that was cleaned up after its run must not block the recovery of its dependents.
+  if (condition === "completed" && jobs.length === 0) return replaces;
   if (condition === "completed" || state.workloads.filter(belongs).some(isAboutToRestart)) return false;
   return state.pods.filter(belongs).some(condition === "healthy" ? isReady : hasStarted);
+}
+
+/** A StatefulSet's status does not show whether it has ever been ready. Its first pods are created within this time. */
+const FIRST_START_MS = 60_000;
+
+/** Whether the pod's workload has finished rolling out its current template. */
+function isReplacement(pod: Pod, { workloads }: DependencyState): boolean {
+  const service = pod.metadata.labels?.[NAME_LABEL];
+  const own = workloads.find(({ metadata }) => service !== undefined && metadata.labels?.[NAME_LABEL] === service);
+  if (own?.status === undefined || own.status.observedGeneration !== own.metadata.generation) return false;
+  const { status, metadata } = own;
+  if (!("updateRevision" in status))
+    return status.conditions?.some(({ reason }) => reason === "NewReplicaSetAvailable") === true;
+  const ageMs = Date.parse(pod.metadata.creationTimestamp ?? "") - Date.parse(metadata.creationTimestamp ?? "");
+  return status.currentRevision === status.updateRevision && ageMs > FIRST_START_MS;
 }
 
 function isComplete({ status }: Job): boolean {
