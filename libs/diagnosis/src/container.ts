@@ -70,7 +70,7 @@ function diagnosePull(subject: Subject): Diagnosis {
 }
 
 /** Explains the latest exit of a container. */
-export function diagnoseExit(subject: Subject, { reason, exitCode = 0, message }: Termination): Diagnosis {
+export function diagnoseExit(subject: Subject, { reason, exitCode, message }: Termination): Diagnosis {
   const { pod, container, status } = subject;
   const name = nameOf(subject);
   const outcome = pod.spec.restartPolicy === "Never" ? "has failed" : "keeps restarting";

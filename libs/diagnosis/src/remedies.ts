@@ -54,7 +54,7 @@ export function fixOf(facts: Facts, pod: Pod, node: string, remedy: Remedy): Fix
 }
 
 /** Whether a label describes the machine itself, so that changing it would be wrong. */
-export function isSetByNode({ key = "" }: NodeSelectorRequirement): boolean {
+export function isSetByNode({ key }: NodeSelectorRequirement): boolean {
   return key.startsWith("kubernetes.io/");
 }
 
@@ -69,7 +69,7 @@ function labelNode(node: string, { key, operator, values = [] }: NodeSelectorReq
   return { description, command: sh`kubectl label node ${node} ${label} --overwrite` };
 }
 
-function withoutNodeConstraint({ spec }: Pod, { key = "" }: NodeSelectorRequirement): object {
+function withoutNodeConstraint({ spec }: Pod, { key }: NodeSelectorRequirement): object {
   const isSelector = spec.nodeSelector?.[key] !== undefined;
   return isSelector ? { nodeSelector: { [key]: null } } : { affinity: { nodeAffinity: null } };
 }

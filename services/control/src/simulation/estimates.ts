@@ -61,7 +61,7 @@ function templateOf(pod: Pod): string {
 
 function hasFailed({ status }: Pod): boolean {
   return (status?.containerStatuses ?? []).some(
-    ({ restartCount = 0, state }) => restartCount > 0 || /Err|BackOff/.test(state?.waiting?.reason ?? ""),
+    ({ restartCount, state }) => restartCount > 0 || /Err|BackOff/.test(state?.waiting?.reason ?? ""),
   );
 }
 
