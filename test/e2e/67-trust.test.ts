@@ -5,13 +5,14 @@
  * machines by sending join requests.
  */
 import { X509Certificate } from "node:crypto";
-import { readFileSync } from "node:fs";
+import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { createServer, request } from "node:https";
 import { connect } from "node:net";
 import { credentials } from "@grpc/grpc-js";
 import { SERVICES } from "@trireme/api";
 import { createApiClient } from "@trireme/client";
 import { createGrpcClient } from "@trireme/grpc-client";
+import { joinCluster } from "@trireme/machine";
 import {
   type HostRole,
   JOIN_PATH,
@@ -35,7 +36,7 @@ import {
   writePrivateFile,
 } from "@trireme/pki";
 import { NodeServiceClient } from "@trireme/proto/trireme/node/v1/node";
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 import { type Identity, apiRequest, serverIdentity } from "./api-request.ts";
 import {
   type Any,
@@ -43,7 +44,6 @@ import {
   type ClusterStatus,
   adminCredentials,
   ensureCluster,
-  tri,
   triOk,
   tryKubectl,
 } from "./cluster.ts";
@@ -105,10 +105,10 @@ describe("a false server with a node's certificate at an API address", () => {
       client.close();
       const { id, secret } = createJoinToken(fingerprintOf(admin.ca));
       const token = formatJoinToken({ caHash: fingerprintOf(admin.ca), id, secret });
-      const data = `/tmp/${GUEST}-${process.pid}`;
-      const args = ["agent", "--name", GUEST, "--address", "127.0.0.1", "--data-dir", data];
-      const joined = await tri([...args, "--join", `https://${address}`, "--token", token]);
-      expect(joined.code).not.toBe(0);
+      const dir = mkdtempSync(`/tmp/${GUEST}-`);
+      onTestFinished(() => rmSync(dir, { recursive: true }));
+      const host = { name: GUEST, role: "node", address: "127.0.0.1", dir, cgroup: "/" } as const;
+      await expect(joinCluster(host, { join: `https://${address}`, token })).rejects.toThrow(/certificate/);
       // The CA is public. Clients compare it with the hash in the token.
       expect(received.filter((line) => line !== "GET /trireme/v1/ca")).toEqual([]);
     } finally {
