@@ -80,7 +80,7 @@ function addProcessMetrics(register: prom.Registry): void {
   for (const statistic of ["min", "max", "mean", "p50", "p90", "p99"]) {
     const gauge = register.getSingleMetric(`nodejs_eventloop_lag_${statistic}_seconds`) as prom.Gauge;
     const set = gauge.set.bind(gauge);
-    gauge.set = (_labels, seconds: number = 0) => set(Math.max(0, seconds - EVENT_LOOP_SAMPLE_MS / 1000));
+    gauge.set = (_labels, seconds?: number) => set(Math.max(0, (seconds ?? 0) - EVENT_LOOP_SAMPLE_MS / 1000));
   }
 }
 

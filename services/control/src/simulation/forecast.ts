@@ -72,7 +72,12 @@ async function simulate(time: VirtualTime, { whatIf, objects, nowMs }: ForecastR
   return {
     moves: history.moves(),
     unavailable: history.unavailable(),
-    blocked: [...change.blocked.values()].map(({ since: _, ...blocked }) => blocked),
+    blocked: [...change.blocked.values()].map(({ namespace, pod, reason, seconds }) => ({
+      namespace,
+      pod,
+      reason,
+      seconds,
+    })),
     failures: [...change.failures, ...(change.isDone ? [] : ["the drain would not complete"])],
     warnings: [
       ...change.warnings,
