@@ -39,7 +39,7 @@ it("prints no manifests if --strict finds an ignored key", async () => {
 it("reaches undeclared ports, fills volumes from the image and keeps variables literal", async () => {
   await applyText((await convert()).stdout);
   await kubectl("-n", PROJECT, "rollout", "status", "deploy/client");
-  const script = "timeout 5 wget -qO- web_server:8080/healthz && stat -c %u /www/cgi-bin/env && printenv B";
+  const script = "timeout 5 wget -qO- web_server:8080/healthz && stat -c %u /www/cgi-bin/env && echo $B";
   const output = await eventually("a response", () =>
     kubectl("-n", PROJECT, "exec", "deploy/client", "--", "sh", "-c", script),
   );
