@@ -1,5 +1,5 @@
 // Runs the script next to this file with V8's code cache. Node's own compile cache contains only top-level code and is
-// written at exit. This one is written once the program has started, so it contains all functions that a start needs.
+// written at exit. This one is written once the program has started, so it contains all functions used during start-up.
 import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { basename, dirname } from "node:path";
 import { cachedDataVersionTag } from "node:v8";
@@ -23,7 +23,7 @@ function save(script: Script, cache: string): void {
   const temporary = `${cache}.${process.pid}`;
   try {
     mkdirSync(dirname(cache), { recursive: true });
-    // V8 does not detect a damaged cache, so it must be durable before it gets its name.
+    // V8 does not detect a damaged cache, so it must be durable before it is renamed into place.
     writeFileSync(temporary, script.createCachedData(), { flush: true });
     renameSync(temporary, cache);
   } catch (thrown) {

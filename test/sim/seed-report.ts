@@ -1,6 +1,6 @@
 import type { Bug } from "./bugs.ts";
 
-/** What campaigns and the search for planted bugs need to know about a simulation. */
+/** Describes a simulation for campaigns and for the search for planted bugs. */
 export interface Simulation {
   /** Name of the suite in `tri test`. */
   readonly suite: string;

@@ -15,7 +15,7 @@ export const DEPENDS_ON = "trireme.dev/depends-on";
 /** Name prefix of init containers that wait for the dependencies on other clusters. The gate replaces them. */
 export const DEPENDS_ON_CONTAINER = "depends-on-";
 
-/** Every change in a namespace checks each dependency of its gated pods against all of its pods. */
+/** Bounds the controller's work: on every change, it checks each dependency against all pods in the namespace. */
 export const MAX_DEPENDENCIES = 256;
 
 const CONDITIONS = ["started", "healthy", "completed"] as const;

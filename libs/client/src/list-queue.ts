@@ -1,7 +1,7 @@
 import type { Clock } from "@trireme/base";
 
 const MAX_CONCURRENT = 2;
-/** Limits the time for which slow lists delay others, and with it the length of the queue. */
+/** Maximum time that a list waits behind slower ones. This also bounds the queue length. */
 const MAX_WAIT_MS = 1_000;
 
 /**

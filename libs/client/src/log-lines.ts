@@ -63,7 +63,7 @@ export class LogLines {
     const space = line.indexOf(" ");
     const time = padded(line.slice(0, space));
     const text = line.slice(space + 1);
-    // An older line is otherwise new: the runtime stamps stdout and stderr independently.
+    // Older lines are duplicates only during a replay: the runtime timestamps stdout and stderr independently.
     if (time < this.last && this.isRepeating) return;
     if (time === this.last) {
       this.seen += 1;

@@ -86,7 +86,7 @@ export class Value {
     return this.given(path)?.boolean() ?? false;
   }
 
-  /** Returns other data with the same origin. */
+  /** Returns a new value with the given data and the same origin. */
   with(data: Data): Value {
     return new Value(data, this.origin);
   }

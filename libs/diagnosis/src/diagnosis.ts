@@ -1,6 +1,6 @@
 import type { KubeObject } from "@trireme/api";
 
-/** A step that resolves a problem. Capitals in `command` stand for values that the user must choose. */
+/** A step that resolves a problem. Upper-case words in `command` are placeholders for the user to fill in. */
 export interface Fix {
   readonly description: string;
   readonly command: string;
@@ -42,7 +42,7 @@ export function formatLabels(labels: Readonly<Record<string, string | undefined>
 
 const MIB = 1024 * 1024;
 
-/** Formats an amount of the scheduler (millicores, bytes or a count) as a quantity, rounded with `round`. */
+/** Formats a resource amount (millicores, bytes or a count) as a quantity, rounded with `round`. */
 export function formatAmount(resource: string, amount: number, round = Math.floor): string {
   if (resource === "cpu") return amount % 1000 === 0 ? String(amount / 1000) : `${amount}m`;
   if (resource !== "memory" && resource !== "ephemeral-storage") return String(amount);

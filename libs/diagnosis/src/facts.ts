@@ -26,7 +26,7 @@ const GLOBAL = {
 
 type Lists<R> = { readonly [K in keyof R]?: R[K] extends Resource<infer T> ? readonly T[] : never };
 
-/** The objects around one namespace. A list is undefined if the caller may not read it. */
+/** The objects needed for diagnoses in one namespace. A list is undefined if the caller may not read it. */
 export interface Facts extends Lists<typeof LOCAL & typeof GLOBAL> {
   /** Milliseconds since the epoch. */
   readonly now: number;
@@ -35,7 +35,7 @@ export interface Facts extends Lists<typeof LOCAL & typeof GLOBAL> {
 /** Lists a resource in one namespace, or in all. */
 export type List = (resource: Resource, namespace: string | undefined) => Promise<readonly KubeObject[]>;
 
-/** Reads the facts about the objects of a namespace, or about nodes if it is undefined. */
+/** Lists the objects needed for diagnoses in a namespace. Lists nothing if `namespace` is undefined, as for a node. */
 export async function gatherFacts(list: List, namespace: string | undefined, now: number): Promise<Facts> {
   if (namespace === undefined) return { now };
   const facts: Facts = { now, ...(await listEach(list, LOCAL, namespace)) };

@@ -31,7 +31,7 @@ export interface PodChange {
   readonly composeKey?: string;
 }
 
-/** Returns the fix that makes a change where the pod is defined. */
+/** Returns the fix that applies a change to the pod's source: its compose file, its workload or the pod itself. */
 export function changePod(facts: Facts, pod: Pod, { description, patch, composeKey }: PodChange): Fix {
   const { name, namespace, labels = {} } = pod.metadata;
   const workload = workloadOf(facts, pod);

@@ -6,7 +6,7 @@ import { changePod, fixIn, sh } from "./fixes.ts";
 import { diagnoseNode, isNodeReady } from "./node.ts";
 import { diagnoseUnscheduled } from "./unscheduled.ts";
 
-/** Maximum number of pods examined for one object, and in all. Each may need a pass of the scheduler over all nodes. */
+/** Maximum number of pods examined per object, and in total. Each may need a scheduling pass over all nodes. */
 const MAX_PODS = 3;
 const MAX_VISITED = 10;
 
@@ -60,7 +60,7 @@ export function diagnosePod(facts: Facts, pod: Pod, visited = new Set([pod])): D
 /** A container counts as restarting until it has run for this long since its last exit. */
 const STABLE_MS = 60_000;
 
-/** A crashing container without a readiness probe is ready between its crashes. */
+/** Diagnoses a recent crash. Without a readiness probe, a container is reported ready between crashes. */
 function crashOf(facts: Facts, pod: Pod): Diagnosis | undefined {
   for (const subject of subjectsOf(facts, pod)) {
     const exit = subject.status?.lastState?.terminated;

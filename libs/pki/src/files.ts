@@ -20,7 +20,7 @@ export function writePrivateFile(path: string, content: string | Uint8Array): vo
   try {
     const file = openSync(temporary, "wx", 0o600);
     try {
-      // Unlike a single write, this fails if only a part fits on the disk.
+      // Unlike writeSync, this throws if the disk fills up after a partial write.
       writeFileSync(file, content);
       fsyncSync(file);
     } finally {
@@ -28,7 +28,7 @@ export function writePrivateFile(path: string, content: string | Uint8Array): vo
     }
     renameSync(temporary, path);
   } catch (thrown) {
-    // The error of a write has no path.
+    // Errors from writing to a file descriptor do not include the path.
     throw Object.assign(thrown as Error, { path });
   } finally {
     rmSync(temporary, { force: true });

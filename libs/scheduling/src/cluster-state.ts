@@ -46,7 +46,7 @@ export class ClusterState {
     return (this.nodeSet ??= new NodeSet([...this.existing]));
   }
 
-  /** Adds or updates a node. Returns whether filters may treat it differently, which a heartbeat does not cause. */
+  /** Adds or updates a node. Returns whether the change may affect filtering; a heartbeat does not. */
   setNode(node: Node): boolean {
     const state = this.stateOf(node.metadata.name);
     const isChanged = !this.existing.has(state) || differ(state.node, node, filteredFields);

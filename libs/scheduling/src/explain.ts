@@ -52,7 +52,7 @@ function failureOf(filter: Filter, node: NodeState): FilterFailure | undefined {
   return { filter: rejection.filter, reasons: rejection.reasons, remedies };
 }
 
-/** Effort of moving data or a pod that is tied to a node, in units of other changes. */
+/** Cost of moving data or a pod that is tied to a node, relative to other remedies. */
 const RELOCATION_EFFORT = 100;
 
 function effortOf({ failures }: NodeExplanation): number {

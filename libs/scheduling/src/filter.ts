@@ -48,7 +48,7 @@ export type Remedy =
   | { readonly type: "unpin" }
   /** Use another host port, or remove `pods`. */
   | { readonly type: "freePort"; readonly port: number; readonly protocol: string; readonly pods: readonly string[] }
-  /** Request `by` less, or free as much on the node. `cpu` is in millicores; `pods` is a resource, too. */
+  /** Reduce the request, or free capacity on the node. `cpu` is in millicores; `pods` is a resource, too. */
   | {
       readonly type: "reduceRequest";
       readonly resource: string;
@@ -59,7 +59,7 @@ export type Remedy =
     }
   /** Remove the pods that use the ReadWriteOncePod claim. */
   | { readonly type: "releaseClaim"; readonly claim: string; readonly pods: readonly string[] }
-  /** Use `by` fewer volumes of the CSI driver on the node. */
+  /** Use fewer volumes of the CSI driver on the node. `by` is the excess over the limit. */
   | { readonly type: "reduceVolumes"; readonly driver: string; readonly by: number; readonly limit: number }
   /** Create the claim, or provide a volume for it that the node can access. */
   | { readonly type: "provideVolume"; readonly claim: string }

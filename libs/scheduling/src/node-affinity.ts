@@ -63,7 +63,7 @@ export function pinnedNodes(pod: Pod): ReadonlySet<string> | undefined {
 }
 
 /**
- * Returns the fewest label requirements that the node must meet in addition to be selected by the pod, or undefined if
+ * Returns the fewest additional label requirements that the node must meet to be selected by the pod, or undefined if
  * no labels can achieve that.
  */
 export function unmetRequirements(pod: Pod, node: Node): NodeSelectorRequirement[] | undefined {

@@ -25,7 +25,7 @@ const READ_PODS: readonly FilterName[] = [
   "NodeVolumeLimits",
 ];
 
-/** Returns the events that a change of one pod amounts to. A status update amounts to none. */
+/** Returns the cluster events for a change to one pod. A status update produces none. */
 export function eventsBetween(before: PlacedPod | undefined, after: PlacedPod | undefined): ClusterEvent[] {
   const added: ClusterEvent[] =
     after === undefined || after.status === "nominated" ? [] : [{ type: "podAdded", pod: after.info.pod }];

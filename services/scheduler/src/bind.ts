@@ -3,7 +3,7 @@ import { type ErrorCode, type TriremeError, errorFrom } from "@trireme/base";
 import { type ApiClient, errorFromStatus } from "@trireme/client";
 import type { Binding } from "./core.ts";
 
-/** How an apiserver of an earlier release, or one with the roles of such a release, rejects a batch. */
+/** Errors returned for a batch if the apiserver or its RBAC roles are from an earlier release. */
 const NOT_SERVED: readonly ErrorCode[] = ["NotFound", "Forbidden"];
 
 /** Binds pods of one namespace in one transaction, if the apiserver supports it. Returns the error of each binding. */

@@ -140,7 +140,7 @@ export class SchedulerCore {
     if (result.kind === "unschedulable") {
       cluster.nominate(pod, result.preemption?.node);
       for (const other of result.preemption?.displaced ?? []) {
-        // Its next attempt updates its status.
+        // The displaced pod's status is updated in its next scheduling attempt.
         this.track(keyOf(other), () => cluster.nominate(other, undefined));
         queue.activate(keyOf(other));
       }
@@ -163,7 +163,7 @@ export class SchedulerCore {
     this.queue.retry(pod, outcome === "unknown" ? now + UNKNOWN_RESULT_MS : now);
   }
 
-  /** Runs `change` and requeues the pods that its effect on one pod's placement may help. */
+  /** Runs `change`, which may alter one pod's placement, and requeues the pods that may have become schedulable. */
   private track<T>(key: string, change: () => T): T {
     const before = this.cluster.placementOf(key);
     const result = change();

@@ -6,7 +6,7 @@ import type { SimulatedCluster } from "@trireme/control";
 import type { Counted } from "./profiles.ts";
 import { NAMESPACE, type State, appOf, isActive } from "./state.ts";
 
-/** What the actions of a user work with. */
+/** The context in which a simulated user's actions run. */
 export interface User {
   readonly cluster: SimulatedCluster;
   readonly client: ApiClient;
@@ -141,7 +141,7 @@ function batch(prng: Prng): Workload {
   };
 }
 
-/** Pods of which one fits on each node, so that some stay pending or are preempted. */
+/** Returns a workload whose pods fit only one per node, so that some stay pending or are preempted. */
 function large(prng: Prng): Workload {
   const [resource, name] = [api.DEPLOYMENTS, "large"];
   const containers = [{ name: "main", image: "app:1", resources: { requests: { cpu: "600m" } } }];

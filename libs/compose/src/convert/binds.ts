@@ -119,7 +119,7 @@ class Bind {
     return build !== undefined && isWithin(this.path, build);
   }
 
-  /** Sources that are also in the image are not worth an object that `kubectl apply` would reject. */
+  /** Whether to use the built image's copy of the files, because they are too large for client-side apply. */
   private prefersImage(files: readonly StoredFile[]): boolean {
     return this.isBuilt && needsServerSideApply(dataOf("Secret", files));
   }

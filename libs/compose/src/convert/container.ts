@@ -5,7 +5,7 @@ import type { Value } from "../value.ts";
 import { type Service, annotationsOf, assign, quantityOf } from "./context.ts";
 import { literal } from "./environment.ts";
 
-/** Defaults of Docker. */
+/** Docker's defaults. */
 const STOP_GRACE_SECONDS = 10;
 const CPU_PERIOD_MICROSECONDS = 100_000;
 const HEALTH = { interval: 30, timeout: 30, start_interval: 5, retries: 3 };

@@ -55,7 +55,7 @@ export function addServices(context: Context, service: Service, routed: readonly
   }
 }
 
-/** Returns the service that gets a name: the one that has it as its own, or else the first with it as an alias. */
+/** Returns the service that a host name resolves to: the one with that name, or else the first with that alias. */
 function holderOf(context: Context, name: string): Service {
   const all = [...context.services.values()];
   const hasAlias = (one: Service): boolean =>

@@ -11,7 +11,7 @@ const SECRET_VALUE = /:\/\/[^/\s:]*:\S+@|password=/i;
 /** Prevents Kubernetes from expanding `$(NAME)` and `$$` in a command or a variable. */
 export const literal = (text: string): string => text.replaceAll(/\$(?=[$(])/g, "$$$$");
 
-/** Returns a mapping of variables, sorted. One without a value takes that of the project, or is omitted. */
+/** Returns a mapping of variables, sorted. A variable without a value inherits the project's, or is omitted. */
 export function variablesOf(source: Value, key: string): [string, string][] {
   return sortedByKey(source.entries(key)).flatMap(([name, { origin, text, type }]): [string, string][] => {
     const value = type === "null" ? origin.scope.variables.get(name) : text;

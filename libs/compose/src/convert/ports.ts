@@ -10,7 +10,7 @@ export interface Port {
   readonly protocol: string;
 }
 
-/** Maximum number of ports in one Service, which is that of an EndpointSlice. */
+/** Maximum number of ports in one Service. The limit comes from EndpointSlices. */
 export const MAX_PORTS = 100;
 
 /** The default range of node ports. A load balancer on the nodes' addresses cannot use it. */
@@ -77,7 +77,7 @@ export function publishPorts(context: Context, service: Service, taken: readonly
   }
   for (const type of ["LoadBalancer", "NodePort"] as const) {
     if (byType[type].size === 0) continue;
-    // The load balancers of most clouds need node ports. That of Trireme does not.
+    // Most cloud load balancers need node ports. Trireme's does not.
     const allocateLoadBalancerNodePorts = type === "LoadBalancer" && !context.isPortable ? false : undefined;
     const spec = {
       type,

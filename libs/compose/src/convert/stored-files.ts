@@ -8,12 +8,12 @@ import { type Context, type Draft, type Service, annotationsOf, unlessEmpty } fr
 
 /** Maximum size of the data in a ConfigMap or Secret. */
 export const MAX_BYTES = 1024 * 1024;
-/** Maximum number of entries in a folder. Each file is listed in the pod template. Also ends cycles of links. */
+/** Maximum number of entries in a folder. Each file is listed in the pod template. Also stops symlink loops. */
 const MAX_ENTRIES = 500;
 
 const SECRETS_FOLDER = "/run/secrets";
 
-/** Names that are not content. */
+/** Version control and desktop metadata, which is not copied. */
 const SKIPPED = new Set([".git", ".gitkeep", ".keep", ".gitignore", ".DS_Store"]);
 
 export interface StoredFile {

@@ -71,7 +71,7 @@ const SUPPORTED: Readonly<Record<string, readonly WorkloadKind[]>> = {
   hostname: ["Deployment", "DaemonSet", "Job"],
 };
 
-/** Reports the keys about a workload for a service that runs in the pod of another. */
+/** Reports the workload-level keys of a service that runs in another service's pod. */
 export function reportSharedPod({ note, pod, source }: Service): void {
   note("network_mode", "adapted", `a container in the pods of ${pod.name}`);
   for (const key of [...Object.keys(SUPPORTED), "deploy.mode", "deploy.labels", "x-trireme.kind"]) {

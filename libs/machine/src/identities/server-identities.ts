@@ -62,7 +62,7 @@ export async function createServerIdentities(host: Machine, file: HostFile): Pro
   for (const identity of busIdentitiesOf(host)) {
     const path = `${identity.dir}/nats-creds/${identity.file}.json`;
     const wanted = createBusCredentials(identity, root);
-    // A new release may need further subjects.
+    // A new release may need permissions for additional NATS subjects.
     if (!existsSync(path) || !haveSamePermissions(readFileSync(path, "utf8"), wanted)) writePrivateFile(path, wanted);
   }
   const config = natsConfigOf(host, file, knownServers(host.dir, file), root);

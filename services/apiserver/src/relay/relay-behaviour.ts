@@ -2,7 +2,7 @@ import type { Behaviour } from "@trireme/actor";
 import type { Resource } from "@trireme/api";
 import type { StoredEvent } from "../request/stored-object.ts";
 
-/** Messages of the relay's actor. They carry the cache's state at the time of sending, since the cache moves on. */
+/** Messages of the relay's actor. They carry the cache's state at the time of sending, since it may change later. */
 export type RelayMessage = { readonly epoch: number } & (
   | { readonly type: "open" }
   | { readonly type: "event"; readonly resource: Resource; readonly event: StoredEvent; readonly lastPodChange: number }

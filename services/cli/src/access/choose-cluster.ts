@@ -2,7 +2,7 @@ import { TriremeError } from "@trireme/base";
 
 /** The clusters that a command could use if no option selects one. */
 export interface Candidates {
-  /** The cluster of this machine: the one of its server, or else the local cluster `local`. */
+  /** The cluster that this machine is a server of, or else the local cluster named `local`. */
   readonly own: "server" | "local" | undefined;
   readonly context:
     | {

@@ -51,7 +51,7 @@ async function invalidateTokens(access: Access, name: string, role: "server" | "
 
 /**
  * Removes a server: first from the server list, so that clients disconnect, then from the store. If the server is also
- * a Ready node, it is drained before, unless `force` is set.
+ * a Ready node, it is drained beforehand, unless `force` is set.
  */
 export async function removeServer(
   access: Access,

@@ -11,7 +11,6 @@ export function withCluster(command: Command): Command {
 
 export const DATA_DIR = "/var/lib/trireme/host";
 
-/** The option for a machine's data directory. */
 export function dataDirOption(): Option {
   return new Option("--data-dir <dir>", "the machine's data directory").env("TRIREME_DATA_DIR").default(DATA_DIR);
 }

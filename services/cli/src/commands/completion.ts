@@ -86,7 +86,7 @@ async function objectsOf({ command, prefix, operands: [first] }: Slot, options: 
   if (first !== undefined && (isKindFirst || [...kinds, ...aliases].includes(first))) return namesOf(first, options);
   if (isKindFirst) return kinds;
   const matches = (name: string): boolean => name.startsWith(prefix);
-  // The names of pods start with that of their application, and would make it ambiguous.
+  // Prefer applications: pod names share their prefix and would make the completion ambiguous.
   const applications = (await inScope(options, listApplications)).map(({ object }) => object.metadata.name ?? "");
   if (applications.some(matches)) return applications;
   const pods = await namesOf("pods", options);

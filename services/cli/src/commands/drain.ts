@@ -119,7 +119,7 @@ async function drain(client: ApiClient, nodes: string[], options: DrainFlags): P
   try {
     if (options.simulate) print(formatForecast(await runForecast(client, { type: "drain", nodes, options })));
   } catch (thrown) {
-    // A drain needs fewer permissions than a copy of the cluster.
+    // The simulation lists the whole cluster, which needs more permissions than the drain itself.
     if (!hasCode(thrown, "Forbidden")) throw thrown;
     process.stderr.write(`warning: skipping the simulation: ${errorFrom(thrown).message}\n`);
   }

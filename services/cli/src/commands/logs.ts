@@ -105,14 +105,14 @@ function printers(options: LogsOptions, hasPrefix: boolean, pods: readonly Pod[]
   const hasNamespace = options.allNamespaces || new Set(pods.map(({ metadata }) => metadata.namespace)).size > 1;
   let width = 0;
   let created = 0;
-  // Each log may wait for stdout to drain.
+  // Each log stream may add a `drain` listener to stdout.
   process.stdout.setMaxListeners(0);
   return ({ pod, container }) => {
     const { namespace, name } = pod.metadata;
     const isMain = pod.spec.containers.every((one) => one.name === container);
     const label = `${hasNamespace ? `${namespace}/` : ""}${name}${isMain ? "" : `/${container}`}`;
     const colour = COLOURS[created++ % COLOURS.length]!;
-    // Most init containers print nothing.
+    // Init containers do not widen the prefix column, because most print nothing.
     if (pod.spec.containers.some((one) => one.name === container)) width = Math.max(width, label.length);
     return async ({ time, text }) => {
       const isMatch = (pattern: RegExp): boolean => pattern.test(text);

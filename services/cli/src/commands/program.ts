@@ -74,7 +74,7 @@ async function machineCommands(): Promise<readonly Command[]> {
 /** Builds the CLI with only the module for command `word`, or with all commands if `word` matches none. */
 export async function createProgram(word = ""): Promise<Command> {
   const program = new Command("tri").description("Trireme: a container orchestrator with the Kubernetes API");
-  // The options of a command in a container are not those of the program.
+  // Options meant for a container's command must not be parsed as options of `tri`.
   program.enablePositionalOptions();
   const matching = FAMILIES.filter(({ names }) => names.includes(word));
   const commands = await Promise.all((matching.length > 0 ? matching : FAMILIES).map(({ load }) => load()));

@@ -133,7 +133,7 @@ function checkPorts({ takenPorts }: Facts): CheckResult[] {
   return takenPorts.map((taken) => {
     const { message, fix } = describePort(taken);
     const { isOwn, cluster } = taken.listener ?? {};
-    // A local cluster listens only on loopback, which is no machine's address.
+    // A local cluster listens only on loopback, so it does not conflict with a machine's address.
     if (isOwn === true || cluster !== undefined) return ok("ports", message);
     return { level: taken.listener?.isTrireme === true ? "warn" : "fail", check: "ports", message, remedy: fix };
   });

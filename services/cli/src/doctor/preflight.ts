@@ -4,7 +4,7 @@ import { freeBytes, requiredPorts } from "./facts.ts";
 import { type RequiredPort, describePort, listenError, takenPorts } from "./ports.ts";
 import { requireRootFor } from "./root.ts";
 
-/** The minimum for keys, logs and an empty store. `doctor` checks for the space that operation needs. */
+/** The minimum for keys, logs and an empty store. `doctor` checks for the space needed in normal operation. */
 const MIN_FREE_MIB = 16;
 
 /**

@@ -25,7 +25,7 @@ export async function defaultAddress(): Promise<string> {
   }
 }
 
-/** Rejects a name or address that the node of a server cannot have. The first server has no join that checks them. */
+/** Validates the node name and address of a server. A join normally does this, but the first server does not join. */
 export function checkNewNode(name: string, address: string): void {
   if (!/^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$/.test(name) || name === "localhost" || name === "kubernetes") {
     throw cliError("usage", `"${name}" cannot be the name of a machine`, {

@@ -54,7 +54,7 @@ export async function installService(host: Machine, progress: Progress): Promise
   const unit = `trireme-${command}`;
   await runOk(["systemctl", "daemon-reload"]);
   await runOk(["systemctl", "stop", unit]);
-  // Take over from a command in the foreground.
+  // Stop any supervisor that was started in the foreground, so that the service replaces it.
   await stopProcesses(host.dir, ["supervisor"]);
   await runOk(["systemctl", "enable", "--now", unit]);
   progress.note(`service ${unit} starts at boot; its output is in journalctl -u ${unit}`);

@@ -74,7 +74,7 @@ export interface PublishedUrls {
   confirmed(): Promise<string[]>;
 }
 
-/** Where this machine connects to for a URL. */
+/** The address and port at which this machine reaches a URL. */
 interface Endpoint {
   readonly address: string;
   readonly port: number;

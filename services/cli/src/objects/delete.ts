@@ -11,7 +11,7 @@ export interface Deletion extends DeleteOptions {
   readonly deadline?: AbortSignal | undefined;
 }
 
-/** Deletes objects that were read from the server, but no later objects of the same names. Prints a line for each. */
+/** Deletes objects that were read from the server, unless they have been recreated since. Prints a line for each. */
 export async function deleteTargets(
   client: ApiClient,
   targets: readonly Target[],

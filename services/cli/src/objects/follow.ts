@@ -20,7 +20,7 @@ export function isTransient(thrown: unknown): boolean {
   return TRANSIENT.has(errorFrom(thrown).code);
 }
 
-/** Receives first all objects that the caller has not listed itself, and then the changes. */
+/** Called with the initial objects, except those that the caller has already listed, and then with each change. */
 type OnChange<T> = (changed: readonly T[], deleted: readonly T[]) => void;
 
 /** Lists and watches objects until the signal aborts. After an interruption it lists again and reports the difference. */

@@ -136,7 +136,7 @@ export async function listApplications(scope: Scope): Promise<Target[]> {
   return lists.flat().filter(({ object }) => !object.metadata.ownerReferences?.some(({ kind }) => kind === "CronJob"));
 }
 
-/** Returns the workloads that have a name, or else those whose labels assign them to an application of that name. */
+/** Returns the workloads with the given name, or else those labelled with it as their application. */
 function named(known: readonly Target[], word: string): Target[] {
   // Compose allows names such as `my_api`, which the conversion has changed.
   const exists = known.some(({ object }) => object.metadata.name === word);

@@ -19,7 +19,7 @@ const REVISION = "deployment.kubernetes.io/revision";
 const CHANGE_CAUSE = "kubernetes.io/change-cause";
 const RESTARTED_AT = "kubectl.kubernetes.io/restartedAt";
 
-/** A pod template that a workload has or had. */
+/** A current or previous pod template of a workload. */
 export interface Revision {
   readonly number: bigint;
   readonly cause: string | undefined;
@@ -75,7 +75,7 @@ function toRevision(object: KubeObject): Revision {
   return { number: BigInt(digits), cause: annotations[CHANGE_CAUSE], template };
 }
 
-/** Returns the revision with a number. Throws NotFound. */
+/** Returns the revision with the given number. Throws NotFound. */
 export function findRevision(target: Target, revisions: readonly Revision[], wanted: number): Revision {
   const found = revisions.find(({ number }) => number === BigInt(wanted));
   if (found !== undefined) return found;

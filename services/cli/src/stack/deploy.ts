@@ -27,7 +27,7 @@ export interface Stack {
 
 export interface PlanOptions {
   readonly namespace?: string | undefined;
-  /** Whether to delete the volumes that have left the compose file. */
+  /** Whether to delete the volumes that were removed from the compose file. */
   readonly volumes?: boolean | undefined;
   readonly progress: Progress;
 }

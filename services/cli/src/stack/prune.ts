@@ -45,7 +45,7 @@ export async function listMembers(client: ApiClient, name: string): Promise<Targ
   return (await Promise.all(lists)).flat();
 }
 
-/** Returns the members that came from the compose file and have left it. Pure. */
+/** Returns the members that came from the compose file and have since been removed from it. */
 export function orphansOf(
   members: readonly Target[],
   desired: readonly KubeObject[],

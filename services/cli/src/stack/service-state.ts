@@ -55,7 +55,7 @@ export function serviceState(workload: KubeObject, dependents: Dependents): Serv
   return { ...counts, ...(worst ?? { phase: "starting", status }) };
 }
 
-/** A running Job counts as ready, because it may run for ever. Services that need its result wait for it. */
+/** A running Job counts as ready, because it may run forever. Services that need its result wait for it. */
 function jobState(job: Job, pods: readonly Pod[], worst: Diagnosis | undefined): ServiceState {
   const counts = { ready: job.status?.succeeded ?? 0, desired: job.spec.completions ?? 1 };
   if (trueCondition(job, "Complete")) return { ...counts, phase: "ready", status: "Completed" };

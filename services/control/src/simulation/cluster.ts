@@ -19,7 +19,7 @@ export interface ClusterOptions {
   /** Resources whose events are published on the bus. Informers of the others watch the API. */
   readonly relayed: readonly Resource[];
   readonly model: PodModel;
-  /** The network of scheduler and controllers. That of agents and users is reliable. */
+  /** The network used by the scheduler and the controllers. Agents and users have a reliable one. */
   readonly network: Network;
   readonly prng: Prng;
   readonly log: Logger;

@@ -3,7 +3,7 @@ import { sleepOn } from "@trireme/base";
 import { type Bus, type BusHandler, subjectMatches } from "@trireme/bus";
 import type { VirtualProcess } from "./virtual-time.ts";
 
-/** Decides the fate of requests and events. Tests inject their faults here. */
+/** Delivers, delays or drops requests and events. Tests inject their faults here. */
 export interface Network {
   /** Carries a request and its response. `execute` runs the request in the apiserver. */
   request(from: VirtualProcess, request: MemoryRequest, execute: () => Promise<unknown>): Promise<unknown>;

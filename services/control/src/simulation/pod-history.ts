@@ -26,7 +26,7 @@ interface Workload {
   readonly started: Map<string, { readonly pod: Pod; readonly readyAfterSeconds: number | undefined }>;
 }
 
-/** Records the changes of all pods from its creation on, by workload. */
+/** Records all pod changes during a simulation, grouped by workload. */
 export class PodHistory {
   lastChangeSeconds = 0;
   private readonly api: MemoryApi;
@@ -98,7 +98,7 @@ export class PodHistory {
       scaled.flat().map((one) => [`${one.metadata.namespace}/${nameOf(one)}`, one.spec.replicas]),
     );
     return this.sorted().flatMap(({ namespace, workload, timeline }) => {
-      // Pods that are removed by a scale-down are not missing.
+      // Pods that are removed by a scale-down do not count as unavailable.
       const ready = Math.min(timeline[0]!.ready, desired.get(`${namespace}/${workload}`) ?? Infinity);
       const lowestReady = timeline.reduce((lowest, point) => Math.min(lowest, point.ready), ready);
       if (lowestReady === ready || workload.startsWith("job/")) return [];

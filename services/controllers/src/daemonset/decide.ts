@@ -118,7 +118,7 @@ function allowsSurge({ spec: { updateStrategy } }: DaemonSet): boolean {
   );
 }
 
-/** Starts updated pods beside outdated ones: beside all that are unavailable, and available ones within maxSurge. */
+/** Creates updated pods alongside outdated ones. maxSurge applies only to nodes whose old pod is available. */
 function surge({ spec }: DaemonSet, nodePods: readonly NodePods[]): DaemonSetAction[] {
   const desired = nodePods.filter(({ fit }) => fit.shouldRun);
   const maxSurge = resolveCount(spec.updateStrategy?.rollingUpdate?.maxSurge ?? 0, desired.length, Math.ceil);

@@ -96,7 +96,7 @@ function fromTotal(
   if (isWithin(tolerances, ratio)) return { replicas: specReplicas, current };
   if (pods.length === 0) return "no pods returned by selector while calculating replica count";
   const replicas = Math.ceil(ratio * pods.filter(({ pod }) => isActive(pod) && isReady(pod)).length);
-  // Unready pods must not turn a value above the target into a scale-down, nor surge pods a lower one into a scale-up.
+  // Unready and surge pods skew the count. Never scale down when above the target, or up when below it.
   return { replicas: (ratio > 1 ? Math.max : Math.min)(replicas, specReplicas), current };
 }
 

@@ -6,7 +6,6 @@ import type { NewPod } from "./balance.ts";
 import { INDEX_KEY, attemptAnnotations } from "./indexes.ts";
 import { finalizersOf } from "./tracking.ts";
 
-/** Builds a pod of a Job. */
 export function podOf(job: Job, { index, attempt }: NewPod, prng: Prng): Pod {
   const name = index === undefined ? job.metadata.name : `${job.metadata.name}-${index}`;
   const owner = { name, namespace: job.metadata.namespace ?? "", reference: controllerReference(JOBS, job) };

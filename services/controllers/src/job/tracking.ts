@@ -51,7 +51,7 @@ export function finalizersOf({ metadata }: Pod, tracked: boolean): string[] {
   return tracked ? [...others, TRACKING_FINALIZER] : others;
 }
 
-/** Returns the condition that has fixed the outcome of a Job, whose pods may still be terminating. */
+/** Returns the condition that determines the outcome of a Job, whose pods may still be terminating. */
 export function targetCondition({ status }: Job): JobCondition | undefined {
   return status?.conditions?.find(
     ({ type, status: holds }) => (type === "FailureTarget" || type === "SuccessCriteriaMet") && holds === "True",

@@ -76,7 +76,7 @@ export class ReplicationManager extends ReplicasController<ReplicationController
 
   protected override async sync(object: ReplicationController, pods: readonly Pod[]): Promise<SyncResult> {
     const result = await super.sync(object, pods);
-    // This kind has no such field.
+    // A ReplicationController has no `status.terminatingReplicas`.
     return { ...result, status: { ...result.status, terminatingReplicas: undefined } };
   }
 

@@ -71,7 +71,7 @@ export function ownersOf(
   return [...present.filter((one) => !isOurs(one)), ...desired];
 }
 
-/** Whether a claim is being deleted, or will be because a scale-down gave it to an earlier pod with this name. */
+/** Whether a claim is being deleted, or will be because a scale-down made an earlier pod with this name its owner. */
 export function isCondemned({ metadata }: PersistentVolumeClaim, podName: string): boolean {
   const { deletionTimestamp, ownerReferences = [] } = metadata;
   const [owner, ...others] = ownerReferences;

@@ -150,7 +150,7 @@ function rollingUpdate(
   return replaced;
 }
 
-/** Whether an outdated pod is a broken one of an unfinished rollout. It must not block the template that repairs it. */
+/** Whether an outdated pod is unready and left over from an unfinished rollout. It must not block the next one. */
 function isAbandoned(member: Member, currentRevision: string): boolean {
   return !member.isReady && member.revision !== currentRevision;
 }

@@ -28,7 +28,7 @@ export interface PortRule {
   readonly localTargets?: readonly Target[];
   /** Cluster-wide targets. Set if `internalTrafficPolicy: Local` restricts `targets` to this node. */
   readonly clusterTargets?: readonly Target[];
-  /** Pods that receive the cluster IP's traffic that no port forwards. Set on the first port; see {@link ALL_PORTS}. */
+  /** Pods that receive cluster IP traffic to unlisted ports. Set on the first port; see {@link ALL_PORTS}. */
   readonly fallback?: readonly Ipv4[];
 }
 
