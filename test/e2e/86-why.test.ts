@@ -98,7 +98,7 @@ it("explains a taint", async () => {
 it("explains a request that is too large", async () => {
   onTestFinished(async () => void (await kubectl("delete", "pod", "large", "-n", NAMESPACE)));
   const container = { resources: { requests: { memory: "4Ti" } } };
-  await expectResolved([onFirstNode("large", /Insufficient memory\. Request \w+ less memory/, container)]);
+  await expectResolved([onFirstNode("large", /Insufficient memory\. Request at least \w+ less memory/, container)]);
 });
 
 it("explains pods, rollouts, claims and Services that do not work", () => expectResolved(SITUATIONS), 300_000);

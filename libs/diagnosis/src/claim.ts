@@ -44,7 +44,7 @@ export function diagnoseClaim(facts: Facts, claim: PersistentVolumeClaim): Diagn
 function recreate({ metadata }: PersistentVolumeClaim, description: string, spec: object): Fix {
   const patch = sh`kubectl patch pvc/${metadata.name} -n ${metadata.namespace} -p ${{ spec }}`;
   return {
-    description: `Recreate the claim with ${description}`,
+    description: `Recreate the claim with ${description} (it has no data yet)`,
     command: `${patch} --dry-run=client -o json | kubectl replace --force -f -`,
   };
 }

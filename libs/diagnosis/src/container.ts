@@ -19,6 +19,9 @@ type ProbeField = "readinessProbe" | "livenessProbe" | "startupProbe";
 /** Exit codes after SIGTERM and SIGKILL, and of a process that handles SIGTERM. */
 const STOPPED_CODES = [143, 137, 0];
 
+/** The part of a start error that only names the layers of the runtime. */
+const RUNTIME_PREFIX = /^failed to create containerd task: .*container process: /;
+
 /** Explains why a container is not ready. */
 export function diagnoseContainer(subject: Subject): Diagnosis {
   const { facts, pod, container, status } = subject;
@@ -52,7 +55,7 @@ function diagnosePull(subject: Subject): Diagnosis {
   const image = container.image ?? "";
   const message = lastWarning(facts, pod, /Failed to pull/) ?? status?.state?.waiting?.message ?? "";
   const fixes = [
-    change(subject, "Correct the name of the image", "image", { image: "IMAGE" }),
+    change(subject, "If the name of the image is wrong, correct it", "image", { image: "IMAGE" }),
     { description: "Or, if you built it on this machine, push it", command: sh`tri image push ${image}` },
   ];
   if (message.includes("credentials")) {
@@ -75,7 +78,7 @@ export function diagnoseExit(subject: Subject, { reason, exitCode, message }: Te
   const name = nameOf(subject);
   const outcome = pod.spec.restartPolicy === "Never" ? "has failed" : "keeps restarting";
   const restarts = status?.restartCount ? [`restarts: ${status.restartCount}`] : [];
-  const details = [...(message ? [message.trim()] : []), ...restarts];
+  const details = [...(message ? [message.replace(RUNTIME_PREFIX, "").trim()] : []), ...restarts];
   const explain = (cause: string, fixes: Fix[], rest: Partial<Diagnosis> = {}): Diagnosis =>
     problem(pod, `${outcome}: ${name} ${cause}`, { details, fixes, ...rest });
   const setCommand = (text: string): Fix => change(subject, text, "command", { command: ["PROGRAM", "ARGUMENT"] });
@@ -83,11 +86,14 @@ export function diagnoseExit(subject: Subject, { reason, exitCode, message }: Te
     const limit = amountsOf(container.resources?.limits)["memory"];
     const [field, memory] =
       limit === undefined ? ["requests", "AMOUNT"] : ["limits", formatAmount("memory", 2 * limit)];
-    const fix = change(subject, "Give it more memory", "deploy.resources", { resources: { [field]: { memory } } });
+    const fix = change(subject, "Give it more memory, and repeat if it is killed again", "deploy.resources", {
+      resources: { [field]: { memory } },
+    });
     const exceeded = limit === undefined ? "the node's memory" : `its memory limit of ${formatAmount("memory", limit)}`;
     return explain(`was killed for exceeding ${exceeded}`, [fix]);
   }
-  if (reason === "StartError") return explain("cannot run its command", [setCommand("Use a program of the image")]);
+  if (reason === "StartError")
+    return explain("cannot run its command", [setCommand("Set a command that exists in the image")]);
   const killedBy = diagnoseProbe(subject, "livenessProbe", outcome) ?? diagnoseProbe(subject, "startupProbe", outcome);
   if (killedBy !== undefined && STOPPED_CODES.includes(exitCode)) return killedBy;
   const previous = status?.state?.terminated === undefined;
@@ -98,7 +104,9 @@ export function diagnoseExit(subject: Subject, { reason, exitCode, message }: Te
   }
   const readLog = sh`tri logs pod/${log.pod} -c ${log.container}` + (previous ? " --previous" : "");
   const fixes = [
-    change(subject, "If a setting is missing, add it", "environment", { env: [{ name: "NAME", value: "VALUE" }] }),
+    change(subject, "If the log names a missing variable, set it", "environment", {
+      env: [{ name: "NAME", value: "VALUE" }],
+    }),
     fixIn(pod, "Read the whole log", readLog),
   ];
   return explain(`exited with code ${exitCode}`, fixes, { log });

@@ -47,5 +47,5 @@ export function formatAmount(resource: string, amount: number, round = Math.floo
   if (resource === "cpu") return amount % 1000 === 0 ? String(amount / 1000) : `${amount}m`;
   if (resource !== "memory" && resource !== "ephemeral-storage") return String(amount);
   const mebibytes = round(amount / MIB);
-  return mebibytes % 1024 === 0 ? `${mebibytes / 1024}Gi` : `${mebibytes}Mi`;
+  return mebibytes % 1024 === 0 || mebibytes > 10 * 1024 ? `${round(mebibytes / 1024)}Gi` : `${mebibytes}Mi`;
 }

@@ -75,7 +75,10 @@ function diagnoseUnbound(facts: Facts, pod: Pod, visited: Set<Pod>): Diagnosis {
   if (gate?.name === DEPENDS_ON) return diagnoseDependencies(facts, pod, visited);
   if (gate !== undefined) {
     const command = sh`kubectl patch pod/${pod.metadata.name} -p ${{ spec: { schedulingGates: null } }}`;
-    return problem(pod, `is held by the scheduling gate ${gate.name}`, { fixes: [fixIn(pod, "Remove it", command)] });
+    const fixes = [fixIn(pod, "Release this pod", command)];
+    const forAll = { description: "Or remove the gate from all future pods", patch: { schedulingGates: null } };
+    if (controllerOf(pod) !== undefined) fixes.push(changePod(facts, pod, forAll));
+    return problem(pod, `is held by the scheduling gate ${gate.name}`, { fixes });
   }
   if (schedulerName === "default-scheduler") return diagnoseUnscheduled(facts, pod);
   const fixes = [changePod(facts, pod, { description: "Use the default scheduler", patch: { schedulerName: null } })];

@@ -5,6 +5,8 @@ import type { Facts } from "./facts.ts";
 import { changePod, containerPatch, fixIn, sh } from "./fixes.ts";
 import { uncordon } from "./node.ts";
 
+export const ADD_NODE: Fix = { description: "Add a node (this creates its join token)", command: "tri token create" };
+
 /** Returns the fix that applies one of the scheduler's remedies for a pod on a node. */
 export function fixOf(facts: Facts, pod: Pod, node: string, remedy: Remedy): Fix {
   const change = (description: string, patch: object): Fix => changePod(facts, pod, { description, patch });
@@ -28,15 +30,15 @@ export function fixOf(facts: Facts, pod: Pod, node: string, remedy: Remedy): Fix
       const isTaken = ({ hostPort }: { hostPort?: number | undefined }): boolean => hostPort === remedy.port;
       const container = containersOf(pod).find(({ ports }) => ports?.some(isTaken)) ?? pod.spec.containers[0]!;
       const ports = container.ports?.filter(isTaken).map(({ containerPort }) => ({ containerPort, hostPort: null }));
-      const description = `Remove host port ${remedy.port}, which ${listOf(remedy.pods)} uses`;
+      const description = `Remove host port ${remedy.port}`;
       return change(description, containerPatch(pod, container, { ports }));
     }
     case "reduceRequest":
       return reduceRequest(facts, pod, remedy);
     case "releaseClaim":
-      return deletePod(`Stop ${listOf(remedy.pods)}, which uses claim ${remedy.claim}`, remedy.pods);
+      return deletePod(`Stop ${listOf(remedy.pods)}`, remedy.pods);
     case "reduceVolumes":
-      return addNode(`this one is at its limit of ${remedy.limit} volumes of ${remedy.driver}`);
+      return ADD_NODE;
     case "provideVolume":
       return { description: `Create a volume for claim ${remedy.claim}`, command: "tri apply -f FILE" };
     case "moveVolume":
@@ -46,10 +48,49 @@ export function fixOf(facts: Facts, pod: Pod, node: string, remedy: Remedy): Fix
         topologySpreadConstraints: [{ topologyKey: remedy.topologyKey, maxSkew: remedy.to }],
       });
     case "colocate":
-      return change(`Make the affinity to ${remedy.selector} a preference`, preferred(pod, "podAffinity"));
+      return change("Start such a pod, or make the affinity a preference", preferred(pod, "podAffinity"));
     case "separate":
-      if (remedy.declaredBy === "existingPods") return addNode(`${listOf(remedy.pods)} excludes this pod from ${node}`);
-      return change(`Make the anti-affinity to ${listOf(remedy.pods)} a preference`, preferred(pod, "podAntiAffinity"));
+      if (remedy.declaredBy === "existingPods") return ADD_NODE;
+      return change("Make the anti-affinity a preference", preferred(pod, "podAntiAffinity"));
+  }
+}
+
+/** Returns what keeps a pod off a node, in plain words. */
+export function obstacleOf(node: string, remedy: Remedy): string {
+  switch (remedy.type) {
+    case "uncordon":
+      return `${node} is cordoned`;
+    case "tolerate":
+      return `${node} has the taint ${formatTaint(remedy.taint)}`;
+    case "labelNode": {
+      const { key, operator, values = [] } = remedy.requirement;
+      const condition = operator === "In" ? `=${values.join(" or ")}` : ` (${[operator, ...values].join(" ")})`;
+      return `it requires the node label ${key}${condition}`;
+    }
+    case "unpin":
+      return `its node affinity excludes ${node}`;
+    case "freePort":
+      return `${listOf(remedy.pods)} uses host port ${remedy.port} on ${node}`;
+    case "reduceRequest": {
+      const [requested, free] = [remedy.requested, remedy.free].map((n) =>
+        formatAmount(remedy.resource, Math.max(0, n)),
+      );
+      return `it requests ${requested} of ${remedy.resource}, and ${node} has ${free} free`;
+    }
+    case "releaseClaim":
+      return `${listOf(remedy.pods)} uses claim ${remedy.claim}, which allows only one pod`;
+    case "reduceVolumes":
+      return `${node} is at its limit of ${remedy.limit} volumes of ${remedy.driver}`;
+    case "provideVolume":
+      return `claim ${remedy.claim} has no volume on ${node}`;
+    case "moveVolume":
+      return `the volume of claim ${remedy.claim} is on another node`;
+    case "raiseMaxSkew":
+      return `its replicas would be spread too unevenly over ${remedy.topologyKey}`;
+    case "colocate":
+      return `it must run next to a pod with ${remedy.selector}, and there is none`;
+    case "separate":
+      return `an anti-affinity keeps it apart from ${listOf(remedy.pods)}`;
   }
 }
 
@@ -58,14 +99,12 @@ export function isSetByNode({ key }: NodeSelectorRequirement): boolean {
   return key.startsWith("kubernetes.io/");
 }
 
-export function addNode(reason: string): Fix {
-  return { description: `Add a node, since ${reason}. It joins with a token`, command: "tri token create" };
-}
-
 function labelNode(node: string, { key, operator, values = [] }: NodeSelectorRequirement): Fix {
   const isExcluded = operator === "NotIn" || operator === "DoesNotExist";
   const label = isExcluded ? `${key}-` : `${key}=${operator === "In" ? values[0] : "VALUE"}`;
-  const description = isExcluded ? `Remove the label ${key} from ${node}` : `Label ${node} with ${label}`;
+  const description = isExcluded
+    ? `Remove the label ${key} from ${node}`
+    : `If ${node} qualifies, label it with ${label}`;
   return { description, command: sh`kubectl label node ${node} ${label} --overwrite` };
 }
 
@@ -75,17 +114,15 @@ function withoutNodeConstraint({ spec }: Pod, { key }: NodeSelectorRequirement):
 }
 
 function reduceRequest(facts: Facts, pod: Pod, remedy: Remedy & { type: "reduceRequest" }): Fix {
-  const { resource, by, requested, free } = remedy;
+  const { resource, by } = remedy;
   const requestOf = ({ resources }: Container): number => amountsOf(resources?.requests)[resource] ?? 0;
   const largest = containersOf(pod).toSorted((a, b) => requestOf(b) - requestOf(a))[0]!;
-  const format = (amount: number): string => formatAmount(resource, Math.max(0, amount));
-  const amounts = `the pod requests ${format(requested)}, and ${format(free)} is free`;
-  if (requestOf(largest) <= by) return addNode(`this one lacks ${resource}: ${amounts}`);
-  const amount = { [resource]: format(requestOf(largest) - by) };
+  if (requestOf(largest) <= by) return ADD_NODE;
+  const amount = { [resource]: formatAmount(resource, requestOf(largest) - by) };
   // The limit of an extended resource must equal its request.
   const resources = { requests: amount, ...(resource.includes("/") && { limits: amount }) };
   return changePod(facts, pod, {
-    description: `Request ${formatAmount(resource, by, Math.ceil)} less ${resource}: ${amounts}`,
+    description: `Request at least ${formatAmount(resource, by, Math.ceil)} less ${resource}`,
     patch: containerPatch(pod, largest, { resources }),
     composeKey: "deploy.resources",
   });

@@ -83,7 +83,9 @@ function diagnosePorts(service: Service, pods: readonly Pod[]): Diagnosis | unde
   const targetPort = declared[0]?.containerPort ?? wrong.port;
   const command = sh`kubectl patch ${referenceTo(service)} -p ${{ spec: { ports: [{ port: wrong.port, targetPort }] } }}`;
   return problem(service, `forwards to port ${JSON.stringify(wrong.targetPort)}, which its pods do not declare`, {
-    fixes: [fixIn(service, `Forward to port ${targetPort}`, command)],
+    fixes: [
+      fixIn(service, `Forward to port ${targetPort}${declared.length > 0 ? ", which they declare" : ""}`, command),
+    ],
   });
 }
 

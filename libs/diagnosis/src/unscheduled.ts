@@ -5,7 +5,7 @@ import { type Diagnosis, type Fix, problem } from "./diagnosis.ts";
 import { type Facts, conditionIn, named } from "./facts.ts";
 import { fixIn, sh, workloadOf } from "./fixes.ts";
 import { diagnoseNode } from "./node.ts";
-import { addNode, fixOf, isSetByNode } from "./remedies.ts";
+import { ADD_NODE, fixOf, isSetByNode, obstacleOf } from "./remedies.ts";
 
 /** Maximum number of nodes listed for a pod, beginning with those that need the smallest change. */
 const MAX_NODES = 20;
@@ -25,7 +25,7 @@ export function diagnoseUnscheduled(facts: Facts, pod: Pod): Diagnosis {
     (a, b) => Number(isExcluded(a)) - Number(isExcluded(b)),
   );
   const [best] = explanations;
-  if (best === undefined) return problem(pod, "fits on no node", { fixes: [addNode("the cluster has none")] });
+  if (best === undefined) return problem(pod, "fits on no node: the cluster has none", { fixes: [ADD_NODE] });
   if (best.failures.length === 0) return problem(pod, `fits on ${best.node} and is about to be scheduled`);
   if (pod.status?.nominatedNodeName) {
     return problem(pod, `is waiting for pods of lower priority to leave ${pod.status.nominatedNodeName}`);
@@ -43,7 +43,10 @@ export function diagnoseUnscheduled(facts: Facts, pod: Pod): Diagnosis {
     ].join(". ");
   });
   if (explanations.length > MAX_NODES) details.push(`and ${explanations.length - MAX_NODES} more nodes`);
-  return problem(pod, "fits on no node", {
+  const obstacles = new Set(remediesOf(best).map((remedy) => obstacleOf(best.node, remedy)));
+  const isTied = explanations.length > 1 && explanations.every((one) => isExcluded(one) === (one !== best));
+  const summary = [...(isTied ? [`it can only run on ${best.node}`] : []), ...obstacles].join("; ");
+  return problem(pod, `fits on no node: ${summary}`, {
     details,
     causes: remediesOf(best).some(isNodeFault) ? [diagnoseNode(named(nodes, best.node)!)] : [],
     fixes: tooManyReplicas(facts, pod, best) ?? fixesOn(best),
@@ -57,7 +60,9 @@ function claimProblems(facts: Facts, pod: Pod): Diagnosis[] {
     if (claim !== undefined) return [diagnoseClaim(facts, claim) ?? []].flat().filter(({ healthy }) => !healthy);
     const spec = { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1Gi" } } };
     const missing = { apiVersion: "v1", kind: "PersistentVolumeClaim", metadata: { name }, spec };
-    const fixes = [fixIn(pod, "Create the claim", sh`echo ${missing} | kubectl create -f -`)];
+    const fixes = [
+      fixIn(pod, "Create an empty claim, with the size that you need", sh`echo ${missing} | kubectl create -f -`),
+    ];
     return [problem(missing, "does not exist", { fixes })];
   });
 }

@@ -67,7 +67,10 @@ function diagnoseReplicas(facts: Facts, workload: KubeObject, owner: KubeObject,
     return problem(workload, `has not finished its rollout: ${total - updated} of ${total} pods are old`, { causes });
   }
   const message = `has ${ready} of ${wanted} pods ready`;
-  return ready >= wanted && causes.length === 0 ? healthy(workload, message) : problem(workload, message, { causes });
+  if (ready < wanted) return problem(workload, message, { causes });
+  return causes.length === 0
+    ? healthy(workload, message)
+    : problem(workload, `${message}, but is unstable`, { causes });
 }
 
 function podProblems(facts: Facts, workload: KubeObject, owner: KubeObject, wanted: number): Diagnosis[] {

@@ -221,7 +221,11 @@ describe("ManifestService", () => {
     await apply("apiVersion: v1\nkind: Pod\nmetadata: {name: pending}\nspec: {containers: [{name: c, image: x}]}\n");
     const object = { resource: PODS, namespace: "default", name: "pending" };
     const { diagnosis } = await call<WhyResponse>((done) => clientOf("admin").why({ object }, done));
-    expect(diagnosis).toMatchObject({ object: "pod/pending", healthy: false, message: "fits on no node" });
+    expect(diagnosis).toMatchObject({
+      object: "pod/pending",
+      healthy: false,
+      message: "fits on no node: the cluster has none",
+    });
   });
 
   it("rejects missing credentials and forbidden calls", async () => {
