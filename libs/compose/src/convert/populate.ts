@@ -19,17 +19,23 @@ export const SEED_FOLDER = "files/";
 
 const TOOLS = "/.compose/bin";
 
-/** The arguments are the owner, which may be empty, and pairs of a source and a volume. */
+/**
+ * The arguments are the owner, which may be empty, and pairs of a source and a volume. A marker identifies an
+ * interrupted copy. It is named after the container ($0), because services that share a volume have different sources.
+ */
 const SCRIPT = `PATH=${TOOLS} owner=$1
 shift
 while [ $# -gt 0 ]; do
   from=$1 to=$2
   shift 2
-  if busybox ls -A "$to" | busybox grep -qvx lost+found; then continue; fi
+  marker="$to/.$0"
+  if [ ! -e "$marker" ] && busybox ls -A "$to" | busybox grep -qvxE 'lost[+]found|[.]populate-.*'; then continue; fi
+  : > "$marker"
   [ ! -d "$to/lost+found" ] || busybox rmdir "$to/lost+found"
-  [ ! -d "$from" ] || busybox cp -a "$from/." "$to"
+  [ ! -d "$from" ] || busybox cp -af "$from/." "$to"
   case $from in /.compose/*) busybox find "$to" -type d -exec busybox chmod 777 {} + ;; esac
   if [ -n "$owner" ] && [ -O "$to" ]; then busybox chown -hR "$owner" "$to"; fi
+  busybox rm -f "$marker"
 done
 `;
 
@@ -61,7 +67,7 @@ export function populateVolumes({ container, name, pod }: Service, all: readonly
       {
         image: container.image,
         imagePullPolicy: container.imagePullPolicy,
-        command: [`${TOOLS}/busybox`, "sh", "-ec", SCRIPT, "populate"],
+        command: [`${TOOLS}/busybox`, "sh", "-ec", SCRIPT, `populate-${name}`],
         args: [owner, ...pairs],
         securityContext: { runAsUser: 0 },
         volumeMounts: [tools, ...[...volumes].map((volume) => ({ name: volume, mountPath: pathOf(volume) }))],
