@@ -18,6 +18,8 @@ export interface Conversion {
   readonly services: readonly ConvertedService[];
   /** Object names of the services whose profiles are not active. Their objects should not be pruned. */
   readonly inactive: readonly string[];
+  /** The paths of the writable bind mounts, by the name that a claim for them has. */
+  readonly writableBinds: ReadonlyMap<string, string>;
   readonly builds: readonly Build[];
   readonly ports: readonly PublishedPort[];
   readonly report: readonly ReportEntry[];

@@ -39,6 +39,17 @@ export function bindMount(context: Context, service: Service, mount: Value, hasN
   return new Bind(context, service, mount).convert(hasNested);
 }
 
+/** Returns the paths of the writable bind mounts, by the name that a claim for them has. */
+export function writableBinds(context: Context): Map<string, string> {
+  const binds = [...context.services.values()].flatMap((service) =>
+    service.source
+      .list("volumes")
+      .filter((mount) => mount.get("type")?.text === "bind" && !mount.isTrue("read_only"))
+      .map((mount) => new Bind(context, service, mount)),
+  );
+  return new Map(binds.map(({ name, label }) => [name, label]));
+}
+
 class Bind {
   private readonly context: Context;
   private readonly service: Service;
@@ -48,8 +59,8 @@ class Bind {
   private readonly first: Value;
   private readonly writers: readonly Value[];
   /** The path in a form that does not depend on the location of the project. */
-  private readonly label: string;
-  private readonly name: string;
+  readonly label: string;
+  readonly name: string;
 
   constructor(context: Context, service: Service, mount: Value) {
     const { directory, services } = context.project;
@@ -98,7 +109,9 @@ class Bind {
       return { volume: this.store(content, "a read-only copy") };
     const volume = addVolume(service.pod, `copy-${this.name}`, { emptyDir: {} });
     if (content.length === 0) return { volume };
-    const filesVolume = this.store(content, "changes are lost with the pod, which gets a copy", SEED_FOLDER);
+    const filesVolume = this.store(content, "each pod gets a copy", SEED_FOLDER);
+    if (!mount.isTrue("read_only"))
+      this.note("ignored", "writes are lost with the pod; use a named volume to keep them, or add :ro");
     // The runtime cannot create the mount points of nested mounts in a read-only volume.
     return { volume, readOnly: false, seed: { filesVolume } };
   }

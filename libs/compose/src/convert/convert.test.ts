@@ -164,6 +164,21 @@ describe("volumes", () => {
     expect(pod.volumes?.find(({ name }) => name === container.volumeMounts?.[0]?.name)).toMatchObject(expected);
   });
 
+  it.each([
+    ["./conf:/c", ["./conf: writes are lost with the pod; use a named volume to keep them, or add :ro"]],
+    ["/c", ["/c: writes are lost with the pod; name the volume to keep them, or use tmpfs"]],
+    ["./conf:/c:ro, data:/c/nested", []],
+  ])("reports whether writes to %s are lost", (mounts, expected) => {
+    const { report } = converted({ web: `volumes: [${mounts}]` }, "trireme", { "conf/a": "a" });
+    expect(report.flatMap(({ outcome, reason }) => (outcome === "ignored" ? reason : []))).toEqual(expected);
+  });
+
+  it("identifies the claim of a folder that is no longer empty", () => {
+    const services = { web: "volumes: [./site:/s]" };
+    const { name } = converted(services).find("PersistentVolumeClaim", "site")!.metadata;
+    expect(converted(services, "trireme", { "site/a": "a" }).writableBinds.get(name)).toBe("./site");
+  });
+
   it("reports files that are too large for an object or for client-side apply", () => {
     const { report, warnings } = converted({ web: "volumes: [./a:/a, ./b:/b]" }, "kubernetes", {
       "a/x": "x".repeat(2 ** 20 + 1),

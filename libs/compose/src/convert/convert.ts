@@ -2,6 +2,7 @@ import type { Conversion, ConvertOptions, PublishedPort } from "../conversion.ts
 import type { Project } from "../load/load.ts";
 import { serviceName } from "../names.ts";
 import type { Value } from "../value.ts";
+import { writableBinds } from "./binds.ts";
 import { colocate } from "./claims.ts";
 import { convertContainer } from "./container.ts";
 import { Context, type Draft, type Service } from "./context.ts";
@@ -53,6 +54,7 @@ export function convert(project: Project, options: ConvertOptions): Conversion {
       kind: kinds.get(pod)!,
       place: source.origin.keyPlace,
     })),
+    writableBinds: writableBinds(context),
     inactive: project.root.entries("services").flatMap(([key]) => (project.services.has(key) ? [] : serviceName(key))),
     builds: services.flatMap((service) => buildOf(context, service)),
     ports,

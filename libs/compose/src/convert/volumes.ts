@@ -120,7 +120,12 @@ function volumeOf(
     other.list("volumes_from").some(({ text }) => text.split(":")[0] === owner.key),
   );
   if (reference === undefined && !isShared) {
-    note("volumes", "adapted", `${target}: an anonymous volume lasts as long as its pod`, mount);
+    note(
+      "volumes",
+      "ignored",
+      `${target}: writes are lost with the pod; name the volume to keep them, or use tmpfs`,
+      mount,
+    );
     return { volume: addVolume(pod, unnamed, { emptyDir: {} }), subPath, seed };
   }
   if (reference === undefined) addClaim(context, unnamed, owner.source);
