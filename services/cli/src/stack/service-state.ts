@@ -63,7 +63,8 @@ function jobState(job: Job, pods: readonly Pod[], worst: Diagnosis | undefined):
   const failed = trueCondition(job, "Failed");
   if (failed) return { ...counts, status: failed.message ?? "Failed", ...worst, phase: "failing", failure: FINAL };
   const ready = pods.filter((pod) => trueCondition(pod, "Ready")).length;
-  if (ready > 0) return { ...counts, ready, phase: "ready", status: "Running" };
+  if (ready > 0)
+    return { ...counts, ready, phase: "ready", status: "Still running, and may yet fail; check with `tri ps`" };
   return { ...counts, ...(worst ?? { phase: "starting", status: pods.length > 0 ? "Completing" : "Starting" }) };
 }
 
