@@ -13,7 +13,7 @@ import type { Progress } from "../progress.ts";
 import { buildImage, findBuilder, removeImages } from "./build.ts";
 import { type Application, readHistory, recordRevision } from "./history.ts";
 import { checkPorts } from "./ports.ts";
-import { COMPOSE_MANAGER, isVolume, listMembers, orphansOf } from "./prune.ts";
+import { COMPOSE_MANAGER, checkBindsKeepClaims, isVolume, listMembers, orphansOf } from "./prune.ts";
 import { applicationOf, manifestsOf } from "./source.ts";
 import { waitForServices } from "./wait.ts";
 
@@ -93,7 +93,9 @@ export async function planStack(
   const deletions: Change[] = [];
   if (application !== undefined) {
     const desired = resolved.map(({ object }) => object);
-    for (const orphan of orphansOf(await listMembers(client, application.name), desired, application.inactive)) {
+    const orphans = orphansOf(await listMembers(client, application.name), desired, application.inactive);
+    if (conversion !== undefined) checkBindsKeepClaims(orphans, conversion.writableBinds);
+    for (const orphan of orphans) {
       if (isVolume(orphan) && !options.volumes) {
         options.progress.note(`volume ${orphan.object.metadata.name} is no longer used; apply --volumes deletes it`);
       } else

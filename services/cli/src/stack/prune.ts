@@ -15,6 +15,7 @@ import {
   STATEFULSETS,
 } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
+import { cliError } from "../errors/problem.ts";
 import type { ResourceType, Target } from "../objects/resolve.ts";
 import { ignoreForbidden } from "../objects/scope.ts";
 
@@ -57,6 +58,19 @@ export function orphansOf(
   const isReferenced = ({ object: { metadata } }: Target): boolean =>
     metadata.labels?.[NAME_LABEL] === undefined && references.includes(JSON.stringify(metadata.name));
   return members.filter((one) => isConverted(one) && !isAmong(one, desired) && !isInactive(one) && !isReferenced(one));
+}
+
+/** Throws if a folder that is still mounted would lose its claim, which a new local file is enough to cause. */
+export function checkBindsKeepClaims(orphans: readonly Target[], writableBinds: ReadonlyMap<string, string>): void {
+  for (const { object } of orphans.filter(isVolume)) {
+    const { name } = object.metadata;
+    const place = writableBinds.get(name);
+    if (place === undefined) continue;
+    throw cliError("conflict", `the local files in ${place} would replace the data in volume ${name}`, {
+      place,
+      fix: "empty the local folder to keep using the volume, or add :ro to use the local files",
+    });
+  }
 }
 
 export function isConverted({ object }: Target): boolean {

@@ -4,7 +4,7 @@ import { describe, expect, it } from "vitest";
 import type { Target } from "../objects/resolve.ts";
 import { createProgress } from "../progress.ts";
 import { readHistory, recordRevision } from "./history.ts";
-import { COMPOSE_MANAGER, orphansOf } from "./prune.ts";
+import { COMPOSE_MANAGER, checkBindsKeepClaims, orphansOf } from "./prune.ts";
 import { type Dependents, serviceState } from "./service-state.ts";
 import { type Row, createTree } from "./tree.ts";
 
@@ -51,6 +51,13 @@ describe("serviceState", () => {
     expect(summary(crashing, "9")).toBe("starting / Starting");
   });
 
+  it("states that a running Job has no result yet", () => {
+    const pod = { status: { conditions: [{ type: "Ready", status: "True" }] } };
+    expect(summary(pod, "web", { ...deployment, kind: "Job" })).toBe(
+      "ready / Still running, and may yet fail; check with `tri ps`",
+    );
+  });
+
   it("fails with the exit code of a failed Job", () => {
     const job = { ...deployment, kind: "Job", status: { conditions: [{ type: "Failed", status: "True" }] } };
     const pod = container({ state: { terminated: { exitCode: 3 } } });
@@ -78,6 +85,12 @@ it("orphansOf keeps foreign objects, inactive services and their volumes", () =>
     foreign,
   ];
   expect(orphansOf(members, [service("web").object], ["debug"])).toEqual([service("old"), claim("web")]);
+});
+
+it("refuses to detach the claim of a folder that is still mounted", () => {
+  const orphans = [{ resource: PERSISTENTVOLUMECLAIMS, object: { metadata: { name: "site-1" } } }];
+  expect(() => checkBindsKeepClaims(orphans, new Map([["site-1", "./site"]]))).toThrow("data in volume site-1");
+  expect(() => checkBindsKeepClaims(orphans, new Map([["src-2", "./src"]]))).not.toThrow();
 });
 
 describe("the history", () => {
