@@ -1,15 +1,17 @@
 import { Command, Option } from "commander";
 import { type ComposeOptions, withComposeOptions } from "../compose/read.ts";
 import { cliError } from "../errors/problem.ts";
+import { localClusterAt } from "../local/api.ts";
 import { down, purge } from "../local/down.ts";
 import { requireRoot, withClusterLock } from "../local/guards.ts";
-import { findCluster } from "../local/state.ts";
+import { findCluster, requireReadable } from "../local/state.ts";
 import { createProgress } from "../progress.ts";
-import { type ClusterOption, DATA_DIR, collect, withCluster } from "./cluster-option.ts";
+import { type AccessOptions, withAccess } from "./access-options.ts";
+import { collect } from "./cluster-option.ts";
 import { deleteFiles } from "./delete.ts";
 import { inScope } from "./scope-options.ts";
 
-interface DownOptions extends ClusterOption, ComposeOptions {
+interface DownOptions extends AccessOptions, ComposeOptions {
   readonly file?: string[];
   readonly volumes?: boolean;
   readonly purge: boolean;
@@ -25,20 +27,27 @@ export function downCommand(): Command {
     )
     .option("-v, --volumes", "with -f: also delete the volumes of the application, with their data")
     .option("--purge", "delete the cluster with all its data", false);
-  return withCluster(withComposeOptions(command)).action(async (options: DownOptions) => {
-    requireRoot();
-    const { file } = options;
+  return withAccess(withComposeOptions(command)).action(async (options: DownOptions) => {
+    const { file, cluster = "local" } = options;
+    const selectsOther = ["context", "kubeconfig", "dataDir"].some(
+      (key) => command.getOptionValueSource(key) === "cli",
+    );
     if (file !== undefined) {
-      const deletion = { ...options, dataDir: DATA_DIR, cascade: "background", ignoreNotFound: true } as const;
-      return inScope(deletion, (scope) => deleteFiles(scope, file, deletion));
+      const deletion = { ...options, cascade: "background", ignoreNotFound: true } as const;
+      return inScope(deletion, (scope) => {
+        if (!selectsOther && options.cluster === undefined) checkUnambiguous(scope.client.currentServer);
+        return deleteFiles(scope, file, deletion);
+      });
     }
     if (options.volumes || options.projectName !== undefined) {
       throw cliError("usage", "--volumes and -p require -f", { fix: "add -f compose.yaml to remove an application" });
     }
-    await withClusterLock(options.cluster, async () => {
-      const plan = findCluster(options.cluster);
+    if (selectsOther) throw cliError("usage", "--context, --kubeconfig and --data-dir require -f");
+    requireRoot();
+    await withClusterLock(cluster, async () => {
+      const plan = findCluster(cluster);
       if (plan === undefined) {
-        process.stdout.write(`there is no local cluster "${options.cluster}"\n`);
+        process.stdout.write(`there is no local cluster "${cluster}"\n`);
         return;
       }
       const progress = createProgress();
@@ -53,5 +62,14 @@ export function downCommand(): Command {
         process.stdout.write(`cluster ${plan.name} is stopped. Its data stays in ${plan.dir}; ./tri up restarts it\n`);
       }
     });
+  });
+}
+
+/** `down -f` undoes both `up -f` and `apply -f`. Throws if these use different clusters. */
+function checkUnambiguous(server: string): void {
+  requireReadable("local");
+  if (findCluster("local") === undefined || localClusterAt(server)?.name === "local") return;
+  throw cliError("usage", `the application may be in the local cluster or in the cluster at ${server}`, {
+    fix: "add --cluster local for the first, or use `tri delete -f` for the second",
   });
 }
