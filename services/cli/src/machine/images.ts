@@ -28,6 +28,10 @@ export function readArchive(dir: string): ImageArchive {
   return { archive: join(dir, "images.tar"), digests: new Map(digests) };
 }
 
+export function hasBuiltinImages(): boolean {
+  return existsSync(join(repoRoot(), ".build", "images", "images.txt"));
+}
+
 /** Returns the archive of Trireme's built-in images. */
 export function builtinImages(): ImageArchive {
   return readArchive(join(repoRoot(), ".build", "images"));

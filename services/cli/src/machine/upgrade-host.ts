@@ -3,6 +3,7 @@ import { AGENT_RESTARTING, NODES, type Node } from "@trireme/api";
 import {
   type Machine,
   PORTS,
+  isNode,
   knownServers,
   readHostFile,
   readSupervisorSpec,
@@ -10,6 +11,7 @@ import {
   waitReady,
 } from "@trireme/machine";
 import { createAccess } from "../access/access.ts";
+import { builtinImages, hasBuiltinImages, loadImages } from "./images.ts";
 
 /**
  * Restarts a host's outdated processes, waiting for readiness after each. The supervisor must already have the new
@@ -17,6 +19,8 @@ import { createAccess } from "../access/access.ts";
  */
 export async function upgradeHost(host: Machine): Promise<readonly string[]> {
   await waitReady(host);
+  // The new programs may need images that the previous release did not have.
+  if (isNode(host) && hasBuiltinImages()) await loadImages(host, builtinImages());
   return restartOutdated(readSupervisorSpec(host), async (child, restart) => {
     if (child.name === "agent") await announceRestart(host);
     await restart();
