@@ -1,4 +1,3 @@
-import { existsSync } from "node:fs";
 import { TriremeError, errorFrom } from "@trireme/base";
 import {
   type HostFile,
@@ -26,8 +25,7 @@ import {
 import { serverAccess } from "../access/server-access.ts";
 import { removeMachine } from "../access/remove.ts";
 import type { Progress } from "../progress.ts";
-import { builtinImages, loadImages } from "./images.ts";
-import { repoRoot } from "./programs.ts";
+import { builtinImages, hasBuiltinImages, loadImages } from "./images.ts";
 import { type Settings, applySettings } from "./settings.ts";
 import { cancelShutdown } from "./shutdown.ts";
 
@@ -93,14 +91,22 @@ export async function finishStart(
 ): Promise<void> {
   const file = readHostFile(host.dir)!;
   if (file.phase === "admitted") await joinStore(host, file, programs, progress);
-  try {
-    if (isNode(host)) await loadBuiltinImages(host, progress);
-    if (host.role === "server") await waitReady(host);
-    await applySettings(host, settings);
-    process.stdout.write(describeStarted(host, file));
-  } catch (thrown) {
-    // Failing would stop the supervisor, although the machine may only be waiting for other servers.
-    progress.note(`${errorFrom(thrown).message}; the processes keep running`);
+  if (isNode(host)) await loadBuiltinImages(host, progress);
+  if (host.role === "server") await waitForServer(host, progress);
+  await applySettings(host, settings);
+  process.stdout.write(describeStarted(host, file));
+}
+
+/** Waits while the supervisor runs. Failing would stop it, although the server may only be waiting for a quorum. */
+async function waitForServer(host: Machine, progress: Progress): Promise<void> {
+  for (;;) {
+    try {
+      return await waitReady(host);
+    } catch (thrown) {
+      const { code, message } = errorFrom(thrown);
+      if (code !== "Timeout" || readLivePid(`${host.dir}/run/supervisor.pid`)?.pid !== process.ppid) throw thrown;
+      progress.note(`${message}; still waiting`);
+    }
   }
 }
 
@@ -113,7 +119,7 @@ export function describeStarted({ name, role, address, withNode }: Machine, { cl
 }
 
 async function loadBuiltinImages(host: Machine, progress: Progress): Promise<void> {
-  if (existsSync(`${repoRoot()}/.build/images/images.txt`)) {
+  if (hasBuiltinImages()) {
     await progress.step("images", () => loadImages(host, builtinImages()));
   } else progress.note("no images were built: pods need the pause image trireme.local/pause:1");
 }
