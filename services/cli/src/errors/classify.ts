@@ -49,6 +49,7 @@ const BY_CODE: Partial<Record<ErrorCode, ErrorId>> = {
 /** Libraries have no access to the catalogue. By convention, their messages end in "; " and an instruction. */
 const INSTRUCTION = /^(.+?); ((?:check|choose|copy|create|delete|empty|remove|run|see|set|start|try|use|\.\/tri) .+)$/;
 const ADDRESS = /(?<=^|\s)(?:[\w.-]+|\[[\da-f:]+\]):\d{1,5}\b/g;
+const LOOPBACK = /^(?:127\.0\.0\.1|localhost|\[::1\]):/;
 /** Maximum number of nested causes to inspect. */
 const MAX_CAUSES = 8;
 
@@ -73,6 +74,9 @@ function classify(error: TriremeError): Problem {
     const match = pattern.exec(message);
     if (match === null) continue;
     const addresses = [...new Set(message.match(ADDRESS))].join(", ") || undefined;
+    if (id === "server-unreachable" && LOOPBACK.test(addresses ?? "")) {
+      return { id, message, fix: fix ?? "start the local cluster with `tri up`, or check the port", place: addresses };
+    }
     return { id, message, fix, place: match.groups?.place ?? pathOf(error) ?? addresses };
   }
   const id = BY_CODE[error.code] ?? "unexpected";

@@ -14,7 +14,7 @@ export const CLUSTER_ERRORS = {
   "invalid-kubeconfig": {
     code: "Invalid",
     title: "the kubeconfig is not usable",
-    fix: "select another context with --context, or obtain a new file with `tri kubeconfig`",
+    fix: "select another context with --context, or use the file that `tri kubeconfig` names on a server",
     details:
       "A context names a cluster, which has the address and the CA of a server, and a user, which has " +
       "credentials. All three entries must exist.",
@@ -41,7 +41,7 @@ export const CLUSTER_ERRORS = {
   "certificate-untrusted": {
     code: "Unauthorized",
     title: "the server's certificate is not trusted",
-    fix: "check the address; if the cluster was created again, obtain its new kubeconfig with `tri kubeconfig`",
+    fix: "check the address; if the cluster was created again, use the file that `tri kubeconfig` names",
     details:
       "Each cluster has its own CA, so the kubeconfig of a deleted cluster does not work with its successor. " +
       "The certificate must also contain the name or address that the client connects to. No request was sent.",
@@ -58,7 +58,7 @@ export const CLUSTER_ERRORS = {
   unauthorized: {
     code: "Unauthorized",
     title: "the server rejected the credentials",
-    fix: "obtain a new kubeconfig with `tri kubeconfig`, or from the cluster's administrator",
+    fix: "ask the administrator for new credentials, or use the file that `tri kubeconfig` names on a server",
     details:
       "The server could not authenticate the request. The token or certificate has expired, was revoked, or " +
       "belongs to another cluster.",

@@ -19,6 +19,10 @@ it.each([
   expect(problemsOf(new Error(message))).toEqual([{ id, message, place }]);
 });
 
+it("advises `tri up` if a server on loopback is unreachable", () => {
+  expect(problemsOf(new Error("connect ECONNREFUSED 127.0.0.1:9"))[0]?.fix).toContain("`tri up`");
+});
+
 it("uses the instruction at the end of a message as the fix", () => {
   expect(problemsOf(new TriremeError("Timeout", "no start; see a.log"), "tri up")).toEqual([
     { id: "unavailable", message: "no start", fix: "see a.log", place: "tri up" },

@@ -202,6 +202,6 @@ function classifyField({ reason, message, field = "" }: ErrorCause): Pick<Proble
   if (/^expected a string, got (?!an? (?:list|object|map))/.test(message)) {
     return { id: "invalid-field", fix: "put the value in quotes" };
   }
-  const [, rule] = /\b(?:must be|expected) ([^,(]+)(?:$|, got|, inclusive)/.exec(message) ?? [];
+  const [, rule] = /\b(?:must be|expected) ([^,(]+)(?: \(int\d+\))?(?:$|, got|, inclusive)/.exec(message) ?? [];
   return { id: "invalid-field", fix: rule && `change "${name}" so that it is ${rule}` };
 }

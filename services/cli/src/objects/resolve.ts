@@ -14,6 +14,7 @@ import {
   SERVICES,
   STATEFULSETS,
   type Service,
+  closest,
   labelSelectorMatches,
 } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
@@ -52,7 +53,13 @@ export async function findResource(client: ApiClient, word: string): Promise<Res
     ["", it.group, `${it.version}.${it.group}`].includes(rest.join("."));
   const found = RESOURCES.find(isWanted) ?? (await discoverResources(client)).find(isWanted);
   if (found !== undefined) return found;
-  throw cliError("unknown-kind", `the server doesn't have a resource type "${word}"`);
+  const similar = closest(
+    word,
+    RESOURCES.flatMap(({ resource, singular }) => [resource, singular]),
+  );
+  throw cliError("unknown-kind", `the server doesn't have a resource type "${word}"`, {
+    fix: similar && `did you mean "${similar}"?`,
+  });
 }
 
 /** Parses `KIND[,KIND...] [NAME...]` or `KIND/NAME...`. Throws NotFound for an unknown kind. */
