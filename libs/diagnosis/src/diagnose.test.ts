@@ -11,6 +11,7 @@ function pod(name: string, spec: object, status: object = {}, annotations = {}):
 }
 
 it("quotes values for the shell", () => {
+  expect(sh`push ${"\u001b]\n"}`).toBe("push '?]?'");
   expect(sh`push ${"a:1"} ${"x'; reboot"} ${{ a: "$(b)" }}`).toBe(`push a:1 'x'\\''; reboot' '{"a":"$(b)"}'`);
 });
 

@@ -73,7 +73,8 @@ export function ownedBy<T extends KubeObject>(objects: readonly T[] | undefined,
 
 /** Returns the message of an object's latest warning whose `<reason>: <message>` matches. */
 export function lastWarning(facts: Facts, { metadata }: KubeObject, pattern = /./): string | undefined {
-  const timeOf = (event: Event): string => event.lastTimestamp ?? event.eventTime ?? "";
+  const timeOf = (event: Event): string =>
+    event.series?.lastObservedTime ?? event.lastTimestamp ?? event.eventTime ?? "";
   return facts.events
     ?.filter(({ type, involvedObject }) => type === "Warning" && involvedObject.uid === metadata.uid)
     .toSorted((a, b) => timeOf(a).localeCompare(timeOf(b)))

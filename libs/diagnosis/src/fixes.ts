@@ -6,7 +6,8 @@ import { type Facts, named } from "./facts.ts";
 export function sh(parts: TemplateStringsArray, ...values: readonly unknown[]): string {
   const words = values.map((value) => (typeof value === "string" ? value : JSON.stringify(value ?? null)));
   const quote = (word: string): string => (/^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`);
-  return String.raw({ raw: parts }, ...words.map(quote));
+  // An escape sequence could hide a closing quote on the terminal.
+  return String.raw({ raw: parts }, ...words.map((word) => quote(word.replaceAll(/\p{Cc}/gu, "?"))));
 }
 
 /** Returns a fix whose command runs in the object's namespace. */

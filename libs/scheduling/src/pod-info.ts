@@ -4,6 +4,7 @@ import {
   type Labels,
   type Pod,
   type PodAffinityTerm,
+  controllerOf,
   keyOf,
   mergeLabelKeys,
   parseTime,
@@ -66,7 +67,7 @@ export function podInfo(pod: Pod): PodInfo {
 
 /** Returns the uid of the owner reference with `controller: true`. */
 export function controllerUid(pod: Pod): string | undefined {
-  return pod.metadata.ownerReferences?.find((owner) => owner.controller === true)?.uid;
+  return controllerOf(pod)?.uid;
 }
 
 /**

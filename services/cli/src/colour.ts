@@ -1,4 +1,4 @@
-import { styleText } from "node:util";
+import { stripVTControlCharacters, styleText } from "node:util";
 
 /** Applies one or several of Node's text styles, such as "red" or ["bold", "cyan"]. */
 export type Paint = (style: Parameters<typeof styleText>[0], text: string) => string;
@@ -16,4 +16,9 @@ export function isTerminal(stream: Stream, env = process.env): boolean {
 export function painter(stream: Stream, env = process.env): Paint {
   if (!isTerminal(stream, env) || (env.NO_COLOR ?? "") !== "") return (_, text) => text;
   return (style, text) => styleText(style, text, { validateStream: false });
+}
+
+/** Removes line breaks and the escape sequences with which a container's output could control the terminal. */
+export function plainLine(text: string): string {
+  return stripVTControlCharacters(text).replaceAll(/\p{Cc}/gu, " ");
 }

@@ -1,11 +1,10 @@
-import { stripVTControlCharacters } from "node:util";
 import type { KubeObject } from "@trireme/api";
 import { errorFrom } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import { type Diagnosis, type Fix, diagnose, gatherFacts } from "@trireme/diagnosis";
 import { Command, Option } from "commander";
 import { stringify } from "yaml";
-import { type Paint, painter } from "../colour.ts";
+import { type Paint, painter, plainLine } from "../colour.ts";
 import { printNote } from "../objects/output.ts";
 import { type Target, listApplications, resolveAll } from "../objects/resolve.ts";
 import { type ScopeOptions, inScope, withScope } from "./scope-options.ts";
@@ -76,16 +75,16 @@ function render(diagnosis: Diagnosis, paint: Paint): string {
   const fixes = new Map(fixesOf(diagnosis).map((fix) => [fix.description + fix.command, fix])).values();
   const steps = [...fixes].flatMap(({ description, command }) => [
     "",
-    `  ${printable(description)}:`,
-    `    ${paint("cyan", printable(command))}`,
+    `  ${plainLine(description)}:`,
+    `    ${paint("cyan", plainLine(command))}`,
   ]);
   return [...chainOf(diagnosis, paint, ""), ...steps, ""].join("\n");
 }
 
 function chainOf({ object, healthy, message, details, causes }: Diagnosis, paint: Paint, prefix: string): string[] {
   return [
-    `${prefix}${paint(["bold", healthy ? "green" : "red"], object)} ${printable(message)}`,
-    ...details.map((line) => `    ${printable(line)}`),
+    `${prefix}${paint(["bold", healthy ? "green" : "red"], object)} ${plainLine(message)}`,
+    ...details.map((line) => `    ${plainLine(line)}`),
     ...causes.flatMap((cause) => chainOf(cause, paint, healthy ? "but " : "because ")).map((line) => `  ${line}`),
   ];
 }
@@ -93,9 +92,4 @@ function chainOf({ object, healthy, message, details, causes }: Diagnosis, paint
 /** Returns the fixes of the root causes first. */
 function fixesOf({ causes, fixes }: Diagnosis): Fix[] {
   return [...causes.flatMap(fixesOf), ...fixes];
-}
-
-/** Messages and logs come from tenants, who must not be able to forge a proposed command on the terminal. */
-function printable(text: string): string {
-  return stripVTControlCharacters(text).replaceAll(/\p{Cc}+/gu, " ");
 }

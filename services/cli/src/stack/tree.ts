@@ -1,5 +1,4 @@
-import { stripVTControlCharacters } from "node:util";
-import { type Paint, painter } from "../colour.ts";
+import { type Paint, painter, plainLine } from "../colour.ts";
 import { progressMode } from "../progress.ts";
 import type { Phase } from "./service-state.ts";
 
@@ -40,7 +39,7 @@ export function createTree(screen: Screen = process.stderr, mode = progressMode(
   const printChanges = (rows: readonly Row[]): void => {
     for (const [i, row] of rows.entries()) {
       const log = row.log === undefined ? "" : ` | ${row.log}`;
-      const plain = printable(`  ${row.name}: ${row.status} (${row.ready}/${row.desired})${log}`);
+      const plain = plainLine(`  ${row.name}: ${row.status} (${row.ready}/${row.desired})${log}`);
       const line = mode === "json" ? JSON.stringify({ type: "service", ...row }) : plain;
       const isNews = printed.has(i) ? printed.get(i) !== line : mode === "json" || row.phase !== "ready";
       if (isNews) screen.write(`${line}\n`);
@@ -60,7 +59,7 @@ export function createTree(screen: Screen = process.stderr, mode = progressMode(
 function formatTree(rows: readonly Row[], paint: Paint, columns: number): string[] {
   const width = Math.max(...rows.map(({ name }) => name.length));
   const line = (head: string, style: Parameters<Paint>[0], text: string): string =>
-    head.slice(0, columns) + paint(style, printable(text).slice(0, Math.max(0, columns - head.length)));
+    head.slice(0, columns) + paint(style, plainLine(text).slice(0, Math.max(0, columns - head.length)));
   return [...Map.groupBy(rows, ({ namespace }) => namespace)].flatMap(([namespace, group]) => [
     line("", "bold", namespace),
     ...group.flatMap(({ name, ready, desired, phase, status, urls, log }, i) => {
@@ -72,9 +71,4 @@ function formatTree(rows: readonly Row[], paint: Paint, columns: number): string
       ];
     }),
   ]);
-}
-
-/** Removes the characters with which a container's output could control the terminal. */
-export function printable(text: string): string {
-  return stripVTControlCharacters(text).replaceAll(/\p{Cc}/gu, " ");
 }

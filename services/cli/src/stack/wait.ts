@@ -6,7 +6,8 @@ import { tryGet, tryGetText } from "../local/api.ts";
 import { type ResolvedManifest, namespaceOf, pathOf } from "../manifests/resolve.ts";
 import { nameOf } from "../objects/resolve.ts";
 import { type Dependents, type ServiceState, serviceState } from "./service-state.ts";
-import { type Row, createTree, printable } from "./tree.ts";
+import { plainLine } from "../colour.ts";
+import { type Row, createTree } from "./tree.ts";
 
 const WORKLOAD_KINDS = new Set(["Deployment", "StatefulSet", "DaemonSet", "Job"]);
 /** The interval between polls grows with the time waited. */
@@ -107,7 +108,7 @@ async function updateLog(client: ApiClient, service: Tracked, isFinal: boolean):
   const pod = `/api/v1/namespaces/${namespaceOf(service.manifest.object)}/pods/${container.pod}`;
   const text = await tryGetText(client, `${pod}/log?container=${container.name}&tailLines=5&limitBytes=65536`);
   const line = text?.split("\n").findLast((one) => one.trim() !== "");
-  if (line !== undefined) service.log = printable(line).slice(0, MAX_LOG_LENGTH);
+  if (line !== undefined) service.log = plainLine(line).slice(0, MAX_LOG_LENGTH);
 }
 
 function rowOf({ manifest: { object }, state, log }: Tracked, { urlsOf }: WaitOptions): Row {
@@ -119,7 +120,7 @@ function rowOf({ manifest: { object }, state, log }: Tracked, { urlsOf }: WaitOp
 function problemOf({ manifest, state: { container, failure, status }, log }: Tracked): Problem {
   const { object, resource, locate } = manifest;
   const id = log?.includes("exec format error") ? "wrong-architecture" : (failure?.id ?? "not-ready");
-  const message = `${nameOf(manifest)} did not start: ${printable(status)}${log === undefined ? "" : `\nlast log line: ${log}`}`;
+  const message = `${nameOf(manifest)} did not start: ${plainLine(status)}${log === undefined ? "" : `\nlast log line: ${log}`}`;
   if (id === "not-ready") {
     const command = `tri ${container?.hasLog ? "logs" : "describe"} ${resource.singular}/${object.metadata.name}`;
     const fix = `inspect it with \`${command} -n ${namespaceOf(object)}\`, correct the file and apply it again`;

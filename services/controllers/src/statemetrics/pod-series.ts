@@ -1,4 +1,4 @@
-import type { Container, ContainerStatus, Pod } from "@trireme/api";
+import { type Container, type ContainerStatus, type Pod, controllerOf } from "@trireme/api";
 import type { Exposition, SampleLabels } from "@trireme/telemetry";
 import { flagged, measured, ownerLabels, perObject, sanitized, secondsOf } from "./series.ts";
 
@@ -14,7 +14,7 @@ export function podSeries(out: Exposition, pods: readonly Pod[]): void {
     perObject(out, all, name, help, ({ pod, labels }, sample) => add(pod, labels, sample));
 
   each("kube_pod_info", "Information about a pod.", (pod, labels, add) => {
-    const owner = pod.metadata.ownerReferences?.find((one) => one.controller === true);
+    const owner = controllerOf(pod);
     const info = {
       host_ip: pod.status?.hostIP ?? "",
       pod_ip: pod.status?.podIP ?? "",
