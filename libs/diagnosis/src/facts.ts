@@ -40,7 +40,11 @@ export async function gatherFacts(list: List, namespace: string | undefined, now
   if (namespace === undefined) return { now };
   const facts: Facts = { now, ...(await listEach(list, LOCAL, namespace)) };
   const isUnscheduled = facts.pods?.some((pod) => !pod.spec.nodeName) === true;
-  return isUnscheduled ? { ...facts, ...(await listEach(list, GLOBAL, undefined)) } : facts;
+  if (!isUnscheduled) return facts;
+  const all: Facts = { ...facts, ...(await listEach(list, GLOBAL, undefined)) };
+  // Both lists of pods must agree, although pods may have been bound between the two requests.
+  const pods = all.allPods?.filter(({ metadata }) => metadata.namespace === namespace);
+  return pods === undefined ? all : { ...all, pods };
 }
 
 async function listEach(
