@@ -19,10 +19,12 @@ import {
   triOk,
   tryKubectl,
 } from "./cluster.ts";
-import { eventually, must } from "./process.ts";
+import { must, within } from "./process.ts";
 import { BACKGROUND, SITUATIONS, type Situation, onFirstNode } from "./why-situations.ts";
 
 const NAMESPACE = "why";
+/** Allows for restart back-offs, and for the minute in which a restarted container counts as unstable. */
+const DIAGNOSIS_MS = 240_000;
 const answers: string[] = [];
 
 const textOf = ({ object, message, details, causes }: Diagnosis): string =>
@@ -45,7 +47,7 @@ function why(situations: readonly Situation[], ...flags: string[]): Promise<stri
 /** Returns the first accepted diagnosis of each situation. They need not hold at the same time. */
 async function awaitEach(situations: readonly Situation[], accepts: (one: Situation, diagnosis: Diagnosis) => boolean) {
   const accepted = new Map<Situation, Diagnosis>();
-  await eventually("the diagnoses are as expected", async () => {
+  await within(DIAGNOSIS_MS, "the diagnoses are as expected", async () => {
     const open = situations.filter((one) => !accepted.has(one));
     const diagnoses = JSON.parse(await why(open, "-o", "json")) as Diagnosis[];
     for (const [i, one] of open.entries()) if (accepts(one, diagnoses[i]!)) accepted.set(one, diagnoses[i]!);
@@ -101,4 +103,4 @@ it("explains a request that is too large", async () => {
   await expectResolved([onFirstNode("large", /Insufficient memory\. Request at least \w+ less memory/, container)]);
 });
 
-it("explains pods, rollouts, claims and Services that do not work", () => expectResolved(SITUATIONS), 300_000);
+it("explains pods, rollouts, claims and Services that do not work", () => expectResolved(SITUATIONS), 600_000);

@@ -214,7 +214,10 @@ describe("the example blog", () => {
   });
 
   it("receives a rotated password as a file, and posting still works", async () => {
-    const before = await livePods(WITH_PASSWORD, NS);
+    // A pod that the autoscaler has just added has no container statuses yet.
+    const startedPods = async (): Promise<Any[]> =>
+      (await livePods(WITH_PASSWORD, NS)).filter((pod) => pod.status.containerStatuses !== undefined);
+    const before = await startedPods();
     const restarts = (pods: Any[]): string[] =>
       pods.flatMap((pod) => pod.status.containerStatuses.map((it: Any) => `${pod.metadata.uid} ${it.restartCount}`));
     const started = performance.now();
@@ -236,7 +239,7 @@ describe("the example blog", () => {
     await write("After the rotation", "Nobody had to restart.");
     expect(failures).toEqual([]);
     // Existing pods were not restarted. The autoscaler may have added others.
-    expect(restarts(await livePods(WITH_PASSWORD, NS))).toEqual(expect.arrayContaining(restarts(before)));
+    expect(restarts(await startedPods())).toEqual(expect.arrayContaining(restarts(before)));
     // The old password is rejected.
     const login = [
       "env",

@@ -200,7 +200,10 @@ export const KUBECTL_ENV = { GOGC: "off", GOMEMLIMIT: "200MiB" } as const;
 
 /** Runs kubectl against the test cluster, with a separate discovery cache. */
 export async function tryKubectl(args: readonly string[], options: RunOptions = {}): Promise<Finished> {
+  // kubectl must not be killed before its own timeout has elapsed.
+  const waitSeconds = Number(/--timeout=(\d+)s/.exec(args.join(" "))?.[1] ?? 0);
   return run(await kubectlPath(), ["--cache-dir", `/tmp/trireme-${CLUSTER}-kube-cache`, ...args], {
+    timeoutMs: (60 + waitSeconds) * 1000,
     ...options,
     env: { ...KUBECTL_ENV, KUBECONFIG: await kubeconfig(), ...options.env },
   });
