@@ -1,4 +1,5 @@
 import type { ControllerRevision, DaemonSet } from "@trireme/api";
+import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { type RevisionAction, decideRevisions, revisionName, templateOf } from "./revisions.ts";
 
@@ -62,4 +63,27 @@ describe("the template history", () => {
   it("contains the original template", () => {
     expect(templateOf(existing("a", 1))).toEqual(daemonSet("a").spec.template);
   });
+});
+
+it("keeps revisions in use, and has the current template last after any history of updates", () => {
+  const images = fc.array(fc.constantFrom("a", "b", "c", "d"));
+  fc.assert(
+    fc.property(images, images, fc.nat(3), (updates, running, limit) => {
+      const used = new Set(running.map(name));
+      const stored = new Map<string, ControllerRevision>();
+      for (const image of updates) {
+        const decide = (): RevisionAction[] => decideRevisions(daemonSet(image, limit), [...stored.values()], used);
+        for (const action of decide()) {
+          if (action.type === "delete") {
+            expect(used).not.toContain(action.existing.metadata.name);
+            stored.delete(action.existing.metadata.name);
+          } else stored.set(name(image), existing(image, action.revision));
+        }
+        const current = stored.get(name(image))!;
+        expect([...stored.values()].filter(({ revision }) => revision >= current.revision)).toEqual([current]);
+        expect(stored.size).toBeLessThanOrEqual(limit + used.size + 1);
+        expect(decide()).toEqual([]);
+      }
+    }),
+  );
 });

@@ -1,4 +1,5 @@
 import type { Node, PersistentVolume, PersistentVolumeClaim, Pod, StorageClass } from "@trireme/api";
+import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import type { ClaimDecision } from "./claim-decision.ts";
 import { decideClaim } from "./decide-claim.ts";
@@ -136,4 +137,28 @@ describe("a request to", () => {
     const unknown = { claim: claim({ move: "n9" }), volumes: [volume("n1")], classes: [CLASS], node, pods: [] };
     expect(decideClaim(unknown)).toMatchObject({ actions: [], event: { reason: "VolumeRequestFailed" } });
   });
+});
+
+it("drops a volume only after its archive, and completes a move at any pace of the agents", () => {
+  fc.assert(
+    fc.property(fc.array(fc.boolean(), { maxLength: 20 }), fc.boolean(), (agentTurns, hasBackup) => {
+      let current = claim({ move: "n2", ...(hasBackup && { backup: "x" }) });
+      let volumes = [volume("n1", { snapshots: "old@2026-12-01T00:00:00Z" })];
+      const done = new Set<string>();
+      for (const agentRuns of [...agentTurns, ...Array<boolean>(20).fill(true)]) {
+        for (const action of decideClaim({ claim: current, volumes, classes: [CLASS], node, pods: [] }).actions) {
+          if (action.type === "writeClaim") current = action.claim;
+          if (action.type === "dropVolume") expect(done).toContain("archive n2");
+          if ("volume" in action) volumes = action.type === "dropVolume" ? [] : [action.volume];
+        }
+        const annotations = volumes[0]?.metadata.annotations ?? {};
+        const task = annotations[KEYS["task"]!];
+        if (!agentRuns || task === undefined) continue;
+        done.add(task);
+        Object.assign(annotations, long({ done: task, snapshots: "new@2026-12-02T00:00:00Z" }));
+      }
+      expect([...done]).toEqual(["archive n2", "restore new", ...(hasBackup ? ["backup x"] : [])]);
+      expect(current.metadata.annotations).toEqual(claim({}).metadata.annotations);
+    }),
+  );
 });
