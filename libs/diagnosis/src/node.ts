@@ -3,10 +3,6 @@ import { type Diagnosis, type Fix, healthy, problem } from "./diagnosis.ts";
 import { conditionIn } from "./facts.ts";
 import { sh } from "./fixes.ts";
 
-export function isNodeReady(node: Node): boolean {
-  return conditionIn(node.status, "Ready")?.status === "True";
-}
-
 export function uncordon(node: string): Fix {
   return { description: `Allow new pods on ${node}`, command: sh`tri uncordon ${node}` };
 }

@@ -1,9 +1,17 @@
-import { DEPENDS_ON, NAME_LABEL, type Pod, controllerOf, isPodReady, parseDependencies } from "@trireme/api";
+import {
+  DEPENDS_ON,
+  NAME_LABEL,
+  type Pod,
+  controllerOf,
+  isNodeReady,
+  isPodReady,
+  parseDependencies,
+} from "@trireme/api";
 import { type Subject, diagnoseContainer, diagnoseExit } from "./container.ts";
 import { type Diagnosis, healthy, problem } from "./diagnosis.ts";
 import { type Facts, conditionIn, named } from "./facts.ts";
 import { changePod, fixIn, sh } from "./fixes.ts";
-import { diagnoseNode, isNodeReady } from "./node.ts";
+import { diagnoseNode } from "./node.ts";
 import { diagnoseUnscheduled } from "./unscheduled.ts";
 
 /** Maximum number of pods examined per object, and in total. Each may need a scheduling pass over all nodes. */
