@@ -31,7 +31,7 @@ export const VALIDATINGADMISSIONPOLICYBINDINGS = define<ValidatingAdmissionPolic
   EXTENSIONS,
 );
 
-/** Kinds that configure the processing of API requests. */
+/** Resources that configure how API requests are processed. */
 export const POLICY_RESOURCES: readonly Resource[] = [
   define<FlowSchema>(FlowSchema, "flowschemas", WITH_STATUS),
   define<PriorityLevelConfiguration>(PriorityLevelConfiguration, "prioritylevelconfigurations", WITH_STATUS),

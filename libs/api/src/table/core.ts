@@ -24,7 +24,7 @@ export const componentStatusPrinter = printer<ComponentStatus>([
     conditions?.[0]?.status === "True" ? "Healthy" : "Unhealthy",
   ),
   text("Message", "Result of the health check.", ({ conditions }) => conditions?.[0]?.message ?? ""),
-  text("Error", "Error of the health check.", ({ conditions }) => conditions?.[0]?.error ?? ""),
+  text("Error", "Error from the health check.", ({ conditions }) => conditions?.[0]?.error ?? ""),
 ]);
 
 export const plainPrinter = printer([NAME, AGE]);

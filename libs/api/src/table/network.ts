@@ -98,7 +98,7 @@ export const ingressPrinter = printer<Ingress>([
 export const ingressClassPrinter = printer<IngressClass>([
   NAME,
   text("Controller", "Controller of the class.", ({ spec }: IngressClass) => spec?.controller ?? ""),
-  text("Parameters", "Object with further settings.", ({ spec }: IngressClass) => {
+  text("Parameters", "Object with additional settings.", ({ spec }: IngressClass) => {
     const { apiGroup, kind, name } = spec?.parameters ?? { kind: "", name: "" };
     return kind === "" ? "<none>" : `${kind}${apiGroup === undefined ? "" : `.${apiGroup}`}/${name}`;
   }),

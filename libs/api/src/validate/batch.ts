@@ -121,7 +121,7 @@ export function validateJobUpdate(job: Job, { spec: old, status }: Job, problems
   immutable("spec.template", template, before, problems);
 }
 
-/** Keeps the results of a Job final, which clients rely on even if `managedBy` names another controller. */
+/** Rejects changes to a Job's final results, which clients rely on even if `managedBy` names another controller. */
 function validateStatusUpdate({ spec, status = {} }: Job, old: JobStatus, problems: Problems): void {
   for (const type of ["Complete", "Failed", "FailureTarget", "SuccessCriteriaMet"]) {
     if (!holds(old, type) || holds(status, type)) continue;

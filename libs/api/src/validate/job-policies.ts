@@ -3,7 +3,7 @@ import type { JobSpec, PodFailurePolicyRule, SuccessPolicyRule } from "../kinds.
 import type { Problems } from "./field-error.ts";
 import { notNegative } from "./workloads.ts";
 
-/** These limits match Kubernetes. */
+/** Limits on Job policies, as in Kubernetes. */
 const MAX_RULES = 20;
 const MAX_EXIT_CODES = 255;
 const MAX_CONDITIONS = 20;

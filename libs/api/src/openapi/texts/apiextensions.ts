@@ -24,7 +24,7 @@ export const APIEXTENSIONS_TEXTS: readonly Text[] = [
   text(CustomResourceDefinitionVersion, "Version of a custom resource.", {
     name: "Name of the version, such as v1beta1.",
     served: "Whether the API serves the version.",
-    storage: "Whether objects are stored in this version. Exactly one version has it.",
+    storage: "Whether objects are stored in this version. Must be true for exactly one version.",
     schema: "Schema of the objects.",
     subresources: "Subresources of the objects: status and scale.",
     additionalPrinterColumns: "Columns of `kubectl get`. Default: the age.",
@@ -46,7 +46,7 @@ export const APIEXTENSIONS_TEXTS: readonly Text[] = [
     labelSelectorPath: "JSON path of the serialized label selector of the pods.",
   }),
   text(CustomResourceDefinitionStatus, "Observed state of a definition.", {
-    acceptedNames: "Names in use. They differ from the desired ones if another definition has those.",
+    acceptedNames: "Names in use. They differ from the desired ones if another definition uses those.",
     storedVersions: "Versions in which objects were ever stored.",
   }),
 ];

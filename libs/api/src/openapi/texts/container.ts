@@ -49,7 +49,7 @@ export const CONTAINER_TEXTS: readonly Text[] = [
     volumeMounts: "Mounts of the Pod's volumes.",
     livenessProbe: "Check that restarts the container if it fails.",
     readinessProbe: "Check that removes the Pod from the endpoints of its Services while it fails.",
-    startupProbe: "Check for slow starts. The other probes begin after it succeeded.",
+    startupProbe: "Check for slow starts. The other probes begin once it has succeeded.",
     lifecycle: "Actions after the start and before the termination of the container.",
     imagePullPolicy: "Always, IfNotPresent or Never. Default: Always for the tag latest, otherwise IfNotPresent.",
     securityContext: "Security settings of the container.",
@@ -161,7 +161,7 @@ export const CONTAINER_TEXTS: readonly Text[] = [
     procMount: "Mount of /proc: Default or Unmasked.",
     appArmorProfile: "AppArmor profile of the container.",
   }),
-  text(Capabilities, "Changes of the default Linux capabilities.", {
+  text(Capabilities, "Changes to the default Linux capabilities.", {
     add: "Capabilities to add.",
     drop: "Capabilities to drop. ALL drops all of them.",
   }),

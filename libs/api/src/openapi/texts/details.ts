@@ -218,7 +218,7 @@ export const DETAIL_TEXTS: readonly Text[] = [
     ip: "IP address.",
     hostname: "DNS name.",
     ipMode: "VIP or Proxy.",
-    ports: "State of single ports.",
+    ports: "State of each port.",
   }),
   text(EndpointHints, "Clients that should use an endpoint.", {
     forZones: "Zones of the clients.",

@@ -79,7 +79,7 @@ export const NETWORKING_TEXTS: readonly Text[] = [
   text(IngressClass, "Selects the controller of Ingresses."),
   text(IngressClassSpec, "Controller of a class.", {
     controller: "Name of the controller, such as example.com/controller. Immutable.",
-    parameters: "Object with further settings of the controller.",
+    parameters: "Object with additional settings for the controller.",
   }),
   text(IngressClassParametersReference, "Reference to an object with settings.", {
     apiGroup: "API group of the object. Default: the core group.",
@@ -92,7 +92,7 @@ export const NETWORKING_TEXTS: readonly Text[] = [
   text(NetworkPolicySpec, "Allowed traffic of the selected Pods.", {
     egress: "Allowed outgoing connections.",
     ingress: "Allowed incoming connections.",
-    podSelector: "Pods of the policy. An empty selector matches all Pods in the namespace.",
+    podSelector: "Pods to which the policy applies. An empty selector matches all Pods in the namespace.",
     policyTypes: "Restricted directions: Ingress, Egress. Default: Ingress, and Egress if there are egress rules.",
   }),
   text(NetworkPolicyIngressRule, "Allowed incoming connections.", {
@@ -121,7 +121,7 @@ export const NETWORKING_TEXTS: readonly Text[] = [
   text(ServiceCIDRSpec, "Address range. Immutable.", { cidrs: "One range per IP family." }),
   text(ServiceCIDRStatus, "State of a range.", { conditions: "Ready." }),
   text(IPAddress, "Address of a Service. Created and deleted with the Service."),
-  text(IPAddressSpec, "User of an address.", { parentRef: "Object that uses the address. Immutable." }),
+  text(IPAddressSpec, "Owner of an IP address.", { parentRef: "Object that uses the address. Immutable." }),
   text(ParentReference, "Reference to an object.", {
     group: "API group of the object.",
     name: "Name of the object.",

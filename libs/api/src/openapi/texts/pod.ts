@@ -76,7 +76,7 @@ export const POD_TEXTS: readonly Text[] = [
       setHostnameAsFQDN: "If true, the host name is the fully qualified domain name.",
       os: "Operating system of the Pod.",
       hostUsers: "If false, the Pod has its own user namespace. Default: true.",
-      schedulingGates: "The Pod is not scheduled before this list is empty.",
+      schedulingGates: "The Pod is not scheduled until this list is empty.",
       resources: "Resource requests and limits of the whole Pod.",
     },
   ),

@@ -53,8 +53,8 @@ export const REQUEST_POLICY_TEXTS: readonly Text[] = [
     priorityLevelConfiguration: "Priority level of the requests.",
     rules: "Requests that match the schema.",
   }),
-  text(PolicyRulesWithSubjects, "Requests of some users.", {
-    nonResourceRules: "Requests for other paths.",
+  text(PolicyRulesWithSubjects, "Matches requests by subject and target.", {
+    nonResourceRules: "Requests for non-resource URLs.",
     resourceRules: "Requests for resources.",
     subjects: "Users, groups and ServiceAccounts.",
   }),
@@ -82,7 +82,7 @@ export const REQUEST_POLICY_TEXTS: readonly Text[] = [
     reinvocationPolicy: "Whether the webhook is called again after other changes: Never or IfNeeded. Default: Never.",
   }),
   text(WebhookClientConfig, "Address of a webhook.", {
-    caBundle: "Authorities of the webhook's certificate, as PEM.",
+    caBundle: "PEM-encoded CA bundle that verifies the webhook's certificate.",
     service: "Service of the webhook. Exclusive with url.",
     url: "URL of the webhook.",
   }),
@@ -112,9 +112,9 @@ export const REQUEST_POLICY_TEXTS: readonly Text[] = [
   }),
   text(Validation, "Validation of an object.", {
     expression: "CEL expression that is true for valid objects.",
-    message: "Error for other objects.",
+    message: "Error message for invalid objects.",
     messageExpression: "CEL expression that returns the error.",
-    reason: "Reason of the response. Default: Invalid.",
+    reason: "Status reason in the response. Default: Invalid.",
   }),
   text(ValidatingAdmissionPolicyStatus, "State of a policy.", {
     ...CONDITIONS,
@@ -129,13 +129,13 @@ export const REQUEST_POLICY_TEXTS: readonly Text[] = [
   }),
   text(APIService, "Served version of an API group."),
   text(APIServiceSpec, "Version of an API group and its server.", {
-    caBundle: "Authorities of the server's certificate, as PEM.",
+    caBundle: "PEM-encoded CA bundle that verifies the server's certificate.",
     group: "API group.",
-    groupPriorityMinimum: "Order of the groups in discovery. Higher ones are first.",
-    insecureSkipTLSVerify: "Whether the server's certificate is not verified.",
+    groupPriorityMinimum: "Priority of the group in discovery. Higher values sort first.",
+    insecureSkipTLSVerify: "Whether to skip verification of the server's certificate.",
     service: "Service that serves the group. Default: the apiserver itself.",
     version: "Version.",
-    versionPriority: "Order of the versions in the group. Higher ones are first.",
+    versionPriority: "Priority of the version in its group. Higher values sort first.",
   }),
   text(APIServiceReference, "Service of an API group.", {
     name: "Name of the Service.",

@@ -65,7 +65,7 @@ export const DRIVER_TEXTS: readonly Text[] = [
   text(VolumeAttachmentStatus, "State of an attachment.", {
     attachError: "Last error of an attach operation.",
     attached: "Whether the volume is attached.",
-    attachmentMetadata: "Information of the driver for mounting the volume.",
+    attachmentMetadata: "Data from the driver that is needed to mount the volume.",
     detachError: "Last error of a detach operation.",
   }),
   text(VolumeError, "Error of a driver.", {
@@ -73,7 +73,7 @@ export const DRIVER_TEXTS: readonly Text[] = [
     message: "Description of the error.",
     time: "Time of the error.",
   }),
-  text(VolumeAttributesClass, `Changeable properties of volumes. ${UNENFORCED}`, {
+  text(VolumeAttributesClass, `Mutable properties of volumes. ${UNENFORCED}`, {
     driverName: "Name of the CSI driver. Immutable.",
     parameters: "Properties for the driver. Immutable.",
   }),
