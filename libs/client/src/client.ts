@@ -145,7 +145,7 @@ function createResourceClient<T extends ApiObject>(
       });
       const path = collectionPath(resource, namespace) + query;
       const send = () => json("GET", path, signal === undefined ? {} : { signal });
-      // Lists of one namespace are usually part of a reconcile, which must not wait.
+      // Bypass the queue for namespaced lists: they are usually part of a reconcile, which must not wait.
       const queue = namespace === undefined ? transport.lists : undefined;
       return toApiList((await (queue?.run(send) ?? send())) as ListBody<T>);
     },

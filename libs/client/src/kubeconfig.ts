@@ -28,7 +28,7 @@ export interface ContextSettings {
   readonly token: string | undefined;
 }
 
-/** Ignoring these fields would bypass a proxy or send requests as the wrong user. */
+/** Fields that are rejected, because ignoring them would bypass a proxy or send requests as the wrong user. */
 const UNSUPPORTED = ["proxy-url", "auth-provider", "username", "as", "as-groups"];
 
 /** Merges files as kubectl does: the first file that sets a name or the current context wins. Throws BadRequest. */

@@ -18,7 +18,7 @@ export interface Conversion {
   readonly services: readonly ConvertedService[];
   /** Object names of the services whose profiles are not active. Their objects should not be pruned. */
   readonly inactive: readonly string[];
-  /** The paths of the writable bind mounts, by the name that a claim for them has. */
+  /** The paths of the writable bind mounts, keyed by claim name. */
   readonly writableBinds: ReadonlyMap<string, string>;
   readonly builds: readonly Build[];
   readonly ports: readonly PublishedPort[];
@@ -46,7 +46,7 @@ export interface Build {
   readonly context: string;
   readonly dockerfile: string | undefined;
   readonly dockerfileInline: string | undefined;
-  /** Further arguments that docker, podman and buildah all accept, such as `--target=x` and `--build-arg=A=b`. */
+  /** Additional arguments that docker, podman and buildah all accept, such as `--target=x` and `--build-arg=A=b`. */
   readonly flags: readonly string[];
   readonly place: Place;
 }

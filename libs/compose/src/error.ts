@@ -11,10 +11,10 @@ export interface Place {
 
 export type ComposeErrorKind = "syntax" | "tab" | "key" | "value" | "variable" | "reference" | "file";
 
-/** A mistake in a compose project. The message contains neither the place nor the fix. */
+/** An error in a compose project. The location and the fix are separate fields, not part of the message. */
 export class ComposeError extends TriremeError {
   readonly kind: ComposeErrorKind;
-  /** Undefined for a mistake in the options. */
+  /** Undefined if the error is in the options. */
   readonly place: Place | undefined;
   readonly fix: string;
 

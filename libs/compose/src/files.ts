@@ -26,5 +26,5 @@ export function resolvePath(directory: string, path: string): string {
 export const parentOf = (path: string): string => resolvePath(path, "..");
 export const baseName = (path: string): string => path.slice(path.lastIndexOf("/") + 1);
 
-/** Returns whether `path` is `folder` or lies below it. */
+/** Returns whether `path` is `folder` or is inside it. */
 export const isWithin = (path: string, folder: string): boolean => `${path}/`.startsWith(`${folder}/`);

@@ -16,7 +16,7 @@ export interface Origin {
   /** For example `services.web.ports[0]`. */
   readonly path: string;
   readonly place: Place;
-  /** The place of the key, if the value is in a mapping. */
+  /** The location of the key, if the value is in a mapping. */
   readonly keyPlace: Place;
   readonly tag: string | undefined;
 }
@@ -64,7 +64,7 @@ export class Value {
     return found?.data === null ? undefined : found;
   }
 
-  /** Like {@link get}, but treats empty text as missing, which is what an unset variable leaves behind. */
+  /** Like {@link get}, but treats an empty string as missing, because an unset variable expands to one. */
   given(path: string): Value | undefined {
     const found = this.get(path);
     return found?.data === "" ? undefined : found;

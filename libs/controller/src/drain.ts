@@ -44,7 +44,7 @@ export interface DrainContext {
 }
 
 const POLL_MS = 250;
-/** A pod that a budget blocks for this long moves to the end of the queue, so that the other pods are evicted. */
+/** If a budget blocks a pod for this long, the pod moves to the end of the queue, so that others can be evicted. */
 const BLOCKED_MS = 60_000;
 /** How long to wait for a controller or the scheduler. Covers a change of leader, and the first backoff of a Job. */
 const CONTROLLER_MS = 20_000;
@@ -93,8 +93,8 @@ export async function podsToDrain(
 
 /**
  * Evicts the pods of a cordoned node and waits until they are gone. Each eviction waits until the replacement of the
- * previous pod is scheduled. So placements do not depend on timing, and a simulation of this function predicts them.
- * Throws BadRequest if a flag is missing, and Timeout.
+ * previous pod is scheduled, which makes placements independent of timing and lets a simulation predict them. Throws
+ * BadRequest if a flag is missing, and Timeout.
  */
 export async function drainNode(context: DrainContext, node: string, options: DrainOptions): Promise<void> {
   const { client, report } = context;
@@ -153,7 +153,7 @@ async function waitForReplacement(
   before: readonly Pod[],
   options: DrainOptions,
 ): Promise<void> {
-  // The replacement has the same name, so it cannot be created earlier.
+  // A StatefulSet pod's replacement has the same name, so it is created only once this pod is gone.
   if (controllerOf(pod)?.kind === "StatefulSet") {
     await waitUntilGone(context, pod, (pod.spec.terminationGracePeriodSeconds ?? 0) * 1000, options);
   }

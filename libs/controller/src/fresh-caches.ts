@@ -40,7 +40,7 @@ export async function waitForFreshCaches(
       });
       const revision = Number(resourceVersion);
       const deadline = clock.monotonic() + timeoutMs;
-      // The revision of a quiet informer advances only with bookmarks, so the objects are compared as well.
+      // Compare the objects too, because the revision of an idle informer advances only with bookmarks.
       while (informer.revision < revision && !holds(source, items, revision)) {
         signal?.throwIfAborted();
         if (clock.monotonic() > deadline) throw new TriremeError("Timeout", `${resource.resource}: cache is too stale`);

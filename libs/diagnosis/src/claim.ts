@@ -6,7 +6,7 @@ import { fixIn, sh } from "./fixes.ts";
 /** The class that every cluster is created with. */
 const LOCAL_CLASS = "local-path";
 
-/** Returns undefined for a claim that only waits for its first pod to be scheduled. */
+/** Diagnoses a claim. Returns undefined if it is only waiting for its first consumer to be scheduled. */
 export function diagnoseClaim(facts: Facts, claim: PersistentVolumeClaim): Diagnosis | undefined {
   const { storageClassName: className, volumeName, accessModes = [] } = claim.spec;
   if (claim.status?.phase === "Bound") return healthy(claim, `is bound to volume ${volumeName}`);

@@ -19,7 +19,7 @@ type ProbeField = "readinessProbe" | "livenessProbe" | "startupProbe";
 /** Exit codes after SIGTERM and SIGKILL, and of a process that handles SIGTERM. */
 const STOPPED_CODES = [143, 137, 0];
 
-/** The part of a start error that only names the layers of the runtime. */
+/** The boilerplate prefix that containerd and runc add to a start error. */
 const RUNTIME_PREFIX = /^failed to create containerd task: .*container process: /;
 
 /** Explains why a container is not ready. */

@@ -42,7 +42,7 @@ export async function gatherFacts(list: List, namespace: string | undefined, now
   const isUnscheduled = facts.pods?.some((pod) => !pod.spec.nodeName) === true;
   if (!isUnscheduled) return facts;
   const all: Facts = { ...facts, ...(await listEach(list, GLOBAL, undefined)) };
-  // Both lists of pods must agree, although pods may have been bound between the two requests.
+  // Derive `pods` from `allPods` so that they agree: a pod may have been bound between the two requests.
   const pods = all.allPods?.filter(({ metadata }) => metadata.namespace === namespace);
   return pods === undefined ? all : { ...all, pods };
 }

@@ -36,7 +36,7 @@ export interface PodChange {
 export function changePod(facts: Facts, pod: Pod, { description, patch, composeKey }: PodChange): Fix {
   const { name, namespace, labels = {} } = pod.metadata;
   const workload = workloadOf(facts, pod);
-  // A compose project is a namespace of the same name, and its pods have no service links.
+  // Detect a compose project: its namespace is named after it, and its pods disable service links.
   const isCompose = labels[PART_OF_LABEL] === namespace && pod.spec.enableServiceLinks === false;
   if (composeKey !== undefined && isCompose) {
     const place = `services.${labels[NAME_LABEL]}.${composeKey}`;

@@ -55,7 +55,7 @@ export function fixOf(facts: Facts, pod: Pod, node: string, remedy: Remedy): Fix
   }
 }
 
-/** Returns what keeps a pod off a node, in plain words. */
+/** Returns a plain-language reason why a pod cannot run on a node. */
 export function obstacleOf(node: string, remedy: Remedy): string {
   switch (remedy.type) {
     case "uncordon":
@@ -90,11 +90,11 @@ export function obstacleOf(node: string, remedy: Remedy): string {
     case "colocate":
       return `it must run next to a pod with ${remedy.selector}, and there is none`;
     case "separate":
-      return `an anti-affinity keeps it apart from ${listOf(remedy.pods)}`;
+      return `it has an anti-affinity conflict with ${listOf(remedy.pods)}`;
   }
 }
 
-/** Whether a label describes the machine itself, so that changing it would be wrong. */
+/** Whether a label describes the machine itself, such as its architecture, and must not be changed. */
 export function isSetByNode({ key }: NodeSelectorRequirement): boolean {
   return key.startsWith("kubernetes.io/");
 }

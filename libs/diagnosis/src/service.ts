@@ -69,7 +69,10 @@ function commonPrefix(a: string, b: string): number {
   return length;
 }
 
-/** A port number needs no declaration, so it is only suspect if the Service uses none of the declared ports. */
+/**
+ * Diagnoses target ports. Ports need not be declared, so a numeric one is reported only if the Service uses no declared
+ * port.
+ */
 function diagnosePorts(service: Service, pods: readonly Pod[]): Diagnosis | undefined {
   const { ports = [] } = service.spec;
   const declared = pods.flatMap(({ spec }) =>

@@ -92,7 +92,7 @@ function remediesOf({ failures }: NodeExplanation): Remedy[] {
   return failures.flatMap(({ remedies }) => remedies);
 }
 
-/** Whether the pod is tied to other nodes, by their names, architecture or data. */
+/** Whether the node is ruled out because the pod is tied to other nodes by name, architecture or local volume. */
 function isExcluded(explanation: NodeExplanation): boolean {
   return remediesOf(explanation).some((remedy) =>
     remedy.type === "labelNode" ? isSetByNode(remedy.requirement) : ["unpin", "moveVolume"].includes(remedy.type),

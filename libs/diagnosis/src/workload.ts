@@ -75,7 +75,7 @@ function diagnoseReplicas(facts: Facts, workload: KubeObject, owner: KubeObject,
 
 function podProblems(facts: Facts, workload: KubeObject, owner: KubeObject, wanted: number): Diagnosis[] {
   const all = ownedBy(facts.pods, owner);
-  // A failed pod that has been replaced is not a cause.
+  // Ignore failed pods that have been replaced.
   const active = all.filter(({ status }) => status?.phase !== "Failed");
   if (active.length >= wanted) return diagnosePods(facts, active);
   const refusal = lastWarning(facts, owner, /^FailedCreate/)?.replace("Error creating: ", "");

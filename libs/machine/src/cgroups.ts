@@ -93,7 +93,7 @@ function collect(path: string, pids: Set<number>): void {
     for (const pid of readFileSync(join(path, "cgroup.procs"), "utf8").split("\n"))
       if (pid !== "") pids.add(Number(pid));
   } catch {
-    return; // The group does not exist (any longer).
+    return; // The cgroup does not exist or has just been removed.
   }
   for (const entry of entries) if (entry.isDirectory()) collect(join(path, entry.name), pids);
 }

@@ -91,7 +91,7 @@ class Cluster {
     }
     const member = byDeposed && this.deposed !== undefined ? this.deposed.member : this.leader;
     const exists = this.store.leases.has(id);
-    // Nor does a deposed leader see that the new leader has cleared a checkpoint.
+    // A deposed leader does not see that the new leader has cleared a checkpoint.
     if (member !== this.leader && this.deposed!.checkpointed.has(id)) return;
     if (this.lessors[member]!.hasCheckpoint(id)) {
       // Proposals of a deposed leader are lost, so it cannot clear a checkpoint.

@@ -7,7 +7,9 @@ const HANDSHAKES_PER_TURN = 4;
 /** Maximum number of queued connections. When it is reached, the busiest address loses its oldest connection. */
 const MAX_WAITING = 4096;
 
-/** Up to this many waiting connections, there is no backoff: on a busy server, most of a burst would time out. */
+/**
+ * No backoff applies up to this many waiting connections. Otherwise most of a burst would time out on a busy server.
+ */
 const MAX_BURST = 1024;
 
 /** Maximum size of a ClientHello: one TLS record with its header (RFC 8446, 5.1). */

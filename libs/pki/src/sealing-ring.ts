@@ -54,8 +54,8 @@ export function parseSealingRing(text: string, source: string): SealingRing {
   const refuse = (why: string): never => {
     throw new TriremeError(
       "Invalid",
-      `${source} is not a valid sealing keyring: ${why}. All servers have the same file: copy it from another server, or ` +
-        "restore it from a backup",
+      `${source} is not a valid encryption keyring: ${why}. All servers have the same file: ` +
+        "copy it from another server, or restore it from a backup",
     );
   };
   let parsed: { version?: unknown; keys?: unknown };
@@ -89,7 +89,7 @@ export function withSealingKeys(ring: SealingRing, added: readonly SealingKey[])
   const keys = [...ring.keys];
   for (const key of added) if (!keys.some((one) => one.id === key.id)) keys.push(key);
   if (keys.length > MAX_KEYS) {
-    throw new TriremeError("Invalid", `a keyring may contain at most ${MAX_KEYS} sealing keys, got ${keys.length}`);
+    throw new TriremeError("Invalid", `a keyring may contain at most ${MAX_KEYS} keys, got ${keys.length}`);
   }
   return { keys };
 }
@@ -97,6 +97,6 @@ export function withSealingKeys(ring: SealingRing, added: readonly SealingKey[])
 /** Returns the ring without the given keys. Throws Invalid if none would remain. */
 export function withoutSealingKeys(ring: SealingRing, dropped: readonly string[]): SealingRing {
   const keys = ring.keys.filter((one) => !dropped.includes(one.id));
-  if (keys.length === 0) throw new TriremeError("Invalid", "the last sealing key cannot be removed");
+  if (keys.length === 0) throw new TriremeError("Invalid", "the last encryption key cannot be removed");
   return { keys };
 }

@@ -11,7 +11,7 @@ import { amountsOf } from "./resources.ts";
 /** Every pod that is added or removed is matched against each cached query. */
 const MAX_CACHED_QUERIES = 128;
 
-/** A set of pods. `inputs` must name the query and contain everything that `matches` reads except the pod. */
+/** Selects a set of pods. `inputs` is the cache key: the query's name and all that `matches` reads besides the pod. */
 export interface PodQuery {
   readonly inputs: readonly unknown[];
   readonly matches: (pod: PodInfo) => boolean;

@@ -47,7 +47,7 @@ export function explainScheduling(objects: ClusterObjects, pod: Pod): Scheduling
 function failureOf(filter: Filter, node: NodeState): FilterFailure | undefined {
   const rejection = filter.reject(node, node.index);
   const remedies = rejection === undefined ? [] : filter.remedies(node);
-  // A rejection without a remedy of its own follows from an earlier one.
+  // Skip a rejection without a remedy: it is a consequence of an earlier one.
   if (rejection === undefined || remedies.length === 0) return undefined;
   return { filter: rejection.filter, reasons: rejection.reasons, remedies };
 }

@@ -36,7 +36,7 @@ export class FilterChain {
     this.filters = [...this.cacheable.filters, ...this.others];
   }
 
-  /** Filters one node. The pod must fit both with and without the nominated pods, because they may never arrive. */
+  /** Filters one node. The pod must fit both with and without the nominated pods, because they may never be bound. */
   reject(node: NodeState): Rejection | undefined {
     return firstRejection(this.filters, node) ?? this.rejectWithNominated(node);
   }
@@ -54,7 +54,7 @@ export class FilterChain {
     return results;
   }
 
-  /** Calls `run` with the node as it will be once the nominated pods of at least this pod's priority have arrived. */
+  /** Calls `run` with the node as if all nominated pods of equal or higher priority were bound to it. */
   withNominated<T>(node: NodeState, run: (node: NodeState) => T): T {
     const nominated = node.nominated.filter(
       ({ key, priority }) => key !== this.pod.key && priority >= this.pod.priority,

@@ -32,14 +32,14 @@ export class NodeSet {
     if (index >= 0) this.generations[index]! += 1;
   }
 
-  /** Caches a result. `inputs` must name the computation and contain everything that it reads except the Nodes. */
+  /** Caches a result. `inputs` is the cache key: the computation's name and all that it reads besides the Nodes. */
   cached<T extends object>(inputs: readonly unknown[], compute: () => T): T {
     return this.results.get(JSON.stringify(inputs), compute) as T;
   }
 
   /**
-   * Returns `compute` of each node by its index. Unlike with {@link cached}, it may read the node's pods: it is called
-   * again for the nodes whose pods have changed since the last call with equal `inputs`.
+   * Returns the result of `compute` for each node, by node index. Unlike in {@link cached}, `compute` may read the
+   * node's pods: it runs again for nodes whose pods have changed since the last call with equal `inputs`.
    */
   map<T>(inputs: readonly unknown[], compute: (node: NodeState) => T): readonly T[] {
     const { all, generations: current } = this;

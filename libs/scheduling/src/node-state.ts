@@ -32,7 +32,7 @@ export class NodeState {
   remove(pod: PodInfo): void {
     this.pods = this.pods.filter((one) => one !== pod);
     if (Object.values(this.requestedForScoring).every(Number.isSafeInteger)) this.count(pod, -1);
-    // Subtraction loses precision above 2^53.
+    // Recount instead, because subtraction loses precision above 2^53.
     else this.recount();
   }
 

@@ -23,7 +23,7 @@ export function podAffinity(cluster: ClusterState, pod: PodInfo): Filter | undef
   const sums = keys.map((key) => new DomainSums(cluster.nodes, cluster.nodes.topology(key)).addAll(counts));
   const matchesItself = query.matches(pod);
   const isMet = (count: number | undefined): boolean =>
-    // Without the exception, the first of a group of pods with affinity to each other could never be scheduled.
+    // A pod that matches its own terms passes if no other pod matches. Otherwise the first replica could never run.
     count !== undefined && (count > 0 || (matchesItself && sums.every(({ total }) => total === 0)));
   return {
     reject(_node, index) {

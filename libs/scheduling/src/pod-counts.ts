@@ -34,7 +34,7 @@ export class DomainSums {
   private readonly nodes: NodeSet;
   private readonly countedIn: Int32Array;
 
-  /** `countedIn` is like the topology's `domainOf`, with -1 for further nodes whose pods do not count. */
+  /** `countedIn` maps nodes to domains like `domainOf`, but also has -1 for nodes whose pods do not count. */
   constructor(nodes: NodeSet, { domainOf, size }: Topology, countedIn = domainOf) {
     this.nodes = nodes;
     this.domainOf = domainOf;

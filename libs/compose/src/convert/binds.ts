@@ -34,12 +34,12 @@ const SECRET_FILE = /\.(?:env|key|pem|p12|pfx|jks)\b|secret|passw|credential|tok
 
 export const targetOf = (mount: Value): string => resolvePath("/", mount.require("target").text);
 
-/** Converts a bind mount, or returns undefined if it is ignored. `hasNested` is whether other mounts lie below it. */
+/** Converts a bind mount, or returns undefined if it is ignored. `hasNested` is set if it contains other mounts. */
 export function bindMount(context: Context, service: Service, mount: Value, hasNested: boolean): Mounted | undefined {
   return new Bind(context, service, mount).convert(hasNested);
 }
 
-/** Returns the paths of the writable bind mounts, by the name that a claim for them has. */
+/** Returns the paths of the writable bind mounts, keyed by claim name. */
 export function writableBinds(context: Context): Map<string, string> {
   const binds = [...context.services.values()].flatMap((service) =>
     service.source
@@ -138,7 +138,7 @@ class Bind {
   }
 
   private tooLarge(): undefined {
-    const fix = this.isBuilt ? "the files of the built image apply" : "put it into the image, or use a named volume";
+    const fix = this.isBuilt ? "the copy in the built image is used" : "put it into the image, or use a named volume";
     return this.note("ignored", `it is too large to copy, or unreadable; ${fix}`);
   }
 

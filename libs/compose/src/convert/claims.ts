@@ -24,8 +24,8 @@ export const claimsOf = ({ spec }: Draft): string[] =>
   (spec.volumes ?? []).flatMap((one) => one.persistentVolumeClaim?.claimName ?? []);
 
 /**
- * Keeps pods on one node if they are connected through shared claims, because a claim attaches to one node. Trireme's
- * volumes have a node affinity, which is enough for a single claim.
+ * Adds pod affinity between pods that share claims, because a claim attaches to one node. On Trireme, a single shared
+ * claim needs none: its volume has a node affinity.
  */
 export function colocate(context: Context, isReplicated: (pod: Draft) => boolean): void {
   const left = new Set(context.owners.map(({ pod }) => pod).filter((pod) => claimsOf(pod).length > 0));

@@ -43,7 +43,7 @@ export function convertContainer(service: Service): void {
 function wordsOf({ note, source }: Service, key: string, value = source.get(key)): string[] | undefined {
   if (value === undefined) return undefined;
   const { dropped, words } = splitWords(value);
-  if (dropped !== "") note(key, "adapted", `ends at "${dropped[0]}", as in compose; use sh -c to run a shell`);
+  if (dropped !== "") note(key, "adapted", `truncated at "${dropped[0]}", as in compose; use sh -c to run a shell`);
   return words;
 }
 

@@ -84,7 +84,7 @@ export class Context {
     return { [NAME_LABEL]: name, [PART_OF_LABEL]: this.project.name };
   }
 
-  /** Adds an object, unless the same source has added it before. Omits undefined fields. Fails if it is invalid. */
+  /** Adds an object without its undefined fields. No-op if the same source has added it. Throws if it is invalid. */
   add(
     kind: string,
     name: string,
@@ -128,7 +128,7 @@ export function unlessEmpty<T extends object>(value: T): T | undefined {
   return Object.values(value).some((one) => one !== undefined) ? value : undefined;
 }
 
-/** Sets those fields of `target` for which `fields` has a value other than undefined or an empty collection. */
+/** Copies `fields` to `target`, skipping undefined values and empty collections. */
 export function assign<T extends object>(target: T, fields: { [K in keyof T]?: T[K] | undefined }): T {
   const isSet = (value: unknown): boolean =>
     (typeof value === "object" && value !== null ? unlessEmpty(value) : value) !== undefined;

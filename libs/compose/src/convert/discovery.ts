@@ -5,7 +5,7 @@ import { type Context, type Service, assign, hasHostAccess } from "./context.ts"
 import { hostNamesOf } from "./host-names.ts";
 import { MAX_PORTS, type Port, containerPorts, distinctPorts, portName, tcp } from "./ports.ts";
 
-/** A Service with a cluster IP needs a port, even if it forwards all of them. */
+/** A Service with a cluster IP must list a port, even if it forwards all ports. */
 const PLACEHOLDER = tcp(80);
 
 /** Adds one Service for each name of a service. `routed` are the ports that its Ingress uses. */
@@ -19,8 +19,8 @@ export function addServices(context: Context, service: Service, routed: readonly
       .map(({ port, protocol }) => ({ containerPort: port, protocol })),
   });
   const ports = context.isPortable ? distinctPorts([...declared, ...mentionedPorts(context, names)]) : declared;
-  // Proxies such as nginx resolve a name only once, so a stable address is preferable. On other clusters it forwards
-  // only the listed ports.
+  // Prefer a cluster IP, because proxies such as nginx resolve a name only once. On other clusters, a cluster IP
+  // forwards only the listed ports.
   const isHeadless =
     source.given("deploy.endpoint_mode")?.oneOf("vip", "dnsrr") === "dnsrr" ||
     pod.spec.hostNetwork === true ||
@@ -70,7 +70,10 @@ function wordsIn(value: Value | undefined): string[] {
   return [...own, ...[...value.items, ...value.fields.values()].flatMap(wordsIn)];
 }
 
-/** Returns the ports that the project uses with one of these names: `db:5432`, or `DB_HOST=db` with `DB_PORT=5432`. */
+/**
+ * Returns the ports that the project's settings pair with these host names: `db:5432`, or `DB_HOST=db` with
+ * `DB_PORT=5432`.
+ */
 function mentionedPorts({ project }: Context, names: ReadonlyMap<string, string>): Port[] {
   const addresses = [...project.services.values()].flatMap((source) => {
     const variables = new Map(source.entries("environment"));

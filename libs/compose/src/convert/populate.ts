@@ -1,6 +1,6 @@
 /**
- * Docker copies the files and the owner of the image's folder into an empty volume, and Kubernetes does not. An init
- * container does it here. It runs the service's image, which may have no shell, with a static busybox.
+ * Docker initializes an empty volume with the files and the owner of the image's folder; Kubernetes does not. An init
+ * container emulates this. It runs the service's image with a static busybox, because the image may have no shell.
  */
 import { BUSYBOX_IMAGE, type Container } from "@trireme/api";
 import { type Service, assign } from "./context.ts";
@@ -11,7 +11,7 @@ import { addVolume } from "./stored-files.ts";
 export interface Seed {
   readonly volume: string;
   readonly imagePath?: string;
-  /** A volume that has the files below {@link SEED_FOLDER}. */
+  /** The volume that provides the files under {@link SEED_FOLDER}. */
   readonly filesVolume?: string;
 }
 
@@ -20,8 +20,8 @@ export const SEED_FOLDER = "files/";
 const TOOLS = "/.compose/bin";
 
 /**
- * The arguments are the owner, which may be empty, and pairs of a source and a volume. A marker identifies an
- * interrupted copy. It is named after the container ($0), because services that share a volume have different sources.
+ * Arguments: the owner (may be empty), then pairs of source and destination. A marker file identifies an interrupted
+ * copy. The marker is named after the container ($0), because services that share a volume have different sources.
  */
 const SCRIPT = `PATH=${TOOLS} owner=$1
 shift
@@ -39,7 +39,7 @@ while [ $# -gt 0 ]; do
 done
 `;
 
-/** Adds the init containers that fill the service's volumes while they are empty. */
+/** Adds the init containers that populate the service's empty volumes. */
 export function populateVolumes({ container, name, pod }: Service, all: readonly Seed[]): void {
   const { runAsUser, runAsGroup } = container.securityContext ?? {};
   const owner = runAsUser ? `${runAsUser}:${runAsGroup ?? 0}` : "";

@@ -90,7 +90,9 @@ export function publishPorts(context: Context, service: Service, taken: readonly
   return result;
 }
 
-/** Returns whether the port may be published. A port that is bound to one address must not appear on all addresses. */
+/**
+ * Returns whether the port may be published. A port that is bound to one address must not be exposed on all addresses.
+ */
 function isPublic({ target }: Context, { note, pod }: Service, item: Value): boolean {
   const address = item.given("host_ip")?.text ?? "0.0.0.0";
   if (address === "0.0.0.0" || address === "::") return true;
@@ -107,7 +109,7 @@ function publishedPort({ isPortable }: Context, { note }: Service, item: Value):
   if (more.length > 0) note("ports", "adapted", `${written?.text}: port ${port} serves all replicas`, item);
   if (port === 0) note("ports", "honoured", `${targetOf(item).port}: the cluster allocates a node port`, item);
   if (!isClusterPort(targetOf(item).protocol, port)) return port || undefined;
-  const effect = isPortable ? "only other clusters publish it" : "the cluster allocates a node port instead";
+  const effect = isPortable ? "it is published only on other clusters" : "the cluster allocates a node port instead";
   note("ports", "adapted", `Trireme's nodes reserve port ${port}; ${effect}`, item);
   return isPortable ? port : undefined;
 }

@@ -4,7 +4,7 @@ import { PROJECT, SECTIONS } from "../load/schema.ts";
 import { type Shape, shapeOfField } from "../load/shape.ts";
 import type { Value } from "../value.ts";
 
-/** Records a result that replaces the schema's usual one for `key`. `at` defaults to the key's value. */
+/** Records a result for `key` that overrides the schema's default. `at` defaults to the key's value. */
 export type Note = (key: string, outcome: Outcome, reason: string, at?: Value) => void;
 
 /** Builds the report from the keys in the files, so that it cannot omit one. */

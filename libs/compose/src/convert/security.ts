@@ -6,7 +6,7 @@ type SecurityContext = NonNullable<Container["securityContext"]>;
 /** The sysctls that nodes permit by default since Kubernetes 1.29. */
 const SAFE_SYSCTLS = safeSysctls(29);
 
-/** Names that have the same ID in all common images. */
+/** User and group names that have the same ID in all common images. */
 const IDS = new Map([
   ["root", 0],
   ["nobody", 65_534],

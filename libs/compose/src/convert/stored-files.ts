@@ -129,7 +129,7 @@ export function fileMounts(
     const mountPath = resolvePath(kind === "Secret" ? SECRETS_FOLDER : "/", item.given("target")?.text ?? key);
     return { name, file, mountPath };
   });
-  // Secrets share one volume, unless the folder is needed for mount points.
+  // Secrets share one projected volume, unless another mount targets the secrets folder.
   const others = [...source.list("volumes"), ...source.list("configs")].map((item) => item.get("target")?.text ?? "");
   const canProject = kind === "Secret" && !others.some((target) => target.includes(SECRETS_FOLDER));
   const { projected = [], single = [] } = Object.groupBy(files, ({ mountPath }) =>

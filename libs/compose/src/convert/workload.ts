@@ -47,7 +47,7 @@ export function kindOf(context: Context, service: Service): WorkloadKind {
   if (awaited.has("completed") || mode?.endsWith("-job")) return "Job";
   if (mode === "global") return "DaemonSet";
   if (isReplicated(source)) return "Deployment";
-  // Many servers have `restart: on-failure`. As Jobs they would have no rolling updates.
+  // Long-running servers often set `restart: on-failure`. They must not become Jobs, which have no rolling updates.
   const { policy } = restartOf(source);
   const isServer =
     containerPorts(source).length > 0 ||

@@ -9,7 +9,7 @@ import { PROJECT, SECTIONS, SERVICE } from "./schema.ts";
 import { compact, merge, normalize } from "./shape.ts";
 
 export interface LoadOptions {
-  /** Absolute paths of the files to merge. Relative paths in all of them start from the folder of the first. */
+  /** Absolute paths of the files to merge. Their relative paths are resolved against the folder of the first file. */
   readonly paths: readonly [string, ...string[]];
   readonly files: Files;
   readonly environment: Variables;
@@ -98,7 +98,7 @@ class Loader {
     this.files = files;
   }
 
-  /** Returns the variables of `outer`, and with lower precedence those of the given files or of `.env`. */
+  /** Returns the variables of the given env files (default: `.env`), overridden by those of `outer`. */
   variables(directory: string, outer: Variables, given: readonly Source[] = []): Map<string, string> {
     const fallback = [resolvePath(directory, ".env")].filter((path) => this.files.stat(path)?.type === "file");
     let found = new Map(outer);

@@ -1,4 +1,4 @@
-/** The keys of the Compose Specification, each with the usual result of its conversion. */
+/** The keys of the Compose Specification, each with its default conversion result. */
 import { resolvePath } from "../files.ts";
 import type { Value } from "../value.ts";
 import type { Shape } from "./shape.ts";
@@ -108,7 +108,7 @@ const HOOKS = listOf(
 );
 
 const ATTACHMENT = object({
-  aliases: honoured("further DNS names", texts),
+  aliases: honoured("additional DNS names", texts),
   ...all(
     "ipv4_address ipv6_address link_local_ips mac_address interface_name driver_opts priority gw_priority",
     POD_NETWORK,
@@ -162,9 +162,9 @@ export const SERVICE = object({
   extends: honoured("merged into the service", short(asField("service"), object(all("service file", text)))),
   networks: honoured("NetworkPolicies, if the networks separate services", short(asNames, mapOf(ATTACHMENT))),
   network_mode: honoured("host: hostNetwork; service: a container in that pod; none: a NetworkPolicy"),
-  container_name: adapted("a further DNS name; pods have generated names"),
-  hostname: honoured("hostname, and a further DNS name"),
-  links: honoured("start order and further DNS names", texts),
+  container_name: adapted("an additional DNS name; pods have generated names"),
+  hostname: honoured("hostname, and an additional DNS name"),
+  links: honoured("start order and additional DNS names", texts),
   extra_hosts: honoured("hostAliases", short(asHosts, texts)),
   dns: adapted("used only if the cluster's DNS does not respond", texts),
   ...all("dns_search dns_opt", honoured("dnsConfig", texts)),
@@ -196,7 +196,7 @@ export const SERVICE = object({
   develop: ignored("files are not watched; apply the project again after a change"),
   ulimits: ignored("containers inherit the limits of the node's runtime"),
   pids_limit: ignored("the nodes set one limit for all pods"),
-  cpu_shares: ignored("shares follow from deploy.resources.reservations.cpus"),
+  cpu_shares: ignored("shares are derived from deploy.resources.reservations.cpus"),
   external_links: ignored("services of other projects have the name SERVICE.PROJECT"),
   domainname: ignored("pods are in the cluster's domain"),
   mac_address: POD_NETWORK,
@@ -204,7 +204,7 @@ export const SERVICE = object({
   pre_start: ignored("use a separate service with the condition service_completed_successfully"),
   ...all("gpus device_cgroup_rules", NO_DEVICES),
   ...all("mem_swappiness memswap_limit", ignored("pods do not swap")),
-  ...all("oom_kill_disable oom_score_adj", ignored("the OOM score follows from the memory reservation")),
+  ...all("oom_kill_disable oom_score_adj", ignored("the OOM score is derived from the memory reservation")),
   ...all("cpu_count cpu_percent credential_spec isolation", ignored("it applies to Windows containers")),
   ...all(
     "blkio_config cgroup cgroup_parent cpu_rt_period cpu_rt_runtime cpuset storage_opt userns_mode uts",

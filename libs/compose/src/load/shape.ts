@@ -12,9 +12,9 @@ export interface Shape {
   readonly fields?: Readonly<Record<string, Shape>>;
   /** The items of a list, or the values of a mapping with arbitrary keys. */
   readonly each?: Shape;
-  /** Identifies an item of a list when files are merged. A list without it is replaced. */
+  /** Returns the merge key of a list item. If unset, the list is replaced when files are merged. */
   readonly identity?: (item: Value) => unknown;
-  /** The usual result of the conversion. A key without one is covered by the entry of its parent or its children. */
+  /** The default result of the conversion. If unset, the report covers the key through its parent or children. */
   readonly outcome?: Outcome;
   readonly reason?: string;
 }

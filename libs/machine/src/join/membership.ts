@@ -31,7 +31,7 @@ export async function openMembers(servers: readonly ServerAddress[], pkiDir: str
 
 /**
  * Makes a server's store a voting member: removes the member that it replaces, adds it as a learner, starts it, and
- * promotes it once it has caught up. Waits while another server joins. Each step follows from the current member list,
+ * promotes it once it has caught up. Waits while another server joins. Each step depends only on the member list,
  * so this can be interrupted and called again at any point.
  */
 export async function becomeMember(

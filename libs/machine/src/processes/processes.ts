@@ -35,7 +35,7 @@ export const NODE_ENVIRONMENT = {
  */
 export const STORE_NODE_FLAGS = [...NODE_FLAGS, "--max-semi-space-size=2", "--heap-growing-percent=30"];
 
-/** For processes that hold little state. Their young generation need not grow. */
+/** Node flags for processes that hold little state and need only a small young generation. */
 export const SMALL_NODE_FLAGS = [...NODE_FLAGS, "--max-semi-space-size=2"];
 
 /** Returns the processes to run on a host, in start order. */
