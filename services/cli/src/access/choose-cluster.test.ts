@@ -2,7 +2,7 @@ import { expect, it } from "vitest";
 import { chooseCluster } from "./choose-cluster.ts";
 
 it.each([
-  // Cluster of this machine, source and origin of the context, choice for everyday and for administrative commands.
+  // Columns: local cluster, source and origin of the context, expected choice for ordinary and admin commands.
   ["local", "home", "foreign", "local", "local"],
   ["local", "home", "trireme", "context", "local"],
   ["local", "KUBECONFIG", "trireme", "context", "context"],

@@ -9,7 +9,7 @@ export interface Candidates {
         readonly name: string;
         /** Whether KUBECONFIG is set. Otherwise the context is from ~/.kube/config, which other tools change. */
         readonly isFromEnvironment: boolean;
-        /** Whether its cluster is a local cluster or has a name that Trireme generated. */
+        /** Whether the context's cluster is a local cluster or has a name that Trireme generated. */
         readonly isTrireme: boolean;
       }
     | undefined;

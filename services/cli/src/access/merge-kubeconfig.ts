@@ -10,8 +10,8 @@ const EMPTY = "apiVersion: v1\nkind: Config\n";
 type Generated = Record<(typeof SECTIONS)[number], [{ name: string }]> & { "current-context": string };
 
 /**
- * Adds the entries of a generated kubeconfig to the text of another one. Replaces the cluster and the user of the same
- * name; keeps an existing context, which may have a namespace, and all other entries and comments.
+ * Merges a generated kubeconfig into the text of another. Replaces the cluster and user of the same name. Keeps all
+ * other entries and comments, including a context of the same name, which may set a namespace.
  */
 export function mergeKubeconfig(text: string, generated: string, makeCurrent: boolean): string {
   const added = parse(generated) as Generated;

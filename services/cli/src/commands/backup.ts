@@ -77,7 +77,7 @@ export function backupCommand(): Command {
         .description("show the id of the current recovery key, or create a new key")
         .option("--new", "create a new key; existing backups still need their old key", false),
     ).action(async (_: object, sub: Command) => {
-      // The parent command has the same options and consumes them.
+      // The parent command defines the same options and consumes them, so read them from there too.
       const options = sub.optsWithGlobals<ServersOptions & { new: boolean }>();
       const { hosts } = serversOf(options);
       const pkiDirs = hosts.map((host) => `${host.dir}/pki`);

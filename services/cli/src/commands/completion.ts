@@ -13,7 +13,7 @@ import { kubeconfigFiles } from "./access-options.ts";
 import { commandPath } from "./conventions.ts";
 import { type ScopeOptions, inScope } from "./scope-options.ts";
 
-/** The shell blocks during a lookup. */
+/** Short, because the shell blocks during a lookup. */
 const LOOKUP_TIMEOUT_MS = 5_000;
 
 const SETUP_HELP = `

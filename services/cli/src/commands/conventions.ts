@@ -52,7 +52,8 @@ export function canonicalArguments(args: readonly string[], commands: readonly s
   const option = [first.replace(/^-p/, "--project-name"), ...rest.slice(0, value === undefined ? 1 : 0)];
   if (leading !== "" && args.length > option.length) {
     const [command = "", ...others] = canonicalArguments(args.slice(option.length), commands);
-    // The last arguments of exec and run belong to the container; the first of other commands may be a subcommand.
+    // For exec and run, insert the option first: trailing arguments belong to the container. For other commands, append
+    // it: the first argument may be a subcommand.
     return ["exec", "run"].includes(command) ? [command, ...option, ...others] : [command, ...others, ...option];
   }
   if (first !== "help") return [...args];

@@ -17,7 +17,7 @@ export interface FileOptions extends SourceOptions {
 export interface WaitOptions {
   readonly detach?: boolean;
   readonly wait?: boolean;
-  /** In milliseconds. */
+  /** Timeout in milliseconds. */
   readonly timeout: number;
 }
 

@@ -53,7 +53,7 @@ export function withDrainOptions(command: Command): Command {
   ];
   withNodes(command);
   for (const option of [
-    ...flag("ignore-daemonsets", "continue although there are pods of DaemonSets, which stay"),
+    ...flag("ignore-daemonsets", "skip DaemonSet pods instead of failing"),
     ...flag("delete-emptydir-data", "evict pods with emptyDir volumes, whose data is lost"),
     ...flag("force", "evict pods without a controller, which are not replaced"),
     ...flag("disable-eviction", "delete pods regardless of disruption budgets"),
@@ -62,7 +62,7 @@ export function withDrainOptions(command: Command): Command {
   }
   return command
     .option("--pod-selector <selector>", "evict only the pods with these labels")
-    .option("--grace-period <seconds>", "time for each pod to terminate; if negative, its own setting", integer)
+    .option("--grace-period <seconds>", "time for each pod to terminate; if negative, the pod's own", integer)
     .option(
       "--skip-wait-for-delete-timeout <seconds>",
       "do not wait for pods whose deletion is overdue by this time",

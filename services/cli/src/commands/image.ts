@@ -18,7 +18,7 @@ import { type ClusterOption, withCluster } from "./cluster-option.ts";
 
 const PUSH_HELP = `
 Sends only the layers that no node has; the nodes copy them from each other. Pods use a pushed image
-without a registry, whatever their imagePullPolicy, also on nodes that join later.
+without a registry, whatever their imagePullPolicy, even on nodes that join later.
 
 Examples:
   tri image push shop:1                      an image of docker or podman

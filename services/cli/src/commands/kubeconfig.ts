@@ -35,7 +35,7 @@ async function merge(source: string, { kubeconfig, useContext }: KubeconfigOptio
   const generated = readFileSync(source, "utf8");
   const name = loadKubeconfig([source]).currentContext ?? "";
   becomeCaller();
-  // KUBECONFIG often names the file of a cluster, which is not the caller's own configuration.
+  // Skip the files that Trireme generates: KUBECONFIG often points to one instead of the caller's own configuration.
   const files =
     kubeconfig === undefined
       ? kubeconfigFiles((path) => path !== source && !path.startsWith(`${STATE_ROOT}/`))

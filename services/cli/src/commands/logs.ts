@@ -37,7 +37,7 @@ export function logsCommand(): Command {
   const command = new Command("logs")
     .description("print the logs of all pods of applications")
     .argument("[names...]", "applications, pods or KIND/NAME (default: all pods)")
-    .option("-f, --follow", "keep printing, also for new pods and restarted containers")
+    .option("-f, --follow", "keep printing, including new pods and restarted containers")
     .addOption(new Option("-p, --previous", "the logs from before the last restart").conflicts("follow"))
     .option("-c, --container <name>", "only this container")
     .option("--all-containers", "all containers of a single pod")

@@ -29,7 +29,7 @@ export function psCommand(): Command {
   const command = new Command("ps")
     .description("list the pods of applications, with their state and URLs")
     .argument("[names...]", "applications (default: all)")
-    .option("-a, --all", "also pods that have completed")
+    .option("-a, --all", "include completed pods")
     .option("-q, --quiet", "only the names of the pods")
     .option("--services", "only the names of the applications")
     .option("--no-headers", "omit the header of the table")
@@ -85,7 +85,7 @@ async function tableOf(scope: Scope, pods: readonly Pod[], wide: boolean): Promi
   return [header, ...rows].map((row) => row.slice(skipped));
 }
 
-/** Returns the name under which other commands find a pod's application. */
+/** Returns the name of a pod's application, as other commands accept it. */
 function serviceOf({ metadata: { name, labels = {}, ownerReferences } }: Pod): string {
   const owner = ownerReferences?.find(({ controller }) => controller);
   if (owner === undefined) return name;

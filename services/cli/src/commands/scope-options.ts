@@ -14,7 +14,7 @@ export interface ScopeOptions extends AccessOptions {
 /** Adds `-n` and the options of {@link withAccess}; on request also `-A` and `-l`. */
 export function withScope(command: Command, { all = false, selector = false } = {}): Command {
   command.option("-n, --namespace <name>", "namespace or compose project", flagValue);
-  // Compose's name for -n, unless the command has its own meaning for it.
+  // Accept Compose's --project-name as an alias of -n, unless the command already defines that option.
   if (!command.options.some(({ long }) => long === "--project-name")) {
     const short = command.options.some((option) => option.short === "-p") || command.name() === "run" ? "" : "-p, ";
     command

@@ -47,7 +47,7 @@ export function topCommand(): Command {
     .argument("[names...]", "[pods] [APPLICATION or POD...], or nodes [NODE...]")
     .option("--containers", "one row for each container")
     .addOption(new Option("--sort-by <resource>", "highest usage first").choices(["cpu", "memory"]))
-    .option("--no-stream", "print once, also on a terminal")
+    .option("--no-stream", "print once, even on a terminal")
     .option("--no-headers", "omit the header of the table")
     .addOption(outputOption());
   return withScope(command, { all: true, selector: true }).action((words: string[], options: TopOptions) =>

@@ -16,7 +16,7 @@ export function versionCommand(): Command {
     .description("show the versions of client and server")
     .option("--client", "do not contact a server")
     .addOption(new Option("-o, --output <format>", "output format").choices(["json", "yaml"]))
-    .addHelpText("after", "\nThe exit code is 0 also if no server is available.");
+    .addHelpText("after", "\nThe exit code is 0 even if no server is available.");
   return withAccess(command).action(async (options: AccessOptions & { client?: true; output?: string }) => {
     const clientVersion = { gitVersion: `v${manifest.version}` };
     const server = options.client === true ? {} : await requestVersion(options);

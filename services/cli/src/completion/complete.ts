@@ -16,8 +16,8 @@ export interface Slot {
 const PATH_PLACEHOLDER = /[<[](?:file|dir|folder|path)/;
 
 /**
- * Returns the candidates for the last of `words`, from the definitions of the commands. `lookUp` provides the values
- * that these do not list, such as the names of objects.
+ * Returns the completions for the last of `words`, based on the command definitions. `lookUp` provides dynamic values,
+ * such as object names.
  */
 export async function complete(
   program: Command,

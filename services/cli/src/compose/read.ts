@@ -150,7 +150,7 @@ function stat(path: string): FileInfo | undefined {
   } catch (thrown) {
     const { code } = thrown as NodeJS.ErrnoException;
     if (code === "ENOENT" || code === "ENOTDIR") return undefined;
-    // The data folders of earlier containers often belong to another user.
+    // Data folders written by containers often belong to another user.
     if (code === "EACCES" || code === "ELOOP") return SPECIAL;
     throw thrown;
   }

@@ -14,7 +14,7 @@ interface Listener {
   readonly isOwn: boolean;
   /** The local cluster, if the process is its load balancer. */
   readonly cluster?: string | undefined;
-  /** The systemd service whose main program it is. */
+  /** The systemd unit, if the process is its main process. */
   readonly unit?: string | undefined;
 }
 

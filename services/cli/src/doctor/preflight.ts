@@ -8,8 +8,8 @@ import { requireRootFor } from "./root.ts";
 const MIN_FREE_MIB = 16;
 
 /**
- * Reports conditions under which a machine's processes would crash repeatedly. A machine that has joined is not
- * checked, because it must supervise its other processes even if one cannot start.
+ * Throws if a machine's processes would crash-loop. Skips a machine that has already joined, because it must supervise
+ * its other processes even if one cannot start.
  */
 export async function checkFirstStart(host: Machine, isJoining: boolean): Promise<void> {
   const role = host.withNode === true ? undefined : host.role;

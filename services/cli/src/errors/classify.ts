@@ -46,14 +46,14 @@ const BY_CODE: Partial<Record<ErrorCode, ErrorId>> = {
   Unknown: "unavailable",
 };
 
-/** Libraries have no access to the catalogue. By convention, their messages end in "; " and an instruction. */
+/** Extracts the fix from a library error. By convention, such messages end in "; " and an instruction. */
 const INSTRUCTION = /^(.+?); ((?:check|choose|copy|create|delete|empty|remove|run|see|set|start|try|use|\.\/tri) .+)$/;
 const ADDRESS = /(?<=^|\s)(?:[\w.-]+|\[[\da-f:]+\]):\d{1,5}\b/g;
 const LOOPBACK = /^(?:127\.0\.0\.1|localhost|\[::1\]):/;
 /** Maximum number of nested causes to inspect. */
 const MAX_CAUSES = 8;
 
-/** Converts any thrown value to problems. `place` applies to those that have none. */
+/** Converts any thrown value to problems. `place` is the default location. */
 export function problemsOf(thrown: unknown, place?: string): Problem[] {
   const problems = thrown instanceof CliError ? thrown.problems : [classify(errorFrom(thrown))];
   return problems.map((problem) => ({ ...problem, place: problem.place ?? place }));

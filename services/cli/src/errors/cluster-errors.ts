@@ -41,7 +41,7 @@ export const CLUSTER_ERRORS = {
   "certificate-untrusted": {
     code: "Unauthorized",
     title: "the server's certificate is not trusted",
-    fix: "check the address; if the cluster was created again, use the file that `tri kubeconfig` names",
+    fix: "check the address; if the cluster was recreated, use the file that `tri kubeconfig` names",
     details:
       "Each cluster has its own CA, so the kubeconfig of a deleted cluster does not work with its successor. " +
       "The certificate must also contain the name or address that the client connects to. No request was sent.",

@@ -12,7 +12,7 @@ export interface SourcePlace {
   readonly text?: string | undefined;
 }
 
-/** A token, or the name of a path, port, server or object. */
+/** The location of a problem: a token in a file, or a path, port, server or object. */
 export type Place = SourcePlace | string;
 
 /** One reason why a command failed. */

@@ -32,7 +32,7 @@ export function reportFailure(thrown: unknown, command: string): ExitCode {
 function withSource(problem: Problem): Problem {
   const { place } = problem;
   if (typeof place !== "object" || place.text !== undefined) return problem;
-  // A pipe cannot be read a second time.
+  // Read the source only from regular files: a pipe cannot be read twice.
   if (statSync(place.file, { throwIfNoEntry: false })?.isFile() !== true) return problem;
   return { ...problem, place: { ...place, text: readFileSync(place.file, "utf8") } };
 }

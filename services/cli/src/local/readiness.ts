@@ -34,7 +34,7 @@ export async function waitForNodes(plan: ClusterPlan, progress: Progress): Promi
   });
 }
 
-/** Waits until the first server of a new cluster has created the default objects, of which the settings are the last. */
+/** Waits until the first server of a new cluster has created the default objects. The settings are created last. */
 async function waitForBootstrap(plan: ClusterPlan, client: ApiClient): Promise<void> {
   // Polling the server directly is much cheaper than failed requests through the load balancer.
   await waitReady({ ...plan.servers[0]!, withNode: undefined });

@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { hostname, networkInterfaces } from "node:os";
 import { cliError } from "../errors/problem.ts";
 
-/** An address for documentation (RFC 5737), which only the default route matches. */
+/** A documentation address (RFC 5737), which matches only the default route. */
 const OUTSIDE = "203.0.113.1";
 
 /** Returns the first label of the host name. */

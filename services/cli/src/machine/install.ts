@@ -34,13 +34,13 @@ export function serviceEnvironment(host: Machine, env: Environment): Environment
   return { ...Object.fromEntries(inherited), TRIREME_DATA_DIR: host.dir, TRIREME_CGROUP: host.cgroup };
 }
 
-/** Starts a machine that has its host file as a systemd service or, without systemd, in the background. */
+/** Starts a configured machine as a systemd service or, without systemd, in the background. */
 export async function installService(host: Machine, progress: Progress): Promise<void> {
   const command = commandOf(host);
   const env = serviceEnvironment(host, process.env);
   if (!existsSync(SYSTEMD_RUNNING)) {
     progress.note(
-      `warning: systemd is not running, so this ${host.role} does not start at boot; repeat this command then`,
+      `warning: systemd is not running, so this ${host.role} will not start at boot; rerun this command after a reboot`,
     );
     await startDetached(host, env);
     return;

@@ -97,7 +97,10 @@ export async function finishStart(
   process.stdout.write(describeStarted(host, file));
 }
 
-/** Waits while the supervisor runs. Failing would stop it, although the server may only be waiting for a quorum. */
+/**
+ * Waits for readiness as long as the supervisor runs. A failure would stop the supervisor, although the server may only
+ * be waiting for a quorum.
+ */
 async function waitForServer(host: Machine, progress: Progress): Promise<void> {
   for (;;) {
     try {

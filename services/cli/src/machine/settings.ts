@@ -6,7 +6,7 @@ import { serverAccess } from "../access/server-access.ts";
 import { cliError } from "../errors/problem.ts";
 
 const LETS_ENCRYPT = "https://acme-v02.api.letsencrypt.org/directory";
-/** A new cluster is ready shortly before its settings exist. */
+/** How long to wait for the settings, which a new cluster creates shortly after it becomes ready. */
 const TIMEOUT_MS = 60_000;
 const RETRY_MS = 200;
 

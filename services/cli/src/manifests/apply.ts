@@ -129,7 +129,7 @@ async function remove(client: ApiClient, { manifest, before }: Change): Promise<
   const hasPods = ["apps", "batch"].includes(manifest.resource.group);
   const propagationPolicy = hasPods ? "Foreground" : "Background";
   await ignoreNotFound(clientFor(client, manifest).delete(name, { preconditions: { uid }, propagationPolicy }));
-  // A claim exists as long as pods use it, and they may stop only after a later change.
+  // Do not wait for a claim: it exists as long as pods use it, and a later change may be what stops them.
   if (manifest.resource.kind === "PersistentVolumeClaim") return;
   const deadline = performance.now() + DELETE_TIMEOUT_MS;
   while ((await readLive(client, manifest))?.metadata.uid === uid) {

@@ -40,7 +40,7 @@ function differences({ manifest, before, after }: Change): string[] {
   ]);
 }
 
-/** Masks the values of a Secret like `kubectl diff`: `side` marks those that differ in the `other` version. */
+/** Formats an object as YAML. Masks Secret values like `kubectl diff`; `side` labels those that differ from `other`. */
 function toYaml(object: KubeObject, other: KubeObject | undefined, side: string): string {
   const shown = desiredState(object);
   Reflect.deleteProperty(shown.metadata.annotations ?? {}, LAST_APPLIED);

@@ -78,7 +78,7 @@ function withoutSecrets(text: string): string {
     .join("");
 }
 
-/** Returns the first syntax error, because later ones follow from it, or else the duplicate keys. */
+/** Returns the first syntax error, because it causes the later ones, or else the duplicate keys. */
 function syntaxProblems(document: Document.Parsed, text: string, at: (offset: number) => SourcePlace): Problem[] {
   const tab = document.errors.find(({ code }) => code === "TAB_AS_INDENT");
   if (tab !== undefined) {

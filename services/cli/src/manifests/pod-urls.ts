@@ -4,7 +4,7 @@ import { type Scope, ignoreForbidden, listIn } from "../objects/scope.ts";
 import { createProgress } from "../progress.ts";
 import { publishedUrls } from "./urls.ts";
 
-/** Returns a function that lists the URLs that lead to a pod, those of Ingresses first. */
+/** Returns a function that lists the URLs that route to a pod, Ingress URLs first. */
 export async function podUrls(
   scope: Scope,
   accept: (route: Target) => boolean = () => true,

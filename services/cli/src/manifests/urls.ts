@@ -68,7 +68,7 @@ function ingressUrls({ spec }: Ingress): PublishedUrl[] {
 }
 
 export interface PublishedUrls {
-  /** Returns the URLs that lead to a workload, as far as their addresses are known. */
+  /** Returns the URLs that route to a workload, omitting those without a known address. */
   readonly of: (workload: KubeObject) => string[];
   /** Waits for all URLs to respond and returns them, with a hint for those that a browser cannot open. */
   confirmed(): Promise<string[]>;
@@ -140,7 +140,7 @@ export async function publishedUrls(
   };
 }
 
-/** Returns a Service or Ingress without the ports and rules that lead to other workloads. */
+/** Returns a Service or Ingress without the ports and rules that route to other workloads. */
 function partLeadingTo(workload: KubeObject, object: KubeObject, all: readonly Target[]): KubeObject {
   const { kind, metadata } = object;
   const leads = (name: string | undefined): boolean => {
@@ -187,7 +187,7 @@ function localPorts(plan: ClusterPlan): Readonly<Record<string, number>> {
   }
 }
 
-/** Returns the scheme in which a server responds, or undefined if it does not. Any status code is a response. */
+/** Returns the URL scheme that a server responds to, or undefined if it does not respond. Any status code counts. */
 async function probe({ scheme, host }: PublishedUrl, { address, port }: Endpoint): Promise<string | undefined> {
   if (!scheme.startsWith("http")) return scheme;
   return new Promise((resolve) => {

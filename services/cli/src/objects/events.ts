@@ -4,7 +4,7 @@ import type { Target } from "./resolve.ts";
 /** The alphabet of generated names. It has no vowels, so `web-admin` is not mistaken for a pod of `web`. */
 const GENERATED = "[bcdfghj-np-tv-z0-9]";
 
-/** The suffixes that each kind adds to its name for the names of its dependents. */
+/** Name suffixes of the dependents of each workload kind. */
 const SUFFIXES: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   Deployment: { ReplicaSet: `${GENERATED}{5,10}`, Pod: `${GENERATED}{5,10}-${GENERATED}{5}` },
   StatefulSet: { Pod: "\\d+" },

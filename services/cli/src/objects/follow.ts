@@ -13,7 +13,7 @@ const TRANSIENT: ReadonlySet<ErrorCode> = new Set([
   "Gone",
 ]);
 export const RETRY_MS = 1000;
-/** Consecutive failures after which a stream is not opened again. This outlasts the restart of a server. */
+/** Maximum consecutive failures before a stream is abandoned. Enough to outlast a server restart. */
 export const MAX_FAILURES = 60;
 
 export function isTransient(thrown: unknown): boolean {
@@ -59,8 +59,8 @@ export async function follow<T extends KubeObject>(
 }
 
 /**
- * Waits until `check` returns a value for an object, which is undefined once it is deleted. Throws Timeout if the
- * deadline aborts first.
+ * Watches an object until `check` returns a value. `check` receives undefined once the object is deleted. Throws
+ * Timeout if the deadline aborts first.
  */
 export async function waitFor<T extends KubeObject, R>(
   client: ApiClient,

@@ -114,7 +114,7 @@ export async function resolveOne(scope: Scope, words: readonly string[]): Promis
   return found[0];
 }
 
-/** Returns the objects of a reference. Projects are only searched for a name that the scope's namespace lacks. */
+/** Returns the referenced objects. Searches compose projects only if the name is not found in the scope's namespace. */
 export async function resolveReference(scope: Scope, { resource, name }: Reference): Promise<Target[]> {
   const targets = (objects: readonly KubeObject[]): Target[] => objects.map((object) => ({ resource, object }));
   if (name === undefined) return targets(await listIn(narrowed(scope, scope.namespace), resource));

@@ -89,7 +89,7 @@ export async function undoRollout(client: ApiClient, target: Target, toRevision 
   const { metadata, spec } = target.object as Deployment;
   const isCurrent = ({ template }: Revision): boolean => isDeepStrictEqual(template, spec?.template);
   const revisions = await revisionsOf(client, target);
-  // The controller may not have recorded the current template yet, so the previous one is not always the last but one.
+  // The controller may not have recorded the current template yet, so the previous one is not always the second newest.
   const revision =
     toRevision === 0 ? revisions.findLast((it) => !isCurrent(it)) : findRevision(target, revisions, toRevision);
   if (revision === undefined) throw new TriremeError("NotFound", `${nameOf(target)} has no previous revision`);

@@ -11,7 +11,7 @@ export interface Scope {
   /** Whether an option selects the namespace. */
   readonly isExplicit: boolean;
   readonly selectors: Pick<ListOptions, "labelSelector" | "fieldSelector">;
-  /** Returns the compose projects that are searched too. Empty if an option or the context selects a namespace. */
+  /** Returns the compose projects to search as well. Empty if an option or the context selects a namespace. */
   projects(): Promise<readonly string[]>;
   /** Returns the project of the compose file in the working directory. If there is one, no other is searched. */
   currentProject(): Promise<string | undefined>;
@@ -56,7 +56,7 @@ async function findProjects(access: Access): Promise<Projects> {
   const current = names.length === 0 ? undefined : (await import("../compose/read.ts")).currentProject();
   if (current === undefined) return { names };
   if (names.includes(current)) return { names: [current], current };
-  // Another project's service of the same name is not a substitute.
+  // Do not fall back to a service of the same name in another project.
   process.stderr.write(
     `The compose project "${current}" of this folder is not deployed. For another one, add -n ${names.join(" or -n ")}\n`,
   );

@@ -31,7 +31,7 @@ export async function openChannels(
   query: URLSearchParams,
 ): Promise<Channels> {
   const url = `wss://${client.currentServer}${objectPath(PODS, metadata.namespace, metadata.name, subresource)}?${query}`;
-  // The typings of ws declare another signature for checkServerIdentity than Node, which calls it.
+  // The cast is needed because ws declares a different signature for checkServerIdentity than Node.
   const options = {
     ...(client.upgradeOptions() as object),
     handshakeTimeout: HANDSHAKE_TIMEOUT_MS,

@@ -28,7 +28,7 @@ export function statusOfContainer({ pod: { status }, container }: ContainerRef):
   return all.flat().find((one) => one?.name === container);
 }
 
-/** Returns the container that kubectl uses without `-c`, and prints a note if that is merely the first of several. */
+/** Returns the container that kubectl uses without `-c`. Prints a note if it defaults to the first of several. */
 export function defaultContainer({ metadata, spec }: PodTemplateSpec): string {
   const names = (spec?.containers ?? []).map(({ name }) => name);
   const annotated = metadata?.annotations?.["kubectl.kubernetes.io/default-container"] ?? "";

@@ -26,7 +26,7 @@ export function instanceOf(ref: ContainerRef): string | undefined {
   return state?.running || state?.terminated ? containerID : lastState?.terminated?.containerID;
 }
 
-/** Yields the lines of a log that `lines` has not returned yet. */
+/** Yields the log lines that `lines` has not returned yet. */
 async function* readLog(
   { client, query }: LogRequest,
   ref: ContainerRef,
@@ -159,7 +159,7 @@ export class LogFollower {
   }
 }
 
-/** A running container always counts, because a server that shuts down also ends the stream. */
+/** Whether a container may have unread output. True while it runs, since a server shutdown also ends the stream. */
 function hasOutput({ ref, finished, isDeleted }: Tail): boolean {
   const instance = instanceOf(ref);
   return (

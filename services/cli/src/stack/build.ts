@@ -56,7 +56,7 @@ export async function buildImage(builder: Builder, project: string, build: Build
       if (image === undefined)
         throw cliError("invalid-archive", `${builder} exported no image`, { place: build.place });
       const name = `${repositoryPrefix(project)}${build.service}:${image.config.digest.replace("sha256:", "").slice(0, 12)}`;
-      // The name in the file is for other services that use the image, and for the output of `compose convert`.
+      // Also push the image under its name in the compose file, which other services and `compose convert` refer to.
       for (const one of [name, build.image]) await pushImage(image, one, push);
       return name;
     });

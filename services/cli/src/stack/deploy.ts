@@ -21,7 +21,7 @@ import { waitForServices } from "./wait.ts";
 export interface Stack {
   readonly manifests: readonly ManifestObject[];
   readonly application?: Application | undefined;
-  /** The origin of the application, unless it comes from the history. */
+  /** The conversion that produced the application. Undefined if it was read from the history. */
   readonly conversion?: Conversion | undefined;
 }
 

@@ -7,7 +7,7 @@ import { cliError } from "../errors/problem.ts";
 import type { Progress } from "../progress.ts";
 import { MEMBER_KINDS } from "./prune.ts";
 
-/** A compose project in the form in which it is applied. */
+/** A compose project, converted to objects. */
 export interface Application {
   /** The name of the project and of its Namespace. */
   readonly name: string;
@@ -48,7 +48,10 @@ export async function readHistory(client: ApiClient, name: string): Promise<Revi
     .toSorted((a, b) => a.revision - b.revision);
 }
 
-/** Users of a namespace can edit its history, but a rollback may run with the permissions of an administrator. */
+/**
+ * Whether all objects belong to the application's namespace. Users of the namespace can edit its history, but a
+ * rollback may run with admin permissions.
+ */
 function isConfinedTo(name: string, application: Application): boolean {
   const isMember = ({ apiVersion, kind, metadata }: KubeObject): boolean =>
     metadata.namespace === name && MEMBER_KINDS.some((one) => one.kind === kind && apiVersionOf(one) === apiVersion);

@@ -53,14 +53,14 @@ export function orphansOf(
   inactive: readonly string[],
 ): Target[] {
   const isInactive = ({ object }: Target): boolean => inactive.includes(object.metadata.labels?.[NAME_LABEL] ?? "");
-  // Volumes, configs and secrets belong to no service. They stay while an inactive service refers to them.
+  // Volumes, configs and secrets belong to no service. Keep them while an inactive service refers to them.
   const references = JSON.stringify(members.filter(isInactive).map(({ object }) => Reflect.get(object, "spec")));
   const isReferenced = ({ object: { metadata } }: Target): boolean =>
     metadata.labels?.[NAME_LABEL] === undefined && references.includes(JSON.stringify(metadata.name));
   return members.filter((one) => isConverted(one) && !isAmong(one, desired) && !isInactive(one) && !isReferenced(one));
 }
 
-/** Throws if a folder that is still mounted would lose its claim, which a new local file is enough to cause. */
+/** Throws if the claim of a bind mount that is still in use would be pruned. Adding a local file can cause this. */
 export function checkBindsKeepClaims(orphans: readonly Target[], writableBinds: ReadonlyMap<string, string>): void {
   for (const { object } of orphans.filter(isVolume)) {
     const { name } = object.metadata;

@@ -9,7 +9,10 @@ import { removeImages } from "./build.ts";
 import { type Application, deleteRevisions, imagesOnlyIn, readHistory } from "./history.ts";
 import { isAmong, isConverted, isVolume, listMembers } from "./prune.ts";
 
-/** Removes an application with its history, as `docker compose down` does. Its namespace is deleted if that empties it. */
+/**
+ * Removes an application with its history, as `docker compose down` does. Also deletes its namespace if it is then
+ * empty.
+ */
 export async function removeApplication(
   client: ApiClient,
   { name, objects }: Pick<Application, "name" | "objects">,

@@ -8,7 +8,7 @@ export type Phase = "ready" | "starting" | "waiting" | "failing";
 interface Diagnosis {
   readonly phase: Phase;
   readonly status: string;
-  /** Set if the service is unlikely to start, once this state has lasted for `graceMs`. */
+  /** Set if the service is unlikely to start. It counts as failed once this state has lasted for `graceMs`. */
   readonly failure?: { readonly id: ErrorId; readonly graceMs: number } | undefined;
   /** The container that is not ready. */
   readonly container?: { readonly pod: string; readonly name: string; readonly hasLog: boolean };
@@ -68,7 +68,7 @@ function jobState(job: Job, pods: readonly Pod[], worst: Diagnosis | undefined):
   return { ...counts, ...(worst ?? { phase: "starting", status: pods.length > 0 ? "Completing" : "Starting" }) };
 }
 
-/** Returns the pods of the latest template. Failures of older pods may be what the update repairs. */
+/** Returns the pods of the latest template. Older pods are ignored, since the update may fix their failures. */
 function currentPods(workload: KubeObject, { pods, replicaSets }: Dependents): Pod[] {
   if (workload.kind === "Job") return ownedBy(workload, pods);
   if (!isObserved(workload)) return [];
@@ -92,7 +92,7 @@ function diagnose(pod: Pod): Diagnosis | undefined {
   const { reason, message } = conditions.find(({ type }) => type === "PodScheduled") ?? {};
   if ((pod.spec.schedulingGates ?? []).length > 0) return { phase: "waiting", status: message ?? "Waiting" };
   if (reason === "Unschedulable") {
-    // Nodes have taints while they start or recover.
+    // A taint is not a failure: nodes are tainted while they start or recover.
     const failure = message?.includes("taint") ? undefined : PERSISTENT;
     return { phase: "failing", status: `${reason}: ${message}`, failure };
   }

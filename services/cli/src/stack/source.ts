@@ -31,7 +31,9 @@ export function readSource(paths: readonly string[], options: SourceOptions): So
   const others = paths.filter((path) => !composePaths.includes(path));
   const manifests = readManifests(others);
   if (project !== undefined && namespace !== undefined && projectName !== namespace) {
-    throw cliError("usage", "-n and -p differ", { fix: "omit one of them: a project is the namespace of its name" });
+    throw cliError("usage", "-n and -p differ", {
+      fix: "omit one of them: a project uses the namespace of the same name",
+    });
   }
   for (const { object, place, locate } of namespace === undefined ? [] : manifests) {
     if ((object.metadata.namespace ?? namespace) === namespace) continue;

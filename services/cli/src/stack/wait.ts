@@ -13,11 +13,11 @@ const WORKLOAD_KINDS = new Set(["Deployment", "StatefulSet", "DaemonSet", "Job"]
 /** The interval between polls grows with the time waited. */
 const MIN_POLL_MS = 50;
 const MAX_POLL_MS = 500;
-/** The interval at which the log of a container is read. A container that starts faster has no log line shown. */
+/** Interval between reads of a container's log. No log line is shown for a container that starts faster. */
 const LOG_INTERVAL_MS = 3_000;
 const MAX_LOG_LENGTH = 300;
 
-const UNKNOWN: ServiceState = { phase: "starting", status: "Cannot be read from the API", ready: 0, desired: 0 };
+const UNKNOWN: ServiceState = { phase: "starting", status: "Status unavailable", ready: 0, desired: 0 };
 
 export interface WaitOptions {
   readonly timeoutMs: number;
@@ -84,7 +84,10 @@ async function observe(client: ApiClient, services: readonly Tracked[]): Promise
   }
 }
 
-/** A program may crash only because another service is not up, so its grace period begins once the others are. */
+/**
+ * Returns the failed services. A service may crash only because another is not up yet, so its grace period begins once
+ * no other is starting.
+ */
 function failedServices(services: readonly Tracked[], now: number): Tracked[] {
   const othersAreStarting = services.some(
     ({ state, failingSince }) => state.phase === "starting" && failingSince === undefined,
