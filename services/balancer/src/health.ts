@@ -15,7 +15,7 @@ const CHECK_TIMEOUT_MS = 500;
 const ABORT_AFTER_MS = 3_000;
 /** Checks pause this long after the last client has disconnected. */
 const IDLE_AFTER_MS = 5_000;
-/** After a pause, how long the first ready server waits for the others, so that a burst of clients is spread. */
+/** After a pause, how long to wait for other servers once one is ready, so that a burst of clients is balanced. */
 const RESUME_GRACE_MS = 20;
 
 /** A server that is being health-checked. */

@@ -7,7 +7,7 @@ import type { ControllerContext } from "./context.ts";
 export const MAX_CACHE_LAG_MS = 2000;
 
 /**
- * Keeps a controller from destroying anything because of a stale cache. A precondition protects only the object that is
+ * Prevents destructive actions that are based on a stale cache. A precondition protects only the object that is
  * written, but the reason for a deletion is usually another object: an owner, a node or a sibling.
  *
  * A reconciliation first runs on the caches as they are, and skips its destructive actions. If there are any, the

@@ -20,7 +20,7 @@ const QUIET_MS = 700_000;
 export const BROKEN = "broken";
 export const SELECTOR = { matchLabels: { app: "x" } };
 
-/** The values that an arbitrary generates. */
+/** The type of the values that a fast-check arbitrary generates. */
 export type Generated<A> = A extends fc.Arbitrary<infer T> ? T : never;
 
 export interface Reconciliation {
@@ -32,7 +32,7 @@ export interface Reconciliation {
 export interface Model {
   /** Returns the objects other than pods, by which the harness detects changes. */
   state(): unknown;
-  /** Runs `decide`. A model with several keys reconciles one per function. */
+  /** Returns one function per key that runs `decide`. */
   reconcilers(): readonly (() => Reconciliation)[];
   /** Failures and changes by users. Each takes a random natural number. */
   readonly disturbances: readonly ((pick: number) => unknown)[];
@@ -134,7 +134,7 @@ export function pickImage(pick: number): string {
 /** A limit such as maxSurge: a positive number of pods or a percentage. */
 export const limits = fc.constantFrom<number | string>(1, 2, 3, "10%", "50%", "100%");
 
-/** Returns the unrounded number of pods that a limit stands for. */
+/** Converts a limit to a number of pods, without rounding. */
 export function amountOf(limit: number | string, total: number): number {
   return typeof limit === "number" ? limit : (Number.parseInt(limit, 10) * total) / 100;
 }

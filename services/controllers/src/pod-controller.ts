@@ -206,7 +206,7 @@ export abstract class PodController<T extends PodOwner> implements ReconcilerSpe
     try {
       return await this.context.client.resource<Pod>(PODS, owner.metadata.namespace).create(pod);
     } catch (thrown) {
-      // The pod may exist. Without it in the cache, the next reconciliation would create another one.
+      // The pod may have been created. Wait for fresh caches, or the next reconciliation would create a duplicate.
       if (hasCode(thrown, "Unknown") || errorFrom(thrown).retryable)
         this.freshness.require(keyOf(owner), this.sourcesOf(owner));
       throw thrown;

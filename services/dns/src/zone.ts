@@ -56,7 +56,7 @@ export interface Zone {
   /** SOA serial number, taken from the revision of the Services and EndpointSlices. */
   readonly serial: number;
   readonly entries: ReadonlyMap<string, Entry>;
-  /** Entries by namespace and a name from the annotation {@link DNS_ALIASES}. Names of Services take precedence. */
+  /** Entries by namespace and alias (see {@link DNS_ALIASES}). Service names take precedence. */
   readonly aliases: ReadonlyMap<string, Entry>;
   readonly namespaces: ReadonlySet<string>;
   /** PTR names by IP address. */

@@ -47,11 +47,11 @@ export type Message =
   | { readonly type: "written"; readonly pod: Pod; readonly outcome: Outcome; readonly now: number };
 
 export type Effect =
-  /** Requests a `turn` at this time, instead of any that was requested before. */
+  /** Requests a `turn` at this time, replacing any earlier request. */
   | { readonly type: "wake"; readonly at: number }
   /** Binds pods of one namespace. Replies with `bound`. */
   | { readonly type: "bind"; readonly bindings: readonly Binding[] }
-  /** These two reply with `written`. */
+  /** `selectNode` and `reject` reply with `written`. */
   | { readonly type: "selectNode"; readonly pod: Pod; readonly placement: Placement }
   | { readonly type: "reject"; readonly pod: Pod; readonly result: Unschedulable; readonly decidedAt: number };
 
@@ -76,7 +76,7 @@ export class SchedulerCore {
   receive(message: Message): Effect[] {
     const effects = this.handle(message) ?? [];
     this.writes += effects.length;
-    // A batch grows only while further decisions follow without waiting, so batching adds no idle time.
+    // Flush as soon as no further decision is due, so that batching adds no idle time.
     if (this.nextTurnAt() > 0 || this.decisions - this.batchStart >= MAX_BATCH) effects.push(...this.flush());
     const at = this.nextTurnAt();
     if (at < this.wakeAt) {

@@ -25,7 +25,7 @@ interface Entry {
  */
 export class SchedulingQueue {
   private readonly entries = new Map<string, Entry>();
-  /** By priority, each in the order of activation. No set is empty. */
+  /** Active pods by priority, in order of activation. No set is empty. */
   private readonly active = new Map<number, Set<Entry>>();
   /** When each pod in backoff or unschedulable becomes active. */
   private readonly waiting = new Map<Entry, number>();
@@ -68,7 +68,7 @@ export class SchedulingQueue {
     this.entries.delete(key);
   }
 
-  /** Pops the active pod of the highest priority that has been active for longest. */
+  /** Pops the highest-priority active pod; among equals, the one that has waited longest. */
   pop(now: number): Pod | undefined {
     if (now >= this.earliest) this.activateDue(now);
     const [entry] = this.active.get(Math.max(...this.active.keys())) ?? [];
@@ -80,7 +80,7 @@ export class SchedulingQueue {
     return entry.pod;
   }
 
-  /** Records which filters rejected a pod in flight. Cluster events count from now on, even before `requeue`. */
+  /** Records which filters rejected an in-flight pod. Cluster events are tracked from now on, even before `requeue`. */
   reject(pod: Pod, filters: ReadonlySet<FilterName>): void {
     this.rejected.set(this.entryOf(pod)!, filters);
   }
@@ -110,7 +110,7 @@ export class SchedulingQueue {
     }
   }
 
-  /** Makes a pod active without backoff, or once its attempt in flight has ended. */
+  /** Makes a pod active without backoff. For an in-flight pod, this takes effect when its attempt ends. */
   activate(key: string): void {
     const entry = this.entries.get(key);
     if (entry === undefined || entry.queue === "active") return;

@@ -48,7 +48,7 @@ export class Scheduler {
         overflow: "coalesceByKey",
         keyOf: (message) => ("key" in message ? `${message.type} ${message.key}` : undefined),
       },
-      // A restart loses the assumed pods, so their bindings must reach the informer first.
+      // A restart loses the assumed pods, so delay it until their bindings have reached the informer.
       supervision: { backoffMs: UNKNOWN_RESULT_MS },
     });
     const unsubscribe = subscribe(this.options, (message) =>

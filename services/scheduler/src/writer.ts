@@ -51,7 +51,7 @@ export class Writer {
     });
   }
 
-  /** Sets the selected-node annotation on the pod's claims, for which the volume controller then provides volumes. */
+  /** Sets the selected-node annotation on the pod's claims, which triggers volume provisioning. */
   async selectNode(pod: Pod, { node, claims }: Placement): Promise<Outcome> {
     try {
       for (const { metadata } of claims) {
@@ -85,7 +85,7 @@ export class Writer {
     }
   }
 
-  /** Throws after the end of the term, when a write would carry no fencing token or that of a later term. */
+  /** The API client. Throws once the term has ended, because a write would carry no fencing token or a later term's. */
   private get client(): ApiClient {
     this.term.throwIfAborted();
     return this.options.client;

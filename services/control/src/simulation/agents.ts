@@ -7,11 +7,11 @@ import type { VirtualTime } from "./virtual-time.ts";
 
 /** Returns the durations of a pod's life in milliseconds. Infinity means that the next stage is never reached. */
 export type PodModel = (pod: Pod) => {
-  /** From the binding until the pod is ready. */
+  /** Time from binding until the pod is ready. */
   readonly startMs: number;
-  /** From then until it succeeds. */
+  /** Time from readiness until the pod succeeds. */
   readonly runMs: number;
-  /** From its deletion until its containers have stopped. */
+  /** Time from deletion until its containers have stopped. */
   readonly stopMs: number;
 };
 
@@ -97,7 +97,7 @@ export class Agents {
     return isPodReady(pod) ? "runMs" : "startMs";
   }
 
-  /** Executes a step. After a conflict, it is repeated on the current pod if it is still due. */
+  /** Executes a step. After a conflict, retries on the latest version of the pod if the step is still due. */
   private async execute(uid: string, step: Step): Promise<void> {
     for (let pod = this.pods.get(uid); pod !== undefined && this.nextStep(pod) === step; pod = this.pods.get(uid)) {
       const { name, namespace, finalizers = [] } = pod.metadata;

@@ -35,7 +35,7 @@ export function createVirtualClient(connection: Connection): ApiClient {
   return client;
 }
 
-/** The latest renewal of each stored Lease. Renewals bypass the API, where they would be most of the work. */
+/** The latest renewal of each stored Lease. Renewals bypass the API, because they would dominate the run time. */
 const renewals = new WeakMap<object, LeaseObject>();
 
 export function createVirtualLeases(connection: Connection): LeasePort {

@@ -1,7 +1,7 @@
 import { type Pod, controllerOf, isPodReady, isPodTerminal } from "@trireme/api";
 import type { PodModel } from "./agents.ts";
 
-/** Timestamps have a resolution of one second, so no shorter start can be observed. */
+/** Minimum start-up time. Timestamps have a resolution of one second, so shorter ones cannot be measured. */
 const MIN_START_MS = 1000;
 const DEFAULT_START_MS = 2000;
 const STOP_MS = 1000;

@@ -89,7 +89,7 @@ async function simulate(time: VirtualTime, { whatIf, objects, nowMs }: ForecastR
   };
 }
 
-/** Executes the change, and records what its user would see. */
+/** Executes the change and records its user-visible effects. */
 class Change {
   readonly blocked = new Map<Pod, Forecast["blocked"][number] & { readonly since: number }>();
   readonly failures: string[] = [];
@@ -112,7 +112,7 @@ class Change {
   }
 
   private async drain({ nodes, options }: Extract<WhatIf, { type: "drain" }>): Promise<void> {
-    // A missing flag is only a warning, so that users see its consequences before they add it.
+    // Report a missing drain flag as a warning, so that users can see its consequences before they add it.
     for (const node of nodes) this.warnings.push(...(await podsToDrain(this.cluster.client, node, options)).refusals);
     const permitted = { ...options, force: true, ignoreDaemonsets: true, deleteEmptydirData: true };
     try {
@@ -169,7 +169,7 @@ function withExternalOwners(object: KubeObject): KubeObject {
   return ownerReferences === undefined ? object : { ...object, metadata: { ...object.metadata, ownerReferences } };
 }
 
-/** Returns the longest wait that the objects configure: for the availability of a pod, or for its eviction. */
+/** Returns the longest delay that the objects configure: `minReadySeconds`, or the time until a pod is evicted. */
 function longestWaitSeconds({ api }: SimulatedCluster, lost: readonly string[]): number {
   const workloads = [...api.objects(DEPLOYMENTS), ...api.objects(STATEFULSETS), ...api.objects(DAEMONSETS)];
   const stranded = api

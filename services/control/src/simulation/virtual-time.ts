@@ -6,7 +6,7 @@ interface Timer {
   callback: (() => void) | undefined;
 }
 
-/** More steps than this without progress of time indicate an endless loop. */
+/** Maximum number of steps at one point in virtual time. More indicate an infinite loop. */
 const MAX_STEPS_PER_INSTANT = 1_000_000;
 
 /** An event loop in virtual time. A step runs one timer and all promise jobs that result from it. */

@@ -42,13 +42,13 @@ function isMet({ service, condition }: Dependency, state: DependencyState, repla
     metadata.labels?.[NAME_LABEL] === service && metadata.deletionTimestamp === undefined;
   const jobs = state.jobs.filter(belongs);
   if (jobs.length > 0 && jobs.every(isComplete)) return true;
-  // A Job that was cleaned up after its run must not block the recovery of its dependents.
+  // If the Job was cleaned up after its run, admit replacement pods, so that its dependents can recover.
   if (condition === "completed" && jobs.length === 0) return replaces;
   if (condition === "completed" || state.workloads.filter(belongs).some(isAboutToRestart)) return false;
   return state.pods.filter(belongs).some(condition === "healthy" ? isReady : hasStarted);
 }
 
-/** A StatefulSet's status does not show whether it has ever been ready. Its first pods are created within this time. */
+/** Time within which a new StatefulSet creates its first pods. Its status does not show whether it was ever ready. */
 const FIRST_START_MS = 60_000;
 
 /** Whether the pod's workload has finished rolling out its current template. */
@@ -71,7 +71,7 @@ function hasStarted({ status }: Pod): boolean {
   return status?.phase === "Running" || status?.phase === "Succeeded";
 }
 
-/** Whether an update has yet to create its first pod. Until then, a ready pod may be one that is stopped next. */
+/** Whether an update has not created its first pod yet. Until then, any ready pod may be about to be stopped. */
 function isAboutToRestart({ metadata, spec, status }: Deployment | StatefulSet): boolean {
   if ((status?.observedGeneration ?? 0) < (metadata.generation ?? 0)) return true;
   const strategy = "updateStrategy" in spec ? spec.updateStrategy : undefined;

@@ -222,7 +222,7 @@ export class GarbageCollector implements ReconcilerSpec {
     try {
       switch (action.type) {
         case "delete": {
-          // The version protects an object that has been orphaned or adopted since it was cached.
+          // The preconditions protect an object that has been orphaned or adopted since it was cached.
           const preconditions = { uid: uid!, resourceVersion: resourceVersion! };
           await api.delete(name, { preconditions, propagationPolicy: action.propagationPolicy });
           this.context.log.debug("deleted an object without owners", {

@@ -65,7 +65,7 @@ function desiredActive({ spec }: Job, { succeeded, failedIndexes }: Results, act
   return Math.min(parallelism, Math.max(0, completions - succeeded.total - failedIndexes.size));
 }
 
-/** Returns the active pods beyond the desired number, and those whose index is invalid, finished or taken. */
+/** Returns the active pods beyond the desired number, and those whose index is invalid, finished or duplicated. */
 function surplusPods(job: Job, active: readonly Pod[], results: Results, desired: number): Pod[] {
   const kept = new Set<Pod | number>();
   const surplus: Pod[] = [];

@@ -102,7 +102,7 @@ class JobModel implements Model {
     if (!isIndexed(job)) return;
     const ofIndex = (pods: Pod[]): number => pods.filter((one) => indexOf(one) === indexOf(pod)).length;
     expect(ofIndex([...running, ...this.ended("succeeded")]), "an index never runs twice").toBe(1);
-    // As in Kubernetes, a pod that is deleted as surplus may take the failure count of its index with it.
+    // As in Kubernetes, the failure count of an index may be lost when a surplus pod is deleted.
     if (job.spec.backoffLimitPerIndex === undefined || ofIndex(this.ended("uncounted")) > 0) return;
     expect(attemptOf(pod).failures).toBe(ofIndex(this.ended("failed")));
     expect(attemptOf(pod).failures).toBeLessThanOrEqual(job.spec.backoffLimitPerIndex);

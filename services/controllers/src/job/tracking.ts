@@ -109,7 +109,7 @@ function resultOf(job: Job, pod: Pod): "succeeded" | "failed" | "pending" | "irr
   const phase = pod.status?.phase;
   // The pod has been counted already, or the controller has deleted it as surplus.
   if (isDeleted && !isTracked(pod)) return "irrelevant";
-  // A pod that is stopped because the Job ends has not done its work, whatever its exit code.
+  // A pod that is stopped because the Job is ending does not count as succeeded, regardless of its exit code.
   if (phase === "Succeeded" && !(isDeleted && target !== undefined)) return "succeeded";
   if (target === "SuccessCriteriaMet" && (isDeleted || phase !== "Failed")) return "irrelevant";
   if (phase === "Failed" || (target === "FailureTarget" && isTracked(pod))) return "failed";

@@ -134,7 +134,7 @@ export class NodeController implements ReconcilerSpec {
         node,
         pods,
         msUntilLost,
-        // The check visits all nodes, so healthy nodes skip it.
+        // Skip this check for healthy nodes, because it iterates over all nodes.
         massLoss: (hasFailed || this.hadMassLoss) && this.isMassLoss(),
         evictionDelayMs: this.limiter.delayOf(name, monotonic),
         taintedSince: (taint) =>

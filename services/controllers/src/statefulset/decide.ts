@@ -138,9 +138,9 @@ function rollingUpdate(
       if (!isHealthy(member)) updating += 1;
       continue;
     }
-    // Replacing a pod that is not ready costs no availability, so only the pods that are being updated limit it.
+    // Replacing an unready pod does not reduce availability, so only updates in progress count against the limit.
     isInOrder &&= (member.isReady ? unavailable : updating) < maxUnavailable;
-    // Without an order to keep, a broken pod must not block the rollout that may repair it.
+    // With Parallel pod management, a broken pod must not block the rollout that may fix it.
     const isBlocking = set.spec.podManagementPolicy === "Parallel" && !member.isReady && updating === 0;
     if (!isInOrder && !isBlocking && !isAbandoned(member, currentRevision)) continue;
     replaced.push(member);
