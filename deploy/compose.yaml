@@ -25,10 +25,10 @@ x-node: &node
   image: ${TRIREME_NODE_IMAGE:-trireme.local/node:1}
   # A node runs containers inside its container: it mounts file systems and writes cgroups and firewall rules.
   cap_add: [ALL]
-  # Not needed, and nested Docker engines may not have it.
+  # SYS_RESOURCE is not needed, and nested Docker engines may not have it.
   cap_drop: [SYS_RESOURCE]
   security_opt: [seccomp=unconfined, apparmor=unconfined]
-  # A private cgroup namespace, also with cgroup version 1.
+  # Use a private cgroup namespace, even with cgroup v1.
   cgroup: private
   tmpfs: ["/run:rw,exec"]
 

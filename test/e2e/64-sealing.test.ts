@@ -54,7 +54,7 @@ function ringOf(server: string): { id: string; key: string }[] {
       if ((error as NodeJS.ErrnoException).code !== "ENOENT") throw error;
     }
   }
-  throw new Error(`${server} has no ring of sealing keys`);
+  throw new Error(`${server} has no encryption keyring`);
 }
 
 let servers: string[] = [];

@@ -57,7 +57,7 @@ afterAll(async () => {
 });
 
 it("drains a node to the predicted placements", async () => {
-  // Pods of earlier tests would change the scores of their nodes when they disappear.
+  // Wait for the pods of earlier tests to terminate, because their removal would change node scores.
   await within(90_000, "no pod is terminating", async () => {
     const { items } = await getJson("pods", "-A");
     expect(

@@ -44,7 +44,7 @@ function why(situations: readonly Situation[], ...flags: string[]): Promise<stri
   return triOk("why", "-n", NAMESPACE, ...situations.map(({ subject }) => subject), ...flags);
 }
 
-/** Returns the first accepted diagnosis of each situation. They need not hold at the same time. */
+/** Returns the first accepted diagnosis of each situation. The diagnoses need not be accepted at the same time. */
 async function awaitEach(situations: readonly Situation[], accepts: (one: Situation, diagnosis: Diagnosis) => boolean) {
   const accepted = new Map<Situation, Diagnosis>();
   await within(DIAGNOSIS_MS, "the diagnoses are as expected", async () => {

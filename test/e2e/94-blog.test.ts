@@ -316,7 +316,7 @@ describe("the example blog", () => {
     expect(items.map(({ metadata }: Any) => metadata.name)).toEqual(["data"]);
     await applyText(await must(join(ROOT, "tri"), ["compose", "convert", "-f", join(ROOT, FILE)]));
     expect(await runningServices()).toEqual(firstServices);
-    // The local port may differ, so the blog is opened at a node.
+    // The local port may have changed, so open the blog at a node's address.
     const { status } = await getJson("service", "frontend-published", "-n", NS);
     url = `http://${status.loadBalancer.ingress[0].ip}:8090/`;
     await reloadUntilSeen("After the drain");

@@ -57,7 +57,7 @@ function required(field: string, label: string): object {
   return { affinity: { [field]: { requiredDuringSchedulingIgnoredDuringExecution: [term] } } };
 }
 
-/** Objects that work, or that several situations refer to. */
+/** Healthy objects, and objects that several situations refer to. */
 export const BACKGROUND: readonly object[] = [
   deployment("storefront"),
   deployment("checkout"),

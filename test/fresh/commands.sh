@@ -45,7 +45,7 @@ responds() {
   request "$url" | grep -q '^web-'
 }
 
-# It installs and builds nothing. The time limit allows for other suites that run meanwhile.
+# A repeated `tri up` must install and build nothing. The time limit allows for concurrent suites.
 repeat_up() {
   local started=$SECONDS
   up && [ $((SECONDS - started)) -le 60 ] && grep -q 'demo unchanged' /tmp/up.log &&

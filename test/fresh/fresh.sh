@@ -17,7 +17,7 @@ inner=
 cleanup() {
   set +e
   if [ -n "$inner" ]; then kill -KILL "$inner" 2>/dev/null; wait "$inner" 2>/dev/null; fi
-  # Exist only after a failed run.
+  # Remove the cgroups that a failed run leaves behind.
   find /sys/fs/cgroup -depth -type d -path "*/trireme/$CLUSTER*" -exec rmdir {} \; 2>/dev/null
   find /sys/fs/cgroup -depth -type d -name trireme -exec rmdir {} \; 2>/dev/null
   rm -rf --one-file-system "$WORK"

@@ -58,7 +58,7 @@ export class PrivateRegistry {
     path("config.json", JSON.stringify(config));
     const registry = new PrivateRegistry(`${ip}:${port}`, ca.cert, dir, netns);
     for (let attempt = 0; !(await accepts(ip, port)); attempt++) {
-      if (attempt > 200) throw new Error("docker-registry does not listen");
+      if (attempt > 200) throw new Error("docker-registry did not start listening");
       await new Promise((resolve) => setTimeout(resolve, 50));
     }
     return registry;

@@ -295,7 +295,7 @@ export const BUGS: readonly Bug[] = [
       },
     ],
   },
-  // Before the oracle distinguished a leader's incarnations within a term, it took seed 1749 to find this bug.
+  // Regression case: the oracle must distinguish a leader's incarnations within a term to find this bug early.
   {
     name: "ask for votes before fsync",
     profile: "snapshots",

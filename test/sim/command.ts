@@ -35,7 +35,7 @@ export const { values: flags } = parseArgs({
 
 export const show = flags.log ? (line: string): void => void process.stdout.write(`${line}\n`) : undefined;
 
-/** Runs a campaign in worker processes and exits. If this process is to run seeds itself, only plants `--bug`. */
+/** Runs a campaign in worker processes and exits. With `--worker` or `--seed`, only plants `--bug` and returns. */
 export async function dispatch(simulation: Simulation): Promise<void> {
   if (!flags.worker && flags.seed === undefined) process.exit((await runAll(simulation)) ? 0 : 1);
   if (flags.bug === undefined) return;

@@ -75,7 +75,7 @@ metadata:
   labels:
     app: operator
 spec:
-  # One pod works; the other takes over when it stops.
+  # One pod is the leader; the other is a standby.
   replicas: 2
   selector:
     matchLabels:

@@ -1,4 +1,4 @@
-# A namespace whose pods receive and send nothing, unless another policy allows it.
+# A namespace that denies all ingress and egress traffic, unless another policy allows it.
 apiVersion: v1
 kind: Namespace
 metadata:

@@ -1,4 +1,4 @@
-# Two host names with TLS. Names below localhost lead to this machine in browsers.
+# Two host names with TLS. Browsers resolve *.localhost to this machine.
 apiVersion: networking.k8s.io/v1
 kind: Ingress
 metadata:

@@ -5,8 +5,7 @@ import { get } from "node:https";
 
 const pki = `${process.env.TRIREME_DATA_DIR ?? "/var/lib/trireme/host"}/pki`;
 const isServer = existsSync(`${pki}/apiserver.crt`);
-// The node authority signs the agent's certificate, and nodes do not have the authority's certificate. Only the status
-// is read.
+// Skip verification on a node: it lacks the node CA that signs its agent's certificate. Only the status code is read.
 const trust = isServer ? { ca: readFileSync(`${pki}/ca.crt`) } : { rejectUnauthorized: false };
 const request = get(
   {

@@ -225,7 +225,7 @@ tests:
   - name: volume backup old
     interval: 15s
     input_series:
-      # The tests begin at the time 0: two days old after 2m.
+      # Test time starts at the Unix epoch, so this backup is two days old at 2m.
       - series: 'tri_persistentvolumeclaim_last_backup_timestamp_seconds{job="kube-state-metrics", namespace="x", persistentvolumeclaim="old"}'
         values: "-172680x20"
       - series: 'tri_persistentvolumeclaim_last_backup_timestamp_seconds{job="kube-state-metrics", namespace="x", persistentvolumeclaim="new"}'

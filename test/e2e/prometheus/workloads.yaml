@@ -1,4 +1,4 @@
-# One object of each kind that has series, so that no expected one is empty.
+# One object of each kind that has metrics, so that no expected series is empty.
 apiVersion: v1
 kind: Namespace
 metadata: { name: prom-e2e }
@@ -76,7 +76,7 @@ spec:
       containers:
         - name: c
           image: trireme.local/hello:1
-          # A page of metrics of its own, which Prometheus finds by the pod's annotations.
+          # Serves its own metrics, which Prometheus discovers through the pod's annotations.
           command:
             - busybox
             - sh

@@ -28,11 +28,11 @@ export interface Writer {
   readonly actor: string;
 }
 
-/** Runs scheduler and controllers behind a faulty network, and crashes and pauses them. */
+/** Runs the scheduler and the controllers on a faulty network, and crashes and pauses them. */
 export class Faults implements Network {
   profile: Profile = NO_FAULTS;
   writer: Writer | undefined;
-  /** The time at which all stalls, pauses and restarts so far are over. */
+  /** The time at which the last injected stall, pause or restart ends. */
   healedAt = 0;
   private readonly options: FaultsOptions;
   private readonly running = new Map<VirtualProcess, Component>();
@@ -52,9 +52,9 @@ export class Faults implements Network {
     }
   }
 
-  /** May stall the caches of a resource. Must be called before its change is published. */
+  /** Randomly stalls the caches of a resource. Must be called before the change is published. */
   onChange(resource: Resource, change: ObjectChange): void {
-    // Changes by users are rare, and missing them is most likely to cause harm.
+    // Stall more often on changes by users: they are rare, and missing them is most likely to cause harm.
     const isByUser = this.writer === undefined && (resource !== PODS || isDeletion(change));
     for (const process of this.running.keys()) {
       if (this.happens("stall", "caches stalled", isByUser ? 3 : 1))

@@ -2,7 +2,7 @@ import { type KubeObject, type Pod, controllerOf, isPodTerminal } from "@trireme
 import type { ObjectChange } from "@trireme/control";
 import { type State, appOf, imageOf, isActive, isServing } from "./state.ts";
 
-/** A committed change and its history. */
+/** A committed change and the states that preceded it. */
 export interface Commit extends ObjectChange {
   /** The controller or `scheduler`; undefined for users and agents. */
   readonly actor: string | undefined;
@@ -74,7 +74,7 @@ export const INVARIANTS: Readonly<Record<string, (commit: Commit) => boolean>> =
     );
   }),
   "no node is overcommitted": ({ state: { pods } }) =>
-    // A pod with requests takes more than half of a node.
+    // Each pod with requests needs more than half of a node, so no two may share one.
     areDistinct(
       pods.flatMap(
         (pod) => (pod.spec.containers[0]!.resources?.requests && !isPodTerminal(pod) && pod.spec.nodeName) || [],

@@ -1,6 +1,6 @@
 /** Probabilities of faults. */
 export interface Profile {
-  /** Per bus message: it is lost, duplicated or overtaken. Per batch of a watch: the watch breaks or expires. */
+  /** Per bus message: loss, duplication or reordering. Per watch batch: the watch breaks or expires. */
   readonly event: number;
   /** Per change of an object: one process receives no events of its resource for several seconds. */
   readonly stall: number;

@@ -25,7 +25,7 @@ const FAULTS_MS = 20_000;
 const ROUND_MS = 180_000;
 /** A state counts as final after this long without a change or a fault. */
 const QUIET_MS = 1500;
-/** The age of the oldest state that justifies a destructive action: the bound of the controllers, plus latency. */
+/** Maximum age of a state that may justify a destructive action: the controllers' bound plus latency. */
 const FRESH_MS = 2500;
 
 /** One execution of a scenario. */
@@ -51,7 +51,7 @@ export class Run {
     seedGlobals(this.prng);
   }
 
-  /** Returns all objects of a cluster with the fixtures. Starting from them is cheaper than creating them each time. */
+  /** Creates the fixtures and returns all objects. Runs start from this copy, which is cheaper than recreating them. */
   async initialObjects(): Promise<KubeObject[]> {
     const { api, client } = await this.start();
     await createFixtures(client);
@@ -59,7 +59,7 @@ export class Run {
     return RESOURCES.flatMap((resource) => (resource === LEASES ? [] : api.objects(resource)));
   }
 
-  /** Plays the rounds and returns the normalized state after each. Throws unless they reach the `expected` ones. */
+  /** Runs the rounds and returns the normalized state after each. Throws if a state differs from `expected`. */
   async play(rounds: readonly Round[], expected?: readonly string[][]): Promise<string[][]> {
     const cluster = await this.start();
     const results: string[][] = [];

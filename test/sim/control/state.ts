@@ -72,7 +72,7 @@ export function normalize(state: State): string[] {
   ].sort();
 }
 
-/** Returns the objects that differ from their specification. Checks the run without faults, which has no reference. */
+/** Returns the objects whose state does not match their spec. Used for the fault-free run, which has no reference. */
 export function unmetSpecs(state: State): string[] {
   const { deployments, statefulSets, daemonSets, jobs, nodes, pods, slices } = state;
   const all = Object.values<readonly KubeObject[]>(state).flat();

@@ -49,7 +49,7 @@ export interface Method {
 
 export type Handler = (call: unknown, callback?: (error: unknown, response?: unknown) => void) => void;
 
-/** The part of a server that calls use. */
+/** The subset of a server that a call needs. */
 interface Listener {
   readonly host: Host;
   readonly incarnation: number;
