@@ -49,6 +49,10 @@ const BANNED: readonly (readonly [pattern: RegExp, instead: string])[] = [
   [/\bfrom which on\b/i, "at which, above which"],
   [/\b(?:is|has|uses?) (?:an)?other \w+ than\b/i, "differs from, other than"],
   [/\bthe (?:message why|used fields)\b/i, "the reason why, the relevant fields"],
+  [/\bfurther (?:DNS names?|arguments|occurrences|settings)\b/i, "additional"],
+  [/\blast but one\b/i, "second to last"],
+  [/\balso if\b/i, "even if"],
+  [/\bcontinues? although\b/i, "continue even if"],
   [/\ballows? to\b/i, "allows reading, permits"],
   [
     /\bsome (?:hundred|thousand|ten thousand|dozens?|seconds|minutes|milliseconds|kilobytes)\b/i,
