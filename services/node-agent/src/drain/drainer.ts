@@ -31,7 +31,7 @@ export interface DrainerOptions {
 interface DrainingPod {
   readonly name: string;
   drain: Drain;
-  /** When all slices that contain the pod marked it as terminating. */
+  /** Time at which all slices that contain the pod had marked it as terminating. */
   markedAt?: number;
   readonly resolve: () => void;
 }

@@ -106,7 +106,7 @@ export function nodeStatus(
       architecture: machine.architecture,
     },
   };
-  // The API omits an empty list, and any difference from the stored status causes a write.
+  // Omit an empty list, as the API does. Any difference from the stored status would cause a write.
   if (status.images?.length === 0) delete status.images;
   return status;
 }

@@ -67,7 +67,7 @@ export class PeerIdentity implements ServingTls {
       this.nodeAuthority = body;
       for (const listener of this.listeners) listener();
     } catch (thrown) {
-      log.debug("failed to read the certificate of the node authority", { err: errorFrom(thrown) });
+      log.debug("failed to fetch node CA certificate", { err: errorFrom(thrown) });
       if (!this.stopped) this.cancel = clock.after(RETRY_MS, () => void this.load());
     }
   }

@@ -29,7 +29,7 @@ const LEASE_WITHOUT_BUS_MS = 2000;
 /** The status is checked at this interval, and written if it changed or is older than STATUS_WRITE_MS. */
 const STATUS_CHECK_MS = 1000;
 const STATUS_WRITE_MS = 60_000;
-/** A starting node checks more often, because the runtime loads the network configuration within moments. */
+/** Check interval during startup. Short, because the runtime loads the network configuration almost immediately. */
 const STARTING_CHECK_MS = 100;
 const STARTING_CHECKS = 20;
 const MAX_CONFLICTS = 4;
@@ -166,7 +166,7 @@ export class Registration {
   private async renewLease(): Promise<void> {
     const { bus, clock, machine } = this.options;
     const interval = bus.status() === "connected" ? LEASE_MS : LEASE_WITHOUT_BUS_MS;
-    // Renew at the last check within the interval.
+    // Skip the renewal unless the next check would fall outside the renewal interval.
     if (this.node === undefined || clock.monotonic() + STATUS_CHECK_MS - this.renewedAt <= interval) return;
     const renewTime = formatMicroTime(clock.now());
     const spec = { holderIdentity: machine.name, leaseDurationSeconds: LEASE_SECONDS, renewTime };

@@ -78,7 +78,7 @@ export type HookFact = "running" | "done" | "failed";
 /** Terminal phase of a pod. */
 export interface EndFact {
   readonly phase: "Succeeded" | "Failed";
-  /** Why the pod was terminated. Unset if the phase follows from the containers' exit codes. */
+  /** Why the pod was terminated. Unset if the phase is derived from the containers' exit codes. */
   readonly reason?: string;
   readonly message?: string;
   /** Grace period to use when the node itself terminates the pod. */

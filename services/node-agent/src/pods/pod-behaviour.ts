@@ -25,7 +25,7 @@ export interface PodState {
   readonly status: PodStatus | undefined;
   readonly probed: string;
   readonly wakeAt: number;
-  /** Pod resourceVersion for which the status was sent again to clear Ready=False (reason `NodeNotReady`). */
+  /** The pod resourceVersion for which the status was resent to clear Ready=False (reason `NodeNotReady`). */
   readonly corrected: string | undefined;
 }
 

@@ -36,7 +36,7 @@ export function rangesOf(blocks: readonly IPBlock[]): Range[] {
   );
 }
 
-/** Adjusts the ranges to contain an alias if and only if they contain the address that it stands for. */
+/** Adds or removes each alias, so that the ranges contain it if and only if they contain its primary address. */
 export function withAliases(ranges: readonly Range[], aliases: ReadonlyMap<Ipv4, Ipv4>): readonly Range[] {
   if (ranges.length === 0 || aliases.size === 0) return ranges;
   const rangeAt = (address: Ipv4): Range => ({ first: ipv4Number(address), last: ipv4Number(address) });

@@ -209,7 +209,7 @@ export class ServiceProxy {
   }
 }
 
-/** Returns the rules of each group that is changed or missing in `others`. */
+/** Returns the rules of the groups that differ from those in `others` or are missing there. */
 function differentRules(groups: RuleGroups, others: RuleGroups): PortRule[] {
   return [...groups].flatMap(([key, rules]) => (others.get(key) === rules ? [] : rules));
 }

@@ -125,9 +125,9 @@ function loadBalancerAddresses({ spec, status }: Service): string[] {
   return (status?.loadBalancer?.ingress ?? []).flatMap(({ ip, ipMode }) => (ip && ipMode !== "Proxy" ? [ip] : []));
 }
 
-/** The older form of `loadBalancerSourceRanges`, which applies if the field is empty. */
+/** Legacy annotation for `loadBalancerSourceRanges`, used if the field is empty. */
 const SOURCE_RANGES = "service.beta.kubernetes.io/load-balancer-source-ranges";
-/** Maximum number of (range, port) pairs, which the API enforces only for the field. Further ranges are ignored. */
+/** Maximum number of (range, port) pairs. The API does not enforce it for the annotation. Excess ranges are ignored. */
 const MAX_SOURCE_RULES = 5000;
 
 /** Returns the IPv4 entries of `loadBalancerSourceRanges`, or undefined if all clients are allowed. */

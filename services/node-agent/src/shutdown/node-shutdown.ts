@@ -64,7 +64,7 @@ export class NodeShutdown {
       if (object !== undefined) events.normal(object, "NodeShutdown", "Shutdown manager detected shutdown event");
     }
     const running = pods().filter(({ metadata }) => processesOf(metadata.uid ?? "") > 0);
-    // A pod that is already terminating ignores this.
+    // `end` is a no-op for pods that are already terminating.
     for (const { pod, graceSeconds } of shutdownStep(running, (this.deadline - clock.monotonic()) / 1000)) {
       end(pod, { phase: "Failed", reason: "Terminated", message: MESSAGE, graceSeconds, isDrained: true });
     }
