@@ -348,7 +348,7 @@ describe("the trust relations:", () => {
         .finally(() => client.close());
     };
     expect(await grpc(stolen("dns"))).toBe("ok");
-    expect(await grpc(forgery)).toContain("issued by the node authority must identify a node");
+    expect(await grpc(forgery)).toContain("issued by the node CA must identify a node");
   });
 
   it("keys of servers are given only to servers", async () => {

@@ -59,7 +59,7 @@ export function userOfCertificate(
   if (isOfNodeAuthority(certificate) && (node === undefined || groups.some((group) => group !== node.group))) {
     throw new TriremeError(
       "Unauthorized",
-      `Unauthorized: a client certificate issued by the node authority must identify a node, got "${name}"`,
+      `Unauthorized: a client certificate issued by the node CA must identify a node, got "${name}"`,
     );
   }
   const extra = {

@@ -5,7 +5,7 @@ import type { WatchCache } from "../storage/watch-cache.ts";
 import { sendJson } from "./exchange.ts";
 import { type Authorize, type Route, get } from "./routes.ts";
 
-/** Serves the names of the custom resources without objects, so that the garbage collector need not list each one. */
+/** Lists the custom resources that have no objects, so that the garbage collector need not list each one. */
 export function emptyResourcesRoute(authorize: Authorize, catalog: LiveCatalog, cache: WatchCache): Route {
   return get(EMPTY_RESOURCES_PATH, authorize, ({ response }) => {
     const empty = catalog.current.custom.filter((resource) => cache.of(resource).size === 0);

@@ -37,7 +37,7 @@ export class ResourceMetrics {
     this.samples = samples;
   }
 
-  /** Whether a resource is computed and not stored. */
+  /** Whether a resource is computed per request rather than stored. */
   serves(resource: Resource): boolean {
     return COMPUTED_RESOURCES.includes(resource);
   }

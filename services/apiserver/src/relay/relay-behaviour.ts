@@ -10,7 +10,7 @@ export type RelayMessage = { readonly epoch: number } & (
 );
 
 /**
- * The state is the epoch of the open streams, and the effects are the messages to execute. Messages of an earlier epoch
+ * The relay's behaviour. Its state is the epoch of the open streams. Messages of that epoch become effects; older ones
  * are dropped, because new streams start at the cache's current revision.
  */
 export const relayBehaviour: Behaviour<number | undefined, RelayMessage, RelayMessage> = {

@@ -113,7 +113,7 @@ export class Relay {
     this.stopFollowing();
     const onReset = (): void => {
       this.stopFollowing();
-      // A full mailbox still accepts messages that are sent through `self`.
+      // Send through `self`, which bypasses the mailbox limit.
       self.send({ type: "open", epoch: this.nextEpoch++ });
     };
     for (const resource of resources) {

@@ -108,8 +108,8 @@ export class ResourceCache {
   }
 
   /**
-   * Removes the events up to revision `expired`, and frees the JSON of objects that were replaced up to revision
-   * `sent`. Keeps the newest event, since open watches may be at the revision before it.
+   * Removes events up to revision `expired`, and frees the JSON of objects replaced up to revision `sent`. Keeps the
+   * newest event, since open watches may not have consumed it yet.
    */
   expire(expired: number, sent: number): void {
     if (this.history.length > 1 && this.history[0]!.revision <= expired) this.trim(expired);

@@ -89,7 +89,7 @@ export function withWebhooks(admission: Admission, call: CallWebhook, authorizer
 
 const KINDS = [MUTATINGWEBHOOKCONFIGURATIONS, VALIDATINGWEBHOOKCONFIGURATIONS] as const;
 
-/** The object as each webhook left it, and the accumulated warnings. */
+/** The object after each webhook's mutation, and the accumulated warnings. */
 interface Mutations {
   readonly seen: Map<Webhook, KubeObject>;
   readonly warnings: string[];

@@ -72,5 +72,5 @@ export function revocationReason(cache: WatchCache, user: User): string | undefi
   if (record === undefined) return `node "${name}" was removed from the cluster`;
   if (record.hostId !== hostId) return `node "${name}" was replaced by another machine`;
   const isOld = record.nodeAuthority === true && user.extra?.[AUTHORITY]?.[0] !== NODE_AUTHORITY;
-  return isOld ? `node "${name}" has a newer certificate from the node authority` : undefined;
+  return isOld ? `node "${name}" has a newer certificate from the node CA` : undefined;
 }

@@ -21,7 +21,7 @@ export const DELEGATED_AUTH_RULES: readonly PolicyRule[] = [
   ruleFor("create", "authorization.k8s.io", "subjectaccessreviews"),
 ];
 
-/** The most that an agent may do. {@link authorizeNode} further restricts these rules to the node's own objects. */
+/** The maximum permissions of an agent. {@link authorizeNode} restricts them to the node's own objects. */
 export const NODE_RULES: readonly PolicyRule[] = [
   // The service proxy, DNS and node drains need cluster-wide read access.
   ruleFor(READ_VERBS, "", "services", "nodes", "namespaces"),

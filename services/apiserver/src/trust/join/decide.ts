@@ -68,7 +68,7 @@ export function checkHost(joiner: Joiner, grants: Grants, hosts: readonly HostRe
     throw new TriremeError("BadRequest", `the name "${name}" must be 1 to 63 lower-case letters, digits and dashes`);
   }
   if (!hosts.some((host) => host.role === "server")) {
-    // Without a recorded server, this machine would be treated as the first one.
+    // Wait until a server is recorded. Otherwise this machine would be treated as the first server.
     throw new TriremeError("ServiceUnavailable", "the cluster's first server is still starting; try again", {
       details: { retryAfterSeconds: 1 },
     });

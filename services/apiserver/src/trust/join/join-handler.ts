@@ -109,7 +109,7 @@ export class JoinHandler {
       );
     }
     checkIdentity(record, hosts, reserved);
-    // The node has installed its new certificate. From now on the old one is rejected.
+    // The node has installed its new certificate, so reject the old one from now on.
     if (user.extra?.[AUTHORITY]?.[0] === NODE_AUTHORITY && record.nodeAuthority !== true) {
       await markNodeAuthority(pipeline, name);
     }

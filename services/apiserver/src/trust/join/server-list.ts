@@ -58,7 +58,7 @@ export class ServerList {
     const { cache, log } = this.parts;
     const count = (): number => cachedHosts(cache).filter(({ role }) => role === "server").length;
     let known = count();
-    // List a new server at once. Otherwise machines that start with it in their configuration would drop it again.
+    // List a new server immediately. Otherwise machines that have it in their configuration would drop it again.
     subscribeHosts(cache, () => {
       const before = known;
       known = count();
