@@ -57,7 +57,7 @@ const SERVER_OPTIONS = {
   "grpc.max_send_message_length": -1,
   "grpc.keepalive_time_ms": 2000,
   "grpc.keepalive_timeout_ms": 2000,
-  // A grpc-js channel that is closed during its backoff still reconnects, and never closes that connection.
+  // Close idle connections: a grpc-js channel that is closed during its backoff still reconnects and leaks the socket.
   "grpc.max_connection_idle_ms": 30_000,
   // Disable channelz to avoid the overhead of per-call statistics.
   "grpc.enable_channelz": 0,

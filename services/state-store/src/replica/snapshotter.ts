@@ -16,8 +16,8 @@ const MAX_ENTRIES_BETWEEN = 25_000;
 const MAX_TRAILING_BYTES = 8 * 1024 * 1024;
 
 /**
- * Snapshot age after which the WAL size threshold drops to {@link MAX_TRAILING_BYTES}, so that a store with few writes
- * does not keep a long log in memory. The history of these writes is compacted by then, which makes the snapshot small.
+ * Snapshot age after which the WAL size threshold drops to {@link MAX_TRAILING_BYTES}, so that a mostly idle store does
+ * not keep a long log in memory. The history has been compacted by then, so the snapshot is small.
  */
 const MAX_AGE_MS = 5 * 60_000;
 
