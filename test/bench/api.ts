@@ -16,7 +16,7 @@ const ROUND_MS = 2000;
 const LISTED_OBJECTS = 20;
 const VALUE = "x".repeat(256);
 
-/** The operations that both the API and the store offer. Collections are namespaces or key prefixes. */
+/** The operations that the API and the store have in common. A collection is a namespace or a key prefix. */
 interface Target {
   create(collection: string, name: string): Promise<unknown>;
   get(collection: string, name: string): Promise<unknown>;

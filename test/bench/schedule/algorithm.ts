@@ -14,7 +14,7 @@ export async function measureAlgorithm({ nodes, workloads }: Plan): Promise<void
       for (;;) {
         const [cpu, wall] = [cpuMs(), performance.now()];
         const result = schedule(cluster, pod, prng);
-        // Both are upper bounds: one includes other threads, the other the time that other processes ran.
+        // Take the smaller time: CPU time includes other threads, and wall time includes other processes.
         times.push(Math.min(performance.now() - wall, cpuMs() - cpu));
         if (result.kind === "placement") {
           cluster.assume(pod, result.node);

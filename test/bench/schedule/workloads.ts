@@ -2,7 +2,7 @@
 import { HOSTNAME_LABEL, type Node, type Pod, type PodSpec } from "@trireme/api";
 
 export interface Workload {
-  /** Pods per second. */
+  /** Throughput goal in pods per second. */
   readonly goal?: number;
   /** Pods that are on their nodes before the measurement. */
   readonly existing: readonly Pod[];
@@ -31,7 +31,7 @@ const TOGETHER = { affinity: { podAffinity: required(ZONE) } };
 const SPREAD = {
   topologySpreadConstraints: [{ maxSkew: 5, topologyKey: ZONE, whenUnsatisfiable: "DoNotSchedule", labelSelector }],
 };
-/** Four fillers leave 400m of a node, so a preemptor needs three victims. */
+/** Four filler pods leave 400m free on a node, so a preemptor needs three victims. */
 const FILLER = requesting("900m");
 const PREEMPTOR = { ...requesting("3"), ...HIGH_PRIORITY };
 
