@@ -25,7 +25,7 @@ export function diagnoseUnscheduled(facts: Facts, pod: Pod): Diagnosis {
     (a, b) => Number(isExcluded(a)) - Number(isExcluded(b)),
   );
   const [best] = explanations;
-  if (best === undefined) return problem(pod, "fits on no node: the cluster has none", { fixes: [ADD_NODE] });
+  if (best === undefined) return problem(pod, "does not fit on any node: the cluster has none", { fixes: [ADD_NODE] });
   if (best.failures.length === 0) return problem(pod, `fits on ${best.node} and is about to be scheduled`);
   if (pod.status?.nominatedNodeName) {
     return problem(pod, `is waiting for pods of lower priority to leave ${pod.status.nominatedNodeName}`);
@@ -46,7 +46,7 @@ export function diagnoseUnscheduled(facts: Facts, pod: Pod): Diagnosis {
   const obstacles = new Set(remediesOf(best).map((remedy) => obstacleOf(best.node, remedy)));
   const isTied = explanations.length > 1 && explanations.every((one) => isExcluded(one) === (one !== best));
   const summary = [...(isTied ? [`it can only run on ${best.node}`] : []), ...obstacles].join("; ");
-  return problem(pod, `fits on no node: ${summary}`, {
+  return problem(pod, `does not fit on any node: ${summary}`, {
     details,
     causes: remediesOf(best).some(isNodeFault) ? [diagnoseNode(named(nodes, best.node)!)] : [],
     fixes: tooManyReplicas(facts, pod, best) ?? fixesOn(best),
@@ -99,7 +99,7 @@ function isExcluded(explanation: NodeExplanation): boolean {
   );
 }
 
-/** The taints of an unhealthy node must not be tolerated; the node needs repair. */
+/** Whether a remedy would tolerate the taint of an unhealthy node. Such a node needs repair instead. */
 function isNodeFault(remedy: Remedy): boolean {
   return remedy.type === "tolerate" && remedy.taint.key?.startsWith("node.kubernetes.io/") === true;
 }

@@ -224,7 +224,7 @@ describe("ManifestService", () => {
     expect(diagnosis).toMatchObject({
       object: "pod/pending",
       healthy: false,
-      message: "fits on no node: the cluster has none",
+      message: "does not fit on any node: the cluster has none",
     });
   });
 
