@@ -11,7 +11,7 @@
 
 x-machine: &machine
   restart: unless-stopped
-  # A store that is killed after this time loses no acknowledged write.
+  # Docker kills the container after this time, which loses no acknowledged write.
   stop_grace_period: 10s
 
 x-server: &server

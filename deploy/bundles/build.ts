@@ -65,7 +65,7 @@ await Promise.all([
     chunkNames: "cli/[name]-[hash]",
   }),
 ]);
-// Written last, because `tri upgrade` restarts the processes that are older than their NAME.mjs.
+// Write these last, because `tri upgrade` restarts the processes that are older than their NAME.mjs.
 await build({
   ...common,
   entryPoints: Object.keys(PROGRAMS).map((name) => ({ in: "deploy/bundles/loader.ts", out: name })),

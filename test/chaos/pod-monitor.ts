@@ -52,7 +52,7 @@ export function watchPods(nodes: readonly Host[], statefulSet: string) {
   return {
     /** All observations since the start. */
     observations: observations as readonly Observation[],
-    /** The last error by node. */
+    /** The last error of each node. */
     problems: problems as ReadonlyMap<string, string>,
     stop(): void {
       stopped = true;

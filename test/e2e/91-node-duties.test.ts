@@ -186,7 +186,8 @@ describe("a node", () => {
       "nodes.eviction-pressure-transition-seconds": "1",
     });
     const statuses = await Promise.all(victims.map(failed));
-    // A node reports the pressure after it starts to evict. A late report would reject the pods of the next test.
+    // Wait for the taints: a node reports pressure only after it starts evicting, and a late report would reject the
+    // next test's pods.
     await eventually("all nodes are tainted", async () => {
       for (const { spec } of (await getJson("nodes")).items) {
         expect(spec.taints).toContainEqual(expect.objectContaining({ key: "node.kubernetes.io/memory-pressure" }));

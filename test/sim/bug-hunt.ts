@@ -40,7 +40,7 @@ async function hunt(
   }
   worker.end();
   if (found === undefined) return { bug, found, tried };
-  // A worker that failed to load does not count, and neither does a seed that fails without the bug.
+  // Do not count a worker that failed to load, or a seed that also fails without the bug.
   if (found.steps === 0) return { bug, found: undefined, void: found.failure!.message, tried };
   if (!withControl) return { bug, found, tried };
   const control = new Worker(simulation);

@@ -17,7 +17,7 @@ export interface Usage {
 
 /** Memory varies with garbage collections and snapshots. */
 const memoryLimit = (earlier: number): number => earlier * 1.1 + 8 * MIB;
-/** A failover moves the connections of whole hosts to another server. */
+/** Allow for failovers, which move all connections of a host to another server. */
 const descriptorLimit = (earlier: number): number => Math.ceil(earlier * 1.25) + 10;
 /** The WAL grows and shrinks by segments of 64 MiB. */
 const SERVER_DISK_SLACK = 72 * MIB;

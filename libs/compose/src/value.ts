@@ -6,7 +6,7 @@ export type Variables = ReadonlyMap<string, string>;
 
 /** The context in which a file was loaded. */
 export interface Scope {
-  /** The base of relative paths. */
+  /** The directory against which relative paths are resolved. */
   readonly directory: string;
   readonly variables: Variables;
 }

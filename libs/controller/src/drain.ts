@@ -98,7 +98,7 @@ export async function podsToDrain(
  */
 export async function drainNode(context: DrainContext, node: string, options: DrainOptions): Promise<void> {
   const { client, report } = context;
-  // The taint shows that the cordon has reached the caches of the control plane.
+  // Wait for the taint, which shows that the control plane's caches have observed the cordon.
   await poll(context, `the taint of node ${node}`, CONTROLLER_MS, async () => {
     const { spec } = await client.resource<Node>(NODES).get(node);
     return (spec?.taints ?? []).some(({ key }) => key === "node.kubernetes.io/unschedulable");

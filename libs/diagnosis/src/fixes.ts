@@ -6,7 +6,7 @@ import { type Facts, named } from "./facts.ts";
 export function sh(parts: TemplateStringsArray, ...values: readonly unknown[]): string {
   const words = values.map((value) => (typeof value === "string" ? value : JSON.stringify(value ?? null)));
   const quote = (word: string): string => (/^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`);
-  // An escape sequence could hide a closing quote on the terminal.
+  // Replace control characters: an escape sequence could hide a closing quote on the terminal.
   return String.raw({ raw: parts }, ...words.map((word) => quote(word.replaceAll(/\p{Cc}/gu, "?"))));
 }
 
@@ -51,7 +51,7 @@ export function changePod(facts: Facts, pod: Pod, { description, patch, composeK
     case "statefulset":
     case "replicaset":
     case "replicationcontroller":
-      // These controllers do not replace a pod that never became ready.
+      // Also delete the pod, because these controllers do not replace one that never became ready.
       return { description, command: ofTemplate + sh` && tri delete pod ${name} -n ${namespace}` };
     case "pod":
       return {

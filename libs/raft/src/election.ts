@@ -26,7 +26,7 @@ export function campaign(core: Core, kind: CampaignKind): void {
   const term = kind === "preVote" ? core.term + 1 : core.term;
   for (const to of new Set([...core.conf.voters, ...core.conf.votersOutgoing])) {
     if (to === core.id) {
-      // The candidate's own vote must be durable before it counts, too.
+      // The candidate's own vote also counts only once it is durable.
       core.send({ type: `${type}Resp`, to, term, reject: false });
     } else {
       const { last: lastIndex, lastTerm } = log;

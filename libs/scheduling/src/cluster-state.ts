@@ -8,7 +8,7 @@ import { PodCounts } from "./pod-counts.ts";
 import { type AffinityTerm, type PodInfo, podInfo } from "./pod-info.ts";
 import { amountsOf } from "./resources.ts";
 
-/** Every pod that is added or removed is matched against each cached query. */
+/** Kept small, because every added or removed pod is matched against each cached query. */
 const MAX_CACHED_QUERIES = 128;
 
 /** Selects a set of pods. `inputs` is the cache key: the query's name and all that `matches` reads besides the pod. */

@@ -87,7 +87,7 @@ function firstRejection(filters: readonly Filter[], node: NodeState): Rejection 
 /** Counts reasons over nodes: "0/3 nodes are available: 1 Insufficient cpu, 2 node(s) were unschedulable." */
 export function summarize(nodes: readonly Pick<Rejection, "reasons">[]): string {
   const counts = new Map<string, number>();
-  // Consecutive nodes often share a rejection.
+  // Count in runs, because consecutive nodes often share a rejection.
   for (let start = 0, end = 0; start < nodes.length; start = end) {
     while (nodes[end] === nodes[start]) end += 1;
     for (const reason of nodes[start]!.reasons) counts.set(reason, (counts.get(reason) ?? 0) + end - start);

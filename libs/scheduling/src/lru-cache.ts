@@ -1,4 +1,4 @@
-/** Keys contain fields of pods, which can be a megabyte long. Entries with longer keys than this are not retained. */
+/** Entries with longer keys are not cached. Keys contain pod fields, which can be a megabyte long. */
 const MAX_KEY_LENGTH = 64 * 1024;
 
 /** A bounded cache that evicts the least recently used entry. */

@@ -105,7 +105,7 @@ function nodeResourcesFit({ requests }: PodInfo): Filter {
         ({ resource, amount }) => resource === "pods" || amount <= (node.allocatable[resource] ?? 0),
       );
       const reasons = short.map(({ reason }) => reason);
-      // Sharing equal rejections keeps cached results small.
+      // Reuse the previous rejection if it is equal, to keep cached results small.
       if (last?.isResolvable !== isResolvable || last.reasons.join() !== reasons.join()) {
         last = { filter: "NodeResourcesFit", reasons, isResolvable };
       }

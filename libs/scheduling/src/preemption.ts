@@ -48,7 +48,7 @@ export function preempt(
     const preemption = { node: nominated.name, victims: [], displaced: [] };
     return { preemption, refusal: "not eligible due to a terminating pod on the nominated node." };
   }
-  // Starting at the nominated node selects the same victims again if their deletion has not been observed yet.
+  // Start at the nominated node, so that the same victims are selected if their deletion is not observed yet.
   const first = nominated?.index ?? (all.length > ENOUGH_CANDIDATES ? prng.int(0, all.length - 1) : 0);
   const refusals: Refusal[] = [];
   let best: Candidate | undefined;

@@ -266,7 +266,7 @@ it("decides as a computation from scratch does, and requeues every pod that a ch
           check(world, pod, result);
           const before = last.get(pod);
           if (before?.kind === "unschedulable") {
-            // Until it is requeued, the pod keeps the filters of its last attempt.
+            // A pod that was not requeued keeps the rejecting filters of its last attempt.
             const isRequeued = events.some((event) => mayBecomeSchedulable(pod, before.filters, event));
             expect(isRequeued || result.kind === "unschedulable").toBe(true);
             if (!isRequeued) continue;

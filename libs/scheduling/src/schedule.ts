@@ -49,7 +49,7 @@ export function schedule(cluster: ClusterState, pod: Pod, prng: Prng): ScheduleR
     node: name,
     claims: unbound.map(({ claim }) => claim),
   });
-  // Pods were preempted on the nominated node for this pod, so it is used even if another node would score higher.
+  // Prefer the nominated node even if another would score higher, because pods were preempted there for this pod.
   const nominated = all[cluster.placementOf(chain.pod.key)?.node.index ?? -1];
   if (nominated !== undefined && chain.reject(nominated) === undefined) return placeOn(nominated);
 
@@ -58,7 +58,7 @@ export function schedule(cluster: ClusterState, pod: Pod, prng: Prng): ScheduleR
   if (feasible.length > 0) return placeOn(bestNode(cluster, chain.pod, feasible));
 
   const rejections = results as Rejection[];
-  // The error of a claim does not depend on the node, so it is reported once.
+  // Report a claim error once, because it does not depend on the node.
   const summary =
     error === undefined ? summarize(rejections) : `0/${all.length} nodes are available: ${error.message}.`;
   const { preemption, refusal } = preempt(cluster, chain, { rejections, nominated }, prng);

@@ -108,7 +108,7 @@ function leastAllocated({ requestsForScoring }: PodInfo, node: NodeState): numbe
 }
 
 function balancedAllocation({ requests }: PodInfo, node: NodeState): number {
-  // A pod without requests does not change the balance, so all such pods would go to the best balanced node.
+  // Skip pods without requests. They do not change the balance, so all of them would go to the best balanced node.
   if (!requests["cpu"] && !requests["memory"]) return 0;
   const [cpu, memory] = usedShares(node, node.requested, requests);
   return Math.floor(100 * (1 - Math.abs(cpu - memory) / 2));

@@ -160,7 +160,7 @@ function domainCount({ domainOf, sums }: DomainSums, nodes: Int32Array): number 
   return seen.reduce((sum, one) => sum + one, 0);
 }
 
-/** A topology with more domains has fewer pods in each, so each pod weighs more. */
+/** Returns the weight of a pod. It grows with the number of domains, since each then has fewer pods. */
 function weightOf(domains: number): number {
   return Math.log(domains + 2);
 }

@@ -43,7 +43,7 @@ export class HealthChecker {
   private usedAt = performance.now();
   /** Servers without a running or scheduled check. */
   private readonly paused = new Set<WatchedServer>();
-  /** Names of servers whose last result is from before a pause. */
+  /** Names of servers whose last result predates a pause. */
   private readonly stale = new Set<string>();
   private reported = Promise.withResolvers<void>();
   private stopped = false;

@@ -31,7 +31,7 @@ export class Freshness {
       if (!this.required.has(key)) return outcome;
     }
     await this.catchUp(this.required.get(key)!).catch((thrown: unknown) => {
-      // A custom resource is no longer served. The next attempt determines the caches again.
+      // NotFound means that a custom resource is no longer served. The next attempt recomputes the required caches.
       if (hasCode(thrown, "NotFound")) this.required.delete(key);
       throw thrown;
     });

@@ -56,7 +56,7 @@ export function decideRevisions(
     .filter((one) => controllerOf(one)?.uid === owner.metadata.uid)
     .toSorted((a, b) => a.revision - b.revision);
   const newest = own.at(-1)?.revision ?? 0;
-  // The API rejects larger integers, and a history that cannot be written would block every rollout.
+  // Cap the revision: the API rejects larger integers, and an unwritable history would block every rollout.
   const revision = Math.min(newest + 1, Number.MAX_SAFE_INTEGER);
   const same = own.find(({ metadata }) => metadata.name === name);
   const actions: RevisionAction[] = [];

@@ -133,7 +133,7 @@ export class SchedulerCore {
   private decide(pod: Pod, now: number): Effect[] {
     const { cluster, queue } = this;
     const key = keyOf(pod);
-    // A pod that waited for its volumes or for the result of a binding is still assumed.
+    // Drop any earlier assumption: a pod that waited for its volumes or for a binding result is still assumed.
     cluster.forget(key);
     const result = schedule(cluster, pod, this.prng);
     this.decisions += 1;

@@ -97,7 +97,7 @@ export class Writer {
     const lastTransitionTime = before?.lastTransitionTime ?? formatTime(this.options.clock.now());
     const condition = { type: "PodScheduled", status: "False", reason: "Unschedulable", message, lastTransitionTime };
     const { name, namespace, uid, resourceVersion } = pod.metadata;
-    // Without the resourceVersion, the condition could be written to a pod that has been bound meanwhile.
+    // Use a resourceVersion precondition, or the condition could be written to a pod that has since been bound.
     const body = {
       metadata: { uid, resourceVersion },
       status: { conditions: [condition], nominatedNodeName: nominatedNodeName ?? null },

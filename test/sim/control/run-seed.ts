@@ -33,7 +33,7 @@ export async function runSeed(seed: number, show?: (line: string) => void): Prom
   let failure: SeedReport["failure"];
   try {
     await play(PROFILES[name], await play(NO_FAULTS));
-    // Informers fall back to watches, so a relay that does not run in virtual time would go unnoticed.
+    // Check that the relay ran: informers fall back to watches, so its absence would go unnoticed.
     if (name === "events" && coverage.count("events lost") === 0) throw new Error("the relay published no events");
   } catch (thrown) {
     const { message, stack = "" } = thrown as Error;

@@ -78,7 +78,7 @@ export class Run {
       time,
       prng,
       objects: this.options.objects,
-      // The other runs use API watches only, as a cluster does without NATS.
+      // Without event faults, use API watches only, like a cluster without NATS.
       relayed: this.options.profile.event > 0 ? Object.values(OBSERVED) : [],
       network: faults,
       log: this.logger({}),

@@ -34,7 +34,7 @@ interface Workload {
 }
 
 const NODE_NAMES = ["node1", "node2", "node3"];
-/** The scheduler breaks ties by name. */
+/** The node that gets the most pods, because the scheduler breaks ties by name. */
 const FULLEST_NODE = "node1";
 
 /** Creates the objects with which every scenario begins. */
@@ -88,7 +88,7 @@ function web(prng: Prng): Workload {
   const update = (): Action => rollOut(prng, resource, name);
   const resize = (): Action => scale(resource, name, prng.int(0, 4));
   const twice = (): Action => inSequence(prng, pick(prng, [update, resize])(), pick(prng, [update, resize])());
-  // A controller that misses the deletion would delete a second pod.
+  // Delete a pod and then scale down. A controller that misses the deletion would delete a second pod.
   const shrink = (): Action => inSequence(prng, deletePod(name), scale(resource, name, spec.replicas - 1));
   const changes = [update, update, resize, twice, shrink, shrink];
   return { resource, name, create: { name: `create web ${JSON.stringify(strategy)}`, run }, changes };
@@ -262,7 +262,7 @@ function deletion(prng: Prng, { resource, name }: Workload): Action {
     async run({ client }) {
       const owners = client.resource<KubeObject>(resource, NAMESPACE);
       const { apiVersion, kind, metadata } = await owners.get(name);
-      // A dependent that may not have reached the cache of the garbage collector.
+      // Add a dependent so late that the garbage collector may not have cached it.
       const ownerReferences = [{ apiVersion, kind, name, uid: metadata.uid }];
       await create(client, api.SERVICES, "late", {
         metadata: { name: "late", ownerReferences },

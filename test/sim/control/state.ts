@@ -76,7 +76,7 @@ export function normalize(state: State): string[] {
 export function unmetSpecs(state: State): string[] {
   const { deployments, statefulSets, daemonSets, jobs, nodes, pods, slices } = state;
   const all = Object.values<readonly KubeObject[]>(state).flat();
-  // The model of the agents does not delete volumes.
+  // Ignore volumes, because the simulated agents do not delete them.
   const terminating = all.filter(({ kind, metadata }) => metadata.deletionTimestamp && kind !== "PersistentVolume");
   const unmet = [...deployments, ...statefulSets, ...daemonSets].filter(({ metadata, spec }) => {
     const own = pods.filter((pod) => appOf(pod) === metadata.name);

@@ -112,7 +112,7 @@ class Bind {
     const filesVolume = this.store(content, "each pod gets a copy", SEED_FOLDER);
     if (!mount.isTrue("read_only"))
       this.note("ignored", "writes are lost with the pod; use a named volume to keep them, or add :ro");
-    // The runtime cannot create the mount points of nested mounts in a read-only volume.
+    // Mount it writable: the runtime cannot create the mount points of nested mounts in a read-only volume.
     return { volume, readOnly: false, seed: { filesVolume } };
   }
 

@@ -24,7 +24,7 @@ export interface Draft {
   readonly spec: PodSpec;
   readonly labels: Record<string, string>;
   readonly annotations: Record<string, string>;
-  /** Data outside the template whose change must replace the pods. */
+  /** Data outside the template, such as Secrets. A change to it must trigger a rollout. */
   readonly inputs: unknown[];
 }
 
@@ -106,7 +106,7 @@ export class Context {
     };
     const json = JSON.stringify({ apiVersion: apiVersionOf(resource), kind, metadata, ...content });
     const stored = applyDefaults(resource, decodeStrict(resource, JSON.parse(json)).object);
-    // The apiserver generates the selector of a Job before it validates it.
+    // Add a Job's selector for validation, as the apiserver would.
     if (kind === "Job" && pod) (stored as Job).spec.selector = { matchLabels: this.selector(pod) };
     const [error] = validateCreate(resource, stored);
     if (error !== undefined) {

@@ -12,7 +12,7 @@ const CHECKSUM = "trireme.dev/config-checksum";
 
 const UNLIMITED_RETRIES = 2 ** 31 - 1;
 const DEFAULT_UTILIZATION = 70;
-/** An autoscaler measures utilization relative to the request, so a container must have one. */
+/** Default requests for autoscaled services, because an autoscaler measures utilization relative to the request. */
 const DEFAULT_REQUESTS = { cpu: "100m", memory: "128Mi" };
 
 interface Restart {
@@ -55,7 +55,7 @@ export function kindOf(context: Context, service: Service): WorkloadKind {
     source.get("x-trireme.host") ||
     awaited.has("healthy");
   if (!isServer && (policy === "no" || (policy === "on-failure" && awaited.size === 0))) return "Job";
-  // A StatefulSet would override the host name.
+  // Use a Deployment if a host name is set, because a StatefulSet would override it.
   return (claimsOf(pod).length > 0 || isDatabase(source)) && !pod.spec.hostname ? "StatefulSet" : "Deployment";
 }
 
@@ -114,7 +114,7 @@ function serverSpec(context: Context, service: Service, kind: WorkloadKind): obj
   const { key, policy = "always" } = restartOf(source);
   if (policy !== "always") note(key, "adapted", `a ${kind} always restarts; for a task, set x-trireme.kind: Job`);
   return {
-    // With an autoscaler, a value here would reset the number of replicas at each apply.
+    // Omit replicas with an autoscaler, or each apply would reset them.
     replicas: kind === "DaemonSet" || source.get("x-trireme.autoscale") ? undefined : replicasOf(source),
     minReadySeconds: source.given("deploy.update_config.delay")?.seconds() || undefined,
     ...(kind === "Deployment" && { strategy: strategyOf(service) }),

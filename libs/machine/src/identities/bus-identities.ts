@@ -36,7 +36,7 @@ export function createBusRoot(cluster: string): BusRoot {
 
 /** Issues NATS credentials with the permissions for the identity's role, and returns them as JSON. */
 export function createBusCredentials(identity: BusIdentityPlan, root: BusRoot): string {
-  // The agent renews credentials that expire, which also updates their permissions after an upgrade.
+  // Node credentials expire, so that the agent renews them and picks up new permissions after an upgrade.
   const expiry = identity.node === undefined ? {} : { expires: Math.floor(Date.now() / 1000) + BUS_CLAIMS_SECONDS };
   return JSON.stringify(createUser({ name: identity.name, ...expiry, ...permissionsOf(identity) }, root.account));
 }

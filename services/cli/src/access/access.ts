@@ -26,7 +26,7 @@ export function createAccess(
   return { client, namespace, ca: tls.ca?.toString() };
 }
 
-/** A server reports an expired client certificate only as "Unauthorized". */
+/** Throws if the client certificate has expired. The server would report only "Unauthorized". */
 function rejectExpired({ subject, validToDate }: X509Certificate): void {
   const now = new Date();
   if (validToDate >= now) return;

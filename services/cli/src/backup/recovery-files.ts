@@ -23,7 +23,7 @@ export async function replaceRecoveryKey(
   const { typed, file } = createRecoveryKey();
   const staged = (dir: string): string => `${dir}/${RECOVERY_FILE}.${process.pid}`;
   try {
-    // A full disk must be detected before the key is shown.
+    // Stage the files first, so that a full disk is detected before the key is shown.
     for (const dir of folders) writePrivateFile(staged(dir), file);
     await deliver({ typed, file, public: parsePublic(file, RECOVERY_FILE) });
     for (const dir of folders) renameSync(staged(dir), recoveryFileOf(dir));

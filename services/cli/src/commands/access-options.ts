@@ -71,7 +71,7 @@ async function openAccess(options: AccessOptions, isAdministrative: boolean): Pr
     return contextAccess(contextSettings(loadKubeconfig(files), context));
   }
   if (cluster !== undefined) return adminAccess(readCluster(cluster));
-  // TRIREME_DATA_DIR is also set on nodes, which need a kubeconfig.
+  // TRIREME_DATA_DIR selects a cluster only on a server. It is also set on nodes, which need a kubeconfig.
   const isSelected = dataDir !== DATA_DIR && (dataDir !== process.env.TRIREME_DATA_DIR || isServer(dataDir));
   if (isSelected) return ownServerAccess(dataDir);
   return defaultAccess(dataDir, isAdministrative);

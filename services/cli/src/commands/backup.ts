@@ -65,7 +65,7 @@ export function backupCommand(): Command {
       const pending = { [RECOVERY_FILE]: Buffer.from(key.file).toString("base64") };
       const report = await writeBackup(servers, key.public, { file: to, place: to }, pending);
       await showKey(key, report).catch((thrown: unknown) => {
-        // The backup cannot be restored without the key.
+        // Delete the backup: it cannot be restored without the key.
         rmSync(to);
         throw thrown;
       });

@@ -48,7 +48,7 @@ export function withNodes(command: Command): Command {
 export function withDrainOptions(command: Command): Command {
   const flag = (name: string, help: string): Option[] => [
     new Option(`--${name}`, help),
-    // kubectl also accepts this form.
+    // Also accept `--flag=true`, as kubectl does.
     new Option(`--${name}=true`).hideHelp().implies({ [new Option(`--${name}`).attributeName()]: true }),
   ];
   withNodes(command);
@@ -119,7 +119,7 @@ async function drain(client: ApiClient, nodes: string[], options: DrainFlags): P
   try {
     if (options.simulate) print(formatForecast(await runForecast(client, { type: "drain", nodes, options })));
   } catch (thrown) {
-    // The simulation lists the whole cluster, which needs more permissions than the drain itself.
+    // Tolerate Forbidden: the simulation lists the whole cluster, which needs more permissions than the drain.
     if (!hasCode(thrown, "Forbidden")) throw thrown;
     process.stderr.write(`warning: skipping the simulation: ${errorFrom(thrown).message}\n`);
   }

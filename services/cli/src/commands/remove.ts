@@ -25,7 +25,7 @@ export function removeServerCommand(): Command {
     }
     const servers = knownServers(options.dataDir, file).filter((server) => server.name !== name);
     const at = { pkiDir: `${options.dataDir}/pki`, servers };
-    // The store and the API must belong to the same cluster.
+    // Use this server's own credentials, so that the store and the API belong to the same cluster.
     await asAdministrator({ dataDir: options.dataDir }, (access) =>
       removeServer(access, at, name, options.force, createProgress()),
     );

@@ -36,7 +36,7 @@ interface Usage {
 
 interface Sample {
   readonly header: string[];
-  /** A pod or node has no usage until its first measurement. */
+  /** `usage` is undefined until a pod or node has been measured. */
   readonly rows: { readonly usage: Usage | undefined; readonly cells: string[] }[];
   readonly metrics: Target[];
 }

@@ -42,7 +42,7 @@ async function run(options: ClusterOption & ApplyOptions & { servers?: number; n
     return;
   }
   await withClient({ cluster: options.cluster, dataDir: DATA_DIR }, async (access) => {
-    // The nodes have the images already. The push registers them for nodes that join later.
+    // The nodes already have the images. Push anyway, to register them for nodes that join later.
     await pushArchives(access.client, archives, progress);
     await deployFiles(access, source, conversion, { ...options, progress, timeoutMs: waitTimeout(options) });
   });

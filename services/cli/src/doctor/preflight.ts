@@ -16,7 +16,7 @@ export async function checkFirstStart(host: Machine, isJoining: boolean): Promis
   if (role !== "server") requireRootFor("a node");
   if (readHostFile(host.dir) !== undefined) return;
   requireSpace(host.dir);
-  // The server checks the address of a joining machine.
+  // Skip this when joining, because the server then checks the address.
   if (!isJoining && (await listenError(0, host.address)) === "EADDRNOTAVAIL") {
     throw cliError("address-not-local", `no interface has the address ${host.address}`, {
       place: `--address ${host.address}`,

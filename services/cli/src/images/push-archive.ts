@@ -17,7 +17,7 @@ export async function pushArchive(
   });
 }
 
-/** Runs `work` with the images of an archive for the architecture of the nodes. */
+/** Runs `work` with an archive's images, selecting the variants that match the nodes' architecture. */
 export async function withArchivedImages<T>(
   path: string,
   nodes: PushOptions["nodes"],

@@ -22,7 +22,7 @@ export async function upgrade(plan: ClusterPlan, progress: Progress): Promise<vo
   const programs = findPrograms();
   await createIdentities(plan);
   await startProcesses(plan, programs);
-  // Restarting a server while another is down could lose quorum.
+  // Wait for all servers first: restarting one while another is down could lose quorum.
   await progress.step("all servers ready", () => Promise.all(plan.servers.map((host) => waitReady(host))));
   const { leaders } = await observe(plan);
   const servers = plan.servers.toSorted((a, b) => Number(leaders.has(a.name)) - Number(leaders.has(b.name)));

@@ -60,13 +60,13 @@ async function planChange(
     return { manifest, result: isSame ? "unchanged" : "configured", before, after };
   } catch (thrown) {
     if (before === undefined || !manifest.isReplaceable || !hasCode(thrown, "Invalid")) throw thrown;
-    // If the object is valid under a new name, then the update was rejected because of an immutable field.
+    // Retry under a new name. If that succeeds, the update was rejected because of an immutable field.
     const { name } = before.metadata;
     const object = { ...manifest.object, metadata: { ...manifest.object.metadata, name: UNUSED_NAME } };
     const response = await send(client, { ...manifest, object }, true);
     if (response.status >= 400) throw thrown;
     const { uid = UNUSED_NAME } = parseResponse<KubeObject>(response).metadata;
-    // The server copies the name and the uid of a Job into its labels and its selector.
+    // Restore the real name and uid, which the server copies into a Job's labels and selector.
     const text = response.body
       .toString()
       .replaceAll(UNUSED_NAME, name)

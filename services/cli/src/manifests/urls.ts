@@ -38,7 +38,7 @@ export interface PublishedUrl {
   readonly scheme: string;
   /** The host name of an Ingress. */
   readonly host?: string;
-  /** The port on the nodes. The local port differs if this one is in use. */
+  /** The port on the nodes. A different local port is used if this one is taken. */
   readonly port: number;
 }
 

@@ -13,7 +13,7 @@ import type { Target } from "./resolve.ts";
 type Field = readonly [label: string, value: string | readonly Field[]];
 type Json = Readonly<Record<string, unknown>>;
 
-/** A copy of the whole object, including the data of a Secret. */
+/** Annotation that holds a copy of the whole object, including Secret data. */
 const LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration";
 /** Maps whose keys are chosen by users. */
 const MAPS = new Set([

@@ -229,7 +229,7 @@ export function selects({ resource, object }: Target, pod: Pod): boolean {
       return Object.keys(matchLabels).length > 0 && labelSelectorMatches({ matchLabels }, labels);
     }
     default:
-      // The selectors of other groups, such as that of a PersistentVolumeClaim, do not refer to pods.
+      // Check the group: other selectors, such as that of a PersistentVolumeClaim, do not select pods.
       return (
         ["apps", "batch", "policy"].includes(resource.group) &&
         labelSelectorMatches((object as Deployment).spec?.selector, labels)

@@ -95,7 +95,7 @@ export async function undoRollout(client: ApiClient, target: Target, toRevision 
   if (revision === undefined) throw new TriremeError("NotFound", `${nameOf(target)} has no previous revision`);
   if (isCurrent(revision)) return `skipped rollback (current template already matches revision ${revision.number})`;
   const body = [
-    // The resourceVersion is not a usable precondition, because the status changes constantly during a rollout.
+    // Test the template instead of the resourceVersion, which changes constantly during a rollout.
     { op: "test", path: "/spec/template", value: spec?.template },
     { op: "replace", path: "/spec/template", value: revision.template },
     { op: "add", path: "/metadata/annotations", value: { ...metadata.annotations, [CHANGE_CAUSE]: revision.cause } },

@@ -54,7 +54,7 @@ export async function rowsOf(
   ];
 }
 
-/** Only the server has the columns of custom resources. */
+/** Requests a table from the server, since only the server has the columns of custom resources. */
 async function serverTable(client: ApiClient, resource: ResourceType, objects: readonly KubeObject[]): Promise<Table> {
   const first = objects[0]?.metadata;
   const namespace = objects.every(({ metadata }) => metadata.namespace === first?.namespace)

@@ -21,7 +21,7 @@ export async function* packArchive(source: string, name: string, warn: (text: st
       await pipeline(createReadStream(path), archive.entry({ ...header, size: stats.size }) as unknown as Writable);
     } else if (stats.isSymbolicLink()) archive.entry({ ...header, type: "symlink", linkname: await readlink(path) });
     else if (stats.isDirectory()) {
-      // An entry for "." would change the owner and mode of the destination folder.
+      // Skip ".": its entry would change the owner and mode of the destination folder.
       if (entry !== ".") archive.entry({ ...header, type: "directory" });
       for (const child of await readdir(path))
         await add(join(path, child), join(entry, child), lstatSync(join(path, child)));

@@ -54,7 +54,7 @@ export async function printLogs(request: LogRequest, refs: readonly ContainerRef
       const { value } = await log.lines.next();
       if (value !== undefined) heads.set(log, value);
     } catch (thrown) {
-      // One of several pods may have been deleted since it was listed.
+      // With several pods, ignore those that were deleted after they were listed.
       if (refs.length === 1 || !hasCode(thrown, "NotFound")) failures.push(thrown);
     }
   };
@@ -139,7 +139,7 @@ export class LogFollower {
         }
         tail.finished = instance;
       } catch (thrown) {
-        // The node removes a container before the API reports it.
+        // The node may have removed the container before the API reflects that.
         if (hasCode(thrown, "NotFound") || hasCode(thrown, "BadRequest")) tail.finished = instance;
         else if (!isTransient(thrown) || (this.isFinite && failures === MAX_FAILURES)) throw thrown;
         const { name, deletionTimestamp } = tail.ref.pod.metadata;

@@ -34,7 +34,7 @@ export function oneOffPod(target: Target, services: readonly Service[]): Pod {
   const main = defaultContainer(template);
   const container: Container = spec.containers.find((one) => one.name === main)!;
   for (const field of ["ports", "livenessProbe", "readinessProbe", "startupProbe"] as const) delete container[field];
-  // NetworkPolicies need the labels. Drop only those by which the pod would be adopted or receive traffic.
+  // Keep the labels for NetworkPolicies. Drop only those that would get the pod adopted or send it traffic.
   const given = template.metadata?.labels ?? {};
   const selectors = [
     ...(["Deployment", "StatefulSet"].includes(target.resource.kind) ? [] : [selector]),
@@ -93,7 +93,7 @@ export async function attachToNew(
     await printLog(false);
     await relay(channels, streams).catch(unlessExited);
   } else {
-    // Only the log contains the output from before the connection.
+    // Read the output from the log, which also has what was written before the attach.
     const output = printLog(true);
     const input = channels && relay(channels, { ...streams, stdout() {}, stderr() {} }).catch(unlessExited);
     await Promise.race([output, Promise.all([output, input])]);

@@ -39,7 +39,7 @@ export interface DeployOptions extends PlanOptions {
   readonly cause: string;
 }
 
-/** Most programs with a wrong command or setting exit within this time. */
+/** How long services must stay ready. Most misconfigured programs exit within this time. */
 const SETTLE_MS = 2_000;
 
 /** Builds the images of a project and returns its application. Without `build` the last built images are used. */

@@ -83,7 +83,7 @@ export async function recordRevision(
   const content = gzipSync(JSON.stringify(next));
   if (content.length > MAX_SECRET_BYTES) {
     progress.note(`warning: ${application.name} is too large for its history, so tri rollback is not available`);
-    // With a gap in the history, a rollback would skip a version.
+    // Delete the whole history: with a gap in it, a rollback would skip a version.
     await deleteRevisions(client, application.name, history);
     return imagesOnlyIn(history, [next]);
   }

@@ -23,7 +23,7 @@ export async function removeApplication(
   if (members.length === 0) return progress.note(`there is no application "${name}"`);
   const kept = volumes ? [] : members.filter(isVolume);
   const targets = members.filter((one) => !kept.includes(one));
-  // Pods must be gone on return, or the next `up` could start a second database on the same volume.
+  // Delete in the foreground, or the next `up` could start a second database on the same volume.
   const propagationPolicy = deletion.propagationPolicy === "Orphan" ? "Orphan" : "Foreground";
   await deleteTargets(client, targets, { ...deletion, propagationPolicy });
   for (const { object } of kept) progress.note(`volume ${object.metadata.name} is kept; --volumes deletes it`);

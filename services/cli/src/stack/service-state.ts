@@ -122,7 +122,7 @@ function diagnoseContainer({ state, lastState, restartCount }: ContainerStatus):
   const exit = state?.terminated ?? (reason === "CrashLoopBackOff" ? lastState?.terminated : undefined);
   if (exit === undefined) return { phase: "starting", status: message === "" ? "Starting" : `Starting: ${message}` };
   const cause = exit.reason === "OOMKilled" ? "out of memory" : exit.message;
-  // The reason is unknown for containers that were lost with their node.
+  // Containers that were lost with their node have an unknown reason and do not indicate a crash loop.
   const isLoop = restartCount > 0 && !exit.reason?.endsWith("Unknown");
   return {
     phase: "failing",

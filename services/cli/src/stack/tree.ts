@@ -49,7 +49,7 @@ export function createTree(screen: Screen = process.stderr, mode = progressMode(
   return {
     update(rows) {
       if (mode !== "tty") return printChanges(rows);
-      // Lines that wrap or scroll off the screen cannot be erased.
+      // Clip to the screen, because lines that wrap or scroll off cannot be erased.
       draw(formatTree(rows, paint, (screen.columns || 80) - 1).slice(0, (screen.rows || 24) - 1));
     },
     finish: (rows) => (mode === "json" ? printChanges(rows) : draw(formatTree(rows, paint, Infinity))),

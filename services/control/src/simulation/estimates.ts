@@ -20,7 +20,7 @@ export function estimateFrom(pods: readonly Pod[], nowMs: number, jobMs: number)
   const byTemplate = Map.groupBy(running, templateOf);
   const observed = new Map<string, number | undefined>();
   for (const [key, group] of Map.groupBy(running, programOf)) {
-    // After a restart, the condition no longer shows the first start.
+    // Skip pods that have restarted: their condition no longer shows the first start.
     const times = group
       .filter((pod) => isPodReady(pod) && !hasFailed(pod))
       .map((pod) => Math.max(MIN_START_MS, timeOf(pod, "ContainersReady") - timeOf(pod, "PodScheduled")))

@@ -29,7 +29,9 @@ import { VirtualTime } from "./virtual-time.ts";
 
 /** Time for the elections and the first heartbeats. */
 const WARM_UP_MS = 4000;
-/** The cluster has settled after this long without a change. Longer than the fixed waits of controllers and drains. */
+/**
+ * The cluster counts as settled after this long without a change. Exceeds the fixed delays of controllers and drains.
+ */
 const QUIET_SECONDS = 90;
 const MAX_SECONDS = 3600;
 /** Assumed duration of an applied Job, for which other pods may wait. Jobs that are only moved keep running. */
@@ -161,7 +163,9 @@ function isSimulated(apiVersion: string, kind: string): boolean {
   return resource !== undefined && FORECAST_RESOURCES.includes(resource);
 }
 
-/** Moves owners that were not copied to an unknown API group, so that the garbage collector keeps their dependents. */
+/**
+ * Rewrites references to unsimulated owners to an unknown API group, so that the garbage collector keeps the object.
+ */
 function withExternalOwners(object: KubeObject): KubeObject {
   const ownerReferences = object.metadata.ownerReferences?.map((owner) =>
     isSimulated(owner.apiVersion, owner.kind) ? owner : { ...owner, apiVersion: "external.trireme.dev/v1" },

@@ -67,7 +67,7 @@ export class PodHistory {
     return (this.clock.monotonic() - this.startMs) / 1000;
   }
 
-  /** Pairs ended and started pods: by name, as for StatefulSets, and otherwise in order. */
+  /** Pairs each terminated pod with its replacement: by name, as for StatefulSets, and otherwise in order. */
   moves(): Forecast["moves"] {
     return this.sorted().flatMap(({ namespace, workload, ended, started }) => {
       const rest = new Map(Array.from(started.values(), (one) => [one.pod.metadata.name, one]));

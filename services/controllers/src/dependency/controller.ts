@@ -45,7 +45,7 @@ export class DependencyController implements ReconcilerSpec {
       workloads: [...deployments.list(namespace), ...statefulSets.list(namespace)],
     });
     if (decision.type === "wait") return this.report(pod, decision.message);
-    // A cache that is older than the pod may still hold the completed migration of the previous version.
+    // A cache that is older than the pod may still hold the previous version's completed migration Job.
     const isStale = [jobs, deployments, statefulSets].some(
       (one) => one.revision < Number(pod.metadata.resourceVersion),
     );

@@ -36,7 +36,7 @@ export function decideGate(pod: Pod, state: DependencyState): GateDecision {
   return { type: "wait", message: `Waiting for ${list.join(", ")}` };
 }
 
-/** One replica is enough, so that a degraded service does not block the replacement of its clients' pods. */
+/** Whether a dependency is met. One replica is enough, so that a degraded service does not block its clients' pods. */
 function isMet({ service, condition }: Dependency, state: DependencyState, replaces: boolean): boolean {
   const belongs = ({ metadata }: KubeObject): boolean =>
     metadata.labels?.[NAME_LABEL] === service && metadata.deletionTimestamp === undefined;

@@ -16,7 +16,7 @@ export function rollbackTarget(
 ): ReplicaSet | undefined {
   const { annotations = {} } = deployment.metadata;
   if (annotations[AUTO_ROLLBACK] !== "true" || deployment.spec.paused === true) return undefined;
-  // The failure must be stored first, so that clients that wait for the rollout report it.
+  // Wait until the failure is stored, so that clients that wait for the rollout report it.
   if (!hasTimedOut(deployment.status) || !hasTimedOut(status) || isProgressStale(status, newSet)) return undefined;
   const stable = annotations[STABLE_REPLICA_SET];
   // A rollback is never rolled back: two broken templates would alternate forever.
@@ -47,7 +47,7 @@ export function rolledBack(deployment: Deployment, target: ReplicaSet): Deployme
 /** Whether `newSet` must be recorded as the target of later rollbacks. */
 export function becameStable(deployment: Deployment, status: DeploymentStatus, newSet: ReplicaSet): boolean {
   const { [AUTO_ROLLBACK]: enabled, [STABLE_REPLICA_SET]: stable } = deployment.metadata.annotations ?? {};
-  // An existing record is kept current while rollbacks are disabled, since they may be enabled again.
+  // Keep an existing record up to date while rollbacks are disabled, since they may be enabled again.
   if (enabled !== "true" && stable === undefined) return false;
   return stable !== newSet.metadata.name && replicasOf(deployment) > 0 && isComplete(deployment, status);
 }

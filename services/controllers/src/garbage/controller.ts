@@ -127,7 +127,7 @@ export class GarbageCollector implements ReconcilerSpec {
     const found = new Map(this.dependentsOf(object).map((dependent) => [dependent.object, dependent.resource]));
     const circular = isWaiting(object) ? this.waitingOwners(object) : new Set<KubeObject>();
     for (const action of decideGarbage({ object, owners, dependents: [...found.keys()], circular })) {
-      // A dependent that is not cached yet would be collected instead of orphaned.
+      // Require fresh caches: a dependent that is not cached yet would be collected instead of orphaned.
       const endsOrphaning = action.type === "dropFinalizer" && action.finalizer === ORPHAN;
       if (endsOrphaning && !this.freshness.allows(key, this.cachesBehind(object))) return;
       await this.act(resource, object, action, found);
@@ -138,7 +138,7 @@ export class GarbageCollector implements ReconcilerSpec {
   /** Returns the caches that may lack dependents that were created before the owner's deletion. */
   private cachesBehind(owner: KubeObject): CachedResource[] {
     const { namespace } = owner.metadata;
-    // A custom resource that cannot be listed must not block all deletions.
+    // Skip unsynced informers, so that a custom resource that cannot be listed does not block all deletions.
     return [...this.all()]
       .filter(({ informer }) => informer.hasSynced && informer.revision < revisionOf(owner))
       .filter(({ resource }) => resource.namespaced || namespace === undefined)

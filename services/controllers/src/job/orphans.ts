@@ -37,7 +37,7 @@ export class OrphanedJobPods implements ReconcilerSpec {
     if (pod === undefined || !this.isOrphan(pod)) return;
     const owner = controllerOf(pod);
     if (owner !== undefined) {
-      // The Job may be too new for the cache.
+      // Do a live read: the Job may not be cached yet.
       const live = await ignoring("NotFound", client.resource<Job>(JOBS, namespace).get(owner.name));
       if (live?.metadata.uid === owner.uid) return;
     }

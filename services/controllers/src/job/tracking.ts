@@ -113,7 +113,7 @@ function resultOf(job: Job, pod: Pod): "succeeded" | "failed" | "pending" | "irr
   if (phase === "Succeeded" && !(isDeleted && target !== undefined)) return "succeeded";
   if (target === "SuccessCriteriaMet" && (isDeleted || phase !== "Failed")) return "irrelevant";
   if (phase === "Failed" || (target === "FailureTarget" && isTracked(pod))) return "failed";
-  // No agent reports a final phase for a pod that was deleted by force or before it was scheduled.
+  // Count a pod as failed if it was force-deleted or never scheduled: no agent will report its final phase.
   return isDeleted && (!waitsForTermination(job) || deletionGracePeriodSeconds === 0) ? "failed" : "pending";
 }
 

@@ -103,7 +103,7 @@ export class NodeController implements ReconcilerSpec {
         // Reconcile the node when a pod is bound to it, in case the node is tainted or does not exist.
         const node = object.spec.nodeName ?? "";
         if (node === "") return;
-        // On a node that is not ready, other changes matter too: the node may be out of service.
+        // If the node is not ready, enqueue it on any pod change: it may be out of service.
         const known = this.context.caches.nodes.get("", node);
         if (old?.spec.nodeName !== node || (known !== undefined && !isNodeReady(known))) enqueue(`/${node}`);
       }),
@@ -163,7 +163,7 @@ export class NodeController implements ReconcilerSpec {
     // Throw only now, so that a failed status update does not prevent evictions.
     if (failure !== undefined) throw failure;
     if (decision.requeueAfterMs === undefined) return;
-    // The grace period becomes shorter with a node's first heartbeat, which does not enqueue the node.
+    // Cap the delay: a node's first heartbeat shortens its grace period but does not enqueue the node.
     return { requeueAfterMs: Math.min(Math.ceil(decision.requeueAfterMs), HEARTBEAT_GRACE_MS) };
   }
 
