@@ -1,5 +1,6 @@
 import { type Clock, TriremeError } from "@trireme/base";
-import type { ClientRequest, IncomingMessage } from "node:http";
+import type { EventEmitter } from "node:events";
+import { constants } from "node:http2";
 import { type Agent, request as httpsRequest } from "node:https";
 import { isIP } from "node:net";
 import {
@@ -8,9 +9,11 @@ import {
   type SecureContext,
   type TLSSocket,
   checkServerIdentity,
+  connect,
   createSecureContext,
 } from "node:tls";
 import { type ConnectionRequest, Handshakes, LimitedAgent } from "./handshakes.ts";
+import { Multiplexer, type Response, responseOf } from "./multiplexer.ts";
 import type { ClientTiming } from "./timing.ts";
 
 /** PEM-encoded client certificate, client key and server CA. */
@@ -35,7 +38,7 @@ export interface Outgoing {
 
 /** A request in flight. */
 export interface OpenedRequest {
-  readonly response: Promise<IncomingMessage>;
+  readonly response: Promise<Response>;
   /** Cancels the request. Rejects `response` with `reason` or, if it has already resolved, fails the body stream. */
   abort(reason: Error): void;
   /** Returns the abort reason, or undefined if the request was not aborted. */
@@ -67,8 +70,7 @@ const TCP_KEEPALIVE_MS = 5000;
 
 /**
  * Manages the connections to one apiserver and tracks its health. If the server sends nothing while requests are in
- * flight, it is probed with `/livez` on a separate connection. A partitioned server sends no RST, so TCP alone would
- * take minutes to detect the failure.
+ * flight, it is probed. A partitioned server sends no RST, so TCP alone would take minutes to detect the failure.
  */
 export class ApiServer {
   readonly address: string;
@@ -78,10 +80,7 @@ export class ApiServer {
   /** Parsed once per certificate, not for each connection. */
   private secureContext: SecureContext;
   private certificate: ClientTls["cert"];
-  /**
-   * Latest TLS session ticket. Resumption matters when the bus is down, because every informer then opens a separate
-   * connection for its watch.
-   */
+  /** Latest TLS session ticket. Resuming a session takes half the CPU time of a full handshake. */
   private session: Buffer | undefined;
   private readonly timing: ClientTiming;
   private readonly clock: Clock;
@@ -93,6 +92,7 @@ export class ApiServer {
   private pooled: Agent;
   /** Dedicated agent for probes, so that they do not queue behind other requests. */
   private probing: Agent;
+  private readonly multiplexer: Multiplexer | undefined;
   private readonly active = new Set<(reason: Error) => void>();
   private lastActivity = 0;
   private failedProbes = 0;
@@ -108,7 +108,7 @@ export class ApiServer {
     tls: ClientTls,
     timing: ClientTiming,
     clock: Clock,
-    { onDead, isReplaceable }: { onDead: () => void; isReplaceable: () => Promise<boolean> },
+    { onDead, isReplaceable, http2 }: { onDead: () => void; isReplaceable: () => Promise<boolean>; http2: boolean },
   ) {
     const at = address.lastIndexOf(":");
     this.address = address;
@@ -127,15 +127,50 @@ export class ApiServer {
     this.connectMs = timing.connectMs;
     this.pooled = this.createAgent(true);
     this.probing = this.createAgent(true);
+    this.multiplexer = http2 ? new Multiplexer(address, () => this.dialHttp2()) : undefined;
   }
 
-  /** Sends a request. If `exclusive` is set, it gets a dedicated connection (used for watches). */
-  open(outgoing: Outgoing, exclusive: boolean): OpenedRequest {
+  /** Sends a request. `isLongRunning` keeps a watch or a log from occupying a pooled HTTP/1.1 connection. */
+  open(outgoing: Outgoing, isLongRunning: boolean): OpenedRequest {
     this.reloadIdentity();
+    const multiplexer = outgoing.method === "GET" ? this.multiplexer : undefined;
+    return multiplexer ? this.openStream(multiplexer, outgoing) : this.openRequest(outgoing, isLongRunning);
+  }
+
+  private openStream(multiplexer: Multiplexer, { path, headers }: Outgoing): OpenedRequest {
+    const { promise: response, resolve, reject } = Promise.withResolvers<Response>();
+    const stream = multiplexer.get(path, headers);
+    const sentAt = this.clock.monotonic();
+    let message: Response | undefined;
+    let aborted: Error | undefined;
+    const fail = (err: Error): void => {
+      const cause = aborted ?? (err.cause instanceof Error ? err.cause : err);
+      reject(new ExchangeError(`${this.address}: ${cause.message}`, !stream.pending, cause));
+    };
+    const abort = (reason: Error): void => {
+      aborted ??= reason;
+      // The connection may be broken, so the next attempt must not depend on it.
+      if (message === undefined && this.clock.monotonic() - sentAt > this.timing.silenceMs) multiplexer.retire();
+      // Destroy the stream as well, since it closes only after its reset has been written.
+      stream.close(constants.NGHTTP2_CANCEL);
+      stream.destroy();
+      message?.destroy();
+    };
+    this.track(stream, abort);
+    stream.once("response", (received) => {
+      this.onActivity();
+      message = responseOf(stream, received);
+      resolve(message);
+    });
+    stream.on("error", fail);
+    stream.once("close", () => fail(new Error("connection closed")));
+    return { response, abort, aborted: () => aborted, onActivity: () => this.onActivity() };
+  }
+
+  private openRequest(outgoing: Outgoing, exclusive: boolean): OpenedRequest {
     let sent = false;
-    let cancelConnect: (() => void) | undefined;
     const agent = exclusive ? this.createAgent(false) : this.pooled;
-    const { promise: response, resolve, reject } = Promise.withResolvers<IncomingMessage>();
+    const { promise: response, resolve, reject } = Promise.withResolvers<Response>();
     let aborted: Error | undefined;
     const connection: ConnectionRequest = { isWaiting: () => aborted === undefined };
     const req = httpsRequest({
@@ -149,7 +184,6 @@ export class ApiServer {
       ...this.tlsOptions(),
     });
     const fail = (err: Error): void => {
-      cancelConnect?.();
       const cause = aborted ?? err;
       reject(new ExchangeError(`${this.address}: ${cause.message}`, sent, cause));
     };
@@ -166,26 +200,13 @@ export class ApiServer {
         sent = true;
         return;
       }
-      const limitMs = this.connectMs;
-      cancelConnect = this.clock.after(limitMs, () => {
-        // Double the timeout only once for concurrent attempts.
-        if (limitMs === this.connectMs) this.connectMs = Math.min(2 * limitMs, this.timing.requestMs);
-        abort(new Error(`no connection within ${limitMs} ms`));
-      });
-      const { certificate } = this;
-      (socket as TLSSocket).on("session", (session) => {
-        if (certificate === this.certificate) this.session = session;
-      });
-      socket.once("secureConnect", () => {
-        sent = true;
-        this.connectMs = Math.max(this.connectMs / 2, this.timing.connectMs);
-        cancelConnect?.();
-      });
+      this.followHandshake(socket as TLSSocket, abort);
+      socket.once("secureConnect", () => (sent = true));
     });
     req.once("response", (message) => {
       this.onActivity();
       // The body's consumer handles errors. This listener prevents an uncaught error after the consumer detaches.
-      message.on("error", () => cancelConnect?.());
+      message.on("error", () => undefined);
       resolve(message);
     });
     req.on("error", fail);
@@ -195,6 +216,42 @@ export class ApiServer {
     });
     req.end(outgoing.body);
     return { response, abort, aborted: () => aborted, onActivity: () => this.onActivity() };
+  }
+
+  private dialHttp2(): TLSSocket {
+    const socket = connect({ host: this.host, port: this.port, ALPNProtocols: ["h2"], ...this.connectionOptions() });
+    socket.setKeepAlive(true, TCP_KEEPALIVE_MS);
+    this.followHandshake(socket, (reason) => socket.destroy(reason));
+    return socket;
+  }
+
+  /** Calls `onTimeout` if a new connection is not established in time, and saves its session tickets. */
+  private followHandshake(socket: TLSSocket, onTimeout: (reason: Error) => void): void {
+    const { certificate, connectMs: limitMs } = this;
+    const cancel = this.clock.after(limitMs, () => {
+      // Double the timeout only once for concurrent attempts.
+      if (limitMs === this.connectMs) this.connectMs = Math.min(2 * limitMs, this.timing.requestMs);
+      onTimeout(new Error(`no connection within ${limitMs} ms`));
+    });
+    socket.on("session", (session) => {
+      if (certificate === this.certificate) this.session = session;
+    });
+    socket.once("close", cancel);
+    socket.once("secureConnect", () => {
+      this.connectMs = Math.max(this.connectMs / 2, this.timing.connectMs);
+      cancel();
+    });
+  }
+
+  /** Returns whether the server answers a PING in time, or else `/livez`, which costs several times as much. */
+  private async isAlive(): Promise<boolean> {
+    const pong = this.multiplexer?.ping();
+    if (pong === undefined) return this.probe("/livez");
+    const timeout = Promise.withResolvers<boolean>();
+    const cancel = this.clock.after(this.timing.probeMs, () => timeout.resolve(false));
+    const isAnswered = await Promise.race([pong, timeout.promise]).finally(cancel);
+    if (!isAnswered) this.multiplexer?.retire();
+    return isAnswered;
   }
 
   /** Returns whether `/livez` or `/readyz` returns 200 in time. */
@@ -240,6 +297,7 @@ export class ApiServer {
     for (const abort of [...this.active]) abort(reason);
     this.pooled.destroy();
     this.probing.destroy();
+    this.multiplexer?.close();
   }
 
   /**
@@ -251,6 +309,7 @@ export class ApiServer {
     this.certificate = this.tls.cert;
     this.secureContext = secureContextOf(this.tls);
     this.session = undefined;
+    this.multiplexer?.retire();
     for (const agent of [this.pooled, this.probing]) {
       for (const sockets of Object.values(agent.freeSockets)) for (const socket of sockets ?? []) socket.destroy();
     }
@@ -282,7 +341,7 @@ export class ApiServer {
     });
   }
 
-  private track(req: ClientRequest, abort: (reason: Error) => void): void {
+  private track(req: EventEmitter, abort: (reason: Error) => void): void {
     if (this.active.size === 0) this.onActivity();
     this.active.add(abort);
     this.scheduleCheck();
@@ -314,7 +373,7 @@ export class ApiServer {
     const before = this.lastActivity;
     if (!this.isProbing && this.clock.monotonic() - before >= this.timing.silenceMs) {
       this.isProbing = true;
-      const alive = await this.probe("/livez");
+      const alive = await this.isAlive();
       this.isProbing = false;
       if (alive) this.onActivity();
       else if (this.lastActivity === before) this.failedProbes += 1;
@@ -334,6 +393,7 @@ export class ApiServer {
     this.onDead();
     for (const abort of [...this.active]) abort(new Error("server is not responding"));
     old.destroy();
+    this.multiplexer?.close();
   }
 }
 

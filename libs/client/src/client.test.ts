@@ -2,7 +2,7 @@ import { ManualClock } from "@trireme/base";
 import { type KeyPair, createCa, issue } from "@trireme/pki";
 import { spawnSync } from "node:child_process";
 import type { IncomingMessage, ServerResponse } from "node:http";
-import { createServer } from "node:https";
+import { createSecureServer } from "node:http2";
 import { type AddressInfo, type Socket, connect, createServer as createTcpServer } from "node:net";
 import { join } from "node:path";
 import type { TLSSocket } from "node:tls";
@@ -66,7 +66,8 @@ function json(res: ServerResponse, status: number, body: unknown): void {
 
 async function startServer(port = 0, pair = tls.server): Promise<FakeServer> {
   const seen: string[] = [];
-  const inner = createServer({ ...pair, ca: tls.ca, requestCert: true, rejectUnauthorized: true }, (req, res) => {
+  const options = { ...pair, ca: tls.ca, requestCert: true, rejectUnauthorized: true, allowHTTP1: true };
+  const inner = createSecureServer(options).on("request", (req: IncomingMessage, res: ServerResponse) => {
     const user = (req.socket as TLSSocket).getPeerCertificate().subject.CN;
     const chunks: Buffer[] = [];
     req.on("data", (chunk: Buffer) => chunks.push(chunk));
@@ -105,7 +106,6 @@ async function startServer(port = 0, pair = tls.server): Promise<FakeServer> {
     stop() {
       outer.close();
       inner.close();
-      inner.closeAllConnections();
       for (const socket of sockets) socket.destroy();
     },
   };
@@ -126,6 +126,11 @@ function clientOf(servers: readonly string[], extra: Partial<ClientOptions> = {}
   cleanups.push(() => client.close());
   return client;
 }
+
+const clientsWith =
+  (common: Partial<ClientOptions>): typeof clientOf =>
+  (servers, extra) =>
+    clientOf(servers, { ...common, ...extra });
 
 async function until(condition: () => boolean): Promise<void> {
   while (!condition()) await new Promise((resolve) => setTimeout(resolve, 2));
@@ -233,52 +238,92 @@ it("resumes TLS sessions, with the same user", async () => {
   expect(server.seen[0]).not.toContain("undefined");
 });
 
-it("uses new connections after a renewal of its certificate, and completes requests in flight", async () => {
-  const ca = await createCa("renewing CA");
-  const pair = await issue({ ca, cn: "api", sans: ["127.0.0.1"], server: true });
-  const users: string[] = [];
-  let finish = (): void => {};
-  const server = createServer({ ...pair, ca: ca.cert, requestCert: true, rejectUnauthorized: true }, (req, res) => {
-    // On a busy machine the client may probe the server's health.
-    if (!req.url!.startsWith("/api/")) return json(res, 200, {});
-    users.push(String((req.socket as TLSSocket).getPeerCertificate().subject.CN));
-    if (users.length === 2) finish = () => json(res, 200, { metadata: { name: "slow" } });
-    else json(res, 200, { metadata: {} });
+describe("HTTP/2", () => {
+  it("shares connections among watches, and opens another before the server's limit of streams", async () => {
+    const server = await startServer();
+    const ports: (number | undefined)[] = [];
+    server.handle = (req, res) => {
+      ports.push(req.socket.remotePort);
+      res.writeHead(200).write("\n");
+    };
+    const timing = { silenceMs: 60_000, connectMs: 60_000, requestMs: 60_000 };
+    const pods = clientOf([server.address], { http2: true, timing }).resource(PODS);
+    const stop = new AbortController();
+    const watch = () => pods.watch({ resourceVersion: "1", signal: AbortSignal.any([stop.signal]) }, () => {});
+    const watches = Array.from({ length: 300 }, watch);
+    await until(() => ports.length === watches.length);
+    stop.abort();
+    await Promise.all(watches);
+    expect(new Set(ports).size).toBe(2);
   });
-  await new Promise<void>((resolve) => void server.listen(0, "127.0.0.1", resolve));
-  cleanups.push(() => {
-    server.close();
-    server.closeAllConnections();
+
+  it("reports a response that a lost connection has truncated", async () => {
+    const server = await startServer();
+    server.handle = (_, res) => void res.writeHead(200).write("\n");
+    const onOpen = (): void => server.stop();
+    const watch = clientOf([server.address], { http2: true })
+      .resource(PODS)
+      .watch({ resourceVersion: "1", onOpen }, () => {});
+    await expect(watch).rejects.toMatchObject({ code: "ServiceUnavailable" });
   });
-  let identity = { ca: ca.cert, ...(await issue({ ca, cn: "before", client: true })) };
-  const live = {
-    get ca() {
-      return identity.ca;
-    },
-    get cert() {
-      return identity.cert;
-    },
-    get key() {
-      return identity.key;
-    },
-  };
-  const servers = [`127.0.0.1:${(server.address() as AddressInfo).port}`];
-  const client = createApiClient({ servers, tls: live, userAgent: "test", timing: TIMING, clock });
-  cleanups.push(() => client.close());
-  const pods = client.resource(PODS, "ns");
-  await pods.get("a");
-  const slow = pods.get("slow");
-  await until(() => users.length === 2);
-  identity = { ca: ca.cert, ...(await issue({ ca, cn: "after", client: true })) };
-  await pods.get("b");
-  await pods.get("c");
-  finish();
-  expect(await slow).toMatchObject({ metadata: { name: "slow" } });
-  await pods.get("d");
-  expect(users).toEqual(["before", "before", "after", "after", "after"]);
+
+  it("reads a response that is larger than the flow control windows", async () => {
+    const server = await startServer();
+    server.handle = (_, res) => void res.writeHead(200).end(Buffer.alloc(6_000_000));
+    const client = clientOf([server.address], { http2: true, timing: { silenceMs: 60_000, requestMs: 60_000 } });
+    expect((await client.raw("GET", "/large")).body.length).toBe(6_000_000);
+  });
 });
 
-describe("failover", () => {
+it.each([{}, { http2: true }] as const)(
+  "uses a renewed certificate and completes requests in flight, with %j",
+  async (protocol) => {
+    const ca = await createCa("renewing CA");
+    const pair = await issue({ ca, cn: "api", sans: ["127.0.0.1"], server: true });
+    const users: string[] = [];
+    let finish = (): void => {};
+    const options = { ...pair, ca: ca.cert, requestCert: true, rejectUnauthorized: true, allowHTTP1: true };
+    const server = createSecureServer(options).on("request", (req: IncomingMessage, res: ServerResponse) => {
+      // On a busy machine the client may probe the server's health.
+      if (!req.url!.startsWith("/api/")) return json(res, 200, {});
+      users.push(String((req.socket as TLSSocket).getPeerCertificate().subject.CN));
+      if (users.length === 2) finish = () => json(res, 200, { metadata: { name: "slow" } });
+      else json(res, 200, { metadata: {} });
+    });
+    await new Promise<void>((resolve) => void server.listen(0, "127.0.0.1", resolve));
+    cleanups.push(() => server.close());
+    let identity = { ca: ca.cert, ...(await issue({ ca, cn: "before", client: true })) };
+    const live = {
+      get ca() {
+        return identity.ca;
+      },
+      get cert() {
+        return identity.cert;
+      },
+      get key() {
+        return identity.key;
+      },
+    };
+    const servers = [`127.0.0.1:${(server.address() as AddressInfo).port}`];
+    const client = createApiClient({ servers, tls: live, userAgent: "test", timing: TIMING, clock, ...protocol });
+    cleanups.push(() => client.close());
+    const pods = client.resource(PODS, "ns");
+    await pods.get("a");
+    const slow = pods.get("slow");
+    await until(() => users.length === 2);
+    identity = { ca: ca.cert, ...(await issue({ ca, cn: "after", client: true })) };
+    await pods.get("b");
+    await pods.get("c");
+    finish();
+    expect(await slow).toMatchObject({ metadata: { name: "slow" } });
+    await pods.get("d");
+    expect(users).toEqual(["before", "before", "after", "after", "after"]);
+  },
+);
+
+describe.each([{}, { http2: true }] as const)("failover with %j", (protocol) => {
+  const clientOf = clientsWith(protocol);
+
   it("skips servers that refuse connections, and returns to the first one when it is ready", async () => {
     const first = await refusing();
     const second = await startServer();
@@ -339,13 +384,13 @@ describe("failover", () => {
     a.handle = (req, res) => {
       if (req.url?.includes("watch=true") !== true) return json(res, 200, { metadata: { name: a.address } });
       open += 1;
-      res.writeHead(200).flushHeaders();
+      res.writeHead(200).write("\n");
     };
     const client = clientOf([a.address, b.address]);
     const pods = client.resource(PODS, "ns");
     const watch = pods.watch({ resourceVersion: "1" }, () => {});
     const failed = expect(watch).rejects.toMatchObject({ code: "ServiceUnavailable" });
-    await pods.get("x");
+    await pods.create({ metadata: { name: "w" } });
     await until(() => open === 1);
     a.cut();
     const write = expect(pods.create({ metadata: { name: "x" } })).rejects.toMatchObject({ code: "Unknown" });
@@ -436,7 +481,8 @@ describe("failover", () => {
   });
 });
 
-describe("watch", () => {
+describe.each([{}, { http2: true }] as const)("watch with %j", (protocol) => {
+  const clientOf = clientsWith(protocol);
   const event = (type: string, name: string): string => JSON.stringify({ type, object: { metadata: { name } } });
 
   it("parses events across chunk boundaries until the server ends the watch", async () => {
@@ -486,7 +532,7 @@ describe("watch", () => {
 
   it("times out if a live server sends nothing", async () => {
     const server = await startServer();
-    server.handle = (_, res) => res.writeHead(200).flushHeaders();
+    server.handle = (_, res) => res.writeHead(200).write("\n");
     const client = clientOf([server.address], { timing: { ...TIMING, watchSilenceMs: 50 } });
     const watch = client.resource(PODS).watch({ resourceVersion: "5" }, () => {});
     await expect(watch).rejects.toMatchObject({ code: "ServiceUnavailable" });

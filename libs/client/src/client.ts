@@ -144,10 +144,7 @@ function createResourceClient<T extends ApiObject>(
         continue: options.continue,
       });
       const path = collectionPath(resource, namespace) + query;
-      const send = () => json("GET", path, signal === undefined ? {} : { signal });
-      // Bypass the queue for namespaced lists: they are usually part of a reconcile, which must not wait.
-      const queue = namespace === undefined ? transport.lists : undefined;
-      return toApiList((await (queue?.run(send) ?? send())) as ListBody<T>);
+      return toApiList((await json("GET", path, signal === undefined ? {} : { signal })) as ListBody<T>);
     },
     create: async (object) =>
       (await json("POST", collectionPath(resource, namespace ?? object.metadata.namespace), { body: object })) as T,

@@ -1,9 +1,8 @@
 import { type Clock, TriremeError, sleep, systemClock } from "@trireme/base";
 import { type Logger, type Registry, silentLogger } from "@trireme/telemetry";
-import type { IncomingMessage } from "node:http";
 import { ApiServer, type ClientTls, ExchangeError, type OpenedRequest, type Outgoing } from "./api-server.ts";
-import { ListQueue } from "./list-queue.ts";
 import { type ClientMetrics, clientMetrics } from "./metrics.ts";
+import type { Response } from "./multiplexer.ts";
 import { ServerPool } from "./server-pool.ts";
 import { type ClientTiming, DEFAULT_TIMING } from "./timing.ts";
 import type { RawResponse } from "./types.ts";
@@ -18,8 +17,8 @@ export type TransportOptions = ClientIdentity & {
   readonly registry?: Registry;
   readonly clock?: Clock;
   readonly timing?: Partial<ClientTiming>;
-  /** For clients with many informers; see {@link ListQueue}. */
-  readonly queueLists?: true;
+  /** Sends all reads and watches over one HTTP/2 connection per server. The servers must support HTTP/2. */
+  readonly http2?: true;
 };
 
 /** Maximum response size. A list of 10,000 pods is about 50 MB. */
@@ -35,7 +34,7 @@ const READS: ReadonlySet<string> = new Set(["GET", "HEAD"]);
 
 /** A response whose body has not been read. */
 export interface OpenResponse {
-  readonly message: IncomingMessage;
+  readonly message: Response;
   readonly opened: OpenedRequest;
   readonly address: string;
 }
@@ -44,7 +43,7 @@ export interface OpenResponse {
 export class Transport {
   readonly timing: ClientTiming;
   readonly clock: Clock;
-  readonly lists: ListQueue | undefined;
+  private readonly http2: boolean;
   private readonly pool: ServerPool;
   private readonly servers = new Map<string, ApiServer>();
   private readonly tls: ClientTls;
@@ -56,7 +55,7 @@ export class Transport {
   constructor(options: TransportOptions) {
     this.timing = { ...DEFAULT_TIMING, ...options.timing };
     this.clock = options.clock ?? systemClock;
-    this.lists = options.queueLists && new ListQueue(this.clock);
+    this.http2 = options.http2 ?? false;
     this.log = options.log ?? silentLogger;
     this.metrics = clientMetrics(options.registry);
     this.pool = new ServerPool(options.servers);
@@ -83,6 +82,7 @@ export class Transport {
     const server = new ApiServer(address, this.tls, this.timing, this.clock, {
       onDead: () => this.markDown(address, "not responding"),
       isReplaceable: () => this.isReplaceable(address),
+      http2: this.http2,
     });
     this.servers.set(address, server);
     return server;
@@ -117,7 +117,7 @@ export class Transport {
     });
   }
 
-  /** Opens a streaming response on a separate connection. The request timeout applies until its headers arrive. */
+  /** Opens a streaming response. The request timeout applies until its headers arrive. */
   async stream(outgoing: Outgoing, signal: AbortSignal | undefined): Promise<OpenResponse> {
     return this.withDeadline(this.timing.requestMs, signal, outgoing, (attempt) => this.open(outgoing, true, attempt));
   }
@@ -190,14 +190,14 @@ export class Transport {
   }
 
   /** Tries each server in turn until one returns a usable response. */
-  private async open(outgoing: Outgoing, exclusive: boolean, attempt: Attempt): Promise<OpenResponse> {
+  private async open(outgoing: Outgoing, isLongRunning: boolean, attempt: Attempt): Promise<OpenResponse> {
     const isRead = READS.has(outgoing.method);
     const problems: string[] = [];
     let last: ExchangeError | undefined;
     let unavailable: OpenResponse | undefined;
     for (const address of this.pool.order()) {
       const server = this.server(address);
-      const opened = server.open(outgoing, exclusive);
+      const opened = server.open(outgoing, isLongRunning);
       attempt.current = opened;
       attempt.server = address;
       if (attempt.stopped !== undefined) opened.abort(new Error(attempt.stopped));
@@ -263,7 +263,7 @@ interface Attempt {
 }
 
 /** Reads a response body. Connection failures are reported as an ExchangeError with `sent` set. */
-function readBody(message: IncomingMessage, opened: OpenedRequest): Promise<Buffer> {
+function readBody(message: Response, opened: OpenedRequest): Promise<Buffer> {
   return new Promise((resolve, reject) => {
     const chunks: Buffer[] = [];
     let bytes = 0;

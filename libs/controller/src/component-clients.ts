@@ -66,7 +66,14 @@ export function openComponentClients(
   });
   const registry = createRegistry();
   const servers = new ServerDirectory({ apiServers, natsUrls, file: serversFile, log });
-  const client = { servers: servers.apiServers, tls, userAgent: `trireme-${component}`, log, registry };
+  const client = {
+    servers: servers.apiServers,
+    tls,
+    userAgent: `trireme-${component}`,
+    http2: true,
+    log,
+    registry,
+  } as const;
   const leaseClient = createApiClient(client);
   const credentials = (): NatsCredentials => JSON.parse(read(`nats-creds/${component}.json`)) as NatsCredentials;
   const bus =
@@ -86,7 +93,7 @@ export function openComponentClients(
   return {
     identity: name,
     connect: (fence) => {
-      const created = createApiClient({ ...client, fence, queueLists: true });
+      const created = createApiClient({ ...client, fence });
       servers.addClient(created, apiServers);
       return created;
     },

@@ -69,6 +69,7 @@ export class Balancer {
       cert: readFileSync(config.certFile),
       key: readFileSync(config.keyFile),
       userAgent: "trireme-balancer",
+      http2: true,
     });
     directory.addClient(client, directory.apiServers);
     directory.onChange((listed) => this.setServers(listed));

@@ -46,7 +46,14 @@ export class ClusterDns {
       log.error("failed to reload certificate, keeping the previous one", { err });
     });
     const servers = new ServerDirectory({ apiServers, natsUrls, file, log });
-    const client = createApiClient({ servers: servers.apiServers, tls, userAgent: "dns/0.1.0", log, registry });
+    const client = createApiClient({
+      servers: servers.apiServers,
+      tls,
+      userAgent: "dns/0.1.0",
+      http2: true,
+      log,
+      registry,
+    });
     const credentials = join(pkiDir, "nats-creds", "dns.json");
     const bus = createNatsBus({
       servers: servers.natsUrls,

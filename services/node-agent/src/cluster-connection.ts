@@ -38,7 +38,7 @@ export class ClusterConnection {
       servers: this.servers.apiServers,
       tls,
       userAgent: "node-agent/0.1.0",
-      queueLists: true,
+      http2: true,
       log,
       registry,
     });
