@@ -6,7 +6,7 @@ export interface ObservedLease {
   readonly leaseDurationMs: number;
 }
 
-/** Leader election timing, as in client-go. */
+/** Leader election timing, as in client-go. A failed renewal is retried at once. */
 export interface ElectionTiming {
   /** Other candidates may acquire the Lease after observing no renewal for this long. */
   readonly leaseMs: number;
@@ -15,7 +15,8 @@ export interface ElectionTiming {
   readonly renewDeadlineMs: number;
 }
 
-export const ELECTION_TIMING: ElectionTiming = { leaseMs: 6000, renewMs: 1000, renewDeadlineMs: 5000 };
+/** A leader tolerates an outage of at least 4 s, and is replaced 5 to 7 s after it fails. */
+export const ELECTION_TIMING: ElectionTiming = { leaseMs: 7000, renewMs: 2000, renewDeadlineMs: 6000 };
 
 /** The next action of a candidate. */
 export type ElectionStep = "acquire" | "wait";

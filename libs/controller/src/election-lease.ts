@@ -1,3 +1,4 @@
+import { LEASES } from "@trireme/api";
 import { TriremeError, errorFrom } from "@trireme/base";
 import { type ApiClient, errorFromResponse } from "@trireme/client";
 
@@ -22,6 +23,8 @@ export interface LeasePort {
   create(lease: LeaseObject): Promise<LeaseObject>;
   /** Fails with `Conflict` unless the resourceVersion is current. */
   update(lease: LeaseObject): Promise<LeaseObject>;
+  /** Reports the versions after `lease`, and undefined for a deletion. Without this method, candidates poll. */
+  watch?(lease: LeaseObject, signal: AbortSignal, onChange: (current: LeaseObject | undefined) => void): Promise<void>;
 }
 
 /** Namespace for leader election Leases. */
@@ -60,5 +63,10 @@ export function leasesOf(client: ApiClient): LeasePort {
     },
     create: (lease) => call("POST", collection, lease),
     update: (lease) => call("PUT", `${collection}/${encodeURIComponent(lease.metadata.name)}`, lease),
+    watch({ metadata: { name, resourceVersion = "" } }, signal, onChange) {
+      const options = { resourceVersion, fieldSelector: `metadata.name=${name}`, allowBookmarks: false, signal };
+      const leases = client.resource<LeaseObject>(LEASES, ELECTION_NAMESPACE);
+      return leases.watch(options, ({ type, object }) => onChange(type === "DELETED" ? undefined : object));
+    },
   };
 }

@@ -10,12 +10,15 @@ class Leases {
   revision = 100;
   fence = 0;
   writes = 0;
+  reads = 0;
+  readonly watchers = new Set<(lease: LeaseObject) => void>();
 
   private store(lease: LeaseObject): LeaseObject {
     this.revision += 1;
     this.writes += 1;
     if (lease.spec.holderIdentity !== this.lease?.spec.holderIdentity) this.fence = this.revision;
     this.lease = { ...lease, metadata: { ...lease.metadata, resourceVersion: String(this.revision) } };
+    for (const watcher of this.watchers) watcher(this.lease);
     return this.lease;
   }
 
@@ -23,7 +26,19 @@ class Leases {
   port(): LeasePort & { broken: "no" | "fails" | "hangs" | "response lost" } {
     const port = {
       broken: "no" as "no" | "fails" | "hangs" | "response lost",
-      get: () => guard(() => this.lease, true),
+      get: () => {
+        this.reads += 1;
+        return guard(() => this.lease, true);
+      },
+      watch: (_: LeaseObject, signal: AbortSignal, onChange: (lease: LeaseObject) => void) => {
+        this.watchers.add(onChange);
+        return new Promise<void>((resolve) => {
+          signal.addEventListener("abort", () => {
+            this.watchers.delete(onChange);
+            resolve();
+          });
+        });
+      },
       create: (lease: LeaseObject) =>
         guard(() => {
           if (this.lease !== undefined) throw new TriremeError("AlreadyExists", "leases already exists");
@@ -115,8 +130,10 @@ describe("election", () => {
     expect([a.election.isLeader, b.election.isLeader, b.election.holder]).toEqual([true, false, "a"]);
     expect(a.election.fence()).toBe(`scheduler=${leases.fence}`);
     expect(a.events).toEqual([`won scheduler=${leases.fence}`]);
-    expect(leases.writes).toBeGreaterThanOrEqual(10);
-    expect(leases.writes).toBeLessThanOrEqual(12);
+    expect(leases.writes).toBeGreaterThanOrEqual(5);
+    expect(leases.writes).toBeLessThanOrEqual(7);
+    // The candidate follows the renewals by a watch.
+    expect(leases.reads).toBeLessThanOrEqual(3);
     expect(leases.lease?.spec.renewTime).toMatch(/^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{6}Z$/);
   });
 
@@ -128,7 +145,7 @@ describe("election", () => {
     b.election.start();
     await advance(1000);
     const stopping = a.election.stop();
-    await advance(1100);
+    await advance(20);
     await stopping;
     expect([a.events[1], a.signals[0]?.aborted, b.election.fence()]).toEqual([
       "lost",
@@ -138,23 +155,38 @@ describe("election", () => {
   });
 
   it.each(["fails", "hangs"] as const)(
-    "a leader whose API %s stops leading after 5 s, another starts after 6 s",
+    "a leader whose API %s stops leading 6 s after its last renewal, another starts after 7 s",
     async (how) => {
       const { leases, candidate, advance } = setup();
       const [a, b] = [candidate("a"), candidate("b")];
       a.election.start();
       await advance(50);
       b.election.start();
-      await advance(1950);
+      await advance(2050);
       a.port.broken = how;
-      await advance(4000);
+      await advance(5800);
       expect([a.election.isLeader, b.election.isLeader]).toEqual([true, false]);
-      await advance(1000);
+      await advance(200);
       expect([a.election.isLeader, a.signals[0]?.aborted, b.election.isLeader]).toEqual([false, true, false]);
-      await advance(2000);
+      await advance(1000);
       expect(b.election.fence()).toBe(`scheduler=${leases.fence}`);
     },
   );
+
+  it("neither deposes a live leader nor misses its failure if the candidate's watch stalls", async () => {
+    const { leases, candidate, advance } = setup();
+    const [a, b] = [candidate("a"), candidate("b")];
+    a.election.start();
+    await advance(50);
+    b.election.start();
+    await advance(50);
+    leases.watchers.clear();
+    await advance(20_000);
+    expect([a.events.length, b.events, leases.watchers.size]).toEqual([1, [], 1]);
+    a.port.broken = "hangs";
+    await advance(7100);
+    expect([b.election.isLeader, leases.watchers.size]).toEqual([true, 0]);
+  });
 
   it("keeps leading when the response to a renewal is lost", async () => {
     const { candidate, advance } = setup();
@@ -205,7 +237,7 @@ describe("election", () => {
     a.election.start();
     await advance(100);
     await leases.port().update({ ...leases.lease!, spec: { ...leases.lease!.spec, holderIdentity: "z" } });
-    await advance(1500);
+    await advance(2500);
     expect([a.election.isLeader, a.events[1], a.election.holder]).toEqual([false, "lost", "z"]);
   });
 });

@@ -1,6 +1,6 @@
 import { type Clock, assert, errorFrom, systemClock, untilNextPeriod } from "@trireme/base";
 import { type Logger, type Registry, silentLogger } from "@trireme/telemetry";
-import { ELECTION_TIMING, ElectionObserver, type ElectionTiming } from "./election-core.ts";
+import { ELECTION_TIMING, ElectionObserver, type ElectionStep, type ElectionTiming } from "./election-core.ts";
 import { ELECTION_NAMESPACE, type LeaseObject, type LeasePort } from "./election-lease.ts";
 import { type ElectionMetrics, electionMetrics } from "./metrics.ts";
 
@@ -75,6 +75,7 @@ class LeaseElection implements Election {
   private running: Promise<void> | undefined;
   private stopped = false;
   private loggedAt = -Infinity;
+  private watching: AbortController | undefined;
   private wake: (() => void) | undefined;
 
   constructor(options: ElectionOptions) {
@@ -103,6 +104,7 @@ class LeaseElection implements Election {
 
   async stop(): Promise<void> {
     this.stopped = true;
+    this.watching?.abort();
     this.wake?.();
     await this.running;
   }
@@ -133,25 +135,51 @@ class LeaseElection implements Election {
     const { renewMs } = this.timing;
     const now = this.clock.monotonic();
     // A renewal is due at most one period after the last successful one was sent, so failures are retried promptly.
-    const dueMs = this.term === undefined ? this.observer.expiresInMs(now) : this.term.renewedAt + renewMs - now;
-    return Math.max(MIN_DELAY_MS, Math.min(dueMs, untilNextPeriod(this.clock, renewMs)));
+    const [dueMs, periodMs] =
+      this.term === undefined
+        ? [this.observer.expiresInMs(now), renewMs / 2]
+        : [this.term.renewedAt + renewMs - now, renewMs];
+    return Math.max(MIN_DELAY_MS, Math.min(dueMs, untilNextPeriod(this.clock, periodMs)));
+  }
+
+  private observe(lease: LeaseObject | undefined): ElectionStep {
+    this.holder = lease?.spec.holderIdentity ?? "";
+    const observed = lease && {
+      holder: this.holder,
+      renewal: lease.spec.renewTime ?? "",
+      leaseDurationMs: (lease.spec.leaseDurationSeconds ?? this.timing.leaseMs / 1000) * 1000,
+    };
+    return this.observer.observe(observed, this.clock.monotonic());
+  }
+
+  /** Observes the renewals of another holder until the Lease is free or the watch ends. */
+  private async watch(lease: LeaseObject): Promise<void> {
+    const watching = new AbortController();
+    this.watching = watching;
+    try {
+      await this.options.leases.watch?.(lease, watching.signal, (current) => {
+        if (watching.signal.aborted || this.observe(current) === "wait") return;
+        watching.abort();
+        this.wake?.();
+      });
+    } catch (err) {
+      this.log.debug("lease watch failed, polling", { err });
+    } finally {
+      watching.abort();
+    }
   }
 
   /** Reads the Lease and acquires it if it is free. */
   private async tryAcquire(): Promise<void> {
+    if (this.watching?.signal.aborted === false && this.observer.expiresInMs(this.clock.monotonic()) > 0) return;
+    // Either the leader or the watch has failed. The read determines which.
+    this.watching?.abort();
     const name = `trireme-${this.options.name}`;
     // A stale read is safe, because the update that acquires the Lease has a resourceVersion precondition.
     const current = await this.options.leases.get(name, { allowStale: true });
-    this.holder = current?.spec.holderIdentity ?? "";
-    const observed =
-      current === undefined
-        ? undefined
-        : {
-            holder: this.holder,
-            renewal: current.spec.renewTime ?? "",
-            leaseDurationMs: (current.spec.leaseDurationSeconds ?? this.timing.leaseMs / 1000) * 1000,
-          };
-    if (this.observer.observe(observed, this.clock.monotonic()) === "wait" || this.stopped) return;
+    const step = this.observe(current);
+    if (this.stopped) return;
+    if (current !== undefined && step === "wait") return void this.watch(current);
     // The Lease names us, but its fencing token is unknown: we restarted, or the response to an update was lost.
     // Release it first, because the apiserver issues a token only when the holder changes.
     const base =
