@@ -1,4 +1,4 @@
-import { TriremeError, errorFrom } from "@trireme/base";
+import { TriremeError, errorFrom, sleepOn, systemClock } from "@trireme/base";
 import { type Logger, type Registry, silentLogger } from "@trireme/telemetry";
 import { Events, type NatsConnection, type Subscription as NatsSubscription, connect } from "nats";
 import {
@@ -46,9 +46,10 @@ const RETRY_JITTER_MS = 100;
 /** Total timeout for TCP, TLS and CONNECT, which can take hundreds of milliseconds on a loaded machine. */
 const CONNECT_TIMEOUT_MS = 2000;
 
-/** An unresponsive server is detected within PING_MS * (MAX_PINGS_OUT + 1). */
+/** A server is pinged after this much silence. Most clients receive a bookmark each second, so they never ping. */
+const SILENCE_MS = 1100;
+/** A server that does not answer a ping in this time is considered dead. */
 const PING_MS = 1000;
-const MAX_PINGS_OUT = 1;
 
 /** Maximum unflushed bytes before messages are dropped. Bounds the send buffer while a server is unresponsive. */
 const MAX_UNCONFIRMED_BYTES = 8 * 1024 * 1024;
@@ -82,6 +83,7 @@ class NatsBus implements Bus {
   private servers: readonly string[];
   private connectedTo = "";
   private closed = false;
+  private receivedAt = 0;
   private wakeUp: (() => void) | undefined;
   private readonly ended: Promise<void>;
   /** Bytes published since the last completed flush, and whether a flush is in progress. */
@@ -230,8 +232,6 @@ class NatsBus implements Bus {
       }),
       tls,
       timeout: CONNECT_TIMEOUT_MS,
-      pingInterval: PING_MS,
-      maxPingOut: MAX_PINGS_OUT,
       reconnect: false,
       ignoreClusterUpdates: true,
       resolve: false,
@@ -255,11 +255,24 @@ class NatsBus implements Bus {
     this.metrics.connects.inc({ result: "ok" });
     this.log.info("bus connected", { server });
     this.setConnected(true);
-    const reason = await connection.closed();
+    const reason = await Promise.race([connection.closed(), this.untilUnresponsive(connection)]);
+    connection.close().catch((err: unknown) => this.log.debug("failed to close bus connection", { err }));
     this.connection = undefined;
     for (const entry of this.subscriptions) entry.live = undefined;
     this.setConnected(false);
     return reason ?? errorFrom("the server closed the connection", "ServiceUnavailable");
+  }
+
+  /** Resolves with an error once the connection is silent and a ping has failed. */
+  private async untilUnresponsive(connection: NatsConnection): Promise<TriremeError | undefined> {
+    this.receivedAt = performance.now();
+    while (!connection.isClosed()) {
+      const leftMs = this.receivedAt + SILENCE_MS - performance.now();
+      if (leftMs > 0) await sleepOn(systemClock, leftMs);
+      else if (await answersPing(connection)) this.receivedAt = performance.now();
+      else return new TriremeError("ServiceUnavailable", "the server did not answer a ping");
+    }
+    return undefined;
   }
 
   private attach(connection: NatsConnection, entry: NatsBusSubscription): void {
@@ -271,6 +284,7 @@ class NatsBus implements Bus {
           return;
         }
         if (!this.subscriptions.has(entry)) return;
+        this.receivedAt = performance.now();
         this.metrics.received.inc();
         entry.handler(message.data, message.subject);
       },
@@ -300,4 +314,19 @@ class NatsBus implements Bus {
       };
     });
   }
+}
+
+function answersPing(connection: NatsConnection): Promise<boolean> {
+  return new Promise<boolean>((resolve) => {
+    // If this process was stalled, the answer may be waiting in the socket. It is read before an immediate runs.
+    const cancel = systemClock.after(PING_MS, () => setImmediate(resolve, false));
+    void connection
+      .flush()
+      .then(
+        () => true,
+        () => false,
+      )
+      .then(resolve)
+      .finally(cancel);
+  });
 }
