@@ -6,14 +6,15 @@ import type { WatchCache } from "../storage/watch-cache.ts";
 import { sendBytes } from "./exchange.ts";
 import { type Authorize, type Route, get } from "./routes.ts";
 
-/** Interval between store probes. Each costs one round of Raft heartbeats. */
+/** Intervals between store probes, with and without readiness checks. Each probe costs a round of Raft heartbeats. */
 const PROBE_EVERY_MS = 1000;
+const IDLE_PROBE_EVERY_MS = 4000;
 
 /**
- * How long a successful probe remains valid. Must outlast a store leader election, which would otherwise make all
- * servers unready at once.
+ * How long the server stays ready while probes do not succeed. Must outlast a store leader election, which would
+ * otherwise make all servers unready at once.
  */
-const PROBE_VALID_MS = 3500;
+const GRACE_MS = 2500;
 
 /** Tracks readiness for `/readyz`. Load balancers poll it several times a second, so it uses cached probe results. */
 export class Readiness {
@@ -21,8 +22,10 @@ export class Readiness {
   private readonly reads: ConsistentReads;
   private readonly clock: Clock;
   private readonly log: Logger;
-  private lastSuccess = Number.NEGATIVE_INFINITY;
+  private probedAt = Number.NEGATIVE_INFINITY;
+  private readyUntil = Number.NEGATIVE_INFINITY;
   private isStopping = false;
+  /** Cancels the next probe. Undefined while one is in flight. */
   private cancel: (() => void) | undefined;
   private wasReady = false;
 
@@ -33,14 +36,10 @@ export class Readiness {
     this.log = log;
   }
 
-  /** Returns the reasons why the server is not ready. */
+  /** Returns the reasons why the server is not ready. Starts a probe for later calls if one is due. */
   problems(): string[] {
-    const out: string[] = [];
-    if (this.isStopping) out.push("shutdown: the server is shutting down");
-    if (!this.cache.synced) out.push("watch-cache: not caught up with the store");
-    if (this.clock.monotonic() - this.lastSuccess > PROBE_VALID_MS)
-      out.push("store: no response from a majority of the servers");
-    return out;
+    if (this.cancel !== undefined && this.clock.monotonic() - this.probedAt >= PROBE_EVERY_MS) void this.probe();
+    return this.currentProblems();
   }
 
   start(): void {
@@ -54,23 +53,40 @@ export class Readiness {
 
   stop(): void {
     this.isStopping = true;
-    this.cancel?.();
+    this.cancelProbe();
+  }
+
+  private currentProblems(): string[] {
+    const out: string[] = [];
+    if (this.isStopping) out.push("shutdown: the server is shutting down");
+    if (!this.cache.synced) out.push("watch-cache: not caught up with the store");
+    if (this.clock.monotonic() > this.readyUntil) out.push("store: no response from a majority of the servers");
+    return out;
   }
 
   private async probe(): Promise<void> {
-    const started = this.clock.monotonic();
+    this.cancelProbe();
+    this.probedAt = this.clock.monotonic();
+    this.readyUntil = Math.min(this.readyUntil, this.probedAt + GRACE_MS);
+    let everyMs = PROBE_EVERY_MS;
     try {
       await this.reads.revision();
-      this.lastSuccess = started;
+      this.readyUntil = this.probedAt + IDLE_PROBE_EVERY_MS + GRACE_MS;
+      if (this.cache.synced) everyMs = IDLE_PROBE_EVERY_MS;
     } catch (thrown) {
       this.log.debug("store probe failed", { err: errorFrom(thrown) });
     }
-    const problems = this.problems();
+    const problems = this.currentProblems();
     if ((problems.length === 0) !== this.wasReady) {
       this.wasReady = problems.length === 0;
       this.log.info(this.wasReady ? "ready" : "not ready", { problems });
     }
-    this.cancel = this.clock.after(untilNextPeriod(this.clock, PROBE_EVERY_MS), () => void this.probe());
+    if (!this.isStopping) this.cancel = this.clock.after(untilNextPeriod(this.clock, everyMs), () => void this.probe());
+  }
+
+  private cancelProbe(): void {
+    this.cancel?.();
+    this.cancel = undefined;
   }
 }
 
