@@ -13,6 +13,7 @@ import { internalIpv4, parseIpv4, parseIpv4Cidr } from "@trireme/api";
 import type { Clock } from "@trireme/base";
 import type { EventRecorder, Informer } from "@trireme/controller";
 import type { Logger } from "@trireme/telemetry";
+import { isHeartbeat } from "../node/node-object.ts";
 import type { Drainer } from "../drain/drainer.ts";
 import { IngressProxy } from "../ingress/ingress-proxy.ts";
 import type { AgentMetrics } from "../metrics.ts";
@@ -124,7 +125,9 @@ export class Network {
     await Promise.all([nodes.synced, services.synced, slices.synced, settings.synced]);
     if (this.stopped) return;
     this.hasStarted = true;
-    nodes.onChange(({ object, type }) => {
+    nodes.onChange(({ object, old, type }) => {
+      // Each node sends a heartbeat every minute, and each update below starts processes.
+      if (type === "modified" && old !== undefined && isHeartbeat(old, object)) return;
       if (object.metadata.name === config.name && type !== "deleted") this.onNode(object);
       this.routes.requestUpdate();
       this.proxy.requestUpdate();

@@ -16,7 +16,7 @@ import type { Logger } from "@trireme/telemetry";
 import type { ImageReport } from "./image-report.ts";
 import type { HealthReader } from "./machine.ts";
 import type { MachineFacts, NodeHealth } from "./node-object.ts";
-import { annotationsOf, labelsOf, newNode, nodeStatus } from "./node-object.ts";
+import { annotationsOf, labelsOf, newNode, nodeStatus, withoutHeartbeats } from "./node-object.ts";
 
 const LEASE_NAMESPACE = "kube-node-lease";
 const LEASE_SECONDS = 40;
@@ -208,9 +208,4 @@ function contains(all: Readonly<Record<string, string>> | undefined, part: Reado
 function newer(own: Node, cached: Node | undefined): Node {
   if (cached === undefined || cached.metadata.uid !== own.metadata.uid) return own;
   return Number(cached.metadata.resourceVersion ?? 0) > Number(own.metadata.resourceVersion ?? 0) ? cached : own;
-}
-
-function withoutHeartbeats(status: Node["status"]): string {
-  const conditions = status?.conditions?.map((condition) => ({ ...condition, lastHeartbeatTime: "" }));
-  return JSON.stringify({ ...status, conditions: conditions?.toSorted((a, b) => (a.type < b.type ? -1 : 1)) });
 }
