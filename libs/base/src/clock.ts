@@ -13,10 +13,13 @@ export interface Clock {
 /** Maximum timer delay (24.8 days). Node fires timers with a longer delay immediately. */
 export const MAX_TIMEOUT_MS = 2 ** 31 - 1;
 
+/** Makes all threads and processes of a machine count from the same origin. */
+const ORIGIN_MS = Number(process.hrtime.bigint()) / 1e6 - performance.now();
+
 /** The system clock. Its timers do not keep the process alive. */
 export const systemClock: Clock = {
   now: () => Date.now(),
-  monotonic: () => performance.now(),
+  monotonic: () => ORIGIN_MS + performance.now(),
   after(ms, callback) {
     let timer: NodeJS.Timeout;
     const wait = (left: number): void => {
@@ -33,7 +36,8 @@ export const systemClock: Clock = {
 
 /**
  * Returns the milliseconds until the next multiple of `periodMs` on the monotonic clock. Periodic tasks that use this
- * delay run together, so an idle process wakes up once per period and their messages share a packet.
+ * delay run together, in all processes of a machine. So it wakes up once per period, their messages share packets, and
+ * their writes share a sync. Different machines stay out of phase.
  */
 export function untilNextPeriod(clock: Pick<Clock, "monotonic">, periodMs: number): number {
   const leftMs = Math.ceil(periodMs - (clock.monotonic() % periodMs));

@@ -1,6 +1,6 @@
 import { existsSync, readFileSync } from "node:fs";
 import type { EndpointSlice } from "@trireme/api";
-import { type Clock, errorFrom } from "@trireme/base";
+import { type Clock, errorFrom, untilNextPeriod } from "@trireme/base";
 import { type ApiClient, type ServerSwitch, errorFromResponse } from "@trireme/client";
 import { writePrivateFile } from "@trireme/pki";
 import type { Logger } from "@trireme/telemetry";
@@ -116,9 +116,9 @@ export class ServerDirectory {
       } catch (thrown) {
         this.options.log.debug("failed to read server list", { err: errorFrom(thrown) });
       }
-      if (!stopped) cancel = clock.after(POLL_MS, () => void poll());
+      if (!stopped) cancel = clock.after(untilNextPeriod(clock, POLL_MS), () => void poll());
     };
-    cancel = clock.after(POLL_MS, () => void poll());
+    cancel = clock.after(untilNextPeriod(clock, POLL_MS), () => void poll());
     return () => {
       stopped = true;
       cancel?.();

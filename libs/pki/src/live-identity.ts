@@ -1,9 +1,9 @@
 import { X509Certificate, createPrivateKey } from "node:crypto";
-import { readFileSync, unwatchFile, watchFile } from "node:fs";
+import { readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
-import { TriremeError, errorFrom } from "@trireme/base";
+import { TriremeError, errorFrom, systemClock, untilNextPeriod } from "@trireme/base";
 
-/** How often each file is polled for changes. */
+/** How often the certificate file is polled for changes. */
 const CHECK_EVERY_MS = 1_000;
 
 /** PEM-encoded certificate, private key, and CA for verifying peers. */
@@ -42,16 +42,16 @@ export class LiveIdentity implements TlsFiles {
   private readonly listeners = new Set<() => void>();
   private readonly caListeners = new Set<(update: CaUpdate) => void>();
   private readonly identityListeners = new Set<(update: IdentityUpdate) => void>();
-  private readonly watcher: () => void;
+  private cancelCheck: () => void;
   private now: TlsFiles;
 
   /** Throws if the files are missing or do not match. Later errors are passed to `onError`. */
   constructor(files: IdentityFiles, onError: (error: TriremeError) => void) {
     this.files = { ca: "ca", ...files };
     this.onError = onError;
+    const version = this.version();
     this.now = readIdentity(this.files);
-    this.watcher = () => this.reload();
-    watchFile(this.path, { interval: CHECK_EVERY_MS, persistent: false }, this.watcher);
+    this.cancelCheck = this.checkLater(version);
   }
 
   get ca(): Buffer {
@@ -90,7 +90,7 @@ export class LiveIdentity implements TlsFiles {
   }
 
   close(): void {
-    unwatchFile(this.path, this.watcher);
+    this.cancelCheck();
     this.listeners.clear();
   }
 
@@ -113,8 +113,23 @@ export class LiveIdentity implements TlsFiles {
     this.identityListeners.delete(listener);
   }
 
-  private get path(): string {
-    return join(this.files.dir, `${this.files.name}.crt`);
+  /** Unlike `watchFile`, this shares its wake-up with other timers and does not use the thread pool. */
+  private checkLater(known: string): () => void {
+    return systemClock.after(untilNextPeriod(systemClock, CHECK_EVERY_MS), () => {
+      const version = this.version();
+      this.cancelCheck = this.checkLater(version);
+      if (version !== known) this.reload();
+    });
+  }
+
+  /** Returns a text that changes whenever the certificate file changes, or becomes unreadable. */
+  private version(): string {
+    try {
+      const { ino, ctimeMs } = statSync(join(this.files.dir, `${this.files.name}.crt`));
+      return `${ino} ${ctimeMs}`;
+    } catch (thrown) {
+      return errorFrom(thrown).message;
+    }
   }
 
   private get caUpdate(): CaUpdate {

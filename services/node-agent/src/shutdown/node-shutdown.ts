@@ -1,4 +1,4 @@
-import { readFileSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import type { Node, Pod } from "@trireme/api";
 import { type Clock, untilNextPeriod } from "@trireme/base";
 import type { Logger } from "@trireme/telemetry";
@@ -71,6 +71,8 @@ export class NodeShutdown {
   }
 
   private readFile(): number | undefined {
+    // The file is almost always absent, and creating an error costs more than the whole check.
+    if (!existsSync(this.options.file!)) return undefined;
     try {
       return Number.parseInt(readFileSync(this.options.file!, "utf8"), 10) || 0;
     } catch (thrown) {

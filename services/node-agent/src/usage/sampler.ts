@@ -1,5 +1,5 @@
 import { readFileSync } from "node:fs";
-import type { Clock } from "@trireme/base";
+import { type Clock, untilNextPeriod } from "@trireme/base";
 import { type Bus, type PodUsage, type Sample, type Usage, sampleCodec, sampleSubject } from "@trireme/bus";
 import type { Logger } from "@trireme/telemetry";
 import { containerCgroups } from "../pods/pod-cgroups.ts";
@@ -66,7 +66,7 @@ export class UsageSampler {
       const sample = takeSample(node, this.rates, index.running(), { read, readMachine }, at);
       if (sample !== undefined) bus.publish(sampleSubject(node), sampleCodec.encode(sample));
     }
-    this.cancel = clock.after(SAMPLE_MS, () => this.sample(roots));
+    this.cancel = clock.after(untilNextPeriod(clock, SAMPLE_MS), () => this.sample(roots));
   }
 }
 

@@ -37,7 +37,8 @@ const KEEPALIVE_MS = 1000;
 const MAX_QUEUED_MESSAGES = 4096;
 
 /** Interval between round-trip measurements. */
-const PING_MS = 4000;
+const PING_EVERY_MS = 30_000;
+const PING_TIMEOUT_MS = 4000;
 
 /** Channel options for connections between members. */
 export const PEER_CHANNEL_OPTIONS = {
@@ -174,7 +175,8 @@ export class PeerLink {
       this.ready = true;
       this.readySince = this.options.clock.monotonic();
       this.blocked = false;
-      this.pinger = setInterval(() => void this.ping(), PING_MS);
+      this.pinger = setInterval(() => void this.ping(), PING_EVERY_MS);
+      void this.ping();
       this.backoffMs = MIN_BACKOFF_MS;
       this.connectTimeoutMs = MIN_CONNECT_TIMEOUT_MS;
       log.info("peer connected", { peer: this.name });
@@ -211,7 +213,7 @@ export class PeerLink {
     const { clock, metrics } = this.options;
     const started = clock.monotonic();
     try {
-      await this.request({ $case: "ping", value: {} }, PING_MS);
+      await this.request({ $case: "ping", value: {} }, PING_TIMEOUT_MS);
       metrics.roundTrip.observe((clock.monotonic() - started) / 1000, { To: this.label });
     } catch {
       // Ignore failed pings; the stream's keepalive detects a lost peer.

@@ -7,7 +7,7 @@ import {
   type Resource,
   formatMicroTime,
 } from "@trireme/api";
-import { type Clock, errorFrom, hasCode } from "@trireme/base";
+import { type Clock, errorFrom, hasCode, untilNextPeriod } from "@trireme/base";
 import type { Logger } from "@trireme/telemetry";
 import type { RequestPipeline } from "../../pipeline/pipeline.ts";
 import { deepEqual } from "../../registry/equality.ts";
@@ -87,7 +87,8 @@ export class ServerList {
     } catch (thrown) {
       this.parts.log.debug("failed to reconcile server list", { err: thrown });
     }
-    if (!this.stopped) this.cancel = this.parts.clock.after(RENEW_MS, () => void this.turn());
+    const { clock } = this.parts;
+    if (!this.stopped) this.cancel = clock.after(untilNextPeriod(clock, RENEW_MS), () => void this.turn());
   }
 
   private async renew(): Promise<void> {
@@ -119,7 +120,7 @@ export class ServerList {
       this.parts.onRemoved();
       return;
     }
-    const { object } = await pipeline.get(JOIN_CALLER, SLICE);
+    const { object } = await pipeline.get(JOIN_CALLER, SLICE, "0");
     const slice = object as EndpointSlice;
     const endpoints = endpointsOf(servers, (name) => this.isAlive(name));
     if (deepEqual(slice.endpoints ?? [], endpoints) && slice.ports?.[0]?.port === restPort) return;
