@@ -7,7 +7,9 @@ import { parseArgs } from "node:util";
 import { type Prng, createPrng, sleep } from "@trireme/base";
 import { median } from "../bench/report/figures.ts";
 import { allKept, expectAtMost, note } from "../bounds/report.ts";
-import { HELLO, kubectl, nodePortResponds, settledStatus, triOk } from "../e2e/cluster.ts";
+import { HELLO, kubectl, settledStatus, triOk } from "../e2e/cluster.ts";
+import { fetchText } from "../e2e/http.ts";
+import { eventually } from "../e2e/process.ts";
 import { MEASURED_HOSTS, type Usage, readUsage } from "./usage.ts";
 import { Writer } from "./writer.ts";
 
@@ -53,7 +55,9 @@ async function soak(minutes: number, prng: Prng): Promise<void> {
     const fault = minute % 2 === 0 ? await injectFault(prng) : "no fault";
     await elapsed;
     await kubectl("rollout", "status", "deployment/hello");
-    await nodePortResponds(30080);
+    // Not through 127.0.0.1, where another cluster may hold the port.
+    for (const { address } of cluster.nodes)
+      await eventually("hello responds", () => fetchText(`http://${address}:30080/`));
     readings.push(await readUsage(cluster));
     note(`minute ${minute}: ${fault}, ${writer.acknowledged} writes acknowledged, ${writer.failed} failed`);
   }
