@@ -1,7 +1,7 @@
 /** A fault to inject into a machine or its nats-server. */
 export type Action = "kill" | "pause" | "restart" | "disconnect" | "kill-nats" | "pause-nats";
 
-/** The affected machine. `follower` and `other-follower` are different machines, like `node` and `other-node`. */
+/** The affected machine. `follower` and `other-follower` are distinct machines, as are `node` and `other-node`. */
 export type Target = "leader" | "follower" | "other-follower" | "node" | "other-node";
 
 export interface Failure {

@@ -127,7 +127,7 @@ describe("a backup", () => {
     const restore = (file: string, key: string, ...more: string[]): Promise<Finished> =>
       tri(["restore", file, "--recovery-key-file", "-", ...more], key);
     for (const [done, why] of [
-      [await restore(FILE, backup.key), "still running, and a restore deletes the data of all servers"],
+      [await restore(FILE, backup.key), "A restore deletes the data of all servers"],
       [await restore(FILE, other, "--force"), "encrypted for recovery key"],
       [
         await restore(

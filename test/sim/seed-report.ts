@@ -4,7 +4,7 @@ import type { Bug } from "./bugs.ts";
 export interface Simulation {
   /** Name of the suite in `tri test`. */
   readonly suite: string;
-  /** Path of the program, which serves seeds when started with `--worker`. */
+  /** Path of the simulation's entry point. With `--worker`, it runs the seeds that its parent sends. */
   readonly main: string;
   readonly bugs: readonly Bug<string>[];
   readonly profileOf: (seed: number) => string;

@@ -15,7 +15,7 @@ export interface Usage {
   readonly limit: (earlier: number) => number;
 }
 
-/** Memory varies with garbage collections and snapshots. */
+/** Allows for variation caused by garbage collections and snapshots. */
 const memoryLimit = (earlier: number): number => earlier * 1.1 + 8 * MIB;
 /** Allow for failovers, which move all connections of a host to another server. */
 const descriptorLimit = (earlier: number): number => Math.ceil(earlier * 1.25) + 10;

@@ -121,7 +121,9 @@ export class Run {
       const quietMs = time.monotonic() - Math.max(faults.healedAt, this.history.at(-1)?.until ?? start);
       if (isDone && quietMs >= QUIET_MS && problems().length === 0) return;
     }
-    throw new Error(`no convergence after "${title}": ${isDone ? problems().join("; ") : "the action did not end"}`);
+    throw new Error(
+      `no convergence after "${title}": ${isDone ? problems().join("; ") : "the action did not complete"}`,
+    );
   }
 
   private check({ api }: SimulatedCluster, change: ObjectChange): void {

@@ -71,7 +71,7 @@ const SUPPORTED: Readonly<Record<string, readonly WorkloadKind[]>> = {
   hostname: ["Deployment", "DaemonSet", "Job"],
 };
 
-/** Reports the workload-level keys of a service that runs in another service's pod. */
+/** Reports that a service runs in another service's pod, and that its workload-level keys are ignored. */
 export function reportSharedPod({ note, pod, source }: Service): void {
   note("network_mode", "adapted", `a container in the pods of ${pod.name}`);
   for (const key of [...Object.keys(SUPPORTED), "deploy.mode", "deploy.labels", "x-trireme.kind"]) {

@@ -33,7 +33,7 @@ const STATUS_OF_CLIENT_ERROR: Readonly<Record<string, number>> = {
   ERR_HTTP_REQUEST_TIMEOUT: 408,
 };
 
-/** `upgrade` is set if the client requests a protocol upgrade. */
+/** Handles a request. `upgrade` is set if the client requests a protocol upgrade. */
 type Handler = (request: Request, response: Response, upgrade?: Upgrade) => Promise<void>;
 
 /**

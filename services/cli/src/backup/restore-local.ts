@@ -20,8 +20,8 @@ export function checkServersStopped(plan: ClusterPlan): void {
   const names = running.map((host) => host.name).join(", ");
   throw new TriremeError(
     "Conflict",
-    `${names} of cluster "${plan.name}" ${running.length === 1 ? "is" : "are"} still running, and a restore deletes the data of all servers: every ` +
-      `write since the backup is lost. Use --force, or stop them first: tri host kill ${names.replaceAll(",", "")}`,
+    `cluster "${plan.name}" has running servers: ${names}. A restore deletes the data of all servers, so all writes since ` +
+      `the backup will be lost. Use --force, or stop them first: tri host kill ${names.replaceAll(",", "")}`,
   );
 }
 

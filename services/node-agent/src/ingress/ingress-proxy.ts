@@ -252,7 +252,7 @@ export class IngressProxy {
       await this.haproxy.change(files);
       return true;
     } catch (err) {
-      this.options.log.warn("failed to change the ingress configuration, reloading it", { err });
+      this.options.log.warn("failed to update haproxy through its runtime API, reloading", { err });
       return false;
     }
   }

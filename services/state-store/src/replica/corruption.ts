@@ -104,7 +104,7 @@ export class CorruptionCheck {
   }
 
   /**
-   * Compares the current data with the other voters. Returns true when a majority differs from this member, and
+   * Compares this member's hash with those of the other voters. Returns true when a majority differs from this member, and
    * undefined when too few members have responded.
    */
   async differsFromMajority(): Promise<boolean | undefined> {
