@@ -23,7 +23,12 @@ import { NATS_TLS_NAME } from "./nats-bus.ts";
 import { publicKeyOfSeed, signWithSeed } from "./nkeys.ts";
 
 const core = (resource: string): string => eventSubject({ group: "", resource });
-const ofNode = (node: string): string[] => [heartbeatSubject(node), sampleSubject(node), ackSubject("proxy", node)];
+const ofNode = (node: string): string[] => [
+  heartbeatSubject(node),
+  sampleSubject(node),
+  ackSubject("proxy", node),
+  actorSubject("node-agent", node),
+];
 const SUBJECTS = [
   ...["pods", "services", "nodes", "secrets"].map(core),
   ...["n1", "n2"].flatMap((node) => [podsOnNodeSubject(node), ...ofNode(node)]),

@@ -51,7 +51,7 @@ export function controllersPermissions(): BusPermissions {
  */
 export function nodePermissions(node: string): BusPermissions {
   return {
-    pub: [heartbeatSubject(node), sampleSubject(node), acksOfNode(node)],
+    pub: [heartbeatSubject(node), sampleSubject(node), acksOfNode(node), actorSubject("node-agent", node)],
     sub: [
       podsOnNodeSubject(node),
       podAddressesSubject(),

@@ -63,9 +63,9 @@ export function ackSubject(topic: string, node: string): string {
   return `${PREFIX}.ack.${token(topic)}.${nodeToken(node)}`;
 }
 
-/** Returns the subject for a component's actor supervision decisions. */
-export function actorSubject(component: string): string {
-  return `${PREFIX}.actor.${token(component)}`;
+/** Returns the subject for a component's actor supervision decisions. Each node has its own. */
+export function actorSubject(component: string, node?: string): string {
+  return `${PREFIX}.actor.${token(component)}${node === undefined ? "" : `.${nodeToken(node)}`}`;
 }
 
 /** Patterns that match all subjects of a type. */

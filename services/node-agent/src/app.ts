@@ -1,11 +1,11 @@
 import { mkdir } from "node:fs/promises";
 import { availableParallelism, totalmem } from "node:os";
 import { join } from "node:path";
-import { ActorSystem, type SupervisionDecision } from "@trireme/actor";
+import { ActorSystem } from "@trireme/actor";
 import type { Pod } from "@trireme/api";
 import { errorFrom, systemClock as clock } from "@trireme/base";
-import { actorDecisionCodec, actorSubject } from "@trireme/bus";
 import { delegatedAuthorizer } from "@trireme/client";
+import { decisionPublisher } from "@trireme/controller";
 import { type Cri, createCri } from "@trireme/cri";
 import { type Logger, MetricsServer, type Registry, createRegistry } from "@trireme/telemetry";
 import { ClusterConnection } from "./cluster-connection.ts";
@@ -45,9 +45,6 @@ interface Component<T = unknown> {
   stop(): void | Promise<void>;
 }
 
-/** Maximum length of a failure message on the bus. */
-const MAX_REASON = 1024;
-
 /** The node agent: kubelet, Service proxy and node registration. */
 export class Agent {
   private readonly config: AgentConfig;
@@ -79,7 +76,7 @@ export class Agent {
     const { bus, client, events, informers, servers } = this.cluster;
     const acks = new LeaseAcks({ node: config.name, client, clock, log });
     this.drainer = new Drainer({ ...shared, ...informers, node: config.name, bus, acks, registry });
-    const onDecision = (decision: SupervisionDecision): void => this.publish(decision);
+    const onDecision = decisionPublisher(bus, "node-agent", config.name);
     const actors = new ActorSystem({ component: "node-agent", clock, log, registry, onDecision });
     this.policies = new PolicyEnforcer({ dir: config.dir, informers, clock, log });
     const { cri, drainer, policies } = this;
@@ -222,11 +219,5 @@ export class Agent {
       authorize: rejectPeers(delegatedAuthorizer(client, () => clock.monotonic())),
       log,
     });
-  }
-
-  private publish({ actor, behaviour, directive, restarts, error }: SupervisionDecision): void {
-    const reason = errorFrom(error).message.slice(0, MAX_REASON);
-    const message = { v: 1, component: "node-agent", actor, behaviour, decision: directive, restarts, reason } as const;
-    this.cluster.bus.publish(actorSubject("node-agent"), actorDecisionCodec.encode(message));
   }
 }
