@@ -1,5 +1,9 @@
-// Measures `tri up` of a new cluster on an installed machine: seconds, CPU seconds, and the memory of all its processes
-// two seconds later. Arguments: `default`, `small`, and a number of rounds (default 5). Prints medians.
+/**
+ * `tri bench up [default] [small] [ROUNDS] [CHECKOUT]`: `tri up` of a new cluster on an installed machine: seconds, CPU
+ * seconds, and the memory of all its processes two seconds later. Each figure is the median of ROUNDS rounds (default
+ * 5). The baseline is the default cluster of CHECKOUT, the absolute path of another release, in alternating rounds.
+ * Without one, it is the time that as many Node processes need to start and exit.
+ */
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { sleep } from "@trireme/base";
@@ -7,6 +11,7 @@ import { cgroupRoots, processesIn } from "@trireme/machine";
 import { ROOT } from "../e2e/cluster.ts";
 import { must } from "../e2e/process.ts";
 import { type Memory, memoryOf, sumOf } from "./memory/readings.ts";
+import { median, printFigure } from "./report/figures.ts";
 
 const NAME = "bench-up";
 const CGROUP = `/trireme/${NAME}`;
@@ -14,8 +19,11 @@ const SHAPES = { default: [], small: ["--small"] };
 const SETTLE_MS = 2_000;
 const MB = 1024 ** 2;
 
-const tri = (...args: string[]): Promise<string> =>
-  must(join(ROOT, "tri"), [...args, "--cluster", NAME], { timeoutMs: 300_000 });
+/** Node processes and threads of each shape. */
+const THREADS = { default: 26, small: 9 };
+const UNITS = { seconds: "s", cpuSeconds: "s", pssMb: "MB", rssMb: "MB" } as const;
+
+type Result = Partial<Record<keyof typeof UNITS, number>>;
 
 /** Returns the CPU time of the cluster's cgroup, which includes `tri up` itself and processes that have exited. */
 function cpuSeconds(): number {
@@ -37,7 +45,15 @@ function memoryIfRunning(pid: number): Memory[] {
   }
 }
 
-async function measure(options: readonly string[]) {
+async function startNodeProcesses(count: number): Promise<Result> {
+  const started = performance.now();
+  await Promise.all(Array.from({ length: count }, () => must(process.execPath, ["--require=node:http2", "--eval=0"])));
+  return { seconds: (performance.now() - started) / 1000 };
+}
+
+async function measure(checkout: string, options: readonly string[]): Promise<Result> {
+  const tri = (...args: string[]): Promise<string> =>
+    must(join(checkout, "tri"), [...args, "--cluster", NAME], { timeoutMs: 300_000 });
   try {
     const started = performance.now();
     await tri("up", ...options);
@@ -52,12 +68,17 @@ async function measure(options: readonly string[]) {
 
 const words = process.argv.slice(2);
 const rounds = Number(words.find((word) => /^[1-9]\d*$/.test(word)) ?? 5);
-const chosen = Object.entries(SHAPES).filter(([shape]) => words.includes(shape));
-for (const [shape, options] of chosen.length > 0 ? chosen : Object.entries(SHAPES)) {
-  const results = [];
-  for (let round = 0; round < rounds; round++) results.push(await measure(options));
-  for (const figure of ["seconds", "cpuSeconds", "pssMb", "rssMb"] as const) {
-    const values = results.map((result) => Number(result[figure].toFixed(1))).toSorted((a, b) => a - b);
-    console.log(JSON.stringify({ bench: "up", shape, figure, median: values[rounds >> 1], values }));
+const other = words.find((word) => word.startsWith("/"));
+const shapes = Object.keys(SHAPES) as (keyof typeof SHAPES)[];
+const chosen = shapes.filter((shape) => words.includes(shape));
+for (const shape of chosen.length > 0 ? chosen : shapes) {
+  const [results, baselines]: [Result[], Result[]] = [[], []];
+  for (let round = 0; round < rounds; round++) {
+    results.push(await measure(ROOT, SHAPES[shape]));
+    baselines.push(await (other === undefined ? startNodeProcesses(THREADS[shape]) : measure(other, SHAPES.default)));
+  }
+  for (const name of Object.keys(UNITS) as (keyof Result)[]) {
+    const [value, baseline] = [results, baselines].map((all) => median(all.flatMap((one) => one[name] ?? [])));
+    printFigure({ bench: "up", figure: `${shape}, ${name}`, unit: UNITS[name], value: value!, baseline });
   }
 }
