@@ -7,7 +7,7 @@ import { parseArgs } from "node:util";
 import { type Prng, createPrng, sleep } from "@trireme/base";
 import { median } from "../bench/report/figures.ts";
 import { allKept, expectAtMost, note } from "../bounds/report.ts";
-import { HELLO, kubectl, settledStatus, triOk } from "../e2e/cluster.ts";
+import { type ClusterStatus, HELLO, kubectl, settledStatus, triOk } from "../e2e/cluster.ts";
 import { fetchText } from "../e2e/http.ts";
 import { eventually } from "../e2e/process.ts";
 import { MEASURED_HOSTS, type Usage, readUsage } from "./usage.ts";
@@ -24,8 +24,7 @@ const FAULTS = [
   ["kill", "start"],
 ] as const;
 
-async function injectFault(prng: Prng): Promise<string> {
-  const { servers, nodes } = await settledStatus();
+async function injectFault({ servers, nodes }: ClusterStatus, prng: Prng): Promise<string> {
   const [begin, end] = FAULTS[prng.int(0, FAULTS.length - 1)]!;
   // A restart would hide a leak, so the measured hosts are never killed.
   const hosts = [...servers, ...nodes].filter(({ name }) => begin !== "kill" || !MEASURED_HOSTS.includes(name));
@@ -52,7 +51,7 @@ async function soak(minutes: number, prng: Prng): Promise<void> {
   for (let minute = 1; minute <= minutes; minute++) {
     const elapsed = sleep(MINUTE_MS);
     await kubectl("rollout", "restart", "deployment/hello");
-    const fault = minute % 2 === 0 ? await injectFault(prng) : "no fault";
+    const fault = minute % 2 === 0 ? await injectFault(cluster, prng) : "no fault";
     await elapsed;
     await kubectl("rollout", "status", "deployment/hello");
     // Not through 127.0.0.1, where another cluster may hold the port.

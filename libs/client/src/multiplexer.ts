@@ -3,7 +3,7 @@ import type { IncomingHttpHeaders } from "node:http";
 import { Readable } from "node:stream";
 import type { TLSSocket } from "node:tls";
 
-/** Maximum number of concurrent streams per connection. Servers allow 250, and queue any more. */
+/** Maximum number of concurrent streams per connection. It is below the servers' limit of 250, beyond which requests wait. */
 const MAX_STREAMS = 200;
 
 /** Flow control windows. With the default of 64 KiB, a large list would wait for a round trip after each. */
