@@ -273,9 +273,8 @@ export class NodeController implements ReconcilerSpec {
 
   private isMassLoss(): boolean {
     const nodes = this.context.caches.nodes.list();
-    const bad = nodes.filter(
-      (node) => this.health.msUntilLost(node.metadata.name, this.context.clock.monotonic()) <= 0 || !isNodeReady(node),
-    );
+    const lost = this.health.lostNodes(this.context.clock.monotonic());
+    const bad = nodes.filter((node) => lost.has(node.metadata.name) || !isNodeReady(node));
     const massLoss = nodes.length > 0 && bad.length / nodes.length >= MASS_LOSS_SHARE;
     if (this.hadMassLoss && !massLoss) {
       // Restart the toleration timers, since nodes had no chance to recover during the outage.

@@ -1,4 +1,5 @@
 import type { Node, Pod, Taint, Toleration } from "@trireme/api";
+import { inLinearTime } from "@trireme/testkit";
 import { describe, expect, it } from "vitest";
 import { type NodeAction, type NodeObserved, decideNode } from "./decide.ts";
 import { HEARTBEAT_GRACE_MS, LEASE_GRACE_MS, NodeHealth } from "./health.ts";
@@ -184,6 +185,19 @@ describe("NodeHealth", () => {
     expect(health.msUntilLost("c", 4000)).toBe(1000);
     expect(health.msUntilLost("c", 5000)).toBe(0);
     expect(health.msUntilLost("a", 5000)).toBe(HEARTBEAT_GRACE_MS);
+  });
+
+  it("checks a heartbeat in constant time, and finds the lost nodes in linear time", () => {
+    const health = new NodeHealth();
+    const names = Array.from({ length: 60_000 }, (_, i) => `node${i}`);
+    for (const name of names) {
+      health.add(name, 0);
+      health.heartbeat(name, 0);
+    }
+    inLinearTime(() => {
+      for (const name of names.slice(20_000)) if (health.msUntilLost(name, 1000) > 0) health.heartbeat(name, 1000);
+      expect(health.lostNodes(5000).size).toBe(20_000);
+    });
   });
 
   it("uses Leases if most nodes stop sending heartbeats at once", () => {

@@ -82,14 +82,22 @@ export class NodeHealth {
   }
 
   /** Returns the milliseconds until the node is considered unreachable. Zero or negative if it already is. */
-  msUntilLost(node: string, now: number): number {
+  msUntilLost(node: string, now: number, isBusFaulty?: boolean): number {
     const entry = this.nodes.get(node);
     if (entry === undefined) return LEASE_GRACE_MS;
     const { beatMs, apiMs } = entry;
     const last = Math.max(apiMs, beatMs ?? 0);
     // A node that still reaches the API after its last heartbeat has only lost the bus.
-    const byBus = beatMs !== undefined && apiMs <= beatMs + BUS_SILENCE_MS && !this.isBusFaulty(now);
-    return last + (byBus && !entry.isRestarting ? HEARTBEAT_GRACE_MS : LEASE_GRACE_MS) - now;
+    const byBus = beatMs !== undefined && apiMs <= beatMs + BUS_SILENCE_MS && !entry.isRestarting;
+    const leftMs = last + HEARTBEAT_GRACE_MS - now;
+    // This runs for every heartbeat, so only a silent node may cause a visit of all nodes.
+    return byBus && (leftMs > 0 || !(isBusFaulty ?? this.isBusFaulty(now))) ? leftMs : last + LEASE_GRACE_MS - now;
+  }
+
+  /** Returns the names of all unreachable nodes. */
+  lostNodes(now: number): ReadonlySet<string> {
+    const isBusFaulty = this.isBusFaulty(now);
+    return new Set([...this.nodes.keys()].filter((node) => this.msUntilLost(node, now, isBusFaulty) <= 0));
   }
 
   /**
