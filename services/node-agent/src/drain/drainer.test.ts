@@ -3,7 +3,7 @@ import { ManualClock } from "@trireme/base";
 import { ackCodec, ackSubject, createMemoryHub } from "@trireme/bus";
 import type { Change } from "@trireme/controller";
 import { silentLogger } from "@trireme/telemetry";
-import { expect, it } from "vitest";
+import { expect, it, vi } from "vitest";
 import { Drainer } from "./drainer.ts";
 
 /** An informer whose objects the test changes. */
@@ -18,8 +18,9 @@ function informerOf<T extends Node | EndpointSlice>(objects: T[]) {
       return () => listeners.delete(listener);
     },
     put(object: T) {
+      const isNew = !objects.some((one) => one.metadata.name === object.metadata.name);
       objects.splice(0, objects.length, ...objects.filter((one) => one.metadata.name !== object.metadata.name), object);
-      for (const listener of listeners) listener({ type: "modified", key: "", object });
+      for (const listener of listeners) listener({ type: isNew ? "added" : "modified", key: "", object });
     },
   };
 }
@@ -101,6 +102,40 @@ it("completes once both nodes acknowledged, or after two seconds", async () => {
   clock.advance(1);
   await second;
   expect(ends).toEqual(["acknowledged 0", "late 2"]);
+  drainer.stop();
+});
+
+it("receives acknowledgements only during drains in a large cluster", async () => {
+  const hub = createMemoryHub();
+  const slices = informerOf([slice(5, false)]);
+  const nodes = informerOf<Node>([]);
+  const acks = acksOf("n0");
+  const podDrain = vi.fn<(seconds: number, outcome: string) => void>();
+  const shared = { clock: new ManualClock(), log: silentLogger, metrics: { podDrain } };
+  const drainer = new Drainer({ ...shared, node: "n0", slices, nodes, bus: hub.connect(), acks });
+  drainer.start();
+  const names = Array.from({ length: 50 }, (_, i) => `n${i}`);
+  for (const name of names) nodes.put(node(name));
+  // The drainer looks up the sender of each acknowledgement that it receives.
+  const lookups = vi.spyOn(nodes, "get");
+  const others = hub.connect();
+  const ackAll = (revision: number): Promise<void> => {
+    const applied = { "default/web-1": revision };
+    for (const name of names) others.publish(ackSubject("proxy", name), ackCodec.encode({ v: 1, node: name, applied }));
+    return others.flush();
+  };
+  await ackAll(5);
+  expect(lookups).not.toHaveBeenCalled();
+
+  const done = drainer.drain(pod);
+  expect(acks.followers.size).toBe(0);
+  slices.put(slice(6, true));
+  drainer.applied(slices.list());
+  await ackAll(6);
+  await done;
+  expect(podDrain).toHaveBeenCalledWith(0, "acknowledged");
+  await ackAll(7);
+  expect(lookups).toHaveBeenCalledTimes(49);
   drainer.stop();
 });
 

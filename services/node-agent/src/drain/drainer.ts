@@ -1,6 +1,6 @@
 import { type EndpointSlice, type Node, type Pod, isNodeReady, keyOf } from "@trireme/api";
 import { type Clock, untilNextPeriod } from "@trireme/base";
-import type { Ack, Bus } from "@trireme/bus";
+import type { Ack, Bus, Subscription } from "@trireme/bus";
 import { ackCodec, ackSubject, acksOfTopic, listen } from "@trireme/bus";
 import type { Informer } from "@trireme/controller";
 import type { Logger, Registry } from "@trireme/telemetry";
@@ -13,6 +13,12 @@ import type { LeaseAcks } from "./lease-acks.ts";
 const TOPIC = "proxy";
 /** Interval at which acknowledgements are resent even without changes, as the proxy's heartbeat. */
 const HEARTBEAT_MS = 1000;
+
+/**
+ * Up to this many nodes, an agent receives all acknowledgements. Their number grows with the square of the nodes, so
+ * in larger clusters it subscribes only during drains. A drain that misses one waits a second for its repetition.
+ */
+const MAX_NODES_ALWAYS_SUBSCRIBED = 20;
 
 export interface DrainerOptions {
   /** Name of this node. */
@@ -57,6 +63,8 @@ export class Drainer {
   private hasHeartbeat = false;
   private cancelHeartbeat = (): void => undefined;
   private cancelDeadline = (): void => undefined;
+  private subscription: Subscription | undefined;
+  private isSmallCluster = true;
   private unfollow: (() => void) | undefined;
 
   constructor(options: DrainerOptions) {
@@ -64,21 +72,20 @@ export class Drainer {
   }
 
   start(): void {
-    const { bus, log, node, nodes, registry, slices } = this.options;
-    const subscription = listen(bus, acksOfTopic(TOPIC), ackCodec, (ack, subject) => this.onAck(ack, subject), {
-      ...(registry === undefined ? {} : { registry }),
-      onInvalid: (err) => log.warn("invalid acknowledgement dropped", { err }),
-      onPermissionViolation: () =>
-        log.warn("not permitted to receive acknowledgements, drains will time out", { node }),
-    });
+    const { bus, nodes, slices } = this.options;
+    this.updateSubscription();
     this.stops.push(
-      () => subscription.unsubscribe(),
+      () => this.subscription?.unsubscribe(),
       slices.onChange(({ type, object }) => {
         if (type === "deleted") for (const { applied } of this.proxies.values()) applied.delete(keyOf(object));
         this.review();
       }),
       nodes.onChange(({ type, object }) => {
         if (type === "deleted") this.proxies.delete(object.metadata.name);
+        if (type !== "modified") {
+          this.isSmallCluster = nodes.list().length <= MAX_NODES_ALWAYS_SUBSCRIBED;
+          this.updateSubscription();
+        }
         this.review();
       }),
       bus.onStatus((status) => {
@@ -127,6 +134,21 @@ export class Drainer {
     }
     if (hasChanged && bus.status() === "disconnected") this.writeToApi();
     this.record(node, changed);
+  }
+
+  private updateSubscription(): void {
+    const { bus, log, node, registry } = this.options;
+    if (!this.isSmallCluster && this.pods.size === 0) {
+      this.subscription?.unsubscribe();
+      this.subscription = undefined;
+      return;
+    }
+    this.subscription ??= listen(bus, acksOfTopic(TOPIC), ackCodec, (ack, subject) => this.onAck(ack, subject), {
+      ...(registry === undefined ? {} : { registry }),
+      onInvalid: (err) => log.warn("invalid acknowledgement dropped", { err }),
+      onPermissionViolation: () =>
+        log.warn("not permitted to receive acknowledgements, drains will time out", { node }),
+    });
   }
 
   private heartbeat(): void {
@@ -195,6 +217,7 @@ export class Drainer {
     if (Number.isFinite(deadline)) {
       this.cancelDeadline = clock.after(Math.max(0, deadline - now), () => this.review());
     }
+    this.updateSubscription();
     this.followApiIfNeeded(proxies, now);
   }
 
@@ -227,10 +250,12 @@ export class Drainer {
   /** Watches Leases for acknowledgements during a drain if the bus is disconnected or any proxy is stale. */
   private followApiIfNeeded(proxies: readonly ProxyState[], now: number): void {
     const { acks, bus, node, nodes } = this.options;
+    // In a large cluster, all proxies appear stale at the start of a drain.
+    const isAnyStale = this.isSmallCluster && proxies.some(({ lastSeenAt }) => now - lastSeenAt > STALE_AFTER_MS);
     if (this.pods.size === 0) {
       this.unfollow?.();
       this.unfollow = undefined;
-    } else if (bus.status() === "disconnected" || proxies.some(({ lastSeenAt }) => now - lastSeenAt > STALE_AFTER_MS)) {
+    } else if (bus.status() === "disconnected" || isAnyStale) {
       this.unfollow ??= acks.follow((from, applied) => {
         if (from !== node && nodes.get("", from) !== undefined) this.record(from, applied);
       });
