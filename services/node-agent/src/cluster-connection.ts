@@ -16,6 +16,8 @@ import type { AgentConfig } from "./config.ts";
 import { type AgentInformers, informersOf } from "./informers.ts";
 import { CertificateRenewal } from "./node/renewal.ts";
 
+type ConnectionConfig = Pick<AgentConfig, "name" | "address" | "apiServers" | "natsUrls" | "pkiDir" | "serversFile">;
+
 /** The agent's API client, bus connection and informers, authenticated as the node. */
 export class ClusterConnection {
   readonly tls: LiveIdentity;
@@ -27,7 +29,7 @@ export class ClusterConnection {
   private readonly factory: InformerFactory;
   private readonly renewal: CertificateRenewal;
 
-  constructor(config: AgentConfig, registry: Registry, clock: Clock, log: Logger) {
+  constructor(config: ConnectionConfig, registry: Registry, clock: Clock, log: Logger) {
     const { name, address, apiServers, natsUrls, pkiDir, serversFile: file } = config;
     this.tls = new LiveIdentity({ dir: pkiDir, name: "node" }, (err) => {
       log.error("failed to reload node certificate, keeping the previous one", { err });

@@ -15,14 +15,15 @@ const TIMEOUT_MS = 30 * 60_000;
 /** The benchmark saturates the machine, so a slow server must not count as a failed one. */
 const TIMING = { connectMs: 60_000, silenceMs: 60_000, probeMs: 60_000, requestMs: 60_000 };
 const SCHEDULER_METRICS_PORT = 10_259;
-/** Each node needs a /24, and the default range has only 256 of them. */
+/** Each node needs a /24. The default range has this many of them. */
+const DEFAULT_POD_CIDRS = 256;
 const POD_CIDR = "100.64.0.0/10";
 
 /** Runs each workload against real servers. The nodes exist only as objects. */
 export async function measureCluster({ nodes, servers: count, workloads }: Plan): Promise<void> {
   await tri(["down", "--purge"]);
   try {
-    const servers = await startServers(count);
+    const servers = await startServers(count, nodes);
     const { server: _, ...identity } = await adminCredentials();
     const addresses = servers.map(({ endpoints }) => endpoints.https);
     const client = createApiClient({ servers: addresses, ...identity, userAgent: "bench", timing: TIMING });
@@ -43,9 +44,11 @@ export async function measureCluster({ nodes, servers: count, workloads }: Plan)
   }
 }
 
-async function startServers(count: number): Promise<readonly ServerStatus[]> {
+/** Starts a cluster without nodes, whose pod range has room for `nodes`. */
+export async function startServers(count: number, nodes: number): Promise<readonly ServerStatus[]> {
   await triOk("up", "--servers", String(count), "--nodes", "0");
   const { servers } = await status();
+  if (nodes <= DEFAULT_POD_CIDRS) return servers;
   await triOk("down");
   for (const { name } of servers) {
     const path = `/var/lib/trireme/${CLUSTER}/hosts/${name}/host.json`;
@@ -139,7 +142,7 @@ async function decisionBuckets(servers: readonly ServerStatus[]): Promise<Map<nu
 }
 
 /** Returns the CPU time of all server processes. The kernel reports it in ticks of 10 ms. */
-function cpuMs(servers: readonly ServerStatus[]): number {
+export function cpuMs(servers: readonly ServerStatus[]): number {
   const stats = servers
     .flatMap(({ pids }) => Object.values(pids))
     .map((pid) => readFileSync(`/proc/${pid}/stat`, "utf8"));

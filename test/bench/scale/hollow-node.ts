@@ -1,0 +1,107 @@
+// A node without a container runtime and a network, as in Kubernetes' kubemark. It consists of those components of the
+// agent that send requests to the servers, and of the node's DNS server.
+import { join } from "node:path";
+import { PUSHED_IMAGES_CONFIGMAP, SETTINGS_CONFIGMAP, type WireguardKey } from "@trireme/api";
+import { type Clock, systemClock } from "@trireme/base";
+import { type StreamMessage, streamCodec } from "@trireme/bus";
+import type { Cri } from "@trireme/cri";
+import { type JoinOptions, type Machine, PORTS, joinCluster } from "@trireme/machine";
+import { type Logger, createRegistry } from "@trireme/telemetry";
+import { endpointsFor } from "../../../libs/machine/src/processes/processes.ts";
+import { ClusterDns } from "../../../services/dns/src/app.ts";
+import { ClusterConnection } from "../../../services/node-agent/src/cluster-connection.ts";
+import { Drainer } from "../../../services/node-agent/src/drain/drainer.ts";
+import { LeaseAcks } from "../../../services/node-agent/src/drain/lease-acks.ts";
+import type { AgentInformers } from "../../../services/node-agent/src/informers.ts";
+import { Heartbeat } from "../../../services/node-agent/src/node/heartbeat.ts";
+import { ImageReport } from "../../../services/node-agent/src/node/image-report.ts";
+import { HealthReader, readMachine } from "../../../services/node-agent/src/node/machine.ts";
+import { Registration } from "../../../services/node-agent/src/node/registration.ts";
+import { UsageSampler } from "../../../services/node-agent/src/usage/sampler.ts";
+import { ApiConfigWatcher, type WatchedConfig } from "../../../services/node-agent/src/volumes/config-watch.ts";
+import { eventually } from "../../e2e/process.ts";
+import { HollowPods } from "./hollow-pods.ts";
+
+/** A healthy runtime without images. */
+const RUNTIME = {
+  version: async () => ({ runtimeName: "hollow", runtimeVersion: "1" }),
+  status: async () => ({ conditions: ["RuntimeReady", "NetworkReady"].map((type) => ({ type, status: true })) }),
+  listImages: async () => [],
+} as unknown as Cri;
+
+/** Real machines start at different times, so their periodic tasks do not coincide. */
+const MAX_UPTIME_MS = 60_000;
+
+/** Number of decoded events that are kept. All nodes receive an event within moments. */
+const MAX_SHARED_EVENTS = 2000;
+
+/**
+ * Makes this process decode an event once for all its nodes. Otherwise it would do the work of all machines, which grows
+ * with the square of their number. The load on the servers is the same.
+ */
+export function shareDecodedEvents(): void {
+  const decode = streamCodec.decode.bind(streamCodec);
+  const decoded = new Map<string, StreamMessage>();
+  streamCodec.decode = (payload) => {
+    const key = Buffer.from(payload.buffer, payload.byteOffset, payload.length).toString("latin1");
+    if (decoded.size >= MAX_SHARED_EVENTS) decoded.clear();
+    const message = decoded.get(key) ?? decode(payload);
+    decoded.set(key, message);
+    return message;
+  };
+}
+
+export interface HollowNode {
+  readonly informers: AgentInformers;
+  /** A ConfigMap that every agent watches through the API. */
+  readonly settings: WatchedConfig;
+  stop(): Promise<void>;
+}
+
+/** Joins a machine with its own keys. Resolves once its Node is registered. The token must name its address. */
+export async function startHollowNode(host: Machine, token: JoinOptions, log: Logger): Promise<HollowNode> {
+  const { name, address, dir } = host;
+  // A busy server rejects a join with "try again".
+  const { servers } = await eventually(`${name} joins`, () => joinCluster(host, token));
+  const uptimeMs = Math.random() * MAX_UPTIME_MS;
+  const clock: Clock = { ...systemClock, monotonic: () => systemClock.monotonic() + uptimeMs };
+  const config = {
+    ...{ name, address, pkiDir: join(dir, "pki"), serversFile: undefined, clusterDnsDomain: "cluster.local" },
+    apiServers: endpointsFor(servers, host, PORTS.https).split(","),
+    natsUrls: endpointsFor(servers, host, PORTS.natsClient).split(","),
+  };
+  const registry = () => createRegistry({ processMetrics: false });
+  const cluster = new ClusterConnection(config, registry(), clock, log);
+  const { bus, client, informers } = cluster;
+  const shared = { ...informers, node: name, bus, client, clock, log };
+  const drainer = new Drainer({ ...shared, acks: new LeaseAcks(shared), metrics: { podDrain: () => {} } });
+  const watcher = new ApiConfigWatcher(client, clock, log);
+  const pods = new HollowPods({ node: host, cluster, watcher, drainer, clock, log });
+  const dns = new ClusterDns({ ...config, address: "127.0.0.1", port: 0, metricsPort: 0 }, log, registry());
+  const wireguardKey = Buffer.alloc(32, name).toString("base64") as WireguardKey;
+  const registration = new Registration({
+    ...shared,
+    machine: await readMachine({ ...host, wireguardKey }, RUNTIME),
+    health: new HealthReader(RUNTIME, () => ({ pressures: new Set(), isShuttingDown: false }), clock),
+    images: new ImageReport(RUNTIME, clock, log),
+    network: { onNode: () => {}, problem: undefined },
+  });
+  const heartbeat = new Heartbeat(bus, name, clock);
+  const sampler = new UsageSampler({ ...shared, cgroupParent: host.cgroup, index: { running: () => [] } });
+
+  cluster.start();
+  drainer.start();
+  const watches = [SETTINGS_CONFIGMAP, PUSHED_IMAGES_CONFIGMAP].map((map) =>
+    watcher.watch({ kind: "ConfigMap", name: map.name }, map.namespace, () => {}),
+  );
+  await Promise.all([dns.start(), registration.start().then((node) => pods.start(node)), informers.slices.synced]);
+  heartbeat.start();
+  sampler.start();
+  // The Service proxy has no rules to apply, so it acknowledges each change at once.
+  informers.slices.onChange(() => drainer.applied(informers.slices.list()));
+  const stop = async (): Promise<void> => {
+    for (const part of [sampler, heartbeat, pods, registration, drainer, ...watches]) part.stop();
+    await Promise.all([dns.stop(), cluster.stop()]);
+  };
+  return { informers, settings: watches[0]!, stop };
+}
