@@ -65,6 +65,9 @@ const MAX_CONNECTIONS = 64;
 /** Consecutive failed probes after which a server is considered dead. */
 const MAX_FAILED_PROBES = 2;
 
+/** Maximum pause between probes while no server responds, in probe timeouts. */
+const MAX_BACKOFF_PROBES = 3;
+
 /** Interval between TCP keepalive probes, which detect dead peers of idle connections. */
 const TCP_KEEPALIVE_MS = 5000;
 
@@ -96,6 +99,7 @@ export class ApiServer {
   private readonly active = new Set<(reason: Error) => void>();
   private lastActivity = 0;
   private failedProbes = 0;
+  private backoffMs = 0;
   private cancelTimer: (() => void) | undefined;
   private isProbing = false;
 
@@ -248,10 +252,9 @@ export class ApiServer {
     const pong = this.multiplexer?.ping();
     if (pong === undefined) return this.probe("/livez");
     const timeout = Promise.withResolvers<boolean>();
-    const cancel = this.clock.after(this.timing.probeMs, () => timeout.resolve(false));
-    const isAnswered = await Promise.race([pong, timeout.promise]).finally(cancel);
-    if (!isAnswered) this.multiplexer?.retire();
-    return isAnswered;
+    // If this process was stalled, the answer may be waiting in the socket. It is read before an immediate runs.
+    const cancel = this.clock.after(this.timing.probeMs, () => setImmediate(timeout.resolve, false));
+    return Promise.race([pong, timeout.promise]).finally(cancel);
   }
 
   /** Returns whether `/livez` or `/readyz` returns 200 in time. */
@@ -357,12 +360,13 @@ export class ApiServer {
   private onActivity(): void {
     this.lastActivity = this.clock.monotonic();
     this.failedProbes = 0;
+    this.backoffMs = 0;
   }
 
   private scheduleCheck(): void {
     // If a probe is running, it schedules the next check when it completes.
     if (this.cancelTimer !== undefined || this.isProbing || this.active.size === 0) return;
-    const dueMs = Math.max(0, this.lastActivity + this.timing.silenceMs - this.clock.monotonic());
+    const dueMs = Math.max(this.backoffMs, this.lastActivity + this.timing.silenceMs - this.clock.monotonic());
     this.cancelTimer = this.clock.after(dueMs, () => {
       this.cancelTimer = undefined;
       void this.checkSilence();
@@ -381,6 +385,11 @@ export class ApiServer {
       if (isSilent() && (await this.isReplaceable()) && isSilent()) {
         this.markDead();
         return;
+      }
+      if (isSilent()) {
+        // No server responds. Either this connection is broken, or all are overloaded and probes add to their load.
+        this.multiplexer?.retire();
+        this.backoffMs = Math.min(MAX_BACKOFF_PROBES * this.timing.probeMs, 2 * this.backoffMs + this.timing.probeMs);
       }
     }
     this.scheduleCheck();
