@@ -1,4 +1,4 @@
-import { type Clock, TriremeError, untilNextPeriod } from "@trireme/base";
+import { type Clock, TriremeError } from "@trireme/base";
 import type { Resource } from "@trireme/api";
 import type { WatchOptions } from "../request/request.ts";
 import { parseRevision } from "./object-store.ts";
@@ -224,7 +224,7 @@ export class WatchSession {
   }
 
   private scheduleBookmark(): void {
-    this.cancelBookmark = this.clock.after(untilNextPeriod(this.clock, BOOKMARK_EVERY_MS), () => {
+    this.cancelBookmark = this.clock.after(BOOKMARK_EVERY_MS, () => {
       this.isBookmarkDue = true;
       this.wake?.();
       if (!this.ended) this.scheduleBookmark();
