@@ -4,14 +4,14 @@
  * 5). The baseline is the default cluster of CHECKOUT, the absolute path of another release, in alternating rounds.
  * Without one, it is the time that as many Node processes need to start and exit.
  */
-import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { sleep } from "@trireme/base";
-import { cgroupRoots, processesIn } from "@trireme/machine";
+import { processesIn } from "@trireme/machine";
 import { ROOT } from "../e2e/cluster.ts";
 import { must } from "../e2e/process.ts";
 import { type Memory, memoryOf, sumOf } from "./memory/readings.ts";
 import { median, printFigure } from "./report/figures.ts";
+import { cgroupCpuSeconds } from "./report/cpu.ts";
 
 const NAME = "bench-up";
 const CGROUP = `/trireme/${NAME}`;
@@ -24,17 +24,6 @@ const THREADS = { default: 26, small: 9 };
 const UNITS = { seconds: "s", cpuSeconds: "s", pssMb: "MB", rssMb: "MB" } as const;
 
 type Result = Partial<Record<keyof typeof UNITS, number>>;
-
-/** Returns the CPU time of the cluster's cgroup, which includes `tri up` itself and processes that have exited. */
-function cpuSeconds(): number {
-  for (const root of cgroupRoots()) {
-    const read = (file: string): string =>
-      existsSync(join(root, CGROUP, file)) ? readFileSync(join(root, CGROUP, file), "utf8") : "";
-    const seconds = Number(read("cpuacct.usage")) / 1e9 || Number(/usage_usec (\d+)/.exec(read("cpu.stat"))?.[1]) / 1e6;
-    if (seconds > 0) return seconds;
-  }
-  throw new Error(`no CPU accounting for the cgroup ${CGROUP}`);
-}
 
 function memoryIfRunning(pid: number): Memory[] {
   try {
@@ -57,7 +46,7 @@ async function measure(checkout: string, options: readonly string[]): Promise<Re
   try {
     const started = performance.now();
     await tri("up", ...options);
-    const times = { seconds: (performance.now() - started) / 1000, cpuSeconds: cpuSeconds() };
+    const times = { seconds: (performance.now() - started) / 1000, cpuSeconds: cgroupCpuSeconds(CGROUP) };
     await sleep(SETTLE_MS);
     const { pss, rss } = sumOf([...processesIn(CGROUP)].flatMap(memoryIfRunning));
     return { ...times, pssMb: pss / MB, rssMb: rss / MB };

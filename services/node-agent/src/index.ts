@@ -15,5 +15,6 @@ export { Routes } from "./network/routes.ts";
 export { Tunnels } from "./network/tunnels.ts";
 export { wireguardKey } from "./network/wireguard.ts";
 export { Announcer } from "./network/announcer.ts";
+export { containerConfig, sandboxConfig } from "./pods/cri-config.ts";
 export { PolicyEnforcer, type PolicyEnforcerOptions } from "./policy/enforcer.ts";
 export { ServiceProxy } from "./proxy/proxy.ts";
