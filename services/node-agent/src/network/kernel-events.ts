@@ -2,8 +2,16 @@ import { spawn } from "node:child_process";
 import { createInterface } from "node:readline";
 import type { Clock } from "@trireme/base";
 import type { Logger } from "@trireme/telemetry";
+import { BRIDGE } from "./interfaces.ts";
 
 const RESTART_MS = 5000;
+/** The device of a link, address or route event, if it is the bridge or has a name that the CNI plugin generates. */
+const POD_DEVICE = new RegExp(`(?:^(?:Deleted )?\\d+:| dev) (?:${BRIDGE}|veth[0-9a-f]{8})[@: ]`);
+
+/** Whether a line of `ip monitor` concerns only local pods. Each pod start causes more than ten such events. */
+export function isPodEvent(line: string): boolean {
+  return POD_DEVICE.test(line);
+}
 
 /**
  * Watches links, addresses and routes of this network namespace with `ip monitor` (rtnetlink(7)). Callers must also
@@ -16,7 +24,7 @@ export class KernelNetworkMonitor {
   private stopped = false;
   private end: () => void = () => undefined;
 
-  /** `onChange` is called for each event, often several times for one change. */
+  /** `onChange` is called for each event except those of pods, often several times for one change. */
   constructor(onChange: () => void, clock: Clock, log: Logger) {
     this.onChange = onChange;
     this.clock = clock;
@@ -28,7 +36,9 @@ export class KernelNetworkMonitor {
     // The monitor must not outlive the agent.
     const child = spawn("setpriv", ["--pdeathsig", "KILL", ...command], { stdio: ["ignore", "pipe", "ignore"] });
     let err: unknown;
-    createInterface({ input: child.stdout }).on("line", this.onChange);
+    createInterface({ input: child.stdout }).on("line", (line) => {
+      if (!isPodEvent(line)) this.onChange();
+    });
     child.once("error", (error) => (err = error));
     child.once("close", (code, signal) => {
       if (this.stopped) return;
