@@ -46,6 +46,7 @@ import { PodRunner } from "./runner/pod-runner.ts";
 import { PodVolumes } from "./runner/pod-volumes.ts";
 import { SandboxRunner } from "./runner/sandboxes.ts";
 import { ServiceLinks } from "./runner/service-links.ts";
+import { StartQueue } from "./runner/start-queue.ts";
 import type { RuntimeHandlers } from "./runner/runtime-handlers.ts";
 import { NodeShutdown } from "./shutdown/node-shutdown.ts";
 import type { StatusSink } from "./status/status-writer.ts";
@@ -279,6 +280,8 @@ export class Kubelet {
         events,
         clock,
       }),
+      // A pod with a slot occupies either a sandbox creation or a container start, which are limited separately.
+      starts: new StartQueue({ initial: Math.ceil(parallel / STARTS_PER_CPU), max: 2 * parallel }, clock),
       drainer,
       statuses: api.statuses,
       events,

@@ -13,6 +13,7 @@ import type { ContainerRunner } from "./containers.ts";
 import type { LifecycleHooks } from "./hooks.ts";
 import type { PodVolumes } from "./pod-volumes.ts";
 import type { SandboxRunner } from "./sandboxes.ts";
+import type { StartQueue } from "./start-queue.ts";
 
 export interface PodRunnerOptions {
   readonly sandboxes: SandboxRunner;
@@ -22,6 +23,7 @@ export interface PodRunnerOptions {
   readonly volumes: PodVolumes;
   readonly cgroups: PodCgroups;
   readonly admission: PodAdmission;
+  readonly starts: StartQueue;
   readonly drainer: Pick<Drainer, "drain">;
   readonly statuses: StatusSink;
   readonly events: PodEvents;
@@ -29,6 +31,9 @@ export interface PodRunnerOptions {
   readonly clock: Clock;
   readonly log: Logger;
 }
+
+/** Steps after which a pod keeps its slot in the {@link StartQueue}. */
+const BEFORE_FIRST_CONTAINER: ReadonlySet<Step["type"]> = new Set(["prepare", "createSandbox", "pullImage"]);
 
 /** Executes pod steps and reports each result to the pod's actor. */
 export class PodRunner {
@@ -40,12 +45,14 @@ export class PodRunner {
 
   /** Executes a step. Never rejects: the actor receives the result or the failure. */
   async run(step: Step, facts: PodFacts, actor: PodActor): Promise<void> {
-    const { clock, metrics } = this.options;
+    const { clock, metrics, starts } = this.options;
     const started = clock.monotonic();
     try {
       const result = await this.execute(step, facts, actor);
+      if (!BEFORE_FIRST_CONTAINER.has(step.type)) starts.release(facts.runtime.uid);
       if (result !== undefined) actor.send({ type: "done", step, result, at: clock.now() });
     } catch (thrown) {
+      starts.release(facts.runtime.uid);
       this.reportFailure(step, facts, actor, thrown);
     } finally {
       metrics.podStep(step.type, (clock.monotonic() - started) / 1000);
@@ -109,9 +116,12 @@ export class PodRunner {
   }
 
   private async prepare({ pod, runtime }: PodFacts): Promise<StepResult> {
-    const ended = await this.options.admission.admit(pod!, runtime.sandboxes.length > 0);
+    const { admission, starts, volumes } = this.options;
+    const isNew = runtime.sandboxes.length === 0;
+    const ended = await admission.admit(pod!, !isNew);
     if (ended !== undefined) return { ended };
-    await this.options.volumes.prepare(pod!);
+    if (isNew) await starts.acquire(runtime.uid);
+    await volumes.prepare(pod!);
     return {};
   }
 

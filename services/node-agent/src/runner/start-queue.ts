@@ -1,0 +1,55 @@
+import type { Clock } from "@trireme/base";
+
+/** Maximum time for which a pod keeps its slot, so that a slow volume or image pull does not block other pods. */
+const MAX_HOLD_MS = 1000;
+
+/**
+ * Starts the pods of a burst in order. If all of them progressed concurrently, the first would be ready almost as late
+ * as the last. As in TCP's slow start (RFC 5681), the window grows by one for each released slot, and is reset once
+ * the queue is idle.
+ */
+export class StartQueue {
+  private readonly limits: { readonly initial: number; readonly max: number };
+  private readonly clock: Clock;
+  /** At most one entry for each pod of the node. */
+  private readonly waiting: { readonly uid: string; readonly resolve: () => void }[] = [];
+  /** Cancels the timeout of a slot, by pod UID. */
+  private readonly holders = new Map<string, () => void>();
+  private released = 0;
+
+  constructor(limits: StartQueue["limits"], clock: Clock) {
+    this.limits = limits;
+    this.clock = clock;
+  }
+
+  /** Resolves once the pod has a slot. */
+  acquire(uid: string): Promise<void> {
+    return new Promise((resolve) => {
+      this.waiting.push({ uid, resolve });
+      this.dispatch();
+    });
+  }
+
+  /** Releases the pod's slot, if it has one. */
+  release(uid: string): void {
+    this.holders.get(uid)?.();
+    if (!this.holders.delete(uid)) return;
+    this.released += 1;
+    this.dispatch();
+    if (this.holders.size === 0) this.released = 0;
+  }
+
+  private dispatch(): void {
+    while (this.holders.size < Math.min(this.limits.max, this.limits.initial + this.released)) {
+      const next = this.waiting.shift();
+      if (next === undefined) return;
+      // A restarted actor requests a slot again.
+      this.holders.get(next.uid)?.();
+      this.holders.set(
+        next.uid,
+        this.clock.after(MAX_HOLD_MS, () => this.release(next.uid)),
+      );
+      next.resolve();
+    }
+  }
+}
