@@ -57,6 +57,12 @@ describe.runIf(canRunPods)("the node's agent on a real containerd", () => {
     await expect.poll(log).toMatch(/ stdout F serving web\n/);
   });
 
+  it("runs the sandbox with a seccomp filter", () => {
+    const tasks = host.ctr("tasks", "ls").trim().split("\n").slice(1);
+    const statuses = tasks.map((task) => readFileSync(`/proc/${task.split(/\s+/)[1]}/status`, "utf8"));
+    expect(statuses.find((text) => text.startsWith("Name:\tpause\n"))).toMatch(/^Seccomp:\t2$/m);
+  });
+
   it("restarts a killed container at once", async () => {
     const before = agent.statuses.get("web")!;
     const killedAt = Date.now();

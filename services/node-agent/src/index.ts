@@ -16,5 +16,6 @@ export { Tunnels } from "./network/tunnels.ts";
 export { wireguardKey } from "./network/wireguard.ts";
 export { Announcer } from "./network/announcer.ts";
 export { containerConfig, sandboxConfig } from "./pods/cri-config.ts";
+export { sandboxSeccompFile } from "./pods/sandbox-seccomp.ts";
 export { PolicyEnforcer, type PolicyEnforcerOptions } from "./policy/enforcer.ts";
 export { ServiceProxy } from "./proxy/proxy.ts";

@@ -39,6 +39,7 @@ import { PodCgroups } from "./pods/pod-cgroups.ts";
 import { PodHost } from "./pods/pod-host.ts";
 import { PodSet } from "./pods/pod-set.ts";
 import { RuntimeIndex } from "./pods/runtime-index.ts";
+import { sandboxSeccompFile } from "./pods/sandbox-seccomp.ts";
 import { Prober } from "./probes/prober.ts";
 import { ContainerRunner } from "./runner/containers.ts";
 import { LifecycleHooks } from "./runner/hooks.ts";
@@ -127,6 +128,7 @@ export class Kubelet {
       node,
       logRoot: this.logRoot,
       cgroupParent,
+      seccompFile: sandboxSeccompFile(dir),
       clusterDomain: config.clusterDnsDomain,
       hostDns: parseResolvConf(readResolvConf()),
       allocatable: { cpuMilli: availableParallelism() * 1000, memoryBytes: totalmem() },

@@ -1,8 +1,9 @@
 // Starts pods with CRI calls alone: no API objects, volumes or probes.
 import { availableParallelism, totalmem } from "node:os";
+import { join } from "node:path";
 import type { Pod } from "@trireme/api";
 import { createCri } from "@trireme/cri";
-import { containerConfig, sandboxConfig } from "@trireme/node-agent";
+import { containerConfig, sandboxConfig, sandboxSeccompFile } from "@trireme/node-agent";
 import { CLUSTER, type NodeStatus } from "../../e2e/cluster.ts";
 
 /** Concurrent starts per node, like the agent's default. */
@@ -21,6 +22,7 @@ export async function startBare(node: NodeStatus, pods: readonly Pod[], onStarte
     const config = sandboxConfig(pod, 0, {
       cgroupParent: `/trireme/${CLUSTER}/${node.name}/pods`,
       logDirectory: "",
+      seccompFile: sandboxSeccompFile(join(node.criSocket, "../..")),
       clusterDomain: "cluster.local",
       dns: { servers: [node.address], searches: [], options: [] },
     });

@@ -141,6 +141,7 @@ describe("cri configuration", () => {
   const around = {
     cgroupParent: "/t/pods",
     logDirectory: "/logs/x",
+    seccompFile: "/t/seccomp.json",
     clusterDomain: "cluster.local",
     dns: { servers: [], searches: [], options: [] },
   };

@@ -1,7 +1,7 @@
 import type { ClusterSettings, Container, Pod, VolumeMount } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
 import type { ContainerConfig, Mount, DeepPartial, PodSandboxConfig } from "@trireme/cri";
-import { MountPropagation, NamespaceMode } from "@trireme/cri";
+import { MountPropagation, NamespaceMode, SecurityProfile_ProfileType as ProfileType } from "@trireme/cri";
 import { containersOf } from "./containers.ts";
 import { ProgramSize, expand } from "./expand.ts";
 import { CONTAINER_NAME, CRASH_STEP, IMAGE, POD_NAME, POD_NAMESPACE, POD_UID, RESTART_COUNT } from "./labels.ts";
@@ -10,12 +10,13 @@ import { limitsOf, overheadOf } from "./limits.ts";
 import { oomScoreOf } from "./oom-score.ts";
 import { portMappingsOf } from "./port-mappings.ts";
 import { type ImageUser, namedUser } from "./run-as.ts";
-import { RUNTIME_DEFAULT, containerSecurity, selinuxOf, sysctlsOf } from "./security.ts";
+import { containerSecurity, selinuxOf, sysctlsOf } from "./security.ts";
 
 /** Host-specific settings of a pod's sandbox. */
 export interface SandboxSettings {
   readonly cgroupParent: string;
   readonly logDirectory: string;
+  readonly seccompFile: string;
   readonly clusterDomain: string;
   readonly dns: {
     readonly servers: readonly string[];
@@ -119,7 +120,7 @@ export function sandboxConfig(pod: Pod, attempt: number, settings: SandboxSettin
       securityContext: {
         namespaceOptions: namespaces(pod),
         privileged,
-        seccomp: RUNTIME_DEFAULT,
+        seccomp: { profileType: ProfileType.Localhost, localhostRef: settings.seccompFile },
         ...(security?.seLinuxOptions === undefined ? {} : { selinuxOptions: selinuxOf(security.seLinuxOptions) }),
         ...(security?.runAsUser === undefined ? {} : { runAsUser: { value: BigInt(security.runAsUser) } }),
         ...(security?.runAsGroup === undefined ? {} : { runAsGroup: { value: BigInt(security.runAsGroup) } }),

@@ -13,6 +13,8 @@ export interface PodHostOptions {
   /** Root directory for pod logs. */
   readonly logRoot: string;
   readonly cgroupParent: string;
+  /** Path of the seccomp profile for sandboxes. */
+  readonly seccompFile: string;
   readonly clusterDomain: string;
   /** The node's own resolver configuration. */
   readonly hostDns: DnsSettings;
@@ -23,10 +25,12 @@ export interface PodHostOptions {
 /** Node-specific pod settings: addresses, directories, cgroups and DNS. */
 export class PodHost {
   readonly node: NodeIdentity;
+  readonly seccompFile: string;
   private readonly options: PodHostOptions;
 
   constructor(options: PodHostOptions) {
     this.node = options.node;
+    this.seccompFile = options.seccompFile;
     this.options = options;
   }
 
@@ -35,11 +39,12 @@ export class PodHost {
   }
 
   sandboxConfig(pod: Pod, attempt: number): DeepPartial<PodSandboxConfig> {
-    const { cgroupParent, clusterDomain, hostDns, nodes } = this.options;
+    const { cgroupParent, clusterDomain, hostDns, nodes, seccompFile } = this.options;
     const { namespace = "default", name, uid = "" } = pod.metadata;
     return sandboxConfig(pod, attempt, {
       cgroupParent: podCgroup(cgroupParent, uid),
       logDirectory: this.logDirectory(namespace, name, uid),
+      seccompFile,
       clusterDomain,
       dns: dnsSettings(pod, dnsServersFor(this.node.address, nodes.list()), clusterDomain, hostDns),
     });

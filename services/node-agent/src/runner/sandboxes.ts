@@ -1,10 +1,12 @@
 import type { Pod } from "@trireme/api";
 import { type Clock, TriremeError } from "@trireme/base";
 import type { Cri } from "@trireme/cri";
+import { writeIfChanged } from "@trireme/machine";
 import type { SandboxFact } from "../pods/facts.ts";
 import type { PodCgroups } from "../pods/pod-cgroups.ts";
 import type { PodHost } from "../pods/pod-host.ts";
 import type { RuntimeIndex } from "../pods/runtime-index.ts";
+import { SANDBOX_SECCOMP } from "../pods/sandbox-seccomp.ts";
 import type { RuntimeHandlers } from "./runtime-handlers.ts";
 import { Semaphore } from "../semaphore.ts";
 import type { PodVolumes } from "./pod-volumes.ts";
@@ -42,6 +44,7 @@ export class SandboxRunner {
     const handler = runtimeClassName === "" ? "" : await runtimes(runtimeClassName);
     // Create the cgroup before the sandbox, so that its limits apply from the first process.
     cgroups.ensure(pod);
+    writeIfChanged(host.seccompFile, SANDBOX_SECCOMP);
     const id = await this.creations.run(() => cri.runPodSandbox(host.sandboxConfig(pod, attempt), handler));
     index.add(id, { uid: pod.metadata.uid ?? "", sandboxId: id });
     const ip = pod.spec.hostNetwork ? host.node.address : ((await cri.podSandboxStatus(id)).network?.ip ?? "");
