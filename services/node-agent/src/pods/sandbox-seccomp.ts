@@ -20,7 +20,7 @@ const NAMESPACE_FLAGS = 0x7e020000;
 /**
  * The seccomp profile of sandboxes, in the format of the OCI runtime specification. It is a subset of the runtime's
  * default profile. runc compiles the profile at each start, and the default one, with 350 system calls for three
- * architectures, takes a fifth of a sandbox's CPU time.
+ * architectures, takes a quarter of a sandbox's CPU time.
  */
 export const SANDBOX_SECCOMP = JSON.stringify({
   defaultAction: "SCMP_ACT_ERRNO",

@@ -49,7 +49,8 @@ export class PodRunner {
     const started = clock.monotonic();
     try {
       const result = await this.execute(step, facts, actor);
-      if (!BEFORE_FIRST_CONTAINER.has(step.type)) starts.release(facts.runtime.uid);
+      if (BEFORE_FIRST_CONTAINER.has(step.type)) starts.renew(facts.runtime.uid);
+      else starts.release(facts.runtime.uid);
       if (result !== undefined) actor.send({ type: "done", step, result, at: clock.now() });
     } catch (thrown) {
       starts.release(facts.runtime.uid);

@@ -25,10 +25,16 @@ describe("StartQueue", () => {
     expect(await started()).toBe("abcdef");
   });
 
-  it("releases the slot of a slow pod once", async () => {
+  it("releases the slot of a pod that makes no progress, once", async () => {
     const { clock, queue, add, started } = setUp();
     add("abcd");
-    clock.advance(1000);
+    clock.advance(999);
+    queue.renew("a");
+    clock.advance(999);
+    expect(await started()).toBe("a");
+    clock.advance(1);
+    expect(await started()).toBe("abc");
+    queue.renew("a");
     queue.release("a");
     expect(await started()).toBe("abc");
   });

@@ -1,6 +1,6 @@
 import type { Clock } from "@trireme/base";
 
-/** Maximum time for which a pod keeps its slot, so that a slow volume or image pull does not block other pods. */
+/** A slot expires unless it is renewed in this time, so that a slow volume or pull does not block other pods. */
 const MAX_HOLD_MS = 1000;
 
 /**
@@ -30,6 +30,11 @@ export class StartQueue {
     });
   }
 
+  /** Renews the pod's slot, if it has one. */
+  renew(uid: string): void {
+    if (this.holders.has(uid)) this.hold(uid);
+  }
+
   /** Releases the pod's slot, if it has one. */
   release(uid: string): void {
     this.holders.get(uid)?.();
@@ -43,13 +48,14 @@ export class StartQueue {
     while (this.holders.size < Math.min(this.limits.max, this.limits.initial + this.released)) {
       const next = this.waiting.shift();
       if (next === undefined) return;
-      // A restarted actor requests a slot again.
-      this.holders.get(next.uid)?.();
-      this.holders.set(
-        next.uid,
-        this.clock.after(MAX_HOLD_MS, () => this.release(next.uid)),
-      );
+      this.hold(next.uid);
       next.resolve();
     }
+  }
+
+  private hold(uid: string): void {
+    this.holders.get(uid)?.();
+    const cancel = this.clock.after(MAX_HOLD_MS, () => this.release(uid));
+    this.holders.set(uid, cancel);
   }
 }
