@@ -389,6 +389,13 @@ describe("the pod lifecycle:", () => {
       stderr: expect.stringContaining("the connection to the container was lost"),
     });
     await eventually("the agent is back", () => exec("works", "true"));
+    // The next test needs a ready pod.
+    await eventually("the container is restarted", async () => {
+      const { containerStatuses } = (await get("works")).status;
+      expect(containerStatuses).toContainEqual(
+        expect.objectContaining({ name: "mortal", restartCount: 1, ready: true }),
+      );
+    });
   });
 
   it("a pod on an unresponsive node is not ready until the node responds again", async () => {
