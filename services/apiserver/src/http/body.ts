@@ -22,7 +22,7 @@ export interface BodyLimits {
   readonly reserve?: (bytes: number) => void;
 }
 
-/** Initial buffer size. The buffer doubles as data arrives, regardless of the declared length. */
+/** Maximum initial buffer size. The buffer doubles as data arrives, however long the declared length is. */
 const FIRST_BYTES = 16 * 1024;
 
 /**
@@ -35,12 +35,13 @@ export async function readBody(
   { maxBytes = MAX_BODY_BYTES, timeoutMs = BODY_TIMEOUT_MS, reserve = () => {} }: BodyLimits = {},
 ): Promise<Buffer> {
   if (Number(declaredLength ?? 0) > maxBytes) throw tooLarge(maxBytes);
+  const firstBytes = Math.min(FIRST_BYTES, Number(declaredLength) || FIRST_BYTES);
   let body = Buffer.alloc(0);
   let size = 0;
   const append = (chunk: Buffer): void => {
     if (size + chunk.length > maxBytes) throw tooLarge(maxBytes);
     if (size + chunk.length > body.length) {
-      const capacity = Math.min(maxBytes, Math.max(FIRST_BYTES, body.length * 2, size + chunk.length));
+      const capacity = Math.min(maxBytes, Math.max(firstBytes, body.length * 2, size + chunk.length));
       reserve(capacity - body.length);
       const grown = Buffer.allocUnsafeSlow(capacity);
       body.copy(grown, 0, 0, size);
