@@ -24,6 +24,15 @@ it("quotes the scheduler if the caller cannot read other namespaces", async () =
   expect(diagnose(await gatherFacts(list, "shop", 0), PODS, pending).details).toEqual(["0/3 nodes are available"]);
 });
 
+it("pauses while it builds the scheduler's state", async () => {
+  const pods = [pod("api", {}), pod("db", { nodeName: "node1" })];
+  let pauses = 0;
+  const list = async (resource: unknown): Promise<KubeObject[]> => (resource === PODS ? pods : []);
+  const facts = await gatherFacts(list, "shop", 0, () => void pauses++);
+  expect(pauses).toBe(pods.length);
+  expect(diagnose(facts, PODS, pods[0]!).message).toContain("the cluster has none");
+});
+
 it("follows dependencies to a failed node, and stops at cycles", async () => {
   const waiting = (name: string, on: string): Pod =>
     pod(name, { schedulingGates: [{ name: DEPENDS_ON }] }, {}, { [DEPENDS_ON]: on });

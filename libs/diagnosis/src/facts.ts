@@ -1,6 +1,7 @@
 import * as api from "@trireme/api";
 import type { Event, KubeObject, Resource } from "@trireme/api";
 import { hasCode } from "@trireme/base";
+import { type ClusterState, clusterOf } from "@trireme/scheduling";
 
 /** Resources that are read in the object's namespace. */
 const LOCAL = {
@@ -30,13 +31,26 @@ type Lists<R> = { readonly [K in keyof R]?: R[K] extends Resource<infer T> ? rea
 export interface Facts extends Lists<typeof LOCAL & typeof GLOBAL> {
   /** Milliseconds since the epoch. */
   readonly now: number;
+  /** The scheduler's state. Undefined if no pod is unscheduled, or if the caller may not read all that it needs. */
+  readonly cluster?: ClusterState | undefined;
 }
 
 /** Lists a resource in one namespace, or in all. */
 export type List = (resource: Resource, namespace: string | undefined) => Promise<readonly KubeObject[]>;
 
-/** Lists the objects needed for diagnoses in a namespace. Lists nothing if `namespace` is undefined, as for a node. */
-export async function gatherFacts(list: List, namespace: string | undefined, now: number): Promise<Facts> {
+/** Yields to other work if necessary. */
+type Pause = () => Promise<void> | undefined;
+
+/**
+ * Lists the objects needed for diagnoses in a namespace. Lists nothing if `namespace` is undefined, as for a node.
+ * `pause` is called between the steps of work that grows with the cluster.
+ */
+export async function gatherFacts(
+  list: List,
+  namespace: string | undefined,
+  now: number,
+  pause?: Pause,
+): Promise<Facts> {
   if (namespace === undefined) return { now };
   const facts: Facts = { now, ...(await listEach(list, LOCAL, namespace)) };
   const isUnscheduled = facts.pods?.some((pod) => !pod.spec.nodeName) === true;
@@ -44,7 +58,18 @@ export async function gatherFacts(list: List, namespace: string | undefined, now
   const all: Facts = { ...facts, ...(await listEach(list, GLOBAL, undefined)) };
   // Derive `pods` from `allPods` so that they agree: a pod may have been bound between the two requests.
   const pods = all.allPods?.filter(({ metadata }) => metadata.namespace === namespace);
-  return pods === undefined ? all : { ...all, pods };
+  return pods === undefined ? all : { ...all, pods, cluster: await buildCluster(all, pause) };
+}
+
+async function buildCluster(facts: Facts, pause: Pause | undefined): Promise<ClusterState | undefined> {
+  const { nodes, allPods: pods, allClaims: claims, volumes } = facts;
+  if (nodes === undefined || pods === undefined || claims === undefined || volumes === undefined) return undefined;
+  const cluster = clusterOf({ ...facts, claims, pods: [] });
+  for (const pod of pods) {
+    cluster.setPod(pod);
+    await pause?.();
+  }
+  return cluster;
 }
 
 async function listEach(
@@ -56,7 +81,7 @@ async function listEach(
   for (const [key, resource] of Object.entries(resources)) {
     try {
       const items = await list(resource, resource.namespaced ? namespace : undefined);
-      facts[key] = items.map((item) => ({ ...item, kind: resource.kind }));
+      facts[key] = items.map((item) => (item.kind === resource.kind ? item : { ...item, kind: resource.kind }));
     } catch (thrown) {
       if (!hasCode(thrown, "Forbidden")) throw thrown;
     }

@@ -14,14 +14,14 @@ const MAX_NODES = 20;
 export function diagnoseUnscheduled(facts: Facts, pod: Pod): Diagnosis {
   const causes = claimProblems(facts, pod);
   if (causes.length > 0) return problem(pod, "is waiting for a volume", { causes });
-  const { nodes, allPods: pods, allClaims: claims, volumes } = facts;
-  if (nodes === undefined || pods === undefined || claims === undefined || volumes === undefined) {
+  const { nodes, cluster } = facts;
+  if (cluster === undefined) {
     const command = sh`tri why pod/${pod.metadata.name}`;
     const fixes = [fixIn(pod, "For the details of each node, run this as an administrator", command)];
     const message = conditionIn(pod.status, "PodScheduled")?.message ?? "the scheduler has not reported a reason";
     return problem(pod, "is not scheduled", { details: [message], fixes });
   }
-  const explanations = explainScheduling({ ...facts, pods, claims }, pod).nodes.toSorted(
+  const explanations = explainScheduling(cluster, pod).nodes.toSorted(
     (a, b) => Number(isExcluded(a)) - Number(isExcluded(b)),
   );
   const [best] = explanations;

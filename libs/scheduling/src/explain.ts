@@ -1,7 +1,6 @@
 import type { Pod } from "@trireme/api";
 import { createPrng } from "@trireme/base";
-import { clusterOf } from "./cluster-state.ts";
-import type { ClusterObjects } from "./cluster-view.ts";
+import type { ClusterState } from "./cluster-state.ts";
 import { FilterChain } from "./filter-chain.ts";
 import type { Filter, FilterName, Remedy } from "./filter.ts";
 import type { NodeState } from "./node-state.ts";
@@ -29,9 +28,8 @@ export interface SchedulingExplanation {
   readonly nodes: readonly NodeExplanation[];
 }
 
-/** Explains for each node why a pod does not fit. `objects.pods` may contain the pod. Scheduling gates are ignored. */
-export function explainScheduling(objects: ClusterObjects, pod: Pod): SchedulingExplanation {
-  const cluster = clusterOf(objects);
+/** Explains for each node why a pod does not fit. `cluster` may contain the pod. Scheduling gates are ignored. */
+export function explainScheduling(cluster: ClusterState, pod: Pod): SchedulingExplanation {
   cluster.nominate(pod, pod.status?.nominatedNodeName);
   const chain = new FilterChain(cluster, podInfo(pod));
   const nodes = cluster.nodes.all.map((node) => {

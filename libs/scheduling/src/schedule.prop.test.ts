@@ -239,7 +239,7 @@ function fits(world: World, pod: Pod, nodeName: string, removed: readonly Pod[] 
 }
 
 function check(world: World, pod: Pod, result: ScheduleResult): void {
-  const fresh = explainScheduling(world.objects, pod);
+  const fresh = explainScheduling(clusterOf(world.objects), pod);
   expect(result).toEqual(fresh.result);
   const feasible = [...world.nodes.keys()].filter((node) => fits(world, pod, node)).toSorted();
   expect(fresh.nodes.filter(({ failures }) => failures.length === 0).map(({ node }) => node)).toEqual(feasible);

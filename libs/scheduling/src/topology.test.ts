@@ -114,7 +114,7 @@ describe("explainScheduling", () => {
       {},
     ],
   ])("suggests %j", (remedy, spec, objects) => {
-    const { failures } = explainScheduling({ nodes, ...objects }, pod("web", spec)).nodes.find(
+    const { failures } = explainScheduling(clusterOf({ nodes, ...objects }), pod("web", spec)).nodes.find(
       (one) => one.node === "a2",
     )!;
     expect(failures.flatMap(({ remedies }) => remedies)).toEqual([remedy]);
@@ -127,7 +127,7 @@ describe("explainScheduling", () => {
       node("a2", { unschedulable: true, taints: [cordon!] }),
     ];
     const uncordon = { filter: "NodeUnschedulable", remedies: [{ type: "uncordon" }] };
-    expect(explainScheduling({ nodes: cordoned }, pod("web")).nodes).toMatchObject([
+    expect(explainScheduling(clusterOf({ nodes: cordoned }), pod("web")).nodes).toMatchObject([
       { node: "a2", failures: [uncordon] },
       { node: "a1", failures: [uncordon, { filter: "TaintToleration", remedies: [{ type: "tolerate", taint }] }] },
     ]);

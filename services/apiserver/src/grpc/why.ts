@@ -1,6 +1,8 @@
+import { systemClock } from "@trireme/base";
 import { type Diagnosis, diagnose, gatherFacts } from "@trireme/diagnosis";
 import type { ManifestServiceServer, Diagnosis as WireDiagnosis } from "@trireme/proto/trireme/api/v1/manifest";
 import type { RequestPipeline } from "../pipeline/pipeline.ts";
+import { TimeSlice } from "../request/time-slice.ts";
 import type { CallHandler } from "./call-handler.ts";
 import { objectTargetOf } from "./targets.ts";
 
@@ -9,6 +11,7 @@ export function whyMethod(pipeline: RequestPipeline, calls: CallHandler): Manife
   return calls.unary("why", "readOnly", async ({ caller, turn }, request) => {
     const target = await objectTargetOf(pipeline.catalog, request.object);
     const { object } = await pipeline.get(caller, target);
+    const slice = new TimeSlice(systemClock, caller.user);
     const facts = await gatherFacts(
       async (resource, namespace) => {
         await turn();
@@ -18,7 +21,9 @@ export function whyMethod(pipeline: RequestPipeline, calls: CallHandler): Manife
       },
       target.namespace,
       Date.now(),
+      () => slice.pause(),
     );
+    await slice.pause();
     return { diagnosis: toWire(diagnose(facts, target.resource, object)) };
   });
 }
