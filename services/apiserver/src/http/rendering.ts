@@ -125,12 +125,12 @@ function listParts(
   switch (format.as) {
     case "Table": {
       const { kind, columnDefinitions } = tableOf(of, [], query, nowMs);
-      const render = ({ object }: StoredObject): object => tableOf(of, [object], query, nowMs).rows[0]!;
+      const render = (item: StoredObject): object => tableOf(of, [item.readOnce()], query, nowMs).rows[0]!;
       const head = { kind, apiVersion, metadata, columnDefinitions };
       return { head, field: "rows", items, render };
     }
     case "PartialObjectMetadataList": {
-      const render = ({ object }: StoredObject): object => partialOf(servedForm(served, object), format);
+      const render = (item: StoredObject): object => partialOf(servedForm(served, item.readOnce()), format);
       return { head: { kind: format.as, apiVersion, metadata }, field: "items", items, render };
     }
     case "PartialObjectMetadata":

@@ -85,8 +85,9 @@ function encoderFor(of: Versions, format: Format, query: URLSearchParams, now: (
   const render = rendererFor(of, format, query, now);
   const event = (type: string, object: object): readonly Buffer[] => [encodeEvent(type, object, format.encoding)];
   const objectEvent = (type: EventType, state: StoredObject): readonly Buffer[] => {
+    if (!isPlain(format)) return event(type, render.state(state.readOnce()));
     const shown = render.state(state.object);
-    return shown === state.object && isPlain(format) ? frameOf(type, state) : event(type, shown);
+    return shown === state.object ? frameOf(type, state) : event(type, shown);
   };
   return (item) => {
     switch (item.type) {

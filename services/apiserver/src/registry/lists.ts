@@ -8,7 +8,7 @@ import { parseKey, prefixOf } from "../storage/keys.ts";
 import { StoredObject } from "../request/stored-object.ts";
 import type { WatchCache } from "../storage/watch-cache.ts";
 import { parseRevision } from "./object-store.ts";
-import { type Selection, selectionOf } from "./selection.ts";
+import { type Selection, isSelected, selectionOf } from "./selection.ts";
 
 /** Page size, in keys, when listing from the store. */
 const STORE_PAGE = 500;
@@ -71,7 +71,7 @@ export class Lists {
     let rest = 0;
     let last: StoredObject | undefined;
     for (const state of cache.range(prefix)) {
-      if (!selection.matchesAll && !selection.matches(state.object)) continue;
+      if (!isSelected(selection, state)) continue;
       if (limit > 0 && items.length >= limit) {
         rest += 1;
         continue;

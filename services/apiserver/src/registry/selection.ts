@@ -10,6 +10,7 @@ import {
   parseLabelSelector,
   requirementsMatch,
 } from "@trireme/api";
+import type { StoredObject } from "../request/stored-object.ts";
 
 /** A parsed label and field selector. */
 export interface Selection {
@@ -17,6 +18,11 @@ export interface Selection {
   /** The name in a field selector `metadata.name=<name>`. */
   readonly name: string | undefined;
   matches(object: KubeObject): boolean;
+}
+
+/** Whether a stored object matches. An empty selector does not decode the object. */
+export function isSelected(selection: Selection, state: StoredObject): boolean {
+  return selection.matchesAll || selection.matches(state.object);
 }
 
 type Getter = (object: KubeObject) => string | undefined;

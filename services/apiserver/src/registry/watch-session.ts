@@ -3,7 +3,7 @@ import type { Resource } from "@trireme/api";
 import type { WatchOptions } from "../request/request.ts";
 import { parseRevision } from "./object-store.ts";
 import type { View } from "./pod-addresses.ts";
-import type { Selection } from "./selection.ts";
+import { type Selection, isSelected } from "./selection.ts";
 import type { ConsistentReads } from "../storage/consistent-reads.ts";
 import { type EventType, type StoredEvent, type StoredObject } from "../request/stored-object.ts";
 import type { WatchCache } from "../storage/watch-cache.ts";
@@ -136,7 +136,7 @@ export class WatchSession {
     this.after = this.cache.revision;
     if (sendInitialEvents === false) return;
     for (const state of this.cache.of(this.scope.resource).range(this.prefix)) {
-      if (this.scope.selection.matches(state.object)) this.initial.push(state);
+      if (isSelected(this.scope.selection, state)) this.initial.push(state);
     }
     this.initial.reverse();
     this.marksInitialEnd = sendInitialEvents === true;
@@ -184,8 +184,8 @@ export class WatchSession {
   private typeOf(event: StoredEvent): EventType | undefined {
     if (!event.path.startsWith(this.prefix)) return undefined;
     const { selection } = this.scope;
-    const had = event.previous !== undefined && selection.matches(event.previous.object);
-    const has = event.current !== undefined && selection.matches(event.current.object);
+    const had = event.previous !== undefined && isSelected(selection, event.previous);
+    const has = event.current !== undefined && isSelected(selection, event.current);
     return has ? (had ? "MODIFIED" : "ADDED") : had ? "DELETED" : undefined;
   }
 

@@ -30,8 +30,16 @@ export class StoredObject {
     return object;
   }
 
+  /**
+   * Like {@link object}, but does not cache an object that is decoded on demand. The target of a WeakRef survives until
+   * the next full garbage collection, so a pass over many objects would otherwise grow the heap by all of them.
+   */
+  readOnce(): KubeObject {
+    return typeof this.source === "function" ? (this.decoded?.deref() ?? this.source()) : this.source;
+  }
+
   get json(): Buffer {
-    if (typeof this.source === "function") return encode(this.object);
+    if (typeof this.source === "function") return encode(this.readOnce());
     this.bytes ??= encode(this.source);
     return this.bytes;
   }

@@ -116,9 +116,9 @@ export class LiveCatalog {
 }
 
 function entryOf(state: StoredObject, { lookup }: Conversions): Entry {
-  const definition = withoutSchemas(state.object as CustomResourceDefinition & KubeObject);
+  const definition = withoutSchemas(state.readOnce() as CustomResourceDefinition & KubeObject);
   const schemaOf = (version: string): unknown => {
-    const { versions } = (state.object as CustomResourceDefinition & KubeObject).spec;
+    const { versions } = (state.readOnce() as CustomResourceDefinition & KubeObject).spec;
     return versions.find(({ name }) => name === version)?.schema?.openAPIV3Schema;
   };
   return { revision: state.revision, definition, resources: customResourcesOf(definition, schemaOf, lookup) };

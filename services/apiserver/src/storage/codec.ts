@@ -1,9 +1,16 @@
+import { constants, gunzipSync, gzipSync } from "node:zlib";
 import { TriremeError, assert } from "@trireme/base";
 import { Packr, Unpackr } from "msgpackr";
-import type { KubeObject } from "@trireme/api";
+import { CUSTOMRESOURCEDEFINITIONS, type KubeObject } from "@trireme/api";
 
 /** Format marker in byte 0 of a stored value. It identifies the payload encoding. */
 export const FORMAT_MSGPACK = 1;
+
+/**
+ * msgpack in gzip, for CRDs only. They are large, repetitive and rarely read, and every server keeps each of them in
+ * its Raft log, its store and its watch cache.
+ */
+const FORMAT_GZIP = 2;
 
 /** Byte 1 of a stored value marks the payload as plaintext or encrypted (see `trust/sealing/envelope.ts`). */
 const OPEN = 0;
@@ -26,10 +33,12 @@ export function encodeObject(object: KubeObject): Uint8Array {
       `the object is too large: ${body.length} bytes, limit is ${MAX_OBJECT_BYTES}`,
     );
   }
-  const value = new Uint8Array(body.length + 2);
-  value[0] = FORMAT_MSGPACK;
+  const isCompressed = object.kind === CUSTOMRESOURCEDEFINITIONS.kind;
+  const payload = isCompressed ? gzipSync(body, { level: constants.Z_BEST_SPEED }) : body;
+  const value = new Uint8Array(payload.length + 2);
+  value[0] = isCompressed ? FORMAT_GZIP : FORMAT_MSGPACK;
   value[1] = OPEN;
-  value.set(body, 2);
+  value.set(payload, 2);
   return value;
 }
 
@@ -37,11 +46,18 @@ export function isSealed(value: Uint8Array): boolean {
   return value[0] === FORMAT_MSGPACK && value[1] === SEALED;
 }
 
+/** Returns the size of a stored value without compression. gzip records it in its last four bytes (RFC 1952). */
+export function uncompressedBytes(value: Uint8Array): number {
+  if (value[0] !== FORMAT_GZIP) return value.length;
+  return new DataView(value.buffer, value.byteOffset).getUint32(value.length - 4, true);
+}
+
 /** Decodes a stored value and sets its resourceVersion. */
 export function decodeObject(value: Uint8Array, modRevision: number): KubeObject {
-  assert(value[0] === FORMAT_MSGPACK, `stored object has unknown format ${value[0]}`);
+  assert(value[0] === FORMAT_MSGPACK || value[0] === FORMAT_GZIP, `stored object has unknown format ${value[0]}`);
   assert(value[1] === OPEN, "an encrypted value was read without the sealed store");
-  const object = unpackr.unpack(value.subarray(2)) as KubeObject;
+  const payload = value.subarray(2);
+  const object = unpackr.unpack(value[0] === FORMAT_GZIP ? gunzipSync(payload) : payload) as KubeObject;
   object.metadata.resourceVersion = String(modRevision);
   return object;
 }

@@ -64,8 +64,8 @@ export class ResourceCache {
   }
 
   /**
-   * Applies a change and returns its event. Returns undefined for the deletion of a missing object. `bytes` is the size
-   * of the stored value.
+   * Applies a change and returns its event. Returns undefined for the deletion of a missing object. `bytes` is the
+   * uncompressed size of the stored value.
    */
   apply(path: string, revision: number, next: StoredObject | undefined, bytes: number): StoredEvent | undefined {
     const previous = this.byPath.get(path);

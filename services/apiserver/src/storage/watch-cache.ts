@@ -2,7 +2,7 @@ import { type Clock, assert, errorFrom, sleep } from "@trireme/base";
 import { CUSTOMRESOURCEDEFINITIONS, type Resource } from "@trireme/api";
 import { type StoreClient, type Watch, type WatchEvent, prefixEnd } from "@trireme/store-client";
 import type { Logger } from "@trireme/telemetry";
-import { decodeObject } from "./codec.ts";
+import { decodeObject, uncompressedBytes } from "./codec.ts";
 import { type ParsedKey, REGISTRY_PREFIX, type RangeKind, isCustomId, parseKey, resourceId } from "./keys.ts";
 import { ResourceCache } from "./resource-cache.ts";
 import { type StoredEvent, StoredObject } from "../request/stored-object.ts";
@@ -266,7 +266,7 @@ export class WatchCache {
         continue;
       }
       const next = type === "put" ? stored(parsed, kv.value, kv.modRevision) : undefined;
-      const event = cache.apply(parsed.path, kv.modRevision, next, kv.value.length);
+      const event = cache.apply(parsed.path, kv.modRevision, next, uncompressedBytes(kv.value));
       if (event === undefined) continue;
       for (const listener of this.listeners.get(parsed.resourceId) ?? []) listener.onEvent(event);
     }
