@@ -1,4 +1,4 @@
-import type { Clock } from "@trireme/base";
+import { type Clock, assert } from "@trireme/base";
 import { type Bus, eventSubject } from "@trireme/bus";
 import type { ApiClient, ApiObject, ResourceRef } from "@trireme/client";
 import type { Logger, Registry } from "@trireme/telemetry";
@@ -18,6 +18,11 @@ export interface InformerScope<T extends ApiObject> {
   readonly subject?: string | null;
   /** Whether to cache only object metadata. */
   readonly metadataOnly?: boolean;
+  /**
+   * Removes what no reader needs from an object before it is cached. Only for informers without a stream. All users of
+   * a shared informer get the first caller's transform.
+   */
+  readonly transform?: (object: T) => T;
 }
 
 /** Options shared by all informers of a factory. */
@@ -55,17 +60,20 @@ export interface InformerFactory {
 /** Resources that are not streamed, because their contents must not be published on the bus. */
 const NOT_STREAMED: ReadonlySet<string> = new Set(["secrets", "configmaps"]);
 
-/** Returns a ListWatch for a resource, backed by an API client. */
+/** Returns a ListWatch for a resource, backed by an API client. `transform` is applied to every object. */
 export function listWatchOf<T extends ApiObject>(
   client: ApiClient,
   resource: ResourceRef,
   namespace?: string,
+  transform: (object: T) => T = (object) => object,
 ): ListWatch<T> {
   const objects = client.resource<T>(resource, namespace);
   return {
-    list: (options) => objects.list(options),
-    watch: (options, onEvent) => objects.watch(options, onEvent),
-    get: (inNamespace, name) => client.resource<T>(resource, resource.namespaced ? inNamespace : undefined).get(name),
+    list: (options) => objects.list(options).then((list) => ({ ...list, items: list.items.map(transform) })),
+    watch: (options, onEvent) =>
+      objects.watch(options, ({ type, object }) => onEvent({ type, object: transform(object) })),
+    get: async (inNamespace, name) =>
+      transform(await client.resource<T>(resource, resource.namespaced ? inNamespace : undefined).get(name)),
   };
 }
 
@@ -81,7 +89,7 @@ export function createInformerFactory(options: InformerFactoryOptions): Informer
     reads.set(`${resource} ${result}`, existing);
   }
 
-  function subjectOf(resource: ResourceRef, scope: InformerScope<never>): string | undefined {
+  function subjectOf<T extends ApiObject>(resource: ResourceRef, scope: InformerScope<T>): string | undefined {
     if (scope.subject !== undefined) return scope.subject ?? undefined;
     const restricted =
       scope.namespace !== undefined || scope.fieldSelector !== undefined || scope.metadataOnly === true;
@@ -90,8 +98,9 @@ export function createInformerFactory(options: InformerFactoryOptions): Informer
 
   return {
     informer<T extends ApiObject>(resource: ResourceRef, scope: InformerScope<T> = {}): Informer<T> {
-      const subject = subjectOf(resource, scope as InformerScope<never>);
-      const { metadataOnly = false } = scope;
+      const subject = subjectOf(resource, scope);
+      const { metadataOnly = false, transform } = scope;
+      assert(transform === undefined || subject === undefined, "streamed objects are not transformed");
       const id = [resource.resource, resource.group, scope.namespace, scope.fieldSelector, subject, metadataOnly].join(
         "|",
       );
@@ -102,7 +111,7 @@ export function createInformerFactory(options: InformerFactoryOptions): Informer
       const informer = createInformer<T>({
         name: resource.resource,
         onRead: (kind, ok) => count(resource.resource, kind, ok),
-        listWatch: listWatchOf(metadataOnly ? client.metadataOnly() : client, resource, scope.namespace),
+        listWatch: listWatchOf(metadataOnly ? client.metadataOnly() : client, resource, scope.namespace, transform),
         ...(scope.fieldSelector === undefined ? {} : { fieldSelector: scope.fieldSelector }),
         ...(scope.matches === undefined ? {} : { matches: scope.matches }),
         ...(bus === undefined || subject === undefined ? {} : { stream: { bus, subject } }),

@@ -3,6 +3,7 @@ import type { Clock } from "@trireme/base";
 import { type ApiClient, type DiscoveredResource, discoverEmptyResources, discoverResources } from "@trireme/client";
 import { type Informer, createInformer, listWatchOf } from "@trireme/controller";
 import type { Logger } from "@trireme/telemetry";
+import { essentialMetadata } from "./transforms.ts";
 
 /** The resource identifiers needed for requests and owner references. */
 export type ServedResource = Pick<Resource, "group" | "version" | "resource" | "kind" | "namespaced">;
@@ -189,7 +190,7 @@ export class CustomResources {
 
   private add(name: string, resource: DiscoveredResource): void {
     const { client, clock, log } = this.options;
-    const listWatch = listWatchOf<KubeObject>(client.metadataOnly(), resource);
+    const listWatch = listWatchOf<KubeObject>(client.metadataOnly(), resource, undefined, essentialMetadata);
     const added = { resource, informer: createInformer<KubeObject>({ name, listWatch, clock, log }) };
     this.unwatched.delete(name);
     this.byName.set(name, added);

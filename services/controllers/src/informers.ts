@@ -33,6 +33,7 @@ import {
   STORAGECLASSES,
 } from "@trireme/api";
 import type { Informer, InformerFactory } from "@trireme/controller";
+import { essentialMetadata, trimConfigMap } from "./transforms.ts";
 
 export type Informers = ReturnType<typeof createInformers>;
 
@@ -42,14 +43,16 @@ const CRDS = CUSTOMRESOURCEDEFINITIONS as Resource;
 export function createInformers(factory: InformerFactory) {
   const informer = <T extends KubeObject>(resource: Resource<T>): Informer<T> => factory.informer<T>(resource);
   // Metadata only: CRD schemas can be megabytes in size, and no controller needs them.
-  const definitions = factory.informer<KubeObject>(CRDS, { metadataOnly: true });
+  const definitions = factory.informer<KubeObject>(CRDS, { metadataOnly: true, transform: essentialMetadata });
+  const configMaps = factory.informer(CONFIGMAPS, { transform: trimConfigMap });
   return {
     autoscalers: informer(HORIZONTALPODAUTOSCALERS),
     budgets: informer(PODDISRUPTIONBUDGETS),
     claims: informer(PERSISTENTVOLUMECLAIMS),
     classes: informer(STORAGECLASSES),
     clusterRoles: informer(CLUSTERROLES),
-    configMaps: informer(CONFIGMAPS),
+    /** Only the settings and the root CA have their data; see {@link trimConfigMap}. */
+    configMaps,
     cronJobs: informer(CRONJOBS),
     daemonSets: informer(DAEMONSETS),
     deployments: informer(DEPLOYMENTS),

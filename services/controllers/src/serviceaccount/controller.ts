@@ -11,10 +11,10 @@ import {
 import { hasCode } from "@trireme/base";
 import type { Informer } from "@trireme/controller";
 import { type ControllerContext, type ReconcilerSpec, combineSubscriptions } from "../context.ts";
+import { ROOT_CA_CONFIGMAP } from "../transforms.ts";
 import { withKind } from "../ownership.ts";
 
 const DEFAULT_ACCOUNT = "default";
-const ROOT_CA = "kube-root-ca.crt";
 const DESCRIPTION =
   "Contains a CA bundle that can be used to verify the kube-apiserver when using internal endpoints such as the internal " +
   "service IP or kubernetes.default.svc. No other usage is guaranteed across distributions of Kubernetes clusters.";
@@ -30,7 +30,7 @@ export function createServiceAccountController(context: Context, accounts: Infor
 /** Publishes the apiserver CA certificate as a ConfigMap in every namespace. */
 export function createRootCaController(context: Context, maps: Informer<ConfigMap>, ca: string): ReconcilerSpec {
   const desired = (namespace: string): ConfigMap => ({
-    metadata: { name: ROOT_CA, namespace, annotations: { "kubernetes.io/description": DESCRIPTION } },
+    metadata: { name: ROOT_CA_CONFIGMAP, namespace, annotations: { "kubernetes.io/description": DESCRIPTION } },
     data: { "ca.crt": ca },
   });
   const isUpToDate = ({ data }: ConfigMap): boolean => data?.["ca.crt"] === ca;

@@ -1,0 +1,18 @@
+// Transforms for informers. Every server caches all objects, so fields that no controller reads are removed first.
+import { type ConfigMap, type KubeObject, isSettingsConfigMap } from "@trireme/api";
+
+export const ROOT_CA_CONFIGMAP = "kube-root-ca.crt";
+
+/**
+ * Keeps what garbage collection and quotas read. Annotations and managed fields can be as large as the object:
+ * `kubectl apply` copies the whole manifest into an annotation.
+ */
+export function essentialMetadata<T extends KubeObject>({ apiVersion, kind, metadata }: T): T {
+  const { annotations: _a, managedFields: _m, ...kept } = metadata;
+  return { apiVersion, kind, metadata: kept } as T;
+}
+
+/** Keeps the data of the only ConfigMaps that controllers read. */
+export function trimConfigMap(map: ConfigMap): ConfigMap {
+  return isSettingsConfigMap(map) || map.metadata.name === ROOT_CA_CONFIGMAP ? map : essentialMetadata(map);
+}
