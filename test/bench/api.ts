@@ -8,11 +8,12 @@ import { CONFIGMAPS, type ConfigMap } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
 import { type StoreClient, createStoreClient, prefixEnd } from "@trireme/store-client";
 import { settledStatus, triOk } from "../e2e/cluster.ts";
-import { adminClient } from "../e2e/following-client.ts";
+import { benchClient } from "../e2e/following-client.ts";
 import { medianOfRounds, printFigure } from "./report/figures.ts";
 
 const CLIENTS = [1, 64, 1000];
-const ROUND_MS = 2000;
+const ROUND_MS = 1500;
+const DELIVERY_TIMEOUT_MS = 30_000;
 const LISTED_OBJECTS = 20;
 const VALUE = "x".repeat(256);
 
@@ -38,6 +39,16 @@ function apiTarget(client: ApiClient): Target {
       });
     },
   };
+}
+
+/** Uses a new client. A user may have 1,024 connections, so those of earlier workloads must be closed. */
+async function withApi<T>(run: (api: Target) => Promise<T>): Promise<T> {
+  const client = await benchClient();
+  try {
+    return await run(apiTarget(client));
+  } finally {
+    client.close();
+  }
 }
 
 function storeTarget(store: StoreClient): Target {
@@ -78,7 +89,10 @@ async function fanOut(target: Target, watchers: number): Promise<number> {
   for (const { signal } of watches) await target.watch("kube-node-lease", onEvent, signal);
   const writes = await throughput(1, () => {
     delivered = Promise.withResolvers();
-    return Promise.all([target.create("kube-node-lease", crypto.randomUUID()), delivered.promise]);
+    // A watch that has ended would otherwise block the benchmark forever.
+    const timer = setTimeout(delivered.reject, DELIVERY_TIMEOUT_MS, new Error("an event did not reach all watchers"));
+    const written = target.create("kube-node-lease", crypto.randomUUID());
+    return Promise.all([written, delivered.promise]).finally(() => clearTimeout(timer));
   });
   for (const watch of watches) watch.abort();
   return writes * watchers;
@@ -96,13 +110,14 @@ try {
   await triOk("up", "--nodes", "0");
   const { endpoints, cacert, cert, key } = (await settledStatus()).etcd;
   const tls = { ca: readFileSync(cacert), cert: readFileSync(cert), key: readFileSync(key) };
-  const [api, store] = [apiTarget(await adminClient()), storeTarget(createStoreClient({ endpoints, tls }))];
-  for (let i = 0; i < LISTED_OBJECTS; i++) {
-    for (const target of [api, store]) await target.create("kube-public", `listed-${i}`);
-  }
+  const store = storeTarget(createStoreClient({ endpoints, tls }));
+  const createListed = async (target: Target): Promise<void> => {
+    for (let i = 0; i < LISTED_OBJECTS; i++) await target.create("kube-public", `listed-${i}`);
+  };
+  await Promise.all([withApi(createListed), createListed(store)]);
   for (const [name, measure] of Object.entries(WORKLOADS)) {
     for (const clients of CLIENTS) {
-      const [value, baseline] = [await measure(api, clients), await measure(store, clients)];
+      const [value, baseline] = [await withApi((api) => measure(api, clients)), await measure(store, clients)];
       printFigure({ bench: "api", figure: `${name}, ${clients} clients`, unit: "1/s", value, baseline });
     }
   }

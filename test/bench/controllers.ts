@@ -4,14 +4,17 @@
  * pods directly. Each figure is the median of three rounds.
  */
 import { DEPLOYMENTS, JOBS, PODS, type Pod, type Resource, STATEFULSETS } from "@trireme/api";
+import { sleep } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import { createInformer, listWatchOf } from "@trireme/controller";
 import { triOk } from "../e2e/cluster.ts";
-import { adminClient } from "../e2e/following-client.ts";
-import { eventually, expectThat } from "../e2e/process.ts";
+import { benchClient } from "../e2e/following-client.ts";
+import { expectThat } from "../e2e/process.ts";
 import { ROUNDS, median, printFigure } from "./report/figures.ts";
 
 const TOTAL_PODS = 300;
+const POLL_MS = 5;
+const TIMEOUT_MS = 90_000;
 /** The gate keeps the scheduler out of the measurement. */
 const POD_SPEC = { schedulingGates: [{ name: "bench" }], containers: [{ name: "c", image: "none" }] };
 
@@ -50,7 +53,10 @@ async function measure(client: ApiClient, countPods: () => number, { resource, o
     const secondsUntil = async (pods: number, request: (name: string) => Promise<unknown>): Promise<number> => {
       const start = performance.now();
       await Promise.all(names.map(request));
-      await eventually(`${pods} pods exist`, () => expectThat(countPods() === pods, `${countPods()} pods`));
+      while (countPods() !== pods) {
+        expectThat(performance.now() - start < TIMEOUT_MS, `${resource.resource}: ${countPods()} pods, not ${pods}`);
+        await sleep(POLL_MS);
+      }
       return (performance.now() - start) / 1000;
     };
     const create = (name: string) => api.create({ metadata: { name }, spec: spec(name, TOTAL_PODS / objects) });
@@ -63,7 +69,7 @@ async function measure(client: ApiClient, countPods: () => number, { resource, o
 await triOk("down", "--purge");
 try {
   await triOk("up", "--nodes", "0");
-  const client = await adminClient();
+  const client = await benchClient();
   const pods = createInformer<Pod>({ name: "pods", listWatch: listWatchOf(client.metadataOnly(), PODS, "default") });
   pods.start();
   const countPods = (): number => pods.list().length;

@@ -1,6 +1,6 @@
 import { readFileSync } from "node:fs";
 import { systemClock } from "@trireme/base";
-import { type ApiClient, type ServerSwitch, createApiClient } from "@trireme/client";
+import { type ApiClient, type ClientOptions, type ServerSwitch, createApiClient } from "@trireme/client";
 import { ServerDirectory } from "@trireme/controller";
 import { silentLogger } from "@trireme/telemetry";
 import { parse } from "yaml";
@@ -38,8 +38,13 @@ export async function followingClient(kubeconfig: string): Promise<FollowingClie
 }
 
 /** Creates an administrator's client that bypasses the load balancer. It prefers the first server. */
-export async function adminClient(): Promise<ApiClient> {
+export async function adminClient(timing: ClientOptions["timing"] = {}): Promise<ApiClient> {
   const { server: _, ...tls } = await adminCredentials();
   const servers = (await status()).servers.map(({ endpoints }) => endpoints.https);
-  return createApiClient({ servers, ...tls, userAgent: "test" });
+  return createApiClient({ servers, ...tls, timing, userAgent: "test" });
+}
+
+/** Like {@link adminClient}, for benchmarks that overload the machine: it does not time out or switch servers. */
+export function benchClient(): Promise<ApiClient> {
+  return adminClient({ requestMs: 120_000, connectMs: 30_000, silenceMs: 120_000 });
 }
