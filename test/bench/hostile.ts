@@ -1,12 +1,13 @@
 /**
  * `tri bench hostile`: latency of other clients while one client writes objects that are expensive to process. The
- * other clients, a Lease reader and a Lease writer, send sequential requests to the same server. Prints one JSON line
- * per case, in ms; the case `nothing` is the baseline.
+ * other clients, a Lease reader and a Lease writer, send sequential requests to the same server. Prints the longest
+ * latency of each case; the case `nothing` is the baseline.
  */
 import { sleep } from "@trireme/base";
 import { apiRequest } from "../e2e/api-request.ts";
 import { adminCredentials, status, tri, triOk } from "../e2e/cluster.ts";
 import { expectThat } from "../e2e/process.ts";
+import { median, printFigure } from "./report/figures.ts";
 
 const GOAL_MS = 200;
 const ROUNDS = 3;
@@ -61,12 +62,13 @@ async function writeCustom(apply: Apply, schema: object, spec: unknown): Promise
   return [code, await apply(`/apis/${GROUP}/v1/${plural}`, "one", { apiVersion: `${GROUP}/v1`, kind, spec })];
 }
 
-/** Prints the request latency that `others` see while `write` runs. */
+/** Prints and returns the longest latency that `others` see while `write` runs. */
 async function measure(
   figure: string,
   others: readonly (() => Promise<number>)[],
   write: (round: number) => Promise<number[]>,
-): Promise<void> {
+  baseline?: number,
+): Promise<number> {
   const times: number[] = [];
   const codes = new Set<number>();
   let isDone = false;
@@ -75,7 +77,7 @@ async function measure(
       const started = performance.now();
       const code = await others[times.length % others.length]!();
       expectThat(code < 300, `${figure}: a request of another client failed with ${code}`);
-      times.push(Math.round(performance.now() - started));
+      times.push(performance.now() - started);
       await sleep(PAUSE_MS);
     }
   };
@@ -86,10 +88,10 @@ async function measure(
     }
   };
   await Promise.all([probe(), writeAll().finally(() => (isDone = true))]);
-  times.sort((a, b) => a - b);
-  const [median, max] = [times[times.length >> 1]!, times.at(-1)!];
-  const verdict = { goal: GOAL_MS, reached: max <= GOAL_MS };
-  console.log(JSON.stringify({ bench: "hostile", figure, codes: [...codes], unit: "ms", median, max, ...verdict }));
+  const value = Math.max(...times);
+  const details = { median: median(times), codes: [...codes], goal: GOAL_MS, reached: value <= GOAL_MS };
+  printFigure({ bench: "hostile", figure, unit: "ms", value, baseline, details });
+  return value;
 }
 
 async function measureAll(): Promise<void> {
@@ -108,13 +110,14 @@ async function measureAll(): Promise<void> {
         spec: { leaseTransitions: leaseTransitions++ },
       }),
   ];
-  await measure("nothing", others, () => Promise.resolve([]));
-  await measure("ConfigMap of 4,000 keys", others, async (round) => {
+  const baseline = await measure("nothing", others, () => Promise.resolve([]));
+  const writeMap = async (round: number): Promise<number[]> => {
     const map = { apiVersion: "v1", kind: "ConfigMap", data: fields(4_000, () => `round ${round}`) };
     return [await apply("/api/v1/namespaces/default/configmaps", "large", map)];
-  });
+  };
+  await measure("ConfigMap of 4,000 keys", others, writeMap, baseline);
   for (const [figure, [schema, spec]] of Object.entries(SCHEMAS)) {
-    await measure(figure, others, () => writeCustom(apply, schema, spec));
+    await measure(figure, others, () => writeCustom(apply, schema, spec), baseline);
   }
 }
 

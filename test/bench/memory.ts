@@ -1,6 +1,7 @@
 /**
- * `tri bench memory [PART...]`: prints per-process memory usage in bytes as JSON lines. Each figure is the median
- * of five readings, two seconds apart. `rss` counts shared pages in every process, `pss` once. Parts, by default all:
+ * `tri bench memory [PART...]`: prints per-process memory usage as JSON lines, with the fresh cluster as the baseline.
+ * Each figure is the median of five readings, two seconds apart. The value is the PSS, which counts shared pages once;
+ * `rss` counts them in every process. Parts, by default all:
  *
  * - `pods`: one server with NATS and a node, idle and with 100 Deployments of 3 pods on three nodes. If not all pods
  *   become ready in time, the output has their number. Environment: TRIREME_BENCH_DEPLOYMENTS, TRIREME_BENCH_NODES.

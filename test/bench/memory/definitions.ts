@@ -2,7 +2,8 @@
 import { sleep } from "@trireme/base";
 import { apiRequest } from "../../e2e/api-request.ts";
 import { type ClusterStatus, adminCredentials, kubectl, status, triOk } from "../../e2e/cluster.ts";
-import { type Memory, medians, memoryOf, sumOf } from "./readings.ts";
+import { printFigure } from "../report/figures.ts";
+import { type Figures, MB, type Memory, medians, memoryOf, printMemory, sumOf } from "./readings.ts";
 
 const DEFINITIONS = Number(process.env["TRIREME_BENCH_DEFINITIONS"] ?? 500);
 /** Number of fields per schema, which yields a 22 kB CRD. */
@@ -12,11 +13,8 @@ const CONCURRENCY = 4;
 const SETTLE_MS = 90_000;
 const STARTS = 2;
 const POLL_MS = 50;
-const MB = 1024 * 1024;
 /** Maximum allowed increase in the combined memory of the control and store processes, and in startup time. */
-const GOALS = { pss: 60 * MB, startMs: 1_000 };
-
-type Figures = Map<string, Memory>;
+const GOALS = { mb: 60, startMs: 1_000 };
 
 /** Returns the memory usage of the control and store processes, averaged over all servers. */
 function reading({ servers }: ClusterStatus): Figures {
@@ -30,12 +28,11 @@ function reading({ servers }: ClusterStatus): Figures {
 
 async function measure(state: string, before?: Figures): Promise<Figures> {
   const figures = await medians(reading);
-  for (const [figure, { rss, pss }] of figures) {
-    const growth = before && pss - before.get(figure)!.pss;
-    const verdict = figure === "control and store" &&
-      growth !== undefined && { goal: GOALS.pss, reached: growth < GOALS.pss };
-    console.log(JSON.stringify({ bench: "memory", state, figure, unit: "B", rss, pss, growth, ...verdict }));
-  }
+  printMemory(state, figures, before, (figure, { pss }) => {
+    if (before === undefined) return undefined;
+    const growth = (pss - before.get(figure)!.pss) / MB;
+    return figure === "control and store" ? { growth, goal: GOALS.mb, reached: growth < GOALS.mb } : { growth };
+  });
   return figures;
 }
 
@@ -59,9 +56,9 @@ async function measureStart(state: string, before?: number): Promise<number> {
     await start;
   }
   const ms = Math.round(Math.min(...times));
-  const verdict =
+  const details =
     before === undefined ? {} : { growth: ms - before, goal: GOALS.startMs, reached: ms - before < GOALS.startMs };
-  console.log(JSON.stringify({ bench: "memory", state, figure: "start", unit: "ms", value: ms, ...verdict }));
+  printFigure({ bench: "memory", figure: `start, ${state}`, unit: "ms", value: ms, baseline: before, details });
   return ms;
 }
 

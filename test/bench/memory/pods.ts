@@ -1,7 +1,7 @@
 // Measures per-process memory usage on one server (including NATS) and one node, both idle and with many pods.
 import { sleep } from "@trireme/base";
 import { type ClusterStatus, applyText, getJson, isReady, kubectl, tri } from "../../e2e/cluster.ts";
-import { type Memory, medians, memoryOf, sumOf } from "./readings.ts";
+import { type Figures, MB, type Memory, medians, memoryOf, printMemory, sumOf } from "./readings.ts";
 
 const DEPLOYMENTS = Number(process.env["TRIREME_BENCH_DEPLOYMENTS"] ?? 100);
 const NODES = Number(process.env["TRIREME_BENCH_NODES"] ?? 3);
@@ -11,9 +11,8 @@ const SETTLE_MS = 15_000;
 /** How long to wait for the pods. On timeout, the measurement proceeds with those that are ready. */
 const PODS_TIMEOUT_MS = 240_000;
 const POLL_MS = 2_000;
-const MB = 1024 * 1024;
-/** Design targets for resident memory. */
-const GOALS: Readonly<Record<string, number>> = { server: 300 * MB, agent: 120 * MB };
+/** Design targets for resident memory, in MB. */
+const GOALS: Readonly<Record<string, number>> = { server: 300, agent: 120 };
 
 /** Returns the memory usage of each process on the server and the first node, plus the server's total. */
 function reading({ servers, nodes }: ClusterStatus): Map<string, Memory> {
@@ -26,13 +25,14 @@ function reading({ servers, nodes }: ClusterStatus): Map<string, Memory> {
   return out;
 }
 
-async function measure(state: string, pods: number): Promise<void> {
+async function measure(state: string, fresh?: Figures): Promise<Figures> {
   await sleep(SETTLE_MS);
-  for (const [figure, { rss, pss }] of await medians(reading)) {
+  const figures = await medians(reading);
+  printMemory(state, figures, fresh, (figure, { rss }) => {
     const goal = GOALS[figure];
-    const verdict = goal === undefined ? {} : { goal, reached: rss < goal };
-    console.log(JSON.stringify({ bench: "memory", state, pods, figure, unit: "B", rss, pss, ...verdict }));
-  }
+    return goal === undefined ? undefined : { goal, reached: rss < goal * MB };
+  });
+  return figures;
 }
 
 const manifest = (name: string): string => `
@@ -56,10 +56,10 @@ async function readyPods(): Promise<number> {
 export async function measurePods(): Promise<void> {
   const up = await tri(["up", "--servers", "1", "--nodes", String(NODES)]);
   if (up.code !== 0) throw new Error(up.stdout + up.stderr);
-  await measure("idle", 0);
+  const fresh = await measure("fresh");
   await applyText(Array.from({ length: DEPLOYMENTS }, (_, i) => manifest(`bench-${i}`)).join("\n"));
   const deadline = performance.now() + PODS_TIMEOUT_MS;
   while ((await readyPods()) < DEPLOYMENTS * REPLICAS && performance.now() < deadline) await sleep(POLL_MS);
-  await measure(`${DEPLOYMENTS} Deployments of ${REPLICAS} pods`, await readyPods());
+  await measure(`${await readyPods()} ready pods of ${DEPLOYMENTS} Deployments`, fresh);
   await kubectl("delete", "deployments", "--all", "--wait=false");
 }

@@ -2,7 +2,7 @@
 import { readFileSync } from "node:fs";
 import { sleep } from "@trireme/base";
 import { type ClusterStatus, status } from "../../e2e/cluster.ts";
-import { median } from "../report/figures.ts";
+import { median, printFigure } from "../report/figures.ts";
 
 const READINGS = 5;
 const INTERVAL_MS = 2_000;
@@ -11,6 +11,28 @@ const INTERVAL_MS = 2_000;
 export interface Memory {
   readonly rss: number;
   readonly pss: number;
+}
+
+/** Memory usage by process or group of processes. */
+export type Figures = ReadonlyMap<string, Memory>;
+
+export const MB = 1024 * 1024;
+
+/** Prints the PSS of each figure, with `fresh` as the baseline. `verdict` returns the fields that describe a goal. */
+export function printMemory(
+  state: string,
+  figures: Figures,
+  fresh: Figures | undefined,
+  verdict: (figure: string, memory: Memory) => object | undefined,
+): void {
+  for (const [figure, memory] of figures) {
+    const before = fresh?.get(figure);
+    printFigure({
+      ...{ bench: "memory", figure: `${figure}, ${state}`, unit: "MB PSS" },
+      ...{ value: memory.pss / MB, baseline: before && before.pss / MB },
+      details: { rss: memory.rss / MB, ...verdict(figure, memory) },
+    });
+  }
 }
 
 /** Returns a process's memory usage. */
@@ -28,8 +50,8 @@ export function sumOf(parts: readonly Memory[]): Memory {
 }
 
 /** Takes several readings and returns the median of each measurement. */
-export async function medians(read: (cluster: ClusterStatus) => Map<string, Memory>): Promise<Map<string, Memory>> {
-  const readings: Map<string, Memory>[] = [];
+export async function medians(read: (cluster: ClusterStatus) => Figures): Promise<Figures> {
+  const readings: Figures[] = [];
   for (let i = 0; i < READINGS; i++) {
     if (i > 0) await sleep(INTERVAL_MS);
     readings.push(read(await status()));

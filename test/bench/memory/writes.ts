@@ -3,7 +3,7 @@ import { CONFIGMAPS, type ConfigMap } from "@trireme/api";
 import { sleep } from "@trireme/base";
 import { type ClusterStatus, HELLO, kubeconfig, triOk } from "../../e2e/cluster.ts";
 import { followingClient } from "../../e2e/following-client.ts";
-import { type Memory, medians, memoryOf, sumOf } from "./readings.ts";
+import { type Figures, type Memory, medians, memoryOf, printMemory, sumOf } from "./readings.ts";
 
 const MINUTES = Number(process.env["TRIREME_BENCH_MINUTES"] ?? 10);
 const QUIET_MINUTES = Number(process.env["TRIREME_BENCH_QUIET_MINUTES"] ?? 5);
@@ -29,16 +29,12 @@ function reading({ servers, nodes, balancer }: ClusterStatus): Map<string, Memor
   return new Map([...sums, [ALL, sumOf(sums.map(([, memory]) => memory))]]);
 }
 
-/** Prints the memory usage of each component and returns the total. */
-async function measure(state: string, before?: Memory): Promise<Memory> {
+async function measure(state: string, fresh?: Figures): Promise<Figures> {
   const figures = await medians(reading);
-  const total = figures.get(ALL)!;
-  for (const [figure, { rss, pss }] of figures) {
-    const ratio = before === undefined || figure !== ALL ? undefined : Number((pss / before.pss).toFixed(2));
-    const verdict = ratio === undefined ? {} : { ratio, goal: GOAL, reached: ratio <= GOAL };
-    console.log(JSON.stringify({ bench: "memory", state, figure, unit: "B", rss, pss, ...verdict }));
-  }
-  return total;
+  printMemory(state, figures, fresh, (figure, { pss }) =>
+    fresh === undefined || figure !== ALL ? undefined : { goal: GOAL, reached: pss <= GOAL * fresh.get(ALL)!.pss },
+  );
+  return figures;
 }
 
 /** Replaces all objects once per second. Returns the number of successful writes. Throws if more than a tenth fail. */
@@ -75,7 +71,7 @@ async function write(minutes: number): Promise<number> {
 export async function measureWrites(): Promise<void> {
   await triOk("up", "-f", HELLO);
   await sleep(SETTLE_MS);
-  const before = await measure("before the writes");
+  const before = await measure("fresh");
   const written = await write(MINUTES);
   await measure(`after ${written} writes in ${MINUTES} minutes`, before);
   await sleep(QUIET_MINUTES * MINUTE_MS);

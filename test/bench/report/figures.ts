@@ -19,9 +19,11 @@ export function printFigure(line: {
   readonly unit: string;
   readonly value: number;
   readonly baseline?: number | undefined;
+  /** Further fields of the line, such as a goal. */
+  readonly details?: object | undefined;
 }): void {
   const ratio = line.baseline === undefined ? undefined : line.value / line.baseline;
   const round = (_: string, value: unknown): unknown =>
     typeof value === "number" ? Number(value.toPrecision(4)) : value;
-  console.log(JSON.stringify({ ...line, ratio }, round));
+  console.log(JSON.stringify({ ...line, ratio, details: undefined, ...line.details }, round));
 }
