@@ -8,6 +8,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import {
   CONFIGMAPS,
+  CUSTOMRESOURCEDEFINITIONS,
   type ConfigMap,
   NODES,
   type Node,
@@ -18,7 +19,7 @@ import {
   isAgentRestarting,
 } from "@trireme/api";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { CLUSTER, HELLO, ROOT } from "./cluster.ts";
+import { CLUSTER, type ClusterStatus, HELLO, ROOT } from "./cluster.ts";
 import { type FollowingClient, followingClient } from "./following-client.ts";
 import { fetchText } from "./http.ts";
 import { type Load, startLoad, startSteadyWriter, sumOf } from "./load.ts";
@@ -40,7 +41,12 @@ let kubeconfig = "";
 let following: FollowingClient | undefined;
 let load: Load | undefined;
 
+interface Stored {
+  readonly kvs: readonly { readonly value: string }[];
+}
+
 interface Status {
+  readonly etcd: ClusterStatus["etcd"];
   readonly servers: readonly {
     readonly pids: Readonly<Record<string, number | null>>;
     readonly endpoints: { readonly https: string };
@@ -123,6 +129,32 @@ it("upgrades a cluster of the first release without a lost write, a failed reque
   await upgradeUnderLoad("first");
   expect((await secrets.get("kept")).data).toEqual(data);
 }, 600_000);
+
+it("writes a new format only while all servers report that they read it", async () => {
+  const { client } = following!;
+  const { endpoints, cacert, cert, key } = (await status()).etcd;
+  const etcdctl = ["--endpoints", endpoints.join(","), "--cacert", cacert, "--cert", cert, "--key", key];
+  const [group, definitions] = ["upgrade.example.com", client.resource(CUSTOMRESOURCEDEFINITIONS)];
+  const formatOfNew = async (plural: string): Promise<number | undefined> => {
+    const versions = [{ name: "v1", served: true, storage: true, schema: { openAPIV3Schema: { type: "object" } } }];
+    const spec = { group, names: { plural, kind: plural.toUpperCase() + "X" }, scope: "Cluster", versions };
+    const definition = { metadata: { name: `${plural}.${group}` }, spec };
+    await definitions.create(definition);
+    const path = `/registry/apiextensions.k8s.io/customresourcedefinitions/${plural}.${group}`;
+    const { kvs } = JSON.parse(await must("etcdctl", [...etcdctl, "get", path, "-w", "json"])) as Stored;
+    return Buffer.from(kvs[0]!.value, "base64")[0];
+  };
+  const records = client.resource<ConfigMap>(CONFIGMAPS, "kube-system");
+  const report = async (storageFormat: string | null): Promise<void> => {
+    await records.patch("trireme-host-server3", { type: "merge", body: { data: { storageFormat } } });
+    // A consistent read updates the cache of the client's server.
+    await records.list();
+  };
+  expect(await formatOfNew("news")).toBe(2);
+  await report(null);
+  expect(await formatOfNew("olds")).toBe(1);
+  await report("2");
+});
 
 it("restarts nothing if all programs are up to date", async () => {
   const before = pidsOf(await status());

@@ -111,4 +111,6 @@ export interface HostData {
    * cluster CA no longer authenticate it.
    */
   readonly nodeAuthority?: "true";
+  /** On a server: the newest format of stored objects that it reads. */
+  readonly storageFormat?: string;
 }

@@ -27,13 +27,14 @@ import { ensureApiServices } from "./api-services.ts";
 import { ensureDefaultPolicy } from "./ensure-default-policy.ts";
 import { ensureIpAddresses, ensureServiceCidr } from "./service-addresses.ts";
 import { freshHosts } from "../auth/node/host-records.ts";
-import { type OwnHost, markNodeAuthority, recordFirstServer } from "../trust/join/record-host.ts";
+import { type OwnHost, markNodeAuthority, recordFirstServer, updateHost } from "../trust/join/record-host.ts";
 import type { RequestPipeline } from "../pipeline/pipeline.ts";
 import type { Caller } from "../request/request.ts";
 import { deepEqual } from "../registry/equality.ts";
 import { parseBlock } from "../registry/ipv4.ts";
 import type { ConsistentReads } from "../storage/consistent-reads.ts";
 import type { WatchCache } from "../storage/watch-cache.ts";
+import { NEWEST_FORMAT } from "../storage/codec.ts";
 
 const SYSTEM_NAMESPACES = ["default", "kube-system", "kube-public", "kube-node-lease"];
 
@@ -98,6 +99,10 @@ async function ensureAll(options: BootstrapOptions): Promise<void> {
   const own = hosts.find((host) => host.name === self?.record.name && host.hostId === self.record.hostId);
   if (own !== undefined && self?.nodeCa !== undefined && own.nodeAuthority !== true) {
     await markNodeAuthority(pipeline, own.name);
+  }
+  const recorded = (await freshHosts(cache, reads)).find(({ hostId }) => hostId === self?.record.hostId);
+  if (recorded !== undefined && recorded.storageFormat !== NEWEST_FORMAT) {
+    await updateHost(pipeline, recorded.name, { storageFormat: String(NEWEST_FORMAT) });
   }
   if (self?.nodeCa !== undefined) {
     const object = { metadata: { name: NODE_CA_CONFIGMAP }, data: { "ca.crt": self.nodeCa } };

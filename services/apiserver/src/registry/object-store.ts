@@ -1,10 +1,10 @@
 import { TriremeError, assert, hasCode } from "@trireme/base";
-import { type KubeObject, type Resource, alreadyExists, conflict } from "@trireme/api";
+import { CUSTOMRESOURCEDEFINITIONS, type KubeObject, type Resource, alreadyExists, conflict } from "@trireme/api";
 import type { Compare, KeyValue, StoreClient, TxnOp, TxnResult } from "@trireme/store-client";
 import { withResults } from "./external-calls.ts";
 import { fenceCompare, fencedError } from "./fence.ts";
 import type { Fence } from "../request/request.ts";
-import { decodeObject, encodeObject } from "../storage/codec.ts";
+import { FORMAT_GZIP, FORMAT_MSGPACK, decodeObject, encodeObject } from "../storage/codec.ts";
 import { fenceKey, keyOfObject, pathOf } from "../storage/keys.ts";
 import { StoredObject } from "../request/stored-object.ts";
 import type { WatchCache } from "../storage/watch-cache.ts";
@@ -67,8 +67,11 @@ export interface Outcome {
 export class ObjectStore {
   private readonly store: StoreClient;
   private readonly cache: WatchCache;
+  private readonly allServersRead: (format: number) => boolean;
 
-  constructor(store: StoreClient, cache: WatchCache) {
+  /** `allServersRead` returns whether a format may be written, which is not the case during an upgrade. */
+  constructor(store: StoreClient, cache: WatchCache, allServersRead: (format: number) => boolean = () => false) {
+    this.allServersRead = allServersRead;
     this.store = store;
     this.cache = cache;
   }
@@ -154,7 +157,8 @@ export class ObjectStore {
   ): Promise<number | Found> {
     const key = keyOfObject(at.resource, at.namespace, at.name);
     const preconditions = change.preconditions ?? [];
-    const value = change.next === undefined ? undefined : encodeObject(change.next);
+    const compresses = at.resource.group === CUSTOMRESOURCEDEFINITIONS.group && this.allServersRead(FORMAT_GZIP);
+    const value = change.next && encodeObject(change.next, compresses ? FORMAT_GZIP : FORMAT_MSGPACK);
     const own: TxnOp = value === undefined ? { deleteRange: { key } } : { put: { key, value } };
     const observedKeys = [
       key,

@@ -1,6 +1,6 @@
 import { Packr } from "msgpackr";
 import { expect, it } from "vitest";
-import { decodeObject, encodeObject, uncompressedBytes } from "./codec.ts";
+import { FORMAT_GZIP, decodeObject, encodeObject, uncompressedBytes } from "./codec.ts";
 
 const objectOf = (kind: string, bytes = 50_000) => ({ kind, metadata: { name: "a" }, spec: "x".repeat(bytes) });
 const DEFINITION = objectOf("CustomResourceDefinition");
@@ -9,7 +9,10 @@ const UNCOMPRESSED = Buffer.concat([Buffer.from([1, 0]), new Packr({ useRecords:
 
 it("compresses definitions, and reports their size without compression", () => {
   // Values arrive as views into larger messages.
-  const value = Buffer.concat([Buffer.alloc(3), encodeObject(DEFINITION), Buffer.alloc(3)]).subarray(3, -3);
+  const value = Buffer.concat([Buffer.alloc(3), encodeObject(DEFINITION, FORMAT_GZIP), Buffer.alloc(3)]).subarray(
+    3,
+    -3,
+  );
   expect(value.length).toBeLessThan(1000);
   expect(uncompressedBytes(value)).toBe(UNCOMPRESSED.length - 2);
   expect(decodeObject(value, 7)).toEqual(DECODED);
@@ -19,10 +22,10 @@ it("reads definitions that were stored without compression", () => {
   expect(decodeObject(UNCOMPRESSED, 7)).toEqual(DECODED);
 });
 
-it("stores other kinds in the format of the first release", () => {
+it("uses the format of the first release by default", () => {
   expect(encodeObject(objectOf("ConfigMap"))[0]).toBe(1);
 });
 
 it("limits the size before compression", () => {
-  expect(() => encodeObject(objectOf(DEFINITION.kind, 1_500_000))).toThrow("too large");
+  expect(() => encodeObject(objectOf(DEFINITION.kind, 1_500_000), FORMAT_GZIP)).toThrow("too large");
 });

@@ -1,7 +1,7 @@
 import { constants, gunzipSync, gzipSync } from "node:zlib";
 import { TriremeError, assert } from "@trireme/base";
 import { Packr, Unpackr } from "msgpackr";
-import { CUSTOMRESOURCEDEFINITIONS, type KubeObject } from "@trireme/api";
+import type { KubeObject } from "@trireme/api";
 
 /** Format marker in byte 0 of a stored value. It identifies the payload encoding. */
 export const FORMAT_MSGPACK = 1;
@@ -10,7 +10,10 @@ export const FORMAT_MSGPACK = 1;
  * msgpack in gzip, for CRDs only. They are large, repetitive and rarely read, and every server keeps each of them in
  * its Raft log, its store and its watch cache.
  */
-const FORMAT_GZIP = 2;
+export const FORMAT_GZIP = 2;
+
+/** The newest format that this release reads. Servers report it in their host records. */
+export const NEWEST_FORMAT = FORMAT_GZIP;
 
 /** Byte 1 of a stored value marks the payload as plaintext or encrypted (see `trust/sealing/envelope.ts`). */
 const OPEN = 0;
@@ -24,7 +27,7 @@ const unpackr = new Unpackr({ useRecords: false });
 export const MAX_OBJECT_BYTES = 1_400_000;
 
 /** Encodes an object for the store. The resourceVersion is omitted, since it is derived from the key's mod revision. */
-export function encodeObject(object: KubeObject): Uint8Array {
+export function encodeObject(object: KubeObject, format = FORMAT_MSGPACK): Uint8Array {
   const { resourceVersion: _, ...metadata } = object.metadata;
   const body = packr.pack({ ...object, metadata });
   if (body.length > MAX_OBJECT_BYTES) {
@@ -33,10 +36,9 @@ export function encodeObject(object: KubeObject): Uint8Array {
       `the object is too large: ${body.length} bytes, limit is ${MAX_OBJECT_BYTES}`,
     );
   }
-  const isCompressed = object.kind === CUSTOMRESOURCEDEFINITIONS.kind;
-  const payload = isCompressed ? gzipSync(body, { level: constants.Z_BEST_SPEED }) : body;
+  const payload = format === FORMAT_GZIP ? gzipSync(body, { level: constants.Z_BEST_SPEED }) : body;
   const value = new Uint8Array(payload.length + 2);
-  value[0] = isCompressed ? FORMAT_GZIP : FORMAT_MSGPACK;
+  value[0] = format;
   value[1] = OPEN;
   value.set(payload, 2);
   return value;

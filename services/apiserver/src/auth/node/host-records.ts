@@ -16,6 +16,8 @@ export interface HostRecord {
   readonly hostId: string;
   /** For a server, whether it trusts the node CA. For a node, whether the node CA issued its certificates. */
   readonly nodeAuthority?: boolean;
+  /** For a server, the newest format of stored objects that it reads. Absent in older releases. */
+  readonly storageFormat?: number;
 }
 
 const RESOURCE = CONFIGMAPS as Resource;
@@ -43,9 +45,22 @@ export function recordOf(object: KubeObject): HostRecord | undefined {
   const name = object.metadata.name?.slice(hostRecordName("").length) ?? "";
   const data = (object as ConfigMap).data as Partial<HostData> | undefined;
   if (object.metadata.labels?.[HOST_LABEL] === undefined || name === "") return undefined;
-  const { role, address, hostId, nodeAuthority } = data ?? {};
+  const { role, address, hostId, nodeAuthority, storageFormat } = data ?? {};
   if ((role !== "server" && role !== "node") || address === undefined || hostId === undefined) return undefined;
-  return { name, role, address, hostId, ...(nodeAuthority === "true" ? { nodeAuthority: true } : {}) };
+  return {
+    name,
+    role,
+    address,
+    hostId,
+    ...(nodeAuthority === "true" ? { nodeAuthority: true } : {}),
+    ...(storageFormat === undefined ? {} : { storageFormat: Number(storageFormat) }),
+  };
+}
+
+/** Whether every server has reported that it reads a format of stored objects. */
+export function allServersRead(hosts: readonly HostRecord[], format: number): boolean {
+  const servers = hosts.filter(({ role }) => role === "server");
+  return servers.length > 0 && servers.every(({ storageFormat = 0 }) => storageFormat >= format);
 }
 
 export function hostObject(record: HostRecord, nowMs: number): ConfigMap {

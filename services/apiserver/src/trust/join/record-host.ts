@@ -2,7 +2,14 @@ import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { CONFIGMAPS, type Resource } from "@trireme/api";
 import { hasCode } from "@trireme/base";
-import { NODE_AUTHORITY_FILE, acceptsNodeAuthority, hostIdOf, hostRecordName, publicKeyOf } from "@trireme/pki";
+import {
+  type HostData,
+  NODE_AUTHORITY_FILE,
+  acceptsNodeAuthority,
+  hostIdOf,
+  hostRecordName,
+  publicKeyOf,
+} from "@trireme/pki";
 import { type HostRecord, JOIN_NAMESPACE, hostObject } from "../../auth/node/host-records.ts";
 import type { ApiserverConfig } from "../../config.ts";
 import type { RequestPipeline } from "../../pipeline/pipeline.ts";
@@ -44,7 +51,11 @@ export async function recordFirstServer(pipeline: RequestPipeline, record: HostR
 }
 
 /** Records that a server trusts the node CA, or that a node uses a certificate issued by it. Idempotent. */
-export async function markNodeAuthority(pipeline: RequestPipeline, host: string): Promise<void> {
+export function markNodeAuthority(pipeline: RequestPipeline, host: string): Promise<void> {
+  return updateHost(pipeline, host, { nodeAuthority: "true" });
+}
+
+export async function updateHost(pipeline: RequestPipeline, host: string, data: Partial<HostData>): Promise<void> {
   const target = { resource: RESOURCE, namespace: JOIN_NAMESPACE, name: hostRecordName(host) };
-  await pipeline.patch(JOIN_CALLER, target, { type: "merge", body: { data: { nodeAuthority: "true" } } });
+  await pipeline.patch(JOIN_CALLER, target, { type: "merge", body: { data } });
 }
