@@ -13,7 +13,7 @@ export const FORMAT_MSGPACK = 1;
 export const FORMAT_GZIP = 2;
 
 /** The newest format that this release reads. Servers report it in their host records. */
-export const NEWEST_FORMAT = FORMAT_GZIP;
+export const NEWEST_FORMAT = 2;
 
 /** Byte 1 of a stored value marks the payload as plaintext or encrypted (see `trust/sealing/envelope.ts`). */
 const OPEN = 0;
