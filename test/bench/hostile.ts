@@ -4,7 +4,7 @@
  * latency of each case; the case `nothing` is the baseline.
  */
 import { sleep } from "@trireme/base";
-import { apiRequest } from "../e2e/api-request.ts";
+import { type ApiClient, createApiClient } from "@trireme/client";
 import { adminCredentials, status, tri, triOk } from "../e2e/cluster.ts";
 import { expectThat } from "../e2e/process.ts";
 import { median, printFigure } from "./report/figures.ts";
@@ -13,6 +13,8 @@ const GOAL_MS = 200;
 const ROUNDS = 3;
 /** Extra measurement time after a write, to cover the work that it triggers in caches and controllers. */
 const SETTLE_MS = 1_000;
+/** Standby controllers are still starting when `tri up` returns. */
+const WARM_UP_MS = 5_000;
 const PAUSE_MS = 10;
 const GROUP = "hostile.example.com";
 const APPLY = { "content-type": "application/apply-patch+yaml" };
@@ -97,15 +99,21 @@ async function measure(
 async function measureAll(): Promise<void> {
   const address = (await status()).servers[0]!.endpoints.https;
   const { server: _, ...identity } = await adminCredentials();
-  const apply: Apply = async (collection, name, content) => {
-    const [path, body] = [`${collection}/${name}?fieldManager=bench`, { ...content, metadata: { name } }];
-    return (await apiRequest(address, identity, { method: "PATCH", path, headers: APPLY, body })).status;
-  };
+  // Each client keeps its connection, as an agent does. Otherwise most of the latency would be that of TLS handshakes.
+  const connect = () => createApiClient({ ...identity, servers: [address], userAgent: "bench" });
+  const [attacker, other] = [connect(), connect()];
+  const applyWith =
+    (client: ApiClient): Apply =>
+    async (collection, name, content) => {
+      const [path, body] = [`${collection}/${name}?fieldManager=bench`, { ...content, metadata: { name } }];
+      return (await client.raw("PATCH", path, { headers: APPLY, body })).status;
+    };
+  const apply = applyWith(attacker);
   let leaseTransitions = 0;
   const others = [
-    async () => (await apiRequest(address, identity, { method: "GET", path: "/api/v1/nodes" })).status,
+    async () => (await other.raw("GET", "/api/v1/nodes")).status,
     () =>
-      apply("/apis/coordination.k8s.io/v1/namespaces/default/leases", "other", {
+      applyWith(other)("/apis/coordination.k8s.io/v1/namespaces/default/leases", "other", {
         ...{ apiVersion: "coordination.k8s.io/v1", kind: "Lease" },
         spec: { leaseTransitions: leaseTransitions++ },
       }),
@@ -119,11 +127,14 @@ async function measureAll(): Promise<void> {
   for (const [figure, [schema, spec]] of Object.entries(SCHEMAS)) {
     await measure(figure, others, () => writeCustom(apply, schema, spec), baseline);
   }
+  attacker.close();
+  other.close();
 }
 
 await tri(["down", "--purge"]);
 try {
   await triOk("up", "--nodes", "1");
+  await sleep(WARM_UP_MS);
   await measureAll();
 } finally {
   await tri(["down", "--purge"]);
