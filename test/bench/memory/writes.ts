@@ -1,8 +1,8 @@
 // Measures a local cluster's memory usage before and after several minutes of writes, and again after idling.
 import { CONFIGMAPS, type ConfigMap } from "@trireme/api";
 import { sleep } from "@trireme/base";
-import { type ClusterStatus, HELLO, kubeconfig, triOk } from "../../e2e/cluster.ts";
-import { followingClient } from "../../e2e/following-client.ts";
+import { type ClusterStatus, HELLO, triOk } from "../../e2e/cluster.ts";
+import { adminClient } from "../../e2e/following-client.ts";
 import { type Figures, type Memory, medians, memoryOf, printMemory, sumOf } from "./readings.ts";
 
 const MINUTES = Number(process.env["TRIREME_BENCH_MINUTES"] ?? 10);
@@ -39,7 +39,7 @@ async function measure(state: string, fresh?: Figures): Promise<Figures> {
 
 /** Replaces all objects once per second. Returns the number of successful writes. Throws if more than a tenth fail. */
 async function write(minutes: number): Promise<number> {
-  const { client, close } = await followingClient(await kubeconfig());
+  const client = await adminClient();
   const maps = client.resource<ConfigMap>(CONFIGMAPS, "default");
   const objectOf = (i: number, round: number): ConfigMap => ({
     ...{ apiVersion: "v1", kind: "ConfigMap", metadata: { name: `bench-${i}` } },
@@ -64,7 +64,7 @@ async function write(minutes: number): Promise<number> {
     }
     return written;
   } finally {
-    close();
+    client.close();
   }
 }
 
