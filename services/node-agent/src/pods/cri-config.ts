@@ -10,7 +10,7 @@ import { limitsOf, overheadOf } from "./limits.ts";
 import { oomScoreOf } from "./oom-score.ts";
 import { portMappingsOf } from "./port-mappings.ts";
 import { type ImageUser, namedUser } from "./run-as.ts";
-import { containerSecurity, selinuxOf, sysctlsOf } from "./security.ts";
+import { RUNTIME_DEFAULT, containerSecurity, selinuxOf, sysctlsOf } from "./security.ts";
 
 /** Host-specific settings of a pod's sandbox. */
 export interface SandboxSettings {
@@ -120,7 +120,10 @@ export function sandboxConfig(pod: Pod, attempt: number, settings: SandboxSettin
       securityContext: {
         namespaceOptions: namespaces(pod),
         privileged,
-        seccomp: { profileType: ProfileType.Localhost, localhostRef: settings.seccompFile },
+        // Other runtimes may need system calls that runc does not.
+        seccomp: pod.spec.runtimeClassName
+          ? RUNTIME_DEFAULT
+          : { profileType: ProfileType.Localhost, localhostRef: settings.seccompFile },
         ...(security?.seLinuxOptions === undefined ? {} : { selinuxOptions: selinuxOf(security.seLinuxOptions) }),
         ...(security?.runAsUser === undefined ? {} : { runAsUser: { value: BigInt(security.runAsUser) } }),
         ...(security?.runAsGroup === undefined ? {} : { runAsGroup: { value: BigInt(security.runAsGroup) } }),

@@ -16,7 +16,7 @@ import type { Rejection } from "./facts.ts";
 const SECCOMP_ROOT = "/var/lib/kubelet/seccomp";
 
 /** The runtime's default profile. */
-const RUNTIME_DEFAULT: DeepPartial<SecurityProfile> = {
+export const RUNTIME_DEFAULT: DeepPartial<SecurityProfile> = {
   profileType: ProfileType.RuntimeDefault,
   localhostRef: "",
 };
