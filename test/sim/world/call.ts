@@ -200,6 +200,7 @@ export class Call implements Connection {
   private readonly method: Method;
   private readonly isRaft: boolean;
   private serverStream: CallStream | undefined;
+  private readonly inOrder: (() => void)[] = [];
   private lastRequestAt = 0;
   private lastResponseAt = 0;
   private hasHandshake = false;
@@ -221,8 +222,11 @@ export class Call implements Connection {
   private atServer(ms: number, ordered: boolean, act: () => void): void {
     let at = world.now + ms;
     if (ordered) at = this.lastRequestAt = Math.max(at, this.lastRequestAt);
+    if (ordered) this.inOrder.push(act);
     world.scheduleOn(this.to, this.server.incarnation, at - world.now, () => {
-      if (this.open) act();
+      // Events with equal times can swap, since their delays are rounded. The messages of a stream must not.
+      const next = ordered ? this.inOrder.shift()! : act;
+      if (this.open) next();
     });
   }
 
