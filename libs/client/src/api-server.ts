@@ -171,9 +171,9 @@ export class ApiServer {
     return { response, abort, aborted: () => aborted, onActivity: () => this.onActivity() };
   }
 
-  private openRequest(outgoing: Outgoing, exclusive: boolean): OpenedRequest {
+  private openRequest(outgoing: Outgoing, isLongRunning: boolean): OpenedRequest {
     let sent = false;
-    const agent = exclusive ? this.createAgent(false) : this.pooled;
+    const agent = isLongRunning ? this.createAgent(false) : this.pooled;
     const { promise: response, resolve, reject } = Promise.withResolvers<Response>();
     let aborted: Error | undefined;
     const connection: ConnectionRequest = { isWaiting: () => aborted === undefined };
@@ -216,7 +216,7 @@ export class ApiServer {
     req.on("error", fail);
     req.once("close", () => {
       fail(new Error("connection closed"));
-      if (exclusive) agent.destroy();
+      if (isLongRunning) agent.destroy();
     });
     req.end(outgoing.body);
     return { response, abort, aborted: () => aborted, onActivity: () => this.onActivity() };
@@ -247,7 +247,7 @@ export class ApiServer {
     });
   }
 
-  /** Returns whether the server answers a PING in time, or else `/livez`, which costs several times as much. */
+  /** Returns whether the server responds in time: to a PING if there is an HTTP/2 connection, otherwise to `/livez`. */
   private async isAlive(): Promise<boolean> {
     const pong = this.multiplexer?.ping();
     if (pong === undefined) return this.probe("/livez");
