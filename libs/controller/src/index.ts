@@ -29,7 +29,6 @@ export { decisionPublisher } from "./decision-publisher.ts";
 export { ELECTION_TIMING, ElectionObserver, type ElectionTiming, type ObservedLease } from "./election-core.ts";
 export { ELECTION_NAMESPACE, type LeaseObject, type LeasePort, leasesOf } from "./election-lease.ts";
 export { type Election, type ElectionOptions, createElection } from "./election.ts";
-export { STREAM_SILENCE_MS } from "./informer-core.ts";
 export {
   type ApiReads,
   type InformerFactory,

@@ -29,7 +29,6 @@ class Model {
   readonly log: Logged[] = [];
   readonly live = new Map<string, ApiObject>();
   compacted = 0;
-  now = 0;
   busUp = true;
   term = 1;
   relay: StreamPublisher;
@@ -194,7 +193,7 @@ class Model {
     const message = this.wire[at];
     if (message === undefined) return;
     if (!keep) this.wire.splice(at, 1);
-    this.take(this.core.onStream(message, this.now));
+    this.take(this.core.onStream(message));
   }
 
   drop(index: number): void {
@@ -213,9 +212,8 @@ class Model {
     this.take(this.core.onBusDown());
   }
 
-  advance(ms: number): void {
-    this.now += ms;
-    this.take(this.core.onTick(this.now));
+  advance(ticks: number): void {
+    for (let tick = 0; tick < ticks; tick++) this.take(this.core.onTick());
   }
 
   /** Ends all faults: delivers everything in order until nothing is left. */
@@ -271,7 +269,7 @@ const step = fc.oneof(
     arbitrary: fc.boolean().map((up) => ({ name: `bus ${up ? "up" : "down"}`, run: (w: Model) => w.setBus(up) })),
   },
   { weight: 1, arbitrary: fc.constant({ name: "compaction", run: (w: Model) => void (w.compacted = w.revision) }) },
-  { weight: 1, arbitrary: fc.nat({ max: 4000 }).map((ms) => ({ name: `${ms} ms`, run: (w: Model) => w.advance(ms) })) },
+  { weight: 1, arbitrary: fc.nat({ max: 5 }).map((n) => ({ name: `${n} ticks`, run: (w: Model) => w.advance(n) })) },
   { weight: 1, arbitrary: fc.constant({ name: "relist", run: (w: Model) => w.take(w.core.relist()) }) },
 );
 

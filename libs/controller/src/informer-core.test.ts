@@ -1,7 +1,7 @@
 import type { StreamMessage } from "@trireme/bus";
 import type { ApiObject } from "@trireme/client";
 import { describe, expect, it } from "vitest";
-import { type InformerCommand, InformerCore, STREAM_SILENCE_MS } from "./informer-core.ts";
+import { type InformerCommand, InformerCore, MAX_SILENT_TICKS } from "./informer-core.ts";
 
 const pod = (name: string, revision: number): ApiObject => ({
   metadata: { namespace: "ns", name, resourceVersion: String(revision) },
@@ -21,7 +21,7 @@ function streaming(objects: readonly ApiObject[] = []): InformerCore<ApiObject> 
   const core = new InformerCore<ApiObject>();
   core.start();
   core.onListed(1, objects, 10);
-  core.onStream(bookmark(0, 10), 0);
+  core.onStream(bookmark(0, 10));
   expect(core.mode).toBe("stream");
   return core;
 }
@@ -36,19 +36,18 @@ describe("InformerCore", () => {
       changes: [{ type: "added", key: "ns/a", object: pod("a", 4) }],
       commands: [{ type: "watch", session: 2, delayMs: 0, from: 10 }],
     });
-    expect(core.onStream(bookmark(3, 12), 0).commands).toEqual([]);
+    expect(core.onStream(bookmark(3, 12)).commands).toEqual([]);
     expect(core.onWatchEvent(2, { type: "MODIFIED", object: pod("a", 12) }).changes[0]?.type).toBe("modified");
     // One event at revision 12 has arrived. Switch to the stream only if the bookmark confirms there are no others.
-    expect(core.onStream(bookmark(3, 12, { atRevision: 2 }), 0).commands).toEqual([]);
-    expect(types(core.onStream(bookmark(3, 12, { atRevision: 1 }), 0).commands)).toEqual(["closeWatch"]);
+    expect(core.onStream(bookmark(3, 12, { atRevision: 2 })).commands).toEqual([]);
+    expect(types(core.onStream(bookmark(3, 12, { atRevision: 1 })).commands)).toEqual(["closeWatch"]);
     expect([core.mode, core.complete]).toEqual(["stream", 12]);
   });
 
   it.each([
-    ["a gap", (core: InformerCore<ApiObject>) => core.onStream(event(2, 12, pod("a", 12)), 1)],
-    ["a lost last message", (core: InformerCore<ApiObject>) => core.onStream(bookmark(1, 12), 1)],
-    ["a new relay", (core: InformerCore<ApiObject>) => core.onStream(bookmark(0, 10, { epoch: "8" }), 1)],
-    ["silence", (core: InformerCore<ApiObject>) => core.onTick(STREAM_SILENCE_MS)],
+    ["a gap", (core: InformerCore<ApiObject>) => core.onStream(event(2, 12, pod("a", 12)))],
+    ["a lost last message", (core: InformerCore<ApiObject>) => core.onStream(bookmark(1, 12))],
+    ["a new relay", (core: InformerCore<ApiObject>) => core.onStream(bookmark(0, 12, { epoch: "8" }))],
     ["a disconnected bus", (core: InformerCore<ApiObject>) => core.onBusDown()],
   ])("watches the API from its revision after %s", (_, happen) => {
     const core = streaming();
@@ -56,11 +55,36 @@ describe("InformerCore", () => {
     expect(core.mode).toBe("watch");
   });
 
+  it("watches the API after several ticks without a message", () => {
+    const core = streaming();
+    for (let tick = 1; tick < MAX_SILENT_TICKS; tick++) core.onTick();
+    core.onStream(bookmark(0, 10));
+    for (let tick = 1; tick < MAX_SILENT_TICKS; tick++) expect(core.onTick().commands).toEqual([]);
+    expect(core.onTick().commands).toMatchObject([{ type: "watch", from: 10 }]);
+  });
+
+  it("follows a new relay without a watch if the resource has not changed", () => {
+    const core = streaming();
+    expect(types(core.onStream(bookmark(0, 10, { epoch: "8" })).commands)).not.toContain("watch");
+    expect(core.onStream({ ...event(1, 11, pod("a", 11)), epoch: "8" }).changes).toMatchObject([{ key: "ns/a" }]);
+  });
+
+  it("switches to the stream although the watch lags behind it", () => {
+    const core = streaming();
+    core.onBusDown();
+    for (const [seq, name] of ["a", "b", "c", "d"].entries())
+      core.onStream(event(seq + 1, seq + 11, pod(name, seq + 11), name));
+    expect(core.onWatchEvent(4, { type: "ADDED", object: pod("a", 11) }).commands).toEqual([]);
+    const { changes, commands } = core.onWatchEvent(4, { type: "ADDED", object: pod("b", 12) });
+    expect(changes.map(({ key }) => key)).toEqual(["ns/b", "ns/c", "ns/d"]);
+    expect([types(commands), core.mode]).toEqual([["closeWatch"], "stream"]);
+  });
+
   it("ignores duplicate and late messages and those of a former relay", () => {
     const core = streaming();
-    core.onStream(event(1, 11, pod("a", 11)), 0);
+    core.onStream(event(1, 11, pod("a", 11)));
     for (const message of [event(1, 11, pod("a", 11)), bookmark(0, 10), bookmark(9, 9, { epoch: "6" })]) {
-      expect(core.onStream(message, 0)).toEqual({ changes: [], commands: [] });
+      expect(core.onStream(message)).toEqual({ changes: [], commands: [] });
     }
     expect(core.mode).toBe("stream");
   });
@@ -91,14 +115,14 @@ describe("InformerCore", () => {
 
   it("fetches an object missing in its event, and drops the response if a later event overtook it", () => {
     const core = streaming();
-    expect(core.onStream(event(1, 11, undefined), 0).commands).toMatchObject([{ type: "fetch", revision: 11 }]);
-    expect(core.onStream(event(2, 12, undefined), 0).commands).toMatchObject([{ type: "fetch", revision: 12 }]);
+    expect(core.onStream(event(1, 11, undefined)).commands).toMatchObject([{ type: "fetch", revision: 11 }]);
+    expect(core.onStream(event(2, 12, undefined)).commands).toMatchObject([{ type: "fetch", revision: 12 }]);
     expect(core.onFetched(3, "ns/a", 11, pod("a", 11)).changes).toEqual([]);
-    core.onStream(event(3, 15, pod("b", 15), "b"), 0);
+    core.onStream(event(3, 15, pod("b", 15), "b"));
     expect(core.complete).toBe(10);
     expect(core.onFetched(3, "ns/a", 12, pod("a", 13)).changes).toHaveLength(1);
-    expect(core.onStream(event(4, 13, pod("a", 13)), 0).changes).toEqual([]);
-    core.onStream(event(5, 16, pod("b", 16), "b"), 0);
+    expect(core.onStream(event(4, 13, pod("a", 13))).changes).toEqual([]);
+    core.onStream(event(5, 16, pod("b", 16), "b"));
     expect(core.complete).toBe(15);
   });
 
@@ -106,23 +130,23 @@ describe("InformerCore", () => {
     const core = new InformerCore<ApiObject>((object) => object.metadata.name !== "x");
     core.start();
     core.onListed(1, [pod("a", 4), pod("b", 5)], 10);
-    core.onStream(bookmark(0, 10), 0);
-    core.onStream(event(1, 11, undefined), 0);
+    core.onStream(bookmark(0, 10));
+    core.onStream(event(1, 11, undefined));
     expect(core.onFetched(3, "ns/a", 11, undefined).changes).toMatchObject([{ type: "deleted", key: "ns/a" }]);
     const moved = { ...pod("x", 12) };
-    expect(core.onStream(event(2, 12, moved, "b"), 0).changes).toMatchObject([{ type: "deleted", key: "ns/b" }]);
+    expect(core.onStream(event(2, 12, moved, "b")).changes).toMatchObject([{ type: "deleted", key: "ns/b" }]);
   });
 
   it("returns to the watch when too many objects would have to be fetched", () => {
     const core = streaming();
-    for (let i = 1; i <= 32; i++) core.onStream(event(i, 10 + i, undefined, `p${i}`), 0);
-    expect(core.onStream(event(33, 43, undefined, "p33"), 0).commands).toMatchObject([{ type: "watch", from: 10 }]);
+    for (let i = 1; i <= 32; i++) core.onStream(event(i, 10 + i, undefined, `p${i}`));
+    expect(core.onStream(event(33, 43, undefined, "p33")).commands).toMatchObject([{ type: "watch", from: 10 }]);
   });
 
   it("ignores all inputs after stop", () => {
     const core = streaming();
     core.stop();
-    expect(core.onStream(event(1, 11, pod("a", 11)), 0).changes).toEqual([]);
+    expect(core.onStream(event(1, 11, pod("a", 11))).changes).toEqual([]);
     expect(core.onBusDown().commands).toEqual([]);
     expect(core.mode).toBe("idle");
   });

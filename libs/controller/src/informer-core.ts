@@ -21,8 +21,14 @@ export interface InformerOutput<T> {
 /** Reason why the informer stopped following the stream. Used as a metric label. */
 export type LeaveReason = "gap" | "epoch" | "silence" | "disconnected" | "fetch" | "relist";
 
-/** The relay is presumed dead after this long without a message. It normally sends a bookmark every second. */
-export const STREAM_SILENCE_MS = 3000;
+/**
+ * The relay sends a bookmark per tick, and is presumed dead at this many ticks without a message. Ticks are counted
+ * instead of time, so that a stall of this process does not look like silence.
+ */
+export const MAX_SILENT_TICKS = 4;
+
+/** Maximum number of stream messages by which a watch may lag and still switch to the stream. */
+const MAX_BACKLOG = 256;
 
 const MIN_DELAY_MS = 50;
 /** Maximum delay between attempts to list or watch. */
@@ -55,7 +61,9 @@ export class InformerCore<T extends ApiObject> {
   private seenRevision = 0;
   private seenCount = 0;
   private position: StreamPosition = { epoch: "", seq: 0 };
-  private lastMessageAt = 0;
+  private silentTicks = 0;
+  /** The latest stream messages, without a gap, that the watch has not reached yet. */
+  private backlog: StreamMessage[] = [];
   /**
    * In-flight GETs by key. `revision` is the revision of the event that triggered the GET; `since` is the revision of
    * the key's oldest unapplied event.
@@ -78,6 +86,7 @@ export class InformerCore<T extends ApiObject> {
     this.session += 1;
     this.mode = "idle";
     this.fetching.clear();
+    this.backlog = [];
     return { changes: [], commands: [{ type: "closeWatch" }] };
   }
 
@@ -106,7 +115,7 @@ export class InformerCore<T extends ApiObject> {
     const revision = revisionOf(event.object);
     if (event.type === "BOOKMARK") {
       this.complete = Math.max(this.complete, revision);
-      return NO_OUTPUT;
+      return this.followBacklog();
     }
     if (revision > this.seenRevision) {
       this.seenRevision = revision;
@@ -116,7 +125,7 @@ export class InformerCore<T extends ApiObject> {
     }
     this.complete = Math.max(this.complete, revision - 1);
     const change = this.apply(event.type, keyOfObject(event.object), event.object, revision);
-    return { changes: change === undefined ? [] : [change], commands: [] };
+    return concat([{ changes: change === undefined ? [] : [change], commands: [] }, this.followBacklog()]);
   }
 
   /** Handles the end of a watch. `expired` means that its revision has been compacted. */
@@ -126,8 +135,8 @@ export class InformerCore<T extends ApiObject> {
     return { changes: [], commands: [this.toWatch(outcome === "ended" ? MIN_DELAY_MS : this.nextDelay())] };
   }
 
-  onStream(message: StreamMessage, now: number): InformerOutput<T> {
-    if (this.mode === "watch") return this.canFollowStream(message) ? this.followStream(message, now) : NO_OUTPUT;
+  onStream(message: StreamMessage): InformerOutput<T> {
+    if (this.mode === "watch") return this.canFollowStream(message) ? this.followStream(message) : this.defer(message);
     if (this.mode !== "stream") return NO_OUTPUT;
     const relation = compareStreamMessage(this.position, message);
     switch (relation) {
@@ -135,21 +144,24 @@ export class InformerCore<T extends ApiObject> {
         return NO_OUTPUT;
       case "gap":
       case "epoch":
-        return this.leaveStream(relation);
+        // The cache misses nothing if the resource has not changed in the meantime.
+        return this.complete >= message.revision ? this.followStream(message) : this.leaveStream(relation);
       case "current":
-        this.lastMessageAt = now;
+        this.silentTicks = 0;
         if (message.kind === "bookmark") this.advance(Math.max(message.revision, message.through ?? 0));
         return NO_OUTPUT;
       case "next":
-        this.lastMessageAt = now;
+        this.silentTicks = 0;
         this.position = { epoch: message.epoch, seq: message.seq };
         return message.kind === "event" ? this.applyEvent(message) : NO_OUTPUT;
     }
   }
 
-  onTick(now: number): InformerOutput<T> {
-    if (this.mode !== "stream" || now - this.lastMessageAt < STREAM_SILENCE_MS) return NO_OUTPUT;
-    return this.leaveStream("silence");
+  /** Must be called once per second. */
+  onTick(): InformerOutput<T> {
+    if (this.mode !== "stream") return NO_OUTPUT;
+    this.silentTicks += 1;
+    return this.silentTicks < MAX_SILENT_TICKS ? NO_OUTPUT : this.leaveStream("silence");
   }
 
   onBusDown(): InformerOutput<T> {
@@ -180,12 +192,31 @@ export class InformerCore<T extends ApiObject> {
     return this.seenRevision === message.revision && this.seenCount >= message.atRevision;
   }
 
-  private followStream(message: StreamMessage, now: number): InformerOutput<T> {
+  /** Adds a message to the backlog. Without one, a watch that is slower than the stream would never end. */
+  private defer(message: StreamMessage): InformerOutput<T> {
+    const last = this.backlog.at(-1);
+    const relation = last === undefined ? "next" : compareStreamMessage(last, message);
+    if (relation === "old" || relation === "current") return NO_OUTPUT;
+    if (relation !== "next") this.backlog = [];
+    if (this.backlog.push(message) > MAX_BACKLOG) this.backlog.shift();
+    return NO_OUTPUT;
+  }
+
+  /** Switches to the stream if the watch has reached the start of the backlog, and applies the remainder. */
+  private followBacklog(): InformerOutput<T> {
+    const { backlog } = this;
+    if (backlog[0] === undefined || !this.canFollowStream(backlog[0])) return NO_OUTPUT;
+    return concat([this.followStream(backlog[0]), ...backlog.slice(1).map((message) => this.onStream(message))]);
+  }
+
+  private followStream(message: StreamMessage): InformerOutput<T> {
+    // GETs in flight stay valid if the informer already follows a stream.
+    if (this.mode !== "stream") this.session += 1;
     this.mode = "stream";
-    this.session += 1;
+    this.backlog = [];
     this.failures = 0;
     this.position = { epoch: message.epoch, seq: message.seq };
-    this.lastMessageAt = now;
+    this.silentTicks = 0;
     if (message.kind === "bookmark") this.advance(message.revision);
     return { changes: [], commands: [{ type: "closeWatch" }] };
   }
@@ -238,6 +269,7 @@ export class InformerCore<T extends ApiObject> {
     this.mode = "listing";
     this.session += 1;
     this.fetching.clear();
+    this.backlog = [];
     commands.push({ type: "list", session: this.session, delayMs });
     return { changes: [], commands };
   }
@@ -247,4 +279,8 @@ export class InformerCore<T extends ApiObject> {
     this.failures += 1;
     return delay;
   }
+}
+
+function concat<T>(outputs: readonly InformerOutput<T>[]): InformerOutput<T> {
+  return { changes: outputs.flatMap(({ changes }) => changes), commands: outputs.flatMap(({ commands }) => commands) };
 }

@@ -16,6 +16,8 @@ export interface InformerScope<T extends ApiObject> {
    * resource's stream if the informer is unfiltered, and to no stream otherwise.
    */
   readonly subject?: string | null;
+  /** Returns how long to wait for the stream to resume before falling back to a watch. Default: not at all. */
+  readonly fallbackDelayMs?: () => number;
   /** Whether to cache only object metadata. */
   readonly metadataOnly?: boolean;
   /**
@@ -114,6 +116,7 @@ export function createInformerFactory(options: InformerFactoryOptions): Informer
         listWatch: listWatchOf(metadataOnly ? client.metadataOnly() : client, resource, scope.namespace, transform),
         ...(scope.fieldSelector === undefined ? {} : { fieldSelector: scope.fieldSelector }),
         ...(scope.matches === undefined ? {} : { matches: scope.matches }),
+        ...(scope.fallbackDelayMs === undefined ? {} : { fallbackDelayMs: scope.fallbackDelayMs }),
         ...(bus === undefined || subject === undefined ? {} : { stream: { bus, subject } }),
         ...(clock === undefined ? {} : { clock }),
         ...(log === undefined ? {} : { log }),

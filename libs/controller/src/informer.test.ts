@@ -144,9 +144,7 @@ describe("informer", () => {
     expect(informer.mode).toBe("stream");
     server.newRelay();
     await settle();
-    expect(informer.mode).toBe("watch");
-    await publishBookmark();
-    expect(informer.mode).toBe("stream");
+    expect([informer.mode, server.watching]).toEqual(["stream", 0]);
     clock.advance(4000);
     await settle();
     expect(informer.mode).toBe("watch");
@@ -159,6 +157,22 @@ describe("informer", () => {
     await publishBookmark();
     expect(informer.mode).toBe("stream");
     expect(server.reads.filter((read) => read === "list")).toHaveLength(1);
+  });
+
+  it("delays the fallback to a watch, and skips it if the stream resumes meanwhile", async () => {
+    const { hub, server, informer, names, publishBookmark, clock } = await setup({ fallbackDelayMs: () => 500 });
+    informer.start();
+    await informer.synced;
+    await publishBookmark();
+    hub.setUp(false);
+    hub.setUp(true);
+    await publishBookmark();
+    expect([informer.mode, server.reads]).toEqual(["stream", ["list", "watch 1"]]);
+    hub.setUp(false);
+    server.write("a", "ADDED");
+    expect(names()).toEqual([]);
+    clock.advance(500);
+    expect(names()).toEqual(["a"]);
   });
 
   it("lists again on 410, retries a failed watch, and relists periodically", async () => {

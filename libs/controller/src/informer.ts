@@ -15,6 +15,8 @@ export interface InformerOptions<T extends ApiObject> {
   readonly stream?: { readonly bus: Bus; readonly subject: string };
   /** Whether an object belongs in the cache. Required with a field selector, which streams and GETs do not apply. */
   readonly matches?: (object: T) => boolean;
+  /** Returns how long to wait for the stream to resume before falling back to a watch. Default: not at all. */
+  readonly fallbackDelayMs?: () => number;
   readonly clock?: Clock;
   readonly log?: Logger;
   readonly registry?: Registry;
@@ -100,8 +102,7 @@ class CachingInformer<T extends ApiObject> implements Informer<T> {
     if (this.core.mode !== "idle") return;
     const { stream, registry, name } = this.options;
     if (stream !== undefined) {
-      const onMessage = (message: StreamMessage): void =>
-        this.handle(this.core.onStream(message, this.clock.monotonic()));
+      const onMessage = (message: StreamMessage): void => this.handle(this.core.onStream(message));
       const subscription = listen(stream.bus, stream.subject, streamCodec, onMessage, {
         ...(registry === undefined ? {} : { registry }),
         onInvalid: (err) => this.log.warn("dropped invalid stream message", { err }),
@@ -114,7 +115,7 @@ class CachingInformer<T extends ApiObject> implements Informer<T> {
       );
       this.every(
         () => untilNextPeriod(this.clock, TICK_MS),
-        () => this.handle(this.core.onTick(this.clock.monotonic())),
+        () => this.handle(this.core.onTick()),
       );
     }
     this.every(
@@ -187,8 +188,10 @@ class CachingInformer<T extends ApiObject> implements Informer<T> {
       if (command.type === "list") void this.readList(command.session, request.signal);
       else void this.watch(command.session, command.from, request.signal);
     };
-    if (command.delayMs === 0) begin();
-    else this.cancelDelay = this.clock.after(command.delayMs, begin);
+    const isFallback = command.type === "watch" && reason !== undefined;
+    const delayMs = command.delayMs + (isFallback ? (this.options.fallbackDelayMs?.() ?? 0) : 0);
+    if (delayMs === 0) begin();
+    else this.cancelDelay = this.clock.after(delayMs, begin);
   }
 
   private abortRequest(): void {

@@ -39,24 +39,39 @@ export interface AgentInformers {
   readonly peers: () => Informer<Pod>;
 }
 
+/**
+ * When the relay fails, all nodes fall back to watches at once. The delay spreads these requests over this long per node
+ * of the cluster, and a new relay makes many of them unnecessary.
+ */
+const FALLBACK_MS_PER_NODE = 40;
+const MAX_FALLBACK_MS = 10_000;
+
 export function informersOf(factory: InformerFactory, node: string): AgentInformers {
+  const deferred = {
+    fallbackDelayMs: (): number =>
+      Math.random() * Math.min(MAX_FALLBACK_MS, FALLBACK_MS_PER_NODE * nodes.list().length),
+  };
+  const nodes = factory.informer<Node>(NODES, deferred);
   return {
     pods: factory.informer<Pod>(PODS, {
+      ...deferred,
       fieldSelector: `spec.nodeName=${node}`,
       matches: (pod) => pod.spec.nodeName === node,
       subject: podsOnNodeSubject(node),
     }),
-    services: factory.informer<Service>(SERVICES),
+    services: factory.informer<Service>(SERVICES, deferred),
+    // Not deferred: stale endpoints would send traffic to pods that are gone.
     slices: factory.informer<EndpointSlice>(ENDPOINTSLICES),
-    nodes: factory.informer<Node>(NODES),
-    volumes: factory.informer<PersistentVolume>(PERSISTENTVOLUMES),
-    policies: factory.informer<NetworkPolicy>(NETWORKPOLICIES),
-    namespaces: factory.informer<Namespace>(NAMESPACES),
+    nodes,
+    volumes: factory.informer<PersistentVolume>(PERSISTENTVOLUMES, deferred),
+    policies: factory.informer<NetworkPolicy>(NETWORKPOLICIES, deferred),
+    namespaces: factory.informer<Namespace>(NAMESPACES, deferred),
     // These resources rarely change, so an API watch is cheaper than a bus stream.
     ingresses: factory.informer<Ingress>(INGRESSES, { subject: null }),
     ingressClasses: factory.informer<IngressClass>(INGRESSCLASSES, { subject: null }),
     peers: () =>
       factory.informer<Pod>(PODS, {
+        ...deferred,
         fieldSelector: PODS_WITH_ADDRESS,
         matches: (pod) => (pod.status?.podIP ?? "") !== "",
         subject: podAddressesSubject(),
