@@ -73,3 +73,19 @@ export function sleep(ms: number, signal?: AbortSignal): Promise<void> {
 export function sleepOn(clock: Clock, ms: number): Promise<void> {
   return new Promise((resolve) => clock.after(ms, resolve));
 }
+
+/** More than the event-loop iterations that a TLS connection needs. */
+const ITERATIONS = 10;
+
+/**
+ * Like `Clock.after`, for the timeout of an exchange with several round trips. Each round trip needs an iteration of the
+ * event loop, so the timeout lasts at least ten of them. Otherwise an overloaded process could never connect.
+ */
+export function afterIterations(clock: Clock, ms: number, onTimeout: () => void): () => void {
+  let cancel: () => void;
+  const wait = (left: number): void => {
+    cancel = clock.after(ms / ITERATIONS, () => (left > 1 ? wait(left - 1) : onTimeout()));
+  };
+  wait(ITERATIONS);
+  return () => cancel();
+}

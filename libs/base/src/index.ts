@@ -8,7 +8,7 @@
 export { AssertionError, assert, assertSafeInteger, unreachable } from "./assert.ts";
 export { BlockAllocator } from "./block-allocator.ts";
 export { BoundedQueue } from "./bounded-queue.ts";
-export { type Clock, MAX_TIMEOUT_MS, sleep, sleepOn, systemClock, untilNextPeriod } from "./clock.ts";
+export { type Clock, MAX_TIMEOUT_MS, afterIterations, sleep, sleepOn, systemClock, untilNextPeriod } from "./clock.ts";
 export { type Connection, type ConnectionBounds, ConnectionGuard, connectionKey } from "./connection-guard.ts";
 export { type ErrorCause, type ErrorCode, type ErrorDetails, TriremeError, errorFrom, hasCode } from "./error.ts";
 export { EventQueue } from "./event-queue.ts";
@@ -19,4 +19,5 @@ export { FairStack } from "./fair-stack.ts";
 export { collectWhenIdle } from "./idle-collection.ts";
 export { ManualClock } from "./manual-clock.ts";
 export { ownValue } from "./own-value.ts";
+export { PingTimeout } from "./ping-timeout.ts";
 export { type Prng, createPrng } from "./prng.ts";

@@ -1,4 +1,4 @@
-import { TriremeError, errorFrom, sleepOn, systemClock } from "@trireme/base";
+import { PingTimeout, TriremeError, afterIterations, errorFrom, sleepOn, systemClock } from "@trireme/base";
 import { type Logger, type Registry, silentLogger } from "@trireme/telemetry";
 import { Events, type NatsConnection, type Subscription as NatsSubscription, connect } from "nats";
 import {
@@ -40,15 +40,14 @@ export interface NatsBusOptions {
 const RETRY_MS = 250;
 const MAX_RETRY_MS = 2000;
 
-/** Jitter added to the backoff, so that nodes do not all reconnect at once. */
-const RETRY_JITTER_MS = 100;
-
 /** Total timeout for TCP, TLS and CONNECT, which can take hundreds of milliseconds on a loaded machine. */
 const CONNECT_TIMEOUT_MS = 2000;
+/** An attempt cannot be cancelled, so it continues for this long in the background. */
+const MAX_CONNECT_MS = 10_000;
 
 /** A server is pinged after this much silence. Most clients receive a bookmark each second, so they never ping. */
 const SILENCE_MS = 1100;
-/** A server that does not answer a ping in this time is considered dead. */
+/** A server that does not answer a ping in this time is considered dead. Slow responses raise it. */
 const PING_MS = 1000;
 
 /** Maximum unflushed bytes before messages are dropped. Bounds the send buffer while a server is unresponsive. */
@@ -79,6 +78,7 @@ class NatsBus implements Bus {
   private readonly subscriptions = new Set<NatsBusSubscription>();
   private readonly statusListeners = new Set<(status: BusStatus) => void>();
   private readonly refusalListeners = new Set<(refusal: PermissionViolation) => void>();
+  private readonly pingTimeout = new PingTimeout(systemClock, PING_MS);
   private connection: NatsConnection | undefined;
   private servers: readonly string[];
   private connectedTo = "";
@@ -196,7 +196,7 @@ class NatsBus implements Bus {
       const { servers } = this;
       const server = servers[attempt % servers.length]!;
       try {
-        const connection = await this.dial(server);
+        const connection = await inTime(this.dial(server));
         failures = 0;
         const reason = await this.serve(connection, server);
         if (!this.closed) this.log.warn("bus disconnected", { server, err: reason });
@@ -211,7 +211,8 @@ class NatsBus implements Bus {
       const allFailed = failures > 0 && failures % servers.length === 0;
       if (allFailed && !this.closed) {
         const backoff = Math.min(MAX_RETRY_MS, RETRY_MS * 2 ** (failures / servers.length - 1));
-        await this.pause(backoff + Math.random() * RETRY_JITTER_MS);
+        // Add jitter, so that nodes do not all reconnect at once.
+        await this.pause(backoff * (0.5 + Math.random()));
       }
     }
   }
@@ -231,7 +232,7 @@ class NatsBus implements Bus {
         sig: signWithSeed(seed, Buffer.from(nonce ?? "")).toString("base64url"),
       }),
       tls,
-      timeout: CONNECT_TIMEOUT_MS,
+      timeout: MAX_CONNECT_MS,
       reconnect: false,
       ignoreClusterUpdates: true,
       resolve: false,
@@ -269,7 +270,7 @@ class NatsBus implements Bus {
     while (!connection.isClosed()) {
       const leftMs = this.receivedAt + SILENCE_MS - performance.now();
       if (leftMs > 0) await sleepOn(systemClock, leftMs);
-      else if (await answersPing(connection)) this.receivedAt = performance.now();
+      else if (await this.pingTimeout.wait(ping(connection))) this.receivedAt = performance.now();
       else return new TriremeError("ServiceUnavailable", "the server did not answer a ping");
     }
     return undefined;
@@ -316,17 +317,20 @@ class NatsBus implements Bus {
   }
 }
 
-function answersPing(connection: NatsConnection): Promise<boolean> {
-  return new Promise<boolean>((resolve) => {
-    // If this process was stalled, the answer may be waiting in the socket. It is read before an immediate runs.
-    const cancel = systemClock.after(PING_MS, () => setImmediate(resolve, false));
-    void connection
-      .flush()
-      .then(
-        () => true,
-        () => false,
-      )
-      .then(resolve)
-      .finally(cancel);
+/** Rejects if the connection is not established in time, and then closes it as soon as it is. */
+function inTime(dialing: Promise<NatsConnection>): Promise<NatsConnection> {
+  return new Promise((resolve, reject) => {
+    const cancel = afterIterations(systemClock, CONNECT_TIMEOUT_MS, () => {
+      reject(new TriremeError("Timeout", `no connection within ${CONNECT_TIMEOUT_MS} ms`));
+      dialing.then((late) => late.close()).catch(reject);
+    });
+    void dialing.then(resolve, reject).finally(cancel);
   });
+}
+
+function ping(connection: NatsConnection): Promise<boolean> {
+  return connection.flush().then(
+    () => true,
+    () => false,
+  );
 }

@@ -42,6 +42,9 @@ const PING_INTERVAL = "2s";
 /** A slow consumer is disconnected once this many bytes are buffered for it. */
 const MAX_PENDING_BYTES = 16 * 1024 * 1024;
 
+/** Timeout for the TLS handshake. The clients of a failed server all connect at once. */
+const HANDSHAKE_SECONDS = 5;
+
 /** Enough for clusters of several hundred nodes, with room for reconnects. */
 const MAX_CONNECTIONS = 4096;
 
@@ -71,7 +74,7 @@ export function natsServerConfig(options: NatsServerOptions): string {
       `  key_file: ${quote(keyFile)}`,
       `  ca_file: ${quote(caFile)}`,
       "  verify: true",
-      "  timeout: 2",
+      `  timeout: ${HANDSHAKE_SECONDS}`,
       "}",
     ]
       .map((line, i) => (i === 0 ? line : indent + line))

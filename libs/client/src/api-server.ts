@@ -1,4 +1,4 @@
-import { type Clock, TriremeError } from "@trireme/base";
+import { type Clock, PingTimeout, TriremeError, afterIterations } from "@trireme/base";
 import type { EventEmitter } from "node:events";
 import { constants } from "node:http2";
 import { type Agent, request as httpsRequest } from "node:https";
@@ -68,6 +68,9 @@ const MAX_FAILED_PROBES = 2;
 /** Maximum pause between probes while no server responds, in probe timeouts. */
 const MAX_BACKOFF_PROBES = 3;
 
+/** How long the handshake of a failed probe may continue, in probe timeouts. */
+const HANDSHAKE_PROBES = 4;
+
 /** Interval between TCP keepalive probes, which detect dead peers of idle connections. */
 const TCP_KEEPALIVE_MS = 5000;
 
@@ -92,6 +95,7 @@ export class ApiServer {
   private readonly handshakes = new Handshakes();
   /** Connect timeout. Doubles when an attempt times out, so that an overloaded server can still be reached. */
   private connectMs: number;
+  private readonly pingTimeout: PingTimeout;
   private pooled: Agent;
   /** Dedicated agent for probes, so that they do not queue behind other requests. */
   private probing: Agent;
@@ -129,8 +133,9 @@ export class ApiServer {
     this.onDead = onDead;
     this.isReplaceable = isReplaceable;
     this.connectMs = timing.connectMs;
+    this.pingTimeout = new PingTimeout(clock, timing.probeMs);
     this.pooled = this.createAgent(true);
-    this.probing = this.createAgent(true);
+    this.probing = this.createAgent(true, 1);
     this.multiplexer = http2 ? new Multiplexer(address, () => this.dialHttp2()) : undefined;
   }
 
@@ -232,7 +237,7 @@ export class ApiServer {
   /** Calls `onTimeout` if a new connection is not established in time, and saves its session tickets. */
   private followHandshake(socket: TLSSocket, onTimeout: (reason: Error) => void): void {
     const { certificate, connectMs: limitMs } = this;
-    const cancel = this.clock.after(limitMs, () => {
+    const cancel = afterIterations(this.clock, limitMs, () => {
       // Double the timeout only once for concurrent attempts.
       if (limitMs === this.connectMs) this.connectMs = Math.min(2 * limitMs, this.timing.requestMs);
       onTimeout(new Error(`no connection within ${limitMs} ms`));
@@ -250,11 +255,7 @@ export class ApiServer {
   /** Returns whether the server responds in time: to a PING if there is an HTTP/2 connection, otherwise to `/livez`. */
   private async isAlive(): Promise<boolean> {
     const pong = this.multiplexer?.ping();
-    if (pong === undefined) return this.probe("/livez");
-    const timeout = Promise.withResolvers<boolean>();
-    // If this process was stalled, the answer may be waiting in the socket. It is read before an immediate runs.
-    const cancel = this.clock.after(this.timing.probeMs, () => setImmediate(timeout.resolve, false));
-    return Promise.race([pong, timeout.promise]).finally(cancel);
+    return pong === undefined ? this.probe("/livez") : this.pingTimeout.wait(pong);
   }
 
   /** Returns whether `/livez` or `/readyz` returns 200 in time. */
@@ -275,7 +276,12 @@ export class ApiServer {
         agent: this.probing,
         ...this.tlsOptions(),
       });
-      const cancel = this.clock.after(this.timing.probeMs, () => req.destroy());
+      let cancel = afterIterations(this.clock, this.timing.probeMs, () => {
+        resolve("failed");
+        // Let a handshake finish, for the next probe. Abandoned handshakes would keep an overloaded server busy.
+        if (req.reusedSocket || req.socket?.connecting !== false) req.destroy();
+        else cancel = this.clock.after(HANDSHAKE_PROBES * this.timing.probeMs, () => req.destroy());
+      });
       req.once("response", (message) => {
         message.resume();
         message.on("error", () => cancel());
@@ -317,7 +323,7 @@ export class ApiServer {
       for (const sockets of Object.values(agent.freeSockets)) for (const socket of sockets ?? []) socket.destroy();
     }
     this.pooled = this.createAgent(true);
-    this.probing = this.createAgent(true);
+    this.probing = this.createAgent(true, 1);
   }
 
   /** Returns the TLS options for a connection that the caller manages. */
@@ -333,11 +339,11 @@ export class ApiServer {
     return { secureContext, servername, rejectUnauthorized, ...(session === undefined ? {} : { session }) };
   }
 
-  private createAgent(keepAlive: boolean): Agent {
+  private createAgent(keepAlive: boolean, maxSockets = MAX_CONNECTIONS): Agent {
     return new LimitedAgent(this.handshakes, {
       keepAlive,
       keepAliveMsecs: TCP_KEEPALIVE_MS,
-      maxSockets: MAX_CONNECTIONS,
+      maxSockets,
       scheduling: "lifo",
       // Set on the agent, since Node does not reuse connections if this option is set per request.
       checkServerIdentity: checkServer,

@@ -337,10 +337,12 @@ describe.each([{}, { http2: true }] as const)("failover with %j", (protocol) => 
   it("retries reads on another server after a 503, but not writes", async () => {
     const [a, b] = [await startServer(), await startServer()];
     a.handle = (_, res) => json(res, 503, { kind: "Status", reason: "ServiceUnavailable", message: "no quorum" });
-    const pods = clientOf([a.address, b.address]).resource(PODS, "ns");
-    expect(await pods.get("x")).toMatchObject({ metadata: { name: b.address } });
+    const pods = clientOf([a.address, b.address], { timing: { ...TIMING, recheckMs: 60_000 } }).resource(PODS, "ns");
     await expect(pods.create({ metadata: { name: "x" } })).rejects.toMatchObject({ code: "ServiceUnavailable" });
-    expect(b.seen).toEqual(["tester GET /api/v1/namespaces/ns/pods/x"]);
+    expect(await pods.get("x")).toMatchObject({ metadata: { name: b.address } });
+    // The client now prefers the server that responded.
+    await pods.create({ metadata: { name: "y" } });
+    expect(b.seen).toEqual(["tester GET /api/v1/namespaces/ns/pods/x", "tester POST /api/v1/namespaces/ns/pods"]);
   });
 
   it("retries a read after a lost connection, and reports Unknown for a write", async () => {

@@ -208,6 +208,7 @@ export class Transport {
         this.metrics.requests.inc({ code, method: outgoing.method, host: server.address });
         const response: OpenResponse = { message, opened, address: server.address };
         // Retry reads on another server after a 503. A write may have taken effect, so its 503 is final.
+        if (code !== 503 && unavailable !== undefined) this.skip(unavailable);
         if (code !== 503 || !isRead) return response;
         unavailable?.message.destroy();
         unavailable = response;
@@ -223,6 +224,12 @@ export class Transport {
     }
     if (unavailable !== undefined) return unavailable;
     throw new ExchangeError(problems.join("; "), last?.sent ?? false, last);
+  }
+
+  /** Discards a 503 that another server did not confirm. Later requests, writes too, prefer the other servers. */
+  private skip({ message, address }: OpenResponse): void {
+    message.destroy();
+    this.markDown(address, "service unavailable");
   }
 
   private markDown(address: string, why: string): void {
