@@ -195,8 +195,8 @@ describe("NodeHealth", () => {
       health.heartbeat(name, 0);
     }
     inLinearTime(() => {
-      for (const name of names.slice(20_000)) if (health.msUntilLost(name, 1000) > 0) health.heartbeat(name, 1000);
-      expect(health.lostNodes(5000).size).toBe(20_000);
+      for (const name of names.slice(8000)) if (health.msUntilLost(name, 4000) > 0) health.heartbeat(name, 4000);
+      expect(health.lostNodes(5000).size).toBe(8000);
     });
   });
 
@@ -208,6 +208,18 @@ describe("NodeHealth", () => {
     expect(health.msUntilLost("b", 10_000)).toBe(LEASE_GRACE_MS);
     health.lease("b", "t1", 20_000);
     expect(health.msUntilLost("b", 50_000)).toBe(0);
+  });
+
+  it("uses Leases if the nodes of one NATS server stop sending heartbeats, but not after they are lost", () => {
+    const health = new NodeHealth();
+    const names = Array.from({ length: 60 }, (_, i) => `node${i}`);
+    for (const [i, name] of names.entries()) {
+      health.add(name, 0);
+      health.heartbeat(name, i < 20 ? 50 * i : 5000);
+    }
+    expect(health.msUntilLost("node0", 5000)).toBe(LEASE_GRACE_MS - 5000);
+    for (const name of names.slice(20)) health.heartbeat(name, name === "node59" ? 45_000 : 50_000);
+    expect([...health.lostNodes(50_000)]).toEqual([...names.slice(0, 20), "node59"]);
   });
 
   it("does not count missing heartbeats while the bus is disconnected", () => {

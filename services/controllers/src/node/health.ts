@@ -8,6 +8,11 @@ export const MASS_LOSS_SHARE = 0.55;
 // A Lease or status update this long after the last heartbeat means that the node is alive but has lost the bus.
 const BUS_SILENCE_MS = 2_500;
 
+/** A failed NATS server silences its share of the nodes until they reconnect: a seventh or more. */
+const BUS_SERVER_SHARE = 1 / 7;
+/** Fewer nodes reconnect within the grace period, and may well have failed together. */
+const BUS_SERVER_MIN_NODES = 10;
+
 interface NodeEntry {
   /** Time of the last heartbeat since the bus connected. While undefined, missed heartbeats are not counted. */
   beatMs: number | undefined;
@@ -101,13 +106,16 @@ export class NodeHealth {
   }
 
   /**
-   * Whether most nodes stopped sending heartbeats at once, which suggests a fault in the bus or this server. Node
-   * health is then based only on Leases and status updates.
+   * Whether most nodes, or as many as one NATS server has, stopped sending heartbeats at once. This suggests a fault in
+   * the bus or this server, so node health is then based only on Leases and status updates.
    */
   private isBusFaulty(now: number): boolean {
     const heartbeats = [...this.nodes.values()].flatMap(({ beatMs }) => (beatMs === undefined ? [] : [beatMs]));
     const silent = heartbeats.filter((beatMs) => now - beatMs >= HEARTBEAT_GRACE_MS);
-    return silent.length > 0 && silent.length / heartbeats.length >= MASS_LOSS_SHARE;
+    if (silent.length > 0 && silent.length / heartbeats.length >= MASS_LOSS_SHARE) return true;
+    // The last heartbeats were up to a second apart, so count the nodes before their grace period ends.
+    const recent = heartbeats.filter((beatMs) => now - beatMs >= BUS_SILENCE_MS && now - beatMs < LEASE_GRACE_MS);
+    return recent.length >= Math.max(BUS_SERVER_MIN_NODES, BUS_SERVER_SHARE * heartbeats.length);
   }
 
   private entry(node: string, now: number): NodeEntry {
