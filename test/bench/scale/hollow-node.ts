@@ -4,9 +4,11 @@ import { join } from "node:path";
 import { PUSHED_IMAGES_CONFIGMAP, SETTINGS_CONFIGMAP, type WireguardKey } from "@trireme/api";
 import { type Clock, systemClock } from "@trireme/base";
 import { type StreamMessage, streamCodec } from "@trireme/bus";
+import type { ApiObject } from "@trireme/client";
 import type { Cri } from "@trireme/cri";
 import { type JoinOptions, type Machine, PORTS, joinCluster } from "@trireme/machine";
 import { type Logger, createRegistry } from "@trireme/telemetry";
+import { ObjectStore } from "../../../libs/controller/src/object-store.ts";
 import { endpointsFor } from "../../../libs/machine/src/processes/processes.ts";
 import { ClusterDns } from "../../../services/dns/src/app.ts";
 import { ClusterConnection } from "../../../services/node-agent/src/cluster-connection.ts";
@@ -36,10 +38,28 @@ const MAX_UPTIME_MS = 60_000;
 const MAX_SHARED_EVENTS = 2000;
 
 /**
- * Makes this process decode an event once for all its nodes. Otherwise it would do the work of all machines, which grows
- * with the square of their number. The load on the servers is the same.
+ * Makes this process decode an event and store an object once for all its nodes. Otherwise it would need the CPU and
+ * memory of all machines, which grow with the square of their number. The load on the servers is the same.
  */
-export function shareDecodedEvents(): void {
+export function shareObjects(): void {
+  shareDecodedEvents();
+  shareListedObjects();
+}
+
+function shareListedObjects(): void {
+  const latest = new Map<string | undefined, ApiObject>();
+  const share = (object: ApiObject): ApiObject => {
+    const { uid, resourceVersion } = object.metadata;
+    if (latest.get(uid)?.metadata.resourceVersion !== resourceVersion) latest.set(uid, object);
+    return latest.get(uid)!;
+  };
+  const replace = ObjectStore.prototype.replace;
+  ObjectStore.prototype.replace = function (objects: readonly ApiObject[]) {
+    return replace.call(this, objects.map(share));
+  };
+}
+
+function shareDecodedEvents(): void {
   const decode = streamCodec.decode.bind(streamCodec);
   const decoded = new Map<string, StreamMessage>();
   streamCodec.decode = (payload) => {

@@ -21,7 +21,7 @@ import { type ServerStatus, adminCredentials, settledStatus, tri, triOk } from "
 import { expectThat, within } from "../../e2e/process.ts";
 import { memoryOf } from "../memory/readings.ts";
 import { cpuMs, startServers } from "../schedule/cluster.ts";
-import { type HollowNode, shareDecodedEvents, startHollowNode } from "./hollow-node.ts";
+import { type HollowNode, shareObjects, startHollowNode } from "./hollow-node.ts";
 
 const CONCURRENT_JOINS = 2;
 /** Timeout of each phase. */
@@ -44,7 +44,7 @@ export async function runScenario(scenario: Scenario): Promise<{ notReady: strin
   // In memory, since the fsync of one node's keys would block all nodes.
   const dir = mkdtempSync("/dev/shm/hollow-");
   const hollow: HollowNode[] = [];
-  shareDecodedEvents();
+  shareObjects();
   await tri(["down", "--purge"]);
   try {
     // The first server starts alone, so that it leads the store and all elections.
