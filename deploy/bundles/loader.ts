@@ -6,8 +6,8 @@ import { cachedDataVersionTag } from "node:v8";
 import { Script } from "node:vm";
 import { crc32 } from "node:zlib";
 
-/** Most programs have started after this time. */
-const WARM_MS = 2_000;
+/** Programs have started after this time, even if a whole cluster starts on a small machine. */
+const WARM_MS = 8_000;
 
 function compile(filename: string): Script {
   const source = readFileSync(filename);
