@@ -30,6 +30,11 @@ export interface LeasePort {
 /** Namespace for leader election Leases. */
 export const ELECTION_NAMESPACE = "kube-system";
 
+/** Returns the name of an election's Lease. */
+export function electionLeaseName(election: string): string {
+  return `trireme-${election}`;
+}
+
 /**
  * Per-call timeout. Short enough that a slow renewal can be retried, probably on another server, before the renew
  * deadline.

@@ -1,7 +1,7 @@
 import { type Clock, assert, errorFrom, systemClock, untilNextPeriod } from "@trireme/base";
 import { type Logger, type Registry, silentLogger } from "@trireme/telemetry";
 import { ELECTION_TIMING, ElectionObserver, type ElectionStep, type ElectionTiming } from "./election-core.ts";
-import { ELECTION_NAMESPACE, type LeaseObject, type LeasePort } from "./election-lease.ts";
+import { ELECTION_NAMESPACE, type LeaseObject, type LeasePort, electionLeaseName } from "./election-lease.ts";
 import { type ElectionMetrics, electionMetrics } from "./metrics.ts";
 
 export interface ElectionOptions {
@@ -174,7 +174,7 @@ class LeaseElection implements Election {
     if (this.watching?.signal.aborted === false && this.observer.expiresInMs(this.clock.monotonic()) > 0) return;
     // Either the leader or the watch has failed. The read determines which.
     this.watching?.abort();
-    const name = `trireme-${this.options.name}`;
+    const name = electionLeaseName(this.options.name);
     // A stale read is safe, because the update that acquires the Lease has a resourceVersion precondition.
     const current = await this.options.leases.get(name, { allowStale: true });
     const step = this.observe(current);

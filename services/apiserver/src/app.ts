@@ -1,9 +1,10 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { ACTORS_PATH, actorsPage } from "@trireme/actor";
-import { CUSTOMRESOURCEDEFINITIONS, type EndpointSlice, RESOURCES } from "@trireme/api";
+import { CUSTOMRESOURCEDEFINITIONS, type EndpointSlice, LEASES, type Lease, RESOURCES } from "@trireme/api";
 import { type Clock, ConnectionGuard, sleep, systemClock } from "@trireme/base";
 import { type Bus, UsageCache } from "@trireme/bus";
+import { ELECTION_NAMESPACE, electionLeaseName } from "@trireme/controller";
 import { CONNECTION_BOUNDS, LiveIdentity, clientAuthoritiesOf, sharedFolderOf } from "@trireme/pki";
 import type { StoreClient } from "@trireme/store-client";
 import {
@@ -92,6 +93,8 @@ export interface ListeningPorts {
 export interface Apiserver {
   readonly pipeline: RequestPipeline;
   readonly readiness: Readiness;
+  /** Returns the holder of an election's Lease according to the cache, or "" if there is none. */
+  holderOf(election: string): string;
   /** Starts listening. Resolves when the cache has synced and the default objects exist. */
   start(): Promise<ListeningPorts>;
   /** Fails `/readyz`, drains in-flight requests, and closes everything except the store and bus connections. */
@@ -157,6 +160,10 @@ export async function createApiserver(config: ApiserverConfig, deps: ApiserverDe
   return {
     pipeline,
     readiness,
+    holderOf(election) {
+      const lease = cache.of(LEASES).get(`${ELECTION_NAMESPACE}/${electionLeaseName(election)}`);
+      return (lease?.object as Lease | undefined)?.spec.holderIdentity ?? "";
+    },
     async start() {
       const ports = await servers.start();
       readiness.start();

@@ -6,10 +6,10 @@ import { ServerDirectory, type ServerSwitch } from "@trireme/controller";
 import { LiveIdentity } from "@trireme/pki";
 import { type StoreClient, createStoreClient } from "@trireme/store-client";
 import { type Logger, type Registry, createRegistry } from "@trireme/telemetry";
-import { type MetricsEndpoint, createApiserver } from "./app.ts";
+import { type Apiserver, type MetricsEndpoint, createApiserver } from "./app.ts";
 import type { ApiserverConfig } from "./config.ts";
 
-export interface ConnectedApiserver {
+export interface ConnectedApiserver extends Pick<Apiserver, "holderOf"> {
   start(): Promise<void>;
   /** Stops the apiserver and closes its connections. */
   stop(): Promise<void>;
@@ -35,6 +35,7 @@ export async function connectApiserver(
   const deps = { store, log, metrics, metricsEndpoints, onServers, ...(bus === undefined ? {} : { bus }) };
   const apiserver = await createApiserver(config, deps);
   return {
+    holderOf: (election) => apiserver.holderOf(election),
     start: async () => void (await apiserver.start()),
     async stop() {
       await apiserver.stop();

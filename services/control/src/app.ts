@@ -14,6 +14,12 @@ const WORKERS = ["scheduler", "controllers"];
 /** How long to wait for the local apiserver before starting the workers. It normally starts in a second or two. */
 const WORKERS_WAIT_MS = 3_000;
 
+/**
+ * Start delay of a worker whose Lease another server holds. A standby is not urgent, and would compete with the clients
+ * that connect to the new apiserver.
+ */
+const STANDBY_DELAY_MS = 2_000;
+
 /** The control plane of one server. */
 export interface Control {
   start(): Promise<void>;
@@ -38,7 +44,10 @@ export async function createControl(config: ControlConfig, log: Logger): Promise
       // is slow to start, launch the workers anyway, since they can use another server.
       const started = apiserver.start();
       await Promise.race([started, sleep(WORKERS_WAIT_MS)]);
-      for (const worker of workers) worker.start();
+      for (const [i, worker] of workers.entries()) {
+        const holder = apiserver.holderOf(WORKERS[i]!);
+        worker.startAfter(holder === "" || holder === config.name ? 0 : STANDBY_DELAY_MS);
+      }
       await started;
     },
     async stop() {

@@ -61,7 +61,7 @@ export class SupervisedWorker {
   private worker: Worker | undefined;
   private failures = 0;
   private stopping = false;
-  private cancelRestart: (() => void) | undefined;
+  private cancelStart: (() => void) | undefined;
   private ended: (() => void) | undefined;
 
   constructor(spec: WorkerSpec, clock: Clock, log: Logger) {
@@ -73,6 +73,11 @@ export class SupervisedWorker {
   /** Whether the program is running. */
   get running(): boolean {
     return this.worker !== undefined;
+  }
+
+  /** Starts the worker after a delay, unless it is stopped before. */
+  startAfter(delayMs: number): void {
+    if (!this.stopping) this.cancelStart = this.clock.after(delayMs, () => this.start());
   }
 
   start(): void {
@@ -96,7 +101,7 @@ export class SupervisedWorker {
       const delayMs = Math.min(BACKOFF_MIN_MS * 2 ** this.failures, BACKOFF_MAX_MS);
       this.failures += 1;
       this.log.warn("worker exited, restarting", { code, delayMs, failures: this.failures });
-      this.cancelRestart = this.clock.after(delayMs, () => this.start());
+      this.startAfter(delayMs);
     });
   }
 
@@ -145,7 +150,7 @@ export class SupervisedWorker {
   /** Stops the worker gracefully, and terminates it if it does not exit in time. */
   async stop(): Promise<void> {
     this.stopping = true;
-    this.cancelRestart?.();
+    this.cancelStart?.();
     const { worker } = this;
     if (worker === undefined) return;
     const ended = new Promise<void>((resolve) => {

@@ -15,8 +15,8 @@ import { defaultPolicy } from "./default-roles.ts";
 import { type Reconciliation, reconcileBinding, reconcileRole } from "./reconcile-policy.ts";
 
 /**
- * Creates or reconciles the default roles and bindings. Idempotent. Throws on a write conflict with another server; the
- * caller should retry.
+ * Creates or reconciles the default roles and bindings. Idempotent. Reads from the cache, which must be up to date.
+ * Throws on a write conflict with another server; the caller should retry.
  */
 export async function ensureDefaultPolicy(pipeline: RequestPipeline, caller: Caller): Promise<void> {
   const { clusterRoles, clusterRoleBindings, roles, roleBindings } = defaultPolicy();
@@ -50,7 +50,7 @@ async function ensure<T extends KubeObject>(
   };
   let present: T;
   try {
-    present = (await pipeline.get(caller, target)).object as T;
+    present = (await pipeline.get(caller, target, "0")).object as T;
   } catch (thrown) {
     if (!hasCode(thrown, "NotFound")) throw thrown;
     return create();
