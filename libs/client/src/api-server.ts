@@ -3,30 +3,11 @@ import type { EventEmitter } from "node:events";
 import { constants } from "node:http2";
 import { type Agent, request as httpsRequest } from "node:https";
 import { isIP } from "node:net";
-import {
-  type ConnectionOptions,
-  type PeerCertificate,
-  type SecureContext,
-  type TLSSocket,
-  checkServerIdentity,
-  connect,
-  createSecureContext,
-} from "node:tls";
+import { type ConnectionOptions, type TLSSocket, connect } from "node:tls";
+import { type ClientTls, checkServer, secureContextOf } from "./client-tls.ts";
 import { type ConnectionRequest, Handshakes, LimitedAgent } from "./handshakes.ts";
 import { Multiplexer, type Response, responseOf } from "./multiplexer.ts";
 import type { ClientTiming } from "./timing.ts";
-
-/** PEM-encoded client certificate, client key and server CA. */
-export interface ClientTls {
-  /** Undefined selects the public CAs. */
-  readonly ca: string | Buffer | undefined;
-  /** Undefined if the client authenticates with a token. */
-  readonly cert: string | Buffer | undefined;
-  readonly key: string | Buffer | undefined;
-  /** The name that the server's certificate must have. Default: the host of its address. */
-  readonly serverName?: string | undefined;
-  readonly insecureSkipVerify?: boolean;
-}
 
 /** An HTTP request. */
 export interface Outgoing {
@@ -83,8 +64,6 @@ export class ApiServer {
   private readonly host: string;
   private readonly port: number;
   private readonly tls: ClientTls;
-  /** Parsed once per certificate, not for each connection. */
-  private secureContext: SecureContext;
   private certificate: ClientTls["cert"];
   /** Latest TLS session ticket. Resuming a session takes half the CPU time of a full handshake. */
   private session: Buffer | undefined;
@@ -127,7 +106,8 @@ export class ApiServer {
     }
     this.tls = tls;
     this.certificate = tls.cert;
-    this.secureContext = secureContextOf(tls);
+    // Reject an invalid certificate or key now, not at the first request.
+    secureContextOf(tls);
     this.timing = timing;
     this.clock = clock;
     this.onDead = onDead;
@@ -316,7 +296,6 @@ export class ApiServer {
   private reloadIdentity(): void {
     if (this.tls.cert === this.certificate) return;
     this.certificate = this.tls.cert;
-    this.secureContext = secureContextOf(this.tls);
     this.session = undefined;
     this.multiplexer?.retire();
     for (const agent of [this.pooled, this.probing]) {
@@ -332,7 +311,8 @@ export class ApiServer {
   }
 
   private tlsOptions(): Pick<ConnectionOptions, "secureContext" | "servername" | "session" | "rejectUnauthorized"> {
-    const { secureContext, session } = this;
+    const { session } = this;
+    const secureContext = secureContextOf(this.tls);
     // Omit SNI for IP addresses. Node verifies the certificate against the IP.
     const servername = this.tls.serverName ?? (isIP(this.host) === 0 ? this.host : "");
     const rejectUnauthorized = this.tls.insecureSkipVerify !== true;
@@ -410,18 +390,4 @@ export class ApiServer {
     old.destroy();
     this.multiplexer?.close();
   }
-}
-
-function secureContextOf({ ca, cert, key }: ClientTls): SecureContext {
-  return createSecureContext({ ca, cert, key, minVersion: "TLSv1.2" });
-}
-
-/**
- * Runs Node's server identity check and also rejects `system:` common names. Older releases signed node serving
- * certificates with the cluster CA, and a node must not be able to impersonate an apiserver.
- */
-function checkServer(host: string, certificate: PeerCertificate): Error | undefined {
-  const name = String(certificate.subject?.CN ?? "");
-  if (name.startsWith("system:")) return new Error(`the certificate belongs to "${name}", not to an apiserver`);
-  return checkServerIdentity(host, certificate);
 }

@@ -3,7 +3,7 @@ import { readFileSync } from "node:fs";
 import { dirname, resolve } from "node:path";
 import { TriremeError, errorFrom } from "@trireme/base";
 import { parse } from "yaml";
-import type { ClientTls } from "./api-server.ts";
+import type { ClientTls } from "./client-tls.ts";
 
 /** A cluster, user or context. Paths in its fields are relative to its file. */
 interface Entry {

@@ -1,6 +1,7 @@
 import { type Clock, TriremeError, sleep, systemClock } from "@trireme/base";
 import { type Logger, type Registry, silentLogger } from "@trireme/telemetry";
-import { ApiServer, type ClientTls, ExchangeError, type OpenedRequest, type Outgoing } from "./api-server.ts";
+import { ApiServer, ExchangeError, type OpenedRequest, type Outgoing } from "./api-server.ts";
+import type { ClientTls } from "./client-tls.ts";
 import { type ClientMetrics, clientMetrics } from "./metrics.ts";
 import type { Response } from "./multiplexer.ts";
 import { ServerPool } from "./server-pool.ts";
