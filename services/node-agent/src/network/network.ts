@@ -126,7 +126,7 @@ export class Network {
     if (this.stopped) return;
     this.hasStarted = true;
     nodes.onChange(({ object, old, type }) => {
-      // Each node sends a heartbeat every minute, and each update below starts processes.
+      // Nodes report an unchanged status periodically, which needs no update.
       if (type === "modified" && old !== undefined && isHeartbeat(old, object)) return;
       if (object.metadata.name === config.name && type !== "deleted") this.onNode(object);
       this.routes.requestUpdate();

@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from "node:util";
 import type { Ipv4, Ipv4Cidr, Node } from "@trireme/api";
 import { parseIpv4, parseIpv4Cidr } from "@trireme/api";
 import { type Clock, errorFrom } from "@trireme/base";
@@ -76,6 +77,8 @@ export class Routes {
   private readonly monitor: KernelNetworkMonitor;
   private cancel: (() => void) | undefined;
   private tunnelProblem: string | undefined;
+  /** The inputs and the result of the latest update. */
+  private latest: { readonly links: readonly Link[]; readonly paths: Paths } | undefined;
   private isSyncing = false;
   private isStale = false;
   private isSettling = false;
@@ -103,9 +106,10 @@ export class Routes {
     this.cancel?.();
   }
 
-  /** Updates the routes after a node has changed. */
+  /** Updates the routes after a node or a setting has changed. Most changes affect no path, and start no process. */
   requestUpdate(): void {
-    void this.sync();
+    const { latest } = this;
+    if (latest === undefined || !isDeepStrictEqual(this.paths(latest.links), latest.paths)) void this.sync();
   }
 
   /** Returns how pod traffic is routed to each known node, and the pod MTU. */
@@ -134,7 +138,7 @@ export class Routes {
     } finally {
       this.isSyncing = false;
       this.cancel?.();
-      this.cancel = this.stopped ? undefined : clock.after(delayMs, () => this.requestUpdate());
+      this.cancel = this.stopped ? undefined : clock.after(delayMs, () => void this.sync());
     }
   }
 
@@ -143,6 +147,7 @@ export class Routes {
     const { onPaths, tunnels } = this.options;
     const links = await readLinks();
     const paths = this.paths(links);
+    this.latest = { links, paths };
     onPaths?.(paths);
     const hasTunnel = await this.updateTunnel(paths, links);
     const present = parseRoutes(await runTool("ip", ["-j", "route", "show", "proto", PROTO]));
@@ -180,7 +185,7 @@ export class Routes {
     this.isSettling = true;
     this.options.clock.after(SETTLE_MS, () => {
       this.isSettling = false;
-      if (!this.stopped) this.requestUpdate();
+      if (!this.stopped) void this.sync();
     });
   }
 }
