@@ -1,5 +1,14 @@
-import { X509Certificate, createHash, createPrivateKey, createPublicKey, randomBytes, webcrypto } from "node:crypto";
+import {
+  X509Certificate,
+  createHash,
+  createPrivateKey,
+  createPublicKey,
+  generateKeyPair,
+  randomBytes,
+  webcrypto,
+} from "node:crypto";
 import { isIP } from "node:net";
+import { promisify } from "node:util";
 import { TriremeError, assert } from "@trireme/base";
 import type * as x509 from "@peculiar/x509";
 import type { Validity } from "./decide-renewal.ts";
@@ -83,13 +92,8 @@ export async function selfSigned(
 
 /** Creates a key and its certificate, signed by `ca`, for TLS servers, clients or both. */
 export async function issue(request: CertRequest): Promise<KeyPair> {
-  const keys = await generateKeys();
-  return { cert: await certify(request, keys.publicKey), key: await privatePem(keys.privateKey) };
-}
-
-/** Signs a certificate for a public key (SPKI, DER). */
-export async function sign(request: CertRequest, publicKey: Uint8Array): Promise<string> {
-  return certify(request, Uint8Array.from(publicKey));
+  const { publicKey, privateKey } = await generateKeys();
+  return { cert: await sign(request, publicKey), key: privateKey };
 }
 
 /** Returns the validity period of a certificate (PEM). */
@@ -123,21 +127,14 @@ export async function resign(cert: string, ca: Ca, days = LEAF_DAYS): Promise<st
   return pem(made);
 }
 
-async function certify(request: CertRequest, publicKey: x509.PublicKeyType): Promise<string> {
+/** Signs a certificate for a public key (SPKI, DER). */
+export async function sign(request: CertRequest, publicKey: Uint8Array): Promise<string> {
   const x509 = await loadX509();
   assert(
     request.server === true || request.client === true,
     "a certificate must allow server authentication, client authentication or both",
   );
-  const usages = [
-    ...(request.server === true ? [x509.ExtendedKeyUsage.serverAuth] : []),
-    ...(request.client === true ? [x509.ExtendedKeyUsage.clientAuth] : []),
-  ];
-  const extensions: x509.Extension[] = [
-    new x509.BasicConstraintsExtension(false, undefined, true),
-    new x509.KeyUsagesExtension(x509.KeyUsageFlags.digitalSignature, true),
-    new x509.ExtendedKeyUsageExtension(usages),
-  ];
+  const extensions = [...usageExtensions(x509, request)];
   const sans = request.sans ?? [];
   if (sans.length > 0) extensions.push(new x509.SubjectAlternativeNameExtension(sanEntries(sans)));
   const signer = await signerOf(x509, request.ca);
@@ -145,13 +142,31 @@ async function certify(request: CertRequest, publicKey: x509.PublicKeyType): Pro
     serialNumber: serialNumber(),
     subject: distinguishedName(x509, request.cn, listOf(request.o), request.ou),
     issuer: signer.issuer,
-    publicKey,
+    publicKey: Uint8Array.from(publicKey),
     signingKey: signer.key,
     signingAlgorithm: SIGNING,
     ...validity(request.days ?? LEAF_DAYS),
     extensions,
   });
   return pem(cert);
+}
+
+/** Cached by their purposes, since the library is slow to encode extensions. */
+const extensionsByPurposes = new Map<string, readonly x509.Extension[]>();
+
+/** Returns the extensions that restrict how a leaf certificate may be used. */
+function usageExtensions(library: typeof x509, { server, client }: CertRequest): readonly x509.Extension[] {
+  const purposes = [
+    ...(server === true ? [library.ExtendedKeyUsage.serverAuth] : []),
+    ...(client === true ? [library.ExtendedKeyUsage.clientAuth] : []),
+  ];
+  const extensions = extensionsByPurposes.get(purposes.join()) ?? [
+    new library.BasicConstraintsExtension(false, undefined, true),
+    new library.KeyUsagesExtension(library.KeyUsageFlags.digitalSignature, true),
+    new library.ExtendedKeyUsageExtension(purposes),
+  ];
+  extensionsByPurposes.set(purposes.join(), extensions);
+  return extensions;
 }
 
 /** Subject of a certificate request. */
@@ -248,7 +263,7 @@ export function publicKeyOf(key: string): Buffer {
 
 /** Creates an EC P-256 private key (PEM), e.g. for signing tokens. */
 export async function createSigningKey(): Promise<string> {
-  return privatePem((await generateKeys()).privateKey);
+  return (await generateKeys()).privateKey;
 }
 
 /** Reads a CA from PEM. Throws Invalid if the key does not match the certificate. */
@@ -260,8 +275,13 @@ export function caFromPem(cert: string, key: string): Ca {
   return { name: parsed.subject.replace(/^CN=/, ""), cert, key };
 }
 
-async function generateKeys(): Promise<webcrypto.CryptoKeyPair> {
-  return webcrypto.subtle.generateKey(EC_P256, true, ["sign", "verify"]);
+/** Returns an EC P-256 key pair: the public key as SPKI (DER), the private key as PKCS #8 (PEM). */
+function generateKeys(): Promise<{ publicKey: Buffer; privateKey: string }> {
+  return promisify(generateKeyPair)("ec", {
+    namedCurve: EC_P256.namedCurve,
+    publicKeyEncoding: { type: "spki", format: "der" },
+    privateKeyEncoding: { type: "pkcs8", format: "pem" },
+  });
 }
 
 /** The parsed issuer and key of a CA. Cached, since parsing takes as long as signing. */
@@ -302,14 +322,6 @@ function listOf(value: string | readonly string[] | undefined): readonly string[
 
 function sanEntries(sans: readonly string[]): { type: "dns" | "ip"; value: string }[] {
   return [...new Set(sans)].map((san) => ({ type: isIP(san) === 0 ? ("dns" as const) : ("ip" as const), value: san }));
-}
-
-async function privatePem(key: webcrypto.CryptoKey): Promise<string> {
-  const der = Buffer.from(await webcrypto.subtle.exportKey("pkcs8", key));
-  return createPrivateKey({ key: der, format: "der", type: "pkcs8" }).export({
-    type: "pkcs8",
-    format: "pem",
-  }) as string;
 }
 
 function pem(certificate: x509.X509Certificate): string {
