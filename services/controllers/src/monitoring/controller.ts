@@ -6,6 +6,9 @@ import { COMPONENTS, MONITORING_NAMESPACE, serviceOf, sliceName, sliceOf } from 
 /** The EndpointSlice that lists the servers. The apiservers maintain it. */
 const SERVERS = { namespace: "default", name: "kubernetes" };
 
+/** Changes of nodes are collected for this long, since each update of a slice is sent to all nodes. */
+const BATCH_MS = 2000;
+
 /** Maintains the Services through which Prometheus discovers the control plane. Queue keys are component names. */
 export class MonitoringController implements ReconcilerSpec {
   readonly name = "monitoring";
@@ -20,10 +23,18 @@ export class MonitoringController implements ReconcilerSpec {
 
   watch(enqueue: (key: string) => void): () => void {
     const all = (): void => COMPONENTS.forEach(({ name }) => enqueue(name));
+    let cancelBatch: (() => void) | undefined;
+    const allLater = (): void => {
+      cancelBatch ??= this.context.clock.after(BATCH_MS, () => {
+        cancelBatch = undefined;
+        all();
+      });
+    };
     all();
     return combineSubscriptions(
+      () => cancelBatch?.(),
       this.context.caches.nodes.onChange(({ type, object, old }) => {
-        if (type !== "modified" || old === undefined || internalIpv4(old) !== internalIpv4(object)) all();
+        if (type !== "modified" || old === undefined || internalIpv4(old) !== internalIpv4(object)) allLater();
       }),
       this.context.caches.services.onChange(({ object }) => {
         if (object.metadata.namespace === MONITORING_NAMESPACE) enqueueIfOurs(object.metadata.name, enqueue);
