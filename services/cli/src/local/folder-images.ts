@@ -31,6 +31,7 @@ export async function loadEverywhere(
   archives: readonly ImageArchive[],
   progress: Progress,
 ): Promise<void> {
+  if (archives.length === 0) return;
   await Promise.all(
     plan.nodes.map((node) =>
       progress.step(`${node.name}: images`, async () => {
