@@ -40,6 +40,15 @@ describe("a supervised worker", () => {
     expect(worker.running).toBe(false);
   });
 
+  it("does not start after a delay if it was stopped before", async () => {
+    const { worker } = workerOf("standby", "");
+    worker.startAfter(2000);
+    await worker.stop();
+    worker.startAfter(2000);
+    clock.advance(2000);
+    expect(worker.running).toBe(false);
+  });
+
   it("returns the metrics of its program", async () => {
     const { worker, output } = workerOf(
       "measured",
