@@ -208,8 +208,8 @@ export class Transport {
         const code = message.statusCode ?? 0;
         this.metrics.requests.inc({ code, method: outgoing.method, host: server.address });
         const response: OpenResponse = { message, opened, address: server.address };
-        // Retry reads on another server after a 503. A write may have taken effect, so its 503 is final.
         if (code !== 503 && unavailable !== undefined) this.skip(unavailable);
+        // Retry reads on another server after a 503. A write may have taken effect, so its 503 is final.
         if (code !== 503 || !isRead) return response;
         unavailable?.message.destroy();
         unavailable = response;

@@ -80,6 +80,19 @@ describe("InformerCore", () => {
     expect([types(commands), core.mode]).toEqual([["closeWatch"], "stream"]);
   });
 
+  it.each([
+    ["the bus disconnects", (core: InformerCore<ApiObject>) => core.onBusDown()],
+    ["the relay falls silent", (core: InformerCore<ApiObject>) => [core.onTick(), core.onTick()]],
+  ])("keeps a lagging watch if %s", (_, happen) => {
+    const core = streaming();
+    core.onBusDown();
+    core.onStream(event(1, 11, pod("a", 11)));
+    happen(core);
+    core.onWatchEvent(4, { type: "ADDED", object: pod("a", 11) });
+    core.onWatchEvent(4, { type: "ADDED", object: pod("b", 12) });
+    expect(core.mode).toBe("watch");
+  });
+
   it("ignores duplicate and late messages and those of a former relay", () => {
     const core = streaming();
     core.onStream(event(1, 11, pod("a", 11)));

@@ -159,12 +159,14 @@ export class InformerCore<T extends ApiObject> {
 
   /** Must be called once per second. */
   onTick(): InformerOutput<T> {
-    if (this.mode !== "stream") return NO_OUTPUT;
     this.silentTicks += 1;
-    return this.silentTicks < MAX_SILENT_TICKS ? NO_OUTPUT : this.leaveStream("silence");
+    // A stream that may have ended must not replace the watch.
+    if (this.silentTicks > 1) this.backlog = [];
+    return this.mode === "stream" && this.silentTicks >= MAX_SILENT_TICKS ? this.leaveStream("silence") : NO_OUTPUT;
   }
 
   onBusDown(): InformerOutput<T> {
+    this.backlog = [];
     return this.mode === "stream" ? this.leaveStream("disconnected") : NO_OUTPUT;
   }
 
@@ -196,7 +198,9 @@ export class InformerCore<T extends ApiObject> {
   private defer(message: StreamMessage): InformerOutput<T> {
     const last = this.backlog.at(-1);
     const relation = last === undefined ? "next" : compareStreamMessage(last, message);
-    if (relation === "old" || relation === "current") return NO_OUTPUT;
+    if (relation === "old") return NO_OUTPUT;
+    this.silentTicks = 0;
+    if (relation === "current") return NO_OUTPUT;
     if (relation !== "next") this.backlog = [];
     if (this.backlog.push(message) > MAX_BACKLOG) this.backlog.shift();
     return NO_OUTPUT;
