@@ -42,12 +42,12 @@ const MAX_RETRY_MS = 2000;
 
 /** Total timeout for TCP, TLS and CONNECT, which can take hundreds of milliseconds on a loaded machine. */
 const CONNECT_TIMEOUT_MS = 2000;
-/** An attempt cannot be cancelled, so it continues for this long in the background. */
+/** Timeout passed to the library. Its attempts cannot be cancelled, so they continue in the background until then. */
 const MAX_CONNECT_MS = 10_000;
 
 /** A server is pinged after this much silence. Most clients receive a bookmark each second, so they never ping. */
 const SILENCE_MS = 1100;
-/** A server that does not answer a ping in this time is considered dead. Slow responses raise it. */
+/** A server that does not answer a ping in this time is considered dead. Slow responses raise the timeout. */
 const PING_MS = 1000;
 
 /** Maximum unflushed bytes before messages are dropped. Bounds the send buffer while a server is unresponsive. */

@@ -227,7 +227,7 @@ export class Transport {
     throw new ExchangeError(problems.join("; "), last?.sent ?? false, last);
   }
 
-  /** Discards a 503 that another server did not confirm. Later requests, writes too, prefer the other servers. */
+  /** Discards a 503 after another server has responded, and marks its server as down. */
   private skip({ message, address }: OpenResponse): void {
     message.destroy();
     this.markDown(address, "service unavailable");

@@ -194,7 +194,7 @@ export class InformerCore<T extends ApiObject> {
     return this.seenRevision === message.revision && this.seenCount >= message.atRevision;
   }
 
-  /** Adds a message to the backlog. Without one, a watch that is slower than the stream would never end. */
+  /** Adds a message to the backlog. Without the backlog, a watch that lags behind the stream would never end. */
   private defer(message: StreamMessage): InformerOutput<T> {
     const last = this.backlog.at(-1);
     const relation = last === undefined ? "next" : compareStreamMessage(last, message);

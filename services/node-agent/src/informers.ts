@@ -40,8 +40,8 @@ export interface AgentInformers {
 }
 
 /**
- * When the relay fails, all nodes fall back to watches at once. The delay spreads these requests over this long per node
- * of the cluster, and a new relay makes many of them unnecessary.
+ * Maximum fallback delay per node of the cluster. Without a random delay, all nodes would open their watches at once
+ * when the relay fails. If a new relay starts during the delay, no watch is opened for an unchanged resource.
  */
 const FALLBACK_MS_PER_NODE = 40;
 const MAX_FALLBACK_MS = 10_000;

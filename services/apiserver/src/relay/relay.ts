@@ -11,7 +11,7 @@ import type { WatchCache } from "../storage/watch-cache.ts";
 import { pipelineLeases } from "./pipeline-leases.ts";
 import { type RelayMessage, relayBehaviour } from "./relay-behaviour.ts";
 
-/** Bookmark interval. Consumers treat a stream as lost after 3 s without a message. */
+/** Bookmark interval. Consumers treat a stream as lost after 3 to 4 s without a message. */
 const BOOKMARK_EVERY_MS = 1000;
 
 /** Maximum number of unpublished events. Beyond it the streams restart, and consumers catch up through the API. */

@@ -8,9 +8,9 @@ export const MASS_LOSS_SHARE = 0.55;
 // A Lease or status update this long after the last heartbeat means that the node is alive but has lost the bus.
 const BUS_SILENCE_MS = 2_500;
 
-/** A failed NATS server silences its share of the nodes until they reconnect: a seventh or more. */
+/** Minimum fraction of the nodes that is connected to one NATS server, with up to seven servers. */
 const BUS_SERVER_SHARE = 1 / 7;
-/** Fewer nodes reconnect within the grace period, and may well have failed together. */
+/** Below this many silent nodes, the normal grace period applies: so few clients reconnect in time. */
 const BUS_SERVER_MIN_NODES = 10;
 
 interface NodeEntry {
