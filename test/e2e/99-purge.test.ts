@@ -44,7 +44,10 @@ describe("tri down --purge", () => {
     const output = await triOk("down", "--purge");
     expect(output).toMatch(/stay/);
     const after = await must("bash", [join(ROOT, "test/e2e/machine-snapshot.sh")]);
-    expect(after).toBe(snapshotBefore());
+    const [before, now] = [new Set(snapshotBefore().split("\n")), new Set(after.split("\n"))];
+    const changes = { added: [...now.difference(before)], removed: [...before.difference(now)] };
+    // The summary of a run shows only the start of the message.
+    expect(after, JSON.stringify(changes)).toBe(snapshotBefore());
     rmSync(`/tmp/trireme-${CLUSTER}-before.txt`, { force: true });
     rmSync(`/tmp/trireme-${CLUSTER}-kube-cache`, { recursive: true, force: true });
   });

@@ -1,4 +1,4 @@
-import { existsSync, readFileSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { TriremeError, sleep } from "@trireme/base";
 import { criSocketOf, killGroup, signalGroup, signalProcess } from "@trireme/machine";
 import { mkdirPrivate } from "@trireme/pki";
@@ -9,6 +9,7 @@ import { hostScript, linkScript } from "./fabric-script.ts";
 import { hasProcesses, hostPid, keeperPid } from "./keeper.ts";
 import { existingNetwork } from "./network.ts";
 import { holdFileOf } from "./processes.ts";
+import { removeCniResults, removeDeadShimSockets } from "./runtime-leftovers.ts";
 
 /** Startup timeout for a host's supervisor, which usually starts within 100 ms. */
 const START_MS = 30_000;
@@ -79,43 +80,11 @@ export async function startHost(plan: ClusterPlan, host: HostPlan): Promise<void
 
 /** Removes the state that a machine loses when it reboots: mounts, sockets and containerd's runtime state. */
 export async function clearVolatileState(host: HostPlan): Promise<void> {
-  removeShimSockets(host);
-  removeCniResults(host);
+  await removeDeadShimSockets(host.dir);
+  await removeCniResults(host.dir);
   await unmountBelow(host.dir);
   rmSync(`${host.dir}/containerd/state`, { recursive: true, force: true });
   for (const suffix of ["", ".ttrpc"]) rmSync(`${criSocketOf(host)}${suffix}`, { force: true });
-}
-
-/** containerd's shims always create their sockets here, regardless of containerd's root and state directories. */
-const SHIM_SOCKETS = "/run/containerd/s/";
-
-function removeShimSockets(host: HostPlan): void {
-  const tasks = `${host.dir}/containerd/state/io.containerd.runtime.v2.task`;
-  for (const namespace of listDir(tasks)) {
-    for (const id of listDir(`${tasks}/${namespace}`)) {
-      const file = `${tasks}/${namespace}/${id}/address`;
-      if (!existsSync(file)) continue;
-      const path = readFileSync(file, "utf8")
-        .trim()
-        .replace(/^unix:\/\//, "");
-      if (path.startsWith(SHIM_SOCKETS)) rmSync(path, { force: true });
-    }
-  }
-}
-
-/** Machine-wide directory in which the CNI library caches its results, by sandbox ID. */
-const CNI_RESULTS = "/var/lib/cni/results";
-
-function removeCniResults(host: HostPlan): void {
-  const sandboxes = listDir(`${host.dir}/containerd/state/io.containerd.grpc.v1.cri/sandboxes`);
-  if (sandboxes.length === 0) return;
-  for (const file of listDir(CNI_RESULTS)) {
-    if (sandboxes.some((id) => file.includes(id))) rmSync(`${CNI_RESULTS}/${file}`, { force: true });
-  }
-}
-
-function listDir(path: string): string[] {
-  return existsSync(path) ? readdirSync(path) : [];
 }
 
 /** Unmounts everything below a directory, deepest first. */
