@@ -3,7 +3,7 @@ import { builtinModules } from "node:module";
 import { type BuildOptions, type Plugin, build } from "esbuild";
 
 const outdir = process.argv[2]!;
-const SERVICES = ["state-store", "control", "scheduler", "controllers", "node-agent", "dns", "supervisor", "balancer"];
+const SERVICES = ["state-store", "control", "scheduler", "controllers", "node-agent", "dns", "balancer"];
 const PROGRAMS = {
   ...Object.fromEntries(SERVICES.map((name) => [name, `services/${name}/src/main.ts`])),
   // The apiserver's worker thread for YAML.
@@ -13,8 +13,8 @@ const PROGRAMS = {
 };
 
 /**
- * Turns imports of Node's modules into calls of `require`. An import evaluates all lazy exports: for node:http, it
- * loads a WebSocket client, which takes 100 ms and 13 MB.
+ * Reads only those exports of Node's modules that a program uses. An import evaluates all lazy exports: for node:http,
+ * it loads a WebSocket client, which takes 100 ms and 13 MB.
  */
 const requireBuiltins: Plugin = {
   name: "require-builtins",
@@ -22,9 +22,13 @@ const requireBuiltins: Plugin = {
     plugin.onResolve({ filter: new RegExp(`^(node:)?(${builtinModules.join("|")})$`) }, ({ kind, path }) =>
       kind !== "require-call" ? { path, namespace: "builtin", sideEffects: false } : undefined,
     );
-    plugin.onLoad({ filter: /./, namespace: "builtin" }, ({ path }) => ({
-      contents: `module.exports = process.getBuiltinModule("${path}");`,
-    }));
+    plugin.onLoad({ filter: /./, namespace: "builtin" }, ({ path }) => {
+      const lines = Object.keys(process.getBuiltinModule(path)!).map(
+        (name) => `const $${name} = /* @__PURE__ */ read("${name}"); export { $${name} as ${name} };`,
+      );
+      const header = `const all = process.getBuiltinModule("${path}"), read = (name) => all[name]; export default all;`;
+      return { contents: [header, ...lines].join("\n") };
+    });
   },
 };
 
@@ -68,7 +72,11 @@ await Promise.all([
 // Write these last, because `tri upgrade` restarts the processes that are older than their NAME.mjs.
 await build({
   ...common,
-  entryPoints: Object.keys(PROGRAMS).map((name) => ({ in: "deploy/bundles/loader.ts", out: name })),
+  entryPoints: [
+    ...Object.keys(PROGRAMS).map((name) => ({ in: "deploy/bundles/loader.ts", out: name })),
+    // The loader would take longer than this small program.
+    { in: "services/supervisor/src/main.ts", out: "supervisor" },
+  ],
   outExtension: { ".js": ".mjs" },
   sourcemap: false,
 });
