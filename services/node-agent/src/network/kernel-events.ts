@@ -18,14 +18,14 @@ export function isPodEvent(line: string): boolean {
  * poll: events are lost while the monitor restarts, or when its queue in the kernel overflows.
  */
 export class KernelNetworkMonitor {
-  private readonly onChange: () => void;
+  private readonly onChange: (line: string) => void;
   private readonly clock: Clock;
   private readonly log: Logger;
   private stopped = false;
   private end: () => void = () => undefined;
 
   /** `onChange` is called for each event except those of pods, often several times for one change. */
-  constructor(onChange: () => void, clock: Clock, log: Logger) {
+  constructor(onChange: (line: string) => void, clock: Clock, log: Logger) {
     this.onChange = onChange;
     this.clock = clock;
     this.log = log;
@@ -37,7 +37,7 @@ export class KernelNetworkMonitor {
     const child = spawn("setpriv", ["--pdeathsig", "KILL", ...command], { stdio: ["ignore", "pipe", "ignore"] });
     let err: unknown;
     createInterface({ input: child.stdout }).on("line", (line) => {
-      if (!isPodEvent(line)) this.onChange();
+      if (!isPodEvent(line)) this.onChange(line);
     });
     child.once("error", (error) => (err = error));
     child.once("close", (code, signal) => {

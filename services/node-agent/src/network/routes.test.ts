@@ -1,7 +1,7 @@
 import { type Node, parseIpv4Cidr } from "@trireme/api";
 import { describe, expect, it } from "vitest";
 import { type Link, decidePaths, parseLinks } from "./paths.ts";
-import { parseRoutes, routeCommands, wantedRoutes } from "./routes.ts";
+import { addsRoute, parseRoutes, routeCommands, wantedRoutes } from "./routes.ts";
 
 const node = (name: string, podCIDR: string | undefined, address: string): Node => ({
   metadata: { name },
@@ -66,6 +66,18 @@ describe("routes", () => {
       "route replace 10.244.5.0/24 via 192.0.2.5 dev trireme-vxlan onlink proto 84",
     ]);
   });
+});
+
+it.each([
+  ["10.244.2.0/24 via 10.0.0.2 dev eth0 proto 84 ", true],
+  ["10.244.4.0/24 via 192.0.2.4 dev trireme-vxlan proto 84 onlink ", true],
+  ["10.244.4.0/24 via 192.0.2.4 dev eth0 proto 84 ", false],
+  ["10.244.2.0/24 via 10.0.0.9 dev eth0 proto 84 ", false],
+  ["10.244.2.0/24 via 10.0.0.2 dev eth0 ", false],
+  ["Deleted 10.244.2.0/24 via 10.0.0.2 dev eth0 proto 84 ", false],
+])("the kernel event %j confirms a wanted route: %s", (line, expected) => {
+  const nodes = [n1, node("n2", "10.244.2.0/24", "10.0.0.2"), node("n4", "10.244.4.0/24", "192.0.2.4")];
+  expect(addsRoute(line, routesOf(nodes))).toBe(expected);
 });
 
 describe("the path to another node", () => {

@@ -57,6 +57,13 @@ export function parseRoutes(json: string): Route[] {
   });
 }
 
+/** Whether a line of `ip monitor` reports that one of the agent's `routes` was added, which needs no update. */
+export function addsRoute(line: string, routes: readonly Route[]): boolean {
+  const [, cidr, via, dev] = new RegExp(`^(\\S+) via (\\S+) dev (\\S+) proto ${PROTO}(?: onlink)? ?$`).exec(line) ?? [];
+  const tunnel = TUNNELS.find((device) => device === dev);
+  return routes.some((route) => route.cidr === cidr && route.via === via && route.tunnel === tunnel);
+}
+
 export interface RoutesOptions {
   /** Name of this node. */
   readonly self: string;
@@ -79,6 +86,7 @@ export class Routes {
   private tunnelProblem: string | undefined;
   /** The inputs and the result of the latest update. */
   private latest: { readonly links: readonly Link[]; readonly paths: Paths } | undefined;
+  private wanted: readonly Route[] = [];
   private isSyncing = false;
   private isStale = false;
   private isSettling = false;
@@ -86,7 +94,7 @@ export class Routes {
 
   constructor(options: RoutesOptions) {
     this.options = options;
-    this.monitor = new KernelNetworkMonitor(() => this.onKernelChange(), options.clock, options.log);
+    this.monitor = new KernelNetworkMonitor((line) => this.onKernelChange(line), options.clock, options.log);
   }
 
   /** Why pods on some nodes are unreachable, or undefined if there is no known problem. */
@@ -151,8 +159,8 @@ export class Routes {
     onPaths?.(paths);
     const hasTunnel = await this.updateTunnel(paths, links);
     const present = parseRoutes(await runTool("ip", ["-j", "route", "show", "proto", PROTO]));
-    const wanted = wantedRoutes(paths).filter(({ tunnel }) => hasTunnel || tunnel === undefined);
-    const commands = routeCommands(wanted, present);
+    this.wanted = wantedRoutes(paths).filter(({ tunnel }) => hasTunnel || tunnel === undefined);
+    const commands = routeCommands(this.wanted, present);
     if (commands.length > 0) await this.apply(commands);
     await tunnels.remove(paths, links);
     return hasTunnel && commands.length === 0;
@@ -180,8 +188,8 @@ export class Routes {
     }
   }
 
-  private onKernelChange(): void {
-    if (this.isSettling || this.stopped) return;
+  private onKernelChange(line: string): void {
+    if (this.isSettling || this.stopped || addsRoute(line, this.wanted)) return;
     this.isSettling = true;
     this.options.clock.after(SETTLE_MS, () => {
       this.isSettling = false;
