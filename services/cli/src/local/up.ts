@@ -1,4 +1,5 @@
 import { existsSync } from "node:fs";
+import { availableParallelism } from "node:os";
 import { type Programs, createCgroup, enterCgroup, readHostFile } from "@trireme/machine";
 import { requirePorts, requireSpace } from "../doctor/preflight.ts";
 import { builtinImages, loadImages } from "../machine/images.ts";
@@ -27,18 +28,27 @@ export async function up(options: UpOptions, progress: Progress): Promise<Cluste
   if (fresh) await requireApiPorts(plan);
   if (fresh) await clearStaleState(plan);
   else await restoreHosts(plan);
-  await progress.step("network", () => createNetwork(plan));
   const isNew = plan.servers.length > 0 && plan.servers.every(({ dir }) => readHostFile(dir) === undefined);
-  // Containerd needs no certificates, so it loads images while they are issued.
-  if (isNew) await startProcesses(plan, programs);
-  const started = progress.step("identities", () => createIdentities(plan)).then(() => startProcesses(plan, programs));
-  if (!isNew) await started;
-  const images = builtinImages();
   await Promise.all([
-    ...plan.nodes.map((node) => progress.step(`${node.name}: images`, () => loadImages(node, images))),
-    started.then(() => joinAndWait(plan, isNew, programs, progress)),
+    // Containerd needs no certificates, so it starts while they are issued.
+    progress
+      .step("network", () => createNetwork(plan))
+      .then(() => (isNew ? startProcesses(plan, programs) : undefined)),
+    progress.step("identities", () => createIdentities(plan)),
   ]);
+  await startProcesses(plan, programs);
+  await Promise.all([loadBuiltinImages(plan, progress), joinAndWait(plan, isNew, programs, progress)]);
   return plan;
+}
+
+/** Loads the images onto all nodes. Leaves one CPU to the servers, for which everything else waits. */
+async function loadBuiltinImages({ nodes }: ClusterPlan, progress: Progress): Promise<void> {
+  const images = builtinImages();
+  const waiting = nodes.values();
+  const loadWaiting = async (): Promise<void> => {
+    for (const node of waiting) await progress.step(`${node.name}: images`, () => loadImages(node, images));
+  };
+  await Promise.all(Array.from({ length: Math.max(1, availableParallelism() - 1) }, loadWaiting));
 }
 
 /**

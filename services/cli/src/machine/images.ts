@@ -12,6 +12,8 @@ const POLL_MS = 50;
 /** The containerd namespace that holds CRI images. */
 const NAMESPACE = "k8s.io";
 
+const BLOBS = "containerd/root/io.containerd.content.v1.content/blobs";
+
 /** An image archive, and the digest that containerd reports for each image name. */
 export interface ImageArchive {
   readonly archive: string;
@@ -55,6 +57,8 @@ async function listImages(host: Machine): Promise<ReadonlyMap<string, string>> {
   const deadline = performance.now() + CONTAINERD_START_MS;
   for (;;) {
     if (existsSync(criSocketOf(host))) {
+      // A new node has no content, which saves a process.
+      if (!existsSync(`${host.dir}/${BLOBS}`)) return new Map();
       const result = await run(["ctr", "-a", criSocketOf(host), "-n", NAMESPACE, "images", "list"]);
       if (result.code === 0) return parseImageList(result.stdout);
     }
