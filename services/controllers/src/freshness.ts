@@ -1,5 +1,4 @@
 import type { KubeObject, Resource } from "@trireme/api";
-import { hasCode } from "@trireme/base";
 import type { CachedResource, Informer } from "@trireme/controller";
 import type { ControllerContext } from "./context.ts";
 
@@ -19,8 +18,10 @@ export class Freshness {
   private readonly fresh = new Set<string>();
   /** The caches that must catch up before the next reconciliation of a key. */
   private readonly required = new Map<string, readonly CachedResource[]>();
+  /** The keys that must not be reconciled at all until their caches have caught up. */
+  private readonly blocked = new Set<string>();
 
-  constructor({ catchUp }: ControllerContext) {
+  constructor({ catchUp }: Pick<ControllerContext, "catchUp">) {
     this.catchUp = catchUp;
   }
 
@@ -31,24 +32,26 @@ export class Freshness {
       if (!this.required.has(key)) return outcome;
     }
     await this.catchUp(this.required.get(key)!).catch((thrown: unknown) => {
-      // NotFound means that a custom resource is no longer served. The next attempt recomputes the required caches.
-      if (hasCode(thrown, "NotFound")) this.required.delete(key);
+      // The next attempt starts over, so that a cache that cannot be listed holds up only the destructive actions.
+      if (!this.blocked.has(key)) this.required.delete(key);
       throw thrown;
     });
     this.required.delete(key);
+    this.blocked.delete(key);
     this.fresh.add(key);
     return reconcile().finally(() => this.fresh.delete(key));
   }
 
   /** Whether a destructive action that was derived from `sources` may be executed. If not, the caller must skip it. */
   allows(key: string, sources: readonly CachedResource[]): boolean {
-    if (!this.fresh.has(key)) this.require(key, sources);
+    if (!this.fresh.has(key) && !this.blocked.has(key)) this.required.set(key, sources);
     return this.fresh.has(key);
   }
 
   /** Makes the next reconciliation wait for the caches, for example after a write with an unknown outcome. */
   require(key: string, sources: readonly CachedResource[]): void {
     this.required.set(key, sources);
+    this.blocked.add(key);
   }
 
   /** Whether the running reconciliation will be repeated at once. */
