@@ -47,6 +47,7 @@ export class NodeController implements ReconcilerSpec {
   private readonly strandedSince = new Map<string, number>();
   private termStart: number;
   private hadMassLoss = false;
+  private hasWarned = false;
   private onRecovered: ((key: string) => void) | undefined;
 
   constructor(context: ControllerContext, options: NodeControllerOptions) {
@@ -281,8 +282,13 @@ export class NodeController implements ReconcilerSpec {
       for (const key of this.tainted.keys()) this.tainted.set(key, this.context.clock.now());
     }
     const keys = { lost: bad.length, of: nodes.length };
-    if (massLoss && !this.hadMassLoss) this.context.log.warn("most nodes are unreachable, stopping evictions", keys);
-    if (this.hadMassLoss && !massLoss) this.context.log.info("enough nodes are reachable, resuming evictions", keys);
+    const { caches, log } = this.context;
+    const hasPods = ({ metadata }: Node): boolean => caches.pods.byIndex(BY_NODE, metadata.name).length > 0;
+    // The nodes of a new cluster are not ready either, but have nothing to evict.
+    const warns = massLoss && (this.hasWarned || bad.some(hasPods));
+    if (warns && !this.hasWarned) log.warn("most nodes are unreachable, stopping evictions", keys);
+    if (this.hasWarned && !warns) log.info("enough nodes are reachable, resuming evictions", keys);
+    this.hasWarned = warns;
     this.hadMassLoss = massLoss;
     return massLoss;
   }
