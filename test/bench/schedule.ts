@@ -4,8 +4,9 @@
  *
  * Parts, by default both:
  *
- * - `algorithm`: libs/scheduling alone, in CPU time.
- * - `cluster`: from the first created pod to the last committed binding, in a local cluster.
+ * - `algorithm`: libs/scheduling alone, in CPU time. The baseline is the basic workload.
+ * - `cluster`: from the first created pod to the last committed binding, in a local cluster. The baseline is the rate
+ *   at which the pods were created.
  *
  * Workloads, by default all: basic, anti-affinity, affinity, spread, preemption, preemption-only.
  */

@@ -6,6 +6,7 @@ import { ELECTION_TIMING } from "@trireme/controller";
 import { apiRequest } from "../../e2e/api-request.ts";
 import { CLUSTER, type ServerStatus, adminCredentials, status, tri, triOk } from "../../e2e/cluster.ts";
 import { expectThat, within } from "../../e2e/process.ts";
+import { printFigure } from "../report/figures.ts";
 import { HIGH_PRIORITY, type Plan, type Workload, nodesOf } from "./workloads.ts";
 
 const CONCURRENT_WRITES = 32;
@@ -29,13 +30,11 @@ export async function measureCluster({ nodes, servers: count, workloads }: Plan)
     const client = createApiClient({ servers: addresses, ...identity, userAgent: "bench", timing: TIMING });
     await prepare(client, nodes);
     for (const workload of workloads) {
-      const figures = await measure(client, servers, workload);
+      const { podsPerSecond: value, createdPerSecond: baseline, ...costs } = await measure(client, servers, workload);
       const { name, goal, measured } = workload;
-      const verdict = goal === undefined ? {} : { goal, reached: figures.podsPerSecond >= goal };
-      const sizes = { servers: count, nodes, pods: measured.length };
-      console.log(
-        JSON.stringify({ bench: "schedule", part: "cluster", workload: name, ...sizes, ...figures, ...verdict }),
-      );
+      const verdict = goal === undefined ? {} : { goal, reached: value >= goal };
+      const details = { servers: count, nodes, pods: measured.length, ...costs, ...verdict };
+      printFigure({ bench: "schedule", figure: `cluster, ${name}`, unit: "pods/s", value, baseline, details });
       if (workload !== workloads.at(-1)) await deletePods(client, workload);
     }
     client.close();
