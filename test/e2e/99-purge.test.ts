@@ -44,8 +44,11 @@ describe("tri down --purge", () => {
     const output = await triOk("down", "--purge");
     expect(output).toMatch(/stay/);
     const after = await must("bash", [join(ROOT, "test/e2e/machine-snapshot.sh")]);
-    const [before, now] = [new Set(snapshotBefore().split("\n")), new Set(after.split("\n"))];
-    const changes = { added: [...now.difference(before)], removed: [...before.difference(now)] };
+    const [before, now] = [snapshotBefore().split("\n"), after.split("\n")];
+    const changes = {
+      added: now.filter((line) => !before.includes(line)),
+      removed: before.filter((line) => !now.includes(line)),
+    };
     // The summary of a run shows only the start of the message.
     expect(after, JSON.stringify(changes)).toBe(snapshotBefore());
     rmSync(`/tmp/trireme-${CLUSTER}-before.txt`, { force: true });

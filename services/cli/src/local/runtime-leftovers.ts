@@ -12,7 +12,7 @@ const LISTEN_MS = 50;
 
 /**
  * Removes the sockets of dead shims that were created after the directory `since`. Nothing links such a socket to its
- * cluster: its name is a hash, and containerd forgets a shim that was killed.
+ * cluster: its name is a hash, and containerd keeps no record of a shim that was killed.
  */
 export async function removeDeadShimSockets(since: string, dir = SHIM_SOCKETS): Promise<void> {
   const sinceMs = statSync(since, { throwIfNoEntry: false })?.birthtimeMs ?? Number.POSITIVE_INFINITY;
