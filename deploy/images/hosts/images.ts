@@ -107,10 +107,10 @@ const node: FilesLayer = {
   executable: ["usr/local/bin/node"],
 };
 
-/** Returns the `copy` entries for the named bundles and the CLI. */
+/** Returns the `copy` entries for the named bundles, the supervisor and the CLI. */
 const bundlesOf = (names: readonly string[]): Readonly<Record<string, string>> =>
   Object.fromEntries(
-    [...names.flatMap((name) => [`${name}.mjs`, `${name}.js`]), "cli.mjs", "cli"].map((file) => [
+    [...names.flatMap((name) => [`${name}.mjs`, `${name}.js`]), "supervisor.mjs", "cli.mjs", "cli"].map((file) => [
       `opt/trireme/.build/${file}`,
       `../../../.build/${file}`,
     ]),
@@ -128,7 +128,7 @@ const serverFiles: FilesLayer = {
   from: "files",
   copy: {
     ...hostFiles,
-    ...bundlesOf(["supervisor", "state-store", "control", "yaml", "scheduler", "controllers", "simulate"]),
+    ...bundlesOf(["state-store", "control", "yaml", "scheduler", "controllers", "simulate"]),
   },
   executable: EXECUTABLE,
 };
@@ -137,7 +137,7 @@ const nodeFiles: FilesLayer = {
   from: "files",
   copy: {
     ...hostFiles,
-    ...bundlesOf(["supervisor", "node-agent", "dns"]),
+    ...bundlesOf(["node-agent", "dns"]),
     "opt/trireme/.build/images": "../../../.build/images",
   },
   executable: EXECUTABLE,
