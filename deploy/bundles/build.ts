@@ -16,8 +16,8 @@ const PROGRAMS = {
  * Reads only those exports of Node's modules that a program uses. An import evaluates all lazy exports: for node:http,
  * it loads a WebSocket client, which takes 100 ms and 13 MB.
  */
-const requireBuiltins: Plugin = {
-  name: "require-builtins",
+const lazyBuiltins: Plugin = {
+  name: "lazy-builtins",
   setup(plugin) {
     plugin.onResolve({ filter: new RegExp(`^(node:)?(${builtinModules.join("|")})$`) }, ({ kind, path }) =>
       kind !== "require-call" ? { path, namespace: "builtin", sideEffects: false } : undefined,
@@ -42,7 +42,7 @@ const common = {
   minifyWhitespace: true,
   sourcemap: "external",
   logLevel: "warning",
-  plugins: [requireBuiltins],
+  plugins: [lazyBuiltins],
 } satisfies BuildOptions;
 
 /** Defines the variables that CommonJS packages use. */
@@ -74,7 +74,7 @@ await build({
   ...common,
   entryPoints: [
     ...Object.keys(PROGRAMS).map((name) => ({ in: "deploy/bundles/loader.ts", out: name })),
-    // The loader would take longer than this small program.
+    // The supervisor is so small that it starts faster without the loader.
     { in: "services/supervisor/src/main.ts", out: "supervisor" },
   ],
   outExtension: { ".js": ".mjs" },

@@ -22,7 +22,7 @@ async function createDeadSocket(path: string): Promise<void> {
   await once(server.close(), "close");
 }
 
-it("removes dead shim sockets, except for those that are older than the cluster", async () => {
+it("removes dead shim sockets, except for those that are older than the host", async () => {
   const dir = join(root, "sockets");
   mkdirSync(dir);
   const live = await listen(`${dir}/live`);

@@ -12,6 +12,7 @@ const POLL_MS = 50;
 /** The containerd namespace that holds CRI images. */
 const NAMESPACE = "k8s.io";
 
+/** containerd's content store, relative to a host's directory. It is created with the first image. */
 const BLOBS = "containerd/root/io.containerd.content.v1.content/blobs";
 
 /** An image archive, and the digest that containerd reports for each image name. */
@@ -57,7 +58,7 @@ async function listImages(host: Machine): Promise<ReadonlyMap<string, string>> {
   const deadline = performance.now() + CONTAINERD_START_MS;
   for (;;) {
     if (existsSync(criSocketOf(host))) {
-      // A new node has no content, which saves a process.
+      // Skip running ctr on a new node, which has no images.
       if (!existsSync(`${host.dir}/${BLOBS}`)) return new Map();
       const result = await run(["ctr", "-a", criSocketOf(host), "-n", NAMESPACE, "images", "list"]);
       if (result.code === 0) return parseImageList(result.stdout);

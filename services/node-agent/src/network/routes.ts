@@ -11,6 +11,8 @@ import type { Tunnels } from "./tunnels.ts";
 
 /** Protocol number that marks the agent's routes (`ip route ... proto`). Other routes are left alone. */
 const PROTO = "84";
+/** A line of `ip monitor` for a route with that mark: destination, gateway and device. */
+const ROUTE_ADDED = new RegExp(`^(\\S+) via (\\S+) dev (\\S+) proto ${PROTO}(?: onlink)? ?$`);
 /** Resync interval after an update that failed or changed routes, and after one that found nothing to do. */
 const RETRY_MS = 5000;
 const REFRESH_MS = 30_000;
@@ -59,7 +61,7 @@ export function parseRoutes(json: string): Route[] {
 
 /** Whether a line of `ip monitor` reports that one of the agent's `routes` was added, which needs no update. */
 export function addsRoute(line: string, routes: readonly Route[]): boolean {
-  const [, cidr, via, dev] = new RegExp(`^(\\S+) via (\\S+) dev (\\S+) proto ${PROTO}(?: onlink)? ?$`).exec(line) ?? [];
+  const [, cidr, via, dev] = ROUTE_ADDED.exec(line) ?? [];
   const tunnel = TUNNELS.find((device) => device === dev);
   return routes.some((route) => route.cidr === cidr && route.via === via && route.tunnel === tunnel);
 }
