@@ -5,13 +5,11 @@ import {
   createPublicKey,
   generateKeyPair,
   randomBytes,
-  webcrypto,
 } from "node:crypto";
-import { isIP } from "node:net";
 import { promisify } from "node:util";
 import { TriremeError, assert } from "@trireme/base";
-import type * as x509 from "@peculiar/x509";
 import type { Validity } from "./decide-renewal.ts";
+import type * as x509 from "./x509.ts";
 
 /** A certificate and its private key, both PEM. */
 export interface KeyPair {
@@ -48,15 +46,12 @@ const LEAF_DAYS = 365;
 /** Certificates are backdated to tolerate clock skew. */
 const BACKDATE_MS = 10 * 60_000;
 const DAY_MS = 24 * 60 * 60_000;
-const EC_P256 = { name: "ECDSA", namedCurve: "P-256" } as const;
-const SIGNING = { name: "ECDSA", hash: "SHA-256" } as const;
+/** OpenSSL's name of P-256. */
+const CURVE = "prime256v1";
 
-/** The X.509 library is imported lazily: loading takes 100 ms, and most processes only read certificates. */
-let loading: Promise<typeof x509> | undefined;
-
+/** Loads the encoder on first use, since most processes only read certificates. */
 function loadX509(): Promise<typeof x509> {
-  loading ??= import("./x509.ts").then((module) => module.x509);
-  return loading;
+  return import("./x509.ts");
 }
 
 /** Creates a self-signed CA, which may only sign leaf certificates. */
@@ -71,23 +66,9 @@ export async function selfSigned(
   life: { readonly notBefore: Date; readonly notAfter: Date },
 ): Promise<Ca> {
   const x509 = await loadX509();
-  const keys = await importKeys(key);
-  const cert = await x509.X509CertificateGenerator.createSelfSigned({
-    serialNumber: serialNumber(),
-    name: distinguishedName(x509, name, []),
-    keys,
-    signingAlgorithm: SIGNING,
-    ...life,
-    extensions: [
-      new x509.BasicConstraintsExtension(true, 0, true),
-      new x509.KeyUsagesExtension(
-        x509.KeyUsageFlags.keyCertSign | x509.KeyUsageFlags.cRLSign | x509.KeyUsageFlags.digitalSignature,
-        true,
-      ),
-      await x509.SubjectKeyIdentifierExtension.create(keys.publicKey),
-    ],
-  });
-  return { name, cert: pem(cert), key };
+  const contents = x509.caContents(name, publicKeyOf(key));
+  const issuer = { name: contents.subject, key: createPrivateKey(key) };
+  return { name, cert: x509.encodeCertificate(contents, issuer, serialNumber(), life), key };
 }
 
 /** Creates a key and its certificate, signed by `ca`, for TLS servers, clients or both. */
@@ -112,19 +93,7 @@ export async function resign(cert: string, ca: Ca, days = LEAF_DAYS): Promise<st
     throw new TriremeError("Invalid", `the certificate "${before.subject}" is not a leaf certificate of ${ca.name}`);
   }
   const x509 = await loadX509();
-  const { extensions, publicKey, subjectName } = new x509.X509Certificate(cert);
-  const signer = await signerOf(x509, ca);
-  const made = await x509.X509CertificateGenerator.create({
-    serialNumber: serialNumber(),
-    subject: subjectName,
-    issuer: signer.issuer,
-    publicKey,
-    signingKey: signer.key,
-    signingAlgorithm: SIGNING,
-    ...validity(days),
-    extensions,
-  });
-  return pem(made);
+  return x509.encodeCertificate(x509.contentsOf(cert), issuerOf(x509, ca), serialNumber(), validity(days));
 }
 
 /** Signs a certificate for a public key (SPKI, DER). */
@@ -134,39 +103,13 @@ export async function sign(request: CertRequest, publicKey: Uint8Array): Promise
     request.server === true || request.client === true,
     "a certificate must allow server authentication, client authentication or both",
   );
-  const extensions = [...usageExtensions(x509, request)];
-  const sans = request.sans ?? [];
-  if (sans.length > 0) extensions.push(new x509.SubjectAlternativeNameExtension(sanEntries(sans)));
-  const signer = await signerOf(x509, request.ca);
-  const cert = await x509.X509CertificateGenerator.create({
-    serialNumber: serialNumber(),
-    subject: distinguishedName(x509, request.cn, listOf(request.o), request.ou),
-    issuer: signer.issuer,
-    publicKey: Uint8Array.from(publicKey),
-    signingKey: signer.key,
-    signingAlgorithm: SIGNING,
-    ...validity(request.days ?? LEAF_DAYS),
-    extensions,
-  });
-  return pem(cert);
-}
-
-/** Cached by their purposes, since the library is slow to encode extensions. */
-const extensionsByPurposes = new Map<string, readonly x509.Extension[]>();
-
-/** Returns the extensions that restrict how a leaf certificate may be used. */
-function usageExtensions(library: typeof x509, { server, client }: CertRequest): readonly x509.Extension[] {
-  const purposes = [
-    ...(server === true ? [library.ExtendedKeyUsage.serverAuth] : []),
-    ...(client === true ? [library.ExtendedKeyUsage.clientAuth] : []),
-  ];
-  const extensions = extensionsByPurposes.get(purposes.join()) ?? [
-    new library.BasicConstraintsExtension(false, undefined, true),
-    new library.KeyUsagesExtension(library.KeyUsageFlags.digitalSignature, true),
-    new library.ExtendedKeyUsageExtension(purposes),
-  ];
-  extensionsByPurposes.set(purposes.join(), extensions);
-  return extensions;
+  const contents = x509.leafContents(request, publicKey);
+  return x509.encodeCertificate(
+    contents,
+    issuerOf(x509, request.ca),
+    serialNumber(),
+    validity(request.days ?? LEAF_DAYS),
+  );
 }
 
 /** Subject of a certificate request. */
@@ -187,16 +130,7 @@ export interface ParsedRequest {
 
 /** Creates a certificate request (PKCS #10, PEM), signed with `key` (PEM). */
 export async function createRequest(subject: RequestSubject, key: string): Promise<string> {
-  const x509 = await loadX509();
-  const keys = await importKeys(key);
-  const sans = subject.sans ?? [];
-  const request = await x509.Pkcs10CertificateRequestGenerator.create({
-    name: distinguishedName(x509, subject.cn, listOf(subject.o)),
-    keys,
-    signingAlgorithm: SIGNING,
-    extensions: sans.length === 0 ? [] : [new x509.SubjectAlternativeNameExtension(sanEntries(sans))],
-  });
-  return `${request.toString("pem").trim()}\n`;
+  return (await loadX509()).encodeRequest(subject, createPrivateKey(key));
 }
 
 /**
@@ -207,12 +141,10 @@ const MAX_REQUEST_LENGTH = 8 * 1024;
 
 /** Matches a PEM-encoded CSR without headers (RFC 7468). The pattern is unambiguous, so it runs in linear time. */
 const REQUEST_PEM = /^\s*-----BEGIN CERTIFICATE REQUEST-----([\w+/=\s]*)-----END CERTIFICATE REQUEST-----\s*$/;
-/** ASN.1 SEQUENCE tag, the first byte of every DER-encoded CSR. */
-const SEQUENCE = 0x30;
 
 /**
  * Parses a CSR and verifies its signature. Throws BadRequest. Cluster components must use EC P-256 keys; for user
- * certificates, `any` accepts every key type that the library can verify.
+ * certificates, `any` accepts EC, RSA and EdDSA keys.
  */
 export async function parseRequest(text: string, keys: "P-256" | "any" = "P-256"): Promise<ParsedRequest> {
   const refuse = (why: string, cause?: unknown): never => {
@@ -221,32 +153,23 @@ export async function parseRequest(text: string, keys: "P-256" | "any" = "P-256"
   if (text.length > MAX_REQUEST_LENGTH) {
     refuse(`the certificate request has ${text.length} characters; at most ${MAX_REQUEST_LENGTH} are allowed`);
   }
-  // Decode the PEM ourselves. The library passes any non-DER input to its PEM parser, which can take exponential time.
-  const der = Buffer.from(REQUEST_PEM.exec(text)?.[1] ?? "", "base64");
-  if (der[0] !== SEQUENCE) refuse("failed to parse the certificate request: it must be PKCS #10 in PEM format");
   const x509 = await loadX509();
-  let request: x509.Pkcs10CertificateRequest;
-  let parsed: ParsedRequest;
+  let request: x509.DecodedRequest;
   try {
-    request = new x509.Pkcs10CertificateRequest(der);
-    const name = request.subjectName;
-    const extension = request.extensions.find((it) => it instanceof x509.SubjectAlternativeNameExtension);
-    const sans = (extension?.names.items ?? []).map((it) => it.value);
-    const publicKey = Buffer.from(request.publicKey.rawData);
-    parsed = { cn: name.getField("CN")[0] ?? "", o: name.getField("O"), sans, publicKey };
+    request = x509.decodeRequest(Buffer.from(REQUEST_PEM.exec(text)?.[1] ?? "", "base64"));
   } catch (cause) {
     return refuse("failed to parse the certificate request: it must be PKCS #10 in PEM format", cause);
   }
-  const algorithm = request.publicKey.algorithm as { readonly namedCurve?: string };
-  if (keys === "P-256" && algorithm.namedCurve !== "P-256") refuse("keys must be EC P-256");
+  const { cn, o, sans, publicKey } = request;
+  if (keys === "P-256" && publicKey.asymmetricKeyDetails?.namedCurve !== CURVE) refuse("keys must be EC P-256");
   let isValid = false;
   try {
-    isValid = await request.verify();
+    isValid = request.verify();
   } catch (cause) {
     refuse("failed to verify the certificate request: its signature algorithm is not supported", cause);
   }
   if (!isValid) refuse("the certificate request is not signed with its own key");
-  return parsed;
+  return { cn, o, sans, publicKey: publicKey.export({ type: "spki", format: "der" }) };
 }
 
 /** Returns a certificate's SHA-256 fingerprint in hex, as used in join tokens. */
@@ -278,77 +201,29 @@ export function caFromPem(cert: string, key: string): Ca {
 /** Returns an EC P-256 key pair: the public key as SPKI (DER), the private key as PKCS #8 (PEM). */
 function generateKeys(): Promise<{ publicKey: Buffer; privateKey: string }> {
   return promisify(generateKeyPair)("ec", {
-    namedCurve: EC_P256.namedCurve,
+    namedCurve: CURVE,
     publicKeyEncoding: { type: "spki", format: "der" },
     privateKeyEncoding: { type: "pkcs8", format: "pem" },
   });
 }
 
-/** The parsed issuer and key of a CA. Cached, since parsing takes as long as signing. */
-interface Signer {
-  readonly issuer: x509.Name;
-  readonly key: webcrypto.CryptoKey;
-}
+/** Cached, since decoding a CA takes as long as signing. */
+const issuers = new WeakMap<Ca, x509.Issuer>();
 
-const signers = new WeakMap<Ca, Promise<Signer>>();
-
-function signerOf(library: typeof x509, ca: Ca): Promise<Signer> {
-  let signer = signers.get(ca);
-  if (signer === undefined) {
-    signer = readSigner(library, ca);
-    signers.set(ca, signer);
-  }
-  return signer;
-}
-
-async function readSigner(library: typeof x509, ca: Ca): Promise<Signer> {
-  const der = createPrivateKey(ca.key).export({ type: "pkcs8", format: "der" });
-  const key = await webcrypto.subtle.importKey("pkcs8", der, EC_P256, false, ["sign"]);
-  return { issuer: new library.X509Certificate(ca.cert).subjectName, key };
-}
-
-async function importKeys(key: string): Promise<webcrypto.CryptoKeyPair> {
-  const der = createPrivateKey(key).export({ type: "pkcs8", format: "der" });
-  const { subtle } = webcrypto;
-  return {
-    privateKey: await subtle.importKey("pkcs8", der, EC_P256, false, ["sign"]),
-    publicKey: await subtle.importKey("spki", publicKeyOf(key), EC_P256, true, ["verify"]),
-  };
-}
-
-function listOf(value: string | readonly string[] | undefined): readonly string[] {
-  return value === undefined ? [] : typeof value === "string" ? [value] : value;
-}
-
-function sanEntries(sans: readonly string[]): { type: "dns" | "ip"; value: string }[] {
-  return [...new Set(sans)].map((san) => ({ type: isIP(san) === 0 ? ("dns" as const) : ("ip" as const), value: san }));
-}
-
-function pem(certificate: x509.X509Certificate): string {
-  return `${certificate.toString("pem").trim()}\n`;
+function issuerOf({ contentsOf }: typeof x509, ca: Ca): x509.Issuer {
+  const issuer = issuers.get(ca) ?? { name: contentsOf(ca.cert).subject, key: createPrivateKey(ca.key) };
+  issuers.set(ca, issuer);
+  return issuer;
 }
 
 /** Returns a random serial number, positive and without a leading zero byte, as DER requires. */
-function serialNumber(): string {
+function serialNumber(): Buffer {
   const bytes = randomBytes(16);
   bytes[0] = ((bytes[0] ?? 0) & 0x7f) | 0x40;
-  return bytes.toString("hex");
+  return bytes;
 }
 
 function validity(days: number): { notBefore: Date; notAfter: Date } {
   const now = Date.now();
   return { notBefore: new Date(now - BACKDATE_MS), notAfter: new Date(now + days * DAY_MS) };
-}
-
-function distinguishedName(library: typeof x509, cn: string, organisations: readonly string[], ou?: string): x509.Name {
-  // Use explicit ASN.1 string types: the library interprets quotes, backslashes and `#` in plain strings, which could
-  // alter a name after it was validated.
-  const literal = (text: string) => [
-    library.Name.isPrintableString(text) ? { printableString: text } : { utf8String: text },
-  ];
-  return new library.Name([
-    ...organisations.map((o) => ({ O: literal(o) })),
-    ...(ou === undefined ? [] : [{ OU: literal(ou) }]),
-    { CN: literal(cn) },
-  ]);
 }

@@ -1,4 +1,5 @@
-import { X509Certificate, createPrivateKey, webcrypto } from "node:crypto";
+import { execFileSync } from "node:child_process";
+import { X509Certificate, createPrivateKey } from "node:crypto";
 import { describe, expect, it } from "vitest";
 import {
   createCa,
@@ -13,10 +14,27 @@ import {
   validityOf,
 } from "./ca.ts";
 import { hostIdOf } from "./node-identities.ts";
-import { x509 } from "./x509.ts";
 
 const pemOf = (der: Buffer): string =>
   `-----BEGIN CERTIFICATE REQUEST-----\n${der.toString("base64")}\n-----END CERTIFICATE REQUEST-----\n`;
+
+const P256 = "ec -pkeyopt ec_paramgen_curve:P-256";
+
+function openssl(args: string, input = ""): string {
+  return execFileSync("openssl", args.split(" "), { input, encoding: "utf8", stdio: "pipe" });
+}
+
+/** Creates a request with another implementation. */
+function opensslRequest(newKey: string): string {
+  return openssl(`req -new -nodes -keyout /dev/null -subj /O=b/O=c/CN=a -newkey ${newKey}`);
+}
+
+/** Changes the last byte of a request, which belongs to the signature. */
+function forged(text: string): string {
+  const der = Buffer.from(text.split("\n").slice(1, -2).join(""), "base64");
+  der[der.length - 1]! ^= 1;
+  return pemOf(der);
+}
 
 describe("a certificate request", () => {
   it("contains the subject, and its key gets the certificate", async () => {
@@ -36,11 +54,15 @@ describe("a certificate request", () => {
   it("is rejected if it is malformed or not signed with its own key", async () => {
     await expect(parseRequest("nonsense")).rejects.toThrow("failed to parse");
     const text = await createRequest({ cn: "a" }, await createSigningKey());
-    const lines = text.split("\n");
-    const der = Buffer.from(lines.slice(1, -2).join(""), "base64");
-    // The last bytes belong to the signature.
-    der[der.length - 1] = (der[der.length - 1] ?? 0) ^ 1;
-    await expect(parseRequest(pemOf(der))).rejects.toThrow(/not signed with its own key|failed to parse/);
+    await expect(parseRequest(forged(text))).rejects.toThrow("not signed with its own key");
+    await expect(parseRequest(opensslRequest(`${P256} -sha224`))).rejects.toThrow("algorithm is not supported");
+  });
+
+  it("is accepted by openssl", async () => {
+    const text = await createRequest({ cn: "a", sans: ["10.0.0.1", "fd00::1", "a"] }, await createSigningKey());
+    expect(openssl("req -verify -noout -text", text)).toContain(
+      "IP Address:10.0.0.1, IP Address:FD00:0:0:0:0:0:0:1, DNS:a",
+    );
   });
 
   it("is rejected quickly if it exploits slow parsers", async () => {
@@ -54,43 +76,34 @@ describe("a certificate request", () => {
     }
   });
 
-  it("of a component is rejected if its key is not EC P-256 or it is too long", async () => {
-    const { subtle } = webcrypto;
-    const rsa = {
-      name: "RSASSA-PKCS1-v1_5",
-      hash: "SHA-256",
-      modulusLength: 2048,
-      publicExponent: new Uint8Array([1, 0, 1]),
-    };
-    const p384 = { name: "ECDSA", namedCurve: "P-384", hash: "SHA-256" };
-    for (const algorithm of [rsa, p384]) {
-      const keys = await subtle.generateKey(algorithm, true, ["sign", "verify"]);
-      const request = await x509.Pkcs10CertificateRequestGenerator.create({
-        name: "CN=a",
-        keys: keys as webcrypto.CryptoKeyPair,
-        signingAlgorithm: algorithm,
-      });
-      await expect(parseRequest(request.toString("pem"))).rejects.toMatchObject({ code: "BadRequest" });
-      // This key type is allowed for user certificates.
-      const { cn, publicKey } = await parseRequest(request.toString("pem"), "any");
-      const cert = await sign({ ca: await createCa("ca"), cn, client: true }, publicKey);
-      expect(new X509Certificate(cert).publicKey.export({ type: "spki", format: "der" })).toEqual(publicKey);
-    }
+  it.each([
+    "rsa:2048",
+    "rsa:2048 -sha512",
+    "rsa:2048 -sha384 -sigopt rsa_padding_mode:pss",
+    "ec -pkeyopt ec_paramgen_curve:P-384 -sha384",
+    "ed25519",
+  ])("with the key %s is accepted only for users", async (newKey) => {
+    const text = opensslRequest(`${newKey} -addext subjectAltName=DNS:a,IP:10.0.0.1,email:a@b,URI:spiffe://a`);
+    await expect(parseRequest(text)).rejects.toThrow("keys must be EC P-256");
+    await expect(parseRequest(forged(text), "any")).rejects.toThrow("not signed with its own key");
+    const { publicKey, ...names } = await parseRequest(text, "any");
+    expect(names).toEqual({ cn: "a", o: ["b", "c"], sans: ["a", "10.0.0.1", "a@b", "spiffe://a"] });
+    const cert = await sign({ ca: await createCa("ca"), cn: "a", client: true }, publicKey);
+    expect(new X509Certificate(cert).publicKey.export({ type: "spki", format: "pem" })).toBe(
+      openssl("req -noout -pubkey", text),
+    );
+  });
+
+  it("is rejected if it is too long", async () => {
     const sans = Array.from({ length: 500 }, (_, i) => `host-with-a-long-name-${i}`);
     const huge = await createRequest({ cn: "a", sans }, await createSigningKey());
     await expect(parseRequest(huge)).rejects.toThrow("at most 8192 are allowed");
   });
 
   it("cannot request a CA certificate", async () => {
-    const keys = await webcrypto.subtle.generateKey({ name: "ECDSA", namedCurve: "P-256" }, true, ["sign", "verify"]);
-    const request = await x509.Pkcs10CertificateRequestGenerator.create({
-      ...{ name: "CN=a", keys, signingAlgorithm: { name: "ECDSA", hash: "SHA-256" } },
-      extensions: [
-        new x509.BasicConstraintsExtension(true, 5, true),
-        new x509.KeyUsagesExtension(x509.KeyUsageFlags.keyCertSign, true),
-      ],
-    });
-    const { publicKey } = await parseRequest(request.toString("pem"));
+    const { publicKey } = await parseRequest(
+      opensslRequest(`${P256} -addext basicConstraints=CA:true -addext keyUsage=keyCertSign`),
+    );
     const cert = new X509Certificate(await sign({ ca: await createCa("ca"), cn: "a", client: true }, publicKey));
     expect(cert.ca).toBe(false);
   });
