@@ -50,3 +50,4 @@ export { removedReason } from "./processes/removed.ts";
 export type { ChildSpec, ProcessId, SupervisorSpec } from "./processes/supervisor-spec.ts";
 export { Repository, type Snapshot } from "./restic.ts";
 export { waitReady } from "./readiness.ts";
+export { containerdConfig } from "./processes/containerd-config.ts";

@@ -6,10 +6,11 @@ import { builtinImages, loadImages } from "../machine/images.ts";
 import { findPrograms } from "../machine/programs.ts";
 import type { Progress } from "../progress.ts";
 import { type UpOptions, choosePlan } from "./choose-plan.ts";
-import type { ClusterPlan } from "./cluster-plan.ts";
+import type { ClusterPlan, HostPlan } from "./cluster-plan.ts";
 import { requireRoot } from "./guards.ts";
 import { clearMarks, clearVolatileState, restoreHosts } from "./hosts.ts";
 import { createIdentities, rejectLegacy } from "./identities.ts";
+import { copyImageStore } from "./image-store.ts";
 import { joinHosts } from "./joining.ts";
 import { hostPid, keeperPid, localCgroup, startProcesses } from "./keeper.ts";
 import { createNetwork } from "./network.ts";
@@ -29,20 +30,34 @@ export async function up(options: UpOptions, progress: Progress): Promise<Cluste
   if (fresh) await clearStaleState(plan);
   else await restoreHosts(plan);
   const isNew = plan.servers.length > 0 && plan.servers.every(({ dir }) => readHostFile(dir) === undefined);
-  await Promise.all([
-    // Containerd needs no certificates, so it starts while they are issued.
-    progress
-      .step("network", () => createNetwork(plan))
-      .then(() => (isNew ? startProcesses(plan, programs) : undefined)),
+  const [withImages] = await Promise.all([
+    prepareNodes(plan, isNew, programs, progress),
     progress.step("identities", () => createIdentities(plan)),
   ]);
   await startProcesses(plan, programs);
-  await Promise.all([loadBuiltinImages(plan, progress), joinAndWait(plan, isNew, programs, progress)]);
+  const withoutImages = plan.nodes.filter((node) => !withImages.includes(node));
+  await Promise.all([loadBuiltinImages(withoutImages, progress), joinAndWait(plan, isNew, programs, progress)]);
   return plan;
 }
 
-/** Loads the images onto all nodes. Leaves one CPU to the servers, for which everything else waits. */
-async function loadBuiltinImages({ nodes }: ClusterPlan, progress: Progress): Promise<void> {
+/** Creates the network and the image stores of new nodes. Returns the nodes that got an image store. */
+async function prepareNodes(
+  plan: ClusterPlan,
+  isNew: boolean,
+  programs: Programs,
+  progress: Progress,
+): Promise<HostPlan[]> {
+  const [withImages] = await Promise.all([
+    copyImageStore(plan.nodes, progress),
+    progress.step("network", () => createNetwork(plan)),
+  ]);
+  // Containerd needs no certificates, so it starts while they are issued.
+  if (isNew) await startProcesses(plan, programs);
+  return withImages;
+}
+
+/** Loads missing images onto nodes. Leaves one CPU to the servers, for which everything else waits. */
+async function loadBuiltinImages(nodes: readonly HostPlan[], progress: Progress): Promise<void> {
   const images = builtinImages();
   const waiting = nodes.values();
   const loadWaiting = async (): Promise<void> => {

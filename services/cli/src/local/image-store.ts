@@ -1,0 +1,68 @@
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname } from "node:path";
+import { errorFrom } from "@trireme/base";
+import { containerdConfig } from "@trireme/machine";
+import { mkdirPrivate } from "@trireme/pki";
+import { builtinImages, loadImages } from "../machine/images.ts";
+import type { Progress } from "../progress.ts";
+import { runOk } from "../shell.ts";
+import type { HostPlan } from "./cluster-plan.ts";
+
+/** containerd's root directory, relative to a host's directory. */
+const ROOT = "containerd/root";
+
+/**
+ * Gives each new node a copy of a containerd root that holds the built-in images, and returns these nodes. A copy takes
+ * a tenth of the CPU time of an import. Returns no nodes if the original cannot be created, e.g. in a read-only checkout.
+ */
+export async function copyImageStore(nodes: readonly HostPlan[], progress: Progress): Promise<HostPlan[]> {
+  const added = nodes.filter(({ dir }) => !existsSync(`${dir}/containerd`));
+  if (added.length === 0) return [];
+  // A new build of the images deletes this directory.
+  const original = `${dirname(builtinImages().archive)}/containerd`;
+  try {
+    if (!existsSync(original)) await progress.step("image store", () => createImageStore(added[0]!, original));
+  } catch (thrown) {
+    progress.note(`failed to create the image store, so each node imports its images: ${errorFrom(thrown).message}`);
+    return [];
+  }
+  for (const { dir } of added) mkdirPrivate(dir);
+  await Promise.all(added.map(({ dir }) => copyAtomically(original, `${dir}/${ROOT}`)));
+  return added;
+}
+
+/** Imports the images into a temporary containerd, and saves its root directory as `path`. */
+async function createImageStore(node: HostPlan, path: string): Promise<void> {
+  const host = { ...node, dir: mkdtempSync(`${tmpdir()}/trireme-images-`) };
+  const config = `${host.dir}/config.toml`;
+  try {
+    writeFileSync(config, containerdConfig(host));
+    // Containerd must not outlive an interrupted command.
+    const containerd = spawn("setpriv", ["--pdeathsig", "KILL", "containerd", "-c", config], { stdio: "ignore" });
+    const exited = once(containerd, "close");
+    try {
+      await loadImages(host, builtinImages());
+    } finally {
+      containerd.kill();
+      await exited;
+    }
+    await copyAtomically(`${host.dir}/${ROOT}`, path);
+  } finally {
+    rmSync(host.dir, { recursive: true, force: true });
+  }
+}
+
+/** Copies a directory, so that `to` is complete or missing. Keeps `to` if another process has created it meanwhile. */
+async function copyAtomically(from: string, to: string): Promise<void> {
+  const temporary = `${to}.${process.pid}`;
+  mkdirSync(dirname(to), { recursive: true });
+  try {
+    await runOk(["cp", "--archive", "--no-target-directory", from, temporary]);
+    if (!existsSync(to)) renameSync(temporary, to);
+  } finally {
+    rmSync(temporary, { recursive: true, force: true });
+  }
+}
