@@ -61,6 +61,9 @@ export class Registration {
   private renewedAt = Number.NEGATIVE_INFINITY;
   private failures = 0;
   private checks = 0;
+  private isChecking = false;
+  /** Whether a check was requested while another was running. */
+  private isStale = false;
   private stopped = false;
   private cancel: (() => void) | undefined;
   private unsubscribe: (() => void) | undefined;
@@ -104,7 +107,11 @@ export class Registration {
   }
 
   private async check(): Promise<void> {
-    const { log } = this.options;
+    // Concurrent checks would conflict with each other.
+    this.isStale = this.isChecking;
+    if (this.isChecking) return;
+    const { clock, log } = this.options;
+    this.isChecking = true;
     try {
       // Renew the Lease first, so that a rejected status update does not make a healthy node look unreachable.
       await this.renewLease();
@@ -116,8 +123,10 @@ export class Registration {
       if (this.failures === 1) log.warn("failed to update node status", { err: error });
     }
     this.checks += 1;
+    this.isChecking = false;
     const isStarting = this.checks < STARTING_CHECKS && this.node !== undefined && !isNodeReady(this.node);
-    this.schedule(isStarting ? STARTING_CHECK_MS : untilNextPeriod(this.options.clock, STATUS_CHECK_MS));
+    const delayMs = isStarting ? STARTING_CHECK_MS : untilNextPeriod(clock, STATUS_CHECK_MS);
+    this.schedule(this.isStale ? 0 : delayMs);
   }
 
   private async register(): Promise<Node> {
