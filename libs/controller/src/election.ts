@@ -12,9 +12,10 @@ export interface ElectionOptions {
   readonly leases: LeasePort;
   /**
    * Called when the Lease was acquired. `fence` is the value of the `Trireme-Fence` header for every write; `signal`
-   * aborts when the Lease is lost or released, and all work of the leader must stop then.
+   * aborts when the Lease is lost or released, and all work of the leader must stop then. Writes of previous leaders
+   * are older than `revision`.
    */
-  readonly onAcquired: (fence: string, signal: AbortSignal) => void;
+  readonly onAcquired: (fence: string, signal: AbortSignal, revision: number) => void;
   readonly onLost: () => void;
   readonly clock?: Clock;
   readonly log?: Logger;
@@ -28,6 +29,8 @@ export interface ElectionOptions {
  */
 export interface Election {
   start(): void;
+  /** Resolves once the first attempt to acquire the Lease has ended, with any result. */
+  readonly attempted: Promise<void>;
   /** Leaves the election and releases the Lease, so that another candidate can acquire it immediately. */
   stop(): Promise<void>;
   readonly isLeader: boolean;
@@ -77,6 +80,7 @@ class LeaseElection implements Election {
   private loggedAt = -Infinity;
   private watching: AbortController | undefined;
   private wake: (() => void) | undefined;
+  private readonly firstAttempt = Promise.withResolvers<void>();
 
   constructor(options: ElectionOptions) {
     assert(options.identity !== "", "a candidate must have a name");
@@ -95,6 +99,10 @@ class LeaseElection implements Election {
 
   fence(): string | undefined {
     return this.term?.fence;
+  }
+
+  get attempted(): Promise<void> {
+    return this.firstAttempt.promise;
   }
 
   start(): void {
@@ -119,6 +127,7 @@ class LeaseElection implements Election {
         // Losing a race for the Lease is normal.
         if (error.code !== "Conflict" && error.code !== "AlreadyExists") this.logError(error);
       }
+      this.firstAttempt.resolve();
       if (!this.stopped) await this.pause(this.nextDelayMs());
     }
     await this.release();
@@ -212,7 +221,7 @@ class LeaseElection implements Election {
     this.metrics.leader.set(1, { election: name });
     this.metrics.transitions.inc({ election: name, to: "leader" });
     this.log.info("acquired lease", { identity, fence });
-    onAcquired(fence, term.controller.signal);
+    onAcquired(fence, term.controller.signal, Number(lease.metadata.resourceVersion));
   }
 
   private async renew(term: Term): Promise<void> {

@@ -9,8 +9,11 @@ export interface LeadershipOptions {
   /** Identity of this candidate: the server name. */
   readonly identity: string;
   readonly leases: LeasePort;
-  /** Resolves once the caches reflect every write made by previous leaders; see `waitForFreshCaches`. */
-  readonly catchUp: (signal: AbortSignal) => Promise<void>;
+  /**
+   * Resolves once the caches reflect every write made by previous leaders, all of which are older than `revision`; see
+   * `waitForFreshCaches`.
+   */
+  readonly catchUp: (signal: AbortSignal, revision: number) => Promise<void>;
   /** Starts the leader-only work. */
   readonly onStartedLeading: () => void;
   /** Stops the leader-only work synchronously. */
@@ -70,6 +73,11 @@ export class Leadership {
     this.restartElection();
   }
 
+  /** Resolves once the first attempt to acquire the Lease has ended, with any result. */
+  get attempted(): Promise<void> {
+    return this.election.attempted;
+  }
+
   get isLeader(): boolean {
     return this.election.isLeader;
   }
@@ -87,15 +95,15 @@ export class Leadership {
       clock: this.clock,
       log,
       ...(registry === undefined ? {} : { registry }),
-      onAcquired: (fence, signal) => void this.startLeading(fence, signal),
+      onAcquired: (fence, signal, revision) => void this.startLeading(fence, signal, revision),
       onLost: () => this.stopLeading(),
     });
   }
 
-  private async startLeading(fence: string, signal: AbortSignal): Promise<void> {
+  private async startLeading(fence: string, signal: AbortSignal, revision: number): Promise<void> {
     const since = this.clock.monotonic();
     try {
-      await this.options.catchUp(signal);
+      await this.options.catchUp(signal, revision);
     } catch (thrown) {
       if (!signal.aborted) {
         this.log.warn("caches too stale to lead, releasing lease", { err: errorFrom(thrown) });

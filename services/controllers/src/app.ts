@@ -109,10 +109,12 @@ export function createControllersApp(options: ControllersOptions): ControllersAp
     name: "controllers",
     identity,
     leases: options.leases,
-    catchUp: async (signal) => {
+    catchUp: async (signal, revision) => {
       await synced;
       // Skip CRDs: listing them can return tens of megabytes.
-      const sources = informers.collected.filter(({ informer }) => informer !== informers.definitions);
+      const sources = informers.collected.filter(
+        ({ informer }) => informer !== informers.definitions && informer.revision < revision,
+      );
       await waitForFreshCaches(client, sources, signal, clock);
     },
     onStartedLeading() {
@@ -127,6 +129,7 @@ export function createControllersApp(options: ControllersOptions): ControllersAp
     registry,
   });
   const cleanups: (() => void)[] = [];
+  let isStopped = false;
 
   return {
     leadership,
@@ -136,12 +139,14 @@ export function createControllersApp(options: ControllersOptions): ControllersAp
       () => readState(informers, factory.reads()),
     ),
     start() {
-      factory.start();
       cleanups.push(nodes.trackHealth());
       if (bus !== undefined) cleanups.push(usage.subscribe(bus, registry));
       leadership.start();
+      // Caches that are listed after the Lease was acquired need not catch up, which would take one more list each.
+      void leadership.attempted.then(() => isStopped || factory.start());
     },
     async stop() {
+      isStopped = true;
       await leadership.stop();
       await Promise.all(controllers.map((controller) => controller.stop()));
       for (const cleanup of cleanups.splice(0)) cleanup();

@@ -8,6 +8,7 @@ import {
   internalIpv4,
   isNodeReady,
 } from "@trireme/api";
+import type { Clock } from "@trireme/base";
 import { hasCode } from "@trireme/base";
 import { canonical } from "./canonical.ts";
 import type { ControllerContext, Outcome } from "./context.ts";
@@ -68,6 +69,22 @@ export function sliceUpdate(slice: EndpointSlice, present: EndpointSlice | undef
  * pods use the node-local instance.
  */
 const MAX_ENDPOINTS = 100;
+
+/** Changes that are not urgent are collected for this long, since each update of a slice is sent to all nodes. */
+const BATCH_MS = 2000;
+
+/** Calls `update` once for all requests that arrive within {@link BATCH_MS} of the first. */
+export function batched(
+  clock: Clock,
+  update: () => void,
+): { readonly request: () => void; readonly cancel: () => void } {
+  let cancel: (() => void) | undefined;
+  const run = (): void => {
+    cancel = undefined;
+    update();
+  };
+  return { request: () => void (cancel ??= clock.after(BATCH_MS, run)), cancel: () => cancel?.() };
+}
 
 /** Returns one endpoint per node, for Services backed by a per-node process. */
 export function nodeEndpoints(nodes: readonly Node[]): Endpoint[] {

@@ -1,6 +1,6 @@
-import { DNS_NAMESPACE, DNS_SERVICE, DNS_SLICE } from "@trireme/api";
+import { DNS_NAMESPACE, DNS_SERVICE, DNS_SLICE, isNodeReady } from "@trireme/api";
 import { type ControllerContext, type Outcome, type ReconcilerSpec, combineSubscriptions } from "../context.ts";
-import { ServiceEndpoints } from "../service-endpoints.ts";
+import { ServiceEndpoints, batched } from "../service-endpoints.ts";
 import { dnsService, dnsSlice } from "./decide.ts";
 
 const KEY = `${DNS_NAMESPACE}/${DNS_SERVICE}`;
@@ -21,8 +21,14 @@ export class ClusterDnsController implements ReconcilerSpec {
 
   watch(enqueue: (key: string) => void): () => void {
     enqueue(KEY);
+    const batch = batched(this.context.clock, () => enqueue(KEY));
     return combineSubscriptions(
-      this.context.caches.nodes.onChange(() => enqueue(KEY)),
+      batch.cancel,
+      this.context.caches.nodes.onChange(({ object, old = object }) => {
+        // A node that is not Ready receives no queries, so its endpoint can wait.
+        if (isNodeReady(object) || isNodeReady(old)) enqueue(KEY);
+        else batch.request();
+      }),
       this.context.caches.services.onChange(({ key }) => key === KEY && enqueue(KEY)),
       this.context.caches.endpointSlices.onChange(({ object }) => {
         if (object.metadata.namespace === DNS_NAMESPACE && object.metadata.name.startsWith(DNS_SERVICE)) enqueue(KEY);

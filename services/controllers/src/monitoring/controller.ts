@@ -1,13 +1,10 @@
 import { internalIpv4 } from "@trireme/api";
 import { type ControllerContext, type Outcome, type ReconcilerSpec, combineSubscriptions } from "../context.ts";
-import { ServiceEndpoints } from "../service-endpoints.ts";
+import { ServiceEndpoints, batched } from "../service-endpoints.ts";
 import { COMPONENTS, MONITORING_NAMESPACE, serviceOf, sliceName, sliceOf } from "./decide.ts";
 
 /** The EndpointSlice that lists the servers. The apiservers maintain it. */
 const SERVERS = { namespace: "default", name: "kubernetes" };
-
-/** Changes of nodes are collected for this long, since each update of a slice is sent to all nodes. */
-const BATCH_MS = 2000;
 
 /** Maintains the Services through which Prometheus discovers the control plane. Queue keys are component names. */
 export class MonitoringController implements ReconcilerSpec {
@@ -23,18 +20,12 @@ export class MonitoringController implements ReconcilerSpec {
 
   watch(enqueue: (key: string) => void): () => void {
     const all = (): void => COMPONENTS.forEach(({ name }) => enqueue(name));
-    let cancelBatch: (() => void) | undefined;
-    const allLater = (): void => {
-      cancelBatch ??= this.context.clock.after(BATCH_MS, () => {
-        cancelBatch = undefined;
-        all();
-      });
-    };
+    const batch = batched(this.context.clock, all);
     all();
     return combineSubscriptions(
-      () => cancelBatch?.(),
+      batch.cancel,
       this.context.caches.nodes.onChange(({ type, object, old }) => {
-        if (type !== "modified" || old === undefined || internalIpv4(old) !== internalIpv4(object)) allLater();
+        if (type !== "modified" || old === undefined || internalIpv4(old) !== internalIpv4(object)) batch.request();
       }),
       this.context.caches.services.onChange(({ object }) => {
         if (object.metadata.namespace === MONITORING_NAMESPACE) enqueueIfOurs(object.metadata.name, enqueue);
