@@ -4,7 +4,7 @@ import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from "
 import { basename, dirname } from "node:path";
 import { cachedDataVersionTag, setFlagsFromString } from "node:v8";
 import { Script } from "node:vm";
-import { isMainThread } from "node:worker_threads";
+import { BroadcastChannel, isMainThread } from "node:worker_threads";
 import { crc32 } from "node:zlib";
 
 /** Programs have started after this time, even if a whole cluster starts on a small machine. */
@@ -13,20 +13,52 @@ const WARM_MS = 8_000;
 const SAVE_AT_MS = [WARM_MS, 2_000];
 
 /**
- * How often a function runs before V8 optimizes it. The threshold is raised during start-up, since most of that code
- * never runs again. Flags cannot be read, so the default is known for one version of V8 only.
+ * V8 flags during start-up, and their defaults. Most start-up code never runs again, so only very hot functions are
+ * optimized, and the bytecode of regular expressions is not. Flags cannot be read, so the defaults are known for one
+ * version of V8 only.
  */
-const THRESHOLDS = { version: "13.6.", startup: 4_000, default: 400 };
+const FLAGS = {
+  version: "13.6.",
+  startup: "--invocation-count-for-maglev=4000 --no-regexp-peephole-optimization",
+  default: "--invocation-count-for-maglev=400 --regexp-peephole-optimization",
+};
 
-let threshold = THRESHOLDS.default;
+/** The channel on which worker threads report that they no longer need the default flags. */
+const LOADED_CHANNEL = "trireme.loaded";
 
-function setThreshold(calls: number): void {
-  if (calls === threshold || !process.versions.v8.startsWith(THRESHOLDS.version)) return;
-  threshold = calls;
-  setFlagsFromString(`--invocation-count-for-maglev=${calls}`);
+let flags = FLAGS.default;
+
+function setFlags(wanted: string): void {
+  if (wanted === flags || !process.versions.v8.startsWith(FLAGS.version)) return;
+  flags = wanted;
+  setFlagsFromString(wanted);
 }
 
-function compile(filename: string): Script {
+/** Applies the start-up flags, except while worker threads load: a code cache is valid only for the default flags. */
+function useStartupFlags(): void {
+  const loaded = new BroadcastChannel(LOADED_CHANNEL).unref();
+  let loading = 0;
+  let isWarm = false;
+  const update = (): void => setFlags(isWarm || loading > 0 ? FLAGS.default : FLAGS.startup);
+  process.on("worker", () => {
+    loading += 1;
+    update();
+  });
+  loaded.onmessage = () => {
+    loading -= 1;
+    update();
+  };
+  setTimeout(() => {
+    isWarm = true;
+    loaded.close();
+    update();
+  }, WARM_MS).unref();
+  // Node loads this module for the first listener, which is too late for its code cache.
+  process.getBuiltinModule("node:cluster");
+  update();
+}
+
+function compile(filename: string): { readonly script: Script; readonly isCached: boolean } {
   const source = readFileSync(filename);
   // V8 compares only the length of the source, so the name contains its checksum.
   const prefix = `${dirname(filename)}/code-cache/${basename(filename)}-${crc32(source)}-${cachedDataVersionTag()}`;
@@ -39,16 +71,16 @@ function compile(filename: string): Script {
     const isWanted = (): boolean => path === best?.path || !existsSync(path);
     if (ms > cachedMs) setTimeout(() => isWanted() && save(script, path), ms).unref();
   }
-  return script;
+  return { script, isCached: cachedMs === WARM_MS };
 }
 
 function save(script: Script, cache: string): void {
   const temporary = `${cache}.${process.pid}`;
-  const before = threshold;
+  const before = flags;
   // A cache is valid only for the flags that it was written with.
-  setThreshold(THRESHOLDS.default);
+  setFlags(FLAGS.default);
   const data = script.createCachedData();
-  setThreshold(before);
+  setFlags(before);
   try {
     mkdirSync(dirname(cache), { recursive: true });
     // V8 does not detect a damaged cache, so it must be durable before it is renamed into place.
@@ -59,15 +91,12 @@ function save(script: Script, cache: string): void {
   }
 }
 
-const main = compile(import.meta.filename.replace(/\.mjs$/, ".js")).runInThisContext() as (
-  meta: ImportMeta,
-) => Promise<void>;
-const started = main(import.meta);
-// Node's own modules have a code cache too. The program has loaded them by now, but a worker thread loads them again.
-if (isMainThread) {
-  const endStartup = (): void => setThreshold(THRESHOLDS.default);
-  setThreshold(THRESHOLDS.startup);
-  setTimeout(endStartup, WARM_MS).unref();
-  process.once("worker", endStartup);
+const { script, isCached } = compile(import.meta.filename.replace(/\.mjs$/, ".js"));
+const started = (script.runInThisContext() as (meta: ImportMeta) => Promise<void>)(import.meta);
+if (isMainThread) useStartupFlags();
+else if (isCached) {
+  const loaded = new BroadcastChannel(LOADED_CHANNEL);
+  loaded.postMessage(undefined);
+  loaded.close();
 }
 await started;

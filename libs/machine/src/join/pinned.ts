@@ -30,7 +30,8 @@ export function serverUrl(text: string): URL {
  * hash mismatch" if they differ. No secret is sent before this check (attack A26).
  */
 export async function pinCa(server: URL, caHash: string): Promise<string> {
-  const { status, body } = await send(server, { method: "GET", path: CA_PATH, rejectUnauthorized: false });
+  // The empty list keeps Node from loading its root certificates.
+  const { status, body } = await send(server, { method: "GET", path: CA_PATH, ca: [], rejectUnauthorized: false });
   const found = status === 200 ? hashOf(body) : undefined;
   if (found === caHash) return body;
   throw new TriremeError(
@@ -60,7 +61,7 @@ interface SendOptions {
   readonly method: string;
   readonly path: string;
   readonly rejectUnauthorized: boolean;
-  readonly ca?: string;
+  readonly ca: string | string[];
   readonly localAddress?: string;
 }
 

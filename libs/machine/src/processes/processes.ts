@@ -29,11 +29,8 @@ export const NODE_ENVIRONMENT = {
   MALLOC_ARENA_MAX: "2",
 } as const;
 
-/**
- * Keep the store's memory close to the size of its data. Values are freed by young-generation collections, so these run
- * more often; the old generation may grow by a third between collections instead of doubling.
- */
-export const STORE_NODE_FLAGS = [...NODE_FLAGS, "--max-semi-space-size=2", "--heap-growing-percent=30"];
+/** Keep the store's memory close to the size of its data. Values are freed by young-generation collections. */
+export const STORE_NODE_FLAGS = [...NODE_FLAGS, "--max-semi-space-size=2"];
 
 /** Node flags for processes that hold little state and need only a small young generation. */
 export const SMALL_NODE_FLAGS = [...NODE_FLAGS, "--max-semi-space-size=2"];
