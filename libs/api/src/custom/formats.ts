@@ -65,10 +65,12 @@ const isRgbColor: Check = (text) => {
 };
 
 /** Durations in Go (`1h30m`) or Scala (`3 days`) syntax. Runs in linear time, since the input is untrusted. */
-const DURATION = compilePattern(
-  "\\d\\s*(?i:(?:ns|us|µs|ms|s|m|h|hr|d|w|wk)(?:[^a-zµ]|$)|nano|micro|milli|sec|min|hour|day|week)",
-);
-const isDuration: Check = (text) => /^[+-]?0$/.test(text) || (typeof DURATION !== "string" && DURATION.test(text));
+const DURATION = "\\d\\s*(?i:(?:ns|us|µs|ms|s|m|h|hr|d|w|wk)(?:[^a-zµ]|$)|nano|micro|milli|sec|min|hour|day|week)";
+const isDuration: Check = (text) => {
+  // Compile on first use: the first pattern takes 30 ms, which every program would spend at its start.
+  const pattern = compilePattern(DURATION);
+  return /^[+-]?0$/.test(text) || (typeof pattern !== "string" && pattern.test(text));
+};
 
 const isDate: Check = (text) => /^\d{4}-\d\d-\d\d$/.test(text) && parseTime(`${text}T00:00:00Z`) !== undefined;
 
