@@ -137,6 +137,13 @@ export class PeerLink {
     this.blocked = !this.stream.write({ messages });
   }
 
+  /** Connects now if the link is waiting for its next attempt. For use when the peer is known to be up. */
+  skipBackoff(): void {
+    if (this.closed || this.stream !== undefined) return;
+    clearTimeout(this.timer);
+    this.connect();
+  }
+
   close(): void {
     this.closed = true;
     clearTimeout(this.timer);

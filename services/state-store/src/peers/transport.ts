@@ -178,6 +178,11 @@ export class PeerTransport {
     return this.connectedMs(id) !== undefined;
   }
 
+  /** Whether there are connections both to and from the member. */
+  isMutual(id: bigint): boolean {
+    return this.reaches(id) && [...this.accepted.values()].includes(id);
+  }
+
   /** Milliseconds since the connection to the member was established, or undefined if disconnected. */
   connectedMs(id: bigint): number | undefined {
     return this.peers.get(id)?.link.connectedMs;
@@ -215,6 +220,7 @@ export class PeerTransport {
         if (sender === undefined) {
           sender = this.authenticate(stream, request.hello);
           this.accepted.set(stream, sender);
+          this.peers.get(sender)?.link.skipBackoff();
           received = this.metrics.receivedBytes.series({ From: hex(sender) });
           stream.write({ memberId: this.cluster.self });
         }

@@ -295,7 +295,8 @@ export class Replica implements PeerHandler, RaftNode {
     this.raft.tick();
     this.checkDisk();
     const { voters } = this.raft.confState();
-    if (this.earlyCampaign.tick(self, voters, this.leader !== NONE, this.canReach)) this.raft.campaign();
+    const isConnected = (id: NodeId): boolean => this.transport?.isMutual(id) === true;
+    if (this.earlyCampaign.tick(self, voters, this.leader !== NONE, isConnected)) this.raft.campaign();
     this.reads.tick(this.leader !== NONE);
     this.proposals.expire();
     const leaderlessMs = clock.monotonic() - this.leaderLostAt;
