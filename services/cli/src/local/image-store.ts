@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname } from "node:path";
-import { errorFrom } from "@trireme/base";
+import { TriremeError, errorFrom } from "@trireme/base";
 import { containerdConfig } from "@trireme/machine";
 import { mkdirPrivate } from "@trireme/pki";
 import { builtinImages, loadImages } from "../machine/images.ts";
@@ -16,7 +16,7 @@ const ROOT = "containerd/root";
 
 /**
  * Gives each new node a copy of a containerd root that holds the built-in images, and returns these nodes. A copy takes
- * a tenth of the CPU time of an import. Returns no nodes if the original cannot be created, e.g. in a read-only checkout.
+ * far less CPU time than an import. Returns no nodes if the original cannot be created, e.g. in a read-only checkout.
  */
 export async function copyImageStore(nodes: readonly HostPlan[], progress: Progress): Promise<HostPlan[]> {
   const added = nodes.filter(({ dir }) => !existsSync(`${dir}/containerd`));
@@ -43,8 +43,11 @@ async function createImageStore(node: HostPlan, path: string): Promise<void> {
     // Containerd must not outlive an interrupted command.
     const containerd = spawn("setpriv", ["--pdeathsig", "KILL", "containerd", "-c", config], { stdio: "ignore" });
     const exited = once(containerd, "close");
+    const crashed = exited.then(([code]) => {
+      throw new TriremeError("InternalError", `containerd exited with code ${code}`);
+    });
     try {
-      await loadImages(host, builtinImages());
+      await Promise.race([loadImages(host, builtinImages()), crashed]);
     } finally {
       containerd.kill();
       await exited;
