@@ -241,3 +241,15 @@ describe("election", () => {
     expect([a.election.isLeader, a.events[1], a.election.holder]).toEqual([false, "lost", "z"]);
   });
 });
+
+it("reports the end of the first attempt, whether it succeeds or fails", async () => {
+  const { candidate, advance } = setup();
+  const [winner, broken] = [candidate("a"), candidate("b")];
+  broken.port.broken = "fails";
+  const attempts = [winner, broken].map(({ election }) => {
+    election.start();
+    return election.attempted.then(() => election.isLeader);
+  });
+  await advance(10);
+  expect(await Promise.all(attempts)).toEqual([true, false]);
+});

@@ -148,7 +148,7 @@ export function encodeRequest(subject: Subject & { readonly sans?: readonly stri
 /** Decodes a certificate request (DER). Throws if it is malformed. */
 export function decodeRequest(der: Uint8Array): DecodedRequest {
   const request = AsnConvert.parse(der, CertificationRequest);
-  const { subject, subjectPKInfo, attributes = [] } = request.certificationRequestInfo;
+  const { subject, subjectPKInfo, attributes } = request.certificationRequestInfo;
   const publicKey = createPublicKey({
     key: Buffer.from(AsnConvert.serialize(subjectPKInfo)),
     type: "spki",
@@ -159,7 +159,7 @@ export function decodeRequest(der: Uint8Array): DecodedRequest {
   return {
     cn: valuesOf(COMMON_NAME)[0] ?? "",
     o: valuesOf(ORGANIZATION),
-    sans: requestedSans([...attributes]),
+    sans: requestedSans([...(attributes ?? [])]),
     publicKey,
     verify: () => isSignedWith(request, publicKey),
   };

@@ -111,11 +111,7 @@ export function createControllersApp(options: ControllersOptions): ControllersAp
     leases: options.leases,
     catchUp: async (signal, revision) => {
       await synced;
-      // Skip CRDs: listing them can return tens of megabytes.
-      const sources = informers.collected.filter(
-        ({ informer }) => informer !== informers.definitions && informer.revision < revision,
-      );
-      await waitForFreshCaches(client, sources, signal, clock);
+      await waitForFreshCaches(client, cachesBehind(informers, revision), signal, clock);
     },
     onStartedLeading() {
       nodes.startTerm();
@@ -155,6 +151,11 @@ export function createControllersApp(options: ControllersOptions): ControllersAp
       client.close();
     },
   };
+}
+
+/** Returns the caches that may lack writes before `revision`, except CRDs, whose list can have tens of megabytes. */
+function cachesBehind({ collected, definitions }: Informers, revision: number): Informers["collected"] {
+  return collected.filter(({ informer }) => informer !== definitions && informer.revision < revision);
 }
 
 function createControllers(
