@@ -294,6 +294,12 @@ export class Raft {
     const last = this.lastHardState;
     const electionChanged = last.term !== term || last.vote !== vote;
     const hardStateChanged = electionChanged || last.commit !== hardState.commit;
+    // A voter that lost the commit index of a removal could wait forever for the vote of the removed member (B24).
+    const confCommitted = log.some(
+      Math.max(last.commit, log.applied),
+      log.committed,
+      ({ type }) => type === "confChange",
+    );
     this.lastHardState = hardState;
     const { entries, snapshot } = log.takeUnstable();
     const seq = ++this.writeSeq;
@@ -304,7 +310,7 @@ export class Raft {
       ...(hardStateChanged ? { hardState } : {}),
       ...(snapshot === undefined ? {} : { snapshot }),
       entries,
-      mustSync: entries.length > 0 || snapshot !== undefined || electionChanged,
+      mustSync: entries.length > 0 || snapshot !== undefined || electionChanged || confCommitted,
     };
   }
 

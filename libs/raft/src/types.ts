@@ -211,7 +211,7 @@ export interface StorageAppend {
   readonly hardState?: HardState;
   readonly snapshot?: SnapshotMeta;
   readonly entries: readonly Entry[];
-  /** False when only the commit index changed; the write may then wait for the next sync. */
+  /** False when only the commit index changed, and not past a configuration change. The write may then be deferred. */
   readonly mustSync: boolean;
 }
 
