@@ -31,7 +31,6 @@ import { EarlyCampaign } from "./early-campaign.ts";
 import { Proposals } from "./proposals.ts";
 import { Proposer } from "./proposer.ts";
 import { Reads } from "./reads.ts";
-import { Removal } from "./removal.ts";
 import { Snapshotter } from "./snapshotter.ts";
 
 const READ_TIMEOUT_MS = 7000;
@@ -41,9 +40,6 @@ const NO_LEADER_ELECTIONS = 3;
 
 /** Number of election timeouts without a leader after which proposed requests fail with an unknown outcome. */
 const LEADERLESS_ELECTIONS = 2;
-
-/** How long a removed member keeps responding, in election timeouts, unless its peers reject it earlier. */
-const REMOVED_GRACE_ELECTIONS = 5;
 
 /** How long a stopping leader waits for the leadership transfer. */
 const TRANSFER_TIMEOUT_MS = 1000;
@@ -100,7 +96,6 @@ export class Replica implements PeerHandler, RaftNode {
   private readonly snapshotter: Snapshotter;
   private readonly incoming: IncomingSnapshots;
   private readonly earlyCampaign = new EarlyCampaign();
-  private readonly removal: Removal;
   private transport: PeerTransport | undefined;
   private scheduled = false;
   private trimming = false;
@@ -109,12 +104,13 @@ export class Replica implements PeerHandler, RaftNode {
   private leaderLostAt: number;
   private term: number;
   private stopped = false;
+  private isRemoved = false;
   private diskHangs = false;
   private cancelCommitBroadcast: (() => void) | undefined;
 
   constructor(options: ReplicaOptions) {
     this.options = options;
-    const { raft, clock, log, self, metrics, snapshotDir: dir, snapshot: newest } = options;
+    const { raft, clock, log, metrics, snapshotDir: dir, snapshot: newest } = options;
     this.raft = raft;
     this.store = options.store;
     this.hub = options.hub;
@@ -130,10 +126,6 @@ export class Replica implements PeerHandler, RaftNode {
       canReach: this.canReach,
     });
     this.reads = new Reads(raft, clock);
-    this.removal = new Removal(clock, REMOVED_GRACE_ELECTIONS * options.electionMs, () => {
-      log.error("member has been permanently removed from the cluster, stopping", { id: hex(self) });
-      options.onRemoved();
-    });
     this.incoming = new IncomingSnapshots(dir, log);
     this.snapshotter = new Snapshotter({ ...options, dir, newest, schedule });
   }
@@ -156,7 +148,6 @@ export class Replica implements PeerHandler, RaftNode {
   async stop(): Promise<void> {
     this.stopped = true;
     clearInterval(this.timer);
-    this.removal.cancel();
     this.cancelCommitBroadcast?.();
     this.transport?.close();
     await this.snapshotter.stop();
@@ -281,13 +272,15 @@ export class Replica implements PeerHandler, RaftNode {
   }
 
   /**
-   * Handles a peer's report that this member was removed. If the peer is a voter, it no longer needs this member's
-   * vote. Otherwise there may be voters that have not applied the removal and still need it (B24).
+   * Handles a peer's report that this member was removed. Until a voter has applied the removal, the voters may be
+   * unable to elect a leader without this member (B24). So neither a learner's report nor its own log stops it.
    */
   removedBy(peer: NodeId): void {
-    if (this.stopped) return;
-    if (isVoter(this.raft.confState(), peer)) this.removal.stopNow();
-    else this.removal.stopLater();
+    if (this.stopped || this.isRemoved || this.raft.confState().learners.includes(peer)) return;
+    const { log, self, onRemoved } = this.options;
+    this.isRemoved = true;
+    log.error("member has been permanently removed from the cluster, stopping", { id: hex(self) });
+    onRemoved();
   }
 
   private tick(): void {
@@ -407,7 +400,6 @@ export class Replica implements PeerHandler, RaftNode {
   }
 
   private membersChanged(): void {
-    const { self, log } = this.options;
     const ids = this.store.members.list().map(({ id }) => id);
     const inRaft = membersOf(this.raft.confState());
     // The store's member list, unless it is empty, must match the Raft configuration (B20).
@@ -415,9 +407,8 @@ export class Replica implements PeerHandler, RaftNode {
       ids.every((id) => inRaft.includes(id)) && (ids.length === inRaft.length || ids.length === 0),
       "the members in the store differ from those in Raft's configuration",
     );
-    log.info("member list changed", { ids: ids.map(hex).join(" ") });
+    this.options.log.info("member list changed", { ids: ids.map(hex).join(" ") });
     this.transport?.reconfigure();
-    if (this.store.members.isRemoved(self)) this.removal.stopLater();
   }
 
   private trim(): void {
