@@ -1,6 +1,7 @@
 import { ManualClock } from "@trireme/base";
 import { type KeyPair, createCa, issue } from "@trireme/pki";
 import { spawnSync } from "node:child_process";
+import { once } from "node:events";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { createSecureServer } from "node:http2";
 import { type AddressInfo, type Socket, connect, createServer as createTcpServer } from "node:net";
@@ -31,6 +32,9 @@ const PODS = { group: "", version: "v1", resource: "pods", namespaced: true };
 const DEPLOYMENTS = { group: "apps", version: "v1", resource: "deployments", namespaced: true };
 const NODES = { group: "", version: "v1", resource: "nodes", namespaced: false };
 
+/** Host of the servers that stop and start again. On 127.0.0.1, any other socket could take their port meanwhile. */
+const RESERVED_HOST = "127.1.9.1";
+
 const clock = startTickingClock();
 
 // Short timeouts, so that the client detects a blocked server within a second.
@@ -50,7 +54,7 @@ beforeAll(async () => {
   const ca = await createCa("test CA");
   tls = {
     ca: ca.cert,
-    server: await issue({ ca, cn: "api", sans: ["127.0.0.1"], server: true }),
+    server: await issue({ ca, cn: "api", sans: ["127.0.0.1", RESERVED_HOST], server: true }),
     node: await issue({ ca, cn: "system:node:node1", sans: ["127.0.0.1"], server: true }),
     client: await issue({ ca, cn: "tester", client: true }),
   };
@@ -64,7 +68,7 @@ function json(res: ServerResponse, status: number, body: unknown): void {
   res.writeHead(status, { "content-type": "application/json" }).end(JSON.stringify(body));
 }
 
-async function startServer(port = 0, pair = tls.server): Promise<FakeServer> {
+async function startServer(address = "127.0.0.1:0", pair = tls.server): Promise<FakeServer> {
   const seen: string[] = [];
   const options = { ...pair, ca: tls.ca, requestCert: true, rejectUnauthorized: true, allowHTTP1: true };
   const inner = createSecureServer(options).on("request", (req: IncomingMessage, res: ServerResponse) => {
@@ -96,9 +100,10 @@ async function startServer(port = 0, pair = tls.server): Promise<FakeServer> {
       });
     }
   });
-  await new Promise<void>((resolve) => outer.listen(port, "127.0.0.1", resolve));
+  const [host, port] = address.split(":");
+  await once(outer.listen(Number(port), host), "listening");
   const fake: FakeServer = {
-    address: `127.0.0.1:${(outer.address() as AddressInfo).port}`,
+    address: `${host}:${(outer.address() as AddressInfo).port}`,
     handle: (_, res) => json(res, 200, { metadata: { name: fake.address } }),
     seen,
     cut: () => void (isCut = true),
@@ -138,7 +143,7 @@ async function until(condition: () => boolean): Promise<void> {
 
 /** Returns an address that refuses connections. */
 async function refusing(): Promise<string> {
-  const server = await startServer();
+  const server = await startServer(`${RESERVED_HOST}:0`);
   server.stop();
   return server.address;
 }
@@ -330,7 +335,7 @@ describe.each([{}, { http2: true }] as const)("failover with %j", (protocol) => 
     const client = clientOf([first, second.address]);
     await client.resource(PODS, "ns").create({ metadata: { name: "a" } });
     expect([client.currentServer, second.seen.length]).toEqual([second.address, 1]);
-    await startServer(Number(first.split(":")[1]));
+    await startServer(first);
     await until(() => client.currentServer === first);
   });
 
@@ -359,7 +364,7 @@ describe.each([{}, { http2: true }] as const)("failover with %j", (protocol) => 
     const address = await refusing();
     const client = clientOf([address], { timing: { ...TIMING, retryMs: 500 } });
     const write = client.resource(PODS, "ns").create({ metadata: { name: "x" } });
-    const server = await startServer(Number(address.split(":")[1]));
+    const server = await startServer(address);
     expect(await write).toMatchObject({ metadata: { name: address } });
     expect(server.seen).toHaveLength(1);
   });
@@ -476,7 +481,7 @@ describe.each([{}, { http2: true }] as const)("failover with %j", (protocol) => 
   });
 
   it("rejects a node's certificate, even if the API's CA signed it", async () => {
-    const server = await startServer(0, tls.node);
+    const server = await startServer(undefined, tls.node);
     const pods = clientOf([server.address]).resource(PODS, "ns");
     await expect(pods.get("x")).rejects.toThrow('the certificate belongs to "system:node:node1"');
     expect(server.seen).toEqual([]);
