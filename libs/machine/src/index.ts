@@ -33,8 +33,8 @@ export { createCluster, initServer } from "./join/create-cluster.ts";
 export type { Members } from "./join/members.ts";
 export { becomeMember, openMembers } from "./join/membership.ts";
 export { DEFAULT_RANGES, type Machine, PORTS, isNode } from "./machine.ts";
-export { containerdConfig } from "./processes/containerd-config.ts";
 export type { BalancerConfig } from "./processes/balancer-config.ts";
+export { containerdConfig } from "./processes/containerd-config.ts";
 export { restartOutdated, stopProcesses } from "./processes/outdated.ts";
 export { isAlive, processIdOf, readLivePid, readPidFile, writePidFile } from "./processes/process-id.ts";
 export {

@@ -8,8 +8,7 @@ import {
   internalIpv4,
   isNodeReady,
 } from "@trireme/api";
-import type { Clock } from "@trireme/base";
-import { hasCode } from "@trireme/base";
+import { type Clock, hasCode } from "@trireme/base";
 import { canonical } from "./canonical.ts";
 import type { ControllerContext, Outcome } from "./context.ts";
 import { Expectations, STALE_CACHE_REQUEUE_MS } from "./expectations.ts";
