@@ -54,4 +54,4 @@ it("loads a worker thread with the default flags, and restores the start-up flag
   expect(first.startup).not.toBe(first.initial);
   expect(first).toMatchObject({ worker: first.initial, last: first.initial });
   expect(JSON.parse(await run())).toEqual({ ...first, last: first.startup });
-}, 30_000);
+});

@@ -15,15 +15,10 @@ async function removeLeader() {
   const initialCluster = new Map(configs.map((each) => [each.name, `${each.address}:${each.peerPort}`]));
   for (const config of configs) await harness.start({ ...config, initialCluster });
   const leaderOf = () => [...harness.apps].find(([, { replica }]) => replica.status().role === "leader");
-  await expect
-    .poll(() =>
-      leaderOf()?.[1]
-        .replica.store.members.list()
-        .filter(({ name }) => name !== ""),
-    )
-    .toHaveLength(2);
+  const members = () => leaderOf()?.[1].replica.store.members.list() ?? [];
+  await expect.poll(() => members().filter(({ name }) => name !== "")).toHaveLength(2);
   const [removed, { replica }] = leaderOf()!;
-  const { id } = replica.store.members.list().find(({ name }) => name === removed)!;
+  const { id } = members().find(({ name }) => name === removed)!;
   // Bypass the membership request, which transfers the leadership first.
   await expect
     .poll(() => replica.changeMembers({ op: "remove", id }, { $case: "memberRemove", value: { id } }))

@@ -272,8 +272,8 @@ export class Replica implements PeerHandler, RaftNode {
   }
 
   /**
-   * Handles a peer's report that this member was removed. Until a voter has applied the removal, the voters may be
-   * unable to elect a leader without this member (B24). So neither a learner's report nor its own log stops it.
+   * Handles a peer's report that this member was removed. Reports from learners are ignored: until a voter has applied
+   * the removal, the voters may be unable to elect a leader without this member (B24).
    */
   removedBy(peer: NodeId): void {
     if (this.stopped || this.isRemoved || this.raft.confState().learners.includes(peer)) return;
