@@ -45,6 +45,9 @@ const slow = {
   globalSetup: ["test/cpu-share.ts"],
 };
 
+/** The first hook downloads Debian, and a virtual machine is emulated. */
+const machines = { testTimeout: 900_000, hookTimeout: 1_800_000 };
+
 export default defineConfig({
   test: {
     sequence: { sequencer: ByName },
@@ -66,6 +69,7 @@ export default defineConfig({
       { test: { name: "tidy", include: ["test/tidy/**/*.test.ts"], ...common } },
       { test: { name: "integration", include: ["test/integration/**/*.test.ts"], ...slow } },
       { test: { name: "chaos", include: ["test/chaos/**/*.test.ts"], ...slow } },
+      { test: { name: "machines", include: ["test/machines/**/*.test.ts"], ...slow, ...machines } },
       { test: { name: "e2e", include: ["test/e2e/**/*.test.ts"], ...slow } },
     ],
   },

@@ -1,0 +1,29 @@
+import { readdirSync } from "node:fs";
+import { join } from "node:path";
+import { ROOT } from "../e2e/cluster.ts";
+import { must } from "../e2e/process.ts";
+import type { TestMachine } from "./lab.ts";
+
+const RELEASE_MS = 600_000;
+let built: Promise<string> | undefined;
+
+/** Builds the release of this checkout for this machine's architecture, once. Returns its folder. */
+export function releaseDir(): Promise<string> {
+  built ??= (async () => {
+    const dir = join(ROOT, ".build/test-release");
+    const arch = process.arch === "x64" ? "amd64" : process.arch;
+    await must(join(ROOT, "tri"), ["dev", "release", "--arch", arch, "--out", dir], { timeoutMs: RELEASE_MS });
+    return dir;
+  })();
+  return built;
+}
+
+/** Installs the release's Debian package and its dependencies with apt. */
+export async function install(machine: TestMachine): Promise<void> {
+  const dir = await releaseDir();
+  const file = readdirSync(dir).find((name) => name.endsWith(".deb"));
+  await machine.put(join(dir, file!), "/var/tmp/trireme.deb");
+  await machine.ok("apt-get update && DEBIAN_FRONTEND=noninteractive apt-get install -y /var/tmp/trireme.deb", {
+    timeoutMs: RELEASE_MS,
+  });
+}
