@@ -13,7 +13,6 @@ import {
   type ClusterStatus,
   KUBECTL_ENV,
   KUBECTL_VERSIONS,
-  type KubectlVersion,
   ensureCluster,
   kubectlPath,
   tryKubectl,
@@ -23,13 +22,6 @@ import { type Session, runTranscript } from "./transcript.ts";
 const FOLDER = join(import.meta.dirname, "transcripts");
 const transcripts = readdirSync(FOLDER).filter((file) => file.endsWith(".txt"));
 const WORK = `/tmp/trireme-${CLUSTER}-verbs`;
-
-/** The subset of transcripts that the older kubectl replays in a full `tri test` run. */
-const SHARE = new Set(["apply.txt", "delete.txt", "get.txt", "rollout.txt"]);
-
-/** Returns the releases that run a transcript. */
-const releasesOf = (file: string): readonly KubectlVersion[] =>
-  process.env["TRIREME_TEST_SHARE"] === undefined || SHARE.has(file) ? KUBECTL_VERSIONS : KUBECTL_VERSIONS.slice(0, 1);
 
 /** A hundred parallel commands take half a minute on two idle cores, and minutes on busy ones. */
 const TRANSCRIPT_TIMEOUT_MS = 300_000;
@@ -86,7 +78,7 @@ describe("kubectl", () => {
   });
 
   it.concurrent.for(transcripts)("%s", { timeout: TRANSCRIPT_TIMEOUT_MS }, async (file) => {
-    const sessions = await Promise.all(releasesOf(file).map((_, i) => sessionOf(cluster, file, i)));
+    const sessions = await Promise.all(KUBECTL_VERSIONS.map((_, i) => sessionOf(cluster, file, i)));
     for (const { release, expected, actual, firstDifference } of await runTranscript(join(FOLDER, file), sessions)) {
       if (process.env["UPDATE"] !== "1") expect(actual, `kubectl ${release}: ${firstDifference}`).toBe(expected);
     }

@@ -3,6 +3,7 @@ import { Command } from "commander";
 import { repoRoot } from "../machine/programs.ts";
 import { type SuiteResult, summary } from "../testing/results.ts";
 import { SUITES, benchmarks, runBenchmark, runSuites, startDownloads, suiteOf } from "../testing/suites.ts";
+import { selectSuites } from "../testing/tiers.ts";
 import { profileCommand } from "./profile.ts";
 
 /** Returns the commands for Trireme developers: `test`, `bench` and `dev`. */
@@ -13,23 +14,16 @@ export function developCommands(): Command[] {
 function testCommand(): Command {
   const names = SUITES.map((suite) => `  ${suite.name.padEnd(12)} ${suite.help}`).join("\n");
   return new Command("test")
-    .description("run all CI test suites, or one suite")
-    .argument("[suite]", "suite to run (default: all)")
+    .description("run the tests of CI (about 12 minutes), all tests, or one suite")
+    .argument("[suite]", 'a suite, or "full" for all tests')
     .argument("[args...]", "arguments for the suite, e.g. a file name")
     .allowUnknownOption()
     .addHelpText("after", `\nSuites:\n${names}`)
     .action(async (suite: string | undefined, extra: string[]) => {
       const root = repoRoot();
-      if (suite === undefined) {
-        startDownloads(root);
-        // Select the short variant of suites that have one.
-        process.env["TRIREME_TEST_SHARE"] = "ci";
-      }
-      const only = suite === undefined ? undefined : { ...suiteOf(suite), ci: extra };
-      const results = await runSuites(
-        root,
-        only === undefined ? SUITES.filter(({ isManual }) => isManual !== true) : [only],
-      );
+      const selected = selectSuites(suite, extra);
+      if (selected.length > 1) startDownloads(root, selected);
+      const results = await runSuites(root, selected);
       process.stdout.write(`\n${summary(results)}`);
       if (results.some((result) => result.failed > 0)) process.exitCode = 1;
     });

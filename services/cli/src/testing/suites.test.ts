@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { type Show, type Suite, runSuites } from "./suites.ts";
+import { type Selected, type Show, runSuites } from "./suites.ts";
 
 const resultOf = (suite: string) => ({ suite, passed: 1, failed: 0, skipped: 0, seconds: 0, failures: [] });
 
@@ -7,10 +7,11 @@ it("runs a suite together with another, and prints its output in its own turn", 
   const events: string[] = [];
   let release = (): void => {};
   const held = new Promise<void>((resolve) => (release = resolve));
-  const suites: Suite[] = [
-    { name: "first", help: "-", run: async () => (events.push("first"), resultOf("first")) },
+  const suites: Selected[] = [
+    { name: "first", help: "-", args: [], run: async () => (events.push("first"), resultOf("first")) },
     {
       name: "second",
+      args: [],
       help: "-",
       run: async () => {
         events.push("second");
@@ -22,7 +23,7 @@ it("runs a suite together with another, and prints its output in its own turn", 
       name: "beside",
       help: "-",
       beside: "second",
-      ci: ["--ci"],
+      args: ["--ci"],
       run: async (_root, extra, show: Show = () => undefined) => {
         events.push(`beside ${extra.join(" ")}`);
         show("early output\n");
@@ -39,9 +40,9 @@ it("runs a suite together with another, and prints its output in its own turn", 
 });
 
 it("reports the failure of such a suite in its own turn", async () => {
-  const suites: Suite[] = [
-    { name: "one", help: "-", run: async () => resultOf("one") },
-    { name: "two", help: "-", beside: "one", run: () => Promise.reject(new Error("no bash")) },
+  const suites: Selected[] = [
+    { name: "one", help: "-", args: [], run: async () => resultOf("one") },
+    { name: "two", help: "-", args: [], beside: "one", run: () => Promise.reject(new Error("no bash")) },
   ];
   await expect(runSuites("/", suites, () => undefined)).rejects.toThrow("no bash");
 });

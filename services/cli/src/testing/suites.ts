@@ -10,16 +10,17 @@ import { type SuiteResult, type VitestReport, countLines, countReport } from "./
 export interface Suite {
   readonly name: string;
   readonly help: string;
-  /** Whether the suite is left out of a full run. */
-  readonly isManual?: boolean;
-  /** Arguments passed to this suite in a full run. */
-  readonly ci?: readonly string[];
   /**
-   * Name of an earlier suite to run concurrently with in a full run. For suites that are network-bound or pure
+   * Name of an earlier suite to run concurrently with, if both are selected. For suites that are network-bound or pure
    * computation. Output is still printed in suite order.
    */
   readonly beside?: string;
   run(root: string, extra: readonly string[], show?: Show): Promise<SuiteResult>;
+}
+
+/** A suite with its arguments. */
+export interface Selected extends Suite {
+  readonly args: readonly string[];
 }
 
 /** Receives a suite's output. */
@@ -62,28 +63,25 @@ export const SUITES: readonly Suite[] = [
   },
   vitestSuite("e2e", "a local cluster with real clients"),
   chaosSuite(),
+  vitestSuite("machines", "the release on Debian 13 with systemd, in containers and a virtual machine"),
   {
     name: "soak",
-    help: "writes, rollouts and faults for an hour, to find leaks; not in CI: --minutes N, --seed N",
-    isManual: true,
+    help: "writes, rollouts and faults for an hour, to find leaks; in no tier: --minutes N, --seed N",
     run: (root, extra) => runScript("soak", [process.execPath, "test/soak/main.ts"], root, extra),
   },
   {
     name: "faults",
     help: "the store's processes under faults F1-F26: [F1 F7 ...] [--rounds N]",
-    ci: ["--ci"],
     run: (root, extra) => runScript("faults", [process.execPath, "test/chaos/store/main.ts"], root, extra),
   },
-  simulationSuite("sim", "the store", "test/sim/main.ts", ["--ci"]),
-  // One worker, since each process spends seconds on loading and compiling.
-  simulationSuite("sim-control", "the control plane", "test/sim/control/main.ts", ["--ci", "--jobs=1"]),
+  simulationSuite("sim", "the store", "test/sim/main.ts"),
+  simulationSuite("sim-control", "the control plane", "test/sim/control/main.ts"),
 ];
 
-function simulationSuite(name: string, subject: string, main: string, ci: readonly string[]): Suite {
+function simulationSuite(name: string, subject: string, main: string): Suite {
   return {
     name,
     help: `${subject} under faults in virtual time: --seed N, --seeds N, --bugs`,
-    ci,
     beside: "integration",
     // Runs at idle priority: a busy machine does not affect virtual time.
     run: (root, extra, show) =>
@@ -96,28 +94,28 @@ export function suiteOf(name: string): Suite {
   const found = SUITES.find((suite) => suite.name === name);
   if (found !== undefined) return found;
   const names = SUITES.map((suite) => suite.name).join(", ");
-  throw new TriremeError("NotFound", `no suite "${name}"; suites: ${names}`);
+  throw new TriremeError("NotFound", `no suite "${name}"; use "full" or one of: ${names}`);
 }
 
 /** Runs suites in order, starting each `beside` suite concurrently with the suite it names. Output stays in order. */
 export async function runSuites(
   root: string,
-  suites: readonly Suite[],
+  suites: readonly Selected[],
   show: Show = onTerminal,
 ): Promise<SuiteResult[]> {
   const started = new Map<string, { readonly result: Promise<SuiteResult>; readonly output: (string | Buffer)[] }>();
   const results: SuiteResult[] = [];
-  for (const { name, help, ci = [], run } of suites) {
+  for (const { name, help, args, run } of suites) {
     for (const other of suites.filter(({ beside }) => beside === name)) {
       const output: (string | Buffer)[] = [];
-      const result = other.run(root, other.ci ?? [], (text) => void output.push(text));
+      const result = other.run(root, other.args, (text) => void output.push(text));
       // Errors are thrown later, in suite order.
       result.catch(() => undefined);
       started.set(other.name, { result, output });
     }
     show(`\n== ${name}: ${help}\n`);
     const early = started.get(name);
-    const result = await (early?.result ?? run(root, ci));
+    const result = await (early?.result ?? run(root, args));
     for (const text of early?.output ?? []) show(text);
     results.push(result);
   }
@@ -189,17 +187,20 @@ async function runScript(
   return countLines(name, output, code, secondsSince(start));
 }
 
-/**
- * Starts downloads that later suites need: the root file system of `fresh`, the images of the blog example, and the
- * machines of `chaos`. Failures are ignored, since the suites repeat the download.
- */
-export function startDownloads(root: string): void {
-  const hosts = [process.execPath, "deploy/images/build-hosts.ts"];
-  for (const command of [["bash", "test/fresh/bare-root.sh"], builderOf(join(root, "deploy/examples/blog")), hosts]) {
+/** Starts the downloads that these suites need. Failures are ignored, since the suites repeat the download. */
+export function startDownloads(root: string, suites: readonly Selected[]): void {
+  for (const command of suites.flatMap((suite) => downloadsOf(root, suite))) {
     const child = spawn("nice", command, { cwd: root, stdio: "ignore" });
     child.on("error", () => undefined);
     child.unref();
   }
+}
+
+function downloadsOf(root: string, { name, args }: Selected): (readonly string[])[] {
+  if (name === "fresh") return [["bash", "test/fresh/bare-root.sh"]];
+  if (name === "machines") return [["bash", "test/machines/debian-root.sh"]];
+  if (name === "chaos") return [[process.execPath, "deploy/images/build-hosts.ts"]];
+  return name === "e2e" && args.length === 0 ? [builderOf(join(root, "deploy/examples/blog"))] : [];
 }
 
 /** Runs a command, prints its output as it arrives, and returns its stdout. */

@@ -1,0 +1,48 @@
+import { TriremeError } from "@trireme/base";
+import { type Selected, suiteOf } from "./suites.ts";
+
+/** The suites of a tier in their order, each with its arguments. */
+type Tier = Readonly<Record<string, readonly string[]>>;
+
+/** The simulations' fixed seeds. The control plane's has one worker, since each spends seconds on compiling. */
+const SIMULATIONS: Tier = { sim: ["--ci"], "sim-control": ["--ci", "--jobs=1"] };
+
+/**
+ * `tri test`, which CI runs: every test that needs no real process, and each real path once. It should take about 12
+ * minutes on two cores, so a new file of `integration`, `e2e` or `machines` belongs to the full tier only.
+ */
+export const SHORT: Tier = {
+  check: [],
+  unit: [],
+  tidy: [],
+  integration: ["control-plane", "proxy", "store-etcdctl"].map((name) => `test/integration/${name}.test.ts`),
+  e2e: ["03-up", "10-kubectl", "15-grpc", "20-workload", "30-raft", "75-prometheus", "99-purge"].map(
+    (name) => `test/e2e/${name}.test.ts`,
+  ),
+  chaos: [],
+  ...SIMULATIONS,
+};
+
+/** `tri test full`: every test. Only `soak`, which runs for as long as it is asked to, is in no tier. */
+export const FULL: Tier = {
+  check: [],
+  unit: [],
+  tidy: [],
+  bounds: [],
+  integration: [],
+  fresh: [],
+  e2e: [],
+  chaos: [],
+  machines: [],
+  faults: ["--ci"],
+  ...SIMULATIONS,
+};
+
+/** Returns the suites that `tri test [NAME] [ARGS...]` runs. Throws NotFound for an unknown name. */
+export function selectSuites(name: string | undefined, args: readonly string[]): Selected[] {
+  if (name === "full" && args.length > 0) {
+    throw new TriremeError("BadRequest", `"full" takes no arguments; name a suite before "${args.join(" ")}"`);
+  }
+  const tier = name === undefined ? SHORT : name === "full" ? FULL : { [name]: args };
+  return Object.entries(tier).map(([suite, own]) => ({ ...suiteOf(suite), args: own }));
+}
