@@ -1,6 +1,7 @@
+import { setImmediate } from "node:timers/promises";
 import { ManualClock } from "@trireme/base";
 import { CONFIGMAPS, type KubeObject, PODS, type Resource, statusOf } from "@trireme/api";
-import { createMemoryStore } from "@trireme/store-client";
+import { type KeyValue, createMemoryStore } from "@trireme/store-client";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { ADMIN, type Fixture, podNamed, startPipeline } from "../fixture.ts";
 import type { ListOptions, WatchOptions } from "../request/request.ts";
@@ -174,17 +175,59 @@ describe("a watch", () => {
     await manual.stop();
   });
 
+  const stored = async (name: string): Promise<KeyValue> =>
+    (await fixture.store.range({ key: `/registry/core/pods/default/${name}` })).kvs[0]!;
+
+  /** Applies the next revision directly to the cache, synchronously. */
+  const apply = (kvs: readonly KeyValue[]): void => {
+    const { cache } = fixture;
+    const modRevision = cache.revision + 1;
+    const events = kvs.map((kv) => ({ type: "put", kv: { ...kv, modRevision } }));
+    (cache as unknown as { apply(events: unknown[], revision: number): void }).apply(events, modRevision);
+  };
+
   /** Changes one pod `count` times directly in the cache. */
   const change = async (count: number, value?: Uint8Array): Promise<void> => {
-    const { cache, store } = fixture;
-    const apply = (cache as unknown as { apply(events: unknown[], revision: number): void }).apply.bind(cache);
-    const [kv] = (await store.range({ key: "/registry/core/pods/default/p" })).kvs;
-    const from = cache.revision;
-    for (let i = 1; i <= count; i++) {
-      const modRevision = from + i;
-      apply([{ type: "put", kv: { ...kv!, value: value ?? kv!.value, modRevision } }], modRevision);
-    }
+    const kv = await stored("p");
+    for (let i = 0; i < count; i++) apply([{ ...kv, value: value ?? kv.value }]);
   };
+
+  it("returns an event that arrives at any step of a call to next", async () => {
+    const { resourceVersion } = (await fixture.create(podNamed("p"))).metadata;
+    const [session, kv] = [await watch({ resourceVersion }), await stored("p")];
+    for (let steps = 0; steps < 10; steps++) {
+      const next = session.next().then((items) => summary(items ?? []));
+      for (let i = 0; i < steps; i++) await Promise.resolve();
+      apply([kv]);
+      expect(await Promise.race([next, setImmediate("blocked")]), `after ${steps} microtasks`).toEqual(["MODIFIED p"]);
+    }
+  });
+
+  it("sends no bookmark after its end, which would skip later events", async () => {
+    const clock = new ManualClock();
+    const manual = await startPipeline(createMemoryStore(), clock);
+    const session = await watch({ allowBookmarks: true }, manual);
+    clock.advance(5000);
+    session.close();
+    await manual.create(podNamed("a"));
+    expect(await session.next()).toBeUndefined();
+    await manual.stop();
+  });
+
+  it.each([
+    [["a"], ["MODIFIED c"]],
+    [
+      ["a", "b"],
+      ["MODIFIED a", "MODIFIED b", "MODIFIED c"],
+    ],
+  ])("resumes at a server that has not reached the revision that changed %j", async (changed, expected) => {
+    for (const name of ["a", "b", "c"]) await fixture.create(podNamed(name));
+    const session = await watch({ resourceVersion: String(fixture.cache.revision + 1) });
+    apply(await Promise.all(changed.map((name) => stored(name))));
+    apply([await stored("c")]);
+    session.close();
+    expect(summary(await take(session, 4))).toEqual(expected);
+  });
 
   it("ends if its reader falls behind the shared history", async () => {
     const session = await watch({});

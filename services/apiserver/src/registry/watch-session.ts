@@ -46,6 +46,8 @@ export class WatchSession {
   private marksInitialEnd = false;
   /** The cursor: all matching events up to this revision have been consumed. */
   private after = 0;
+  /** The revision that the client resumed from, or 0. */
+  private resumedAt = 0;
   /** Whether the history may have matching events after {@link after}. */
   private hasEvents = false;
   private isBookmarkDue = false;
@@ -95,15 +97,15 @@ export class WatchSession {
   /** Waits for the next items. Returns undefined at the end of the watch. */
   async next(): Promise<readonly WatchItem[] | undefined> {
     for (;;) {
+      // Created before the state is read, so that every later change resolves it, whatever is awaited in between.
+      const changed = new Promise<void>((resolve) => (this.wake = resolve));
       const items = this.take();
-      if (this.scope.prepare !== undefined && items !== undefined) {
-        await this.scope.prepare(items.flatMap((item) => ("state" in item ? [item.state] : [])));
+      if (items.length > 0) {
+        await this.scope.prepare?.(items.flatMap((item) => ("state" in item ? [item.state] : [])));
+        return items;
       }
-      if (items === undefined || items.length > 0) return items;
       if (this.ended) return undefined;
-      await new Promise<void>((resolve) => {
-        this.wake = resolve;
-      });
+      await changed;
     }
   }
 
@@ -126,9 +128,9 @@ export class WatchSession {
   private resume(revision: number): void {
     const history = this.cache.of(this.scope.resource);
     if (revision < history.floor) throw expired(`too old resource version: ${revision} (${history.floor})`);
-    // A revision may contain several events, and the client may have missed some, so resend all of them.
-    const [first, second] = history.eventsAfter(revision - 1, 0);
-    this.after = first?.revision === revision && second !== undefined ? revision - 1 : revision;
+    // Start before the revision, which the cache may not have reached yet; see `unsent`.
+    this.after = Math.max(revision - 1, history.floor);
+    this.resumedAt = revision;
     this.hasEvents = true;
   }
 
@@ -142,8 +144,8 @@ export class WatchSession {
     this.marksInitialEnd = sendInitialEvents === true;
   }
 
-  /** Returns the next items in order, or undefined if the history no longer has them. */
-  private take(): WatchItem[] | undefined {
+  /** Returns the next items in order. Ends the watch if the history no longer has them. */
+  private take(): WatchItem[] {
     if (this.initial.length > 0) {
       const states = this.initial.splice(-INITIAL_BATCH).toReversed();
       return states.map((state) => ({ type: "ADDED", state: this.shown(state) }));
@@ -162,19 +164,28 @@ export class WatchSession {
       const history = this.cache.of(this.scope.resource);
       if (this.after < history.floor) {
         this.close();
-        return undefined;
+        return [];
       }
       const events = history.eventsAfter(this.after, BATCH_BYTES);
       this.after = events.at(-1)?.revision ?? this.after;
       this.hasEvents = events.length > 0;
-      const items = events.flatMap((event) => this.itemOf(event) ?? []);
+      const items = this.unsent(events).flatMap((event) => this.itemOf(event) ?? []);
       if (items.length > 0) return items;
     }
-    if (!this.isBookmarkDue || !this.cache.synced) return [];
+    if (!this.isBookmarkDue || this.ended || !this.cache.synced) return [];
     this.isBookmarkDue = false;
     // Invariant: all events up to the cache's revision were consumed, so a bookmark skips none.
     this.after = Math.max(this.after, this.cache.revision);
-    return [{ type: "BOOKMARK", revision: this.after, endsInitial: false }];
+    return [{ type: "BOOKMARK", revision: Math.max(this.after, this.resumedAt), endsInitial: false }];
+  }
+
+  /**
+   * Drops the event that the client resumed from. If its revision has several events, the client may have missed some,
+   * so all are kept.
+   */
+  private unsent(events: readonly StoredEvent[]): readonly StoredEvent[] {
+    const [first, second] = events;
+    return first?.revision === this.resumedAt && second?.revision !== this.resumedAt ? events.slice(1) : events;
   }
 
   /**
