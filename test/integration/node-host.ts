@@ -4,6 +4,7 @@ import type { ChildProcess } from "node:child_process";
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { createHash } from "node:crypto";
 import { join } from "node:path";
+import { findCniFolder } from "@trireme/machine";
 
 const sh = (command: string, ...args: string[]): string =>
   execFileSync(command, args, { encoding: "utf8", stdio: ["ignore", "pipe", "pipe"] });
@@ -141,7 +142,7 @@ state = "${dir}/state"
   netns_mounts_under_state_dir = true
   stream_server_address = "127.0.0.1"
   [plugins."io.containerd.grpc.v1.cri".cni]
-    bin_dir = "/usr/lib/cni"
+    bin_dir = "${findCniFolder()}"
     conf_dir = "${dir}/cni"
   [plugins."io.containerd.grpc.v1.cri".registry]
     config_path = "${dir}/containerd/certs.d"

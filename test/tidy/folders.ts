@@ -13,7 +13,7 @@ const FOLDER_LAYERS: Readonly<Record<string, readonly (readonly string[])[]>> = 
     ["files.ts"],
     ["processes"],
     ["host-file.ts"],
-    ["machine.ts", "cgroups.ts"],
+    ["machine.ts", "cgroups.ts", "required-programs.ts"],
   ],
   // `tri server` and `tri agent` (machine) work without the local cluster (local).
   "services/cli": [

@@ -3,7 +3,7 @@ import { TriremeError } from "@trireme/base";
 import { type ServerAddress, createSigningKey, mkdirPrivate, writePrivateFile } from "@trireme/pki";
 import type { HostFile } from "./host-file.ts";
 import { type Machine, isNode } from "./machine.ts";
-import { containerdConfig } from "./processes/containerd-config.ts";
+import { containerdConfig, findRuntime } from "./processes/containerd-config.ts";
 import { type Programs, childrenBeforeJoin, childrenOf, serversFileOf } from "./processes/processes.ts";
 import type { SupervisorSpec } from "./processes/supervisor-spec.ts";
 
@@ -45,7 +45,7 @@ export function writeRunFiles(host: Machine, file: HostFile | undefined, program
   for (const dir of ["run", "log"]) mkdirPrivate(`${host.dir}/${dir}`);
   if (isNode(host)) {
     for (const dir of ["containerd/certs.d", "cni"]) mkdirSync(`${host.dir}/${dir}`, { recursive: true });
-    writeIfChanged(`${host.dir}/containerd/config.toml`, containerdConfig(host));
+    writeIfChanged(`${host.dir}/containerd/config.toml`, containerdConfig(host, findRuntime()));
   }
   const children = file === undefined ? childrenBeforeJoin(host) : childrenOf(file, host, programs);
   const spec: SupervisorSpec = { name: host.name, children };

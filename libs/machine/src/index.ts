@@ -34,7 +34,7 @@ export type { Members } from "./join/members.ts";
 export { becomeMember, openMembers } from "./join/membership.ts";
 export { DEFAULT_RANGES, type Machine, PORTS, isNode } from "./machine.ts";
 export type { BalancerConfig } from "./processes/balancer-config.ts";
-export { containerdConfig } from "./processes/containerd-config.ts";
+export { containerdConfig, findRuntime } from "./processes/containerd-config.ts";
 export { restartOutdated, stopProcesses } from "./processes/outdated.ts";
 export { isAlive, processIdOf, readLivePid, readPidFile, writePidFile } from "./processes/process-id.ts";
 export {
@@ -49,5 +49,15 @@ export {
 } from "./processes/processes.ts";
 export { removedReason } from "./processes/removed.ts";
 export type { ChildSpec, ProcessId, SupervisorSpec } from "./processes/supervisor-spec.ts";
+export {
+  type InstalledProgram,
+  type Version,
+  findCniFolder,
+  findProgram,
+  inspectPrograms,
+  isOlder,
+  searchPath,
+  versionOf,
+} from "./required-programs.ts";
 export { Repository, type Snapshot } from "./restic.ts";
 export { waitReady } from "./readiness.ts";

@@ -1,8 +1,12 @@
+import { searchPath } from "@trireme/machine";
 import { CommanderError } from "commander";
 import { canonicalArguments, commandPath } from "./commands/conventions.ts";
 import { FAMILIES, createProgram } from "./commands/program.ts";
 import { EXIT } from "./errors/exit-codes.ts";
 import { reportFailure } from "./errors/report.ts";
+
+// All processes of a machine inherit this PATH.
+if (process.platform === "linux") process.env.PATH = searchPath();
 
 let running = "tri";
 process.on("uncaughtException", (error) => process.exit(reportFailure(error, running)));

@@ -1,19 +1,39 @@
+import { TriremeError } from "@trireme/base";
 import type { Machine } from "../machine.ts";
+import { REQUIRED_PROGRAMS, type Version, findCniFolder, inspectProgram, isOlder } from "../required-programs.ts";
 import { criSocketOf } from "./processes.ts";
 
 /** The pod sandbox image, built by deploy/images. */
 export const PAUSE_IMAGE = "trireme.local/pause:1";
 
+/** The installed container runtime. */
+export interface Runtime {
+  /** The version of containerd. */
+  readonly version: Version;
+  readonly cniFolder: string;
+}
+
+/** Returns the runtime of this machine. Throws NotFound if it is missing or unusable. */
+export function findRuntime(): Runtime {
+  const { found, problem } = inspectProgram(REQUIRED_PROGRAMS.find(({ name }) => name === "containerd")!);
+  const cniFolder = findCniFolder();
+  if (found !== undefined && problem === undefined && cniFolder !== undefined) return { version: found, cniFolder };
+  const cause = cniFolder === undefined ? "CNI plugins: not found" : `containerd: ${problem ?? "unknown version"}`;
+  throw new TriremeError("NotFound", `${cause}; run tri doctor`);
+}
+
 /**
- * Renders a node's containerd configuration. Root, state, socket and CNI paths are per node, because several nodes may
- * share a machine. `restrict_oom_score_adj` removes the need for CAP_SYS_RESOURCE. Network namespaces are mounted under
- * the state directory to keep nodes separate.
+ * Renders a node's containerd configuration: version 2 for containerd 1.x, version 3 for later ones. All paths are per
+ * node, because the machine may run other nodes and Docker. For the same reason it imports no files and disables NRI,
+ * whose socket is machine-wide.
  */
-export function containerdConfig(host: Machine): string {
+export function containerdConfig(host: Machine, runtime: Runtime): string {
   const dir = `${host.dir}/containerd`;
-  return `version = 2
+  const isLegacy = isOlder(runtime.version, [2, 0]);
+  return `version = ${isLegacy ? 2 : 3}
 root = "${dir}/root"
 state = "${dir}/state"
+imports = []
 
 [grpc]
   address = "${criSocketOf(host)}"
@@ -24,20 +44,54 @@ state = "${dir}/state"
 [plugins."io.containerd.internal.v1.opt"]
   path = "${dir}/opt"
 
-[plugins."io.containerd.grpc.v1.cri"]
+[plugins."io.containerd.nri.v1.nri"]
+  disable = true
+
+${isLegacy ? criVersion2(host, runtime) : criVersion3(host, runtime)}`;
+}
+
+function criVersion2(host: Machine, { cniFolder }: Runtime): string {
+  const cri = 'plugins."io.containerd.grpc.v1.cri"';
+  return `[${cri}]
   sandbox_image = "${PAUSE_IMAGE}"
-  restrict_oom_score_adj = true
-  netns_mounts_under_state_dir = true
   stream_server_address = "127.0.0.1"
-  [plugins."io.containerd.grpc.v1.cri".containerd.runtimes.runc]
-    runtime_type = "io.containerd.runc.v2"
-    [plugins."io.containerd.grpc.v1.cri".containerd.runtimes.runc.options]
-      # runc's own state, by default in /run/containerd, which this node does not own.
-      Root = "${dir}/state/runc"
-  [plugins."io.containerd.grpc.v1.cri".cni]
-    bin_dir = "/usr/lib/cni"
-    conf_dir = "${host.dir}/cni"
-  [plugins."io.containerd.grpc.v1.cri".registry]
-    config_path = "${dir}/certs.d"
+${runtimeSettings(host, cri, `bin_dir = "${cniFolder}"`)}
+  [${cri}.registry]
+    config_path = "${host.dir}/containerd/certs.d"
 `;
+}
+
+/**
+ * containerd 2.1 deprecates `bin_dir`, and pulls with its transfer service by default. The local pull is that of all
+ * earlier versions.
+ */
+function criVersion3(host: Machine, { version, cniFolder }: Runtime): string {
+  const [images, runtime] = ['plugins."io.containerd.cri.v1.images"', 'plugins."io.containerd.cri.v1.runtime"'];
+  const isFirst = isOlder(version, [2, 1]);
+  return `[${images}]${isFirst ? "" : "\n  use_local_image_pull = true"}
+  [${images}.pinned_images]
+    sandbox = "${PAUSE_IMAGE}"
+  [${images}.registry]
+    config_path = "${host.dir}/containerd/certs.d"
+
+[${runtime}]
+${runtimeSettings(host, runtime, isFirst ? `bin_dir = "${cniFolder}"` : `bin_dirs = ["${cniFolder}"]`)}
+`;
+}
+
+/**
+ * Renders the settings of a table that both versions share. `restrict_oom_score_adj` removes the need for
+ * CAP_SYS_RESOURCE. Network namespaces are mounted under the state directory to keep nodes separate.
+ */
+function runtimeSettings({ dir }: Machine, table: string, cniPlugins: string): string {
+  return `  restrict_oom_score_adj = true
+  netns_mounts_under_state_dir = true
+  [${table}.containerd.runtimes.runc]
+    runtime_type = "io.containerd.runc.v2"
+    [${table}.containerd.runtimes.runc.options]
+      # runc's own state, by default in /run/containerd, which this node does not own.
+      Root = "${dir}/containerd/state/runc"
+  [${table}.cni]
+    ${cniPlugins}
+    conf_dir = "${dir}/cni"`;
 }

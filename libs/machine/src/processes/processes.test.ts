@@ -36,9 +36,19 @@ describe("processes", () => {
     expect(endpointsFor(servers, node2, 1)).toMatch(/^172\.30\.7\.12:1,/);
   });
 
-  it("gives each node's containerd its own paths", () => {
+  it.each([
+    [1, 6, "version = 2", 'bin_dir = "/cni"'],
+    [2, 0, "version = 3", 'bin_dir = "/cni"'],
+    [2, 2, "version = 3", 'bin_dirs = ["/cni"]'],
+  ])("configures containerd %d.%d", (major, minor, ...expected) => {
+    const lines = containerdConfig(node1, { version: [major, minor], cniFolder: "/cni" }).split(/\n */);
+    expect(lines).toEqual(expect.arrayContaining([...expected, "imports = []", "disable = true"]));
+  });
+
+  it.each([1, 2])("gives each node's containerd %d.x its own paths", (major) => {
+    const runtime = { version: [major, 7], cniFolder: "/cni" } as const;
     const paths = (machine: Machine): string[] =>
-      [...containerdConfig(machine).matchAll(/"(\/var\/[^"]+)"/g)].map((match) => match[1] ?? "");
+      [...containerdConfig(machine, runtime).matchAll(/"(\/var\/[^"]+)"/g)].map((match) => match[1] ?? "");
     expect(paths(node1).length).toBeGreaterThan(6);
     expect(paths(node1).filter((path) => paths(node2).includes(path))).toEqual([]);
   });

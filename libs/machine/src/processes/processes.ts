@@ -138,7 +138,7 @@ export function shutdownFileOf(host: Pick<Machine, "dir">): string {
   return `${host.dir}/run/shutdown`;
 }
 
-export function criSocketOf(host: Machine): string {
+export function criSocketOf(host: Pick<Machine, "dir">): string {
   return `${host.dir}/containerd/containerd.sock`;
 }
 

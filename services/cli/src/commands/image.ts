@@ -2,19 +2,20 @@ import { existsSync } from "node:fs";
 import { resolve } from "node:path";
 import { isImageName } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
+import { type Machine, isNode, readHostFile } from "@trireme/machine";
 import { Command } from "commander";
-import { pushArchive } from "../images/push-archive.ts";
+import { requireRootFor } from "../doctor/root.ts";
+import { namesInArchive, pushArchive } from "../images/push-archive.ts";
 import { type PushOptions, type PushResult, megabytes, readNodes } from "../images/push.ts";
 import { listPushedImages, removePushedImage } from "../images/pushed-list.ts";
 import { type Source, withSource } from "../images/sources.ts";
 import { buildImages, imageFolders } from "../local/folder-images.ts";
-import { requireRoot } from "../local/guards.ts";
 import { holdFileOf } from "../local/processes.ts";
 import { readCluster } from "../local/state.ts";
 import { importImages } from "../machine/images.ts";
 import { createProgress } from "../progress.ts";
 import { type AccessOptions, withAccess, withClient } from "./access-options.ts";
-import { type ClusterOption, withCluster } from "./cluster-option.ts";
+import { type ClusterOption, dataDirOption, withCluster } from "./cluster-option.ts";
 
 const PUSH_HELP = `
 Sends only the layers that no node has; the nodes copy them from each other. Pods use a pushed image
@@ -96,26 +97,42 @@ function removeCommand(): Command {
   });
 }
 
+const LOAD_HELP = `
+Needs no API server. With --cluster, or if --data-dir contains no node, the images are loaded onto
+every node of the local cluster. Use tri image push to reach all nodes of any cluster.`;
+
+interface LoadOptions extends ClusterOption {
+  readonly dataDir: string;
+}
+
 function loadCommand(): Command {
   const load = new Command("load")
-    .description("load image archives (OCI or docker) onto every node of a local cluster")
-    .argument("<file...>", "as written by docker save, skopeo copy, buildah push, ...");
-  return withCluster(load).action(async (files: string[], options: ClusterOption) => {
-    requireRoot();
+    .description("load image archives (OCI or docker) onto the nodes on this machine")
+    .argument("<file...>", "as written by docker save, skopeo copy, buildah push, ...")
+    .addOption(dataDirOption())
+    .addHelpText("after", LOAD_HELP);
+  return withCluster(load).action(async (files: string[], options: LoadOptions) => {
+    requireRootFor("loading images");
     const missing = files.filter((file) => !existsSync(file));
     if (missing.length > 0) throw new TriremeError("NotFound", `no such file: ${missing.join(", ")}`);
-    const plan = readCluster(options.cluster);
-    const nodes = plan.nodes.filter((node) => !existsSync(holdFileOf(node)));
+    const nodes = nodesOnMachine(options, load.getOptionValueSource("cluster") === "cli");
     const progress = createProgress();
-    const loaded = new Set<string>();
-    await Promise.all(
-      nodes.map((node) =>
-        progress.step(node.name, async () => {
-          for (const file of files) for (const name of await importImages(node, resolve(file))) loaded.add(name);
-        }),
-      ),
-    );
-    for (const name of loaded)
-      process.stdout.write(`${name}: loaded onto ${nodes.map((node) => node.name).join(", ")}\n`);
+    for (const file of files) {
+      await withSource(file, async ({ path }) => {
+        const names = await namesInArchive(path);
+        await Promise.all(nodes.map((node) => progress.step(node.name, () => importImages(node, resolve(path)))));
+        for (const name of names) {
+          process.stdout.write(`${name}: loaded onto ${nodes.map((node) => node.name).join(", ")}\n`);
+        }
+      });
+    }
   });
+}
+
+/** Returns the node of this machine, or the running nodes of a local cluster. */
+function nodesOnMachine({ cluster, dataDir }: LoadOptions, isLocal: boolean): Pick<Machine, "name" | "dir">[] {
+  const file = isLocal ? undefined : readHostFile(dataDir);
+  if (file === undefined) return readCluster(cluster).nodes.filter((node) => !existsSync(holdFileOf(node)));
+  if (isNode(file)) return [{ name: file.name, dir: resolve(dataDir) }];
+  throw new TriremeError("BadRequest", `server "${file.name}" runs no pods; use tri image push`);
 }

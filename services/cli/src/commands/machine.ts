@@ -89,7 +89,7 @@ export function machineCommand(name: "server" | "agent", description: string): C
 async function start(options: MachineOptions, role: HostRole): Promise<void> {
   const host = await machineOf(options, role);
   const settings = acmeSettings(options);
-  await checkFirstStart(host, options.join !== undefined);
+  if (!options.postStart) await checkFirstStart(host, options.join !== undefined);
   const programs = findPrograms();
   const progress = createProgress();
   if (options.postStart) return finishStart(host, settings, programs, progress);

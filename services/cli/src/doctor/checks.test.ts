@@ -2,14 +2,14 @@ import { describe, expect, it } from "vitest";
 import { type Facts, checkFacts } from "./checks.ts";
 import { identify } from "./ports.ts";
 
+const runc = { name: "runc", debianPackage: "runc", path: "/usr/sbin/runc", found: [1, 1] } as const;
+
 const healthy: Facts = {
   kernel: "6.1.0-18-amd64",
   isRoot: true,
   cgroupControllers: new Set(["cpu", "memory", "pids", "io"]),
-  programs: [
-    { name: "containerd", debianPackage: "containerd", version: "containerd github.com 1.6.20~ds1" },
-    { name: "runc", debianPackage: "runc", version: "runc version 1.1.5+ds1" },
-  ],
+  system: { hasApt: true, hasSystemd: true },
+  programs: [runc],
   takenPorts: [],
   fsyncMs: 1.4,
   freeBytes: 20 * 1024 ** 3,
@@ -28,13 +28,19 @@ describe("checkFacts", () => {
     ["an old kernel", { kernel: "4.19.0" }, "fail", "newer kernel"],
     ["an untested kernel", { kernel: "5.4.0" }, "warn", "newer kernel"],
     ["missing controllers", { cgroupControllers: new Set(["cpu"]) }, "fail", "cgroup_enable=memory"],
+    ["a missing program", { programs: [{ ...runc, path: undefined, problem: "not found" }] }, "fail", "--no-remove"],
     [
-      "a missing program",
-      { programs: [{ name: "runc", debianPackage: "runc", version: undefined }] },
+      "an old program that hides the package's",
+      { programs: [{ ...runc, path: "/usr/local/bin/runc", problem: "old" }] },
       "fail",
-      "apt-get",
+      "mv /usr/local/bin/runc /usr/local/bin/runc.old && apt-get",
     ],
-    ["an old program", { programs: [{ name: "runc", debianPackage: "runc", version: "1.0.3" }] }, "fail", "apt-get"],
+    [
+      "an old program on a system without apt",
+      { system: { hasApt: false, hasSystemd: true }, programs: [{ ...runc, problem: "old" }] },
+      "fail",
+      "install runc",
+    ],
     ["a port in use", { takenPorts: [{ port: 6443, purpose: "API" }] }, "fail", "sport = :6443"],
     ["a slow disk", { fsyncMs: 40 }, "warn", "SSD"],
     ["a very slow disk", { fsyncMs: 900 }, "fail", "SSD"],

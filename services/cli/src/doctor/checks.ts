@@ -1,4 +1,6 @@
+import { type InstalledProgram, type Version, isOlder, versionOf } from "@trireme/machine";
 import { type TakenPort, describePort } from "./ports.ts";
+import { type System, installAdvice, installCommand } from "./programs.ts";
 
 export type Level = "ok" | "warn" | "fail";
 
@@ -8,14 +10,6 @@ export interface CheckResult {
   readonly message: string;
   /** Suggested fix for a warning or failure. */
   readonly remedy?: string;
-}
-
-/** A required program. */
-export interface ProgramFact {
-  readonly name: string;
-  readonly debianPackage: string;
-  /** The first line of its version output; undefined if it cannot run. */
-  readonly version: string | undefined;
 }
 
 /** A server of the cluster, as seen from this machine. */
@@ -36,7 +30,8 @@ export interface Facts {
   readonly isRoot: boolean;
   /** Available cgroup controllers, v1 and v2 combined. */
   readonly cgroupControllers: ReadonlySet<string>;
-  readonly programs: readonly ProgramFact[];
+  readonly system: System;
+  readonly programs: readonly InstalledProgram[];
   /** Required ports that are in use. */
   readonly takenPorts: readonly TakenPort[];
   /** Median duration of a 4 KiB write and its fsync in the data directory. */
@@ -52,8 +47,6 @@ export interface Facts {
 const KERNEL_MIN: Version = [5, 4];
 const KERNEL_TESTED: Version = [5, 10];
 const CONTROLLERS = ["cpu", "memory", "pids"] as const;
-/** The oldest versions with CRI v1, cgroup v1 and v2 support, and JWT permissions. */
-const PROGRAM_MIN: Readonly<Record<string, Version>> = { containerd: [1, 6], runc: [1, 1], "nats-server": [2, 9] };
 /**
  * Fsync latency thresholds. Votes and commits wait for fsync, so a disk that is slow relative to the 100 ms heartbeat
  * interval causes leader elections.
@@ -69,14 +62,12 @@ const SKEW_WARN_MS = 1_000;
 const SKEW_FAIL_MS = 5 * 60_000;
 const EXPIRY_WARN_DAYS = 30;
 
-type Version = readonly [major: number, minor: number];
-
 export function checkFacts(facts: Facts): CheckResult[] {
   return [
     checkRoot(facts),
     checkKernel(facts),
     checkCgroups(facts),
-    ...facts.programs.map(checkProgram),
+    ...facts.programs.map((program) => checkProgram(program, facts.system)),
     ...checkPorts(facts),
     checkFsync(facts),
     checkSpace(facts),
@@ -117,15 +108,11 @@ function checkCgroups({ cgroupControllers }: Facts): CheckResult {
   return { level: "fail", check: "cgroups", message, remedy };
 }
 
-function checkProgram({ name, debianPackage, version }: ProgramFact): CheckResult {
-  const remedy = `apt-get install --no-install-recommends ${debianPackage}, or run ./tri as root, which installs it`;
-  if (version === undefined) return { level: "fail", check: name, message: "not installed", remedy };
-  const min = PROGRAM_MIN[name];
-  const found = versionOf(version);
-  if (min !== undefined && (found === undefined || isOlder(found, min))) {
-    return { level: "fail", check: name, message: `${version}, older than ${min.join(".")}`, remedy };
-  }
-  return ok(name, version);
+function checkProgram(program: InstalledProgram, system: System): CheckResult {
+  const { name, path, found, problem } = program;
+  if (problem === undefined) return ok(name, found === undefined ? path! : `${path} ${found.join(".")}`);
+  const remedy = installCommand(program, system) ?? installAdvice(program);
+  return { level: "fail", check: name, message: problem, remedy };
 }
 
 function checkPorts({ takenPorts }: Facts): CheckResult[] {
@@ -160,7 +147,7 @@ function checkSpace({ freeBytes }: Facts): CheckResult {
 function checkServer({ name, address, readyStatus, problem, clockSkewMs }: ServerFact): CheckResult[] {
   const check = `server ${name}`;
   if (readyStatus === undefined) {
-    const remedy = `check that it runs and that ${address}:6443 is open; if it has failed permanently: ./tri server remove ${name}`;
+    const remedy = `check that it runs and that ${address}:6443 is open; if it has failed permanently: tri server remove ${name}`;
     return [{ level: "fail", check, message: `${address} is not responding: ${problem ?? "unknown error"}`, remedy }];
   }
   const remedy = "see control.log and store.log in its data directory; a server needs a few seconds to start";
@@ -189,13 +176,4 @@ function checkCertificate({ file, daysLeft }: { readonly file: string; readonly 
 
 function ok(check: string, message: string): CheckResult {
   return { level: "ok", check, message };
-}
-
-function versionOf(text: string): Version | undefined {
-  const match = /(\d+)\.(\d+)/.exec(text);
-  return match === null ? undefined : [Number(match[1]), Number(match[2])];
-}
-
-function isOlder(a: Version, b: Version): boolean {
-  return a[0] < b[0] || (a[0] === b[0] && a[1] < b[1]);
 }

@@ -14,31 +14,17 @@ import { request } from "node:https";
 import { release } from "node:os";
 import path from "node:path";
 import { errorFrom } from "@trireme/base";
-import { PORTS, knownServers, readHostFile, removedReason } from "@trireme/machine";
+import { PORTS, inspectPrograms, knownServers, readHostFile, removedReason } from "@trireme/machine";
 import type { HostRole, ServerAddress } from "@trireme/pki";
-import { run } from "../shell.ts";
-import type { Facts, ProgramFact, ServerFact } from "./checks.ts";
+import type { Facts, ServerFact } from "./checks.ts";
 import { type RequiredPort, takenPorts } from "./ports.ts";
+import { readSystem } from "./programs.ts";
 
 /** Number of timed writes; the median is used. */
 const SYNCS = 15;
 const BLOCK_BYTES = 4096;
 const RESPONSE_TIMEOUT_MS = 3_000;
 const DAY_MS = 86_400_000;
-
-const PROGRAMS: readonly (readonly [
-  name: string,
-  debianPackage: string,
-  command: readonly string[],
-  role?: HostRole,
-])[] = [
-  ["nats-server", "nats-server", ["nats-server", "--version"], "server"],
-  ["containerd", "containerd", ["containerd", "--version"], "node"],
-  ["runc", "runc", ["runc", "--version"], "node"],
-  ["haproxy", "haproxy", ["haproxy", "-v"], "node"],
-  ["nft", "nftables", ["nft", "--version"], "node"],
-  ["ip", "iproute2", ["ip", "-V"]],
-];
 
 const SERVER_PORTS: readonly RequiredPort[] = [
   [PORTS.https, "API"],
@@ -64,11 +50,8 @@ export async function collectFacts(dataDir: string, role?: HostRole, address?: s
     kernel: release(),
     isRoot: process.getuid?.() === 0,
     cgroupControllers: readControllers(),
-    programs: await Promise.all(
-      PROGRAMS.filter(([, , , of]) => of === undefined || expectedRole === undefined || of === expectedRole).map(
-        programFact,
-      ),
-    ),
+    system: readSystem(),
+    programs: inspectPrograms(expectedRole),
     takenPorts: await takenPorts(dataDir, requiredPorts(expectedRole), at),
     fsyncMs: timeSync(dataDir),
     freeBytes: freeBytes(dataDir),
@@ -86,15 +69,6 @@ function readControllers(): Set<string> {
     if (type === "cgroup") names.push(...options.split(","));
   }
   return new Set(names);
-}
-
-async function programFact([name, debianPackage, command]: (typeof PROGRAMS)[number]): Promise<ProgramFact> {
-  try {
-    const { stdout, stderr } = await run(command);
-    return { name, debianPackage, version: (stdout || stderr).trim().split("\n")[0] };
-  } catch {
-    return { name, debianPackage, version: undefined }; // Not installed.
-  }
 }
 
 /** Returns the ports of a role, or of both. */

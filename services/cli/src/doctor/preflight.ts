@@ -1,19 +1,22 @@
-import { type Machine, readHostFile } from "@trireme/machine";
+import { type Machine, inspectPrograms, readHostFile } from "@trireme/machine";
+import type { HostRole } from "@trireme/pki";
 import { CliError, type Problem, cliError } from "../errors/problem.ts";
 import { freeBytes, requiredPorts } from "./facts.ts";
 import { type RequiredPort, describePort, listenError, takenPorts } from "./ports.ts";
+import { installAdvice, installCommand, readSystem } from "./programs.ts";
 import { requireRootFor } from "./root.ts";
 
 /** The minimum for keys, logs and an empty store. `doctor` checks for the space needed in normal operation. */
 const MIN_FREE_MIB = 16;
 
 /**
- * Throws if a machine's processes would crash-loop. Skips a machine that has already joined, because it must supervise
- * its other processes even if one cannot start.
+ * Throws if a machine's processes would crash-loop. On a machine that has already joined it checks only the programs,
+ * because the machine must supervise its other processes even if one cannot start.
  */
 export async function checkFirstStart(host: Machine, isJoining: boolean): Promise<void> {
   const role = host.withNode === true ? undefined : host.role;
   if (role !== "server") requireRootFor("a node");
+  requirePrograms(role);
   if (readHostFile(host.dir) !== undefined) return;
   requireSpace(host.dir);
   // Skip this when joining, because the server then checks the address.
@@ -23,6 +26,16 @@ export async function checkFirstStart(host: Machine, isJoining: boolean): Promis
     });
   }
   await requirePorts(host.dir, requiredPorts(role), host.address);
+}
+
+/** Throws if a program that a role needs is missing or too old. Without a role, checks the programs of both. */
+export function requirePrograms(role: HostRole | undefined): void {
+  const problems = inspectPrograms(role).flatMap((program): Problem[] => {
+    if (program.problem === undefined) return [];
+    const fix = installCommand(program, readSystem()) ?? installAdvice(program);
+    return [{ id: "missing-program", place: program.name, message: program.problem, fix }];
+  });
+  if (problems.length > 0) throw new CliError(problems);
 }
 
 export function requireSpace(dir: string): void {

@@ -1,3 +1,4 @@
+import { referenceOf } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
 import { type ArchivedImage, ImageArchive } from "./image-archive.ts";
 import { type PushOptions, type PushResult, pushImage } from "./push.ts";
@@ -27,6 +28,19 @@ export async function withArchivedImages<T>(
   const archive = await ImageArchive.open(path);
   try {
     return await work(await archive.images([...new Set(architectures)]));
+  } finally {
+    await archive.close();
+  }
+}
+
+/** Returns the full names of the images in an uncompressed archive. Throws unless they are for this machine and named. */
+export async function namesInArchive(path: string): Promise<string[]> {
+  const archive = await ImageArchive.open(path);
+  try {
+    const images = await archive.images([process.arch === "x64" ? "amd64" : process.arch]);
+    const names = images.flatMap((image) => image.names.map(referenceOf));
+    if (names.length > 0) return names;
+    throw new TriremeError("Invalid", "the images in the archive have no names: use tri image push --name");
   } finally {
     await archive.close();
   }

@@ -4,7 +4,7 @@ import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync }
 import { tmpdir } from "node:os";
 import { dirname } from "node:path";
 import { TriremeError, errorFrom } from "@trireme/base";
-import { containerdConfig } from "@trireme/machine";
+import { containerdConfig, findRuntime } from "@trireme/machine";
 import { mkdirPrivate } from "@trireme/pki";
 import { builtinImages, loadImages } from "../machine/images.ts";
 import type { Progress } from "../progress.ts";
@@ -21,8 +21,8 @@ const ROOT = "containerd/root";
 export async function copyImageStore(nodes: readonly HostPlan[], progress: Progress): Promise<HostPlan[]> {
   const added = nodes.filter(({ dir }) => !existsSync(`${dir}/containerd`));
   if (added.length === 0) return [];
-  // A new build of the images deletes this directory.
-  const original = `${dirname(builtinImages().archive)}/containerd`;
+  // A new build of the images deletes this directory. Its format depends on the version of containerd.
+  const original = `${dirname(builtinImages().archive)}/containerd-${findRuntime().version.join(".")}`;
   try {
     if (!existsSync(original)) await progress.step("image store", () => createImageStore(added[0]!, original));
   } catch (thrown) {
@@ -39,7 +39,7 @@ async function createImageStore(node: HostPlan, path: string): Promise<void> {
   const host = { ...node, dir: mkdtempSync(`${tmpdir()}/trireme-images-`) };
   const config = `${host.dir}/config.toml`;
   try {
-    writeFileSync(config, containerdConfig(host));
+    writeFileSync(config, containerdConfig(host, findRuntime()));
     // Containerd must not outlive an interrupted command.
     const containerd = spawn("setpriv", ["--pdeathsig", "KILL", "containerd", "-c", config], { stdio: "ignore" });
     const exited = once(containerd, "close");

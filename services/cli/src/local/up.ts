@@ -1,7 +1,7 @@
 import { existsSync } from "node:fs";
 import { availableParallelism } from "node:os";
 import { type Programs, createCgroup, enterCgroup, readHostFile } from "@trireme/machine";
-import { requirePorts, requireSpace } from "../doctor/preflight.ts";
+import { requirePorts, requirePrograms, requireSpace } from "../doctor/preflight.ts";
 import { builtinImages, loadImages } from "../machine/images.ts";
 import { findPrograms } from "../machine/programs.ts";
 import type { Progress } from "../progress.ts";
@@ -20,6 +20,7 @@ import { STATE_ROOT } from "./state.ts";
 /** Creates and starts the missing parts of a local cluster, and waits until it is ready. */
 export async function up(options: UpOptions, progress: Progress): Promise<ClusterPlan> {
   requireRoot();
+  requirePrograms(undefined);
   const programs = findPrograms();
   requireSpace(`${STATE_ROOT}/${options.cluster}`);
   const plan = await choosePlan(options);

@@ -46,11 +46,9 @@ export async function loadImages(host: Machine, { archive, digests }: ImageArchi
   if ([...digests].some(([name, digest]) => there.get(name) !== digest)) await importImages(host, archive);
 }
 
-/** Loads an image archive (OCI or docker) onto a node. Returns the names of its images. */
-export async function importImages(host: Machine, archive: string): Promise<readonly string[]> {
-  const ctr = ["ctr", "-a", criSocketOf(host), "-n", NAMESPACE];
-  const printed = await runOk([...ctr, "images", "import", archive]);
-  return [...printed.matchAll(/unpacking (\S+)/g)].map((match) => match[1] ?? "");
+/** Loads an image archive (OCI or docker) onto a node. */
+export async function importImages(host: Pick<Machine, "dir">, archive: string): Promise<void> {
+  await runOk(["ctr", "-a", criSocketOf(host), "-n", NAMESPACE, "images", "import", archive]);
 }
 
 /** Returns the digests of the images on a node, by image name. */

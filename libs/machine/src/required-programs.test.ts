@@ -1,0 +1,68 @@
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname } from "node:path";
+import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
+import { findCniFolder, findProgram, inspectProgram, searchPath, versionOf } from "./required-programs.ts";
+
+let dir: string;
+beforeEach(() => void (dir = mkdtempSync(`${tmpdir()}/programs-`)));
+afterEach(() => {
+  vi.unstubAllEnvs();
+  rmSync(dir, { recursive: true });
+});
+
+function install(path: string, script = "", mode = 0o755): void {
+  mkdirSync(dirname(`${dir}/${path}`), { recursive: true });
+  writeFileSync(`${dir}/${path}`, `#!/bin/sh\n${script}\n`, { mode });
+}
+
+describe("finding programs", () => {
+  it("searches PATH first, then the sbin folders", () => {
+    expect(searchPath("/home/a/bin::/usr/bin")).toBe(
+      "/home/a/bin:/usr/bin:/usr/local/sbin:/usr/local/bin:/usr/sbin:/sbin:/bin",
+    );
+  });
+
+  it("skips folders and files that are not executable", () => {
+    install("a/tool/file");
+    install("b/tool", "", 0o644);
+    install("c/tool");
+    expect(findProgram("tool", `${dir}/a:${dir}/b:${dir}/c`)).toBe(`${dir}/c/tool`);
+    expect(findProgram("tool", `${dir}/a:${dir}/b`)).toBeUndefined();
+  });
+
+  it("skips a CNI folder that lacks a plugin", () => {
+    install("a/bridge");
+    for (const plugin of ["bridge", "host-local", "loopback", "portmap"]) install(`b/${plugin}`);
+    expect(findCniFolder([`${dir}/a`, `${dir}/b`])).toBe(`${dir}/b`);
+  });
+});
+
+describe("inspectProgram", () => {
+  const tool = { name: "some-tool", debianPackage: "tool", version: { minimum: [1, 6], option: "-v" } } as const;
+
+  it.each([
+    ["echo tool 1.6.0", undefined],
+    ["echo tool v1.10 >&2", undefined],
+    ["echo tool version unknown; echo protocols 0.1.0", undefined],
+    ["echo tool 1.5.9", "DIR/some-tool is version 1.5, older than 1.6"],
+    ["echo libc 2.38 not found >&2; exit 1", "DIR/some-tool does not run: libc 2.38 not found"],
+  ])("checks a program that runs `%s`", (script, problem) => {
+    install("some-tool", script);
+    vi.stubEnv("PATH", dir);
+    expect(inspectProgram(tool).problem).toBe(problem?.replace("DIR", dir));
+  });
+
+  it("reports a missing program", () => {
+    expect(inspectProgram(tool)).toMatchObject({ path: undefined, problem: expect.stringContaining("not found") });
+  });
+});
+
+it.each([
+  ["containerd github.com/containerd/containerd/v2 2.1.9+unknown", [2, 1]],
+  ["containerd containerd.io 1.7.27 05044ec0", [1, 7]],
+  ["ip utility, iproute2-6.1.0, libbpf 1.1.2", [6, 1]],
+  ["nats-server: v2.10.27", [2, 10]],
+])("reads the version of %s", (line, version) => {
+  expect(versionOf(line)).toEqual(version);
+});

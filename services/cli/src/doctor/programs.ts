@@ -1,0 +1,33 @@
+import { existsSync } from "node:fs";
+import type { InstalledProgram } from "@trireme/machine";
+
+/** The facilities of a machine on which the wording of a fix depends. */
+export interface System {
+  readonly hasApt: boolean;
+  readonly hasSystemd: boolean;
+}
+
+export function readSystem(): System {
+  return { hasApt: existsSync("/etc/debian_version"), hasSystemd: existsSync("/run/systemd/system") };
+}
+
+/** The folders that belong to the package manager. */
+const PACKAGED = /^(\/usr)?\/(s?bin|lib|libexec)\//;
+
+/** Returns the command that installs or upgrades a program, or undefined on a system without apt. */
+export function installCommand({ debianPackage, path }: InstalledProgram, system: System): string | undefined {
+  if (!system.hasApt) return undefined;
+  return [
+    // A copy that was installed by hand precedes the package's on PATH.
+    ...(path === undefined || PACKAGED.test(path) ? [] : [`mv ${path} ${path}.old`]),
+    "apt-get update",
+    `apt-get install -y --reinstall --no-remove --no-install-recommends ${debianPackage}`,
+    // The package starts a service on the port of Trireme's own NATS server.
+    ...(debianPackage === "nats-server" && system.hasSystemd ? ["systemctl disable --now nats-server"] : []),
+  ].join(" && ");
+}
+
+export function installAdvice({ name, debianPackage, version }: InstalledProgram): string {
+  const wanted = version === undefined ? name : `${name} ${version.minimum.join(".")} or newer`;
+  return `install ${wanted} (Debian's package is ${debianPackage})`;
+}
