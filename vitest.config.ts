@@ -2,6 +2,9 @@ import { globSync } from "node:fs";
 import { defineConfig } from "vitest/config";
 import { BaseSequencer, type TestSpecification } from "vitest/node";
 
+// No test sends a packet beyond this machine. Workers and the programs that they start inherit the variable.
+process.env.TRIREME_OFFLINE = "1";
+
 /**
  * Runs files in the order of their names: the end-to-end tests share one cluster, which the last file removes. Projects
  * are not interleaved, since a worker is reused only if the next file belongs to its project.

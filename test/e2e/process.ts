@@ -1,5 +1,8 @@
 import { spawn } from "node:child_process";
 
+// Benchmarks and campaigns start their clusters with this module, outside of vitest. They too must be offline.
+process.env.TRIREME_OFFLINE = "1";
+
 /** The result of a command. */
 export interface Finished {
   readonly code: number;

@@ -45,6 +45,7 @@ git -C "$CLONE" ls-files -z --cached --others --exclude-standard |
   (cd "$CLONE" && tar --null --files-from=- --ignore-failed-read -cf - 2>/dev/null) | tar -C "$ROOT/trireme" -xf -
 
 environment=(PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin HOME=/root "TRIREME_CLUSTER=$CLUSTER")
+environment+=(TRIREME_OFFLINE=1)
 if [ -n "$registry" ]; then environment+=("npm_config_registry=$registry"); fi
 # Copy additional CA certificates.
 if [ -e "${NODE_EXTRA_CA_CERTS:-}" ]; then

@@ -1,4 +1,4 @@
-import { Command } from "commander";
+import { Command, Option } from "commander";
 import { isCompose } from "../compose/read.ts";
 import { printReport } from "../compose/report.ts";
 import { apiAddressOf, kubeconfigPath } from "../local/cluster-plan.ts";
@@ -17,7 +17,11 @@ export function upCommand(): Command {
     .description("start the local cluster, wait until it is ready, apply files and wait until they are available")
     .option("--small", "create one host that is both server and node; more can be added later")
     .option("--servers <n>", "number of servers in a new cluster (default 3)", count(1))
-    .option("--nodes <n>", "number of nodes (default 3); more can be added later", count(0));
+    .option("--nodes <n>", "number of nodes (default 3); more can be added later", count(0))
+    .option("--offline", "let no packet leave the cluster, until --online (env: TRIREME_OFFLINE=1)")
+    .addOption(
+      new Option("--online", "let the cluster reach what this machine reaches (default)").conflicts("offline"),
+    );
   return withCluster(withApplyOptions(command)).action(run);
 }
 

@@ -13,11 +13,27 @@ export interface UpOptions {
   readonly nodes?: number;
   /** Makes the first server of a new cluster its first node. Both counts then default to one. */
   readonly small?: true | undefined;
+  /** These two select the mode; see {@link isOffline}. */
+  readonly offline?: true | undefined;
+  readonly online?: true | undefined;
+}
+
+/**
+ * Returns whether a cluster is to be offline. An option takes precedence over TRIREME_OFFLINE, and both over the
+ * cluster's current mode. A new cluster is online.
+ */
+export function isOffline(
+  options: Pick<UpOptions, "offline" | "online">,
+  variable: string | undefined,
+  current?: Pick<ClusterShape, "offline">,
+): boolean {
+  if (options.offline || options.online) return options.offline === true;
+  return !["", "0", "false"].includes(variable ?? "") || current?.offline === true;
 }
 
 const DEFAULT_HOSTS = 3;
 
-/** Returns the cluster's plan. Creates it or adds hosts as requested, and saves any change to `cluster.json`. */
+/** Returns the cluster's plan. Creates or changes it as requested, and saves any change to `cluster.json`. */
 export async function choosePlan(options: UpOptions): Promise<ClusterPlan> {
   const found = findCluster(options.cluster);
   if (found === undefined) return createPlan(options);
@@ -31,10 +47,11 @@ export async function choosePlan(options: UpOptions): Promise<ClusterPlan> {
         `./tri down --purge --cluster ${shape.name} first, or choose another name with --cluster`,
     );
   }
-  if (servers === shape.servers && nodes === shape.nodes) return found;
-  const grown: ClusterShape = { ...shape, servers, nodes };
-  const plan = planCluster(grown, STATE_ROOT);
-  writeShape(grown);
+  const offline = isOffline(options, process.env.TRIREME_OFFLINE, shape) || undefined;
+  if (servers === shape.servers && nodes === shape.nodes && offline === shape.offline) return found;
+  const changed: ClusterShape = { ...shape, servers, nodes, offline };
+  const plan = planCluster(changed, STATE_ROOT);
+  writeShape(changed);
   return plan;
 }
 
@@ -63,7 +80,8 @@ async function createPlan(options: UpOptions): Promise<ClusterPlan> {
     const hosts = options.small ? 1 : DEFAULT_HOSTS;
     const { servers = hosts, nodes = hosts, small } = options;
     recordSharedFolders();
-    const shape = await createShape(options.cluster, { servers, nodes, small });
+    const offline = isOffline(options, process.env.TRIREME_OFFLINE) || undefined;
+    const shape = await createShape(options.cluster, { servers, nodes, small, offline });
     writeShape(shape);
     return planCluster(shape, STATE_ROOT);
   } finally {

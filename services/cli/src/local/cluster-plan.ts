@@ -10,6 +10,8 @@ export interface ClusterShape {
   readonly nodes: number;
   /** Whether the first server is also the first node (`tri up --small`). It counts as both. */
   readonly small?: true | undefined;
+  /** Whether the cluster has no route to the outside (`tri up --offline`). */
+  readonly offline?: true | undefined;
   /** Names of bare hosts (`tri host add`), in order. */
   readonly added?: readonly string[];
   /** The load balancer's ports on 127.0.0.1. */

@@ -2,6 +2,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, describe, expect, it } from "vitest";
+import { isOffline } from "./choose-plan.ts";
 import { planCluster } from "./cluster-plan.ts";
 import { environmentOf } from "./keeper.ts";
 import { tryLock } from "./state.ts";
@@ -9,6 +10,21 @@ import { statusOf } from "./status.ts";
 
 const dir = mkdtempSync(join(tmpdir(), "trireme-local-"));
 afterAll(() => rmSync(dir, { recursive: true }));
+
+describe("isOffline", () => {
+  it.each([
+    [{}, undefined, undefined, false],
+    [{}, "", {}, false],
+    [{}, "0", undefined, false],
+    [{}, "1", undefined, true],
+    [{}, "1", {}, true],
+    [{}, undefined, { offline: true }, true],
+    [{ offline: true }, "0", {}, true],
+    [{ online: true }, "1", { offline: true }, false],
+  ] as const)("options %j, variable %j and cluster %j: %s", (options, variable, current, expected) => {
+    expect(isOffline(options, variable, current)).toBe(expected);
+  });
+});
 
 describe("tryLock", () => {
   it("is exclusive until released", async () => {

@@ -52,7 +52,7 @@ export function writeShape(shape: ClusterShape): void {
 /** Chooses a free subnet and free ports for a new cluster. */
 export async function createShape(
   name: string,
-  size: Pick<ClusterShape, "servers" | "nodes" | "small">,
+  size: Pick<ClusterShape, "servers" | "nodes" | "small" | "offline">,
 ): Promise<ClusterShape> {
   const others = clusterNames().map((other) => readCluster(other).shape);
   const shape = {
