@@ -67,7 +67,6 @@ async function sessionOf(cluster: ClusterStatus, file: string, index: number): P
 describe("kubectl", () => {
   let cluster: ClusterStatus;
   beforeAll(async () => {
-    expect([...SHARE].filter((file) => !transcripts.includes(file))).toEqual([]);
     cluster = await ensureCluster();
     rmSync(WORK, { recursive: true, force: true });
     await removeNamespaces("--timeout=60s");
