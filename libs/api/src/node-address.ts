@@ -6,7 +6,21 @@ export const WIREGUARD_KEY = "trireme.dev/wireguard-public-key";
 
 /** Returns the node's InternalIP, or undefined if it has none that other machines can reach. */
 export function internalIpv4(node: Node): Ipv4 | undefined {
-  const address = parseIpv4(node.status?.addresses?.find((one) => one.type === "InternalIP")?.address);
+  return addressOf(node, "InternalIP");
+}
+
+/** Returns the node's ExternalIP, or undefined if it has none. */
+export function externalIpv4(node: Node): Ipv4 | undefined {
+  return addressOf(node, "ExternalIP");
+}
+
+/** Returns the address at which clients outside the cluster reach the node. */
+export function publishedIpv4(node: Node): Ipv4 | undefined {
+  return externalIpv4(node) ?? internalIpv4(node);
+}
+
+function addressOf(node: Node, type: string): Ipv4 | undefined {
+  const address = parseIpv4(node.status?.addresses?.find((one) => one.type === type)?.address);
   return address !== undefined && isUnicastIpv4(address) ? address : undefined;
 }
 

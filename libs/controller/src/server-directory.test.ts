@@ -27,6 +27,13 @@ describe("ServerDirectory", () => {
     expect(addressesOn([], ["a"])).toEqual([]);
   });
 
+  it("keeps the address of the only server while the slice has its previous one", () => {
+    const directory = new ServerDirectory(options);
+    directory.update(sliceOf("kubernetes", ["s1", "new"]));
+    directory.update(sliceOf("kubernetes", ["s1", "old"]));
+    expect(directory.apiServers).toEqual(["new:6443"]);
+  });
+
   it("passes changes to clients, including unready servers, and stores them for the next start", () => {
     const file = join(dir, "servers.json");
     const directory = new ServerDirectory({ ...options, file, writes: true });

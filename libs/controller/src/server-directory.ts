@@ -86,6 +86,8 @@ export class ServerDirectory {
     const servers = hostsOf(slice);
     const hosts = servers.map(({ address }) => address);
     if (hosts.length === 0 || same(hosts, this.hosts)) return;
+    // The only server has changed its address and has not updated the slice yet. It cannot be reached at the listed one.
+    if (servers.length === 1 && this.known.length === 1 && servers[0]!.name === this.known[0]!.name) return;
     this.known = servers;
     const { file, log, writes } = this.options;
     log.info("server list changed", { servers: hosts });

@@ -2,7 +2,7 @@ import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, describe, expect, it } from "vitest";
-import { cgroupRoots, createCgroup, processesIn, removeCgroup } from "./cgroups.ts";
+import { cgroupRoots, createCgroup, createPodsCgroup, processesIn, removeCgroup } from "./cgroups.ts";
 
 const dir = mkdtempSync(join(tmpdir(), "trireme-cgroups-"));
 afterAll(() => rmSync(dir, { recursive: true }));
@@ -39,6 +39,18 @@ describe("cgroups", () => {
     createCgroup("/trireme/x", [root]);
     expect(readFileSync(join(root, "trireme/cpu.shares"), "utf8")).toBe("8192");
     expect(readFileSync(join(root, "trireme/x/cpu.shares"), "utf8")).toBe("1024");
+  });
+
+  it.each([
+    ["cpu.shares", "8192", "1024"],
+    ["cpu.weight", "800", "100"],
+  ])("keeps %s of an installed machine's pods at the default, also beside a local cluster", (file, raised, normal) => {
+    const root = join(dir, file);
+    mkdirSync(join(root, "trireme"), { recursive: true });
+    writeFileSync(join(root, "trireme", file), raised);
+    createPodsCgroup("/trireme", [root]);
+    createCgroup("/trireme/local", [root]);
+    expect(readFileSync(join(root, "trireme", file), "utf8")).toBe(normal);
   });
 
   it("returns the processes of a group and its descendants once", () => {

@@ -16,11 +16,12 @@ export function cgroupRoots(mounts = readFileSync("/proc/self/mounts", "utf8")):
 }
 
 /**
- * Combined CPU weight of all clusters, as a multiple of one process's weight. By default a cgroup has the weight of a
+ * Combined CPU weight of all local clusters, as a multiple of one process's weight. By default a cgroup has the weight of a
  * single process, so a cluster of about thirty processes would miss heartbeats while a compiler runs. A higher weight
  * would let busy pods make the machine unusable.
  */
 const WEIGHT_IN_PROCESSES = 8;
+const PODS = "pods";
 /** CPU weight file and default weight, for cgroup v1 and v2. */
 const WEIGHT_FILES: readonly (readonly [file: string, ofOne: number])[] = [
   ["cpu.shares", 1024],
@@ -29,12 +30,33 @@ const WEIGHT_FILES: readonly (readonly [file: string, ofOne: number])[] = [
 
 /**
  * Creates `group` (e.g. `/trireme/local/node1/system`) and its parents in every hierarchy. The top-level group gets the
- * CPU weight of `weight` processes.
+ * CPU weight of `weight` processes, unless it contains the pods of an installed machine.
  */
 export function createCgroup(group: string, roots = cgroupRoots(), weight = WEIGHT_IN_PROCESSES): void {
+  createWithParents(group, roots);
+  for (const root of roots) {
+    const top = join(root, partsOf(group)[0] ?? "");
+    if (!existsSync(join(top, PODS))) setWeight(top, weight);
+  }
+}
+
+/**
+ * Creates the cgroup of a machine's pods in `parent`. All pods together get the CPU weight of `system.slice`, which
+ * contains the control plane, the agent and sshd.
+ */
+export function createPodsCgroup(parent: string, roots = cgroupRoots()): void {
+  createWithParents(`${parent}/${PODS}`, roots);
+  for (const root of partsOf(parent).length > 0 ? roots : []) setWeight(join(root, parent), 1);
+}
+
+function partsOf(group: string): string[] {
+  return group.split("/").filter((name) => name !== "");
+}
+
+function createWithParents(group: string, roots: readonly string[]): void {
   for (const root of roots) {
     let path = root;
-    for (const part of group.split("/").filter((name) => name !== "")) {
+    for (const part of partsOf(group)) {
       const parent = path;
       path = join(path, part);
       if (!existsSync(path)) {
@@ -42,7 +64,6 @@ export function createCgroup(group: string, roots = cgroupRoots(), weight = WEIG
         mkdirSync(path);
         inheritCpuset(parent, path);
       }
-      if (parent === root) setWeight(path, weight);
     }
   }
 }

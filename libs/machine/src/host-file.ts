@@ -1,5 +1,5 @@
 import type { ClusterFacts, HostRole, ServerAddress } from "@trireme/pki";
-import { DEFAULT_RANGES, type Machine, PORTS } from "./machine.ts";
+import { DEFAULT_RANGES, type ExternalNames, type Machine, PORTS } from "./machine.ts";
 
 /** How a server's store is initialized at its first start, as with etcd's flags. */
 export interface StoreBootstrap {
@@ -9,7 +9,7 @@ export interface StoreBootstrap {
 }
 
 /** `host.json`: the machine's identity and its cluster. Once it exists, no join token is needed. */
-export interface HostFile extends ClusterFacts {
+export interface HostFile extends ClusterFacts, ExternalNames {
   readonly name: string;
   readonly role: HostRole;
   /** Set on a server that is also a node. */
@@ -37,14 +37,16 @@ export function isFounder(file: HostFile): boolean {
 }
 
 /** Returns the host file of a cluster's first server. */
-export function firstServerFile(host: Pick<Machine, "name" | "address" | "withNode">, cluster: string): HostFile {
-  const { name, address, withNode } = host;
+export function firstServerFile(host: Omit<Machine, "role" | "dir" | "cgroup">, cluster: string): HostFile {
+  const { name, address, withNode, externalAddress, tlsSans } = host;
   return {
     cluster,
     name,
     role: "server",
     withNode,
     address,
+    externalAddress,
+    tlsSans,
     servers: [{ name, address }],
     ...DEFAULT_RANGES,
     phase: "joined",
@@ -57,10 +59,21 @@ export function firstServerFile(host: Pick<Machine, "name" | "address" | "withNo
  * a store member.
  */
 export function admittedFile(host: Machine, facts: ClusterFacts, replace?: string): HostFile {
-  const { name, role, withNode, address } = host;
+  const { name, role, withNode, address, externalAddress, tlsSans } = host;
   const { cluster, serviceCidr, podCidr, nodePortRange } = facts;
   const others = facts.servers.filter((server) => server.name !== name && server.name !== replace);
-  const shared = { cluster, name, role, withNode, address, serviceCidr, podCidr, nodePortRange };
+  const shared = {
+    cluster,
+    name,
+    role,
+    withNode,
+    address,
+    externalAddress,
+    tlsSans,
+    serviceCidr,
+    podCidr,
+    nodePortRange,
+  };
   if (role === "node") return { ...shared, servers: others, phase: "joined" };
   const servers = [...others, { name, address }];
   const store = { ...initialStore(...servers), initialState: "existing" as const };

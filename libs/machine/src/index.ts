@@ -7,6 +7,7 @@
 export {
   cgroupRoots,
   createCgroup,
+  createPodsCgroup,
   enterCgroup,
   killGroup,
   processesIn,
@@ -29,10 +30,11 @@ export { AUTHORITIES, type CaName, type CertificatePlan } from "./identities/cer
 export { kubeconfigOf } from "./identities/kubeconfig.ts";
 export { createServerIdentities, ensureCertificate } from "./identities/server-identities.ts";
 export { type JoinOptions, joinCluster } from "./join/admission.ts";
+export { changeAddress } from "./join/change-address.ts";
 export { createCluster, initServer } from "./join/create-cluster.ts";
 export type { Members } from "./join/members.ts";
 export { becomeMember, openMembers } from "./join/membership.ts";
-export { DEFAULT_RANGES, type Machine, PORTS, isNode } from "./machine.ts";
+export { DATA_DIR, DEFAULT_RANGES, type ExternalNames, type Machine, PORTS, type Ranges, isNode } from "./machine.ts";
 export type { BalancerConfig } from "./processes/balancer-config.ts";
 export { containerdConfig, findRuntime } from "./processes/containerd-config.ts";
 export { restartOutdated, stopProcesses } from "./processes/outdated.ts";
@@ -44,6 +46,7 @@ export {
   STORE_NODE_FLAGS,
   childrenOf,
   criSocketOf,
+  serversFileOf,
   shutdownFileOf,
   supervisorCommand,
 } from "./processes/processes.ts";

@@ -1,7 +1,15 @@
-import type { HostRole } from "@trireme/pki";
+import type { ClusterFacts, HostRole } from "@trireme/pki";
+
+/** How clients outside the cluster's network reach a machine. */
+export interface ExternalNames {
+  /** The public IPv4 address, which NAT translates to the machine's address. */
+  readonly externalAddress?: string | undefined;
+  /** Additional DNS names and IP addresses in a server's API certificate. */
+  readonly tlsSans?: readonly string[] | undefined;
+}
 
 /** A cluster host: either a real machine or, in a local cluster, a network namespace. */
-export interface Machine {
+export interface Machine extends ExternalNames {
   readonly name: string;
   readonly role: HostRole;
   /** Set on a server that is also a node, with the same name, address and data directory. */
@@ -17,6 +25,9 @@ export interface Machine {
 export function isNode({ role, withNode }: Pick<Machine, "role" | "withNode">): boolean {
   return role === "node" || withNode === true;
 }
+
+/** The default data directory of a machine. */
+export const DATA_DIR = "/var/lib/trireme/host";
 
 /** Standard ports. Every host has its own address, so they never collide. */
 export const PORTS = {
@@ -44,5 +55,10 @@ export const DEFAULT_RANGES = {
   nodePortRange: "30000-32767",
 } as const;
 
-/** The cluster IP of Service `default/kubernetes`. */
-export const API_SERVICE_ADDRESS = "10.96.0.1";
+/** The address ranges of a cluster, which are fixed when it is created. */
+export type Ranges = Pick<ClusterFacts, "podCidr" | "serviceCidr">;
+
+/** Returns the cluster IP of Service `default/kubernetes`: the first address after that of the network. */
+export function apiServiceAddress(serviceCidr: string): string {
+  return serviceCidr.replace(/(\d+)\/\d+$/, (_, last: string) => String(Number(last) + 1));
+}

@@ -99,12 +99,15 @@ export class Agent {
   /** Resolves once all servers are listening. Node registration continues in the background. */
   async start(): Promise<void> {
     const { cluster, config, cri, kubelet, log, metricsServer, network } = this;
-    const { address, cgroupParent, dir, grpcPort: port, name } = config;
+    const { address, cgroupParent, dir, externalAddress, grpcPort: port, name } = config;
     const { bus, client, events, informers, tls } = cluster;
     const { host, index, volumes } = kubelet;
     await mkdir(dir, { recursive: true });
     await metricsServer.listen(config.httpsPort, address);
-    const machine = await readMachine({ name, address, dir, wireguardKey: network.publicKey }, cri);
+    const machine = await readMachine(
+      { name, address, externalAddress, dir, allocatable: kubelet.allocatable, wireguardKey: network.publicKey },
+      cri,
+    );
     const localPathRoot = join(dir, "local-path");
     this.run(cluster);
     this.run(this.peerIdentity);

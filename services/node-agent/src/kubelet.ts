@@ -1,5 +1,5 @@
 import { existsSync, mkdirSync, readFileSync } from "node:fs";
-import { availableParallelism, totalmem } from "node:os";
+import { availableParallelism } from "node:os";
 import { join } from "node:path";
 import type { ActorSystem } from "@trireme/actor";
 import {
@@ -28,6 +28,7 @@ import { writeRegistryConfig } from "./images/registry-config.ts";
 import { LogRotation } from "./logs/rotation.ts";
 import type { AgentMetrics } from "./metrics.ts";
 import { UsageReader } from "./metrics/measured.ts";
+import { type Compute, readAllocatable } from "./node/allocatable.ts";
 import type { NodeHealth } from "./node/node-object.ts";
 import { LiveConfig } from "./node/live-config.ts";
 import { PodAdmission } from "./pods/admission.ts";
@@ -86,7 +87,8 @@ export interface KubeletOptions {
   readonly config: Pick<
     AgentConfig,
     "name" | "address" | "dir" | "criSocket" | "cgroupParent" | "clusterDnsDomain" | "parallelStarts" | "shutdownFile"
-  >;
+  > &
+    Partial<Pick<AgentConfig, "withServer">>;
   readonly api: KubeletApi;
   readonly cri: Cri;
   readonly drainer: Pick<Drainer, "drain">;
@@ -101,6 +103,7 @@ export interface KubeletOptions {
 
 /** Runs the pods of one node. */
 export class Kubelet {
+  readonly allocatable: Compute;
   readonly index: RuntimeIndex;
   readonly volumes: Volumes;
   readonly host: PodHost;
@@ -124,6 +127,7 @@ export class Kubelet {
     const node = { name, address };
     this.options = options;
     this.logRoot = join(dir, "pods");
+    this.allocatable = readAllocatable(config.withServer ?? false);
     this.host = new PodHost({
       node,
       logRoot: this.logRoot,
@@ -131,7 +135,7 @@ export class Kubelet {
       seccompFile: sandboxSeccompFile(dir),
       clusterDomain: config.clusterDnsDomain,
       hostDns: parseResolvConf(readResolvConf()),
-      allocatable: { cpuMilli: availableParallelism() * 1000, memoryBytes: totalmem() },
+      allocatable: this.allocatable,
       nodes: api.nodes,
     });
     this.settings = new LiveConfig({
@@ -213,6 +217,7 @@ export class Kubelet {
   async start(): Promise<void> {
     const { api, config, log } = this.options;
     mkdirSync(this.logRoot, { recursive: true });
+    this.limitMemory();
     this.configureRegistries();
     this.settings.onChange(() => {
       this.cgroups.updateLimits();
@@ -246,6 +251,15 @@ export class Kubelet {
     this.pods.stop();
     this.live.stop();
     this.settings.stop();
+  }
+
+  private limitMemory(): void {
+    try {
+      this.cgroups.limitMemory(this.allocatable.memoryBytes);
+    } catch (err) {
+      // Cgroup v1 rejects a limit below the usage of running pods.
+      this.options.log.error("failed to limit the memory of pods", { err });
+    }
   }
 
   private configureRegistries(): void {

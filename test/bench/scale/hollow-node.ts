@@ -15,6 +15,7 @@ import { ClusterConnection } from "../../../services/node-agent/src/cluster-conn
 import { Drainer } from "../../../services/node-agent/src/drain/drainer.ts";
 import { LeaseAcks } from "../../../services/node-agent/src/drain/lease-acks.ts";
 import type { AgentInformers } from "../../../services/node-agent/src/informers.ts";
+import { readAllocatable } from "../../../services/node-agent/src/node/allocatable.ts";
 import { Heartbeat } from "../../../services/node-agent/src/node/heartbeat.ts";
 import { ImageReport } from "../../../services/node-agent/src/node/image-report.ts";
 import { HealthReader, readMachine } from "../../../services/node-agent/src/node/machine.ts";
@@ -101,7 +102,7 @@ export async function startHollowNode(host: Machine, token: JoinOptions, log: Lo
   const wireguardKey = Buffer.alloc(32, name).toString("base64") as WireguardKey;
   const registration = new Registration({
     ...shared,
-    machine: await readMachine({ ...host, wireguardKey }, RUNTIME),
+    machine: await readMachine({ ...host, wireguardKey, allocatable: readAllocatable(false) }, RUNTIME),
     health: new HealthReader(RUNTIME, () => ({ pressures: new Set(), isShuttingDown: false }), clock),
     images: new ImageReport(RUNTIME, clock, log),
     network: { onNode: () => {}, problem: undefined },

@@ -9,6 +9,7 @@ const host = (role: "server" | "node", name: string, last: number): Machine => (
   dir: `/var/lib/trireme/local/hosts/${name}`,
   cgroup: `/trireme/local/${name}`,
 });
+const CIDR = "10.96.0.0/16";
 const hosts = [
   host("server", "server1", 11),
   host("server", "server2", 12),
@@ -18,23 +19,26 @@ const hosts = [
 
 describe("identities", () => {
   it("grants system:masters to no host, and gives each node its own name", () => {
-    const certificates = hosts.flatMap((one) => certificatesOf(one, "id"));
+    const certificates = hosts.flatMap((one) => certificatesOf(one, "id", CIDR));
     expect(certificates.filter((certificate) => certificate.o === "system:masters")).toEqual([]);
     expect(certificates.filter((it) => it.file === "node").map((it) => it.cn)).toEqual([
       "system:node:node1",
       "system:node:node2",
     ]);
-    expect(certificatesOf(hosts[2]!, "id").every((certificate) => certificate.ca === "node-ca")).toBe(true);
+    expect(certificatesOf(hosts[2]!, "id", CIDR).every((certificate) => certificate.ca === "node-ca")).toBe(true);
   });
 
   it("gives the node of a server the same certificates as any node", () => {
     const server = hosts[0]!;
-    const ofNode = certificatesOf({ ...server, role: "node" }, "id");
+    const ofNode = certificatesOf({ ...server, role: "node" }, "id", CIDR);
     expect(ofNode).toMatchObject([
       { ca: "node-ca", ou: "id" },
       { ca: "node-ca", ou: "id" },
     ]);
-    expect(certificatesOf({ ...server, withNode: true }, "id")).toEqual([...certificatesOf(server, "id"), ...ofNode]);
+    expect(certificatesOf({ ...server, withNode: true }, "id", CIDR)).toEqual([
+      ...certificatesOf(server, "id", CIDR),
+      ...ofNode,
+    ]);
   });
 
   it("gives every NATS user a unique name", () => {

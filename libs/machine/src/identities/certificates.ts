@@ -1,5 +1,5 @@
 import { APISERVER_NAME, NODE_AUTHORITY_FILE, nodeIdentities } from "@trireme/pki";
-import { API_SERVICE_ADDRESS, type Machine, isNode } from "../machine.ts";
+import { type Machine, apiServiceAddress, isNode } from "../machine.ts";
 
 /** The cluster's root CAs. Store and peer certificates grant no access to the API, and vice versa. */
 export type RootCaName = "ca" | "store-ca" | "peer-ca";
@@ -42,7 +42,7 @@ export interface BusIdentityPlan {
 const NATS_NAME = "nats.trireme";
 
 /** Returns the certificates to issue for a host. Each grants only the privileges that its process needs. */
-export function certificatesOf(host: Machine, hostId: string): CertificatePlan[] {
+export function certificatesOf(host: Machine, hostId: string, serviceCidr: string): CertificatePlan[] {
   const dir = `${host.dir}/pki`;
   const cert = (file: string, rest: Omit<CertificatePlan, "dir" | "file">): CertificatePlan => ({ dir, file, ...rest });
   const local = [host.address, "127.0.0.1", "localhost"];
@@ -56,11 +56,12 @@ export function certificatesOf(host: Machine, hostId: string): CertificatePlan[]
     "kubernetes.default.svc",
     "kubernetes.default.svc.cluster.local",
   ];
+  const external = [host.externalAddress ?? [], host.tlsSans ?? []].flat();
   return [
     cert("apiserver", {
       ca: "ca",
       cn: APISERVER_NAME,
-      sans: [...local, ...apiNames, API_SERVICE_ADDRESS],
+      sans: [...local, ...apiNames, apiServiceAddress(serviceCidr), ...external],
       server: true,
     }),
     cert("apiserver-client", {

@@ -1,4 +1,6 @@
+import { X509Certificate } from "node:crypto";
 import { existsSync, readFileSync, utimesSync } from "node:fs";
+import { isIP } from "node:net";
 import {
   type Ca,
   NODE_AUTHORITY_FILE,
@@ -12,6 +14,7 @@ import {
   publicKeyOf,
   readCa,
   sharedFolderOf,
+  sign,
   writeKeyPair,
   writePrivateFile,
 } from "@trireme/pki";
@@ -44,7 +47,7 @@ export async function createSharedKeys(host: Machine, cluster: string): Promise<
   if (!existsSync(`${shared}/sa.key`)) writePrivateFile(`${shared}/sa.key`, await createSigningKey());
 }
 
-/** Issues any certificates and credentials that a server is missing, using the shared keys. Idempotent. */
+/** Issues the certificates and credentials of a server that are missing or outdated, using the shared keys. Idempotent. */
 export async function createServerIdentities(host: Machine, file: HostFile): Promise<void> {
   const pki = `${host.dir}/pki`;
   const shared = sharedFolderOf(pki);
@@ -55,7 +58,7 @@ export async function createServerIdentities(host: Machine, file: HostFile): Pro
     authorities.set(name, ca);
     writeIfChanged(`${pki}/${name}.crt`, ca.cert);
   }
-  await Promise.all(certificatesOf(host, hostId).map((plan) => ensureCertificate(plan, authorities)));
+  await Promise.all(certificatesOf(host, hostId, file.serviceCidr).map((plan) => ensureCertificate(plan, authorities)));
   await ensureKubeconfig(host, file.cluster, readCa(shared, "ca"));
   const { createBusCredentials, haveSamePermissions, natsConfigOf } = await import("./bus-identities.ts");
   const root = JSON.parse(readFileSync(`${shared}/bus.json`, "utf8")) as BusRoot;
@@ -83,10 +86,23 @@ async function ensureKubeconfig(host: Machine, cluster: string, ca: Ca): Promise
   writePrivateFile(path, kubeconfigOf(cluster, `https://${host.address}:${PORTS.https}`, files));
 }
 
-/** Issues a certificate unless it exists. */
+/**
+ * Issues a certificate if it is missing or its SANs differ from the plan. An existing certificate keeps its key, so that
+ * a running process never reads a mismatched pair.
+ */
 export async function ensureCertificate(plan: CertificatePlan, authorities: ReadonlyMap<CaName, Ca>): Promise<void> {
-  if (existsSync(`${plan.dir}/${plan.file}.crt`)) return;
+  const path = `${plan.dir}/${plan.file}`;
   const ca = authorities.get(plan.ca);
   if (ca === undefined) return;
-  writeKeyPair(plan.dir, plan.file, await issue({ ...plan, ca }));
+  if (!existsSync(`${path}.crt`)) return writeKeyPair(plan.dir, plan.file, await issue({ ...plan, ca }));
+  if (hasExactly(new X509Certificate(readFileSync(`${path}.crt`)), plan.sans ?? [])) return;
+  writePrivateFile(`${path}.crt`, await sign({ ...plan, ca }, publicKeyOf(readFileSync(`${path}.key`, "utf8"))));
+}
+
+function hasExactly(certificate: X509Certificate, sans: readonly string[]): boolean {
+  const present = certificate.subjectAltName?.split(", ") ?? [];
+  // An IPv6 address has several spellings.
+  const has = (san: string): boolean =>
+    isIP(san) ? certificate.checkIP(san) !== undefined : present.includes(`DNS:${san}`);
+  return present.length === new Set(sans).size && sans.every(has);
 }

@@ -17,7 +17,7 @@ import {
 import { ensureHostKey, readHostFile, writeHostFile } from "../files.ts";
 import { type HostFile, admittedFile, isFounder } from "../host-file.ts";
 import { createServerIdentities } from "../identities/server-identities.ts";
-import type { Machine } from "../machine.ts";
+import type { Machine, Ranges } from "../machine.ts";
 import { pinCa, postPinned, serverUrl } from "./pinned.ts";
 
 /** The arguments of `--join`, `--token` and `--replace`. */
@@ -31,9 +31,14 @@ export interface JoinOptions {
 
 /**
  * Requests admission to a cluster: pins the CA, sends the token, writes keys, certificates and `host.json`. Idempotent:
- * a repeated request uses the same keys, by which the server recognizes the machine.
+ * a repeated request uses the same keys, by which the server recognizes the machine. If `check` rejects the
+ * cluster's ranges, the machine does not complete the join.
  */
-export async function joinCluster(host: Machine, { join, token, replace }: JoinOptions): Promise<HostFile> {
+export async function joinCluster(
+  host: Machine,
+  { join, token, replace }: JoinOptions,
+  check?: (ranges: Ranges) => Promise<void>,
+): Promise<HostFile> {
   const { caHash, id, secret } = parseJoinToken(token);
   const server = serverUrl(join);
   const ca = await pinCa(server, caHash);
@@ -59,6 +64,7 @@ export async function joinCluster(host: Machine, { join, token, replace }: JoinO
   // A founding member already has its keys, and its store is running.
   if (existing !== undefined && isFounder(existing)) return existing;
   const answer = JSON.parse(body) as JoinAnswer;
+  await check?.(answer);
   // Older servers omit `replace` from the response.
   const file = admittedFile(host, answer, answer.replace ?? replace);
   if (role === "node") writeNodeIdentities(host.dir, ca, answer);

@@ -104,6 +104,8 @@ function nodeChildren(file: HostFile, host: Machine, programs: Programs): ChildS
       `--cgroup-parent=${host.cgroup}/pods`,
       `--cluster-name=${file.cluster}`,
       `--shutdown-file=${shutdownFileOf(host)}`,
+      ...(host.role === "server" ? ["--with-server"] : []),
+      ...(file.externalAddress === undefined ? [] : [`--external-address=${file.externalAddress}`]),
     ]),
     bundle(host, programs, "dns", "dns", common, SMALL_NODE_FLAGS),
     ingress(host),

@@ -100,6 +100,11 @@ async function ensureAll(options: BootstrapOptions): Promise<void> {
   if (own !== undefined && self?.nodeCa !== undefined && own.nodeAuthority !== true) {
     await markNodeAuthority(pipeline, own.name);
   }
+  const isOnlyServer = own !== undefined && hosts.every((host) => host.role !== "server" || host === own);
+  if (isOnlyServer && self !== undefined && own.address !== self.record.address) {
+    await ensureEndpoints(options);
+    await updateHost(pipeline, own.name, { address: self.record.address });
+  }
   const recorded = (await freshHosts(cache, reads)).find(({ hostId }) => hostId === self?.record.hostId);
   if (recorded !== undefined && recorded.storageFormat !== NEWEST_FORMAT) {
     await updateHost(pipeline, recorded.name, { storageFormat: String(NEWEST_FORMAT) });

@@ -15,6 +15,7 @@ import {
   isClusterPort,
   parseIpv4,
   parsePort,
+  publishedIpv4,
 } from "@trireme/api";
 import type { WatchCache } from "../storage/watch-cache.ts";
 import { type Block, formatBlock } from "./ipv4.ts";
@@ -97,8 +98,10 @@ export function hostPortsOf(cache: WatchCache): ReadonlyMap<string, string> {
     for (const { hostPort, containerPort, protocol = "TCP" } of containers.flatMap(({ ports = [] }) => ports)) {
       const port = parsePort(hostPort || (spec.hostNetwork ? containerPort : undefined));
       if (port === undefined) continue;
-      const address = internalIpv4(cache.of(NODES).get(nodeName)?.object as Node);
-      if (address !== undefined) out.set(externalPortKey({ address, protocol, port }), metadata.namespace ?? "");
+      const node = cache.of(NODES).get(nodeName)?.object as Node | undefined;
+      for (const address of node === undefined ? [] : [internalIpv4(node), publishedIpv4(node)]) {
+        if (address !== undefined) out.set(externalPortKey({ address, protocol, port }), metadata.namespace ?? "");
+      }
     }
   }
   return out;

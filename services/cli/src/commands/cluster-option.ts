@@ -1,3 +1,4 @@
+import { DATA_DIR } from "@trireme/machine";
 import { type Command, InvalidArgumentError, Option } from "commander";
 
 export interface ClusterOption {
@@ -9,7 +10,7 @@ export function withCluster(command: Command): Command {
   return command.option("--cluster <name>", "name of the local cluster", process.env.TRIREME_CLUSTER ?? "local");
 }
 
-export const DATA_DIR = "/var/lib/trireme/host";
+export { DATA_DIR };
 
 export function dataDirOption(): Option {
   return new Option("--data-dir <dir>", "the machine's data directory").env("TRIREME_DATA_DIR").default(DATA_DIR);

@@ -2,6 +2,7 @@ import { execFileSync } from "node:child_process";
 import { existsSync, readFileSync } from "node:fs";
 import { loadKubeconfig } from "@trireme/client";
 import { Command, Option } from "commander";
+import { exportKubeconfig } from "../access/export-kubeconfig.ts";
 import { mergeKubeconfig, updateKubeconfig } from "../access/merge-kubeconfig.ts";
 import { withPlace } from "../errors/classify.ts";
 import { kubeconfigPath } from "../local/cluster-plan.ts";
@@ -14,6 +15,8 @@ interface KubeconfigOptions extends ClusterOption {
   readonly merge?: boolean;
   readonly useContext?: boolean;
   readonly kubeconfig?: string;
+  readonly export?: boolean;
+  readonly server?: string;
 }
 
 export function kubeconfigCommand(): Command {
@@ -22,9 +25,23 @@ export function kubeconfigCommand(): Command {
     .option("--merge", "add a context to your kubeconfig; under sudo, to that of the calling user")
     .addOption(new Option("--use-context", "merge, and replace the current context").implies({ merge: true }))
     .option("--kubeconfig <file>", "the file to merge into (default: from KUBECONFIG, or ~/.kube/config)")
+    .addOption(
+      new Option("--export", "on a server: print a kubeconfig for another machine").conflicts([
+        "merge",
+        "useContext",
+        "kubeconfig",
+      ]),
+    )
+    .addOption(
+      new Option(
+        "--server <host>",
+        "export with this HOST[:PORT] (default: the server's external address, or its address)",
+      ).implies({ export: true }),
+    )
     .addOption(dataDirOption());
   return withCluster(command).action(async (options: KubeconfigOptions) => {
     const { cluster, dataDir } = options;
+    if (options.export) return void process.stdout.write(await exportKubeconfig(dataDir, options.server));
     const isOwnServer = cluster === "local" && isServer(dataDir) && (dataDir !== DATA_DIR || !findCluster(cluster));
     const source = isOwnServer ? `${dataDir}/admin.kubeconfig` : kubeconfigPath(readCluster(cluster));
     process.stdout.write(`${options.merge ? await merge(source, options) : source}\n`);

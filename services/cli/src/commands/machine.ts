@@ -1,22 +1,32 @@
 import { resolve } from "node:path";
 import { TriremeError } from "@trireme/base";
-import { type JoinOptions, type Machine, readHostFile, stopProcesses, waitReady } from "@trireme/machine";
+import {
+  DEFAULT_RANGES,
+  type JoinOptions,
+  type Machine,
+  type Ranges,
+  readHostFile,
+  stopProcesses,
+  waitReady,
+} from "@trireme/machine";
 import type { HostRole } from "@trireme/pki";
 import { Command, Option } from "commander";
 import { checkFirstStart } from "../doctor/preflight.ts";
 import { checkNewNode, defaultAddress, defaultName } from "../machine/defaults.ts";
+import { type ExternalNameOptions, externalNamesOf } from "../machine/external-names.ts";
 import { installService } from "../machine/install.ts";
+import { prepareMachine } from "../machine/prepare.ts";
 import { findPrograms } from "../machine/programs.ts";
-import { checkNotRunning, describeStarted, execSupervisor, finishStart, prepareMachine } from "../machine/run.ts";
+import { checkNotRunning, describeStarted, execSupervisor, finishStart } from "../machine/run.ts";
 import { type AcmeOptions, acmeSettings, applySettings } from "../machine/settings.ts";
 import { SHUTDOWN_SECONDS, shutDownPods } from "../machine/shutdown.ts";
 import { createProgress } from "../progress.ts";
-import { dataDirOption } from "./cluster-option.ts";
+import { collect, dataDirOption } from "./cluster-option.ts";
 
 /** Default cgroup under which the `pods` cgroup is created. */
 const CGROUP = "/trireme";
 
-interface MachineOptions extends AcmeOptions {
+interface MachineOptions extends AcmeOptions, ExternalNameOptions, Partial<Ranges> {
   readonly withNode?: true;
   readonly install?: true;
   readonly postStart?: true;
@@ -39,7 +49,8 @@ const JOIN_HELP = `
 The first start creates a cluster (server only), or joins one with --join and --token. Later starts
 read the data directory. Without --install, the command stays in the foreground and restarts the
 machine's processes when they exit. The processes keep running after it exits, and its next start
-adopts them. An interrupted join can be repeated.`;
+adopts them. An interrupted join can be repeated. The only server of a cluster moves to another
+address with --address NEW --install.`;
 
 /** `server` and `agent`: run the processes of one machine. */
 export function machineCommand(name: "server" | "agent", description: string): Command {
@@ -57,6 +68,11 @@ export function machineCommand(name: "server" | "agent", description: string): C
         "the machine's address, reachable from all others (default: that of its default route)",
       ).env("TRIREME_ADDRESS"),
     )
+    .addOption(
+      new Option("--external-address <ip>", "the public address of a machine behind NAT; '' removes it").env(
+        "TRIREME_EXTERNAL_ADDRESS",
+      ),
+    )
     .addOption(dataDirOption())
     .addOption(cgroupOption())
     .addOption(new Option("--join <url>", "https://HOST:6443 of any server of the cluster").env("TRIREME_JOIN"))
@@ -68,6 +84,25 @@ export function machineCommand(name: "server" | "agent", description: string): C
     command
       .addCommand(stopCommand())
       .addOption(new Option("--with-node", "also run pods on this machine, from now on").env("TRIREME_WITH_NODE"))
+      .addOption(
+        new Option(
+          "--tls-san <name>",
+          "add a DNS name or IP address to the API certificate; repeatable; '' removes all",
+        )
+          .argParser<string[]>(collect)
+          .env("TRIREME_TLS_SAN"),
+      )
+      .addOption(
+        new Option("--pod-cidr <range>", `addresses of a new cluster's pods (default: ${DEFAULT_RANGES.podCidr})`).env(
+          "TRIREME_POD_CIDR",
+        ),
+      )
+      .addOption(
+        new Option(
+          "--service-cidr <range>",
+          `addresses of a new cluster's Services (default: ${DEFAULT_RANGES.serviceCidr})`,
+        ).env("TRIREME_SERVICE_CIDR"),
+      )
       .option(
         "--acme-email <address>",
         "get certificates for Ingresses from an ACME issuer; accepts its terms of service",
@@ -94,7 +129,12 @@ async function start(options: MachineOptions, role: HostRole): Promise<void> {
   const progress = createProgress();
   if (options.postStart) return finishStart(host, settings, programs, progress);
   if (!options.install) checkNotRunning(host);
-  const file = await prepareMachine(host, options.clusterName, joinOptionsOf(options));
+  const { clusterName: cluster, install = false } = options;
+  const file = await prepareMachine(
+    host,
+    { cluster, ranges: options, join: joinOptionsOf(options), install },
+    progress,
+  );
   if (!options.install) execSupervisor(host, file, programs, [...process.argv, "--post-start"]);
   await installService(host, progress);
   await progress.step(`${host.name} ready`, () => waitReady(host));
@@ -143,7 +183,8 @@ async function machineOf(options: MachineOptions, role: HostRole): Promise<Machi
   const name = options.name ?? file?.name ?? defaultName();
   const address = options.address ?? file?.address ?? (await defaultAddress());
   if (file === undefined && options.withNode) checkNewNode(name, address);
-  return { name, role, withNode: options.withNode ?? file?.withNode, address, dir, cgroup: options.cgroup };
+  const withNode = options.withNode ?? file?.withNode;
+  return { name, role, withNode, address, ...externalNamesOf(options, file), dir, cgroup: options.cgroup };
 }
 
 function joinedMachine({ dataDir: dir, cgroup }: MachineOptions): Machine {

@@ -95,7 +95,8 @@ async function restoreMachine(file: string, secret: RecoveryPrivate, options: Re
       deleteServerData(dir);
     }
     const withNode = existing?.withNode ?? (backup.manifest.facts["withNode"] === true || undefined);
-    const host: Machine = { name, address, role: "server", withNode, dir, cgroup: "" };
+    const { externalAddress, tlsSans } = existing ?? {};
+    const host: Machine = { name, address, externalAddress, tlsSans, role: "server", withNode, dir, cgroup: "" };
     await restoreServer(host, backup.manifest.cluster, backup, findPrograms());
     process.stdout.write(
       `server ${name} is restored to ${dir} ${sourceOf(backup.manifest)}\n` +

@@ -52,6 +52,23 @@ export const MACHINE_ERRORS = {
       "A program can listen only on an address of one of the machine's interfaces. The public address of a " +
       "cloud machine is often translated outside of it; use the private address there.",
   },
+  "address-changed": {
+    code: "Conflict",
+    title: "the address of this machine has changed",
+    fix: "give the machine its previous address again",
+    details:
+      "Certificates, the store's member list and the other machines contain the address. The only server of a " +
+      "cluster moves with `tri server --address NEW --install`; other machines join again. Use static addresses " +
+      "or DHCP reservations for all machines.",
+  },
+  "range-overlap": {
+    code: "Conflict",
+    title: "a range of the cluster overlaps a network of this machine",
+    fix: "remove the route, or create the cluster with other ranges (--pod-cidr, --service-cidr)",
+    details:
+      "Nodes send packets for the pod and Service ranges to pods, so hosts with such addresses become " +
+      "unreachable. The ranges are fixed when the first server starts. `ip route show table all` lists the routes.",
+  },
   "missing-program": {
     code: "NotFound",
     title: "a required program is not installed",

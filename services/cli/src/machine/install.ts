@@ -1,7 +1,7 @@
 import { spawn } from "node:child_process";
 import { closeSync, existsSync, mkdirSync, openSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
-import { type Machine, stopProcesses } from "@trireme/machine";
+import { type Machine, readLivePid, stopProcesses } from "@trireme/machine";
 import { mkdirPrivate, writePrivateFile } from "@trireme/pki";
 import type { Progress } from "../progress.ts";
 import { runOk } from "../shell.ts";
@@ -58,6 +58,16 @@ export async function installService(host: Machine, progress: Progress): Promise
   await stopProcesses(host.dir, ["supervisor"]);
   await runOk(["systemctl", "enable", "--now", unit]);
   progress.note(`service ${unit} starts at boot; its output is in journalctl -u ${unit}`);
+}
+
+/** Stops a machine's supervisor, if it is running, so that it restarts no process. */
+export async function stopSupervisor(host: Machine): Promise<void> {
+  const pid = readLivePid(`${host.dir}/run/supervisor.pid`)?.pid;
+  // After a reboot, this process can have the pid and start time of the previous supervisor.
+  if (pid === undefined || pid === process.pid) return;
+  const unit = `trireme-${commandOf(host)}.service`;
+  if (readFileSync(`/proc/${pid}/cgroup`, "utf8").includes(`/${unit}`)) await runOk(["systemctl", "stop", unit]);
+  await stopProcesses(host.dir, ["supervisor"]);
 }
 
 async function startDetached(host: Machine, env: Environment): Promise<void> {

@@ -1,20 +1,16 @@
+import { writeFileSync } from "node:fs";
 import { TriremeError, errorFrom } from "@trireme/base";
 import {
   type HostFile,
-  type JoinOptions,
   type Machine,
   PORTS,
   type Programs,
   becomeMember,
-  createCgroup,
-  createCluster,
-  createServerIdentities,
+  createPodsCgroup,
   isNode,
-  joinCluster,
   joinedFile,
   readHostFile,
   readLivePid,
-  removedReason,
   signalProcess,
   specFileOf,
   supervisorCommand,
@@ -29,38 +25,6 @@ import { builtinImages, hasBuiltinImages, loadImages } from "./images.ts";
 import { type Settings, applySettings } from "./settings.ts";
 import { cancelShutdown } from "./shutdown.ts";
 
-/** Returns the machine's host file. The first start creates it, by joining a cluster or creating one. */
-export async function prepareMachine(host: Machine, cluster: string, join: JoinOptions | undefined): Promise<HostFile> {
-  const removed = removedReason(host);
-  if (removed !== undefined) {
-    throw new TriremeError("Conflict", `server "${host.name}" was ${removed.reason}; ${removed.remedy}`);
-  }
-  const found = readHostFile(host.dir);
-  if (found === undefined) {
-    if (join !== undefined) return joinCluster(host, join);
-    if (host.role === "server") return createCluster(host, cluster);
-    throw new TriremeError(
-      "BadRequest",
-      `${host.dir} has not joined a cluster: use --join https://SERVER:6443 --token TOKEN (./tri token create on a server)`,
-    );
-  }
-  checkIdentity(host, found);
-  const file = { ...found, withNode: host.withNode };
-  // A newer release, or a node that is added to the server, may need certificates that do not exist yet.
-  if (host.role === "server") await createServerIdentities(host, file);
-  if (file.withNode !== found.withNode) writeHostFile(host.dir, file);
-  return file;
-}
-
-function checkIdentity(host: Machine, file: HostFile): void {
-  if (file.name === host.name && file.role === host.role && file.address === host.address) return;
-  throw new TriremeError(
-    "Conflict",
-    `${host.dir} belongs to ${file.role} "${file.name}" at ${file.address}, not to ${host.role} "${host.name}" at ` +
-      `${host.address}; use the same --name and --address, or another --data-dir`,
-  );
-}
-
 /** Throws Conflict if the machine has a supervisor. Two would both restart its processes. */
 export function checkNotRunning({ dir, name, role }: Machine): void {
   const running = readLivePid(`${dir}/run/supervisor.pid`);
@@ -74,12 +38,23 @@ export function checkNotRunning({ dir, name, role }: Machine): void {
  * a command that calls {@link finishStart}.
  */
 export function execSupervisor(host: Machine, file: HostFile, programs: Programs, postStart: readonly string[]): never {
-  if (isNode(host)) createCgroup(`${host.cgroup}/pods`);
+  if (isNode(host)) createPodsCgroup(host.cgroup);
+  protectFromOomKiller();
   // The store of a joining server must not start before its member is added.
   writeRunFiles(host, file.phase === "joined" ? file : undefined, programs);
   cancelShutdown(host);
   const flags = [`--pid-file=${host.dir}/run/supervisor.pid`, `--post-start=${JSON.stringify(postStart)}`];
   return process.execve!(programs.node, [...supervisorCommand(programs, specFileOf(host)), ...flags], process.env);
+}
+
+/** Lowers the OOM score that the supervisor's children inherit, as the systemd units do. Containers get their own. */
+function protectFromOomKiller(): void {
+  try {
+    writeFileSync("/proc/self/oom_score_adj", "-999");
+  } catch (thrown) {
+    // It needs CAP_SYS_RESOURCE, which a container or an ordinary user lacks.
+    if (!["EACCES", "EPERM", "EROFS"].includes((thrown as NodeJS.ErrnoException).code ?? "")) throw thrown;
+  }
 }
 
 /** Completes a join, loads the built-in images and waits for readiness. Runs as a child of the supervisor. */
@@ -114,11 +89,14 @@ async function waitForServer(host: Machine, progress: Progress): Promise<void> {
 }
 
 /** Returns the line that reports a successful start. `file` is the host file from before the start. */
-export function describeStarted({ name, role, address, withNode }: Machine, { cluster, phase }: HostFile): string {
+export function describeStarted(
+  { name, role, address, externalAddress, withNode }: Machine,
+  { cluster, phase }: HostFile,
+): string {
   if (role === "node") return `node "${name}" of cluster "${cluster}" runs at ${address}\n`;
   const subject = `${withNode ? "server and node" : "server"} "${name}"`;
   if (phase === "admitted") return `${subject} has joined cluster "${cluster}"\n`;
-  return `${subject} of cluster "${cluster}" serves at https://${address}:${PORTS.https}\n`;
+  return `${subject} of cluster "${cluster}" serves at https://${externalAddress ?? address}:${PORTS.https}\n`;
 }
 
 async function loadBuiltinImages(host: Machine, progress: Progress): Promise<void> {

@@ -8,8 +8,10 @@ import {
   NODES,
   type Node,
   type Service,
+  externalIpv4,
   internalIpv4,
   labelSelectorMatches,
+  publishedIpv4,
 } from "@trireme/api";
 import { sleep } from "@trireme/base";
 import type { Access } from "../access/access.ts";
@@ -106,7 +108,7 @@ export async function publishedUrls(
     }
     const { spec, status } = object as Service;
     const [balancer] = status?.loadBalancer?.ingress ?? [];
-    const address = spec.type === "NodePort" ? node && internalIpv4(node) : (balancer?.ip ?? balancer?.hostname);
+    const address = spec.type === "NodePort" ? node && publishedIpv4(node) : (balancer?.ip ?? balancer?.hostname);
     return address === undefined ? undefined : { address, port };
   };
   const confirm = async (target: Target, url: PublishedUrl): Promise<string> => {
@@ -120,7 +122,10 @@ export async function publishedUrls(
         object = await reload(target);
         continue;
       }
-      const scheme = await probe(url, endpoint);
+      // Many NAT routers do not forward a connection from the inside to their own public address.
+      const behindNat = nodes.find((one) => externalIpv4(one) === endpoint.address);
+      const inside = behindNat && internalIpv4(behindNat);
+      const scheme = (await probe(url, endpoint)) ?? (inside && (await probe(url, { ...endpoint, address: inside })));
       if (scheme === undefined && !isLate) continue;
       if (endpoint.port !== url.port) progress.note(await describeConflict(url.port, endpoint.port));
       return scheme === undefined

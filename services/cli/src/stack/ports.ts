@@ -1,4 +1,4 @@
-import { NODES, type Node, SERVICES, type Service, internalIpv4, keyOf } from "@trireme/api";
+import { NODES, type Node, SERVICES, type Service, keyOf, publishedIpv4 } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
 import { CliError, type Problem } from "../errors/problem.ts";
 import type { Change } from "../manifests/apply.ts";
@@ -12,7 +12,7 @@ export async function checkPorts(client: ApiClient, changes: readonly Change[]):
     ignoreForbidden(client.resource<Service>(SERVICES).list()),
     ignoreForbidden(client.resource<Node>(NODES).list()),
   ]);
-  const addresses = new Set<string>(nodes?.items.flatMap((node) => internalIpv4(node) ?? []));
+  const addresses = new Set<string>(nodes?.items.flatMap((node) => publishedIpv4(node) ?? []));
   const holders = new Map(
     (services?.items ?? [])
       .filter((service) => !own.some(({ manifest }) => keyOf(manifest.object) === keyOf(service)))

@@ -114,6 +114,15 @@ it("assigns addresses of a pool, each to one node until that fails", () => {
   ]);
 });
 
+it("lists external addresses first and once, instead of the internal ones", () => {
+  const behindNat = ["192.0.2.31", "192.0.2.32"].map((address) => {
+    const one = node(address, address);
+    one.status?.addresses?.push({ type: "ExternalIP", address: "203.0.113.7" });
+    return one;
+  });
+  expect(decide([service("a")], { nodes: [...nodes, ...behindNat] })).toEqual({ a: ["203.0.113.7", ...both] });
+});
+
 it.each(TABLE)("%s", (_, services, expected, more) => {
   expect(decide(services, more)).toEqual(expected);
 });

@@ -5,11 +5,12 @@ import {
   type Service,
   addressPool,
   announcedBy,
+  externalIpv4,
   firstFree,
-  internalIpv4,
   ipv4Number,
   keyOf,
   parseIpv4,
+  publishedIpv4,
 } from "@trireme/api";
 
 /** Label that excludes a node from load balancers. */
@@ -158,12 +159,12 @@ function readyNodes(service: Service, { endpointNodes, nodes }: LoadBalancerStat
   return serving.length > 0 ? serving : ready;
 }
 
+/** Returns one address per node. External addresses come first, because clients use the first. */
 function nodeAddresses(service: Service, state: LoadBalancerState): readonly string[] {
   const limit = Math.max(1, Math.floor(MAX_ADDRESS_PORTS / Math.max(1, portsOf(service).length)));
-  return readyNodes(service, state)
-    .flatMap((node) => internalIpv4(node) ?? [])
-    .toSorted()
-    .slice(0, limit);
+  const nodes = readyNodes(service, state);
+  const sorted = [externalIpv4, publishedIpv4].flatMap((of) => nodes.flatMap((node) => of(node) ?? []).toSorted());
+  return [...new Set(sorted)].slice(0, limit);
 }
 
 const isEqual = (a: readonly string[], b: readonly string[]): boolean =>

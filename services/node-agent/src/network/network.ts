@@ -30,7 +30,12 @@ import { wireguardKey } from "./wireguard.ts";
 const RETRY_MS = 1000;
 
 export interface NetworkOptions {
-  readonly config: { readonly name: string; readonly address: string; readonly dir: string };
+  readonly config: {
+    readonly name: string;
+    readonly address: string;
+    readonly dir: string;
+    readonly externalAddress?: string | undefined;
+  };
   readonly informers: {
     readonly nodes: Informer<Node>;
     readonly services: Informer<Service>;
@@ -196,6 +201,7 @@ export class Network {
     const { podCidr } = this;
     const nodes = informers.nodes.list();
     const address = parseIpv4(config.address);
+    const externalAddress = parseIpv4(config.externalAddress);
     const zone = informers.nodes.get("", config.name)?.metadata.labels?.["topology.kubernetes.io/zone"];
     const valid = <T>(values: readonly (T | undefined)[]): T[] =>
       [...new Set(values.filter((value) => value !== undefined))].toSorted();
@@ -205,6 +211,7 @@ export class Network {
       servers: valid(servers.servers.map((server) => parseIpv4(server.address))),
       ...(podCidr === undefined ? {} : { podCidr }),
       ...(address === undefined ? {} : { address }),
+      ...(externalAddress === undefined ? {} : { externalAddress }),
       ...(zone === undefined ? {} : { zone }),
     };
   }

@@ -14,15 +14,16 @@ const RUNTIME_ATTEMPTS = 50;
 const RUNTIME_RETRY_MS = 100;
 
 export async function readMachine(
-  { address, dir, name, wireguardKey }: Pick<MachineFacts, "address" | "name" | "wireguardKey"> & { dir: string },
+  {
+    dir,
+    ...known
+  }: Pick<MachineFacts, "address" | "externalAddress" | "name" | "wireguardKey" | "allocatable"> & { dir: string },
   cri: Cri,
 ): Promise<MachineFacts> {
   const disk = await statfs(dir);
   const runtime = await runtimeVersion(cri);
   return {
-    name,
-    address,
-    wireguardKey,
+    ...known,
     localPathRoot: join(dir, "local-path"),
     cpus: availableParallelism(),
     memoryBytes: totalmem(),

@@ -1,7 +1,8 @@
 import { describe, expect, it } from "vitest";
 import { type MachineFacts, type NodeHealth, nodeStatus } from "./node-object.ts";
 
-const machine = { name: "n1", cpus: 2, memoryBytes: 1024, diskBytes: 1024 } as MachineFacts;
+const allocatable = { cpuMilli: 1900, memoryBytes: 1024 };
+const machine = { name: "n1", cpus: 2, memoryBytes: 4096, diskBytes: 1024, allocatable } as MachineFacts;
 const health: NodeHealth = {
   runtimeReady: true,
   runtimeMessage: "",
@@ -11,6 +12,13 @@ const health: NodeHealth = {
 };
 
 describe("the status of a node", () => {
+  it("has the allocatable resources and the external address", () => {
+    const status = nodeStatus({ ...machine, externalAddress: "203.0.113.7" }, health, undefined, 0);
+    expect(status.capacity).toMatchObject({ cpu: "2", memory: "4Ki" });
+    expect(status.allocatable).toMatchObject({ cpu: "1900m", memory: "1Ki", pods: "110" });
+    expect(status.addresses).toContainEqual({ type: "ExternalIP", address: "203.0.113.7" });
+  });
+
   it("keeps extended resources, which follow the capacity", () => {
     const first = nodeStatus(machine, health, undefined, 0);
     const patched = { ...first, capacity: { ...first.capacity, "example.com/gpu": "2", cpu: "64" } };

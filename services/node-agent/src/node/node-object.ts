@@ -2,17 +2,20 @@ import type { Node, NodeCondition, NodeStatus, WireguardKey } from "@trireme/api
 import { LOCAL_PATH_ROOT, NODE_SHUTTING_DOWN, WIREGUARD_KEY } from "@trireme/api";
 import type { Pressure } from "../eviction/pressure.ts";
 import { timeOf } from "../status/pod-status.ts";
+import type { Compute } from "./allocatable.ts";
 
 /** Machine properties, read once at startup. */
 export interface MachineFacts {
   readonly name: string;
   readonly address: string;
+  readonly externalAddress?: string | undefined;
   /** Public key of the node's WireGuard device. */
   readonly wireguardKey: WireguardKey;
   /** Parent directory of local-path volumes. */
   readonly localPathRoot: string;
   readonly cpus: number;
   readonly memoryBytes: number;
+  readonly allocatable: Compute;
   readonly diskBytes: number;
   readonly architecture: string;
   readonly kernelVersion: string;
@@ -82,14 +85,16 @@ export function nodeStatus(
   };
   // Preserve extended resources that users or device agents have added to the capacity.
   const capacity = { ...last?.capacity, ...resources };
+  const { cpuMilli, memoryBytes } = machine.allocatable;
   const status: NodeStatus = {
     ...last,
     images: health.images ?? last?.images ?? [],
     capacity,
-    allocatable: capacity,
+    allocatable: { ...capacity, cpu: `${cpuMilli}m`, memory: `${memoryBytes / 1024}Ki` },
     conditions: conditionsOf(health, last, now),
     addresses: [
       { type: "InternalIP", address: machine.address },
+      ...(machine.externalAddress === undefined ? [] : [{ type: "ExternalIP", address: machine.externalAddress }]),
       { type: "Hostname", address: machine.name },
     ],
     daemonEndpoints: { kubeletEndpoint: { Port: AGENT_PORT } },

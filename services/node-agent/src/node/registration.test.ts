@@ -19,7 +19,13 @@ it("checks again after the running check if the Node changes meanwhile", async (
   let notify: (change: { object: Node }) => void = () => {};
   const registration = new Registration({
     client: { resource: (resource: unknown) => (resource === LEASES ? leases : nodes) },
-    machine: { name: "n1", cpus: 2, memoryBytes: 1024, diskBytes: 1024 },
+    machine: {
+      name: "n1",
+      cpus: 2,
+      memoryBytes: 1024,
+      diskBytes: 1024,
+      allocatable: { cpuMilli: 1, memoryBytes: 1024 },
+    },
     health: { read: async () => ({ pressures: new Set(), reads: healthReads++ }) },
     images: { read: () => undefined },
     bus: { status: () => "connected" },

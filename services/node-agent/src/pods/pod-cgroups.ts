@@ -44,6 +44,14 @@ export class PodCgroups {
     this.write(group, "cpu.weight", String(weightOf(shares)));
   }
 
+  /** Limits the memory of all pods together. At the limit, the kernel kills a container and no other process. */
+  limitMemory(bytes: number): void {
+    for (const { path, controllers } of this.roots) {
+      if (controllers?.includes("memory") ?? true) createGroup(path, this.parent);
+    }
+    for (const file of ["memory.limit_in_bytes", "memory.max"]) this.write(this.parent, file, String(bytes));
+  }
+
   /** Applies the current process limit to all pods. */
   updateLimits(): void {
     for (const uid of this.uids()) this.write(podCgroup(this.parent, uid), "pids.max", this.limitText());

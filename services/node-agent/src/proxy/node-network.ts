@@ -5,6 +5,8 @@ import { PRIVATE_NODE_PORTS, PRIVATE_SERVER_PORTS, includesPort, ipv4Contains } 
 export interface NodeNetwork {
   /** Address of this node. */
   readonly address?: Ipv4;
+  /** Public address that NAT translates to `address`. */
+  readonly externalAddress?: Ipv4;
   /** Zone of this node. */
   readonly zone?: string;
   /** Pod CIDR of this node, once it is assigned. */

@@ -84,3 +84,14 @@ function randomSlice(id: number, random: (limit: number) => number): EndpointSli
     ports: [{ port: 8080 }],
   };
 }
+
+it("serves a load balancer at the node's own address while that is behind the external one", () => {
+  const spec = { type: "LoadBalancer", clusterIP: "10.96.0.9", ports: [{ port: 80 }] };
+  const status = { loadBalancer: { ingress: [{ ip: "203.0.113.7" }] } };
+  const service = { metadata: { namespace: "default", name: "web" }, spec, status } as Service;
+  const cache = new RuleCache();
+  const addressesWith = (more: object): unknown =>
+    cache.update([service], [], "n", { ...network, ...more }, () => {}).get("default/web")?.[0]?.loadBalancerIPs;
+  expect(addressesWith({ address: "192.0.2.1" })).toEqual(["203.0.113.7"]);
+  expect(addressesWith({ address: "192.0.2.1", externalAddress: "203.0.113.7" })).toEqual(["203.0.113.7", "192.0.2.1"]);
+});

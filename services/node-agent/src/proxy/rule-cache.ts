@@ -38,10 +38,10 @@ export class RuleCache {
     network: NodeNetwork,
     report: Report,
   ): RuleGroups {
-    this.follow(services);
     const text = JSON.stringify(network);
-    if (text !== this.network) for (const entry of this.entries.values()) entry.rules = undefined;
+    if (text !== this.network) this.follow([], network);
     this.network = text;
+    this.follow(services, network);
     const bySlice = slicesByService(slices);
     const groups = new Map<string, readonly PortRule[]>();
     const conflicting: Service[] = [];
@@ -69,7 +69,7 @@ export class RuleCache {
   }
 
   /** Replaces the entries of changed Services. */
-  private follow(services: readonly Service[]): void {
+  private follow(services: readonly Service[], network: NodeNetwork): void {
     const entries = new Map<string, Entry>();
     for (const service of services) {
       const key = keyOf(service);
@@ -80,7 +80,7 @@ export class RuleCache {
         continue;
       }
       const { clusterIP = "" } = service.spec;
-      const outside = outsideAddresses(service);
+      const outside = outsideAddresses(service, network);
       const entry = { service, claims: claimsOf(service, outside), outside, slices: NO_SLICES, invalid: "" };
       entries.set(key, { ...entry, rules: undefined, faults: [] });
       this.clusterIPs.add(clusterIP, 1);

@@ -66,7 +66,7 @@ export function portRules(
     const key = keyOf(service);
     const externalIPs = claims.externalAddresses(service, service.spec.externalIPs ?? []);
     const loadBalancerIPs = claims
-      .externalAddresses(service, loadBalancerAddresses(service))
+      .externalAddresses(service, loadBalancerAddresses(service, network))
       .filter((ip) => !externalIPs.includes(ip));
     const sourceRanges = sourceRangesOf(service);
     const fallbackPort = service.metadata.annotations?.[ALL_PORTS] === "true" ? service.spec.ports?.[0] : undefined;
@@ -115,14 +115,20 @@ function affinityOf({ spec }: Service): number {
 }
 
 /** Returns a Service's external IPs and load balancer IPs, unvalidated. */
-export function outsideAddresses(service: Service): string[] {
-  return [...(service.spec.externalIPs ?? []), ...loadBalancerAddresses(service)];
+export function outsideAddresses(service: Service, network: NodeNetwork): string[] {
+  return [...(service.spec.externalIPs ?? []), ...loadBalancerAddresses(service, network)];
 }
 
-/** Returns the load balancer ingress IPs, except those with `ipMode: Proxy`. */
-function loadBalancerAddresses({ spec, status }: Service): string[] {
+/**
+ * Returns the load balancer ingress IPs, except those with `ipMode: Proxy`. Packets for the node's external address
+ * arrive with its own address, which is therefore added.
+ */
+function loadBalancerAddresses({ spec, status }: Service, { address, externalAddress }: NodeNetwork): string[] {
   if (spec.type !== "LoadBalancer") return [];
-  return (status?.loadBalancer?.ingress ?? []).flatMap(({ ip, ipMode }) => (ip && ipMode !== "Proxy" ? [ip] : []));
+  const ips = (status?.loadBalancer?.ingress ?? []).flatMap(({ ip, ipMode }) => (ip && ipMode !== "Proxy" ? [ip] : []));
+  return address !== undefined && externalAddress !== undefined && ips.includes(externalAddress)
+    ? [...ips, address]
+    : ips;
 }
 
 /** Legacy annotation for `loadBalancerSourceRanges`, used if the field is empty. */

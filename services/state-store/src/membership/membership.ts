@@ -158,7 +158,11 @@ export class Membership {
       const known = replica.store.members.get(cluster.self);
       if (known?.name === cluster.name && known.clientUrls.length === 1 && known.clientUrls[0] === clientUrl) return;
       if (known !== undefined && replica.currentLeader !== 0n) {
-        const value = { id: cluster.self, name: cluster.name, peerUrls: [], clientUrls: [clientUrl] };
+        // A member that has moved is unreachable at its recorded peer URL. Only a sole member can commit the new one.
+        const hasMoved =
+          replica.store.members.size === 1 && known.clientUrls.some((url) => !isSameHost(url, clientUrl));
+        const peerUrls = hasMoved ? [...cluster.peerUrls] : [];
+        const value = { id: cluster.self, name: cluster.name, peerUrls, clientUrls: [clientUrl] };
         try {
           await replica.propose({ $case: "memberUpdate", value });
           continue;
@@ -215,4 +219,8 @@ export class Membership {
       matchOf: (id) => progress.get(id)?.match ?? 0,
     };
   }
+}
+
+function isSameHost(a: string, b: string): boolean {
+  return URL.parse(a)?.hostname === URL.parse(b)?.hostname;
 }

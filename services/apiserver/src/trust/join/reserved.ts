@@ -59,7 +59,9 @@ export function checkIdentity(
   if (number === undefined) return refuse(`the address "${address}": it must be an IPv4 address`);
   const found = reserved.blocks.find(({ first, size }) => number >= first && number < first + size);
   if (found !== undefined) refuse(`the address ${address}: it is ${found.what}`);
-  if (reserved.names.has(name)) refuse(`the name "${name}": it is reserved for the apiserver`);
+  // A server may have its own name in its API certificate.
+  if (role === "node" ? reserved.names.has(name) : NAMES.includes(name))
+    refuse(`the name "${name}": it is reserved for the apiserver`);
   const other = hosts.find((host) => host.address === address && host.name !== name && host.name !== replaced);
   if (other !== undefined) {
     throw new TriremeError("Conflict", `the address ${address} belongs to ${other.role} "${other.name}"`);

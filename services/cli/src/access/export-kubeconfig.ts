@@ -1,0 +1,36 @@
+import { X509Certificate } from "node:crypto";
+import { readFileSync } from "node:fs";
+import { isIP, isIPv6 } from "node:net";
+import { PORTS, kubeconfigOf, readHostFile } from "@trireme/machine";
+import { issue, readCa, sharedFolderOf } from "@trireme/pki";
+import { cliError } from "../errors/problem.ts";
+
+/** Parses `HOST`, `HOST:PORT` or `https://HOST:PORT`. Pure. */
+export function parseServer(text: string): { readonly host: string; readonly url: string } {
+  const authority = isIPv6(text) ? `[${text}]` : text.replace(/^https:\/\//, "").replace(/\/$/, "");
+  const [, name, port = PORTS.https] = /^(\[[\da-f:.]+\]|[\w.-]+)(?::(\d+))?$/i.exec(authority) ?? [];
+  const url = `https://${name}:${port}`;
+  if (name === undefined || !URL.canParse(url)) throw cliError("usage", `--server ${text}: must be HOST or HOST:PORT`);
+  return { host: name.replace(/^\[|\]$/g, ""), url };
+}
+
+/**
+ * Returns a self-contained administrator's kubeconfig with a new certificate, for use on another machine. Throws if the
+ * API certificate of the server in `dir` is not valid for `server`.
+ */
+export async function exportKubeconfig(dir: string, server: string | undefined): Promise<string> {
+  const file = readHostFile(dir);
+  if (file?.role !== "server") {
+    throw cliError("usage", `${dir} is not the data directory of a server`, { fix: "run this command on a server" });
+  }
+  const { host, url } = parseServer(server ?? file.externalAddress ?? file.address);
+  const serving = new X509Certificate(readFileSync(`${dir}/pki/apiserver.crt`));
+  if ((isIP(host) ? serving.checkIP(host) : serving.checkHost(host)) === undefined) {
+    throw cliError("usage", `the API certificate of server "${file.name}" is not valid for ${host}`, {
+      fix: `add the name first: tri server --tls-san ${host} --install`,
+    });
+  }
+  const ca = readCa(sharedFolderOf(`${dir}/pki`), "ca");
+  const { cert, key } = await issue({ ca, cn: "admin", o: "system:masters", client: true });
+  return kubeconfigOf(file.cluster, url, { ca: Buffer.from(ca.cert), cert: Buffer.from(cert), key: Buffer.from(key) });
+}

@@ -1,0 +1,159 @@
+import { existsSync, rmSync } from "node:fs";
+import { TriremeError, sleep } from "@trireme/base";
+import {
+  DATA_DIR,
+  type HostFile,
+  type JoinOptions,
+  type Machine,
+  type Ranges,
+  changeAddress,
+  createCluster,
+  createServerIdentities,
+  isNode,
+  joinCluster,
+  killGroup,
+  knownServers,
+  processesIn,
+  readHostFile,
+  readSupervisorSpec,
+  removedReason,
+  serversFileOf,
+  signalGroup,
+  specFileOf,
+  stopProcesses,
+  writeHostFile,
+} from "@trireme/machine";
+import { isOnlyServer, moveCommands } from "../doctor/address.ts";
+import { listenError } from "../doctor/ports.ts";
+import { checkNewRanges, checkUnchanged, newRanges, overlapsOf, readRoutes } from "../doctor/ranges.ts";
+import { cliError } from "../errors/problem.ts";
+import type { Progress } from "../progress.ts";
+import { checkNewNode, defaultAddress } from "./defaults.ts";
+import { stopSupervisor } from "./install.ts";
+
+/** The usual grace period of a pod. */
+const STOP_PODS_MS = 30_000;
+const POLL_MS = 100;
+
+/** What a command requests beyond the machine's description. */
+export interface StartRequest {
+  /** Name of a new cluster. */
+  readonly cluster: string;
+  readonly ranges: Partial<Ranges>;
+  readonly join: JoinOptions | undefined;
+  readonly install: boolean;
+}
+
+/**
+ * Returns the machine's host file. The first start creates it, by joining a cluster or creating one. Later starts apply
+ * changed options. Affected processes are stopped before the file is written, so an interrupted start can be repeated.
+ */
+export async function prepareMachine(host: Machine, request: StartRequest, progress: Progress): Promise<HostFile> {
+  const removed = removedReason(host);
+  if (removed !== undefined) {
+    throw new TriremeError("Conflict", `server "${host.name}" was ${removed.reason}; ${removed.remedy}`);
+  }
+  const found = readHostFile(host.dir);
+  if (found === undefined) return firstStart(host, request, progress);
+  checkIdentity(host, found);
+  checkUnchanged(request.ranges, found);
+  const { withNode, externalAddress, tlsSans } = host;
+  const file = { ...found, withNode, externalAddress, tlsSans };
+  if (host.address !== found.address) return move(host, file, request, progress);
+  await checkAddress(host, found);
+  if (isNode(host) && externalAddress !== found.externalAddress) {
+    await stopSupervisor(host);
+    await stopProcesses(host.dir, ["agent"]);
+  }
+  // A newer release, another name, or a node that is added to the server may need new certificates.
+  if (host.role === "server") await createServerIdentities(host, file);
+  if (JSON.stringify(file) !== JSON.stringify(found)) writeHostFile(host.dir, file);
+  return file;
+}
+
+async function firstStart(host: Machine, request: StartRequest, progress: Progress): Promise<HostFile> {
+  if (request.join !== undefined) return join(host, request.join, request.ranges, progress);
+  if (host.role === "node") {
+    throw new TriremeError(
+      "BadRequest",
+      `${host.dir} has not joined a cluster: use --join https://SERVER:6443 --token TOKEN (./tri token create on a server)`,
+    );
+  }
+  const ranges = newRanges(request.ranges);
+  checkNewRanges(ranges, await readRoutes());
+  return createCluster(host, request.cluster, [], ranges);
+}
+
+function join(host: Machine, options: JoinOptions, wanted: Partial<Ranges>, progress: Progress): Promise<HostFile> {
+  return joinCluster(host, options, async (ranges) => {
+    checkUnchanged(wanted, ranges);
+    for (const { message, isSummary } of overlapsOf(ranges, await readRoutes())) {
+      if (isSummary) progress.note(`warning: ${message}; hosts in the cluster's range will be unreachable`);
+      else {
+        const remove = `tri ${host.role} remove ${host.name}`;
+        const fix = `remove the route and run this command again, or cancel the join on a server: ${remove}`;
+        throw cliError("range-overlap", message, { fix });
+      }
+    }
+    await stopForNewAddresses(host);
+    rmSync(serversFileOf(host), { force: true });
+  });
+}
+
+function checkIdentity(host: Machine, file: HostFile): void {
+  if (file.name === host.name && file.role === host.role) return;
+  throw new TriremeError(
+    "Conflict",
+    `${host.dir} belongs to ${file.role} "${file.name}" at ${file.address}, not to ${host.role} "${host.name}" at ` +
+      `${host.address}; use the same --name and --address, or another --data-dir`,
+  );
+}
+
+const isLocal = async (address: string): Promise<boolean> => (await listenError(0, address)) !== "EADDRNOTAVAIL";
+
+/** Throws if the machine has lost its address, because none of its processes could listen. */
+async function checkAddress({ dir }: Machine, file: HostFile): Promise<void> {
+  if (await isLocal(file.address)) return;
+  // Without a default route, the commands have a placeholder.
+  const address = await defaultAddress().catch(() => "NEW");
+  const commands = moveCommands({ dir, address }, file, knownServers(dir, file));
+  const message = `${file.role} "${file.name}" has the address ${file.address}, which is no longer on any interface`;
+  throw cliError("address-changed", message, { fix: `restore the address, or move to the new one:\n${commands}` });
+}
+
+async function move(host: Machine, file: HostFile, request: StartRequest, progress: Progress): Promise<HostFile> {
+  const { role, name, address, dir } = host;
+  const servers = knownServers(dir, file);
+  checkNewNode(name, address);
+  if (role === "node" && request.join !== undefined) return join(host, request.join, {}, progress);
+  // While the previous address works, another one without --install is more likely a mistake than a move.
+  if (!isOnlyServer(file, servers) || (!request.install && (await isLocal(file.address)))) {
+    throw cliError("address-changed", `${dir} belongs to ${role} "${name}" at ${file.address}, not at ${address}`, {
+      fix: `use the same --address, or move to the new one:\n${moveCommands(host, file, servers)}`,
+    });
+  }
+  const inRange = overlapsOf(file, [{ dst: address }])[0];
+  if (inRange !== undefined) {
+    throw cliError("range-overlap", `${address} is in ${file[inRange.key]}`, { fix: "use another address" });
+  }
+  await stopForNewAddresses(host);
+  const moved = await changeAddress(host, file);
+  progress.note(`${name} has moved from ${file.address} to ${address}; export kubeconfigs with the old address again`);
+  progress.note(`other nodes must join again: rm ${DATA_DIR}/host.json, then tri agent --join with a new token`);
+  return moved;
+}
+
+/** Stops the processes that run with previous addresses. Pods are stopped if their name server, the node, has moved. */
+async function stopForNewAddresses(host: Machine): Promise<void> {
+  if (!existsSync(specFileOf(host))) return;
+  await stopSupervisor(host);
+  await stopProcesses(host.dir, ["agent", "dns", "control", "store", "nats"]);
+  const agent = readSupervisorSpec(host).children.find(({ name }) => name === "agent");
+  if (agent === undefined || agent.command.includes(`--address=${host.address}`)) return;
+  const pods = `${host.cgroup}/pods`;
+  signalGroup(pods, "SIGTERM");
+  const deadline = performance.now() + STOP_PODS_MS;
+  while (processesIn(pods).size > 0 && performance.now() < deadline) await sleep(POLL_MS);
+  const left = await killGroup(pods);
+  if (left.length > 0) throw new TriremeError("Timeout", `failed to kill the pod processes ${left.join(", ")}`);
+}
