@@ -1,4 +1,5 @@
 // Bundles the services and the command line into the directory given as the argument.
+import { writeFileSync } from "node:fs";
 import { builtinModules } from "node:module";
 import { type BuildOptions, type Plugin, build } from "esbuild";
 
@@ -41,6 +42,7 @@ const common = {
   minifySyntax: true,
   minifyWhitespace: true,
   sourcemap: "external",
+  metafile: true,
   logLevel: "warning",
   plugins: [lazyBuiltins],
 } satisfies BuildOptions;
@@ -50,7 +52,7 @@ const commonJs = (meta: string): string =>
   `const require=process.getBuiltinModule("module").createRequire(${meta}.url),` +
   `__filename=${meta}.filename,__dirname=${meta}.dirname;`;
 
-await Promise.all([
+const [programs, cli] = await Promise.all([
   // NAME.js is a script that evaluates to a function. NAME.mjs, a copy of loader.ts, runs it.
   build({
     ...common,
@@ -70,7 +72,7 @@ await Promise.all([
   }),
 ]);
 // Write these last, because `tri upgrade` restarts the processes that are older than their NAME.mjs.
-await build({
+const loaders = await build({
   ...common,
   entryPoints: [
     ...Object.keys(PROGRAMS).map((name) => ({ in: "deploy/bundles/loader.ts", out: name })),
@@ -80,3 +82,8 @@ await build({
   outExtension: { ".js": ".mjs" },
   sourcemap: false,
 });
+
+// The source files of each bundle. A release derives its bill of materials from them.
+const outputs = [programs, cli, loaders].flatMap(({ metafile }) => Object.entries(metafile.outputs));
+const inputs = Object.fromEntries(outputs.map(([path, output]) => [path, Object.keys(output.inputs)]));
+writeFileSync(`${outdir}/inputs.json`, JSON.stringify(inputs));

@@ -87,6 +87,8 @@ function save(script: Script, cache: string): void {
     writeFileSync(temporary, data, { flush: true });
     renameSync(temporary, cache);
   } catch (thrown) {
+    // Only root can write to an installed release.
+    if ((thrown as NodeJS.ErrnoException).code === "EACCES") return;
     process.emitWarning(`failed to write code cache: ${String(thrown)}`);
   }
 }

@@ -40,8 +40,9 @@ const MAX_OUTPUT_BYTES = 64 * 1024 * 1024;
 
 /**
  * Opens the archive with its state in `dir`. Package lists are downloaded once, and again after {@link refreshLists}.
+ * `arch` is Debian's name of an architecture, by default the host's.
  */
-export function openDebianArchive(dir: string, log: (text: string) => void): DebianArchive {
+export function openDebianArchive(dir: string, log: (text: string) => void, arch?: string): DebianArchive {
   for (const program of ["/usr/bin/apt-get", "/usr/bin/dpkg-deb"]) {
     if (!existsSync(program)) {
       throw new Error(`${program} not found: images with Debian packages can only be built on Debian`);
@@ -58,6 +59,7 @@ export function openDebianArchive(dir: string, log: (text: string) => void): Deb
     "APT::Install-Recommends=false",
     "Acquire::Languages=none",
     "Acquire::Retries=3",
+    ...(arch === undefined ? [] : [`APT::Architecture=${arch}`, `APT::Architectures=${arch}`]),
     `Dir::State=${dir}`,
     `Dir::State::Lists=${lists}`,
     `Dir::State::status=${join(dir, "status")}`,

@@ -1,11 +1,7 @@
-import { execFileSync } from "node:child_process";
-import { readFileSync } from "node:fs";
 import { BUSYBOX_IMAGE } from "@trireme/api";
+import { type Busybox, findBusybox } from "./busybox.ts";
 import { type Image, layerOf } from "./image.ts";
 import type { TarEntry } from "./tar.ts";
-
-/** Locations where Debian's busybox-static package may install the binary. */
-const BUSYBOX_PATHS = ["/bin/busybox", "/usr/bin/busybox"];
 
 /** Listen backlog. busybox nc derives it from the number of `-l` flags. */
 const BACKLOG = 64;
@@ -105,8 +101,8 @@ env
 `;
 
 /** Returns the example web server images, which tests also use. There are two versions, to allow rolling updates. */
-export function helloImages(): Image[] {
-  const layers = [layerOf(rootFilesystem())];
+export function helloImages(busybox = findBusybox()): Image[] {
+  const layers = [layerOf(rootFilesystem(busybox))];
   return ["1", "2"].map((version) => ({
     name: `trireme.local/hello:${version}`,
     layers,
@@ -115,13 +111,11 @@ export function helloImages(): Image[] {
 }
 
 /** Returns the image whose init containers fill the volumes of compose projects. It shares the layer of hello. */
-export function busyboxImage(): Image {
-  return { name: BUSYBOX_IMAGE, layers: [layerOf(rootFilesystem())], config: { entrypoint: [] } };
+export function busyboxImage(busybox = findBusybox()): Image {
+  return { name: BUSYBOX_IMAGE, layers: [layerOf(rootFilesystem(busybox))], config: { entrypoint: [] } };
 }
 
-function rootFilesystem(): TarEntry[] {
-  const { path, content } = findBusybox();
-  const applets = execFileSync(path, ["--list"], { encoding: "utf8" }).split("\n");
+function rootFilesystem({ content, applets }: Busybox): TarEntry[] {
   const script = (file: string, text: string): TarEntry => ({
     type: "file",
     path: file,
@@ -135,9 +129,7 @@ function rootFilesystem(): TarEntry[] {
       mode: dir === "tmp" ? 0o1777 : 0o755,
     })),
     { type: "file", path: "bin/busybox", content, mode: 0o755 },
-    ...applets
-      .filter((name) => name !== "" && name !== "busybox")
-      .map((name): TarEntry => ({ type: "symlink", path: `bin/${name}`, target: "busybox" })),
+    ...applets.map((name): TarEntry => ({ type: "symlink", path: `bin/${name}`, target: "busybox" })),
     { type: "file", path: "etc/passwd", content: Buffer.from("root:x:0:0:root:/root:/bin/sh\n") },
     { type: "file", path: "etc/group", content: Buffer.from("root:x:0:\n") },
     script("bin/hello", START),
@@ -146,17 +138,4 @@ function rootFilesystem(): TarEntry[] {
     script("www/cgi-bin/pass", PASS),
     script("www/cgi-bin/env", ENV),
   ];
-}
-
-function findBusybox(): { path: string; content: Buffer } {
-  for (const path of BUSYBOX_PATHS) {
-    try {
-      const content = readFileSync(path);
-      // The image has no shared libraries, so busybox must be static. A dynamically linked binary references ld-linux.
-      if (!content.subarray(0, 4096).includes("ld-linux")) return { path, content };
-    } catch (thrown) {
-      if ((thrown as NodeJS.ErrnoException).code !== "ENOENT") throw thrown;
-    }
-  }
-  throw new Error("no static busybox found: install Debian's package busybox-static");
 }

@@ -48,7 +48,8 @@ export function layerOf(files: Iterable<TarEntry>): Layer {
   return { digest: digestOf(tar), size: tar.length, read: () => tar };
 }
 
-const ARCHITECTURES: Readonly<Record<string, string>> = { x64: "amd64", arm64: "arm64" };
+/** The names that OCI and Debian use for Node's architectures. */
+export const ARCHITECTURES: Readonly<Record<string, string>> = { x64: "amd64", arm64: "arm64" };
 
 /** Returns the digest of an image's OCI manifest, which identifies it once it is loaded. */
 export function imageDigest(image: Image, arch: string): string {

@@ -14,12 +14,12 @@ export function packTar(entries: Iterable<TarEntry>): Buffer {
 
 /**
  * Yields a ustar archive in chunks; only the current entry is in memory. The output is deterministic (owner root, time
- * zero), so that an image's digest changes only with its content.
+ * `mtime` in seconds), so that an image's digest changes only with its content.
  */
-export function* tarChunks(entries: Iterable<TarEntry>): Generator<Uint8Array> {
+export function* tarChunks(entries: Iterable<TarEntry>, mtime = 0): Generator<Uint8Array> {
   for (const entry of entries) {
     const content = entry.type === "file" ? entry.content : Buffer.alloc(0);
-    yield header(entry, content.length);
+    yield header(entry, content.length, mtime);
     yield content;
     yield Buffer.alloc(padding(content.length));
   }
@@ -31,7 +31,7 @@ function padding(size: number): number {
   return (BLOCK - (size % BLOCK)) % BLOCK;
 }
 
-function header(entry: TarEntry, size: number): Buffer {
+function header(entry: TarEntry, size: number, mtime: number): Buffer {
   const block = Buffer.alloc(BLOCK);
   const path = entry.type === "directory" ? `${entry.path.replace(/\/$/, "")}/` : entry.path;
   const [prefix, name] = splitPath(path);
@@ -42,7 +42,7 @@ function header(entry: TarEntry, size: number): Buffer {
   putOctal(block, 108, 8, 0);
   putOctal(block, 116, 8, 0);
   putOctal(block, 124, 12, size);
-  putOctal(block, 136, 12, 0);
+  putOctal(block, 136, 12, mtime);
   block.write(TYPE_FLAGS[entry.type], 156);
   if (entry.type === "symlink") put(block, 157, 100, entry.target, "link target");
   block.write("ustar\0", 257);

@@ -42,6 +42,7 @@ describe("systemd units", () => {
       const role = /trireme-(\w+)/.exec(file)![1]!;
       expect(unit.get("Service.ExecStart")).toBe(`/opt/trireme/tri ${role}`);
       expect(unit.get("Service.EnvironmentFile")).toBe(`/etc/trireme/${role}.env`);
+      expect(unit.get("Service.Environment")).toBe("TRIREME_NO_BUILD=1");
       expect(unit.get("Service.Restart")).toBe("always");
       // Containers must survive a stop of the agent. A server has none, so all its processes are stopped.
       expect(unit.get("Service.KillMode")).toBe(role === "agent" ? "process" : "control-group");

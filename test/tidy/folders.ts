@@ -18,7 +18,7 @@ const FOLDER_LAYERS: Readonly<Record<string, readonly (readonly string[])[]>> = 
   // `tri server` and `tri agent` (machine) work without the local cluster (local).
   "services/cli": [
     ["commands"],
-    ["stack"],
+    ["stack", "uninstall"],
     ["backup", "forecast", "images", "manifests", "testing", "volumes"],
     ["pods"],
     ["objects"],

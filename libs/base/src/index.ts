@@ -21,3 +21,4 @@ export { ManualClock } from "./manual-clock.ts";
 export { ownValue } from "./own-value.ts";
 export { PingTimeout } from "./ping-timeout.ts";
 export { type Prng, createPrng } from "./prng.ts";
+export { VERSION } from "./version.ts";

@@ -4,6 +4,7 @@ import { canonicalArguments, commandPath } from "./commands/conventions.ts";
 import { FAMILIES, createProgram } from "./commands/program.ts";
 import { EXIT } from "./errors/exit-codes.ts";
 import { reportFailure } from "./errors/report.ts";
+import { checkAvailable } from "./machine/release.ts";
 
 // All processes of a machine inherit this PATH.
 if (process.platform === "linux") process.env.PATH = searchPath();
@@ -23,7 +24,10 @@ try {
     FAMILIES.flatMap(({ names }) => names),
   );
   const program = await createProgram(args[0]);
-  program.hook("preAction", (_, command) => void (running = commandPath(command)));
+  program.hook("preAction", (_, command) => {
+    running = commandPath(command);
+    checkAvailable(running, command.opts());
+  });
   await program.parseAsync(args, { from: "user" });
 } catch (thrown) {
   // Commander throws after it has printed a help text.

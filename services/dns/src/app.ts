@@ -11,7 +11,7 @@ import {
   SETTINGS_CONFIGMAP,
   clusterSettings,
 } from "@trireme/api";
-import { errorFrom, systemClock as clock } from "@trireme/base";
+import { VERSION, errorFrom, systemClock as clock } from "@trireme/base";
 import { type Bus, type NatsCredentials, createNatsBus } from "@trireme/bus";
 import { type ApiClient, createApiClient, delegatedAuthorizer } from "@trireme/client";
 import { type Informer, type InformerFactory, ServerDirectory, createInformerFactory } from "@trireme/controller";
@@ -49,7 +49,7 @@ export class ClusterDns {
     const client = createApiClient({
       servers: servers.apiServers,
       tls,
-      userAgent: "dns/0.1.0",
+      userAgent: `dns/${VERSION}`,
       http2: true,
       log,
       registry,

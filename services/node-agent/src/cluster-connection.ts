@@ -1,6 +1,7 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Clock } from "@trireme/base";
+import { VERSION } from "@trireme/base";
 import { type Bus, type NatsCredentials, createNatsBus } from "@trireme/bus";
 import { type ApiClient, createApiClient } from "@trireme/client";
 import {
@@ -39,7 +40,7 @@ export class ClusterConnection {
     const client = createApiClient({
       servers: this.servers.apiServers,
       tls,
-      userAgent: "node-agent/0.1.0",
+      userAgent: `node-agent/${VERSION}`,
       http2: true,
       log,
       registry,

@@ -10,6 +10,7 @@ import {
   openApiV3,
   openApiV3Index,
 } from "@trireme/api";
+import { VERSION } from "@trireme/base";
 import { type Exchange, headerOf, sendBytes, sendJson, sendPieces } from "./exchange.ts";
 import { DISCOVERY_MEDIA_TYPE, wantsAggregatedDiscovery } from "./negotiation.ts";
 import type { LiveCatalog } from "../storage/catalog.ts";
@@ -17,14 +18,14 @@ import { noSuchPath } from "./request-info.ts";
 import { type Authorize, type Route, get } from "./routes.ts";
 
 /** The Kubernetes release that this server is compatible with, as shown by `kubectl version`. */
-const VERSION = {
+const VERSION_INFO = {
   major: "1",
   minor: "35",
   emulationMajor: "1",
   emulationMinor: "35",
   minCompatibilityMajor: "1",
   minCompatibilityMinor: "34",
-  gitVersion: "v1.35.0+trireme-0.1.0",
+  gitVersion: `v1.35.0+trireme-${VERSION}`,
   gitCommit: "",
   gitTreeState: "clean",
   buildDate: "1970-01-01T00:00:00Z",
@@ -78,7 +79,7 @@ export class Discovery {
         sendBytes(response, 200, this.document("/openapi/v3", make, newest)!);
       }),
       get("/openapi/v2", authorize, (exchange) => this.sendOpenApiV2(exchange)),
-      plain("/version", VERSION),
+      plain("/version", VERSION_INFO),
       plain("/", {
         paths: ["/api", "/apis", "/healthz", "/livez", "/openapi/v2", "/openapi/v3", "/readyz", "/version"],
       }),

@@ -5,10 +5,15 @@ import { type SuiteResult, summary } from "../testing/results.ts";
 import { SUITES, benchmarks, runBenchmark, runSuites, startDownloads, suiteOf } from "../testing/suites.ts";
 import { selectSuites } from "../testing/tiers.ts";
 import { profileCommand } from "./profile.ts";
+import { manCommand, releaseCommand } from "./release.ts";
 
 /** Returns the commands for Trireme developers: `test`, `bench` and `dev`. */
-export function developCommands(): Command[] {
-  return [testCommand(), benchCommand(), devCommand()];
+export function developCommands(createProgram: () => Promise<Command>): Command[] {
+  return [
+    testCommand(),
+    benchCommand(),
+    devCommand().addCommand(releaseCommand()).addCommand(manCommand(createProgram)),
+  ];
 }
 
 function testCommand(): Command {

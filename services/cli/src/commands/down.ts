@@ -5,6 +5,7 @@ import { localClusterAt } from "../local/api.ts";
 import { down, purge } from "../local/down.ts";
 import { requireRoot, withClusterLock } from "../local/guards.ts";
 import { findCluster, requireReadable } from "../local/state.ts";
+import { installedRelease } from "../machine/release.ts";
 import { createProgress } from "../progress.ts";
 import { type AccessOptions, withAccess } from "./access-options.ts";
 import { collect } from "./cluster-option.ts";
@@ -53,9 +54,9 @@ export function downCommand(): Command {
       const progress = createProgress();
       if (options.purge) {
         await purge(plan, progress);
+        const caches = "and the caches of this checkout (.tools, .build, node_modules) ";
         process.stdout.write(
-          `cluster ${plan.name} is deleted, including its data. Installed packages and the caches of this checkout ` +
-            "(.tools, .build, node_modules) stay\n",
+          `cluster ${plan.name} is deleted, including its data. Installed packages ${installedRelease() === undefined ? caches : ""}stay\n`,
         );
       } else {
         await down(plan, progress);

@@ -1,4 +1,5 @@
 import { Command } from "commander";
+import { installedRelease } from "../machine/release.ts";
 import { assemble } from "./conventions.ts";
 
 /** A group of commands that are loaded from the same module. */
@@ -18,6 +19,7 @@ export const FAMILIES: readonly Family[] = [
   { names: ["status"], load: async () => [(await import("./status.ts")).statusCommand()] },
   { names: ["kubeconfig"], load: async () => [(await import("./kubeconfig.ts")).kubeconfigCommand()] },
   { names: ["upgrade"], load: async () => [(await import("./upgrade.ts")).upgradeCommand()] },
+  { names: ["uninstall"], load: async () => [(await import("./uninstall.ts")).uninstallCommand()] },
   { names: ["host"], load: async () => [(await import("./host.ts")).hostCommand()] },
   { names: ["image"], load: async () => [(await import("./image.ts")).imageCommand()] },
   { names: ["volume"], load: async () => [(await import("./volume.ts")).volumeCommand()] },
@@ -50,7 +52,7 @@ export const FAMILIES: readonly Family[] = [
   { names: ["token"], load: async () => [(await import("./token.ts")).tokenCommand()] },
   { names: ["metrics"], load: async () => [(await import("./metrics.ts")).metricsCommand()] },
   { names: ["doctor"], load: async () => [(await import("./doctor.ts")).doctorCommand()] },
-  { names: ["test", "bench", "dev"], load: async () => (await import("./develop.ts")).developCommands() },
+  ...(installedRelease() === undefined ? [{ names: ["test", "bench", "dev"], load: developCommands }] : []),
   { names: ["explain"], load: async () => [(await import("./explain.ts")).explainCommand()] },
   { names: ["create"], load: async () => [(await import("./create.ts")).createCommand()] },
   { names: ["version"], load: async () => [(await import("./version.ts")).versionCommand()] },
@@ -59,6 +61,10 @@ export const FAMILIES: readonly Family[] = [
     load: async () => (await import("./completion.ts")).completionCommands(createProgram),
   },
 ];
+
+async function developCommands(): Promise<readonly Command[]> {
+  return (await import("./develop.ts")).developCommands(createProgram);
+}
 
 async function machineCommands(): Promise<readonly Command[]> {
   const [{ machineCommand }, { removeServerCommand }] = await Promise.all([

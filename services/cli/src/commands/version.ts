@@ -1,8 +1,9 @@
+import { VERSION } from "@trireme/base";
 import { Command, Option } from "commander";
 import { stringify } from "yaml";
-import manifest from "../../package.json" with { type: "json" };
 import { problemsOf } from "../errors/classify.ts";
 import { parseResponse } from "../local/api.ts";
+import { installedRelease } from "../machine/release.ts";
 import { type AccessOptions, withAccess, withClient } from "./access-options.ts";
 
 const TIMEOUT_MS = 10_000;
@@ -18,12 +19,14 @@ export function versionCommand(): Command {
     .addOption(new Option("-o, --output <format>", "output format").choices(["json", "yaml"]))
     .addHelpText("after", "\nThe exit code is 0 even if no server is available.");
   return withAccess(command).action(async (options: AccessOptions & { client?: true; output?: string }) => {
-    const clientVersion = { gitVersion: `v${manifest.version}` };
+    const release = installedRelease();
+    const clientVersion = { gitVersion: `v${release?.version ?? VERSION}`, gitCommit: release?.commit };
     const server = options.client === true ? {} : await requestVersion(options);
     const versions = { clientVersion, ...server };
     if (options.output === "json") return void process.stdout.write(`${JSON.stringify(versions, null, 2)}\n`);
     if (options.output === "yaml") return void process.stdout.write(stringify(versions));
     process.stdout.write(`Client Version: ${clientVersion.gitVersion}\n`);
+    if (release !== undefined) process.stdout.write(`Client Commit: ${release.commit}\n`);
     if (options.client === true) return;
     const text = server.serverVersion?.gitVersion.replace(/^(.*)\+trireme-(.*)$/, "v$2 (Kubernetes API $1)");
     process.stdout.write(`Server Version: ${text ?? `unknown (${server.serverError})`}\n`);

@@ -10,6 +10,14 @@ export const MACHINE_ERRORS = {
       "Servers and nodes create network namespaces, cgroups, mounts and firewall rules, and their keys are " +
       "readable only by root. Commands that only use the API work for any user with a kubeconfig.",
   },
+  "needs-linux": {
+    code: "BadRequest",
+    title: "this command needs a Linux machine with the full release",
+    fix: "run it on a machine of the cluster, or install the .deb or the archive on Linux",
+    details:
+      "The npm package contains only the client, which uses the API of a cluster. Servers, nodes and the local " +
+      "cluster need Linux, root and the programs of the full release.",
+  },
   "permission-denied": {
     code: "Forbidden",
     title: "a file is not accessible",
@@ -94,6 +102,14 @@ export const MACHINE_ERRORS = {
       "Only one program at a time can install packages. On a new machine, automatic upgrades often run for " +
       "several minutes. Do not delete the lock files, because concurrent installations corrupt the package " +
       "database.",
+  },
+  "packages-conflict": {
+    code: "Conflict",
+    title: "a required package conflicts with an installed one",
+    fix: "install the missing programs in another way, or remove the conflicting packages yourself",
+    details:
+      "Trireme never lets apt remove a package. It uses any program of the right name on PATH or in the usual " +
+      "folders, such as containerd and runc of Docker's package containerd.io.",
   },
   "download-failed": {
     code: "ServiceUnavailable",

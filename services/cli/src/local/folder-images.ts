@@ -3,8 +3,10 @@ import { createHash } from "node:crypto";
 import { existsSync, mkdirSync, readFileSync } from "node:fs";
 import { basename, join, relative, resolve } from "node:path";
 import { TriremeError } from "@trireme/base";
+import { cliError } from "../errors/problem.ts";
 import { type ImageArchive, loadImages, readArchive } from "../machine/images.ts";
 import { repoRoot } from "../machine/programs.ts";
+import { installedRelease } from "../machine/release.ts";
 import type { Progress } from "../progress.ts";
 import type { ClusterPlan } from "./cluster-plan.ts";
 
@@ -43,6 +45,11 @@ export async function loadEverywhere(
 
 /** Returns the command that builds a folder's images. A lock serializes builds of the same folder. */
 export function builderOf(folder: string): readonly string[] {
+  if (installedRelease() !== undefined) {
+    throw cliError("usage", `only a checkout of Trireme builds the images of ${folder}/images.ts`, {
+      fix: "run this command in a checkout, or push the images with `tri image push` and add --no-build",
+    });
+  }
   const cache = cacheOf(folder);
   mkdirSync(cache, { recursive: true });
   const builder = join(repoRoot(), "deploy/images/build-folder.ts");

@@ -26,7 +26,8 @@ export async function removeSharedFolders(): Promise<void> {
   if (readdirSync(STATE_ROOT).length === 0) rmdirSync(STATE_ROOT);
 }
 
-async function removeIfEmpty(dir: string): Promise<void> {
+/** Removes a directory that contains only directories. */
+export async function removeIfEmpty(dir: string): Promise<void> {
   if (!existsSync(dir) || !isEmptyTree(dir)) return;
   // `ip netns` bind-mounts this directory onto itself. Leave it in place if it cannot be unmounted.
   if (isMountPoint(dir)) await run(["umount", dir]);

@@ -1,6 +1,7 @@
 import { spawn } from "node:child_process";
 import { closeSync, existsSync, mkdirSync, openSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
+import { parseEnv } from "node:util";
 import { type Machine, readLivePid, stopProcesses } from "@trireme/machine";
 import { mkdirPrivate, writePrivateFile } from "@trireme/pki";
 import type { Progress } from "../progress.ts";
@@ -8,7 +9,9 @@ import { runOk } from "../shell.ts";
 import { repoRoot } from "./programs.ts";
 
 /** Exists if systemd is the init system; see sd_booted(3). */
-const SYSTEMD_RUNNING = "/run/systemd/system";
+export const SYSTEMD_RUNNING = "/run/systemd/system";
+export const UNITS_DIR = "/etc/systemd/system";
+export const CONFIG_DIR = "/etc/trireme";
 /** Variables that the service needs to find Node.js and to reach registries. */
 const INHERITED = /^(PATH|HOME|SSL_CERT_(FILE|DIR)|NODE_EXTRA_CA_CERTS|(HTTPS?|NO)_PROXY)$/i;
 
@@ -16,7 +19,7 @@ type Environment = Readonly<Record<string, string | undefined>>;
 
 const commandOf = ({ role }: Machine): string => (role === "server" ? "server" : "agent");
 
-/** Returns the systemd units of a machine by path, for the checkout in `root`. */
+/** Returns the systemd units of a machine by path, for the checkout or release in `root`. */
 export function unitsOf(host: Machine, root: string): Map<string, string> {
   const unit = `trireme-${commandOf(host)}.service`;
   const sources = new Map([[unit, unit]]);
@@ -25,7 +28,7 @@ export function unitsOf(host: Machine, root: string): Map<string, string> {
     for (const name of ["trireme-backup.service", "trireme-backup.timer"]) sources.set(name, name);
   const read = (name: string): string =>
     readFileSync(`${root}/deploy/systemd/${name}`, "utf8").replaceAll("/opt/trireme", root);
-  return new Map([...sources].map(([path, name]) => [`/etc/systemd/system/${path}`, read(name)]));
+  return new Map([...sources].map(([path, name]) => [`${UNITS_DIR}/${path}`, read(name)]));
 }
 
 /** Returns the environment of the service. It has no join token: everything else is in the data directory. */
@@ -45,12 +48,9 @@ export async function installService(host: Machine, progress: Progress): Promise
     await startDetached(host, env);
     return;
   }
-  for (const [path, text] of unitsOf(host, repoRoot())) {
-    mkdirSync(dirname(path), { recursive: true });
-    writeFileSync(path, text);
-  }
+  writeUnits(host);
   const lines = Object.entries(env).map(([name, value]) => `${name}=${JSON.stringify(value)}\n`);
-  writePrivateFile(`/etc/trireme/${command}.env`, lines.join(""));
+  writePrivateFile(`${CONFIG_DIR}/${command}.env`, lines.join(""));
   const unit = `trireme-${command}`;
   await runOk(["systemctl", "daemon-reload"]);
   await runOk(["systemctl", "stop", unit]);
@@ -68,6 +68,27 @@ export async function stopSupervisor(host: Machine): Promise<void> {
   const unit = `trireme-${commandOf(host)}.service`;
   if (readFileSync(`/proc/${pid}/cgroup`, "utf8").includes(`/${unit}`)) await runOk(["systemctl", "stop", unit]);
   await stopProcesses(host.dir, ["supervisor"]);
+}
+
+/** Replaces the units of a machine that runs as a service with those of this release. Restarts nothing. */
+export async function updateUnits(host: Machine): Promise<void> {
+  const dir = readServiceEnvironment(commandOf(host))?.["TRIREME_DATA_DIR"];
+  if (dir !== host.dir || !existsSync(SYSTEMD_RUNNING)) return;
+  writeUnits(host);
+  await runOk(["systemctl", "daemon-reload"]);
+}
+
+/** Reads the environment file of `tri server` or `tri agent`; undefined if there is no such service. */
+export function readServiceEnvironment(command: string): Environment | undefined {
+  const path = `${CONFIG_DIR}/${command}.env`;
+  return existsSync(path) ? parseEnv(readFileSync(path, "utf8")) : undefined;
+}
+
+function writeUnits(host: Machine): void {
+  for (const [path, text] of unitsOf(host, repoRoot())) {
+    mkdirSync(dirname(path), { recursive: true });
+    writeFileSync(path, text);
+  }
 }
 
 async function startDetached(host: Machine, env: Environment): Promise<void> {

@@ -1,7 +1,7 @@
 import { dirname, join } from "node:path";
 import type { Programs } from "@trireme/machine";
 
-/** The root of the checkout, set by the `tri` script. */
+/** The root of the checkout or of the installed release, set by the `tri` script. */
 export function repoRoot(): string {
   return process.env.TRIREME_ROOT ?? dirname(dirname(process.argv[1] ?? ""));
 }

@@ -1,0 +1,84 @@
+// `node build.ts DIR VERSION ARCH...` writes the files of a release to DIR, from the bundles in `.build`.
+import { readFileSync, readdirSync } from "node:fs";
+import { join } from "node:path";
+import { gzipSync } from "node:zlib";
+import { builtinImages } from "../images/builtin.ts";
+import { findBusybox } from "../images/busybox.ts";
+import { ARCHITECTURES, imageDigest, packImages } from "../images/image.ts";
+import { INPUTS, ROOT, readBundle, readCommit, readNode, readText, runCli } from "./checkout.ts";
+import { type Build, packArchive, packClient, packDeb, renderScript } from "./formats.ts";
+import { busyboxComponent, librariesIn, nodeComponent, renderBom, renderLicenses } from "./materials.ts";
+import { type FileEntry, fileEntry, sha256, writeAtomically } from "./pack.ts";
+
+const [out, version, ...architectures] = process.argv.slice(2);
+if (out === undefined || version === undefined) throw new Error("usage: node build.ts DIR VERSION ARCH...");
+const build: Build = { version, ...readCommit() };
+
+const copy = (path: string): FileEntry => fileEntry(path, readFileSync(join(ROOT, path)));
+const filesIn = (folder: string, pattern: RegExp): string[] =>
+  readdirSync(join(ROOT, folder))
+    .filter((name) => pattern.test(name))
+    .toSorted()
+    .map((name) => `${folder}/${name}`);
+
+/** Puts release.json first, where install.sh finds it quickly. Its digest distinguishes builds of one version. */
+function withManifest(files: readonly FileEntry[], arch?: string): FileEntry[] {
+  const digest = sha256(Buffer.from(files.map(({ path, content }) => `${path} ${sha256(content)}\n`).join("")));
+  const manifest = { version, commit: build.commit, arch, digest };
+  return [fileEntry("release.json", `${JSON.stringify(manifest, null, 2)}\n`), ...files];
+}
+
+const sums: string[] = [];
+function write(name: string, content: Uint8Array): void {
+  writeAtomically(join(out!, name), content);
+  sums.push(`${sha256(content)}  ${name}\n`);
+  process.stdout.write(`${join(out!, name)}  ${(content.length / 1e6).toFixed(1)} MB\n`);
+}
+
+const bundles = Object.keys(INPUTS)
+  .filter((path) => !path.endsWith(".map"))
+  .toSorted();
+const clientBundles = bundles.filter((path) => /^\.build\/(?:cli|simulate)\b/.test(path));
+const libraries = librariesIn(bundles);
+const installer = fileEntry("install.sh", renderScript("files/install.sh", build), 0o755);
+const common = ["LICENSE", "CHANGELOG.md", "deploy/prometheus/prometheus.yml"].map(copy);
+const portable = [
+  fileEntry("tri", readText("deploy/release/files/tri.sh"), 0o755),
+  installer,
+  ...common,
+  ...[...filesIn("deploy/systemd", /./), ...filesIn("docs", /\.md$/)].map(copy),
+  ...["deploy/README.md", "deploy/examples/demo/compose.yaml"].map(copy),
+  ...bundles.map(readBundle),
+  fileEntry("share/man/man1/tri.1.gz", gzipSync(runCli("dev", "man", "--as", version))),
+  fileEntry("share/bash-completion/completions/tri", runCli("completion", "bash")),
+  fileEntry("share/zsh/site-functions/_tri", runCli("completion", "zsh")),
+  fileEntry("share/fish/vendor_completions.d/tri.fish", runCli("completion", "fish")),
+];
+
+const components = [...libraries];
+for (const arch of architectures) {
+  const nodeArch = Object.keys(ARCHITECTURES).find((name) => ARCHITECTURES[name] === arch)!;
+  const [node, busybox] = [readNode(nodeArch), findBusybox(nodeArch)];
+  const programs = [nodeComponent(node), busyboxComponent(busybox, arch)];
+  const images = builtinImages(nodeArch, busybox);
+  const digests = images.map((image) => `${image.name} ${imageDigest(image, nodeArch)}\n`);
+  const own = [
+    fileEntry("THIRD-PARTY-LICENSES", renderLicenses([...programs, ...libraries])),
+    fileEntry(".build/images/images.tar", packImages(images, nodeArch)),
+    fileEntry(".build/images/images.txt", digests.join("")),
+    fileEntry("node", node.binary, 0o755),
+  ];
+  const files = withManifest([...portable, ...own], arch);
+  write(`trireme-${version}-linux-${arch}.tar.gz`, packArchive(files, build));
+  write(`trireme_${version}_${arch}.deb`, packDeb(files, arch, build));
+  components.push(...programs);
+}
+
+const licenses = fileEntry("THIRD-PARTY-LICENSES", renderLicenses(librariesIn(clientBundles)));
+write(
+  `trireme-${version}.tgz`,
+  packClient(withManifest([...common, ...clientBundles.map(readBundle), licenses]), build),
+);
+write(`trireme-${version}.cdx.json`, Buffer.from(renderBom(version, build.commit, build.time, components)));
+write("install.sh", installer.content);
+write("SHA256SUMS", Buffer.from(sums.join("")));

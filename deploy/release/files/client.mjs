@@ -1,0 +1,8 @@
+#!/usr/bin/env node
+// Runs the command line of the npm package.
+if (Number.parseInt(process.versions.node, 10) < 24) {
+  process.stderr.write(`tri needs Node 24 or newer, and this is ${process.version}\n`);
+  process.exit(1);
+}
+process.env.TRIREME_ROOT = import.meta.dirname;
+await import(new URL(".build/cli.mjs", import.meta.url).href);

@@ -1,0 +1,211 @@
+#!/bin/sh
+# Installs a Trireme release and the programs that it needs. It starts nothing, removes no package, and can be repeated.
+set -eu
+
+USAGE="usage: sh install.sh [--check] [FILE]
+
+  FILE      trireme-VERSION-linux-ARCH.tar.gz or trireme_VERSION_ARCH.deb
+            (default: the unpacked archive that contains this script, or the release file next to it)
+  --check   change nothing; fail with the reason if the installation is not possible"
+
+VERSION=@VERSION@
+# Debian packages, each with the programs of which one shows that it is installed.
+PACKAGES="@PACKAGES@"
+PREFIX=/usr/local
+TARGET=$PREFIX/lib/trireme
+# Twice the size of a release, because an upgrade unpacks the new one before it deletes the old one.
+NEEDED_MB=300
+
+PATH=$PATH:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
+export DEBIAN_FRONTEND=noninteractive LC_ALL=C TRIREME_INSTALLER=1
+umask 022
+
+@SERVICES@
+
+# fail CAUSE FIX
+fail() {
+  printf 'error: cannot install Trireme\n  cause: %s\n  fix:   %s\n' "$1" "$2" >&2
+  exit 1
+}
+
+has() { command -v "$1" >/dev/null; }
+
+has_apt() { has apt-get && has dpkg-query; }
+
+# Prints the packages whose programs are not installed.
+missing_packages() {
+  PATH=$PATH:/usr/lib/cni:/usr/libexec/cni:/opt/cni/bin
+  echo "$PACKAGES" | while IFS=: read -r package programs; do
+    for program in $programs; do if has "$program"; then continue 2; fi; done
+    printf '%s ' "$package"
+  done
+}
+
+apt_install() {
+  apt-get install -q -y --no-install-recommends --no-remove -o DPkg::Lock::Timeout=300 "$@" </dev/null
+}
+
+# field NAME: prints a field of the release.json on stdin.
+field() { sed -n "s/^ *\"$1\": \"\(.*\)\",\{0,1\}\$/\1/p"; }
+
+check_machine() {
+  [ "$(uname -s)" = Linux ] || fail "this is $(uname -s), and clusters run on Linux" "install the client alone: npm install -g ./trireme-$VERSION.tgz"
+  case "$(uname -m)" in
+    x86_64) arch=amd64 ;;
+    aarch64) arch=arm64 ;;
+    *) fail "there is no release for $(uname -m)" "use an amd64 or arm64 machine" ;;
+  esac
+  [ "$(id -u)" = 0 ] || fail "user $(id -u) is not root" "run this command with sudo"
+  getconf GNU_LIBC_VERSION >/dev/null 2>&1 || fail "this system has no glibc, which Node needs" "use a distribution such as Debian"
+  for program in tar gzip sha256sum; do has $program || fail "$program is not installed" "install it"; done
+  free=$(df -Pm /usr | { read -r _ && read -r _ _ _ available _ && echo "$available"; })
+  [ "$free" -ge $NEEDED_MB ] || fail "/usr has $free MB free, and $NEEDED_MB MB are needed" "free space"
+}
+
+check_packages() {
+  missing=$(missing_packages)
+  missing=${missing% }
+  [ -n "$missing" ] || return 0
+  has_apt || fail "missing packages: $missing" "install the equivalent packages of your distribution (these are Debian's names)"
+  if [ -n "$(ls /var/lib/dpkg/updates)" ]; then fail "the package manager was interrupted" "run: dpkg --configure -a"; fi
+  # Other failures are not final: the package lists may be out of date.
+  # shellcheck disable=SC2086 # a list of words
+  removed=$(apt-get install --simulate --no-install-recommends $missing 2>/dev/null | sed -n 's/^Remv \([^ ]*\).*/\1/p' | xargs)
+  [ -z "$removed" ] || fail "apt would remove $removed to install $missing" "install these programs in another way, or remove $removed"
+}
+
+# Sets `kind` and the fields of the release in `file`.
+read_release() {
+  [ -e "$file" ] || fail "$file does not exist" "name a release file"
+  file=$(readlink -f "$file")
+  sum=$(grep -s "  ${file##*/}\$" "${file%/*}/SHA256SUMS" || true)
+  if [ -n "$sum" ] && [ "${sum%% *}  -" != "$(sha256sum <"$file")" ]; then
+    fail "the checksum of $file differs from that in SHA256SUMS" "copy both files again"
+  fi
+  if [ -d "$file" ]; then
+    kind=folder
+    release=$(cat "$file/release.json" 2>/dev/null || true)
+  elif [ "$(head -c 7 "$file" | tr -d '\0')" = '!<arch>' ]; then
+    kind=deb
+    has_apt || fail "this system has no apt" "install the archive trireme-$VERSION-linux-$arch.tar.gz"
+    [ "${file%.deb}" != "$file" ] || fail "apt installs only files whose name ends in .deb" "rename $file"
+    release=$(dpkg-deb --info "$file" release 2>/dev/null || true)
+  else
+    kind=archive
+    release=$(tar -xzOf "$file" --occurrence trireme/release.json 2>/dev/null || true)
+  fi
+  version=$(echo "$release" | field version)
+  [ -n "$version" ] || fail "$file is not a release of Trireme" "name trireme-VERSION-linux-$arch.tar.gz or trireme_VERSION_$arch.deb"
+  [ "$(echo "$release" | field arch)" = $arch ] || fail "$file is not built for $arch" "use the file for $arch"
+}
+
+# Compares the release with the installed one, and sets `is_installed`.
+check_installed() {
+  is_installed=
+  for root in /usr/lib/trireme $TARGET; do
+    [ -e $root/release.json ] || continue
+    if [ "$(cat $root/release.json)" = "$release" ]; then is_installed=$root && return; fi
+    case $root:$kind in
+      $TARGET:deb) fail "Trireme is installed from an archive" "use the archive, or run \`tri uninstall\` first, which keeps the data" ;;
+      /usr/lib/trireme:archive | /usr/lib/trireme:folder) fail "Trireme is installed from a .deb" "use the .deb, or run \`tri uninstall\` first, which keeps the data" ;;
+    esac
+    current=$(field version <$root/release.json)
+    # With a tilde, a pre-release sorts before its release.
+    if ! printf '%s\n' "$current" "$version" | sed 's/-/~/' | sort -C -V; then
+      fail "$version is older than the installed $current, and downgrades are not supported" "use a newer release"
+    fi
+  done
+}
+
+install_packages() {
+  if [ -n "$missing" ]; then
+    block_new_services
+    # shellcheck disable=SC2086 # a list of words
+    apt_install $missing || failed=1
+  fi
+  disable_new_services
+  [ -z "${failed:-}" ] || fail "apt-get failed to install $missing" "correct what its output above reports, and run this command again"
+}
+
+install_deb() {
+  if [ -n "$is_installed" ] && [ -z "$missing" ] && [ "$(dpkg-query -W -f '${db:Status-Status}' trireme)" = installed ]; then return; fi
+  # The file may be in a folder that apt's own user cannot read.
+  apt_install --reinstall -o APT::Sandbox::User=root "$file" ||
+    fail "apt-get failed to install $file" "correct what its output above reports, and run this command again"
+}
+
+install_files() {
+  rm -rf $TARGET.new $TARGET.old
+  mkdir -p $TARGET.new
+  if [ $kind = folder ]; then
+    cp -R "$file/." $TARGET.new
+    chmod -R u=rwX,go=rX $TARGET.new
+  else
+    tar -xzf "$file" -C $TARGET.new --strip-components=1 --no-same-owner
+  fi
+  $TARGET.new/node --version >/dev/null || fail "Node does not run on this system" "install the libraries that are named above"
+  # `tri upgrade` restarts the processes that are older than their program.
+  touch $TARGET.new/.build/*.mjs
+  sync -f $TARGET.new
+  if [ -e $TARGET ]; then mv $TARGET $TARGET.old; fi
+  mv $TARGET.new $TARGET
+  rm -rf $TARGET.old
+}
+
+# `tri uninstall` removes the same links.
+link_files() {
+  mkdir -p $PREFIX/bin
+  ln -sfn $TARGET/tri $PREFIX/bin/tri
+  (cd $TARGET && find share -type f) | while read -r path; do
+    mkdir -p "$PREFIX/${path%/*}"
+    ln -sfn "$TARGET/$path" "$PREFIX/$path"
+  done
+}
+
+default_file() {
+  here=$(dirname "$0")
+  if [ -e "$here/release.json" ]; then
+    echo "$here"
+  elif has_apt && [ ! -e $TARGET ] && [ -e "$here/trireme_${VERSION}_$arch.deb" ]; then
+    echo "$here/trireme_${VERSION}_$arch.deb"
+  else
+    echo "$here/trireme-$VERSION-linux-$arch.tar.gz"
+  fi
+}
+
+main() {
+  only_check= file=
+  for argument in "$@"; do
+    case $argument in
+      --check) only_check=1 ;;
+      -h | --help) echo "$USAGE" && return ;;
+      -*) echo "$USAGE" >&2 && exit 2 ;;
+      *) file=$argument ;;
+    esac
+  done
+  check_machine
+  check_packages
+  if [ -z "$only_check$file" ]; then file=$(default_file); fi
+  if [ -n "$file" ]; then
+    read_release
+    check_installed
+  fi
+  if [ -n "$only_check" ]; then
+    echo "Trireme can be installed on this machine${missing:+; apt will add: $missing}"
+    return
+  fi
+  if [ -n "$missing" ]; then
+    # One unreachable source is no reason to stop: the installation reports what it cannot download.
+    apt-get update -q </dev/null || echo "warning: apt-get update failed" >&2
+  fi
+  if [ $kind = deb ] && [ "$is_installed" != $TARGET ]; then
+    install_deb
+  else
+    install_packages
+    [ -n "$is_installed" ] || install_files
+    [ "$is_installed" = /usr/lib/trireme ] || link_files
+  fi
+  echo "Trireme $version is installed"
+}
+
+main "$@"

@@ -1,0 +1,109 @@
+// The three forms of a release: archive, .deb and npm package.
+import { createHash } from "node:crypto";
+import { gzipSync } from "node:zlib";
+import type { TarEntry } from "../images/tar.ts";
+import { CACHE, packagesOf, readText } from "./checkout.ts";
+import { type FileEntry, below, fileEntry, packAr, packTarGz, withFolders } from "./pack.ts";
+
+const DESCRIPTION = "A container orchestrator with the Kubernetes API";
+
+/** Packages that provide the same programs. Docker's containerd.io conflicts with Debian's containerd and runc. */
+const ALTERNATIVES: Readonly<Record<string, string>> = {
+  containerd: "containerd.io",
+  runc: "containerd.io",
+  "busybox-static": "busybox",
+};
+/** The libraries that Node links. */
+const LIBRARIES = ["libc6 (>= 2.28)", "libgcc-s1", "libstdc++6"];
+
+export interface Build {
+  readonly version: string;
+  readonly commit: string;
+  /** The time of all files, in seconds. */
+  readonly time: number;
+}
+
+/** Reads a shell script of this folder and fills in its placeholders. */
+export function renderScript(path: string, { version }: Build): string {
+  return readText(`deploy/release/${path}`)
+    .replace("@SERVICES@", () => readText("deploy/release/files/services.sh").trim())
+    .replace("@PACKAGES@", packagesOf("DATA_PLANE").join("\n"))
+    .replace("@VERSION@", version);
+}
+
+export function packArchive(files: readonly FileEntry[], { time }: Build): Buffer {
+  return packTarGz(withFolders(below("trireme", files)), time, CACHE);
+}
+
+/** `files` begin with release.json. */
+export function packDeb(files: readonly FileEntry[], arch: string, build: Build): Buffer {
+  const shared = files.filter(({ path }) => path.startsWith("share/"));
+  const content = (path: string): Uint8Array => files.find((file) => file.path === path)!.content;
+  const installed = [
+    ...below("usr/lib/trireme", files),
+    // Debian's zsh and fish have folders for the completions of packages.
+    ...below("usr", shared).map((file) => ({
+      ...file,
+      path: file.path.replace("site-functions", "vendor-completions"),
+    })),
+    fileEntry("usr/share/doc/trireme/copyright", Buffer.concat([content("LICENSE"), content("THIRD-PARTY-LICENSES")])),
+    fileEntry("usr/share/doc/trireme/changelog.gz", gzipSync(content("CHANGELOG.md"))),
+  ];
+  const link: TarEntry = { type: "symlink", path: "usr/bin/tri", target: "../lib/trireme/tri" };
+  const sums = installed.map((file) => `${createHash("md5").update(file.content).digest("hex")}  ${file.path}\n`);
+  const control = [
+    fileEntry("control", renderControl(build.version, arch, installed)),
+    fileEntry("md5sums", sums.join("")),
+    // install.sh reads it without unpacking the data.
+    fileEntry("release", content("release.json")),
+    ...["preinst", "postinst", "prerm", "postrm"].map((name) =>
+      fileEntry(name, renderScript(`debian/${name}`, build), 0o755),
+    ),
+  ];
+  const pack = (entries: readonly TarEntry[]): Buffer => packTarGz(withFolders(below(".", entries)), build.time, CACHE);
+  const members = [
+    fileEntry("debian-binary", "2.0\n"),
+    fileEntry("control.tar.gz", pack(control)),
+    fileEntry("data.tar.gz", pack([...installed, link])),
+  ];
+  return packAr(members, build.time);
+}
+
+function renderControl(version: string, arch: string, files: readonly FileEntry[]): string {
+  const names = (list: string): string[] =>
+    packagesOf(list)
+      .map((entry) => entry.split(":")[0]!)
+      .map((name) => (name in ALTERNATIVES ? `${name} | ${ALTERNATIVES[name]}` : name));
+  const fields = {
+    Package: "trireme",
+    // For dpkg, a dash starts the revision, and a tilde a pre-release.
+    Version: version.replace("-", "~"),
+    Architecture: arch,
+    Maintainer: "The Trireme authors <root@localhost>",
+    "Installed-Size": Math.ceil(files.reduce((sum, { content }) => sum + content.length, 0) / 1024),
+    Depends: [...LIBRARIES, ...new Set(names("DATA_PLANE"))].join(", "),
+    Suggests: names("BACKUPS").join(", "),
+    Section: "admin",
+    Priority: "optional",
+    Description: `${DESCRIPTION}\n The command tri runs servers, nodes and a local cluster, and deploys compose files\n and Kubernetes manifests. The installation starts nothing.`,
+  };
+  return Object.entries(fields)
+    .map(([name, value]) => `${name}: ${value}\n`)
+    .join("");
+}
+
+export function packClient(files: readonly FileEntry[], { version, time }: Build): Buffer {
+  const manifest = {
+    name: "trireme",
+    version,
+    description: `${DESCRIPTION}: the client`,
+    license: "Apache-2.0",
+    bin: { tri: "tri.mjs" },
+    engines: { node: ">=24" },
+  };
+  const own = [
+    fileEntry("package.json", `${JSON.stringify(manifest, null, 2)}\n`),
+    fileEntry("tri.mjs", readText("deploy/release/files/client.mjs"), 0o755),
+  ];
+  return packTarGz(below("package", [...files, ...own]), time, CACHE);
+}

@@ -1,0 +1,39 @@
+import { existsSync, readFileSync } from "node:fs";
+import { cliError } from "../errors/problem.ts";
+import { repoRoot } from "./programs.ts";
+
+/** `release.json` in the root of a release; see deploy/release. */
+export interface Release {
+  readonly version: string;
+  readonly commit: string;
+  /** Debian's name of the architecture. Absent in the npm package, which contains only the client. */
+  readonly arch?: string;
+}
+
+/** The folder of the .deb. */
+export const PACKAGE_ROOT = "/usr/lib/trireme";
+/** The prefix under which install.sh installs an archive. */
+export const ARCHIVE_PREFIX = "/usr/local";
+
+/** Commands that act on the machine on which they run, each with its subcommands. */
+const MACHINE_COMMAND =
+  /^tri (?:up|down|status|host|upgrade|uninstall|server(?! remove)|agent|doctor|restore|node shutdown|image load)\b/;
+
+/** Returns the release that this program belongs to, or undefined in a checkout. */
+export function installedRelease(): Release | undefined {
+  const path = `${repoRoot()}/release.json`;
+  return existsSync(path) ? (JSON.parse(readFileSync(path, "utf8")) as Release) : undefined;
+}
+
+/** Throws if this is the client alone and the command, such as "tri up", needs more. */
+export function checkAvailable(command: string, options: { readonly file?: unknown }): void {
+  const release = installedRelease();
+  if (release === undefined || release.arch !== undefined || !MACHINE_COMMAND.test(command)) return;
+  if (command === "tri down" && options.file !== undefined) return;
+  const fixes: Readonly<Record<string, string>> = {
+    "tri up": "deploy to an existing cluster with `tri apply -f FILE`, or install the .deb or the archive on Linux",
+    "tri uninstall": "remove the client with `npm uninstall -g trireme`",
+  };
+  const fix = fixes[command];
+  throw cliError("needs-linux", "the npm package contains only the client", { place: command, ...(fix && { fix }) });
+}

@@ -1,0 +1,40 @@
+import { existsSync, globSync, readdirSync, realpathSync, rmSync, rmdirSync, statSync } from "node:fs";
+import { dirname } from "node:path";
+import { repoRoot } from "../machine/programs.ts";
+import { ARCHIVE_PREFIX, PACKAGE_ROOT } from "../machine/release.ts";
+import { runOk } from "../shell.ts";
+
+/** Deletes a data directory. If it is a mount point, it is only emptied. */
+export async function deleteData(dir: string): Promise<void> {
+  if (!existsSync(dir)) return;
+  // Use rm, because Node.js fails to delete very deep directory trees, which containers can create.
+  await runOk(["rm", "-rf", "--one-file-system", ...readdirSync(dir).map((name) => `${dir}/${name}`)]);
+  try {
+    rmdirSync(dir);
+  } catch (thrown) {
+    // ENOTDIR: the user has linked it to another disk.
+    if (!["EBUSY", "ENOTDIR"].includes((thrown as NodeJS.ErrnoException).code ?? "")) throw thrown;
+  }
+}
+
+/** Removes the release that this program belongs to. Returns false for a checkout or an unpacked archive, which stay. */
+export async function removeRelease(): Promise<boolean> {
+  const root = repoRoot();
+  if (root === PACKAGE_ROOT) await runOk(["dpkg", "--purge", "trireme"]);
+  else if (root === `${ARCHIVE_PREFIX}/lib/trireme`) {
+    const shared = globSync("share/**", { cwd: root }).filter((path) => statSync(`${root}/${path}`).isFile());
+    for (const path of ["bin/tri", ...shared]) removeLink(`${ARCHIVE_PREFIX}/${path}`, root);
+    rmSync(root, { recursive: true });
+  } else return false;
+  return true;
+}
+
+/** Removes a link into `root`, and the folders below `share` that are empty without it. */
+function removeLink(path: string, root: string): void {
+  if (!existsSync(path) || !realpathSync(path).startsWith(`${root}/`)) return;
+  rmSync(path);
+  const share = `${ARCHIVE_PREFIX}/share/`;
+  for (let dir = dirname(path); dir.startsWith(share) && dir !== `${share}man`; dir = dirname(dir)) {
+    if (readdirSync(dir).length === 0) rmdirSync(dir);
+  }
+}

@@ -1,0 +1,117 @@
+import { existsSync, readFileSync, readdirSync, rmSync } from "node:fs";
+import { basename } from "node:path";
+import { TriremeError, sleep } from "@trireme/base";
+import {
+  isAlive,
+  killGroup,
+  processIdOf,
+  processesIn,
+  removeCgroup,
+  removeEmptyCgroup,
+  signalGroup,
+  signalProcess,
+  stopProcesses,
+} from "@trireme/machine";
+import { unmountBelow } from "../local/hosts.ts";
+import { removeCniResults, removeDeadShimSockets } from "../local/runtime-leftovers.ts";
+import { CONFIG_DIR, SYSTEMD_RUNNING, UNITS_DIR } from "../machine/install.ts";
+import { runOk } from "../shell.ts";
+
+/** The data directory of a server or node, and the parent cgroup of its pods. */
+export interface Installation {
+  readonly dir: string;
+  readonly cgroup: string;
+}
+
+/** Time for containers to exit after SIGTERM, as with `docker stop`. */
+const GRACE_MS = 10_000;
+/** Time for killed processes to exit, which includes writing their dirty pages. */
+const EXIT_MS = 60_000;
+const POLL_MS = 50;
+
+const UNITS = ["trireme-backup.timer", "trireme-backup.service", "trireme-agent.service", "trireme-server.service"];
+/** The supervisor comes first, so that nothing is restarted, and the store after its clients. */
+const PROCESSES = ["supervisor", "agent", "dns", "ingress", "control", "store", "nats"];
+
+/** Stops and disables the units. Returns their cgroups, in which a node's processes keep running. */
+export async function stopUnits(): Promise<string[]> {
+  const units = UNITS.filter((unit) => existsSync(`${UNITS_DIR}/${unit}`));
+  if (units.length === 0) return [];
+  await runOk(["systemctl", "disable", ...units]);
+  if (!existsSync(SYSTEMD_RUNNING)) return [];
+  const groups = await runOk(["systemctl", "show", "--property=ControlGroup", "--value", ...units]);
+  await runOk(["systemctl", "stop", ...units]);
+  return groups.split("\n").filter((group) => group.endsWith(".service"));
+}
+
+/** Removes the stopped units, the processes that remain in their cgroups, and their settings. */
+export async function removeUnits(groups: readonly string[]): Promise<void> {
+  for (const group of groups) await destroyCgroup(group);
+  const paths = UNITS.flatMap((unit) => [`${UNITS_DIR}/${unit}`, `${UNITS_DIR}/${unit}.d`]).filter(existsSync);
+  for (const path of [...paths, CONFIG_DIR, "/var/lib/systemd/timers/stamp-trireme-backup.timer"]) {
+    rmSync(path, { recursive: true, force: true });
+  }
+  if (paths.length === 0 || !existsSync(SYSTEMD_RUNNING)) return;
+  await runOk(["systemctl", "daemon-reload"]);
+  await runOk(["systemctl", "reset-failed", "trireme-*"]);
+}
+
+/** Ends the processes and containers of a machine, and removes its cgroups and mounts. Its data stays. */
+export async function stopMachine({ dir, cgroup }: Installation): Promise<void> {
+  await stopProcesses(dir, PROCESSES);
+  const pods = `${cgroup}/pods`;
+  signalGroup(pods, "SIGTERM");
+  // The sandboxes ignore the signal.
+  await waitFor(() => [...processesIn(pods)].every((pid) => commandOf(pid)[0] === "/pause"), GRACE_MS);
+  await stopProcesses(dir, ["containerd"]);
+  await destroyCgroup(pods);
+  const helpers = helpersOf(dir).flatMap((pid) => processIdOf(pid) ?? []);
+  for (const { pid } of helpers) signalProcess(pid, "SIGKILL");
+  if (!(await waitFor(() => !helpers.some(isAlive), EXIT_MS)))
+    throw notExited(helpers.filter(isAlive).map(({ pid }) => pid));
+  removeEmptyCgroup(cgroup);
+  await removeDeadShimSockets(dir);
+  await removeCniResults(dir);
+  // Other mounts in the data directory are the user's, such as a disk for volumes.
+  for (const folder of ["containerd/state", "containerd/root/tmpmounts", "volumes"])
+    await unmountBelow(`${dir}/${folder}`);
+  for (const folder of ["containerd/state", "run"]) await runOk(["rm", "-rf", "--one-file-system", `${dir}/${folder}`]);
+}
+
+async function destroyCgroup(group: string): Promise<void> {
+  const deadline = performance.now() + EXIT_MS;
+  for (let left = await killGroup(group); left.length > 0; left = await killGroup(group)) {
+    if (performance.now() > deadline) throw notExited(left);
+  }
+  removeCgroup(group);
+}
+
+/** Returns the shims and haproxy workers of a data directory. They outlive their parents and have no pid files. */
+function helpersOf(dir: string): number[] {
+  const pids = readdirSync("/proc").map(Number).filter(Number.isInteger);
+  return pids.filter((pid) => {
+    const [program = "", ...args] = commandOf(pid);
+    return /^(?:containerd-shim|haproxy$)/.test(basename(program)) && args.some((arg) => arg.startsWith(`${dir}/`));
+  });
+}
+
+function commandOf(pid: number): string[] {
+  try {
+    return readFileSync(`/proc/${pid}/cmdline`, "utf8").split("\0");
+  } catch {
+    return []; // The process has exited.
+  }
+}
+
+async function waitFor(isDone: () => boolean, timeoutMs: number): Promise<boolean> {
+  const deadline = performance.now() + timeoutMs;
+  while (!isDone()) {
+    if (performance.now() > deadline) return false;
+    await sleep(POLL_MS);
+  }
+  return true;
+}
+
+function notExited(pids: readonly number[]): TriremeError {
+  return new TriremeError("Timeout", `processes ${pids.join(", ")} do not exit; reboot, and run this command again`);
+}
