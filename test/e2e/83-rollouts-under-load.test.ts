@@ -28,7 +28,7 @@ import {
 import { type LoadReport } from "./http.ts";
 import type { GeneratorReport, Rates } from "./load-generator.ts";
 import { type Load, expectNoneFailed, startLoad, sumOf } from "./load.ts";
-import { expectThat, eventually } from "./process.ts";
+import { eventually, expectThat, must } from "./process.ts";
 
 const NS = "rollouts";
 const NODE_PORT = 30183;
@@ -239,18 +239,20 @@ describe("rolling updates and drains under load", () => {
 
   it("would fail this test if a node had no traffic rules", async () => {
     const { nodeName } = (await getJson("pod", "client", "-n", NS)).spec;
-    const { netns } = (await cachedStatus()).nodes.find((node) => node.name === nodeName)!;
+    const { netns, pids } = (await status()).nodes.find((node) => node.name === nodeName)!;
     const nft = async (args: readonly string[], input?: string): Promise<string> => {
       const done = await inHost(netns, "nft", args, input === undefined ? {} : { input });
       expectThat(done.code === 0, done.stderr);
       return done.stdout;
     };
     const rules = await nft(["list", "table", "ip", "trireme-proxy"]);
-    // Restore the rules here: the agent would do so only on the next change, or after up to 30 s.
+    // Freeze the agent's ruleset monitor, or the agent would restore the rules at once.
+    const monitor = Number(await must("pgrep", ["-P", String(pids.agent), "-f", "nft monitor"]));
+    process.kill(monitor, "SIGSTOP");
     const again = `table ip trireme-proxy\ndelete table ip trireme-proxy\n${rules}`;
     restore = async () => {
       restore = nothing;
-      await nft(["-f", "-"], again);
+      await nft(["-f", "-"], again).finally(() => process.kill(monitor, "SIGCONT"));
     };
     // Check only the in-pod generator, since external requests are also routed through other nodes.
     const total = await sumWithFault(1, () => nft(["delete", "table", "ip", "trireme-proxy"]));

@@ -9,11 +9,11 @@ import type { RepoFile, Violation } from "./repo.ts";
 const FOLDER_LAYERS: Readonly<Record<string, readonly (readonly string[])[]>> = {
   "libs/machine": [
     ["join"],
-    ["identities"],
+    ["identities", "firewall", "kernel.ts"],
     ["files.ts"],
     ["processes"],
     ["host-file.ts"],
-    ["machine.ts", "cgroups.ts", "required-programs.ts"],
+    ["machine.ts", "tool.ts", "cgroups.ts", "required-programs.ts"],
   ],
   // `tri server` and `tri agent` (machine) work without the local cluster (local).
   "services/cli": [

@@ -25,6 +25,9 @@ export {
   writeIfChanged,
   writeRunFiles,
 } from "./files.ts";
+export { FirewallSync, type NodeTraffic, openFirewallsOnce, writeMachines } from "./firewall/firewall-sync.ts";
+export { type Firewall, findFirewalls, removeFirewallRules } from "./firewall/firewalls.ts";
+export { type RulesetChange, RulesetMonitor, isDamaged } from "./firewall/ruleset-monitor.ts";
 export { type HostFile, admittedFile, firstServerFile, isFounder, joinedFile } from "./host-file.ts";
 export { AUTHORITIES, type CaName, type CertificatePlan } from "./identities/certificates.ts";
 export { kubeconfigOf } from "./identities/kubeconfig.ts";
@@ -34,7 +37,24 @@ export { changeAddress } from "./join/change-address.ts";
 export { createCluster, initServer } from "./join/create-cluster.ts";
 export type { Members } from "./join/members.ts";
 export { becomeMember, openMembers } from "./join/membership.ts";
-export { DATA_DIR, DEFAULT_RANGES, type ExternalNames, type Machine, PORTS, type Ranges, isNode } from "./machine.ts";
+export {
+  BRIDGE_SYSCTLS,
+  type KernelProblem,
+  NODE_SYSCTLS,
+  loadKernelModules,
+  preloadKernelModules,
+  setSysctls,
+} from "./kernel.ts";
+export {
+  DATA_DIR,
+  DEFAULT_RANGES,
+  type ExternalNames,
+  type Machine,
+  POD_BRIDGE,
+  PORTS,
+  type Ranges,
+  isNode,
+} from "./machine.ts";
 export type { BalancerConfig } from "./processes/balancer-config.ts";
 export { containerdConfig, findRuntime } from "./processes/containerd-config.ts";
 export { restartOutdated, stopProcesses } from "./processes/outdated.ts";
@@ -64,3 +84,4 @@ export {
 } from "./required-programs.ts";
 export { Repository, type Snapshot } from "./restic.ts";
 export { waitReady } from "./readiness.ts";
+export { runTool, tryTool } from "./tool.ts";

@@ -29,6 +29,9 @@ export function isNode({ role, withNode }: Pick<Machine, "role" | "withNode">): 
 /** The default data directory of a machine. */
 export const DATA_DIR = "/var/lib/trireme/host";
 
+/** Bridge device that the pods of a node attach to. */
+export const POD_BRIDGE = "cni0";
+
 /** Standard ports. Every host has its own address, so they never collide. */
 export const PORTS = {
   natsClient: 4222,

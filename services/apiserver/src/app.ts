@@ -16,7 +16,7 @@ import {
 } from "@trireme/telemetry";
 import { Authenticator } from "./auth/authenticator.ts";
 import { createMetricsAuthorizer } from "./auth/metrics-authorizer.ts";
-import { revocationReason, subscribeHosts } from "./auth/node/host-records.ts";
+import { cachedHosts, revocationReason, subscribeHosts } from "./auth/node/host-records.ts";
 import { SigningKeyFiles } from "./auth/tokens/signing-keys.ts";
 import { bootstrap } from "./bootstrap/bootstrap.ts";
 import type { ApiserverConfig } from "./config.ts";
@@ -95,6 +95,8 @@ export interface Apiserver {
   readonly readiness: Readiness;
   /** Returns the holder of an election's Lease according to the cache, or "" if there is none. */
   holderOf(election: string): string;
+  /** Calls `listener` with the addresses of all servers and nodes whenever a host record changes. */
+  onMachines(listener: (addresses: readonly string[]) => void): void;
   /** Starts listening. Resolves when the cache has synced and the default objects exist. */
   start(): Promise<ListeningPorts>;
   /** Fails `/readyz`, drains in-flight requests, and closes everything except the store and bus connections. */
@@ -164,6 +166,7 @@ export async function createApiserver(config: ApiserverConfig, deps: ApiserverDe
       const lease = cache.of(LEASES).get(`${ELECTION_NAMESPACE}/${electionLeaseName(election)}`);
       return (lease?.object as Lease | undefined)?.spec.holderIdentity ?? "";
     },
+    onMachines: (listener) => subscribeHosts(cache, () => listener(cachedHosts(cache).map(({ address }) => address))),
     async start() {
       const ports = await servers.start();
       readiness.start();

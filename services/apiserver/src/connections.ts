@@ -9,7 +9,7 @@ import { type Logger, type Registry, createRegistry } from "@trireme/telemetry";
 import { type Apiserver, type MetricsEndpoint, createApiserver } from "./app.ts";
 import type { ApiserverConfig } from "./config.ts";
 
-export interface ConnectedApiserver extends Pick<Apiserver, "holderOf"> {
+export interface ConnectedApiserver extends Pick<Apiserver, "holderOf" | "onMachines"> {
   start(): Promise<void>;
   /** Stops the apiserver and closes its connections. */
   stop(): Promise<void>;
@@ -36,6 +36,7 @@ export async function connectApiserver(
   const apiserver = await createApiserver(config, deps);
   return {
     holderOf: (election) => apiserver.holderOf(election),
+    onMachines: (listener) => apiserver.onMachines(listener),
     start: async () => void (await apiserver.start()),
     async stop() {
       await apiserver.stop();

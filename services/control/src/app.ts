@@ -4,6 +4,7 @@ import { type MetricsEndpoint, connectApiserver } from "@trireme/apiserver";
 import { sleep, systemClock } from "@trireme/base";
 import type { Logger } from "@trireme/telemetry";
 import type { ControlConfig } from "./config.ts";
+import { openFirewalls } from "./firewalls.ts";
 import { natsPage } from "./nats-page.ts";
 import { storePage } from "./store-page.ts";
 import { SupervisedWorker, type WorkerSpec } from "./worker.ts";
@@ -38,6 +39,7 @@ export async function createControl(config: ControlConfig, log: Logger): Promise
     { name: "nats", port: config.natsMetricsPort, page: natsPage(config.natsMonitorPort) },
   ];
   const apiserver = await connectApiserver(config, log.child({ part: "apiserver" }), metricsEndpoints);
+  const stopFirewalls = config.hostDir === undefined ? undefined : openFirewalls(config.hostDir, apiserver, log);
   return {
     async start() {
       // Start the apiserver first: the workers need it, and threads that start concurrently slow each other down. If it
@@ -54,6 +56,7 @@ export async function createControl(config: ControlConfig, log: Logger): Promise
       // Stop the workers first: they release their Leases through an apiserver, preferably the local one.
       await Promise.all(workers.map((worker) => worker.stop()));
       await apiserver.stop();
+      stopFirewalls?.();
     },
   };
 }

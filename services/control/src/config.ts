@@ -13,6 +13,10 @@ export const controlFlags = {
     help: "Directory of the bundles scheduler.mjs and controllers.mjs. Default: run from source.",
     optional: true,
   }),
+  hostDir: flag.string({
+    help: "Data directory of the server. If set, its firewalls are opened for the cluster's machines.",
+    optional: true,
+  }),
   schedulerMetricsPort: port("the scheduler", 10_259),
   controllersMetricsPort: port("the controllers", 10_257),
   stateMetricsPort: port("the state of objects (kube_*)", 8443),

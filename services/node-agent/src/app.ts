@@ -21,8 +21,10 @@ import { PodLogs } from "./logs/pod-logs.ts";
 import { AgentMetrics, registerGauges } from "./metrics.ts";
 import { agentPages } from "./metrics/pages.ts";
 import { Network } from "./network/network.ts";
+import { PacketFilter } from "./network/packet-filter.ts";
 import { Heartbeat } from "./node/heartbeat.ts";
 import { ImageReport } from "./node/image-report.ts";
+import { NodeKernel } from "./node/kernel.ts";
 import { HealthReader, readMachine } from "./node/machine.ts";
 import { PeerIdentity, rejectPeers } from "./node/peer-identity.ts";
 import { Registration } from "./node/registration.ts";
@@ -104,6 +106,14 @@ export class Agent {
     const { host, index, volumes } = kubelet;
     await mkdir(dir, { recursive: true });
     await metricsServer.listen(config.httpsPort, address);
+    const warn = (reason: string, message: string): void => {
+      const node = informers.nodes.get("", name);
+      if (node !== undefined) events.warning(node, reason, message);
+    };
+    const kernel = new NodeKernel({ dir, warn, clock, log });
+    const { policies } = this;
+    this.run(new PacketFilter({ dir, informers, policies, network, index, warn, clock, log }));
+    await this.run(kernel);
     const machine = await readMachine(
       { name, address, externalAddress, dir, allocatable: kubelet.allocatable, wireguardKey: network.publicKey },
       cri,
@@ -129,7 +139,7 @@ export class Agent {
     });
     this.run(backups);
     this.run(network).catch((err: unknown) => log.error("failed to start network", { err }));
-    this.run(this.policies);
+    this.run(policies);
     this.run(kubelet).catch((err: unknown) => log.error("failed to start kubelet", { err }));
     const logs = new PodLogs({ host, index, pods: informers.pods, clock });
     await this.run(new GrpcServer({ address, port, tls, logs, streams: new PodStreams(cri, index), log }));
@@ -144,6 +154,7 @@ export class Agent {
         bus,
         nodes,
         network,
+        kernel,
         clock,
         log,
       }),

@@ -105,6 +105,7 @@ export async function startHollowNode(host: Machine, token: JoinOptions, log: Lo
     machine: await readMachine({ ...host, wireguardKey, allocatable: readAllocatable(false) }, RUNTIME),
     health: new HealthReader(RUNTIME, () => ({ pressures: new Set(), isShuttingDown: false }), clock),
     images: new ImageReport(RUNTIME, clock, log),
+    kernel: { problem: undefined },
     network: { onNode: () => {}, problem: undefined },
   });
   const heartbeat = new Heartbeat(bus, name, clock);

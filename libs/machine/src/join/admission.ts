@@ -41,7 +41,7 @@ export async function joinCluster(
 ): Promise<HostFile> {
   const { caHash, id, secret } = parseJoinToken(token);
   const server = serverUrl(join);
-  const ca = await pinCa(server, caHash);
+  const ca = await pinCa(server, caHash, host.address);
   const { name, role, address } = host;
   const hostKey = await ensureHostKey(host.dir);
   const requests = role === "node" ? await requestsOf(host) : { certificates: {}, bus: {} };

@@ -2,6 +2,7 @@ import { request } from "node:https";
 import { networkInterfaces } from "node:os";
 import { TriremeError } from "@trireme/base";
 import { CA_PATH, checkApiserverName, fingerprintOf } from "@trireme/pki";
+import { firewallHint } from "../firewall/hint.ts";
 
 const RESPONSE_TIMEOUT_MS = 20_000;
 /** The largest response contains the CA keys that all servers share: a few kilobytes. */
@@ -29,9 +30,15 @@ export function serverUrl(text: string): URL {
  * Fetches the CA's certificate over an unverified connection and compares it with the hash in the token. Throws "CA
  * hash mismatch" if they differ. No secret is sent before this check (attack A26).
  */
-export async function pinCa(server: URL, caHash: string): Promise<string> {
+export async function pinCa(server: URL, caHash: string, address?: string): Promise<string> {
   // The empty list keeps Node from loading its root certificates.
-  const { status, body } = await send(server, { method: "GET", path: CA_PATH, ca: [], rejectUnauthorized: false });
+  const { status, body } = await send(server, {
+    method: "GET",
+    path: CA_PATH,
+    ca: [],
+    rejectUnauthorized: false,
+    address,
+  });
   const found = status === 200 ? hashOf(body) : undefined;
   if (found === caHash) return body;
   throw new TriremeError(
@@ -63,6 +70,8 @@ interface SendOptions {
   readonly rejectUnauthorized: boolean;
   readonly ca: string | string[];
   readonly localAddress?: string;
+  /** Address of the joining machine, for the error message. */
+  readonly address?: string | undefined;
 }
 
 function hashOf(pem: string): string | undefined {
@@ -73,22 +82,28 @@ function hashOf(pem: string): string | undefined {
   }
 }
 
-function send(server: URL, options: SendOptions, body = ""): Promise<JoinResponse> {
+function send(server: URL, { address, ...options }: SendOptions, body = ""): Promise<JoinResponse> {
   return new Promise((resolve, reject) => {
-    const fail = (cause: Error): void => {
-      const message = `failed to connect to ${server.host}: ${cause.message}`;
+    const fail = (cause: NodeJS.ErrnoException): void => {
+      const hint = address === undefined ? "" : firewallHint(cause.code, address, server.port || "443");
+      const message = `failed to connect to ${server.host}: ${cause.message}${hint}`;
       reject(new TriremeError("ServiceUnavailable", message, { cause }));
     };
     const outgoing = request({
       host: server.hostname,
       port: server.port,
       agent: false,
+      // Unlike setTimeout on the request, this option also limits the connection attempt.
+      timeout: RESPONSE_TIMEOUT_MS,
       headers: { "content-type": "application/json", "content-length": Buffer.byteLength(body) },
       // Verify only the common name: the address, e.g. of a load balancer, may not be among the certificate's SANs.
       checkServerIdentity: (_, certificate) => checkApiserverName(certificate),
       ...options,
     });
-    outgoing.setTimeout(RESPONSE_TIMEOUT_MS, () => outgoing.destroy(new Error("response timeout")));
+    outgoing.on("timeout", () => {
+      const unanswered = Object.assign(new Error("connection timed out"), { code: "ETIMEDOUT" });
+      outgoing.destroy(outgoing.socket?.connecting === true ? unanswered : new Error("response timeout"));
+    });
     outgoing.on("error", fail);
     outgoing.on("response", (response) => {
       const chunks: Buffer[] = [];

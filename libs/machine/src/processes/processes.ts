@@ -67,6 +67,7 @@ function serverChildren(file: HostFile, host: Machine, programs: Programs): Chil
     `--pod-cidr=${file.podCidr}`,
     `--node-port-range=${file.nodePortRange}`,
     `--cluster-name=${file.cluster}`,
+    `--host-dir=${host.dir}`,
     `--worker-dir=${programs.bundles}`,
   ];
   return [

@@ -5,6 +5,8 @@ import {
   type JoinOptions,
   type Machine,
   type Ranges,
+  isNode,
+  preloadKernelModules,
   readHostFile,
   stopProcesses,
   waitReady,
@@ -135,6 +137,7 @@ async function start(options: MachineOptions, role: HostRole): Promise<void> {
     { cluster, ranges: options, join: joinOptionsOf(options), install },
     progress,
   );
+  if (isNode(host)) await preloadKernelModules();
   if (!options.install) execSupervisor(host, file, programs, [...process.argv, "--post-start"]);
   await installService(host, progress);
   await progress.step(`${host.name} ready`, () => waitReady(host));

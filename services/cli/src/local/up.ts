@@ -1,6 +1,6 @@
 import { existsSync } from "node:fs";
 import { availableParallelism } from "node:os";
-import { type Programs, createCgroup, enterCgroup, readHostFile } from "@trireme/machine";
+import { type Programs, createCgroup, enterCgroup, preloadKernelModules, readHostFile } from "@trireme/machine";
 import { requirePorts, requirePrograms, requireSpace } from "../doctor/preflight.ts";
 import { builtinImages, loadImages } from "../machine/images.ts";
 import { findPrograms } from "../machine/programs.ts";
@@ -28,6 +28,7 @@ export async function up(options: UpOptions, progress: Progress): Promise<Cluste
   enterClusterCgroup(plan);
   const fresh = keeperPid(plan) === undefined;
   if (fresh) await requireApiPorts(plan);
+  await preloadKernelModules({ isolated: true });
   if (fresh) await clearStaleState(plan);
   else await restoreHosts(plan);
   const isNew = plan.servers.length > 0 && plan.servers.every(({ dir }) => readHostFile(dir) === undefined);

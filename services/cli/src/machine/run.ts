@@ -9,6 +9,7 @@ import {
   createPodsCgroup,
   isNode,
   joinedFile,
+  openFirewallsOnce,
   readHostFile,
   readLivePid,
   signalProcess,
@@ -112,6 +113,10 @@ async function joinStore(host: Machine, file: HostFile, programs: Programs, prog
     if (supervisor === undefined) throw new TriremeError("Cancelled", "the supervisor has exited");
     if (writeRunFiles(host, current, programs)) signalProcess(supervisor, "SIGHUP");
   };
+  // The leader connects to the new store.
+  await openFirewallsOnce(host.dir).catch((error: unknown) => {
+    progress.note(`warning: failed to open the firewall for the other servers: ${errorFrom(error).message}`);
+  });
   await becomeMember(
     host,
     file,

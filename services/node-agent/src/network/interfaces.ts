@@ -1,5 +1,5 @@
-/** Bridge device that the node's pods attach to. */
-export const BRIDGE = "cni0";
+export { POD_BRIDGE as BRIDGE } from "@trireme/machine";
+
 /** Tunnel device for reaching nodes in other subnets. */
 export const VXLAN = "trireme-vxlan";
 /** Tunnel device for reaching all other nodes when the pod network is encrypted. */

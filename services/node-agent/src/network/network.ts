@@ -22,7 +22,7 @@ import type { NodeNetwork } from "../proxy/node-network.ts";
 import { ServiceProxy } from "../proxy/proxy.ts";
 import type { ConfigWatcher } from "../volumes/config-watch.ts";
 import { Announcer } from "./announcer.ts";
-import { conflist, prepareKernel, writeConflist } from "./pod-network.ts";
+import { conflist, writeConflist } from "./pod-network.ts";
 import { Routes, readLinks } from "./routes.ts";
 import { Tunnels } from "./tunnels.ts";
 import { wireguardKey } from "./wireguard.ts";
@@ -57,6 +57,7 @@ export interface NetworkOptions {
 /** The node's network: CNI configuration, routes to other nodes' pods, and Service rules. */
 export class Network {
   private readonly options: NetworkOptions;
+  private readonly tunnels: Tunnels;
   private readonly routes: Routes;
   private readonly proxy: ServiceProxy;
   private readonly announcer: Announcer;
@@ -75,11 +76,12 @@ export class Network {
     const keyFile = join(config.dir, "wireguard.key");
     this.options = options;
     this.publicKey = wireguardKey(keyFile);
+    this.tunnels = new Tunnels(config.address, keyFile, clock);
     this.routes = new Routes({
       self: config.name,
       address: config.address,
       nodes: informers.nodes,
-      tunnels: new Tunnels(config.address, keyFile, clock),
+      tunnels: this.tunnels,
       isEncrypted: () => settings.current["network.encryption"] === "wireguard",
       onPaths: ({ podMtu }) => this.setMtu(podMtu),
       clock,
@@ -124,9 +126,8 @@ export class Network {
 
   /** Resolves once the first sync has started. Waits for the informers, since partial rules would reject traffic. */
   async start(): Promise<void> {
-    const { config, informers, log, settings } = this.options;
+    const { config, informers, settings } = this.options;
     const { nodes, services, slices } = informers;
-    await prepareKernel(log);
     await Promise.all([nodes.synced, services.synced, slices.synced, settings.synced]);
     if (this.stopped) return;
     this.hasStarted = true;
@@ -156,6 +157,18 @@ export class Network {
     this.proxy.stop();
     this.announcer.stop();
     this.ingress.stop();
+  }
+
+  /** Restores the table of the Service proxy. Returns false if it has not been installed yet. */
+  repairServices(): boolean {
+    return this.proxy.repair();
+  }
+
+  /** Restores the packet filter of the tunnel. Returns false if there is no tunnel. */
+  repairTunnel(): boolean {
+    if (!this.tunnels.expireFilter()) return false;
+    void this.routes.sync();
+    return true;
   }
 
   /** Configures the pod network when the node's pod CIDR is assigned or changes. */

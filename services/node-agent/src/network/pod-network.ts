@@ -1,8 +1,11 @@
 import { mkdir, readFile, rename, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import type { Ipv4Cidr } from "@trireme/api";
-import type { Logger } from "@trireme/telemetry";
 import { BRIDGE } from "./interfaces.ts";
+
+export const CNI_NETWORK = { cniVersion: "0.4.0", name: "trireme" } as const;
+/** Configuration of the plugin that forwards host ports. */
+export const PORTMAP = { type: "portmap", capabilities: { portMappings: true }, snat: true } as const;
 
 /** Renders the node's CNI configuration. Pure. */
 export function conflist(podCidr: Ipv4Cidr, mtu: number, ipamDir: string): string {
@@ -13,28 +16,8 @@ export function conflist(podCidr: Ipv4Cidr, mtu: number, ipamDir: string): strin
     routes: [{ dst: "0.0.0.0/0" }],
   };
   const bridge = { type: "bridge", bridge: BRIDGE, isGateway: true, ipMasq: false, hairpinMode: true, mtu, ipam };
-  const portmap = { type: "portmap", capabilities: { portMappings: true }, snat: true };
-  const list = { cniVersion: "0.4.0", name: "trireme", plugins: [bridge, portmap] };
+  const list = { ...CNI_NETWORK, plugins: [bridge, PORTMAP] };
   return `${JSON.stringify(list, undefined, 2)}\n`;
-}
-
-/** Sysctls required for pod and Service traffic. */
-const SYSCTLS: Readonly<Record<string, string>> = {
-  "net/ipv4/ip_forward": "1",
-  // Replies between pods on the same bridge must traverse netfilter so that NAT is reversed.
-  "net/bridge/bridge-nf-call-iptables": "1",
-};
-
-/** Sets sysctls, by default those of the pod network. Logs failures. */
-export async function prepareKernel(log: Logger, sysctls = SYSCTLS): Promise<void> {
-  for (const [name, value] of Object.entries(sysctls)) {
-    const path = join("/proc/sys", name);
-    try {
-      if ((await readFile(path, "utf8")).trim() !== value) await writeFile(path, value);
-    } catch (error) {
-      log.warn("failed to set sysctl", { name, err: error });
-    }
-  }
 }
 
 /** Writes the CNI configuration if it has changed. The runtime watches the directory. */

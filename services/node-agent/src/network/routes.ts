@@ -128,7 +128,8 @@ export class Routes {
     return decidePaths(nodes.list(), { self, address, links, isEncrypted: isEncrypted() });
   }
 
-  private async sync(): Promise<void> {
+  /** Compares the routes and the tunnel with the kernel, and updates them. */
+  async sync(): Promise<void> {
     if (this.isSyncing) {
       this.isStale = true;
       return;

@@ -7,7 +7,7 @@ import { TUNNEL_TABLE, renderTunnelFilter } from "./tunnel-filter.ts";
 import { type VxlanEntries, macOf, vxlanCommands, vxlanDevice } from "./vxlan.ts";
 import { parsePeers, wireguardArguments } from "./wireguard.ts";
 
-/** Interval at which the packet filter is reapplied, in case another process has removed it. */
+/** Interval at which the packet filter is reapplied, in case the ruleset monitor has missed its removal. */
 const FILTER_REFRESH_MS = 30_000;
 
 /** Maintains the inter-node tunnel device, its peers and its packet filter. */
@@ -43,8 +43,14 @@ export class Tunnels {
     const unused = links.filter(({ name }) => TUNNELS.some((device) => device === name) && name !== tunnel?.device);
     for (const { name } of unused) await runTool("ip", ["link", "del", name]);
     if (tunnel !== undefined || (unused.length === 0 && this.filter === "")) return;
-    await tryTool("nft", ["delete", "table", "ip", TUNNEL_TABLE]);
     this.filter = "";
+    await tryTool("nft", ["delete", "table", "ip", TUNNEL_TABLE]);
+  }
+
+  /** Makes the next update reapply the packet filter. Returns false if there is none. */
+  expireFilter(): boolean {
+    this.filteredAt = Number.NEGATIVE_INFINITY;
+    return this.filter !== "";
   }
 
   private async updateFilter(filter: string): Promise<void> {
@@ -67,7 +73,8 @@ async function createDevice({ device }: TunnelPlan, commands: readonly string[])
     await runTool("ip", ["-batch", "-"], `${commands.join("\n")}\n`);
   } catch (cause) {
     if (!/Unknown device type|not supported/.test(String(cause))) throw cause;
-    const message = `the kernel of this node does not support ${device === VXLAN ? "VXLAN" : "WireGuard"}`;
+    const name = device === VXLAN ? "VXLAN" : "WireGuard";
+    const message = `the kernel of this node does not support ${name}; run: modprobe ${name.toLowerCase()}`;
     throw new TriremeError("ServiceUnavailable", message, { cause });
   }
 }

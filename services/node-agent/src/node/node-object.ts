@@ -34,6 +34,8 @@ export interface NodeHealth {
   readonly isShuttingDown: boolean;
   /** Active pressure conditions, such as MemoryPressure. */
   readonly pressures: ReadonlySet<Pressure>;
+  /** What the kernel lacks, and the command that provides it. */
+  readonly kernelProblem?: string | undefined;
   /** Why the pods of other nodes are unreachable. */
   readonly networkProblem?: string | undefined;
   /** Undefined until the runtime has listed them. */
@@ -125,12 +127,11 @@ function conditionsOf(health: NodeHealth, last: NodeStatus | undefined, now: num
     const [reason, message] = bad ? poor : good;
     return { type, status, reason, message, lastHeartbeatTime: timeOf(now), lastTransitionTime: since ?? timeOf(now) };
   };
-  const ready = health.runtimeReady && health.networkReady && !health.isShuttingDown;
+  const ready =
+    health.runtimeReady && health.networkReady && !health.isShuttingDown && health.kernelProblem === undefined;
   const reason = health.isShuttingDown
     ? NODE_SHUTTING_DOWN
-    : health.runtimeReady
-      ? "container runtime network not ready"
-      : health.runtimeMessage;
+    : (health.kernelProblem ?? (health.runtimeReady ? "container runtime network not ready" : health.runtimeMessage));
   const { networkProblem } = health;
   const ours: NodeCondition[] = [
     make(

@@ -31,6 +31,7 @@ it("checks again after the running check if the Node changes meanwhile", async (
     bus: { status: () => "connected" },
     nodes: { get: () => undefined, onChange: (listener: typeof notify) => void (notify = listener) },
     network: { onNode: () => {} },
+    kernel: {},
     clock,
     log: silentLogger,
   } as unknown as RegistrationOptions);

@@ -46,6 +46,7 @@ export interface RegistrationOptions {
   readonly nodes: Pick<Informer<Node>, "get" | "onChange">;
   /** The pod network. Notified of Node updates, and reports connectivity problems. */
   readonly network: { onNode(node: Node): void; readonly problem: string | undefined };
+  readonly kernel: { readonly problem: string | undefined };
   readonly clock: Clock;
   readonly log: Logger;
 }
@@ -169,8 +170,13 @@ export class Registration {
   }
 
   private async readHealth(): Promise<NodeHealth> {
-    const { health, images, network } = this.options;
-    return { ...(await health.read()), networkProblem: network.problem, images: images.read() };
+    const { health, images, kernel, network } = this.options;
+    return {
+      ...(await health.read()),
+      kernelProblem: kernel.problem,
+      networkProblem: network.problem,
+      images: images.read(),
+    };
   }
 
   private async renewLease(): Promise<void> {

@@ -1,9 +1,9 @@
-import { readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import type { Ipv4, Namespace, NetworkPolicy, Node, Pod } from "@trireme/api";
 import { internalIpv4, parseIpv4, parseIpv4Cidr } from "@trireme/api";
 import { type Clock, TriremeError } from "@trireme/base";
 import type { Change, Informer } from "@trireme/controller";
+import { BRIDGE_SYSCTLS, setSysctls } from "@trireme/machine";
 import type { Logger } from "@trireme/telemetry";
 import { tunnelSource } from "../network/paths.ts";
 import { runTool, tryTool } from "../network/tool.ts";
@@ -16,16 +16,15 @@ import { SavedNamespaces } from "./saved-namespaces.ts";
 const GAP_MS = 20;
 const GAP_FACTOR = 2;
 const MAX_GAP_MS = 500;
-/** Interval for checking whether another process has removed the rules. */
+/** Interval for checking that the rules exist, in case the ruleset monitor has missed their removal. */
 const REFRESH_MS = 30_000;
 const RETRY_MS = 1000;
 /** How long a container waits for the API before the last known policies decide whether it may start. */
 const API_WAIT_MS = 3000;
 /** How long a container start waits for its pod's rules before it fails and is retried. */
 const RULES_WAIT_MS = 10_000;
-
-/** Sysctls that pass bridged traffic between local pods through netfilter, including VLAN-tagged frames. */
-const BRIDGE_SYSCTLS = ["bridge-nf-call-iptables", "bridge-nf-call-ip6tables", "bridge-nf-filter-vlan-tagged"];
+/** How long the repair of other tables waits for that of the policies. */
+const REPAIR_WAIT_MS = 2000;
 
 type Source<T extends Pod | NetworkPolicy | Namespace | Node> = Pick<
   Informer<T>,
@@ -63,6 +62,8 @@ export class PolicyEnforcer implements PolicyGate {
   private applied: PolicyRules | undefined;
   /** UIDs of the pods covered by the last update, keyed by IP. */
   private enforcedPods: ReadonlyMap<Ipv4, string | undefined> = new Map();
+  /** Whether another process has damaged the table since the start of the last update. */
+  private isDamaged = false;
   private readonly waiting = new Set<() => void>();
   private gap = GAP_MS;
   private lastAt = Number.NEGATIVE_INFINITY;
@@ -105,6 +106,16 @@ export class PolicyEnforcer implements PolicyGate {
     const isDone = (): boolean => this.hasSynced() && (!this.isSelected(pod) || this.isEnforced(pod, ip));
     if (await this.until(isDone, start + RULES_WAIT_MS - clock.monotonic())) return;
     throw new TriremeError("ServiceUnavailable", "the NetworkPolicies of the pod are not enforced yet");
+  }
+
+  /** Replaces the tables at once, and waits for that. Returns false if they have not been installed yet. */
+  async repair(): Promise<boolean> {
+    if (!this.hasSynced()) return false;
+    this.isDamaged = true;
+    this.isStale = true;
+    if (!this.isSyncing) this.schedule(0);
+    await this.until(() => !this.isDamaged && this.applied !== undefined, REPAIR_WAIT_MS);
+    return true;
   }
 
   private onPod({ object, old, type }: Change<Pod>): void {
@@ -164,7 +175,7 @@ export class PolicyEnforcer implements PolicyGate {
     this.cancel?.();
     this.cancel = this.stopped
       ? undefined
-      : this.options.clock.after(delay, () => void this.sync(delay === REFRESH_MS));
+      : this.options.clock.after(this.isDamaged ? 0 : delay, () => void this.sync(delay === REFRESH_MS));
   }
 
   private async sync(verify: boolean): Promise<void> {
@@ -172,6 +183,8 @@ export class PolicyEnforcer implements PolicyGate {
     this.isSyncing = true;
     this.isStale = false;
     this.lastAt = clock.monotonic();
+    if (this.isDamaged) this.applied = undefined;
+    this.isDamaged = false;
     try {
       // Rules built from unsynced caches would block allowed connections.
       if (this.hasSynced()) await this.update(verify);
@@ -232,14 +245,8 @@ function isSamePeer(before: Pod, after: Pod): boolean {
 
 /** Enables filtering of bridged traffic between local pods. Throws on failure only if `isRequired`. */
 async function prepareBridge(isRequired: boolean): Promise<void> {
-  try {
-    for (const name of BRIDGE_SYSCTLS) {
-      const path = join("/proc/sys/net/bridge", name);
-      if ((await readFile(path, "utf8")).trim() !== "1") await writeFile(path, "1");
-    }
-  } catch (error) {
-    if (isRequired) throw error;
-  }
+  const [problem] = setSysctls(BRIDGE_SYSCTLS).problems;
+  if (problem !== undefined && isRequired) throw new TriremeError("InternalError", problem.message);
   // Fails only on kernels without IPv6.
   await tryTool("nft", ["-f", "-"], renderIpv6());
 }

@@ -1,12 +1,12 @@
 import type { EndpointSlice, Service } from "@trireme/api";
 import type { Clock } from "@trireme/base";
 import type { EventRecorder } from "@trireme/controller";
+import { setSysctls } from "@trireme/machine";
 import type { Logger } from "@trireme/telemetry";
 import type { Drainer } from "../drain/drainer.ts";
 import type { IngressProxy } from "../ingress/ingress-proxy.ts";
 import type { AgentMetrics } from "../metrics.ts";
 import { type NftTable, PartedTable, renderChanges, renderReplacement } from "../network/nft-table.ts";
-import { prepareKernel } from "../network/pod-network.ts";
 import { runTool, tryTool } from "../network/tool.ts";
 import { hasClients, keepClients } from "./affinity.ts";
 import { AcceptedRules, onlyRules } from "./accepted-rules.ts";
@@ -25,7 +25,7 @@ import { StaleFlowQueue } from "./stale-flows.ts";
 const GAP_MS = 50;
 const GAP_FACTOR = 2;
 const MAX_GAP_MS = 500;
-/** Interval for checking whether another process has removed the rules. */
+/** Interval for checking that the rules exist, in case the ruleset monitor has missed their removal. */
 const REFRESH_MS = 30_000;
 const RETRY_MS = 1000;
 /** Maximum number of Services in one log entry. */
@@ -35,7 +35,7 @@ const MAX_LOGGED = 20;
  * An unanswered SYN leaves a conntrack entry that sends later connections from the same source port to the same
  * endpoint, even after its removal. By default the entry lasts 120 s. A retransmitted SYN recreates an expired one.
  */
-const CONNTRACK_SYSCTLS = { "net/netfilter/nf_conntrack_tcp_timeout_syn_sent": "5" };
+const CONNTRACK_SYSCTLS = { "net.netfilter.nf_conntrack_tcp_timeout_syn_sent": "5" };
 
 export interface ServiceProxyOptions {
   /** Name of this node. */
@@ -69,6 +69,8 @@ export class ServiceProxy {
   private base: { readonly network: string; readonly table: NftTable } | undefined;
   /** Whether the table is known to be installed. If false, the next update replaces the whole table. */
   private isApplied = false;
+  /** Whether another process has damaged the table since the start of the last update. */
+  private isDamaged = false;
   private lastAt = Number.NEGATIVE_INFINITY;
   private gap = GAP_MS;
   private isSyncing = false;
@@ -89,6 +91,15 @@ export class ServiceProxy {
     if (!this.isSyncing) this.schedule(Math.max(0, this.gap - (this.options.clock.monotonic() - this.lastAt)));
   }
 
+  /** Replaces the table at once. Returns false if it has not been installed yet. */
+  repair(): boolean {
+    if (this.base === undefined) return false;
+    this.isDamaged = true;
+    this.isStale = true;
+    if (!this.isSyncing) this.schedule(0);
+    return true;
+  }
+
   /** Stops syncing. Leaves the rules in place so that Services keep working while the agent is down. */
   stop(): void {
     this.stopped = true;
@@ -100,7 +111,7 @@ export class ServiceProxy {
     this.cancel?.();
     this.cancel = this.stopped
       ? undefined
-      : this.options.clock.after(delay, () => void this.sync(delay === REFRESH_MS));
+      : this.options.clock.after(this.isDamaged ? 0 : delay, () => void this.sync(delay === REFRESH_MS));
   }
 
   private async sync(verify: boolean): Promise<void> {
@@ -109,6 +120,8 @@ export class ServiceProxy {
     this.isSyncing = true;
     this.isStale = false;
     this.lastAt = clock.monotonic();
+    if (this.isDamaged) this.isApplied = false;
+    this.isDamaged = false;
     try {
       const list = slices.list();
       const network = this.options.network();
@@ -187,7 +200,8 @@ export class ServiceProxy {
       await runTool("nft", ["-f", "-"], renderReplacement(TABLE, this.table.table));
     }
     // These sysctls exist only once the rules have loaded the conntrack module.
-    await prepareKernel(this.options.log, CONNTRACK_SYSCTLS);
+    for (const { message } of setSysctls(CONNTRACK_SYSCTLS).problems)
+      this.options.log.warn("failed to set sysctl", { err: message });
     this.isApplied = true;
     return accepted;
   }

@@ -1,0 +1,212 @@
+import { type FSWatcher, existsSync, readFileSync, watch } from "node:fs";
+import { parseIpv4, parseIpv4Cidr } from "@trireme/api";
+import { type Clock, errorFrom } from "@trireme/base";
+import type { Logger } from "@trireme/telemetry";
+import { knownServers, readHostFile, writeIfChanged } from "../files.ts";
+import { runTool } from "../tool.ts";
+import { filtersOf } from "./chains.ts";
+import { FIREWALLD_TABLE, openFirewalld } from "./firewalld.ts";
+import { isForeignTable, legacyTools, listIptables, openTables, readRuleset } from "./firewalls.ts";
+import { type ClusterTraffic, MARK_TABLE, renderMarks } from "./marks.ts";
+import { type RulesetChange, type RulesetMonitor, isDamaged } from "./ruleset-monitor.ts";
+
+/** Debounce delay. Firewalls load their rules in several transactions. */
+const SETTLE_MS = 50;
+const RETRY_FIRST_MS = 250;
+const RETRY_LAST_MS = 30_000;
+/** Legacy iptables has no events. While it is unused, a check reads two files in /proc and starts no process. */
+const LEGACY_POLL_MS = 2000;
+/** The addresses of all machines, as the apiserver of this machine last reported them. Only servers have this file. */
+const MACHINES_FILE = "machines.json";
+
+/** Records the addresses of the cluster's machines for the {@link FirewallSync} of a server. */
+export function writeMachines(dir: string, addresses: readonly string[]): void {
+  writeIfChanged(`${dir}/${MACHINES_FILE}`, `${JSON.stringify(addresses.toSorted())}\n`);
+}
+
+/** What a node knows in addition to the files in its data directory. */
+export type NodeTraffic = Pick<ClusterTraffic, "machines" | "published" | "listeners">;
+
+/** The input with which the table of marks and firewalld were last updated. */
+interface Applied {
+  marks?: string;
+  firewalld?: string;
+}
+
+const NO_NODE: NodeTraffic = { machines: [], published: [], listeners: [] };
+
+export interface FirewallSyncOptions {
+  /** The machine's data directory. Nothing is opened unless it has a host file. */
+  readonly dir: string;
+  readonly monitor: Pick<RulesetMonitor, "onChange">;
+  /** Set on a node. Returns undefined until its informers have synced. */
+  readonly node?: () => NodeTraffic | undefined;
+  /** Called when an update fails for a second time in a row. */
+  readonly onFailed?: (message: string) => void;
+  readonly clock: Clock;
+  readonly log: Logger;
+}
+
+/**
+ * Keeps the other firewalls of a machine open for the cluster's traffic. Changes nothing on a machine without one. One
+ * process per machine runs it: the agent, or the control plane of a server that is not a node.
+ */
+export class FirewallSync {
+  private readonly options: FirewallSyncOptions;
+  private readonly applied: Applied = {};
+  /** The input of the last update, and whether it found a firewall. Undefined once the ruleset has changed. */
+  private last: { readonly input: string; readonly hasFirewall: boolean } | undefined;
+  private changes = 0;
+  private legacyRules = "";
+  private failures = 0;
+  private isScheduled = false;
+  private stopped = false;
+  private running = Promise.resolve();
+  private watcher: FSWatcher | undefined;
+  private cancelUpdate: (() => void) | undefined;
+  private cancelPoll: (() => void) | undefined;
+
+  constructor(options: FirewallSyncOptions) {
+    this.options = options;
+  }
+
+  start(): void {
+    const { dir, log, monitor } = this.options;
+    if (readHostFile(dir) === undefined) return;
+    monitor.onChange((change) => this.onRulesetChange(change));
+    this.watcher = watch(
+      dir,
+      (_, name) => [MACHINES_FILE, "servers.json"].includes(name ?? "") && this.requestUpdate(),
+    );
+    this.watcher.on("error", (err) => log.warn("failed to watch the list of machines", { err }));
+    this.schedule(0);
+    void this.pollLegacy();
+  }
+
+  /** Stops syncing and leaves the rules in place. */
+  stop(): void {
+    this.stopped = true;
+    this.watcher?.close();
+    this.cancelUpdate?.();
+    this.cancelPoll?.();
+  }
+
+  /** Updates the rules if the cluster's machines or published ports have changed. */
+  requestUpdate(): void {
+    if (this.watcher !== undefined && this.last?.hasFirewall !== false) this.schedule(SETTLE_MS);
+  }
+
+  private onRulesetChange(change: RulesetChange | undefined): void {
+    const lostMarks = change === undefined || isDamaged(change, MARK_TABLE);
+    if (lostMarks) delete this.applied.marks;
+    if (lostMarks || [...change.tables].some((table) => isForeignTable(table) || table === FIREWALLD_TABLE)) {
+      this.invalidate();
+    }
+  }
+
+  private invalidate(): void {
+    this.last = undefined;
+    this.changes += 1;
+    this.schedule(SETTLE_MS);
+  }
+
+  private async pollLegacy(): Promise<void> {
+    const { clock, log } = this.options;
+    try {
+      // Comments contain the time, and chains their counters.
+      const rules = (await Promise.all(legacyTools().map(listIptables))).join("").replace(/^#.*|\[\d+:\d+\]/gm, "");
+      if (rules !== this.legacyRules) this.invalidate();
+      this.legacyRules = rules;
+    } catch (err) {
+      log.debug("failed to list legacy iptables rules", { err });
+    }
+    if (!this.stopped) this.cancelPoll = clock.after(LEGACY_POLL_MS, () => void this.pollLegacy());
+  }
+
+  /** Schedules an update after the running one. It replaces a pending retry. */
+  private schedule(delayMs: number): void {
+    if (this.isScheduled || this.stopped) return;
+    this.isScheduled = true;
+    this.cancelUpdate?.();
+    this.cancelUpdate = this.options.clock.after(delayMs, () => {
+      this.running = this.running.then(() => this.sync());
+    });
+  }
+
+  private async sync(): Promise<void> {
+    const { clock, log, onFailed } = this.options;
+    this.isScheduled = false;
+    try {
+      await this.update();
+      this.failures = 0;
+    } catch (error) {
+      // A single failure is usually a race with a firewall that is loading its rules.
+      if (++this.failures === 2) {
+        log.error("failed to open firewall", { err: error });
+        onFailed?.(errorFrom(error).message);
+      }
+      if (this.isScheduled || this.stopped) return;
+      const backoffMs = Math.min(RETRY_LAST_MS, RETRY_FIRST_MS * 2 ** (this.failures - 1));
+      this.cancelUpdate = clock.after(backoffMs, () => this.schedule(0));
+    }
+  }
+
+  private async update(): Promise<void> {
+    const { dir, log, node = () => NO_NODE } = this.options;
+    const { changes } = this;
+    const known = node();
+    const traffic = trafficOf(dir, known ?? NO_NODE);
+    const input = JSON.stringify([traffic, known === undefined]);
+    if (input === this.last?.input) return;
+    this.last = undefined;
+    const opened = await openFirewalls(traffic, known !== undefined, this.applied);
+    if (changes === this.changes) this.last = { input, hasFirewall: opened !== undefined };
+    if (opened?.length) log.info("firewall opened for the cluster's traffic", { firewalls: opened });
+  }
+}
+
+/** Opens the firewalls once, for a server whose store must be reachable before its control plane starts. */
+export async function openFirewallsOnce(dir: string): Promise<void> {
+  await openFirewalls(trafficOf(dir, NO_NODE), true, {});
+}
+
+/**
+ * Returns the names of the firewalls that were opened, or undefined if there is none. Updates `applied`. Unless
+ * `traffic` is complete, it does not replace the rules of a previous process, which would close published ports.
+ */
+async function openFirewalls(
+  traffic: ClusterTraffic,
+  isComplete: boolean,
+  applied: Applied,
+): Promise<string[] | undefined> {
+  const { hasFirewalld, hasMarks, tables } = await readRuleset();
+  const needsMarks = hasMarks || tables.some((table) => filtersOf(table).length > 0);
+  if (!needsMarks && !hasFirewalld) return undefined;
+  const marks = renderMarks(traffic);
+  if (needsMarks && (!hasMarks || (isComplete && applied.marks !== marks))) {
+    await runTool("nft", ["-f", "-"], marks);
+    applied.marks = marks;
+  }
+  const opened = await openTables(tables);
+  const policies = JSON.stringify([traffic.machines, traffic.listeners]);
+  if (!hasFirewalld || !isComplete || applied.firewalld === policies) return opened;
+  await openFirewalld(traffic);
+  const isFirst = applied.firewalld === undefined;
+  applied.firewalld = policies;
+  return isFirst ? [...opened, "firewalld"] : opened;
+}
+
+function trafficOf(dir: string, node: NodeTraffic): ClusterTraffic {
+  const file = readHostFile(dir)!;
+  const path = `${dir}/${MACHINES_FILE}`;
+  const recorded = existsSync(path) ? (JSON.parse(readFileSync(path, "utf8")) as string[]) : [];
+  const servers = knownServers(dir, file).map(({ address }) => address);
+  const machines = [file.address, ...servers, ...recorded, ...node.machines].flatMap((one) => parseIpv4(one) ?? []);
+  return {
+    podCidr: parseIpv4Cidr(file.podCidr)!,
+    serviceCidr: parseIpv4Cidr(file.serviceCidr)!,
+    machines: [...new Set(machines)].toSorted(),
+    published: node.published,
+    listeners: node.listeners,
+  };
+}

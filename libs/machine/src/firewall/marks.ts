@@ -1,0 +1,108 @@
+/**
+ * An accept in one table cannot undo a drop in another. So Trireme marks its packets in a table of its own, and other
+ * firewalls get two constant rules that accept the marks. Pure.
+ */
+import { CLUSTER_PORTS, type Ipv4, type Ipv4Cidr, type ProtocolPort } from "@trireme/api";
+import { POD_BRIDGE } from "../machine.ts";
+
+export const MARK_TABLE = "inet trireme-firewall";
+
+/** Bits of the packet mark that Docker, the CNI plugins, Tailscale and wg-quick do not use. */
+export const MARKS = {
+  /** Traffic within the cluster. Accepted before the user's rules. */
+  internal: 0x1000_0000,
+  /** Connections from the outside to published ports, and from pods to the outside. The user's own denials apply. */
+  external: 0x0200_0000,
+} as const;
+
+/** Packets carry the marks between these priorities: from after DNAT until after the usual filter chains. */
+export const MARK_PRIORITY = { set: -90, clear: 1000 } as const;
+
+/** The ports that machines and pods may reach on a machine. SSH is left to the user. */
+export const OPEN_PORTS = CLUSTER_PORTS.filter(({ port }) => port !== 22);
+
+/** The traffic that the firewalls of a machine must accept. */
+export interface ClusterTraffic {
+  readonly podCidr: Ipv4Cidr;
+  readonly serviceCidr: Ipv4Cidr;
+  /** Addresses of all servers and nodes. */
+  readonly machines: readonly Ipv4[];
+  /** Ports of Services that are reachable from the outside, and are translated to their endpoints. */
+  readonly published: readonly ProtocolPort[];
+  /** Ports on which the node itself listens for clients from the outside. */
+  readonly listeners: readonly Listener[];
+}
+
+export interface Listener extends ProtocolPort {
+  readonly family: "ipv4" | "ipv6";
+}
+
+/** Renders the transaction that replaces the table. */
+export function renderMarks({ listeners, machines, podCidr, published, serviceCidr }: ClusterTraffic): string {
+  const [internal, external] = [MARKS.internal, MARKS.external].map(
+    (mark) => `meta mark set meta mark | ${mark} accept`,
+  );
+  const set = (name: string, type: string, elements: readonly string[]): string =>
+    `set ${name} { type ${type}; ${elements.length === 0 ? "" : `elements = { ${elements.join(", ")} };`} }`;
+  const ports = (name: string, list: readonly ProtocolPort[]): string =>
+    set(name, "inet_proto . inet_service", [...new Set(list.map(({ port, protocol }) => `${protocol} . ${port}`))]);
+  const hooked = (hook: string, ...rules: string[]): string[] => [
+    `chain mark-${hook} { type filter hook ${hook} priority ${MARK_PRIORITY.set};`,
+    ...rules,
+    "}",
+    // A tunnel would pass the mark on to the packets that it carries.
+    `chain clear-${hook} { type filter hook ${hook} priority ${MARK_PRIORITY.clear};`,
+    `meta mark set meta mark & ${~(MARKS.internal | MARKS.external) >>> 0}`,
+    "}",
+  ];
+  const [fromPod, toPod] = [`iifname "${POD_BRIDGE}"`, `oifname "${POD_BRIDGE}"`];
+  const [toOpenPort, fromOpenPort] = ["dport", "sport"].map((field) => `meta l4proto . th ${field} @ports`);
+  // Cluster IPs are not published, although a neighbour can route packets for them to this machine.
+  const translated = `ct status dnat ct original ip daddr != ${serviceCidr}`;
+  const toPublished = `${translated} meta l4proto { tcp, udp } meta l4proto . ct original proto-dst @published`;
+  const families = ["ipv4", "ipv6"] as const;
+  const lines = [
+    `table ${MARK_TABLE} {}`,
+    `delete table ${MARK_TABLE}`,
+    `table ${MARK_TABLE} {`,
+    set("machines", "ipv4_addr", machines),
+    ports("ports", OPEN_PORTS),
+    ports("published", published),
+    ...families.map((name) =>
+      ports(
+        `listeners-${name}`,
+        listeners.filter(({ family }) => family === name),
+      ),
+    ),
+    ...hooked(
+      "input",
+      `ip saddr @machines ${toOpenPort} ${internal}`,
+      `${fromPod} ${toOpenPort} ${internal}`,
+      `${fromPod} ct status dnat ${internal}`,
+      `ct direction reply ip saddr ${podCidr} ${internal}`,
+      `ct direction reply ip saddr @machines ${fromOpenPort} ${internal}`,
+      `${toPublished} ${external}`,
+      ...families.map((name) => `meta nfproto ${name} meta l4proto . th dport @listeners-${name} ${external}`),
+    ),
+    ...hooked(
+      "forward",
+      `${fromPod} ip daddr ${podCidr} ${internal}`,
+      `${fromPod} ip daddr @machines ${internal}`,
+      `${toPod} ip saddr ${podCidr} ${internal}`,
+      `${toPod} ip saddr @machines ${internal}`,
+      `ct direction reply ip saddr ${podCidr} ${internal}`,
+      `ct direction reply ip daddr ${podCidr} ${internal}`,
+      `${fromPod} ${external}`,
+      `${translated} ip daddr ${podCidr} ${external}`,
+      `${toPublished} ${external}`,
+    ),
+    ...hooked(
+      "output",
+      `ip daddr ${podCidr} ${internal}`,
+      `ip daddr @machines ${toOpenPort} ${internal}`,
+      `ct direction reply ip daddr @machines ${fromOpenPort} ${internal}`,
+    ),
+    "}",
+  ];
+  return `${lines.join("\n")}\n`;
+}

@@ -1,0 +1,102 @@
+import { spawn } from "node:child_process";
+import { createInterface } from "node:readline";
+import type { Clock } from "@trireme/base";
+import type { Logger } from "@trireme/telemetry";
+
+/** Restart backoff. It resets once the monitor has run for the longest delay. */
+const RESTART_FIRST_MS = 100;
+const RESTART_LAST_MS = 30_000;
+const EVENT = /^(add|delete) (table|chain|rule) (\S+ \S+)(?: (\S+))?/;
+
+/** The effect of one nftables transaction. Tables are named `FAMILY NAME`, chains `FAMILY TABLE NAME`. */
+export interface RulesetChange {
+  /** Tables in which chains or rules changed. Changes of set elements are ignored. */
+  readonly tables: ReadonlySet<string>;
+  /** Tables that were deleted and not created again. */
+  readonly deleted: ReadonlySet<string>;
+  /** Chains that remain, and lost rules without getting new ones. */
+  readonly shrunk: ReadonlySet<string>;
+}
+
+/** Collects the lines of `nft monitor` that belong to one transaction. Pure. */
+export class Transaction implements RulesetChange {
+  readonly tables = new Set<string>();
+  readonly deleted = new Set<string>();
+  readonly shrunk = new Set<string>();
+
+  add(line: string): void {
+    const [, verb, kind, table, chain] = EVENT.exec(line) ?? [];
+    if (table === undefined) return;
+    this.tables.add(table);
+    if (kind === "table") this.deleted[verb === "add" ? "delete" : "add"](table);
+    else this.shrunk[kind === "rule" && verb === "delete" ? "add" : "delete"](`${table} ${chain}`);
+  }
+}
+
+/**
+ * Whether another process has damaged one of Trireme's tables. Trireme itself changes one table per transaction and
+ * refills each chain that it flushes. Several tables change when a saved ruleset is loaded, whose copy of the table is
+ * stale. The monitor's pid does not identify the writer, because it is not translated to the pid namespace. Pure.
+ */
+export function isDamaged({ deleted, shrunk, tables }: RulesetChange, table: string): boolean {
+  if (!tables.has(table)) return false;
+  return tables.size > 1 || deleted.has(table) || [...shrunk].some((chain) => chain.startsWith(`${table} `));
+}
+
+/** Called after each transaction, and with undefined if events were lost. */
+export type RulesetListener = (change: RulesetChange | undefined) => void;
+
+/** Watches the nftables ruleset of this network namespace with `nft monitor`. */
+export class RulesetMonitor {
+  private readonly clock: Clock;
+  private readonly log: Logger;
+  private readonly listeners: RulesetListener[] = [];
+  private backoffMs = RESTART_FIRST_MS;
+  private stopped = false;
+  private end: () => void = () => undefined;
+
+  constructor(clock: Clock, log: Logger) {
+    this.clock = clock;
+    this.log = log;
+  }
+
+  onChange(listener: RulesetListener): void {
+    this.listeners.push(listener);
+  }
+
+  start(): void {
+    const { clock, log } = this;
+    const startedAt = clock.monotonic();
+    // The monitor must not outlive this process.
+    const child = spawn("setpriv", ["--pdeathsig", "KILL", "nft", "monitor"], { stdio: ["ignore", "pipe", "ignore"] });
+    let transaction = new Transaction();
+    let err: unknown;
+    createInterface({ input: child.stdout }).on("line", (line) => {
+      if (!line.startsWith("#")) return transaction.add(line);
+      // The only other comment reports an overflow of the kernel's queue.
+      this.notify(line.startsWith("# new generation") ? transaction : undefined);
+      transaction = new Transaction();
+    });
+    child.once("error", (error) => (err = error));
+    child.once("close", (code, signal) => {
+      if (this.stopped) return;
+      if (clock.monotonic() - startedAt > RESTART_LAST_MS) this.backoffMs = RESTART_FIRST_MS;
+      log.warn("ruleset monitor exited, restarting", { err, code, signal });
+      this.end = clock.after(this.backoffMs, () => {
+        this.start();
+        this.notify(undefined);
+      });
+      this.backoffMs = Math.min(RESTART_LAST_MS, this.backoffMs * 2);
+    });
+    this.end = () => void child.kill();
+  }
+
+  stop(): void {
+    this.stopped = true;
+    this.end();
+  }
+
+  private notify(change: RulesetChange | undefined): void {
+    for (const listener of this.listeners) listener(change);
+  }
+}

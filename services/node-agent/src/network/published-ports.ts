@@ -1,0 +1,28 @@
+import { type ProtocolPort, type Service, isClusterPort, parsePort } from "@trireme/api";
+import type { NodeTraffic } from "@trireme/machine";
+
+/** Returns the ports through which clients outside the cluster reach the Services. Pure. */
+export function publishedPorts(services: readonly Service[]): Pick<NodeTraffic, "published" | "listeners"> {
+  const balancers = services.filter(({ spec }) => spec.type === "LoadBalancer");
+  const external = services.filter(({ spec }) => spec.type === "LoadBalancer" || (spec.externalIPs ?? []).length > 0);
+  const healthChecks = balancers.map(({ spec }) => ({ port: spec.healthCheckNodePort }));
+  const nodePorts = services.flatMap(({ spec }) => spec.ports ?? []).map((one) => ({ ...one, port: one.nodePort }));
+  return {
+    published: distinct([...external.flatMap(({ spec }) => spec.ports ?? []), ...nodePorts]),
+    listeners: distinct(healthChecks).map((port) => ({ ...port, family: "ipv4" })),
+  };
+}
+
+/** Returns the valid TCP and UDP ports, sorted. A Service cannot open a port of the cluster's own processes. */
+function distinct(
+  ports: readonly { readonly protocol?: string; readonly port?: number | undefined }[],
+): ProtocolPort[] {
+  return (["tcp", "udp"] as const).flatMap((protocol) => {
+    const own = ports.filter((one) => (one.protocol ?? "TCP").toLowerCase() === protocol);
+    const numbers = new Set(own.flatMap(({ port }) => parsePort(port) ?? []));
+    return [...numbers]
+      .filter((port) => !isClusterPort(protocol, port))
+      .toSorted((a, b) => a - b)
+      .map((port) => ({ protocol, port }));
+  });
+}
