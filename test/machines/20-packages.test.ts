@@ -10,7 +10,7 @@ import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { ROOT } from "../e2e/cluster.ts";
 import { must } from "../e2e/process.ts";
 import { type Lab, type TestMachine, openLab } from "./lab.ts";
-import { install, releaseDir } from "./release.ts";
+import { SNAPSHOT, install, releaseDir } from "./release.ts";
 
 const ARCH = process.arch === "x64" ? "amd64" : process.arch;
 const NEXT = "99.0.0";
@@ -33,16 +33,6 @@ const INSTALL_DOCKER = `set -e; cd /var/tmp; apt-get update
   iptables -t nat -A PREROUTING -m addrtype --dst-type LOCAL -j DOCKER
   iptables -P FORWARD DROP
   ip link add docker0 type bridge`;
-
-/** Prints the state that Trireme must restore. */
-const SNAPSHOT = String.raw`
-  ps -eo comm= | grep -E '^(node|MainThread|containerd|haproxy|nats|pause|hello|nft|ip$|pasta|passt)' | sort
-  findmnt -rn -o TARGET | grep -vE '^/run/(user|credentials)/'
-  ip -brief link | cut -d' ' -f1; ip route; ip netns list
-  nft list tables; iptables-save | grep -v '^#' | sed 's/\[.*\]$//'
-  systemctl list-units --all --plain --no-legend 'trireme*'
-  find /sys/fs/cgroup /etc /opt /run /usr /var -path ${ROOT} -prune -o -path /var/tmp -prune -o \
-    \( -iname '*trireme*' -o -name tri -o -name 'tri.*' -o -name _tri -o -path '/run/containerd*' -o -path '/var/lib/cni*' \) -print -prune | sort`;
 
 const HOST_PORT_POD = JSON.stringify({
   apiVersion: "v1",

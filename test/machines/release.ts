@@ -27,3 +27,13 @@ export async function install(machine: TestMachine): Promise<void> {
     timeoutMs: RELEASE_MS,
   });
 }
+
+/** Prints the state that Trireme must restore. */
+export const SNAPSHOT = String.raw`
+  ps -eo comm= | grep -E '^(node|MainThread|containerd|haproxy|nats|pause|hello|nft|ip$|pasta|passt)' | sort
+  findmnt -rn -o TARGET | grep -vE '^/run/(user|credentials)/'
+  ip -brief link | cut -d' ' -f1; ip route; ip netns list
+  nft list tables; iptables-save | grep -v '^#' | sed 's/\[.*\]$//'
+  systemctl list-units --all --plain --no-legend 'trireme*'
+  find /sys/fs/cgroup /etc /opt /run /usr /var -path ${ROOT} -prune -o -path /var/tmp -prune -o \
+    \( -iname '*trireme*' -o -name tri -o -name 'tri.*' -o -name _tri -o -path '/run/containerd*' -o -path '/var/lib/cni*' \) -print -prune | sort`;
