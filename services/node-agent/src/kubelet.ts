@@ -23,7 +23,7 @@ import { ImageCollector } from "./images/image-collector.ts";
 import { ImagePuller } from "./images/image-puller.ts";
 import type { PushedImages } from "./images/pushed-images.ts";
 import { PullRecords } from "./images/pull-records.ts";
-import type { SecretReader } from "./images/pull-secrets.ts";
+import { type SecretReader, nodeCredentials } from "./images/pull-secrets.ts";
 import { writeRegistryConfig } from "./images/registry-config.ts";
 import { LogRotation } from "./logs/rotation.ts";
 import type { AgentMetrics } from "./metrics.ts";
@@ -282,7 +282,13 @@ export class Kubelet {
     return new PodRunner({
       sandboxes: new SandboxRunner({ ...shared, cgroups, runtimes: api.runtimes }),
       containers: new ContainerRunner({ ...shared, hooks, links, settings, policies, events, config: api.config }),
-      images: new ImagePuller({ ...this.options, secrets: api.secrets, records: this.pullRecords, pushed: images }),
+      images: new ImagePuller({
+        ...this.options,
+        secrets: api.secrets,
+        nodeCredentials: (image) => nodeCredentials(join(config.dir, "docker-config.json"), image, log),
+        records: this.pullRecords,
+        pushed: images,
+      }),
       hooks,
       volumes,
       cgroups,

@@ -37,12 +37,13 @@ describe("ImagePuller", () => {
           return id === undefined ? undefined : { ...image, uid: undefined, spec: undefined };
         },
         listDownloads: async () => [{ offset: 3n << 20n, total: 10n << 20n }],
-        pullImage: (name) => {
-          calls.push(name);
+        pullImage: (name, credentials) => {
+          calls.push(credentials === undefined ? name : `${name} as ${credentials.username}`);
           return new Promise((resolve, reject) => running.set(name, { resolve, reject }));
         },
       },
       secrets: async () => undefined,
+      nodeCredentials: (image) => (image.startsWith("private") ? [{ username: "node", password: "expired" }] : []),
       records: new PullRecords(`${dir}/pulls.json`, clock, silentLogger),
       pushed: {
         includes: (name) => name.startsWith("pushed"),
@@ -77,6 +78,16 @@ describe("ImagePuller", () => {
       expect.stringMatching(/^Failed: Failed to pull image "a:1": no such image\. Check the name/),
       "Failed: Error: ErrImagePull",
     ]);
+  });
+
+  it("tries the node's credentials, then none, and reports the error of the former", async () => {
+    const result = ensure("private:1");
+    for (const message of ["401 Unauthorized", "anonymous pull failed"]) {
+      await settle();
+      running.get("private:1")!.reject(new TriremeError("InternalError", message));
+    }
+    expect(await result).toMatchObject({ message: expect.stringMatching(/^401 Unauthorized.*`docker login`/) });
+    expect(calls).toEqual(["private:1 as node", "private:1"]);
   });
 
   it("retries soon while the runtime restarts", async () => {

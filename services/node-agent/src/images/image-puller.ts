@@ -5,7 +5,7 @@ import type { ContainerFact, ImageFact } from "../pods/facts.ts";
 import type { PodEvents } from "../pods/messages.ts";
 import type { StepOf } from "../pods/step.ts";
 import { Semaphore } from "../semaphore.ts";
-import type { PullCredential } from "./keyring.ts";
+import type { Credentials, PullCredential } from "./keyring.ts";
 import { pullAdvice } from "./pull-advice.ts";
 import { reportProgress } from "./pull-progress.ts";
 import type { PullRecords } from "./pull-records.ts";
@@ -45,6 +45,8 @@ const FAILURE_EVENTS: Readonly<Record<FailedImage["reason"], string>> = {
 export interface ImagePullerOptions {
   readonly cri: Pick<Cri, "imageStatus" | "listDownloads" | "pullImage">;
   readonly secrets: SecretReader;
+  /** Returns the node's own credentials for an image. */
+  readonly nodeCredentials: (image: string) => readonly Credentials[];
   readonly records: PullRecords;
   readonly pushed: Pick<PushedImages, "includes" | "provide">;
   readonly events: PodEvents;
@@ -197,18 +199,27 @@ export class ImagePuller {
     }
   }
 
-  /** Pulls with the first credentials that the registry accepts. */
+  /**
+   * Pulls with the first credentials that the registry accepts: the pod's, then the node's. A pod without credentials
+   * also tries an anonymous pull, so that an expired token of the node does not block public images.
+   */
   private async tryAll(image: string, credentials: readonly PullCredential[]): Promise<string> {
-    const { cri, records } = this.options;
+    const { cri, nodeCredentials, records } = this.options;
+    const attempts: readonly Partial<PullCredential>[] = [
+      ...credentials,
+      ...nodeCredentials(image).map((own) => ({ credentials: own })),
+      ...(credentials.length === 0 ? [{}] : []),
+    ];
     records.begin(image);
     let failure: TriremeError | undefined;
-    for (const credential of credentials.length === 0 ? [undefined] : credentials) {
+    for (const attempt of attempts) {
       try {
-        const id = await cri.pullImage(image, credential?.credentials);
-        records.succeeded(image, id, credential?.secret);
+        const id = await cri.pullImage(image, attempt.credentials);
+        records.succeeded(image, id, attempt.secret);
         return id;
       } catch (error) {
-        failure = errorFrom(error);
+        // The error of an attempt with credentials is the more precise one.
+        if (failure === undefined || attempt.credentials !== undefined) failure = errorFrom(error);
         if (hasCode(failure, "Timeout") || hasCode(failure, "ServiceUnavailable")) break;
       }
     }
@@ -227,7 +238,8 @@ export class ImagePuller {
     const isLocal = local !== undefined && this.isAccessible(local.id, image, credentials);
     const used = [...new Set(credentials.map(({ secret }) => secret.name))];
     const given = (pod.spec.imagePullSecrets ?? []).flatMap(({ name }) => (name ? [name] : []));
-    return `${error.message}. ${pullAdvice({ image, error, isLocal, used, given })}.`;
+    const usedNode = this.options.nodeCredentials(image).length > 0;
+    return `${error.message}. ${pullAdvice({ image, error, isLocal, used, usedNode, given })}.`;
   }
 }
 

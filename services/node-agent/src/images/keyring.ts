@@ -51,8 +51,19 @@ export function keyringEntries(secret: Secret): readonly KeyringEntry[] | undefi
   });
 }
 
-/** Returns the credentials that match an image, most specific path first. */
-export function findCredentials(entries: readonly KeyringEntry[], image: string): readonly PullCredential[] {
+/** Returns the credentials in a Docker config file that match an image; undefined if the file is malformed. */
+export function fileCredentials(text: string, image: string): readonly Credentials[] | undefined {
+  const auths = objectOf(parseObject(text)?.["auths"]);
+  if (auths === undefined) return undefined;
+  const entries = Object.entries(auths).map(([address, entry]) => ({ location: locationOf(address), entry }));
+  return findCredentials(entries, image).map(({ entry }) => credentialsOf(objectOf(entry) ?? {}));
+}
+
+/** Returns the entries that match an image, most specific path first. */
+export function findCredentials<T extends Pick<KeyringEntry, "location">>(
+  entries: readonly T[],
+  image: string,
+): readonly T[] {
   const repository = repositoryOf(image);
   const matching = entries.slice(0, MAX_ENTRIES).filter(({ location }) => matchesLocation(location, repository));
   // Reverse lexical order, as in kubelet, so that globs come last.

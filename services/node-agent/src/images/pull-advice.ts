@@ -9,6 +9,8 @@ export interface PullFailure {
   readonly isLocal: boolean;
   /** Names of the Secrets whose credentials were used. */
   readonly used: readonly string[];
+  /** Whether the node's own credentials were used. */
+  readonly usedNode?: boolean;
   /** Names of all the pod's `imagePullSecrets`. */
   readonly given: readonly string[];
 }
@@ -17,13 +19,17 @@ export interface PullFailure {
 export const REJECTED = /\b40[13]\b|unauthorized|forbidden|authorization failed|failed to authorize|access denied/i;
 
 /** Returns a message with the likely cause of a failed pull and how to fix it. */
-export function pullAdvice({ image, error, isLocal, used, given }: PullFailure): string {
+export function pullAdvice({ image, error, isLocal, used, usedNode, given }: PullFailure): string {
   const registry = registryOf(image);
   const isRejected = REJECTED.test(error.message);
   if (isRejected && used.length > 0) {
     return `Registry ${registry} rejected the credentials of Secret ${quoted(used)}: check its user name and password`;
   }
   if (isLocal) return "The image is already present on this node: set imagePullPolicy to IfNotPresent to use it";
+  if (isRejected && usedNode === true) {
+    const fix = "for a local cluster, run `docker login` and then `tri up`";
+    return `Registry ${registry} rejected the credentials in the node's docker-config.json, or the image does not exist: ${fix}`;
+  }
   if (isRejected) {
     const fix = `add a Secret of the type kubernetes.io/dockerconfigjson for ${registry}`;
     return given.length > 0

@@ -1,8 +1,10 @@
+import { existsSync, readFileSync } from "node:fs";
 import { type Pod, SECRETS, type Secret } from "@trireme/api";
 import { errorFrom, hasCode } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
+import type { Logger } from "@trireme/telemetry";
 import type { PodEvents } from "../pods/messages.ts";
-import { type PullCredential, findCredentials, keyringEntries } from "./keyring.ts";
+import { type Credentials, type PullCredential, fileCredentials, findCredentials, keyringEntries } from "./keyring.ts";
 
 /** Reads a Secret. Returns undefined if it does not exist. */
 export type SecretReader = (namespace: string, name: string) => Promise<Secret | undefined>;
@@ -46,4 +48,12 @@ export async function podCredentials(
     events.warning(pod, "FailedToRetrieveImagePullSecret", message);
   }
   return findCredentials(entries, image);
+}
+
+/** Returns the credentials for an image in the node's Docker config file. As in kubelet, all pods may use them. */
+export function nodeCredentials(path: string, image: string, log: Logger): readonly Credentials[] {
+  if (!existsSync(path)) return [];
+  const found = fileCredentials(readFileSync(path, "utf8"), image);
+  if (found === undefined) log.warn("ignoring malformed registry credentials", { path });
+  return found ?? [];
 }
