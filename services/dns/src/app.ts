@@ -1,4 +1,4 @@
-import { existsSync, readFileSync } from "node:fs";
+import { existsSync, readFileSync, unwatchFile, watchFile } from "node:fs";
 import { join } from "node:path";
 import type { ConfigMap, EndpointSlice, Service } from "@trireme/api";
 import {
@@ -23,6 +23,10 @@ import { DnsMetrics } from "./metrics.ts";
 import { DnsServer } from "./server.ts";
 import { type Zone, buildZone } from "./zone.ts";
 
+const RESOLV_CONF = "/etc/resolv.conf";
+/** The file changes when the machine joins another network. It is polled, because it may be replaced or be a link. */
+const RESOLV_CONF_POLL_MS = 5_000;
+
 /** The cluster DNS server that runs on each node. */
 export class ClusterDns {
   private readonly config: DnsConfig;
@@ -35,6 +39,7 @@ export class ClusterDns {
   private readonly slices: Informer<EndpointSlice>;
   private readonly metricsServer: MetricsServer;
   private readonly server: DnsServer;
+  private readonly reloadNameservers: () => void;
   /** Cleared on every change and rebuilt lazily by the next query, so that a burst of changes causes one rebuild. */
   private zone: Zone | undefined;
 
@@ -84,6 +89,7 @@ export class ClusterDns {
       () => clock.monotonic(),
       (server) => server === address || this.isClusterDns(server),
     );
+    this.reloadNameservers = () => forwarder.setServers(nameserversOf(readResolvConf(), [address]));
     settings.onChange(() => {
       forwarder.setStubDomains(clusterSettings(settings.get(namespace, name)?.data)["dns.stub-domains"]);
     });
@@ -107,12 +113,14 @@ export class ClusterDns {
   async start(): Promise<void> {
     await this.metricsServer.listen(this.config.metricsPort, this.config.address);
     await this.server.start();
+    watchFile(RESOLV_CONF, { interval: RESOLV_CONF_POLL_MS }, this.reloadNameservers);
     this.factory.start();
     void this.factory.synced().then(() => this.log.info("dns ready", { services: this.services.list().length }));
   }
 
   async stop(): Promise<void> {
     const { bus, client, factory, log, metricsServer, server, tls } = this;
+    unwatchFile(RESOLV_CONF, this.reloadNameservers);
     const components = [server, { stop: () => metricsServer.close() }, factory, { stop: () => bus.close() }];
     for (const component of components) {
       try {
@@ -146,5 +154,5 @@ export class ClusterDns {
 }
 
 function readResolvConf(): string {
-  return existsSync("/etc/resolv.conf") ? readFileSync("/etc/resolv.conf", "utf8") : "";
+  return existsSync(RESOLV_CONF) ? readFileSync(RESOLV_CONF, "utf8") : "";
 }

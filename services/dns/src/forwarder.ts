@@ -37,7 +37,7 @@ export function stubServersOf(stubDomains: readonly StubDomain[], name: string):
 
 /** Forwards queries for names outside the cluster zone to upstream servers and caches the responses. */
 export class Forwarder {
-  private readonly servers: readonly Upstream[];
+  private servers: readonly Upstream[];
   private readonly now: () => number;
   private readonly isClusterDns: (address: string) => boolean;
   private readonly inFlight = new FairSet<AbortController>({ members: MAX_IN_FLIGHT });
@@ -52,6 +52,11 @@ export class Forwarder {
     this.servers = servers;
     this.now = now;
     this.isClusterDns = isClusterDns;
+  }
+
+  setServers(servers: readonly Upstream[]): void {
+    this.servers = servers;
+    this.cache = new ResponseCache();
   }
 
   setStubDomains(stubDomains: readonly StubDomain[]): void {
