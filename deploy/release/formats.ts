@@ -82,6 +82,7 @@ function renderControl(version: string, arch: string, files: readonly FileEntry[
     Maintainer: "The Trireme authors <root@localhost>",
     "Installed-Size": Math.ceil(files.reduce((sum, { content }) => sum + content.length, 0) / 1024),
     Depends: [...LIBRARIES, ...new Set(names("DATA_PLANE"))].join(", "),
+    Recommends: names("UPLINK").join(", "),
     Suggests: names("BACKUPS").join(", "),
     Section: "admin",
     Priority: "optional",

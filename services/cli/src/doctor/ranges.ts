@@ -87,7 +87,8 @@ export function overlapsOf(ranges: Ranges, routes: readonly Route[]): Overlap[] 
   });
 }
 
-function routesInto(range: Ipv4Cidr, routes: readonly Route[]): Route[] {
+/** Returns the routes that overlap a range. Ignores default routes and those of the pod network. Pure. */
+export function routesInto(range: Ipv4Cidr, routes: readonly Route[]): Route[] {
   return routes.filter(({ dst, type = "unicast", dev = "", protocol }) => {
     if ((type !== "unicast" && type !== "local") || OWN_DEVICE.test(dev) || protocol === OWN_PROTOCOL) return false;
     const network = ipv4RangeOf(dst.includes("/") ? dst : `${dst}/32`);

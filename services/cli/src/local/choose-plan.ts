@@ -1,10 +1,12 @@
 import { TriremeError } from "@trireme/base";
 import { createCgroup } from "@trireme/machine";
 import { mkdirPrivate } from "@trireme/pki";
+import { readRoutes } from "../doctor/ranges.ts";
 import { type ClusterPlan, type ClusterShape, type HostPlan, hostOf, planCluster } from "./cluster-plan.ts";
 import { createNetwork } from "./network.ts";
 import { recordSharedFolders } from "./shared-folders.ts";
 import { STATE_ROOT, createShape, findCluster, tryLock, writeShape } from "./state.ts";
+import { connectHost } from "./uplink.ts";
 
 /** Options of `tri up`. Server and node counts default to the current counts, or to three for a new cluster. */
 export interface UpOptions {
@@ -68,6 +70,7 @@ export async function addHost(cluster: string, name: string): Promise<HostPlan> 
   const host = hostOf(plan, name);
   writeShape(grown);
   await createNetwork(plan);
+  await connectHost(plan, host);
   for (const group of ["system", "pods"]) createCgroup(`${host.cgroup}/${group}`);
   for (const dir of ["run", "log"]) mkdirPrivate(`${host.dir}/${dir}`);
   return host;
@@ -81,7 +84,7 @@ async function createPlan(options: UpOptions): Promise<ClusterPlan> {
     const { servers = hosts, nodes = hosts, small } = options;
     recordSharedFolders();
     const offline = isOffline(options, process.env.TRIREME_OFFLINE) || undefined;
-    const shape = await createShape(options.cluster, { servers, nodes, small, offline });
+    const shape = await createShape(options.cluster, { servers, nodes, small, offline }, await readRoutes());
     writeShape(shape);
     return planCluster(shape, STATE_ROOT);
   } finally {

@@ -4,8 +4,10 @@ import type { Machine } from "@trireme/machine";
 /** The parameters of a local cluster, stored in `cluster.json`. */
 export interface ClusterShape {
   readonly name: string;
-  /** The cluster's subnet is 172.30.<index>.0/24. */
+  /** The cluster's subnet is <prefix>.<index>.0/24. The index is unique on the machine. */
   readonly index: number;
+  /** Default: {@link DEFAULT_PREFIX}. */
+  readonly prefix?: string;
   readonly servers: number;
   readonly nodes: number;
   /** Whether the first server is also the first node (`tri up --small`). It counts as both. */
@@ -48,6 +50,7 @@ export interface ClusterPlan {
 export interface FabricPlan {
   readonly netns: string;
   readonly bridge: string;
+  readonly subnet: string;
   /** The bridge's address, the hosts' default gateway. */
   readonly gateway: string;
   /** Name and address of the link's interface in the root namespace. */
@@ -55,6 +58,8 @@ export interface FabricPlan {
   readonly rootAddress: string;
   readonly prefixLength: number;
 }
+
+export const DEFAULT_PREFIX = "172.30";
 
 /** With seven members each write needs four acknowledgements; more members only add latency. */
 const MAX_SERVERS = 7;
@@ -103,7 +108,7 @@ export function planCluster(
   checkShape(shape);
   const dir = `${stateRoot}/${shape.name}`;
   const cgroup = `/trireme/${shape.name}`;
-  const network = `172.30.${shape.index}`;
+  const network = `${shape.prefix ?? DEFAULT_PREFIX}.${shape.index}`;
   const host = (role: HostPlan["role"], number: number, first: number): HostPlan => {
     const name = `${role}${number}`;
     const last = first + number - 1;
@@ -148,6 +153,7 @@ export function planCluster(
     fabric: {
       netns: `tri-${shape.name}-fabric`,
       bridge: "fabric",
+      subnet: `${network}.0/24`,
       gateway: `${network}.${GATEWAY}`,
       rootLink: `tri${shape.index}`,
       rootAddress: `${network}.${ROOT}`,

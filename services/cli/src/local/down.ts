@@ -1,12 +1,15 @@
+import { rmSync } from "node:fs";
 import { sleep } from "@trireme/base";
 import { killGroup, processesIn, removeCgroup, removeEmptyCgroup, signalGroup, signalProcess } from "@trireme/machine";
 import type { Progress } from "../progress.ts";
 import { run, runOk } from "../shell.ts";
 import type { ClusterPlan, HostPlan } from "./cluster-plan.ts";
+import { removeCredentials } from "./docker-credentials.ts";
 import { teardownScript } from "./fabric-script.ts";
 import { clearVolatileState, unmountBelow } from "./hosts.ts";
 import { hostPid, localCgroup, stopKeeper } from "./keeper.ts";
 import { removeSharedFolders } from "./shared-folders.ts";
+import { uplinkFile } from "./uplink.ts";
 
 /** Time for containers to exit after SIGTERM. */
 const GRACE_MS = 1_000;
@@ -18,6 +21,8 @@ export async function down(plan: ClusterPlan, progress: Progress): Promise<void>
   await progress.step("mounts and network", async () => {
     for (const host of plan.hosts) await clearVolatileState(host);
     await run(["sh"], teardownScript(plan));
+    rmSync(uplinkFile(plan), { force: true });
+    removeCredentials(plan);
     removeCgroup(plan.cgroup);
   });
 }

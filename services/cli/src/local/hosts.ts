@@ -10,6 +10,7 @@ import { hasProcesses, hostPid, keeperPid } from "./keeper.ts";
 import { existingNetwork } from "./network.ts";
 import { holdFileOf } from "./processes.ts";
 import { removeCniResults, removeDeadShimSockets } from "./runtime-leftovers.ts";
+import { connectHost } from "./uplink.ts";
 
 /** Startup timeout for a host's supervisor, which usually starts within 100 ms. */
 const START_MS = 30_000;
@@ -62,6 +63,7 @@ export async function startHost(plan: ClusterPlan, host: HostPlan): Promise<void
   // Delete the old link explicitly, because the kernel cleans up a deleted namespace's links asynchronously.
   await run(["ip", "-n", plan.fabric.netns, "link", "del", host.name]);
   await runScript(hostScript(plan, host));
+  await connectHost(plan, host);
   clearMarks(host);
   // Processes on a bare host are started manually, as on a machine without systemd.
   if (host.isBare === true || !hasProcesses(host)) return;

@@ -11,6 +11,7 @@ import {
   readHostFile,
   readLivePid,
   signalProcess,
+  stopProcesses,
   supervisorCommand,
   writeIfChanged,
   writeRunFiles,
@@ -18,6 +19,7 @@ import {
 import { mkdirPrivate } from "@trireme/pki";
 import type { ClusterPlan, HostPlan } from "./cluster-plan.ts";
 import { balancerChild, balancerConfigOf, enterCommand, supervisorChild } from "./processes.ts";
+import { hasStaleProxies, readUplink, uplinkChild } from "./uplink.ts";
 
 /** Startup timeout for the keeper, which usually starts within 100 ms. */
 const KEEPER_START_MS = 30_000;
@@ -29,8 +31,8 @@ export function localCgroup(plan: ClusterPlan): string {
 }
 
 /**
- * Returns the keeper's pid, or undefined if it is not running. The keeper supervises the load balancer and the per-host
- * supervisors.
+ * Returns the keeper's pid, or undefined if it is not running. The keeper supervises the load balancer, the uplink
+ * and the per-host supervisors.
  */
 export function keeperPid(plan: ClusterPlan): ProcessId | undefined {
   return readLivePid(keeperPidFile(plan));
@@ -64,7 +66,11 @@ export function prepareHosts(plan: ClusterPlan, programs: Programs): void {
   }
   const keeper: SupervisorSpec = {
     name: "keeper",
-    children: [...running.map((host) => supervisorChild(host, programs, roots)), balancerChild(plan, programs)],
+    children: [
+      ...running.map((host) => supervisorChild(host, programs, roots)),
+      balancerChild(plan, programs),
+      ...(readUplink(plan) === undefined ? [] : [uplinkChild(plan)]),
+    ],
   };
   writeIfChanged(keeperSpecFile(plan), `${JSON.stringify(keeper, null, 2)}\n`);
 }
@@ -81,15 +87,27 @@ export async function startProcesses(plan: ClusterPlan, programs: Programs): Pro
   await startKeeper(plan, programs);
 }
 
+/**
+ * Restarts the supervisors and containerd if their proxy variables are not the current ones. Containers keep running.
+ * Returns whether anything was restarted.
+ */
+export async function refreshProxies(plan: ClusterPlan, programs: Programs): Promise<boolean> {
+  const pids = [keeperPid(plan)?.pid, ...plan.nodes.map((node) => hostPid(node, "containerd"))];
+  if (!pids.some((pid) => hasStaleProxies(plan, pid))) return false;
+  await stopKeeper(plan);
+  await Promise.all(plan.managed.map(({ dir }) => stopProcesses(dir, ["supervisor"])));
+  await startProcesses(plan, programs);
+  await Promise.all(plan.nodes.map(({ dir }) => stopProcesses(dir, ["containerd"])));
+  return true;
+}
+
 /** Environment variables that a cluster's processes inherit from the shell that started them. */
 const INHERITED = /^(PATH|HOME|TZ|LANG|LC_ALL|NODE_COMPILE_CACHE|NODE_OPTIONS|SSL_CERT_FILE|SSL_CERT_DIR|TRIREME_.*)$/;
-/** Proxy environment variables, which containerd needs to reach registries. */
-const PROXIES = /^(HTTPS?|NO)_PROXY$/i;
 
 export function environmentOf(env: Readonly<Record<string, string | undefined>>): Record<string, string> {
   const kept: Record<string, string> = {};
   for (const [name, value] of Object.entries(env)) {
-    if (value !== undefined && (INHERITED.test(name) || PROXIES.test(name))) kept[name] = value;
+    if (value !== undefined && INHERITED.test(name)) kept[name] = value;
   }
   return kept;
 }
@@ -113,7 +131,7 @@ async function startKeeper(plan: ClusterPlan, programs: Programs): Promise<void>
       detached: true,
       stdio: ["ignore", log, log],
       cwd: "/",
-      env: environmentOf(process.env),
+      env: { ...environmentOf(process.env), ...readUplink(plan)?.proxyVariables },
     });
     child.unref();
   } finally {

@@ -91,7 +91,6 @@ describe("environmentOf", () => {
     const env = { PATH: "/bin", https_proxy: "p", TRIREME_PLANT_THROW: "x:y", NODE_EXTRA_CA_CERTS: "/ca", SECRET: "s" };
     expect(environmentOf({ ...env, HOME: undefined })).toEqual({
       PATH: "/bin",
-      https_proxy: "p",
       TRIREME_PLANT_THROW: "x:y",
     });
   });

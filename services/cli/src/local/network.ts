@@ -1,4 +1,4 @@
-import { existsSync, readdirSync } from "node:fs";
+import { existsSync, readFileSync, readdirSync } from "node:fs";
 import { runScript } from "../shell.ts";
 import type { ClusterPlan } from "./cluster-plan.ts";
 import { type ExistingNetwork, fabricScript } from "./fabric-script.ts";
@@ -9,7 +9,9 @@ const NETNS_DIR = "/run/netns";
 /** Detects which parts of a cluster's network already exist. */
 export function existingNetwork(plan: ClusterPlan): ExistingNetwork {
   const namespaces = new Set(existsSync(NETNS_DIR) ? readdirSync(NETNS_DIR) : []);
-  return { namespaces, rootLink: existsSync(`/sys/class/net/${plan.fabric.rootLink}`) };
+  // Unlike /sys/class/net, this file always describes the namespace of the reader.
+  const links = readFileSync("/proc/self/net/dev", "utf8");
+  return { namespaces, rootLink: new RegExp(`^ *${plan.fabric.rootLink}:`, "m").test(links) };
 }
 
 /** Creates any missing parts of a cluster's network. */

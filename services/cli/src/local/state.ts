@@ -1,11 +1,12 @@
 import { existsSync, readFileSync, readdirSync, statSync } from "node:fs";
 import { createServer } from "node:net";
-import { networkInterfaces } from "node:os";
 import { TriremeError, errorFrom } from "@trireme/base";
 import { PORTS, readHostFile } from "@trireme/machine";
 import { writePrivateFile } from "@trireme/pki";
+import type { Route } from "../doctor/ranges.ts";
 import { cliError } from "../errors/problem.ts";
 import { type ClusterPlan, type ClusterShape, planCluster } from "./cluster-plan.ts";
+import { chooseSubnet } from "./subnet.ts";
 
 /** State directory for all local clusters on this machine. */
 export const STATE_ROOT = "/var/lib/trireme";
@@ -53,32 +54,18 @@ export function writeShape(shape: ClusterShape): void {
 export async function createShape(
   name: string,
   size: Pick<ClusterShape, "servers" | "nodes" | "small" | "offline">,
+  routes: readonly Route[],
 ): Promise<ClusterShape> {
   const others = clusterNames().map((other) => readCluster(other).shape);
   const shape = {
     name,
-    index: freeIndex(others),
+    ...chooseSubnet(new Set(others.map(({ index }) => index)), routes),
     ...size,
     ...(size.servers === 0 ? { added: [] } : {}),
     ...(await freePorts(others)),
   };
   planCluster(shape, STATE_ROOT);
   return shape;
-}
-
-function freeIndex(others: readonly ClusterShape[]): number {
-  const taken = new Set(others.map((shape) => shape.index));
-  for (const addresses of Object.values(networkInterfaces())) {
-    for (const { address } of addresses ?? []) {
-      const match = /^172\.30\.(\d+)\./.exec(address);
-      if (match !== null) taken.add(Number(match[1]));
-    }
-  }
-  for (let index = 1; index < 255; index++) if (!taken.has(index)) return index;
-  throw new TriremeError(
-    "ServiceUnavailable",
-    "no free subnet 172.30.N.0/24; remove a cluster with ./tri down --purge",
-  );
 }
 
 /** Number of ports to try. */

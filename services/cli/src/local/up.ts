@@ -2,20 +2,24 @@ import { existsSync } from "node:fs";
 import { availableParallelism } from "node:os";
 import { type Programs, createCgroup, enterCgroup, preloadKernelModules, readHostFile } from "@trireme/machine";
 import { requirePorts, requirePrograms, requireSpace } from "../doctor/preflight.ts";
+import { readRoutes } from "../doctor/ranges.ts";
 import { builtinImages, loadImages } from "../machine/images.ts";
 import { findPrograms } from "../machine/programs.ts";
 import type { Progress } from "../progress.ts";
-import { type UpOptions, choosePlan } from "./choose-plan.ts";
+import { type UpOptions, choosePlan, isOffline } from "./choose-plan.ts";
 import type { ClusterPlan, HostPlan } from "./cluster-plan.ts";
+import { shareCredentials } from "./docker-credentials.ts";
 import { requireRoot } from "./guards.ts";
 import { clearMarks, clearVolatileState, restoreHosts } from "./hosts.ts";
 import { createIdentities, rejectLegacy } from "./identities.ts";
 import { copyImageStore } from "./image-store.ts";
 import { joinHosts } from "./joining.ts";
-import { hostPid, keeperPid, localCgroup, startProcesses } from "./keeper.ts";
+import { hostPid, keeperPid, localCgroup, refreshProxies, startProcesses } from "./keeper.ts";
 import { createNetwork } from "./network.ts";
 import { waitForApi, waitForNodes } from "./readiness.ts";
-import { STATE_ROOT } from "./state.ts";
+import { STATE_ROOT, findCluster } from "./state.ts";
+import { overlapWarnings } from "./subnet.ts";
+import { applyUplink, readUplink, requireUplink, waitForUplink } from "./uplink.ts";
 
 /** Creates and starts the missing parts of a local cluster, and waits until it is ready. */
 export async function up(options: UpOptions, progress: Progress): Promise<ClusterPlan> {
@@ -23,7 +27,9 @@ export async function up(options: UpOptions, progress: Progress): Promise<Cluste
   requirePrograms(undefined);
   const programs = findPrograms();
   requireSpace(`${STATE_ROOT}/${options.cluster}`);
+  if (!isOffline(options, process.env.TRIREME_OFFLINE, findCluster(options.cluster)?.shape)) requireUplink();
   const plan = await choosePlan(options);
+  for (const warning of overlapWarnings(plan, await readRoutes())) progress.note(warning);
   rejectLegacy(plan);
   enterClusterCgroup(plan);
   const fresh = keeperPid(plan) === undefined;
@@ -36,10 +42,31 @@ export async function up(options: UpOptions, progress: Progress): Promise<Cluste
     prepareNodes(plan, isNew, programs, progress),
     progress.step("identities", () => createIdentities(plan)),
   ]);
+  if (!isNew && (await refreshProxies(plan, programs))) {
+    progress.note("the proxy variables have changed: restarted containerd");
+  }
   await startProcesses(plan, programs);
   const withoutImages = plan.nodes.filter((node) => !withImages.includes(node));
-  await Promise.all([loadBuiltinImages(withoutImages, progress), joinAndWait(plan, isNew, programs, progress)]);
+  await Promise.all([
+    loadBuiltinImages(withoutImages, progress),
+    joinAndWait(plan, isNew, programs, progress),
+    progress.step("registry credentials", () => shareCredentials(plan, progress.note)),
+  ]);
+  await reportUplink(plan, options, progress);
   return plan;
+}
+
+/** Waits for the uplink of an online cluster, and prints what the command line does not show. */
+async function reportUplink(plan: ClusterPlan, options: UpOptions, progress: Progress): Promise<void> {
+  const uplink = readUplink(plan);
+  if (uplink !== undefined) {
+    await progress.step("uplink", () => waitForUplink(plan));
+    for (const port of uplink.loopbackPorts) {
+      progress.note(`pods reach the proxy on 127.0.0.1:${port} at ${plan.fabric.gateway}:${port}`);
+    }
+  } else if (!isOffline(options, process.env.TRIREME_OFFLINE)) {
+    progress.note("the cluster stays offline; `tri up --online` connects it");
+  }
 }
 
 /** Creates the network and the image stores of new nodes. Returns the nodes that got an image store. */
@@ -51,7 +78,10 @@ async function prepareNodes(
 ): Promise<HostPlan[]> {
   const [withImages] = await Promise.all([
     copyImageStore(plan.nodes, progress),
-    progress.step("network", () => createNetwork(plan)),
+    progress.step("network", async () => {
+      await createNetwork(plan);
+      await applyUplink(plan);
+    }),
   ]);
   // Containerd needs no certificates, so it starts while they are issued.
   if (isNew) await startProcesses(plan, programs);

@@ -34,8 +34,8 @@ export async function upgrade(plan: ClusterPlan, progress: Progress): Promise<vo
     await stopKeeper(plan);
     await startProcesses(plan, programs);
     const { children } = JSON.parse(readFileSync(keeperSpecFile(plan), "utf8")) as SupervisorSpec;
-    // Restarting the load balancer would drop connections, so it runs the old version until the cluster restarts.
-    const supervisors = children.filter(({ name }) => name !== "balancer");
+    // Restarting the load balancer or the uplink would drop connections, so they run until the cluster restarts.
+    const supervisors = children.filter(({ name }) => name !== "balancer" && name !== "uplink");
     await restartOutdated({ name: "keeper", children: supervisors });
   });
 }
