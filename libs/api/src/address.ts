@@ -2,6 +2,7 @@
  * Branded types for addresses, CIDRs, ports and keys, which only the parsers here can produce. Code that generates
  * input for system tools requires these types, so unvalidated strings cannot reach a tool.
  */
+import ipaddr from "ipaddr.js";
 
 declare const parsed: unique symbol;
 type Parsed<T, Name extends string> = T & { readonly [parsed]: Name };
@@ -10,6 +11,8 @@ type Parsed<T, Name extends string> = T & { readonly [parsed]: Name };
 export type Ipv4 = Parsed<string, "Ipv4">;
 /** An IPv4 CIDR with no host bits set, such as `10.244.1.0/24`. */
 export type Ipv4Cidr = Parsed<string, "Ipv4Cidr">;
+/** An IPv6 CIDR in hexadecimal groups. */
+export type Ipv6Cidr = Parsed<string, "Ipv6Cidr">;
 /** A port number from 1 to 65535. */
 export type Port = Parsed<number, "Port">;
 /** A WireGuard public key: 32 bytes in base64. */
@@ -41,6 +44,13 @@ export function ipv4RangeOf(text: string): Ipv4Cidr | undefined {
   const size = 2 ** (32 - Number(length));
   const first = Math.floor(ipv4Number(ip) / size) * size;
   return `${formatIpv4(first)}/${length}` as Ipv4Cidr;
+}
+
+/** Parses an IPv6 address or CIDR. Host bits are ignored. */
+export function ipv6RangeOf(text: string): Ipv6Cidr | undefined {
+  const cidr = text.includes("/") ? text : `${text}/128`;
+  if (!/^[\da-f:]+\/\d{1,3}$/i.test(cidr) || !ipaddr.IPv6.isValidCIDR(cidr)) return undefined;
+  return `${ipaddr.IPv6.networkAddressFromCIDR(cidr).toString()}/${Number(cidr.split("/")[1])}` as Ipv6Cidr;
 }
 
 /** Formats an unsigned 32-bit integer as an IPv4 address. */

@@ -1,7 +1,7 @@
 import { createSocket } from "node:dgram";
-import { connect } from "node:net";
+import { connect, isIP, isIPv6 } from "node:net";
 import { randomInt } from "node:crypto";
-import { type StubDomain, parseIpv4, parsePort } from "@trireme/api";
+import { type Port, type StubDomain, parsePort } from "@trireme/api";
 import { FairSet, TriremeError } from "@trireme/base";
 import { ResponseCache } from "./cache.ts";
 import type { Query } from "./message.ts";
@@ -21,12 +21,16 @@ export function nameserversOf(resolvConf: string, own: readonly string[]): Upstr
   return resolvConf
     .split("\n")
     .map((line) => line.trim().split(/\s+/))
-    .flatMap(([word, server]) => (word === "nameserver" ? (parseIpv4(server) ?? []) : []))
-    .filter((address) => !own.includes(address) && address !== "0.0.0.0")
+    .flatMap(([word, server = ""]) => (word === "nameserver" && isIP(server) ? [server] : []))
+    .filter((address) => !own.includes(address) && address !== "0.0.0.0" && address !== "::")
     .map((address) => ({ address, port: DNS_PORT }));
 }
 
-export type Upstream = StubDomain["servers"][number];
+export interface Upstream {
+  /** An IPv4 or IPv6 address. */
+  readonly address: string;
+  readonly port: Port;
+}
 
 /** Returns the servers of the most specific stub domain that contains a name, or undefined. Pure. */
 export function stubServersOf(stubDomains: readonly StubDomain[], name: string): readonly Upstream[] | undefined {
@@ -100,7 +104,7 @@ export class Forwarder {
 /** Returns the response, or undefined on error, timeout or abort. */
 function queryUdp(query: Buffer, { address, port }: Upstream, signal: AbortSignal): Promise<Buffer | undefined> {
   return new Promise((resolve) => {
-    const socket = createSocket("udp4");
+    const socket = createSocket(isIPv6(address) ? "udp6" : "udp4");
     // Randomize the query ID to guard against spoofing. The client's ID is restored in the response.
     const id = randomInt(0x10000);
     const sent = Buffer.from(query);
@@ -121,7 +125,7 @@ function queryUdp(query: Buffer, { address, port }: Upstream, signal: AbortSigna
       finish(message);
     });
     // A connected socket only receives from its server, and reports a closed port as an error.
-    socket.connect(port, address, () => socket.send(sent));
+    socket.on("connect", () => socket.send(sent)).connect(port, address);
   });
 }
 

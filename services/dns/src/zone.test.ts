@@ -197,8 +197,11 @@ describe("messages", () => {
 
 describe("nameserversOf", () => {
   it("skips own and invalid addresses", () => {
-    const text = "# x\nnameserver 10.0.0.1\nnameserver 1.1.1.1\nnameserver ::1\nsearch a\n";
-    expect(nameserversOf(text, ["10.0.0.1"])).toEqual([{ address: "1.1.1.1", port: 53 }]);
+    const text = "# x\nnameserver 10.0.0.1\nnameserver 1.1.1.1\nnameserver fe80::1%eth0\nnameserver x\nsearch a\n";
+    expect(nameserversOf(text, ["10.0.0.1"])).toEqual([
+      { address: "1.1.1.1", port: 53 },
+      { address: "fe80::1%eth0", port: 53 },
+    ]);
   });
 });
 

@@ -31,6 +31,7 @@ import { Registration } from "./node/registration.ts";
 import { GrpcServer } from "./server/grpc-server.ts";
 import { StatusWriter } from "./status/status-writer.ts";
 import { PolicyEnforcer } from "./policy/enforcer.ts";
+import { Ipv6Services } from "./proxy/ipv6-services.ts";
 import { PodStreams } from "./streams/pod-streams.ts";
 import { UsageSampler } from "./usage/sampler.ts";
 import { runtimeHandlers } from "./runner/runtime-handlers.ts";
@@ -140,6 +141,7 @@ export class Agent {
     this.run(backups);
     this.run(network).catch((err: unknown) => log.error("failed to start network", { err }));
     this.run(policies);
+    void this.run(new Ipv6Services({ address, informers, clock, log }));
     this.run(kubelet).catch((err: unknown) => log.error("failed to start kubelet", { err }));
     const logs = new PodLogs({ host, index, pods: informers.pods, clock });
     await this.run(new GrpcServer({ address, port, tls, logs, streams: new PodStreams(cri, index), log }));

@@ -1,4 +1,4 @@
-import { type Ipv4Cidr, ipv4RangeOf } from "../address.ts";
+import { type Ipv4Cidr, type Ipv6Cidr, ipv4RangeOf, ipv6RangeOf } from "../address.ts";
 import {
   type CookieName,
   type HeaderValue,
@@ -33,12 +33,12 @@ export interface IngressOptions {
   /** Maximum `Content-Length`. */
   readonly maxBodyBytes?: number;
   /** Allowlist of client source ranges. */
-  readonly sources?: readonly Ipv4Cidr[];
+  readonly sources?: readonly (Ipv4Cidr | Ipv6Cidr)[];
   /** Whether cookie-based session affinity is enabled. */
   readonly isSticky?: boolean;
   readonly cookieName?: CookieName;
   readonly cookieSeconds?: number;
-  readonly deniedSources?: readonly Ipv4Cidr[];
+  readonly deniedSources?: readonly (Ipv4Cidr | Ipv6Cidr)[];
   /** Redirects all requests. With `keepsPath`, the request's path and query are appended to the URL. */
   readonly redirect?: { readonly url: HeaderValue; readonly code: 301 | 302; readonly keepsPath: boolean };
   /** Redirect target for requests to `/`. */
@@ -193,11 +193,12 @@ export function parseIngressOptions(annotations: Readonly<Record<string, string>
   return { options, ignored, isUnsafe };
 }
 
-/** Parses comma-separated source ranges. IPv6 ranges are accepted but never match a client. */
+/** Parses comma-separated source ranges. */
 function parseSources(text: string): IngressOptions | undefined {
   const parts = text.split(",").map((part) => part.trim());
   if (parts.length > MAX_SOURCES) return undefined;
-  const sources = parts.flatMap((part) => ipv4RangeOf(part.includes("/") ? part : `${part}/32`) ?? []);
-  const others = parts.filter((part) => /^[\da-f:]+(?:\/\d{1,3})?$/i.test(part) && part.includes(":"));
-  return sources.length + others.length === parts.length ? { sources } : undefined;
+  const sources = parts.flatMap(
+    (part) => ipv4RangeOf(part.includes("/") ? part : `${part}/32`) ?? ipv6RangeOf(part) ?? [],
+  );
+  return sources.length === parts.length ? { sources } : undefined;
 }

@@ -110,7 +110,7 @@ describe("annotations", () => {
     ["proxy-read-timeout", "120", { readSeconds: 120 }],
     ["session-cookie-max-age", "172800", { cookieSeconds: 172_800 }],
     ["ssl-redirect", "false", { redirectsTls: false }],
-    ["whitelist-source-range", "10.0.0.0/8, 192.0.2.1, ::/0", { sources: ["10.0.0.0/8", "192.0.2.1/32"] }],
+    ["whitelist-source-range", "10.0.0.0/8, 192.0.2.1, ::/0", { sources: ["10.0.0.0/8", "192.0.2.1/32", "::/0"] }],
     ["rewrite-target", "/new", { rewrite: { path: "/new" } }],
   ])("%s: %s", (key, text, options) => {
     expect(planOf(ingress("x", { annotations: { [key]: text } })).targets[0]?.options).toEqual(options);

@@ -1,5 +1,5 @@
 import { createHash, createPrivateKey, createPublicKey, sign } from "node:crypto";
-import { request } from "node:https";
+import { Agent, request } from "node:https";
 import { rootCertificates } from "node:tls";
 import { TriremeError } from "@trireme/base";
 
@@ -22,6 +22,8 @@ export interface AcmeOptions {
   readonly email: string;
   /** PEM-encoded EC P-256 account key. */
   readonly key: string;
+  /** Environment with HTTPS_PROXY and NO_PROXY, in upper or lower case. */
+  readonly env: NodeJS.ProcessEnv;
   readonly sleep: (ms: number) => Promise<void>;
 }
 
@@ -65,11 +67,13 @@ export function thumbprintOf(key: string): string {
 /** Requests certificates from an ACME server (RFC 8555) with HTTP-01 challenges. */
 export class AcmeClient {
   private readonly options: AcmeOptions;
+  private readonly agent: Agent;
   private nonce: string | undefined;
   private account: string | undefined;
 
   constructor(options: AcmeOptions) {
     this.options = options;
+    this.agent = new Agent({ proxyEnv: proxyVariables(options.env), timeout: TIMEOUT_MS });
   }
 
   /** Orders a certificate for a PEM CSR and returns the PEM chain. The hosts must already be serving challenges. */
@@ -150,7 +154,7 @@ export class AcmeClient {
     return new Promise((resolve, reject) => {
       const headers = { "user-agent": "trireme", "content-type": "application/jose+json" };
       const ca = [...rootCertificates, this.options.ca];
-      const sent = request(url, { method, headers, ca, timeout: TIMEOUT_MS }, (response) => {
+      const sent = request(url, { method, headers, ca, agent: this.agent, timeout: TIMEOUT_MS }, (response) => {
         let text = "";
         response.setEncoding("utf8").on("data", (part: string) => {
           text += part;
@@ -165,6 +169,12 @@ export class AcmeClient {
       sent.on("error", fail).end(body);
     });
   }
+}
+
+/** Adds the scheme that curl and Go assume for a proxy without one. Node would reject or ignore it. */
+function proxyVariables(env: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
+  const proxy = env["https_proxy"] || env["HTTPS_PROXY"];
+  return proxy && !proxy.includes("://") ? { ...env, https_proxy: `http://${proxy}` } : env;
 }
 
 function detailOf({ body, status }: Response): string {

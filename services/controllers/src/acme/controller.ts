@@ -99,6 +99,7 @@ export class AcmeController implements ReconcilerSpec {
       ca: settings["ingress.acme-ca"],
       email: settings["ingress.acme-email"],
       key: account,
+      env: process.env,
       sleep,
     });
     try {

@@ -18,7 +18,7 @@ import { BY_NODE, type ControllerContext, type Outcome, type ReconcilerSpec } fr
 import { Freshness, cacheOf } from "../freshness.ts";
 import { withKind } from "../ownership.ts";
 import { ignoring, inParallel } from "../parallel.ts";
-import { type NodeAction, decideNode } from "./decide.ts";
+import { type NodeAction, decideNode, isShutdownLeftover } from "./decide.ts";
 import { EvictionLimiter } from "./eviction.ts";
 import { HEARTBEAT_GRACE_MS, MASS_LOSS_SHARE, NodeHealth } from "./health.ts";
 
@@ -106,7 +106,8 @@ export class NodeController implements ReconcilerSpec {
         if (node === "") return;
         // If the node is not ready, enqueue it on any pod change: it may be out of service.
         const known = this.context.caches.nodes.get("", node);
-        if (old?.spec.nodeName !== node || (known !== undefined && !isNodeReady(known))) enqueue(`/${node}`);
+        const isNotReady = known !== undefined && !isNodeReady(known);
+        if (old?.spec.nodeName !== node || isNotReady || isShutdownLeftover(object)) enqueue(`/${node}`);
       }),
     ];
     return () => {

@@ -262,3 +262,19 @@ describe("NodeHealth", () => {
     expect(health.msUntilLost("a", 60_000)).toBe(10_000);
   });
 });
+
+it("deletes the replicas that a shutdown has ended, once their node is ready again", () => {
+  const failed = (name: string, reason: string, kind: string): Pod => {
+    const ownerReferences = [{ apiVersion: "apps/v1", kind, name: "owner", uid: "owner", controller: true }];
+    return { ...pod(name), metadata: { name, ownerReferences }, status: { phase: "Failed", reason } };
+  };
+  const pods = [
+    failed("ended", "Terminated", "ReplicaSet"),
+    failed("rejected", "NodeShutdown", "ReplicaSet"),
+    failed("evicted", "Evicted", "ReplicaSet"),
+    failed("job", "Terminated", "Job"),
+  ];
+  const deleted = (ready: string): string[] =>
+    decide(node(ready), { pods }).actions.flatMap((one) => (one.type === "forceDelete" ? [one.pod.metadata.name] : []));
+  expect([deleted("False"), deleted("True")]).toEqual([[], ["ended", "rejected"]]);
+});

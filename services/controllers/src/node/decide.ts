@@ -4,6 +4,7 @@ import {
   type Pod,
   type PodCondition,
   type Taint,
+  controllerOf,
   formatTime,
   isPodTerminal,
   isShuttingDown,
@@ -49,7 +50,7 @@ export type NodeAction =
   /** Sets the pod's Ready condition to False until the node's agent reports again. */
   | { readonly type: "unready"; readonly pod: Pod; readonly condition: PodCondition }
   | { readonly type: "evict"; readonly pod: Pod }
-  /** Deletes a terminating pod without confirmation from the agent. */
+  /** Deletes a terminating or terminated pod without confirmation from the agent. */
   | { readonly type: "forceDelete"; readonly pod: Pod };
 
 export interface NodeDecision {
@@ -88,6 +89,10 @@ export function decideNode(observed: NodeObserved, now: number): NodeDecision {
     actions.push(...terminating.map((pod) => ({ type: "forceDelete" as const, pod })));
   }
 
+  if (!lost && ready?.status === "True") {
+    actions.push(...pods.filter(isShutdownLeftover).map((pod) => ({ type: "forceDelete" as const, pod })));
+  }
+
   let requeueAfterMs = lost ? undefined : msUntilLost;
   for (const pod of pods) {
     const delay = msUntilEviction(pod, taints ?? node.spec?.taints ?? [], observed, now);
@@ -96,6 +101,17 @@ export function decideNode(observed: NodeObserved, now: number): NodeDecision {
     else requeueAfterMs = Math.min(requeueAfterMs ?? delay, delay);
   }
   return { actions, becameLost, ...(requeueAfterMs === undefined ? {} : { requeueAfterMs }) };
+}
+
+/**
+ * Whether a node shutdown has ended or rejected a replica. Its controller has replaced it and never deletes it. Other
+ * pods are kept, because their status is the only record of their failure.
+ */
+export function isShutdownLeftover(pod: Pod): boolean {
+  const { phase, reason } = pod.status ?? {};
+  if (phase !== "Failed" || (reason !== "Terminated" && reason !== "NodeShutdown")) return false;
+  const kind = controllerOf(pod)?.kind;
+  return (kind === "ReplicaSet" || kind === "ReplicationController") && pod.metadata.deletionTimestamp === undefined;
 }
 
 function nodeNotReady(now: number): PodCondition {

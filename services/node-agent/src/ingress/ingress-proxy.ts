@@ -21,6 +21,8 @@ import { createCa, writePrivateFile } from "@trireme/pki";
 import type { Logger } from "@trireme/telemetry";
 import { searchAccepted } from "../network/search-accepted.ts";
 import { endpointsOf } from "../proxy/endpoints.ts";
+import { ingressIpv6Ports } from "../proxy/ipv6-ports.ts";
+import { ipv6ListenError, reportListenError } from "../proxy/ipv6-relay.ts";
 import type { NodeNetwork } from "../proxy/node-network.ts";
 import { slicesByService } from "../proxy/service-rules.ts";
 import type { ConfigWatcher } from "../volumes/config-watch.ts";
@@ -70,6 +72,8 @@ export class IngressProxy {
   private readonly certificates: Certificates;
   /** Undefined while there are no Ingresses. */
   private plan: IngressPlan | undefined;
+  /** Whether haproxy can listen on each wanted IPv6 port. */
+  private ipv6: ReadonlyMap<number, boolean> = new Map();
   private defaultCertificate = "";
   /** The resourceVersion of each Ingress that haproxy rejected, keyed by UID. */
   private readonly rejected = new Map<string, string | undefined>();
@@ -170,12 +174,25 @@ export class IngressProxy {
     this.plan = this.planOf(managed);
     await this.readCertificates(this.plan);
     const present: ServerState = await this.haproxy.servers().catch(() => new Map());
+    await this.probeIpv6(present.size > 0);
     const files = this.filesOf(this.plan, present);
     const needsReload = (await this.haproxy.structure()) !== files.structure;
     if (needsReload && this.options.clock.monotonic() - this.reloadedAt < RELOAD_GAP_MS) return this.requestUpdate();
     if (this.files.current === files.version) this.files.update(files);
     else await this.replace(files, managed, present);
     await this.load(files);
+  }
+
+  /** Finds the IPv6 ports that are available. With an unavailable one, haproxy would not start and serve nothing. */
+  private async probeIpv6(isRunning: boolean): Promise<void> {
+    const { informers, log } = this.options;
+    const found = new Map<number, boolean>();
+    for (const port of ingressIpv6Ports(informers.services.get(INGRESS_SERVICE.namespace, INGRESS_SERVICE.name))) {
+      const error = isRunning && this.ipv6.get(port) ? undefined : await ipv6ListenError(port);
+      if (error !== undefined && this.ipv6.get(port) !== false) reportListenError(log, port, error);
+      found.set(port, error === undefined);
+    }
+    this.ipv6 = found;
   }
 
   private async replace(files: ProxyFiles, ingresses: readonly Ingress[], present: ServerState): Promise<void> {
@@ -198,6 +215,7 @@ export class IngressProxy {
       address,
       httpPort: INGRESS_PORTS.http,
       httpsPort: INGRESS_PORTS.https,
+      ipv6Ports: [...this.ipv6].flatMap(([port, isAvailable]) => (isAvailable ? [port] : [])),
       socket: this.haproxy.socket,
       root: this.haproxy.root,
       thumbprint: annotations?.[ACME_THUMBPRINT] ?? "",

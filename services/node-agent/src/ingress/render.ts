@@ -17,6 +17,8 @@ export interface ProxyAddress {
   readonly address: string;
   readonly httpPort: number;
   readonly httpsPort: number;
+  /** The published ports, 80 and 443, on which the proxy itself accepts IPv6 clients. */
+  readonly ipv6Ports?: readonly number[];
   /** Path of the admin socket. */
   readonly socket: string;
   /** Empty directory that the workers chroot into. */
@@ -156,12 +158,14 @@ const NORMALIZED_PATH = [
  * Renders the frontend, which selects a backend by host (exact, then wildcard) and then by path (exact, then longest
  * prefix). Unmatched requests fall back to rules without a host and, for unknown hosts, to the default backend.
  */
-function frontend({ address, httpPort, httpsPort, thumbprint }: ProxyAddress): string[] {
+function frontend({ address, httpPort, httpsPort, ipv6Ports = [], thumbprint }: ProxyAddress): string[] {
+  const tls = `ssl crt-list ${CERTIFICATE_LIST} alpn h2,http/1.1`;
   const unless = (name: string): string => `if !{ ${name} -m found }`;
   return [
     "frontend ingress",
     `  bind ${address}:${httpPort}`,
-    `  bind ${address}:${httpsPort} ssl crt-list ${CERTIFICATE_LIST} alpn h2,http/1.1`,
+    `  bind ${address}:${httpsPort} ${tls}`,
+    ...ipv6Ports.map((port) => `  bind [::]:${port} v6only${port === 443 ? ` ${tls}` : ""}`),
     `  http-request set-var(txn.host) req.hdr(host),host_only,lower`,
     ...challenges(thumbprint),
     ...NORMALIZED_PATH,
@@ -231,13 +235,13 @@ function backend({ backend: served, name, options, prefix }: IngressTarget, slot
 }
 
 function access({ deniedSources = [], maxBodyBytes = 0, sources }: IngressOptions): string[] {
+  // Haproxy maps an IPv4 client to ::ffff:0:0/96 before it compares it with an IPv6 range such as ::/0.
+  const matches = (range: string): string => `{ src ${range} }${range.includes(":") ? " !{ src 0.0.0.0/0 }" : ""}`;
   return [
     // One range per line, because haproxy limits the number of words per line.
-    ...deniedSources.map((range) => `  http-request deny status 403 if { src ${range} }`),
-    ...(sources ?? []).map((range) => `  acl allowed src ${range}`),
-    ...(sources === undefined
-      ? []
-      : [`  http-request deny status 403${sources.length === 0 ? "" : " unless allowed"}`]),
+    ...deniedSources.map((range) => `  http-request deny status 403 if ${matches(range)}`),
+    ...(sources ?? []).map((range) => `  http-request set-var(txn.allowed) bool(1) if ${matches(range)}`),
+    ...(sources === undefined ? [] : ["  http-request deny status 403 unless { var(txn.allowed) -m found }"]),
     ...(maxBodyBytes === 0
       ? []
       : [`  http-request deny status 413 if { req.hdr_val(content-length) gt ${maxBodyBytes} }`]),

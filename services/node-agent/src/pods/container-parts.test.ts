@@ -272,6 +272,22 @@ describe("pod files", () => {
     expect(dnsServersFor("10.0.0.2", [node("a", "10.0.0.1", "Unknown")])).toEqual(["10.0.0.2"]);
   });
 
+  it.each<[string[], boolean, string[]]>([
+    [["127.0.0.53"], false, ["10.0.0.1"]],
+    [["2001:db8::53"], false, ["10.0.0.1"]],
+    [["::1", "169.254.169.254"], false, ["169.254.169.254"]],
+    [["127.0.0.53"], true, ["127.0.0.53"]],
+  ])("gives dnsPolicy Default reachable servers for %j with hostNetwork %s", (servers, hostNetwork, expected) => {
+    const host = { servers, searches: ["lan"], options: [] };
+    const found = dnsSettings(
+      pod({ dnsPolicy: "Default", hostNetwork }),
+      ["10.0.0.1", "10.0.0.2"],
+      "cluster.local",
+      host,
+    );
+    expect(found).toEqual({ ...host, servers: expected });
+  });
+
   it("supports dnsPolicy", () => {
     const host = parseResolvConf("nameserver 1.1.1.1\nsearch lan\noptions edns0\n");
     expect(dnsSettings(pod(), ["10.0.0.1"], "cluster.local", host)).toEqual({

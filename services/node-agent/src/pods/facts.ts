@@ -1,4 +1,4 @@
-import type { Pod } from "@trireme/api";
+import type { ContainerStatus, Pod } from "@trireme/api";
 
 /** Observed state of one container. Times are epoch milliseconds, or 0 if the event has not happened yet. */
 export interface ContainerFact {
@@ -139,6 +139,11 @@ export function newestOf(runtime: RuntimePod, name: string): ContainerFact | und
 /** Returns the instance before the newest one. */
 export function previousOf(runtime: RuntimePod, name: string): ContainerFact | undefined {
   return runtime.containers.filter((container) => container.name === name)[1];
+}
+
+/** Whether a reported status shows that the container has had an instance. */
+export function hasHadInstance(status: ContainerStatus | undefined): status is ContainerStatus {
+  return Boolean(status?.containerID) || status?.lastState?.terminated !== undefined;
 }
 
 /** Name and address of the node. */

@@ -491,3 +491,12 @@ describe("pullPolicyOf", () => {
     expect(pullPolicyOf({ name: "c", image })).toBe(policy);
   });
 });
+
+it.each<[string, object, number]>([
+  ["was running", { containerID: "containerd://c-2", restartCount: 2 }, 3],
+  ["is already reported as lost", { lastState: { terminated: { exitCode: 137 } }, restartCount: 2 }, 3],
+  ["never existed", { restartCount: 0 }, 0],
+])("counts the start of a container that is not in the runtime and %s", (_, reported, attempt) => {
+  const status = { containerStatuses: [{ name: "c", ...reported }] };
+  expect(nextStep(facts({ pod: { ...pod(), status } as Pod }), NOW)).toMatchObject({ type: "startContainer", attempt });
+});

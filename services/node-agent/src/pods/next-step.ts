@@ -2,7 +2,7 @@ import type { Container, Pod } from "@trireme/api";
 import { probeFact } from "../probes/probe-state.ts";
 import { isOutdated, isReplaced, restartOf } from "./crash-delay.ts";
 import type { ContainerFact, EndFact, PodFacts } from "./facts.ts";
-import { PULL_FAILURE_SHOWN_MS, newestOf } from "./facts.ts";
+import { PULL_FAILURE_SHOWN_MS, hasHadInstance, newestOf } from "./facts.ts";
 import { hookOf } from "./hooks.ts";
 import { DEFAULT_GRACE_SECONDS, graceOf, isSidecar, isRunning, killAll, killOne, ownGraceOf } from "./killing.ts";
 import type { Step } from "./step.ts";
@@ -191,7 +191,7 @@ function stepOf(pod: Pod, facts: PodFacts, container: Container, role: Role, now
   if (role === "ephemeral" && last !== undefined && last.state !== "created") return undefined;
   if (last?.state === "unknown") return { type: "removeContainer", id: last.id };
   // In a new sandbox, containers restart without backoff, but their restart count still increases.
-  let next = { attempt: last === undefined ? 0 : last.attempt + 1, crashStep: 0 };
+  let next = { attempt: last === undefined ? firstAttempt(pod, container) : last.attempt + 1, crashStep: 0 };
   if (last?.state === "exited" && last.sandboxId === sandbox.id) {
     if (!restarts({ ...facts, pod }, last, role)) return undefined;
     const again = restartOf(container, last);
@@ -221,6 +221,13 @@ function stepOf(pod: Pod, facts: PodFacts, container: Container, role: Role, now
     sandboxAttempt: sandbox.attempt,
     ...(created === undefined ? {} : { createdId: created.id }),
   };
+}
+
+/** Continues the reported restart count if the runtime has lost a container, for example in a power cut. */
+function firstAttempt({ status }: Pod, { name }: Container): number {
+  const all = [...(status?.containerStatuses ?? []), ...(status?.initContainerStatuses ?? [])];
+  const reported = all.find((one) => one.name === name);
+  return hasHadInstance(reported) ? (reported.restartCount ?? 0) + 1 : 0;
 }
 
 /** Returns a container's pull policy. Defaults to `Always` for `:latest` or untagged images, else `IfNotPresent`. */

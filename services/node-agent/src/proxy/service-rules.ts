@@ -137,7 +137,7 @@ const SOURCE_RANGES = "service.beta.kubernetes.io/load-balancer-source-ranges";
 const MAX_SOURCE_RULES = 5000;
 
 /** Returns the IPv4 entries of `loadBalancerSourceRanges`, or undefined if all clients are allowed. */
-function sourceRangesOf({ metadata, spec }: Service): Ipv4Cidr[] | undefined {
+export function sourceRangesOf({ metadata, spec }: Service): Ipv4Cidr[] | undefined {
   const annotation = metadata.annotations?.[SOURCE_RANGES]?.trim();
   const annotated = annotation ? annotation.split(",", Math.ceil(MAX_SOURCE_RULES / (spec.ports?.length || 1))) : [];
   const ranges = spec.loadBalancerSourceRanges?.length ? spec.loadBalancerSourceRanges : annotated;

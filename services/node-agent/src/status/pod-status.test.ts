@@ -120,3 +120,11 @@ describe("podStatus", () => {
     });
   });
 });
+
+it("keeps the restart count of a container that the runtime has lost", () => {
+  const lost = statusOf({}, [], {}, statusOf({}, [fact({ attempt: 2 })]));
+  expect(lost.containerStatuses).toMatchObject([
+    { restartCount: 2, lastState: { terminated: { reason: "ContainerStatusUnknown" } } },
+  ]);
+  expect(statusOf({}, [], {}, lost)).toEqual(lost);
+});

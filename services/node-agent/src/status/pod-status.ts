@@ -9,7 +9,7 @@ import {
 } from "@trireme/api";
 import { restartOf } from "../pods/crash-delay.ts";
 import type { ContainerFact, NodeIdentity, PodFacts } from "../pods/facts.ts";
-import { PULL_FAILURE_SHOWN_MS, newestOf, previousOf } from "../pods/facts.ts";
+import { PULL_FAILURE_SHOWN_MS, hasHadInstance, newestOf, previousOf } from "../pods/facts.ts";
 import { probeFact } from "../probes/probe-state.ts";
 import { hookOf } from "../pods/hooks.ts";
 import { isRunning, isSidecar } from "../pods/killing.ts";
@@ -131,7 +131,15 @@ function statusOf(
     started: running && (probe?.started ?? reported?.started ?? false),
   };
   if (newest !== undefined) out.containerID = `containerd://${newest.id}`;
-  return out;
+  return hasHadInstance(removed)
+    ? { ...out, restartCount: removed.restartCount ?? 0, lastState: lostState(removed) }
+    : out;
+}
+
+/** Returns the last state of a container that the runtime has lost. The reason and exit code are the kubelet's. */
+function lostState({ containerID, lastState, state }: ContainerStatus): ContainerState {
+  const unknown = { exitCode: 137, reason: "ContainerStatusUnknown", message: "The container could not be located" };
+  return { terminated: state?.terminated ?? (containerID ? undefined : lastState?.terminated) ?? unknown };
 }
 
 function statusesOf(status: PodStatus | undefined): readonly ContainerStatus[] {

@@ -1,4 +1,4 @@
-import { type Node, type Pod, internalIpv4 } from "@trireme/api";
+import { type Node, type Pod, internalIpv4, parseIpv4 } from "@trireme/api";
 import { fqdnOf, hostnameOf } from "../pods/cri-config.ts";
 
 /** Renders a pod's /etc/hosts as kubelet does. `nodeHosts` is the node's own file, used for host-network pods. */
@@ -56,7 +56,8 @@ export function dnsSettings(
     options: ["ndots:5"],
   };
   const useHost = policy === "Default" || (policy === "ClusterFirst" && (pod.spec.hostNetwork ?? false));
-  const base = policy === "None" ? { servers: [], searches: [], options: [] } : useHost ? host : cluster;
+  const inherited = pod.spec.hostNetwork ? host : reachableFromPods(host, clusterServers);
+  const base = policy === "None" ? { servers: [], searches: [], options: [] } : useHost ? inherited : cluster;
   const extra = (own?.options ?? []).map((o) => (o.value === undefined ? (o.name ?? "") : `${o.name}:${o.value}`));
   const named = new Set(extra.map((option) => option.split(":")[0]));
   return {
@@ -64,6 +65,15 @@ export function dnsSettings(
     searches: [...new Set([...base.searches, ...(own?.searches ?? [])])].filter(isWord),
     options: [...base.options.filter((option) => !named.has(option.split(":")[0])), ...extra].filter(isWord),
   };
+}
+
+/**
+ * Omits the nameservers that pods cannot reach: those on the node's loopback, such as systemd-resolved, and on IPv6.
+ * If none is left, pods use the node's DNS server, which forwards to them.
+ */
+function reachableFromPods(host: DnsSettings, clusterServers: readonly string[]): DnsSettings {
+  const servers = host.servers.filter((server) => parseIpv4(server) !== undefined && !/^(127|0)\./.test(server));
+  return { ...host, servers: servers.length > 0 ? servers : clusterServers.slice(0, 1) };
 }
 
 /** Returns the nameservers for a node's pods: the node itself, then another Ready node as a fallback. Pure. */

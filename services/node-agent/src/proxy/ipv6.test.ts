@@ -1,0 +1,63 @@
+import { once } from "node:events";
+import { type AddressInfo, connect, createServer } from "node:net";
+import { text } from "node:stream/consumers";
+import { INGRESS_SERVICE, type NetworkPolicy, type Pod, type Service } from "@trireme/api";
+import { silentLogger } from "@trireme/telemetry";
+import { expect, it, onTestFinished, vi } from "vitest";
+import { ingressIpv6Ports, relayedPorts } from "./ipv6-ports.ts";
+import { Ipv6Relay, ipv6ListenError } from "./ipv6-relay.ts";
+
+const service = (spec: Partial<Service["spec"]> = {}): Service => ({
+  metadata: { namespace: "ns", name: "web" },
+  spec: {
+    type: "LoadBalancer",
+    selector: { app: "web" },
+    ports: [{ port: 80, targetPort: 8080, nodePort: 30_080 }],
+    ...spec,
+  },
+  status: { loadBalancer: { ingress: [{ ip: "192.0.2.1" }] } },
+});
+
+it.each<[string, Service, number[]]>([
+  ["a load balancer", service(), [30_080, 80]],
+  ["a pending load balancer", { ...service(), status: {} }, [30_080]],
+  ["source ranges", service({ loadBalancerSourceRanges: ["192.0.2.0/24"] }), [30_080]],
+  ["UDP", service({ ports: [{ port: 80, protocol: "UDP" }] }), []],
+  ["a cluster IP", service({ type: "ClusterIP" }), []],
+  ["the ingress proxy", { ...service(), metadata: INGRESS_SERVICE }, []],
+])("selects the relayed ports of %s", (_, one, expected) => {
+  expect([...relayedPorts([one], [], [])]).toEqual(expected);
+});
+
+it.each<[string, object, boolean]>([
+  ["denies all", {}, false],
+  ["admits some clients", { ingress: [{ from: [{ podSelector: {} }] }] }, false],
+  ["opens another port", { ingress: [{ ports: [{ port: 80 }] }] }, false],
+  ["may select some pods", { podSelector: { matchLabels: { tier: "a" } } }, false],
+  ["opens the port", { podSelector: { matchLabels: { app: "web" } }, ingress: [{ ports: [{ port: 8080 }] }] }, true],
+  ["selects other pods", { podSelector: { matchLabels: { app: "db" } } }, true],
+  ["restricts egress", { policyTypes: ["Egress"] }, true],
+])("does not bypass a policy that %s", (_, spec, isRelayed) => {
+  const policy = { metadata: { namespace: "ns" }, spec: { podSelector: {}, policyTypes: ["Ingress"], ...spec } };
+  expect(relayedPorts([service()], [policy as NetworkPolicy], []).has(80)).toBe(isRelayed);
+});
+
+it("leaves ports to pods with hostNetwork, and to the ingress proxy only once it has addresses", () => {
+  const pod = { metadata: {}, spec: { hostNetwork: true, containers: [{ ports: [{ containerPort: 80 }] }] } } as Pod;
+  expect([...relayedPorts([service()], [], [pod])]).toEqual([30_080]);
+  expect([service(), { ...service(), status: {} }, undefined].map(ingressIpv6Ports)).toEqual([[80], [], []]);
+});
+
+it("relays a half-closed connection completely, and frees the port", async () => {
+  const echo = createServer({ allowHalfOpen: true }, (socket) => socket.pipe(socket));
+  await once(echo.listen(0, "127.0.0.1"), "listening");
+  const { port } = echo.address() as AddressInfo;
+  const relay = new Ipv6Relay("127.0.0.1", silentLogger);
+  onTestFinished(() => void (relay.stop(), echo.close()));
+  relay.update(new Set([port]));
+  await vi.waitFor(async () => expect(await ipv6ListenError(port)).toMatchObject({ code: "EADDRINUSE" }), 10_000);
+  const sent = "x".repeat(4_000_000);
+  expect((await text(connect({ host: "::1", port }).end(sent))).length).toBe(sent.length);
+  relay.update(new Set());
+  expect(await ipv6ListenError(port)).toBeUndefined();
+});
