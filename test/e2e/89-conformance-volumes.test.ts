@@ -4,6 +4,7 @@
  * tests. Method: two pods, one as root and one as another user with an fsGroup, mount volumes with all settings and
  * print what they find.
  */
+import { parseQuantity } from "@trireme/api";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { type Any, applyText, ensureCluster, freshNamespace, getJson, kubectl, leaveNamespace } from "./cluster.ts";
 import { expectThat, eventually } from "./process.ts";
@@ -113,7 +114,7 @@ function expectedOf(user: number, group: number, fsGroup: number | undefined, no
   const line = (file: string, mode: number, content: string): string =>
     `${file} ${(fsGroup === undefined ? mode : mode | 0o440).toString(8)} ${fsGroup ?? 0} ${content}`;
   const { cpu, memory } = node.status.allocatable;
-  const bytes = Number(/^\d+/.exec(memory)![0]) * (memory.endsWith("Ki") ? 1024 : 1);
+  const bytes = parseQuantity(memory).value();
   const cores = cpu.endsWith("m") ? Number(cpu.slice(0, -1)) : Number(cpu) * 1000;
   const name = fsGroup === undefined ? "root" : "user";
   const facts = [name, "250", "10", "64", "8", `${cores}`, `${bytes}`];

@@ -2,7 +2,7 @@
 // and survives a reboot, a power cut and a change of its address. Method: one server with a node and a second machine,
 // installed from the release. The lab's namespace plays the NAT router and the clients.
 import { writeFileSync } from "node:fs";
-import type { Node, Pod } from "@trireme/api";
+import { type Node, type Pod, parseQuantity } from "@trireme/api";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { ROOT } from "../e2e/cluster.ts";
 import { eventually } from "../e2e/process.ts";
@@ -83,7 +83,7 @@ describe("a rented server", () => {
   it("rejects ranges that overlap a route, and starts with others", async () => {
     expect(await failure(a, "tri server --with-node --install")).toMatch(/10\.244\.9\.0\/24[^]*--pod-cidr 10\.42/);
     await a.ok("tri server --with-node --install --pod-cidr 10.42.0.0/16 --service-cidr 172.29.4.0/24");
-    await a.ok("tri apply -f -", { input: APPLICATION });
+    await a.ok("tri apply --wait -f -", { input: APPLICATION });
     expect((await pods())[0]?.status?.podIP).toMatch(/^10\.42\.0\./);
     expect(await a.ok("tri get services -A")).toMatch(/kubernetes .* 172\.29\.4\.1 [^]* 172\.29\.4\.10 /);
     await a.ok("curl -sS --cacert /var/lib/trireme/host/pki/ca.crt https://172.29.4.1/livez");
@@ -94,7 +94,7 @@ describe("a rented server", () => {
     await eventually("the Ingress has the external address", async () => {
       expect(await get("ingress web")).toMatchObject({ status: { loadBalancer: { ingress: [{ ip: PUBLIC }] } } });
     });
-    expect(await a.ok("tri apply -f - 2>&1", { input: APPLICATION })).toContain(`http://${PUBLIC}:8000/\n`);
+    expect(await a.ok("tri apply --wait -f - 2>&1", { input: APPLICATION })).toContain(`http://${PUBLIC}:8000/\n`);
     for (const port of [80, 8000, 30_080]) await serves(`http://${PUBLIC}:${port}/`);
     writeFileSync(`${lab.dir}/kubeconfig`, await a.ok("tri kubeconfig --export"));
     expect(await lab.ok(`${ROOT}/tri get nodes -o wide --kubeconfig ${lab.dir}/kubeconfig`)).toContain(PUBLIC);
@@ -109,7 +109,7 @@ describe("a rented server", () => {
     const ingress = APPLICATION.split("---")[2]!.replace("{ name: web }", `{ name: web, ${denied} }`);
     const policy =
       "{ apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: { name: deny }, spec: { podSelector: {} } }";
-    await a.ok("tri apply --no-wait -f -", { input: `${ingress}---\n${policy}` });
+    await a.ok("tri apply -f -", { input: `${ingress}---\n${policy}` });
     await eventually("IPv6 clients are rejected", async () => {
       expect((await lab.run(curl(http))).stderr).toContain("403");
       expect((await lab.run(curl(published))).stderr).toContain("(7)");
@@ -128,14 +128,12 @@ describe("a rented server", () => {
 
   it("limits pods to the allocatable memory and to the weight of the system", async () => {
     const { capacity = {}, allocatable = {} } = (await get<Node>("node a")).status ?? {};
-    const kib = Number.parseInt(allocatable["memory"]!);
-    expect(kib).toBeLessThan(Number.parseInt(capacity["memory"]!));
+    const bytes = parseQuantity(allocatable["memory"]!).value();
+    expect(bytes).toBeLessThan(parseQuantity(capacity["memory"]!).value());
     expect(allocatable["cpu"]).toBe(`${Number(capacity["cpu"]) * 1000 - 250}m`);
     const either = (v1: string, v2: string): Promise<string> =>
       a.ok(`cd /sys/fs/cgroup; cat ${v1} 2>/dev/null || cat ${v2}`);
-    expect(Number(await either("memory/trireme/pods/memory.limit_in_bytes", "trireme/pods/memory.max"))).toBe(
-      kib * 1024,
-    );
+    expect(Number(await either("memory/trireme/pods/memory.limit_in_bytes", "trireme/pods/memory.max"))).toBe(bytes);
     expect(await either("cpu/trireme/cpu.shares", "trireme/cpu.weight")).toMatch(/^(1024|100)\n$/);
     expect(Number(await a.ok("tri exec web -- busybox cat /proc/1/oom_score_adj"))).toBeGreaterThanOrEqual(0);
   });
@@ -165,8 +163,9 @@ describe("a rented server", () => {
     await isReadyAt("a", MOVED.a);
     await a.ok(`ip addr del ${MOVED.a}/24 dev eth0 && systemctl restart trireme-server`);
     const fix = `tri server --address ${a.address} --install`;
-    await eventually("the journal names the fix", async () => {
+    await eventually("the service has failed, and the journal names the fix", async () => {
       expect(await a.ok("journalctl -b -u trireme-server")).toContain(fix);
+      expect((await a.run("systemctl is-active trireme-server")).stdout).toBe("failed\n");
     });
     await a.ok(fix);
     await isReadyAt("a", a.address);

@@ -9,7 +9,7 @@ import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { RCODE, parseQuery, responseWithCode } from "./message.ts";
 import { DnsMetrics } from "./metrics.ts";
 import { DnsServer } from "./server.ts";
-import { Forwarder, type Upstream, stubServersOf, withLength } from "./forwarder.ts";
+import { Forwarder, stubServersOf, withLength } from "./forwarder.ts";
 import type { Zone } from "./zone.ts";
 import { buildZone } from "./zone.ts";
 
@@ -36,7 +36,7 @@ async function freePort(): Promise<number> {
 
 const queryFor = (name: string): Buffer =>
   encode({ type: "query", id: 77, flags: 256, questions: [{ name, type: "A" }] });
-const at = (port: number): Upstream => ({ address: parseIpv4(HOST)!, port: parsePort(port)! });
+const at = (port: number) => ({ address: parseIpv4(HOST)!, port: parsePort(port)! });
 const now = (): number => performance.now();
 const rcode = (bytes: Buffer): number => bytes[3]! & 15;
 
@@ -153,6 +153,14 @@ describe("Forwarder", () => {
     const closed = await freePort();
     await expect(forward(new Forwarder([at(closed)], now), "tcp")).rejects.toThrow("no upstream");
     await expect(forward(new Forwarder([], now), "udp")).rejects.toThrow("no upstream");
+  });
+
+  it("forwards to an IPv6 server", async () => {
+    const socket = createSocket("udp6");
+    socket.on("message", (query, { address, port: from }) => socket.send(query, from, address));
+    await once(socket.bind(0, "::1"), "listening");
+    const forwarder = new Forwarder([{ ...at(socket.address().port), address: "::1" }], now);
+    expect(rcode(await forward(forwarder, "udp").finally(() => socket.close()))).toBe(RCODE.NOERROR);
   });
 
   it("uses the servers of the smallest stub domain", async () => {

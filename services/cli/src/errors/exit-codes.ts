@@ -1,5 +1,13 @@
 /** The exit codes of `tri`. Scripts depend on them, so a number never changes its meaning. */
-export const EXIT = { ok: 0, failed: 1, usage: 2, strict: 3, unreachable: 4, brokenPipe: 141 } as const;
+export const EXIT = {
+  ok: 0,
+  failed: 1,
+  usage: 2,
+  strict: 3,
+  unreachable: 4,
+  addressChanged: 5,
+  brokenPipe: 141,
+} as const;
 
 export type ExitCode = (typeof EXIT)[keyof typeof EXIT];
 
@@ -9,5 +17,6 @@ export const EXIT_MEANINGS: Readonly<Record<ExitCode, string>> = {
   2: "the command line is invalid",
   3: "--strict rejected a compose file with ignored keys",
   4: "no server of the cluster is reachable",
+  5: "the address of this machine has changed",
   141: "the reader of the output closed the pipe",
 };

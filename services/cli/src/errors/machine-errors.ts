@@ -1,4 +1,5 @@
 import type { Entry } from "./entry.ts";
+import { EXIT } from "./exit-codes.ts";
 
 /** Errors of the machine on which `tri` runs. */
 export const MACHINE_ERRORS = {
@@ -62,6 +63,7 @@ export const MACHINE_ERRORS = {
   },
   "address-changed": {
     code: "Conflict",
+    exit: EXIT.addressChanged,
     title: "the address of this machine has changed",
     fix: "give the machine its previous address again",
     details:

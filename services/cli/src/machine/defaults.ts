@@ -1,6 +1,7 @@
 import { createSocket } from "node:dgram";
 import { once } from "node:events";
-import { hostname, networkInterfaces } from "node:os";
+import { type NetworkInterfaceInfo, hostname, networkInterfaces } from "node:os";
+import { type Ipv4, ipv4Contains, ipv4RangeOf } from "@trireme/api";
 import { cliError } from "../errors/problem.ts";
 
 /** A documentation address (RFC 5737), which matches only the default route. */
@@ -23,6 +24,17 @@ export async function defaultAddress(): Promise<string> {
   } finally {
     socket.close();
   }
+}
+
+/** Returns the address of an interface whose subnet contains the `lost` address. Pure. */
+export function replacementOf(
+  lost: string,
+  interfaces: readonly Pick<NetworkInterfaceInfo, "address" | "cidr">[],
+): string | undefined {
+  return interfaces.find(({ cidr }) => {
+    const subnet = ipv4RangeOf(cidr ?? "");
+    return subnet !== undefined && ipv4Contains(subnet, lost as Ipv4);
+  })?.address;
 }
 
 /** Validates the node name and address of a server. A join normally does this, but the first server does not join. */

@@ -40,7 +40,8 @@ export function serviceEnvironment(host: Machine, env: Environment): Environment
 /** Starts a configured machine as a systemd service or, without systemd, in the background. */
 export async function installService(host: Machine, progress: Progress): Promise<void> {
   const command = commandOf(host);
-  const env = serviceEnvironment(host, process.env);
+  // A later --install, for example with another option, keeps the proxy variables of the first.
+  const env = serviceEnvironment(host, { ...readServiceEnvironment(command), ...process.env });
   if (!existsSync(SYSTEMD_RUNNING)) {
     progress.note(
       `warning: systemd is not running, so this ${host.role} will not start at boot; rerun this command after a reboot`,

@@ -1,4 +1,5 @@
 import { existsSync, rmSync } from "node:fs";
+import { networkInterfaces } from "node:os";
 import { TriremeError, sleep } from "@trireme/base";
 import {
   DATA_DIR,
@@ -28,7 +29,7 @@ import { listenError } from "../doctor/ports.ts";
 import { checkNewRanges, checkUnchanged, newRanges, overlapsOf, readRoutes } from "../doctor/ranges.ts";
 import { cliError } from "../errors/problem.ts";
 import type { Progress } from "../progress.ts";
-import { checkNewNode, defaultAddress } from "./defaults.ts";
+import { checkNewNode, defaultAddress, replacementOf } from "./defaults.ts";
 import { stopSupervisor } from "./install.ts";
 
 /** The usual grace period of a pod. */
@@ -111,14 +112,23 @@ function checkIdentity(host: Machine, file: HostFile): void {
 
 const isLocal = async (address: string): Promise<boolean> => (await listenError(0, address)) !== "EADDRNOTAVAIL";
 
-/** Throws if the machine has lost its address, because none of its processes could listen. */
+/**
+ * Throws if the machine has lost its address, because none of its processes could listen. Systemd gives up only if
+ * another address of the same subnet has replaced it. Otherwise DHCP or a VPN may still provide it.
+ */
 async function checkAddress({ dir }: Machine, file: HostFile): Promise<void> {
   if (await isLocal(file.address)) return;
+  const replacement = replacementOf(
+    file.address,
+    Object.values(networkInterfaces()).flatMap((list = []) => list),
+  );
   // Without a default route, the commands have a placeholder.
-  const address = await defaultAddress().catch(() => "NEW");
+  const address = replacement ?? (await defaultAddress().catch(() => "NEW"));
   const commands = moveCommands({ dir, address }, file, knownServers(dir, file));
   const message = `${file.role} "${file.name}" has the address ${file.address}, which is no longer on any interface`;
-  throw cliError("address-changed", message, { fix: `restore the address, or move to the new one:\n${commands}` });
+  throw cliError(replacement === undefined ? "address-not-local" : "address-changed", message, {
+    fix: `restore the address, or move to the new one:\n${commands}`,
+  });
 }
 
 async function move(host: Machine, file: HostFile, request: StartRequest, progress: Progress): Promise<HostFile> {
@@ -139,7 +149,9 @@ async function move(host: Machine, file: HostFile, request: StartRequest, progre
   await stopForNewAddresses(host);
   const moved = await changeAddress(host, file);
   progress.note(`${name} has moved from ${file.address} to ${address}; export kubeconfigs with the old address again`);
-  progress.note(`other nodes must join again: rm ${DATA_DIR}/host.json, then tri agent --join with a new token`);
+  progress.note(
+    `if the cluster has other nodes, run on each: rm ${DATA_DIR}/host.json; tri agent --name NAME --join ...`,
+  );
   return moved;
 }
 

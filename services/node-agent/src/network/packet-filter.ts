@@ -1,4 +1,4 @@
-import { type Node, type Pod, type Service, internalIpv4 } from "@trireme/api";
+import { type NetworkPolicy, type Node, type Pod, type Service, internalIpv4 } from "@trireme/api";
 import type { Clock } from "@trireme/base";
 import type { Informer } from "@trireme/controller";
 import {
@@ -13,6 +13,7 @@ import type { Logger } from "@trireme/telemetry";
 import type { RuntimeIndex } from "../pods/runtime-index.ts";
 import type { PolicyEnforcer } from "../policy/enforcer.ts";
 import { POLICY_TABLE } from "../policy/render.ts";
+import { ipv6Ports } from "../proxy/ipv6-ports.ts";
 import { TABLE as PROXY_TABLE } from "../proxy/render.ts";
 import type { Network } from "./network.ts";
 import { PORTMAP_TABLE, restoreHostPorts } from "./portmap.ts";
@@ -24,6 +25,7 @@ export interface PacketFilterOptions {
   readonly informers: {
     readonly nodes: Informer<Node>;
     readonly pods: Informer<Pod>;
+    readonly policies: Informer<NetworkPolicy>;
     readonly services: Informer<Service>;
   };
   readonly policies: Pick<PolicyEnforcer, "repair">;
@@ -84,7 +86,7 @@ export class PacketFilter {
     });
     this.monitor.start();
     this.firewalls.start();
-    for (const informer of [informers.nodes, informers.services]) {
+    for (const informer of [informers.nodes, informers.policies, informers.services]) {
       informer.onChange(() => this.firewalls.requestUpdate());
       void informer.synced.then(() => this.firewalls.requestUpdate());
     }
@@ -96,9 +98,15 @@ export class PacketFilter {
   }
 
   private traffic(): NodeTraffic | undefined {
-    const { nodes, services } = this.options.informers;
+    const { nodes, pods, policies, services } = this.options.informers;
     if (!nodes.hasSynced || !services.hasSynced) return undefined;
-    return { machines: nodes.list().flatMap((node) => internalIpv4(node) ?? []), ...publishedPorts(services.list()) };
+    const { listeners, published } = publishedPorts(services.list());
+    const ipv6 = ipv6Ports(services.list(), policies.list(), pods.list());
+    return {
+      machines: nodes.list().flatMap((node) => internalIpv4(node) ?? []),
+      published,
+      listeners: [...listeners, ...ipv6.map((port) => ({ protocol: "tcp", port, family: "ipv6" }) as const)],
+    };
   }
 
   private async onChange(change: RulesetChange | undefined): Promise<void> {

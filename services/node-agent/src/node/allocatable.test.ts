@@ -10,5 +10,6 @@ it.each([
   ["a large node", 64, 256_000, false, 63_900, 253_632],
 ])("reserves CPU and memory on %s", (_, cpus, mib, withServer, cpuMilli, leftMib) => {
   const capacity = { cpuMilli: cpus * 1000, memoryBytes: mib * MIB };
-  expect(allocatableOf(capacity, withServer)).toEqual({ cpuMilli, memoryBytes: leftMib * MIB });
+  const left = allocatableOf(capacity, withServer);
+  expect([left.cpuMilli, Math.floor(left.memoryBytes / MIB)]).toEqual([cpuMilli, leftMib]);
 });

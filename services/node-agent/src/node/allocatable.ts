@@ -7,6 +7,8 @@ export interface Compute {
 }
 
 const MIB = 1024 ** 2;
+/** The kernel limits memory in pages. */
+const PAGE = 4096;
 /** For the system, sshd, containerd, the agent, DNS and the ingress proxy. */
 const OF_NODE: Compute = { cpuMilli: 100, memoryBytes: 320 * MIB };
 /** Also for the store, the control plane and NATS. */
@@ -21,7 +23,7 @@ export function allocatableOf({ cpuMilli, memoryBytes }: Compute, withServer: bo
   const left = memoryBytes - reserved.memoryBytes - Math.min(MAX_SHARE_BYTES, memoryBytes * MEMORY_SHARE);
   return {
     cpuMilli: cpuMilli - reserved.cpuMilli,
-    memoryBytes: Math.floor(Math.max(left, memoryBytes / 2) / MIB) * MIB,
+    memoryBytes: Math.floor(Math.max(left, memoryBytes / 2) / PAGE) * PAGE,
   };
 }
 

@@ -19,6 +19,12 @@ describe("the status of a node", () => {
     expect(status.addresses).toContainEqual({ type: "ExternalIP", address: "203.0.113.7" });
   });
 
+  it("has quantities in the form that the API stores", () => {
+    const round = { ...machine, diskBytes: 2 ** 30, allocatable: { cpuMilli: 2000, memoryBytes: 2 ** 21 } };
+    const { allocatable: stored } = nodeStatus(round, health, undefined, 0);
+    expect(stored).toMatchObject({ cpu: "2", memory: "2Mi", "ephemeral-storage": "1Gi" });
+  });
+
   it("keeps extended resources, which follow the capacity", () => {
     const first = nodeStatus(machine, health, undefined, 0);
     const patched = { ...first, capacity: { ...first.capacity, "example.com/gpu": "2", cpu: "64" } };

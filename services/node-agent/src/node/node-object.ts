@@ -1,5 +1,5 @@
 import type { Node, NodeCondition, NodeStatus, WireguardKey } from "@trireme/api";
-import { LOCAL_PATH_ROOT, NODE_SHUTTING_DOWN, WIREGUARD_KEY } from "@trireme/api";
+import { LOCAL_PATH_ROOT, NODE_SHUTTING_DOWN, Quantity, WIREGUARD_KEY } from "@trireme/api";
 import type { Pressure } from "../eviction/pressure.ts";
 import { timeOf } from "../status/pod-status.ts";
 import type { Compute } from "./allocatable.ts";
@@ -81,8 +81,8 @@ export function nodeStatus(
 ): NodeStatus {
   const resources = {
     cpu: String(machine.cpus),
-    memory: `${Math.floor(machine.memoryBytes / 1024)}Ki`,
-    "ephemeral-storage": `${Math.floor(machine.diskBytes / 1024)}Ki`,
+    memory: bytesText(machine.memoryBytes),
+    "ephemeral-storage": bytesText(machine.diskBytes),
     pods: String(MAX_PODS),
   };
   // Preserve extended resources that users or device agents have added to the capacity.
@@ -92,7 +92,7 @@ export function nodeStatus(
     ...last,
     images: health.images ?? last?.images ?? [],
     capacity,
-    allocatable: { ...capacity, cpu: `${cpuMilli}m`, memory: `${memoryBytes / 1024}Ki` },
+    allocatable: { ...capacity, cpu: Quantity.ofMilli(cpuMilli).toString(), memory: bytesText(memoryBytes) },
     conditions: conditionsOf(health, last, now),
     addresses: [
       { type: "InternalIP", address: machine.address },
@@ -116,6 +116,11 @@ export function nodeStatus(
   // Omit an empty list, as the API does. Any difference from the stored status would cause a write.
   if (status.images?.length === 0) delete status.images;
   return status;
+}
+
+/** Formats whole KiB in the canonical form. The API stores that form, so any other would be written again and again. */
+function bytesText(bytes: number): string {
+  return Quantity.of(bytes - (bytes % 1024), "BinarySI").toString();
 }
 
 function conditionsOf(health: NodeHealth, last: NodeStatus | undefined, now: number): NodeCondition[] {

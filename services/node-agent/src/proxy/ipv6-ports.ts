@@ -53,6 +53,16 @@ export function relayedPorts(
   return ports;
 }
 
+/** Returns the ports of the ingress proxy and of the relay, sorted. Pure. */
+export function ipv6Ports(
+  services: readonly Service[],
+  policies: readonly NetworkPolicy[],
+  pods: readonly Pod[],
+): number[] {
+  const ports = [...ingressIpv6Ports(services.find(isIngress)), ...relayedPorts(services, policies, pods)];
+  return ports.toSorted((a, b) => a - b);
+}
+
 /** Whether no policy can select a pod of the Service, or one selects all of them and admits every client to the port. */
 function isOpenToAll({ metadata, spec }: Service, port: ServicePort, policies: readonly NetworkPolicy[]): boolean {
   const labels = spec.selector ?? {};
