@@ -114,7 +114,7 @@ function expectedOf(user: number, group: number, fsGroup: number | undefined, no
   const line = (file: string, mode: number, content: string): string =>
     `${file} ${(fsGroup === undefined ? mode : mode | 0o440).toString(8)} ${fsGroup ?? 0} ${content}`;
   const { cpu, memory } = node.status.allocatable;
-  const bytes = parseQuantity(memory).value();
+  const bytes = parseQuantity(memory).value;
   const cores = cpu.endsWith("m") ? Number(cpu.slice(0, -1)) : Number(cpu) * 1000;
   const name = fsGroup === undefined ? "root" : "user";
   const facts = [name, "250", "10", "64", "8", `${cores}`, `${bytes}`];

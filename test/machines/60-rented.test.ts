@@ -128,8 +128,8 @@ describe("a rented server", () => {
 
   it("limits pods to the allocatable memory and to the weight of the system", async () => {
     const { capacity = {}, allocatable = {} } = (await get<Node>("node a")).status ?? {};
-    const bytes = parseQuantity(allocatable["memory"]!).value();
-    expect(bytes).toBeLessThan(parseQuantity(capacity["memory"]!).value());
+    const bytes = parseQuantity(allocatable["memory"]!).value;
+    expect(bytes).toBeLessThan(parseQuantity(capacity["memory"]!).value);
     expect(allocatable["cpu"]).toBe(`${Number(capacity["cpu"]) * 1000 - 250}m`);
     const either = (v1: string, v2: string): Promise<string> =>
       a.ok(`cd /sys/fs/cgroup; cat ${v1} 2>/dev/null || cat ${v2}`);
