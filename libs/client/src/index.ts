@@ -16,7 +16,13 @@ export {
   discoverEmptyResources,
   discoverResources,
 } from "./discovery.ts";
-export { type ContextSettings, clusterOfContext, contextSettings, loadKubeconfig } from "./kubeconfig.ts";
+export {
+  type ContextSettings,
+  type Kubeconfig,
+  clusterOfContext,
+  contextSettings,
+  loadKubeconfig,
+} from "./kubeconfig.ts";
 export { type LogLine, LogLines } from "./log-lines.ts";
 export { collectionPath, objectPath, queryString } from "./paths.ts";
 export { errorFromResponse, errorFromStatus } from "./status-error.ts";

@@ -57,10 +57,16 @@ export function loadKubeconfig(files: readonly string[]): Kubeconfig {
   return { ...entries, files, currentContext };
 }
 
-/** Returns the name and URL of a context's cluster without reading credentials. Both are empty if they are not set. */
-export function clusterOfContext(config: Kubeconfig, context: string): { name: string; server: string } {
+/** Returns the name, URL and extensions of a context's cluster without reading credentials. Each may be empty. */
+export function clusterOfContext(
+  config: Kubeconfig,
+  context: string,
+): { name: string; server: string; extensions: ReadonlyMap<string, unknown> } {
   const name = textOf(config.context.get(context), "cluster") ?? "";
-  return { name, server: textOf(config.cluster.get(name), "server") ?? "" };
+  const cluster = config.cluster.get(name);
+  const listed = (cluster?.fields["extensions"] ?? []) as readonly { name: string; extension: unknown }[];
+  const extensions = new Map(listed.map((one) => [one.name, one.extension]));
+  return { name, server: textOf(cluster, "server") ?? "", extensions };
 }
 
 /** Reads the files of a context and runs its credential plugin, if any. Throws BadRequest. */

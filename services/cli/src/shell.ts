@@ -1,4 +1,5 @@
 import { type SpawnOptions, spawn } from "node:child_process";
+import type { Readable } from "node:stream";
 import { TriremeError } from "@trireme/base";
 
 export interface CommandResult {
@@ -11,7 +12,11 @@ export interface CommandResult {
 const MAX_OUTPUT_BYTES = 64 * 1024 * 1024;
 
 /** Runs a program with `input` as its stdin. Returns its exit code and output. */
-export function run(command: readonly string[], input = "", options: SpawnOptions = {}): Promise<CommandResult> {
+export function run(
+  command: readonly string[],
+  input: string | Readable = "",
+  options: SpawnOptions = {},
+): Promise<CommandResult> {
   const [program = "", ...argv] = command;
   return new Promise((resolve, reject) => {
     const child = spawn(program, argv, { ...options, stdio: ["pipe", "pipe", "pipe"] });
@@ -36,7 +41,8 @@ export function run(command: readonly string[], input = "", options: SpawnOption
     });
     // Ignore EPIPE if the program exits without reading its input. The exit code determines the result.
     child.stdin?.on("error", () => undefined);
-    child.stdin?.end(input);
+    if (typeof input === "string") child.stdin?.end(input);
+    else input.on("error", reject).pipe(child.stdin!);
   });
 }
 

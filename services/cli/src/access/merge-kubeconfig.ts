@@ -1,6 +1,8 @@
 import { existsSync, mkdirSync, readFileSync, realpathSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
+import { loadKubeconfig } from "@trireme/client";
 import { isMap, isSeq, parse, parseDocument } from "yaml";
+import { withPlace } from "../errors/classify.ts";
 import { cliError } from "../errors/problem.ts";
 
 const SECTIONS = ["clusters", "users", "contexts"] as const;
@@ -34,6 +36,23 @@ export function mergeKubeconfig(text: string, generated: string, makeCurrent: bo
   return document.contents.flow
     ? `${JSON.stringify(document, null, 2)}\n`
     : document.toString({ lineWidth: 0, indentSeq: false });
+}
+
+/** Merges the generated kubeconfig with the context `name` into the caller's files. Returns its file and the current context. */
+export async function mergeIntoFiles(
+  files: readonly string[],
+  name: string,
+  generated: string,
+  useContext: boolean,
+): Promise<{ file: string; current: string }> {
+  const own = loadKubeconfig(files.filter(existsSync));
+  const file = own.cluster.get(name)?.file ?? own.files[0] ?? files[0]!;
+  const current = useContext ? name : (own.currentContext ?? name);
+  // The first file determines the current context.
+  for (const path of new Set([file, ...(useContext ? own.files.slice(0, 1) : [])])) {
+    await withPlace(path, () => updateKubeconfig(path, (text) => mergeKubeconfig(text, generated, current === name)));
+  }
+  return { file, current };
 }
 
 /** Replaces a kubeconfig atomically, under kubectl's lock. A symbolic link is kept. */

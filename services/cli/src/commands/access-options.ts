@@ -2,11 +2,12 @@ import { existsSync } from "node:fs";
 import { homedir } from "node:os";
 import { delimiter, join } from "node:path";
 import { hasCode } from "@trireme/base";
-import { type ContextSettings, clusterOfContext, contextSettings, loadKubeconfig } from "@trireme/client";
+import { type Kubeconfig, clusterOfContext, contextSettings, loadKubeconfig } from "@trireme/client";
 import { sharedFolderOf } from "@trireme/pki";
 import { type Command, Option } from "commander";
 import { type Access, createAccess } from "../access/access.ts";
 import { chooseCluster } from "../access/choose-cluster.ts";
+import { contextServers, failoverAddresses } from "../access/context-servers.ts";
 import { problemsOf } from "../errors/classify.ts";
 import { CliError, cliError } from "../errors/problem.ts";
 import { adminAccess, localClusterAt } from "../local/api.ts";
@@ -68,7 +69,7 @@ async function openAccess(options: AccessOptions, isAdministrative: boolean): Pr
       throw cliError("usage", "--cluster cannot be combined with --context or --kubeconfig");
     }
     const files = kubeconfig === undefined ? kubeconfigFiles().filter(existsSync) : [kubeconfig];
-    return contextAccess(contextSettings(loadKubeconfig(files), context));
+    return contextAccess(loadKubeconfig(files), context);
   }
   if (cluster !== undefined) return adminAccess(readCluster(cluster));
   // TRIREME_DATA_DIR selects a cluster only on a server. It is also set on nodes, which need a kubeconfig.
@@ -93,7 +94,7 @@ async function defaultAccess(dataDir: string, isAdministrative: boolean): Promis
   const own = isServer(dataDir) ? "server" : findCluster("local") && "local";
   const context = name === undefined ? undefined : { name, isFromEnvironment, isTrireme };
   const chosen = chooseCluster({ own, context }, isAdministrative);
-  if (chosen === "context") return contextAccess(contextSettings(config));
+  if (chosen === "context") return contextAccess(config);
   if (chosen === undefined) {
     requireReadable("local");
     throw cliError(
@@ -113,6 +114,8 @@ async function ownServerAccess(dataDir: string): Promise<Access> {
   return (await import("../access/server-access.ts")).serverAccess(dataDir);
 }
 
-function contextAccess(settings: ContextSettings): Access {
-  return createAccess([`${settings.host}:${settings.port}`], settings.tls, settings);
+async function contextAccess(config: Kubeconfig, context = config.currentContext): Promise<Access> {
+  const settings = contextSettings(config, context);
+  const servers = await failoverAddresses(`${settings.host}:${settings.port}`, contextServers(config, context ?? ""));
+  return createAccess(servers, settings.tls, settings);
 }

@@ -58,6 +58,7 @@ async function lookUp(slot: Slot): Promise<readonly string[]> {
   const path = commandPath(command);
   const options = optionsOf(slot);
   const resource = path === "tri node remove" && name === "name" ? "nodes" : RESOURCE_OF[name];
+  if (path.startsWith("tri cluster") && name !== "--context") return [];
   if (resource !== undefined) return namesOf(resource, options);
   if (name === "--cluster") return clusterNames();
   if (name === "--context") {

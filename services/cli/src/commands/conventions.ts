@@ -22,6 +22,7 @@ const GROUPS: Readonly<Record<string, readonly string[]>> = {
   "Change applications:": ["scale", "restart", "rollout", "rollback", "delete", "volume"],
   "Local cluster:": ["status", "kubeconfig", "host", "down"],
   "Machines:": [
+    "cluster",
     "server",
     "agent",
     "token",

@@ -1,10 +1,9 @@
 import { execFileSync } from "node:child_process";
-import { existsSync, readFileSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { loadKubeconfig } from "@trireme/client";
 import { Command, Option } from "commander";
 import { exportKubeconfig } from "../access/export-kubeconfig.ts";
-import { mergeKubeconfig, updateKubeconfig } from "../access/merge-kubeconfig.ts";
-import { withPlace } from "../errors/classify.ts";
+import { mergeIntoFiles } from "../access/merge-kubeconfig.ts";
 import { kubeconfigPath } from "../local/cluster-plan.ts";
 import { STATE_ROOT, findCluster, readCluster } from "../local/state.ts";
 import { isServer, kubeconfigFiles } from "./access-options.ts";
@@ -57,13 +56,7 @@ async function merge(source: string, { kubeconfig, useContext }: KubeconfigOptio
     kubeconfig === undefined
       ? kubeconfigFiles((path) => path !== source && !path.startsWith(`${STATE_ROOT}/`))
       : [kubeconfig];
-  const own = loadKubeconfig(files.filter(existsSync));
-  const file = own.cluster.get(name)?.file ?? own.files[0] ?? files[0]!;
-  const current = useContext ? name : (own.currentContext ?? name);
-  // The first file determines the current context.
-  for (const path of new Set([file, ...(useContext ? own.files.slice(0, 1) : [])])) {
-    await withPlace(path, () => updateKubeconfig(path, (text) => mergeKubeconfig(text, generated, current === name)));
-  }
+  const { file, current } = await mergeIntoFiles(files, name, generated, useContext === true);
   const state =
     current === name
       ? "It is the current context."

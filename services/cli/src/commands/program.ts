@@ -46,6 +46,7 @@ export const FAMILIES: readonly Family[] = [
   { names: ["backup"], load: async () => [(await import("./backup.ts")).backupCommand()] },
   { names: ["restore"], load: async () => [(await import("./restore.ts")).restoreCommand()] },
   { names: ["server", "agent"], load: machineCommands },
+  { names: ["cluster"], load: async () => [(await import("./cluster.ts")).clusterCommand()] },
   { names: ["node"], load: async () => [(await import("./remove.ts")).nodeCommand()] },
   { names: ["cordon", "uncordon", "drain"], load: async () => (await import("./drain.ts")).drainCommands() },
   { names: ["simulate"], load: async () => [(await import("./simulate.ts")).simulateCommand()] },

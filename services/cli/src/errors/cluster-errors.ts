@@ -29,6 +29,38 @@ export const CLUSTER_ERRORS = {
       "the machine is down or that a firewall drops the packets. ENOTFOUND and EAI_AGAIN mean that the name was " +
       "not resolved. After a reboot, `tri up` starts a local cluster again.",
   },
+  "ssh-failed": {
+    code: "ServiceUnavailable",
+    title: "the ssh connection failed",
+    fix: "check that `ssh DESTINATION true` works, and run this command again",
+    details:
+      "`tri cluster` runs the system's ssh with its configuration, so ports, keys and jump hosts belong in " +
+      "~/.ssh/config. Without a terminal, ssh cannot prompt for a password or for an unknown host key.",
+  },
+  "machine-unsuitable": {
+    code: "Invalid",
+    title: "a machine cannot be part of this cluster",
+    fix: "correct the machine or the arguments, and run this command again",
+    details:
+      "`tri cluster` checks all machines before it changes one. A machine needs Linux on amd64 or arm64, systemd, " +
+      "a correct clock, and a name and an IPv4 address that no other machine has. It belongs to one cluster only.",
+  },
+  "invalid-release": {
+    code: "Invalid",
+    title: "the release is not usable",
+    fix: "pass --release with a release file, or with a folder of release files, next to their SHA256SUMS",
+    details:
+      "A release has a file for each architecture. A new machine gets the version that the cluster runs, and an " +
+      "upgrade needs a version that is not older. A wrong checksum means that the file is incomplete or modified.",
+  },
+  "remote-failed": {
+    code: "InternalError",
+    title: "a command failed on a machine",
+    fix: "correct what the output reports, and run this command again",
+    details:
+      "`tri cluster` derives its steps from the state of the machines, so a repeated command continues where it " +
+      "stopped. `tri doctor` on the machine checks it; its logs are in /var/lib/trireme/host/log.",
+  },
   "certificate-expired": {
     code: "Unauthorized",
     title: "a certificate has expired or is not valid yet",

@@ -1,0 +1,124 @@
+/** `remove`: take machines out of the cluster, then uninstall Trireme from them. */
+import { hasCode } from "@trireme/base";
+import { isSshDestination } from "../access/ssh-tunnel.ts";
+import type { Problem } from "../errors/problem.ts";
+import { OWN_CLUSTER, change } from "./actions.ts";
+import { checkIsMember, checkRemoval } from "./checks.ts";
+import { writeContext } from "./context.ts";
+import { DATA_DIR } from "./facts.ts";
+import { type OpenCluster, readMembers } from "./inventory.ts";
+import { type Machine, type Member, destinationOf } from "./machines.ts";
+import { INCOMPLETE, type Session, UNCHANGED, failOn, forEach, inspect } from "./session.ts";
+import { quote } from "./ssh.ts";
+
+export interface RemoveOptions {
+  readonly force?: boolean;
+  readonly purge?: boolean;
+}
+
+/** A machine to remove. It has no facts if it is unreachable, or was reinstalled. */
+type Leaving = Member & Partial<Pick<Machine, "facts">>;
+
+/** Removes the machines with these names or destinations. Returns a line for each. */
+export async function remove(
+  session: Session,
+  cluster: OpenCluster,
+  words: readonly string[],
+  options: RemoveOptions,
+): Promise<string[]> {
+  const { connect, progress } = session;
+  const { leaving, staying } = await progress.step("inspect the machines", () =>
+    checkAll(session, cluster, words, options),
+  );
+  const server = connect(staying.destination);
+  const lines: string[] = [];
+  // Failed machines go first, because the store needs a quorum for each removal.
+  for (const machine of leaving.toSorted((a, b) => Number(a.facts?.isRunning ?? 0) - Number(b.facts?.isRunning ?? 0))) {
+    const { name, role, facts } = machine;
+    const { problems } = await forEach([machine], async () => {
+      const command = `tri ${role} remove ${quote(name, OWN_CLUSTER)}${options.force ? " --force" : ""}`;
+      await progress.step(`${name}: leave the cluster`, () => change(server, command).catch(ignoreRemoved));
+      if (facts !== undefined) await progress.step(`${name}: uninstall`, () => uninstall(session, machine, options));
+    });
+    const again = `run \`tri cluster remove ${destinationOf(machine)}\` with the same options to continue`;
+    failOn(problems, leaving.length === 1 ? again : `${again}, and again for the remaining machines`);
+    lines.push(`${role} "${name}" is removed; ${describeRest(machine, options)}`);
+  }
+  await writeContext(session, staying, cluster.name, await readMembers(server), false);
+  return lines;
+}
+
+/** An interrupted command may have removed the machine already. */
+function ignoreRemoved(thrown: unknown): void {
+  if (!hasCode(thrown, "NotFound")) throw thrown;
+}
+
+function uninstall({ connect }: Session, machine: Leaving, { purge }: RemoveOptions): Promise<void> {
+  const isInstalled = machine.facts?.version !== undefined;
+  const script = isInstalled
+    ? `tri uninstall --yes${purge ? " --purge" : ""}`
+    : purge
+      ? `rm -rf --one-file-system ${DATA_DIR}`
+      : ":";
+  return change(connect(destinationOf(machine)), script);
+}
+
+function describeRest({ facts, role }: Leaving, { purge }: RemoveOptions): string {
+  if (facts === undefined) return "if the machine returns, run `tri uninstall --purge` on it";
+  if (purge) return "Trireme and its data are deleted from the machine";
+  return `Trireme is uninstalled, and ${DATA_DIR} still has its volumes${role === "server" ? " and the cluster's keys" : ""}`;
+}
+
+/** Returns the machines to remove, and a running server that stays. Throws all problems. */
+async function checkAll(
+  session: Session,
+  { server, members }: OpenCluster,
+  words: readonly string[],
+  { force }: RemoveOptions,
+): Promise<{ leaving: Leaving[]; staying: Machine }> {
+  const { caHash } = server.facts;
+  const find = (word: string) => members.find((one) => [one.name, one.address, destinationOf(one)].includes(word));
+  const [problems, leaving]: [Problem[], Leaving[]] = [[], []];
+  await forEach([...new Set(words.map((word) => find(word)?.name ?? word))], async (word) => {
+    const member = find(word);
+    // A word that names no member may be the destination of a machine whose removal was interrupted.
+    const destination = member === undefined ? word : destinationOf(member);
+    const inspected = await inspect(session, isSshDestination(destination) ? [{ destination }] : []);
+    const facts = inspected.results[0]?.facts;
+    if (facts?.host !== undefined && facts.caHash === caHash && facts.host.name === (member ?? facts.host).name) {
+      const { name, role, address } = facts.host;
+      const isReplaced = members.some((one) => one.name === name && one.address !== address);
+      if (!isReplaced) return void leaving.push({ name, role, address, destination, facts });
+    }
+    if (member === undefined) {
+      const message = `the cluster has no machine "${word}"; it has ${members.map(({ name }) => name).join(", ")}`;
+      problems.push({ id: "not-found", message, fix: "use one of these names" });
+    } else if (force) leaving.push(member);
+    else if (facts !== undefined) problems.push(...checkIsMember({ ...member, destination, facts }, caHash));
+    else
+      problems.push(
+        ...inspected.problems.map((one) => ({ ...one, fix: `${one.fix}; if the machine is lost, add --force` })),
+      );
+  }).then((done) => problems.push(...done.problems));
+
+  const names = leaving.map(({ name }) => name);
+  const isNeeded = ({ name, role }: Member): boolean =>
+    role === "server" &&
+    !names.includes(name) &&
+    (name === server.name || leaving.some((one) => one.role === "server"));
+  const { results } = await inspect(
+    session,
+    members.filter(isNeeded).map((one) => ({ ...one, destination: destinationOf(one) })),
+  );
+  const running = results.filter((one) => one.facts.isRunning && checkIsMember(one, caHash).length === 0);
+  if (leaving.some(({ role }) => role === "server"))
+    problems.push(
+      ...checkRemoval(
+        members,
+        names,
+        running.map(({ name }) => name),
+      ),
+    );
+  failOn(problems, UNCHANGED);
+  return { leaving, staying: running[0] ?? server };
+}
