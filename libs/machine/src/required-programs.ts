@@ -45,11 +45,11 @@ export const REQUIRED_PROGRAMS: readonly RequiredProgram[] = [
   { name: "runc", debianPackage: "runc", role: "node", version: since(1, 1) },
   { name: CNI, debianPackage: "containernetworking-plugins", role: "node", version: since(1, 0) },
   { name: "haproxy", debianPackage: "haproxy", role: "node", version: since(2, 6, "-v") },
-  { name: "nft", debianPackage: "nftables", version: since(1, 0) },
+  { name: "nft", debianPackage: "nftables", role: "node", version: since(1, 0) },
   // The portmap plugin runs iptables.
   { name: "iptables", debianPackage: "iptables", role: "node", version: since(1, 8) },
   { name: "conntrack", debianPackage: "conntrack", role: "node", version: since(1, 4) },
-  { name: "setpriv", debianPackage: "util-linux", version: since(2, 33) },
+  { name: "setpriv", debianPackage: "util-linux", role: "node", version: since(2, 33) },
   { name: "ip", debianPackage: "iproute2", version: since(5, 10, "-V") },
 ];
 

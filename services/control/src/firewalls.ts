@@ -1,5 +1,5 @@
 import { systemClock as clock } from "@trireme/base";
-import { FirewallSync, RulesetMonitor, isNode, readHostFile, writeMachines } from "@trireme/machine";
+import { FirewallSync, RulesetMonitor, findProgram, isNode, readHostFile, writeMachines } from "@trireme/machine";
 import type { Logger } from "@trireme/telemetry";
 
 interface MachineSource {
@@ -19,8 +19,12 @@ export function openFirewalls(dir: string, source: MachineSource, log: Logger): 
     }
   });
   const file = readHostFile(dir);
-  // A server may run without root, and then cannot read the ruleset.
-  if (file === undefined || isNode(file) || process.getuid?.() !== 0) return () => undefined;
+  if (file === undefined || isNode(file)) return () => undefined;
+  // A server needs neither root nor nft for anything else, and in a container it has no firewall.
+  if (process.getuid?.() !== 0 || findProgram("nft") === undefined) {
+    log.info("not opening firewalls, which needs root and nft");
+    return () => undefined;
+  }
   const monitor = new RulesetMonitor(clock, log);
   const firewalls = new FirewallSync({ dir, monitor, clock, log });
   monitor.start();
