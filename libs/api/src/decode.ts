@@ -96,7 +96,7 @@ function checkKind(schema: Message, value: Record<string, unknown>): void {
 }
 
 /** As in Go, null in a list or map decodes to the zero value. Helm templates emit null for unset values. */
-const ZERO_VALUES: Readonly<Record<string, string>> = { string: "", bytes: "", quantity: "0" };
+const ZERO_VALUES: Readonly<Record<string, unknown>> = { string: "", bytes: "", quantity: "0", strings: [] };
 
 class Decoder {
   readonly wrong: { field: string; message: string }[] = [];

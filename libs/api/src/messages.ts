@@ -1,4 +1,14 @@
-import { Binding, ComponentStatus, DeleteOptions, Eviction, Scale, Status, TokenRequest } from "./kinds.ts";
+import {
+  Binding,
+  ComponentStatus,
+  DeleteOptions,
+  Eviction,
+  NodeMetrics,
+  PodMetrics,
+  Scale,
+  Status,
+  TokenRequest,
+} from "./kinds.ts";
 import { REVIEW_RESOURCES, apiVersionOf, resourceForKind } from "./resources.ts";
 import type { Message } from "./schema/message.ts";
 
@@ -7,6 +17,8 @@ const OTHERS: readonly Message[] = [
   Binding,
   ComponentStatus,
   Eviction,
+  NodeMetrics,
+  PodMetrics,
   Scale,
   Status,
   TokenRequest,

@@ -33,6 +33,10 @@ export function readScalar(type: Exclude<Scalar, "any">, value: unknown): Scalar
       return parseTime(value) === undefined ? expected("a time such as 2026-01-31T10:00:00Z", value) : { value };
     case "bytes":
       return readBytes(value);
+    case "strings":
+      if (!Array.isArray(value) || value.some((item) => typeof item !== "string"))
+        return expected("a list of strings", value);
+      return { value: [...(value as string[])] };
   }
 }
 

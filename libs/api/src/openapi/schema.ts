@@ -108,6 +108,8 @@ function scalarSchema(of: Scalar): OpenApiObject {
       return { type: "string", format: "date-time" };
     case "bytes":
       return { type: "string", format: "byte" };
+    case "strings":
+      return { type: "array", items: { type: "string" } };
     case "any":
       return { type: "object" };
   }

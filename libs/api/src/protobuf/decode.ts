@@ -3,13 +3,15 @@ import { toBase64 } from "../base64.ts";
 import { MAX_ELEMENTS, tooManyElements } from "../decode.ts";
 import { messageForKind } from "../messages.ts";
 import type { KubeObject } from "../resource.ts";
-import type { Message, Scalar } from "../schema/message.ts";
-import { formatMicroTime, formatTime } from "../time.ts";
+import { type Message, type Scalar, list, packageOf } from "../schema/message.ts";
+import { formatTime } from "../time.ts";
 import { type WireField, readFields, readPacked, toNumber } from "./reader.ts";
 import { slotsOf } from "./slots.ts";
 
-/** Maximum nesting depth, to bound recursion. Far deeper than any built-in kind. */
-const MAX_DEPTH = 60;
+/** Maximum nesting depth, to bound recursion. A level of JSON can be two messages, so this is twice the limit for JSON. */
+const MAX_DEPTH = 200;
+
+const EXTRA_VALUE = packageOf("", "", "")("ExtraValue", { items: list(1, "string") });
 
 /** Returns whether the body starts with the Kubernetes protobuf magic bytes. */
 export function isProtobuf(body: Uint8Array): boolean {
@@ -53,29 +55,29 @@ function decodeMessage(message: Message, bytes: Uint8Array, above: Nesting): Rec
   const within = { depth: depth + 1, seen };
   const slots = slotsOf(message);
   const result: Record<string, unknown> = {};
-  for (const wire of readFields(bytes)) {
-    const slot = slots.get(wire.number);
+  for (const read of readFields(bytes)) {
+    const slot = slots.get(read.number);
     // Skip unknown fields: clients may be newer.
     if (slot === undefined) continue;
     if ("embedded" in slot) {
-      Object.assign(result, decodeMessage(slot.embedded, bytesOf(wire.value), within));
+      Object.assign(result, decodeMessage(slot.embedded, bytesOf(read.value), within));
       continue;
     }
     const { name, field } = slot;
-    const { shape, of } = field.definition;
+    const { shape, of: declared, wire: of = declared } = field.definition;
     if (shape === "list") {
-      const list = (result[name] ??= []) as unknown[];
+      const elements = (result[name] ??= []) as unknown[];
       // Avoid `push(...elements)`: the engine limits the number of arguments.
-      for (const element of decodeElements(of, wire, within)) list.push(element);
-      if (list.length > MAX_ELEMENTS) {
+      for (const element of decodeElements(of, read, within)) elements.push(element);
+      if (elements.length > MAX_ELEMENTS) {
         throw new TriremeError("BadRequest", `the protobuf list ${name} has more than ${MAX_ELEMENTS} elements`);
       }
     } else if (shape === "map") {
       const map = (result[name] ??= {}) as Record<string, unknown>;
-      const [key, value] = decodeEntry(of, bytesOf(wire.value), within);
+      const [key, value] = decodeEntry(of, bytesOf(read.value), within);
       Object.defineProperty(map, key, { value, enumerable: true, configurable: true, writable: true });
     } else {
-      const value = decodeValue(of, wire.value, within);
+      const value = decodeValue(of, read.value, within);
       if (value === undefined || field.omits(value)) {
         delete result[name];
       } else {
@@ -89,22 +91,26 @@ function decodeMessage(message: Message, bytes: Uint8Array, above: Nesting): Rec
 function decodeElements(of: Scalar | Message, { value }: WireField, within: Nesting): unknown[] {
   if (value instanceof Uint8Array && (of === "int32" || of === "int64")) return readPacked(value);
   if (value instanceof Uint8Array && of === "bool") return readPacked(value).map((item) => item !== 0);
-  return [decodeValue(of, value, within)];
+  return [decodeValue(of, value, within) ?? null];
 }
 
 function decodeEntry(of: Scalar | Message, bytes: Uint8Array, within: Nesting): [string, unknown] {
   const entry = new Map([...readFields(bytes)].map(({ number, value }) => [number, value]));
   const value = entry.get(2);
-  return [textOf(entry.get(1)), value === undefined ? zeroOf(of) : decodeValue(of, value, within)];
+  return [textOf(entry.get(1)), value === undefined ? zeroOf(of) : (decodeValue(of, value, within) ?? null)];
 }
 
 function zeroOf(of: Scalar | Message): unknown {
   if (typeof of !== "string") return {};
+  if (of === "strings") return [];
   return of === "bool" ? false : of === "int32" || of === "int64" || of === "double" ? 0 : "";
 }
 
 function decodeValue(of: Scalar | Message, value: WireField["value"], within: Nesting): unknown {
-  if (typeof of !== "string") return decodeMessage(of, bytesOf(value), within);
+  if (typeof of !== "string") {
+    const fields = decodeMessage(of, bytesOf(value), within);
+    return of.json === undefined ? fields : of.json.marshal(fields);
+  }
   switch (of) {
     case "string":
       return textOf(value);
@@ -114,7 +120,8 @@ function decodeValue(of: Scalar | Message, value: WireField["value"], within: Ne
     case "int64":
       return integerOf(value);
     case "double":
-      return typeof value === "number" ? value : wrongType();
+      // JSON has no NaN or infinity.
+      return Number.isFinite(value) ? value : wrongType();
     case "quantity":
       return textOf(childOf(value, 1) ?? new Uint8Array());
     case "bytes":
@@ -124,26 +131,30 @@ function decodeValue(of: Scalar | Message, value: WireField["value"], within: Ne
         ? integerOf(childOf(value, 2) ?? 0n)
         : textOf(childOf(value, 3) ?? new Uint8Array());
     case "time":
-      return decodeTime(value, formatTime);
     case "microTime":
-      return decodeTime(value, formatMicroTime);
+      return decodeTime(of, value);
+    case "strings":
+      return decodeMessage(EXTRA_VALUE, bytesOf(value), within)["items"] ?? [];
     case "any":
       return decodeRaw(value);
   }
 }
 
-function decodeTime(value: WireField["value"], format: (ms: number) => string): string | undefined {
-  const seconds = integerOf(childOf(value, 1) ?? 0n);
-  const nanos = integerOf(childOf(value, 2) ?? 0n);
-  // Go encodes its zero time as an empty message.
-  return seconds === 0 && nanos === 0 ? undefined : format(seconds * 1000 + nanos / 1e6);
+function decodeTime(of: "time" | "microTime", value: WireField["value"]): string | undefined {
+  // Go encodes its zero time as an empty message, and the epoch as two zeros.
+  if (bytesOf(value).length === 0) return undefined;
+  const whole = formatTime(integerOf(childOf(value, 1) ?? 0n) * 1000);
+  if (of === "time") return whole;
+  // Format the fraction separately: milliseconds in a double cannot hold every microsecond.
+  const micros = Math.floor(integerOf(childOf(value, 2) ?? 0n) / 1000);
+  return whole.replace("Z", `.${String(micros).padStart(6, "0")}Z`);
 }
 
 function decodeRaw(value: WireField["value"]): unknown {
-  const raw = childOf(value, 1);
-  if (raw === undefined) return undefined;
+  const raw = textOf(childOf(value, 1));
+  if (raw === "") return undefined;
   try {
-    return JSON.parse(textOf(raw)) as unknown;
+    return JSON.parse(raw) as unknown;
   } catch (cause) {
     throw new TriremeError("BadRequest", "a raw field of the protobuf body contains invalid JSON", { cause });
   }
@@ -165,7 +176,8 @@ function bytesOf(value: WireField["value"] | undefined): Uint8Array {
   return value instanceof Uint8Array ? value : wrongType();
 }
 
-const TEXT = new TextDecoder();
+/** Keeps a leading byte order mark, which is part of the value. */
+const TEXT = new TextDecoder("utf-8", { ignoreBOM: true });
 
 function textOf(value: WireField["value"] | undefined): string {
   return TEXT.decode(bytesOf(value));

@@ -33,18 +33,29 @@ export function encodeProtobuf(object: Typed): Uint8Array {
 /** Encodes an object as a list item. An encoded list is {@link protobufListHead} followed by its items. */
 export function protobufListItem(object: Typed): Uint8Array {
   const writer = new BackwardWriter();
-  writer.nested(2, () => writeMessage(writer, messageOf(object), object as Record<string, unknown>));
+  writer.nested(listNumbersOf(object).items, () =>
+    writeMessage(writer, messageOf(object), object as Record<string, unknown>),
+  );
   return writer.finish();
 }
 
 /** Encodes the envelope and metadata of a list. `itemBytes` is the total size of the encoded items that follow. */
 export function protobufListHead(list: Typed & { readonly metadata: object }, itemBytes: number): Uint8Array {
+  // Throws if the items have no protobuf encoding, also for an empty list.
+  messageOf({ apiVersion: list.apiVersion, kind: list.kind?.replace(/List$/, "") });
   const writer = new BackwardWriter();
-  writer.nested(1, () => writeMessage(writer, ListMeta, list.metadata as Record<string, unknown>));
+  writer.nested(listNumbersOf(list).metadata, () =>
+    writeMessage(writer, ListMeta, list.metadata as Record<string, unknown>),
+  );
   writer.varint(writer.length + itemBytes);
   writer.varint(2 * 8 + 2);
   writeHead(writer, list);
   return writer.finish();
+}
+
+/** Returns the field numbers of a list. They are swapped in the PartialObjectMetadataList of v1beta1. */
+function listNumbersOf({ apiVersion }: Typed): { readonly metadata: number; readonly items: number } {
+  return apiVersion === "meta.k8s.io/v1beta1" ? { metadata: 2, items: 1 } : { metadata: 1, items: 2 };
 }
 
 /** Encodes a watch event frame: a 4-byte length prefix followed by a `WatchEvent` that wraps `object`. */
@@ -78,13 +89,12 @@ function messageOf({ apiVersion = "", kind = "" }: Typed): Message {
 }
 
 function writeMessage(writer: BackwardWriter, message: Message, value: Record<string, unknown>): void {
-  const slots = [...slotsOf(message)].toSorted(([a], [b]) => b - a);
-  for (const [number, slot] of slots) {
+  for (const [number, slot] of slotsOf(message)) {
     if ("embedded" in slot) {
       writer.nested(number, () => writeMessage(writer, slot.embedded, value));
       continue;
     }
-    const { shape, of } = slot.field.definition;
+    const { shape, of: declared, wire: of = declared } = slot.field.definition;
     const given = value[slot.name];
     if (given === undefined || given === null) continue;
     if (shape === "one") writeValue(writer, number, of, given);
@@ -106,7 +116,9 @@ function writeMap(writer: BackwardWriter, number: number, of: Scalar | Message, 
 
 function writeValue(writer: BackwardWriter, number: number, of: Scalar | Message, value: unknown): void {
   if (typeof of !== "string") {
-    writer.nested(number, () => writeMessage(writer, of, value as Record<string, unknown>));
+    writer.nested(number, () =>
+      writeMessage(writer, of, of.json?.unmarshal(value) ?? (value as Record<string, unknown>)),
+    );
     return;
   }
   switch (of) {
@@ -132,6 +144,10 @@ function writeValue(writer: BackwardWriter, number: number, of: Scalar | Message
     case "time":
     case "microTime":
       return writer.nested(number, () => writeTime(writer, value as string));
+    case "strings":
+      return writer.nested(number, () => {
+        for (const item of (value as string[]).toReversed()) writer.bytesField(1, item);
+      });
     case "any":
       return writer.nested(number, () => writer.bytesField(1, JSON.stringify(value)));
   }

@@ -15,6 +15,7 @@ const SCALARS: Readonly<Record<Scalar, Type>> = {
   time: STRING,
   microTime: STRING,
   bytes: STRING,
+  strings: listOf(STRING),
   any: DYN,
 };
 

@@ -16,7 +16,7 @@ export const MatchResources = admission.atomic("MatchResources", {
   objectSelector: ref(2, LabelSelector),
   resourceRules: list(3, NamedRuleWithOperations),
   excludeResourceRules: list(4, NamedRuleWithOperations),
-  matchPolicy: str(7).oneOf("Equivalent", "Exact"),
+  matchPolicy: str(7).oneOf("Equivalent", "Exact").explicit(),
 });
 export interface MatchResources extends Infer<typeof MatchResources> {}
 
@@ -29,13 +29,13 @@ export const ParamRef = admission.atomic("ParamRef", {
   name: str(1),
   namespace: str(2),
   selector: ref(3, LabelSelector),
-  parameterNotFoundAction: str(4).oneOf("Allow", "Deny"),
+  parameterNotFoundAction: str(4).oneOf("Allow", "Deny").explicit(),
 });
 
 export const Validation = admission("Validation", {
   expression: str(1).required(),
   message: str(2),
-  reason: str(3),
+  reason: str(3).explicit(),
   messageExpression: str(4),
 });
 
@@ -53,7 +53,7 @@ export const ValidatingAdmissionPolicySpec = admission("ValidatingAdmissionPolic
   paramKind: ref(1, ParamKind),
   matchConstraints: ref(2, MatchResources),
   validations: list(3, Validation),
-  failurePolicy: str(4).oneOf("Fail", "Ignore"),
+  failurePolicy: str(4).oneOf("Fail", "Ignore").explicit(),
   auditAnnotations: list(5, AuditAnnotation),
   matchConditions: list(6, MatchCondition).by("name"),
   variables: list(7, Variable).by("name"),

@@ -1,24 +1,19 @@
 /** CustomResourceDefinitions. */
-import { type Infer, anything, bool, bytes, int32, int64, list, packageOf, ref, str, time } from "./message.ts";
+import { JSONSchemaProps, apiextensions } from "./json-schema-props.ts";
+import { type Infer, anything, bool, bytes, int32, int64, list, ref, str, time } from "./message.ts";
 import { ObjectMeta } from "./meta.ts";
-
-const apiextensions = packageOf(
-  "io.k8s.apiextensions-apiserver.pkg.apis.apiextensions.v1",
-  "apiextensions.k8s.io",
-  "v1",
-);
 
 const ServiceReference = apiextensions("ServiceReference", {
   namespace: str(1).required(),
   name: str(2).required(),
-  path: str(3),
-  port: int32(4),
+  path: str(3).explicit(),
+  port: int32(4).explicit(),
 });
 
 const WebhookClientConfig = apiextensions("WebhookClientConfig", {
   service: ref(1, ServiceReference),
   caBundle: bytes(2),
-  url: str(3),
+  url: str(3).explicit(),
 });
 
 const WebhookConversion = apiextensions("WebhookConversion", {
@@ -42,12 +37,14 @@ export const CustomResourceDefinitionNames = apiextensions("CustomResourceDefini
 export interface CustomResourceDefinitionNames extends Infer<typeof CustomResourceDefinitionNames> {}
 
 /** The schema is stored verbatim and compiled by the code in `custom/`. */
-const CustomResourceValidation = apiextensions("CustomResourceValidation", { openAPIV3Schema: anything(1) });
+const CustomResourceValidation = apiextensions("CustomResourceValidation", {
+  openAPIV3Schema: anything(1).encodedAs(JSONSchemaProps),
+});
 
 export const CustomResourceSubresourceScale = apiextensions("CustomResourceSubresourceScale", {
   specReplicasPath: str(1).required(),
   statusReplicasPath: str(2).required(),
-  labelSelectorPath: str(3),
+  labelSelectorPath: str(3).explicit(),
 });
 export interface CustomResourceSubresourceScale extends Infer<typeof CustomResourceSubresourceScale> {}
 
@@ -78,7 +75,7 @@ export const CustomResourceDefinitionVersion = apiextensions("CustomResourceDefi
   subresources: ref(5, CustomResourceSubresources),
   additionalPrinterColumns: list(6, CustomResourceColumnDefinition),
   deprecated: bool(7),
-  deprecationWarning: str(8),
+  deprecationWarning: str(8).explicit(),
   selectableFields: list(9, SelectableField),
 });
 export interface CustomResourceDefinitionVersion extends Infer<typeof CustomResourceDefinitionVersion> {}

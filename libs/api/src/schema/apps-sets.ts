@@ -7,7 +7,7 @@ import { LabelSelector, ObjectMeta } from "./meta.ts";
 const apps = packageOf("io.k8s.api.apps.v1", "apps", "v1");
 
 export const StatefulSetOrdinals = apps("StatefulSetOrdinals", {
-  start: int32(1),
+  start: int32(1).neverOmitted(),
 });
 
 export const StatefulSetPersistentVolumeClaimRetentionPolicy = apps("StatefulSetPersistentVolumeClaimRetentionPolicy", {
@@ -33,7 +33,7 @@ export const StatefulSetSpec = apps("StatefulSetSpec", {
   selector: ref(2, LabelSelector).required(),
   template: ref(3, PodTemplateSpec).required(),
   volumeClaimTemplates: list(4, PersistentVolumeClaim),
-  serviceName: str(5),
+  serviceName: str(5).neverOmitted(),
   podManagementPolicy: str(6).oneOf("OrderedReady", "Parallel"),
   updateStrategy: ref(7, StatefulSetUpdateStrategy),
   revisionHistoryLimit: int32(8).explicit(),

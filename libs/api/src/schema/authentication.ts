@@ -1,5 +1,5 @@
-/** Users, TokenReviews and TokenRequests. `UserInfo.extra` is not declared, since nothing reads it. */
-import { type Infer, bool, int64, list, packageOf, ref, str, time } from "./message.ts";
+/** Users, TokenReviews and TokenRequests. */
+import { type Infer, bool, int64, list, map, packageOf, ref, str, time } from "./message.ts";
 import { ObjectMeta } from "./meta.ts";
 
 const authentication = packageOf("io.k8s.api.authentication.v1", "authentication.k8s.io", "v1");
@@ -19,7 +19,7 @@ export const TokenRequestSpec = authentication("TokenRequestSpec", {
 export interface TokenRequestSpec extends Infer<typeof TokenRequestSpec> {}
 
 export const TokenRequestStatus = authentication("TokenRequestStatus", {
-  token: str(1),
+  token: str(1).neverOmitted(),
   expirationTimestamp: time(2),
 });
 
@@ -34,6 +34,7 @@ export const UserInfo = authentication("UserInfo", {
   username: str(1),
   uid: str(2),
   groups: list(3, "string"),
+  extra: map(4, "strings"),
 });
 export interface UserInfo extends Infer<typeof UserInfo> {}
 

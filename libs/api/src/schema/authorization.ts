@@ -1,5 +1,5 @@
 /** Access review types (authorization.k8s.io). */
-import { type Infer, bool, list, packageOf, ref, str } from "./message.ts";
+import { type Infer, bool, list, map, packageOf, ref, str } from "./message.ts";
 import { FieldSelectorRequirement, LabelSelectorRequirement, ObjectMeta } from "./meta.ts";
 
 const authorization = packageOf("io.k8s.api.authorization.v1", "authorization.k8s.io", "v1");
@@ -57,6 +57,7 @@ export const SubjectAccessReviewSpec = authorization("SubjectAccessReviewSpec", 
   nonResourceAttributes: ref(2, NonResourceAttributes),
   user: str(3),
   groups: list(4, "string"),
+  extra: map(5, "strings"),
   uid: str(6),
 });
 export interface SubjectAccessReviewSpec extends Infer<typeof SubjectAccessReviewSpec> {}

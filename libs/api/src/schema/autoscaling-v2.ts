@@ -11,7 +11,7 @@ export const HPAScalingPolicy = autoscalingV2("HPAScalingPolicy", {
 });
 
 export const HPAScalingRules = autoscalingV2("HPAScalingRules", {
-  selectPolicy: str(1),
+  selectPolicy: str(1).explicit(),
   policies: list(2, HPAScalingPolicy),
   stabilizationWindowSeconds: int32(3).explicit(),
   tolerance: quantity(4),
@@ -103,7 +103,7 @@ export interface HorizontalPodAutoscalerCondition extends Infer<typeof Horizonta
 export const MetricValueStatus = autoscalingV2("MetricValueStatus", {
   value: quantity(1),
   averageValue: quantity(2),
-  averageUtilization: int32(3),
+  averageUtilization: int32(3).explicit(),
 });
 export interface MetricValueStatus extends Infer<typeof MetricValueStatus> {}
 
@@ -145,7 +145,7 @@ export const MetricStatus = autoscalingV2("MetricStatus", {
 export interface MetricStatus extends Infer<typeof MetricStatus> {}
 
 export const HorizontalPodAutoscalerStatus = autoscalingV2("HorizontalPodAutoscalerStatus", {
-  observedGeneration: int64(1),
+  observedGeneration: int64(1).explicit(),
   lastScaleTime: time(2),
   currentReplicas: int32(3),
   desiredReplicas: int32(4).required(),

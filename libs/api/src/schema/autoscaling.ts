@@ -34,11 +34,11 @@ export const HorizontalPodAutoscalerSpecV1 = autoscaling("HorizontalPodAutoscale
 });
 
 export const HorizontalPodAutoscalerStatusV1 = autoscaling("HorizontalPodAutoscalerStatus", {
-  observedGeneration: int64(1),
+  observedGeneration: int64(1).explicit(),
   lastScaleTime: time(2),
   currentReplicas: int32(3).required(),
   desiredReplicas: int32(4).required(),
-  currentCPUUtilizationPercentage: int32(5),
+  currentCPUUtilizationPercentage: int32(5).explicit(),
 });
 
 export const HorizontalPodAutoscalerV1 = autoscaling.kind("HorizontalPodAutoscaler", {

@@ -7,14 +7,14 @@ import { LabelSelector, ObjectMeta } from "./meta.ts";
 const batch = packageOf("io.k8s.api.batch.v1", "batch", "v1");
 
 export const PodFailurePolicyOnExitCodesRequirement = batch("PodFailurePolicyOnExitCodesRequirement", {
-  containerName: str(1),
+  containerName: str(1).explicit(),
   operator: str(2).required(),
   values: list(3, "int32").set().required(),
 });
 
 export const PodFailurePolicyOnPodConditionsPattern = batch("PodFailurePolicyOnPodConditionsPattern", {
   type: str(1).required(),
-  status: str(2),
+  status: str(2).neverOmitted(),
 });
 
 export const PodFailurePolicyRule = batch("PodFailurePolicyRule", {
@@ -30,8 +30,8 @@ export const PodFailurePolicy = batch("PodFailurePolicy", {
 });
 
 export const SuccessPolicyRule = batch("SuccessPolicyRule", {
-  succeededIndexes: str(1),
-  succeededCount: int32(2),
+  succeededIndexes: str(1).explicit(),
+  succeededCount: int32(2).explicit(),
 });
 
 export interface SuccessPolicyRule extends Infer<typeof SuccessPolicyRule> {}
@@ -49,13 +49,13 @@ export const JobSpec = batch("JobSpec", {
   template: ref(6, PodTemplateSpec).required(),
   backoffLimit: int32(7).explicit(),
   ttlSecondsAfterFinished: int32(8).explicit(),
-  completionMode: str(9).oneOf("NonIndexed", "Indexed"),
+  completionMode: str(9).oneOf("NonIndexed", "Indexed").explicit(),
   suspend: bool(10).explicit(),
   podFailurePolicy: ref(11, PodFailurePolicy),
   backoffLimitPerIndex: int32(12).explicit(),
   maxFailedIndexes: int32(13).explicit(),
-  podReplacementPolicy: str(14),
-  managedBy: str(15),
+  podReplacementPolicy: str(14).explicit(),
+  managedBy: str(15).explicit(),
   successPolicy: ref(16, SuccessPolicy),
 });
 export interface JobSpec extends Infer<typeof JobSpec> {}
@@ -85,7 +85,7 @@ export const JobStatus = batch("JobStatus", {
   completedIndexes: str(7),
   uncountedTerminatedPods: ref(8, UncountedTerminatedPods),
   ready: int32(9).explicit(),
-  failedIndexes: str(10),
+  failedIndexes: str(10).explicit(),
   terminating: int32(11).explicit(),
 });
 export interface JobStatus extends Infer<typeof JobStatus> {}
@@ -110,7 +110,7 @@ export const CronJobSpec = batch("CronJobSpec", {
   jobTemplate: ref(5, JobTemplateSpec).required(),
   successfulJobsHistoryLimit: int32(6).explicit(),
   failedJobsHistoryLimit: int32(7).explicit(),
-  timeZone: str(8),
+  timeZone: str(8).explicit(),
 });
 export interface CronJobSpec extends Infer<typeof CronJobSpec> {}
 

@@ -1,5 +1,5 @@
 /** CertificateSigningRequests. */
-import { type Infer, bytes, int32, list, packageOf, ref, str, time } from "./message.ts";
+import { type Infer, bytes, int32, list, map, packageOf, ref, str, time } from "./message.ts";
 import { ObjectMeta } from "./meta.ts";
 
 const certificates = packageOf("io.k8s.api.certificates.v1", "certificates.k8s.io", "v1");
@@ -10,6 +10,7 @@ export const CertificateSigningRequestSpec = certificates("CertificateSigningReq
   uid: str(3),
   groups: list(4, "string"),
   usages: list(5, "string"),
+  extra: map(6, "strings"),
   signerName: str(7).required(),
   expirationSeconds: int32(8).explicit(),
 });

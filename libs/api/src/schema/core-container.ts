@@ -98,7 +98,7 @@ export interface LifecycleHandler extends Infer<typeof LifecycleHandler> {}
 export const Lifecycle = core("Lifecycle", {
   postStart: ref(1, LifecycleHandler),
   preStop: ref(2, LifecycleHandler),
-  stopSignal: str(3),
+  stopSignal: str(3).explicit(),
 });
 
 export const GRPCAction = core("GRPCAction", {
@@ -151,7 +151,7 @@ export const ContainerRestartRule = core("ContainerRestartRule", {
 
 export const AppArmorProfile = core("AppArmorProfile", {
   type: str(1).oneOf("Localhost", "RuntimeDefault", "Unconfined").required(),
-  localhostProfile: str(2),
+  localhostProfile: str(2).explicit(),
 });
 export interface AppArmorProfile extends Infer<typeof AppArmorProfile> {}
 
@@ -170,14 +170,14 @@ export interface SELinuxOptions extends Infer<typeof SELinuxOptions> {}
 
 export const SeccompProfile = core("SeccompProfile", {
   type: str(1).oneOf("Localhost", "RuntimeDefault", "Unconfined").required(),
-  localhostProfile: str(2),
+  localhostProfile: str(2).explicit(),
 });
 export interface SeccompProfile extends Infer<typeof SeccompProfile> {}
 
 export const WindowsSecurityContextOptions = core("WindowsSecurityContextOptions", {
-  gmsaCredentialSpecName: str(1),
-  gmsaCredentialSpec: str(2),
-  runAsUserName: str(3),
+  gmsaCredentialSpecName: str(1).explicit(),
+  gmsaCredentialSpec: str(2).explicit(),
+  runAsUserName: str(3).explicit(),
   hostProcess: bool(4).explicit(),
 });
 export interface WindowsSecurityContextOptions extends Infer<typeof WindowsSecurityContextOptions> {}
@@ -191,7 +191,7 @@ export const SecurityContext = core("SecurityContext", {
   readOnlyRootFilesystem: bool(6).explicit(),
   allowPrivilegeEscalation: bool(7).explicit(),
   runAsGroup: int64(8).explicit(),
-  procMount: str(9).oneOf("Default", "Unmasked"),
+  procMount: str(9).oneOf("Default", "Unmasked").explicit(),
   windowsOptions: ref(10, WindowsSecurityContextOptions),
   seccompProfile: ref(11, SeccompProfile),
   appArmorProfile: ref(12, AppArmorProfile),
@@ -207,9 +207,9 @@ export const VolumeMount = core("VolumeMount", {
   readOnly: bool(2),
   mountPath: str(3).required(),
   subPath: str(4),
-  mountPropagation: str(5).oneOf("None", "HostToContainer", "Bidirectional"),
+  mountPropagation: str(5).oneOf("None", "HostToContainer", "Bidirectional").explicit(),
   subPathExpr: str(6),
-  recursiveReadOnly: str(7),
+  recursiveReadOnly: str(7).explicit(),
 });
 export interface VolumeMount extends Infer<typeof VolumeMount> {}
 
@@ -238,7 +238,7 @@ const CONTAINER_FIELDS = {
   volumeDevices: list(21, VolumeDevice).by("devicePath"),
   startupProbe: ref(22, Probe),
   resizePolicy: list(23, ContainerResizePolicy),
-  restartPolicy: str(24),
+  restartPolicy: str(24).explicit(),
   restartPolicyRules: list(25, ContainerRestartRule),
 };
 

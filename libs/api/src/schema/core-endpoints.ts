@@ -9,7 +9,7 @@ export const EndpointAddress = core.atomic("EndpointAddress", {
   ip: str(1).required(),
   targetRef: ref(2, ObjectReference),
   hostname: str(3),
-  nodeName: str(4),
+  nodeName: str(4).explicit(),
 });
 export interface EndpointAddress extends Infer<typeof EndpointAddress> {}
 
@@ -18,7 +18,7 @@ export const EndpointSubsetPort = core.atomic("EndpointPort", {
   name: str(1),
   port: int32(2).required(),
   protocol: str(3).oneOf("TCP", "UDP", "SCTP"),
-  appProtocol: str(4),
+  appProtocol: str(4).explicit(),
 });
 export interface EndpointSubsetPort extends Infer<typeof EndpointSubsetPort> {}
 

@@ -66,7 +66,7 @@ export const NodeDaemonEndpoints = core("NodeDaemonEndpoints", {
 });
 
 export const NodeFeatures = core("NodeFeatures", {
-  supplementalGroupsPolicy: bool(1),
+  supplementalGroupsPolicy: bool(1).explicit(),
 });
 
 export const ContainerImage = core("ContainerImage", {
@@ -75,7 +75,7 @@ export const ContainerImage = core("ContainerImage", {
 });
 
 export const NodeSwapStatus = core("NodeSwapStatus", {
-  capacity: int64(1),
+  capacity: int64(1).explicit(),
 });
 
 export const NodeSystemInfo = core("NodeSystemInfo", {
@@ -93,12 +93,12 @@ export const NodeSystemInfo = core("NodeSystemInfo", {
 });
 
 export const NodeRuntimeHandlerFeatures = core("NodeRuntimeHandlerFeatures", {
-  recursiveReadOnlyMounts: bool(1),
-  userNamespaces: bool(2),
+  recursiveReadOnlyMounts: bool(1).explicit(),
+  userNamespaces: bool(2).explicit(),
 });
 
 export const NodeRuntimeHandler = core("NodeRuntimeHandler", {
-  name: str(1),
+  name: str(1).neverOmitted(),
   features: ref(2, NodeRuntimeHandlerFeatures),
 });
 

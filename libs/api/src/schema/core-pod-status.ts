@@ -18,7 +18,7 @@ export interface PodCondition extends Infer<typeof PodCondition> {}
 export const ResourceHealth = core("ResourceHealth", {
   resourceID: str(1).required(),
   health: str(2),
-  message: str(6),
+  message: str(6).explicit(),
 });
 
 export const ResourceStatus = core("ResourceStatus", {
@@ -74,7 +74,7 @@ export const VolumeMountStatus = core("VolumeMountStatus", {
   name: str(1).required(),
   mountPath: str(2).required(),
   readOnly: bool(3),
-  recursiveReadOnly: str(4),
+  recursiveReadOnly: str(4).explicit(),
   volumeStatus: ref(5, VolumeStatus),
 });
 
@@ -93,7 +93,7 @@ export const ContainerStatus = core("ContainerStatus", {
   volumeMounts: list(12, VolumeMountStatus).by("mountPath"),
   user: ref(13, ContainerUser),
   allocatedResourcesStatus: list(14, ResourceStatus).by("name"),
-  stopSignal: str(15),
+  stopSignal: str(15).explicit(),
 });
 export interface ContainerStatus extends Infer<typeof ContainerStatus> {}
 
@@ -124,7 +124,7 @@ export const PodIP = core("PodIP", {
 
 export const PodResourceClaimStatus = core("PodResourceClaimStatus", {
   name: str(1).required(),
-  resourceClaimName: str(2),
+  resourceClaimName: str(2).explicit(),
 });
 
 export const PodStatus = core("PodStatus", {

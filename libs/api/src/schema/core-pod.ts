@@ -83,8 +83,8 @@ export const PodReadinessGate = core("PodReadinessGate", {
 
 export const PodResourceClaim = core("PodResourceClaim", {
   name: str(1).required(),
-  resourceClaimName: str(3),
-  resourceClaimTemplateName: str(4),
+  resourceClaimName: str(3).explicit(),
+  resourceClaimTemplateName: str(4).explicit(),
 });
 
 export const PodSchedulingGate = core("PodSchedulingGate", {
@@ -92,7 +92,7 @@ export const PodSchedulingGate = core("PodSchedulingGate", {
 });
 
 export const PodSchedulingGroup = core("PodSchedulingGroup", {
-  podGroupName: str(1),
+  podGroupName: str(1).explicit(),
 });
 
 export const Sysctl = core("Sysctl", {
@@ -110,11 +110,11 @@ export const PodSecurityContext = core("PodSecurityContext", {
   runAsGroup: int64(6).explicit(),
   sysctls: list(7, Sysctl),
   windowsOptions: ref(8, WindowsSecurityContextOptions),
-  fsGroupChangePolicy: str(9).oneOf("OnRootMismatch", "Always"),
+  fsGroupChangePolicy: str(9).oneOf("OnRootMismatch", "Always").explicit(),
   seccompProfile: ref(10, SeccompProfile),
   appArmorProfile: ref(11, AppArmorProfile),
-  supplementalGroupsPolicy: str(12),
-  seLinuxChangePolicy: str(13),
+  supplementalGroupsPolicy: str(12).explicit(),
+  seLinuxChangePolicy: str(13).explicit(),
 });
 
 export const Toleration = core("Toleration", {
@@ -132,8 +132,8 @@ export const TopologySpreadConstraint = core("TopologySpreadConstraint", {
   whenUnsatisfiable: str(3).oneOf("DoNotSchedule", "ScheduleAnyway").required(),
   labelSelector: ref(4, LabelSelector),
   minDomains: int32(5).explicit(),
-  nodeAffinityPolicy: str(6).oneOf("Honor", "Ignore"),
-  nodeTaintsPolicy: str(7).oneOf("Honor", "Ignore"),
+  nodeAffinityPolicy: str(6).oneOf("Honor", "Ignore").explicit(),
+  nodeTaintsPolicy: str(7).oneOf("Honor", "Ignore").explicit(),
   matchLabelKeys: list(8, "string"),
 });
 
@@ -166,9 +166,9 @@ export const PodSpec = core("PodSpec", {
   dnsConfig: ref(26, PodDNSConfig),
   shareProcessNamespace: bool(27).explicit(),
   readinessGates: list(28, PodReadinessGate),
-  runtimeClassName: str(29),
+  runtimeClassName: str(29).explicit(),
   enableServiceLinks: bool(30).explicit(),
-  preemptionPolicy: str(31).oneOf("PreemptLowerPriority", "Never"),
+  preemptionPolicy: str(31).oneOf("PreemptLowerPriority", "Never").explicit(),
   overhead: map(32, "quantity"),
   topologySpreadConstraints: list(33, TopologySpreadConstraint).by("topologyKey", "whenUnsatisfiable"),
   ephemeralContainers: list(34, EphemeralContainer).by("name"),
@@ -178,7 +178,7 @@ export const PodSpec = core("PodSpec", {
   schedulingGates: list(38, PodSchedulingGate).by("name"),
   resourceClaims: list(39, PodResourceClaim).by("name").retainKeys(),
   resources: ref(40, ResourceRequirements),
-  hostnameOverride: str(41),
+  hostnameOverride: str(41).explicit(),
   schedulingGroup: ref(43, PodSchedulingGroup),
 });
 export interface PodSpec extends Infer<typeof PodSpec> {}

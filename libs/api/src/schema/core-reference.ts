@@ -59,17 +59,17 @@ export const KeyToPath = core("KeyToPath", {
 export interface KeyToPath extends Infer<typeof KeyToPath> {}
 
 export const TypedLocalObjectReference = core.atomic("TypedLocalObjectReference", {
-  apiGroup: str(1),
+  apiGroup: str(1).explicit(),
   kind: str(2).required(),
   name: str(3).required(),
 });
 export interface TypedLocalObjectReference extends Infer<typeof TypedLocalObjectReference> {}
 
 export const TypedObjectReference = core("TypedObjectReference", {
-  apiGroup: str(1),
+  apiGroup: str(1).explicit(),
   kind: str(2).required(),
   name: str(3).required(),
-  namespace: str(4),
+  namespace: str(4).explicit(),
 });
 export interface TypedObjectReference extends Infer<typeof TypedObjectReference> {}
 

@@ -10,7 +10,7 @@ export const ServicePort = core("ServicePort", {
   port: int32(3).required(),
   targetPort: intOrString(4),
   nodePort: int32(5),
-  appProtocol: str(6),
+  appProtocol: str(6).explicit(),
 });
 export interface ServicePort extends Infer<typeof ServicePort> {}
 
@@ -36,25 +36,25 @@ export const ServiceSpec = core("ServiceSpec", {
   healthCheckNodePort: int32(12),
   publishNotReadyAddresses: bool(13),
   sessionAffinityConfig: ref(14, SessionAffinityConfig),
-  ipFamilyPolicy: str(17).oneOf("SingleStack", "PreferDualStack", "RequireDualStack"),
+  ipFamilyPolicy: str(17).oneOf("SingleStack", "PreferDualStack", "RequireDualStack").explicit(),
   clusterIPs: list(18, "string"),
   ipFamilies: list(19, "string"),
   allocateLoadBalancerNodePorts: bool(20).explicit(),
-  loadBalancerClass: str(21),
-  internalTrafficPolicy: str(22).oneOf("Cluster", "Local"),
-  trafficDistribution: str(23).oneOf("PreferClose", "PreferSameZone", "PreferSameNode"),
+  loadBalancerClass: str(21).explicit(),
+  internalTrafficPolicy: str(22).oneOf("Cluster", "Local").explicit(),
+  trafficDistribution: str(23).oneOf("PreferClose", "PreferSameZone", "PreferSameNode").explicit(),
 });
 
 export const PortStatus = core("PortStatus", {
   port: int32(1).required(),
   protocol: str(2).required(),
-  error: str(3),
+  error: str(3).explicit(),
 });
 
 export const LoadBalancerIngress = core("LoadBalancerIngress", {
   ip: str(1),
   hostname: str(2),
-  ipMode: str(3),
+  ipMode: str(3).explicit(),
   ports: list(4, PortStatus),
 });
 

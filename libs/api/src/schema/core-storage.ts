@@ -40,7 +40,7 @@ export const PersistentVolumeClaimStatus = core("PersistentVolumeClaimStatus", {
   conditions: list(4, PersistentVolumeClaimCondition).by("type"),
   allocatedResources: map(5, "quantity"),
   allocatedResourceStatuses: map(7, "string"),
-  currentVolumeAttributesClassName: str(8),
+  currentVolumeAttributesClassName: str(8).explicit(),
   modifyVolumeStatus: ref(9, ModifyVolumeStatus),
 });
 export interface PersistentVolumeClaimStatus extends Infer<typeof PersistentVolumeClaimStatus> {}
@@ -56,7 +56,7 @@ export const AzureFilePersistentVolumeSource = core("AzureFilePersistentVolumeSo
   secretName: str(1).required(),
   shareName: str(2).required(),
   readOnly: bool(3),
-  secretNamespace: str(4),
+  secretNamespace: str(4).explicit(),
 });
 
 export const SecretReference = core.atomic("SecretReference", {
@@ -105,7 +105,7 @@ export const GlusterfsPersistentVolumeSource = core("GlusterfsPersistentVolumeSo
   endpoints: str(1).required(),
   path: str(2).required(),
   readOnly: bool(3),
-  endpointsNamespace: str(4),
+  endpointsNamespace: str(4).explicit(),
 });
 
 export const ISCSIPersistentVolumeSource = core("ISCSIPersistentVolumeSource", {
@@ -119,12 +119,12 @@ export const ISCSIPersistentVolumeSource = core("ISCSIPersistentVolumeSource", {
   chapAuthDiscovery: bool(8),
   secretRef: ref(10, SecretReference),
   chapAuthSession: bool(11),
-  initiatorName: str(12),
+  initiatorName: str(12).explicit(),
 });
 
 export const LocalVolumeSource = core("LocalVolumeSource", {
   path: str(1).required(),
-  fsType: str(2),
+  fsType: str(2).explicit(),
 });
 
 export const RBDPersistentVolumeSource = core("RBDPersistentVolumeSource", {
@@ -197,9 +197,9 @@ export const PersistentVolumeSpec = core("PersistentVolumeSpec", {
   persistentVolumeReclaimPolicy: str(5).oneOf("Retain", "Recycle", "Delete"),
   storageClassName: str(6),
   mountOptions: list(7, "string"),
-  volumeMode: str(8),
+  volumeMode: str(8).explicit(),
   nodeAffinity: ref(9, VolumeNodeAffinity),
-  volumeAttributesClassName: str(10),
+  volumeAttributesClassName: str(10).explicit(),
 });
 
 export const PersistentVolumeStatus = core("PersistentVolumeStatus", {

@@ -36,10 +36,10 @@ export interface AWSElasticBlockStoreVolumeSource extends Infer<typeof AWSElasti
 export const AzureDiskVolumeSource = core("AzureDiskVolumeSource", {
   diskName: str(1).required(),
   diskURI: str(2).required(),
-  cachingMode: str(3),
-  fsType: str(4),
+  cachingMode: str(3).explicit(),
+  fsType: str(4).explicit(),
   readOnly: bool(5).explicit(),
-  kind: str(6),
+  kind: str(6).explicit(),
 });
 export interface AzureDiskVolumeSource extends Infer<typeof AzureDiskVolumeSource> {}
 
@@ -75,7 +75,7 @@ export const ConfigMapVolumeSource = core("ConfigMapVolumeSource", {
 export const CSIVolumeSource = core("CSIVolumeSource", {
   driver: str(1).required(),
   readOnly: bool(2).explicit(),
-  fsType: str(3),
+  fsType: str(3).explicit(),
   volumeAttributes: map(4, "string"),
   nodePublishSecretRef: ref(5, LocalObjectReference),
 });
@@ -109,10 +109,10 @@ export const PersistentVolumeClaimSpec = core("PersistentVolumeClaimSpec", {
   volumeName: str(3),
   selector: ref(4, LabelSelector),
   storageClassName: str(5).explicit(),
-  volumeMode: str(6),
+  volumeMode: str(6).explicit(),
   dataSource: ref(7, TypedLocalObjectReference),
   dataSourceRef: ref(8, TypedObjectReference),
-  volumeAttributesClassName: str(9),
+  volumeAttributesClassName: str(9).explicit(),
 });
 export interface PersistentVolumeClaimSpec extends Infer<typeof PersistentVolumeClaimSpec> {}
 
@@ -192,7 +192,7 @@ export const ISCSIVolumeSource = core("ISCSIVolumeSource", {
   chapAuthDiscovery: bool(8),
   secretRef: ref(10, LocalObjectReference),
   chapAuthSession: bool(11),
-  initiatorName: str(12),
+  initiatorName: str(12).explicit(),
 });
 
 export const NFSVolumeSource = core("NFSVolumeSource", {
@@ -221,8 +221,8 @@ export const PortworxVolumeSource = core("PortworxVolumeSource", {
 export interface PortworxVolumeSource extends Infer<typeof PortworxVolumeSource> {}
 
 export const ClusterTrustBundleProjection = core("ClusterTrustBundleProjection", {
-  name: str(1),
-  signerName: str(2),
+  name: str(1).explicit(),
+  signerName: str(2).explicit(),
   labelSelector: ref(3, LabelSelector),
   path: str(4).required(),
   optional: bool(5).explicit(),
@@ -241,7 +241,7 @@ export const DownwardAPIProjection = core("DownwardAPIProjection", {
 export const PodCertificateProjection = core("PodCertificateProjection", {
   signerName: str(1).required(),
   keyType: str(2).required(),
-  maxExpirationSeconds: int32(3),
+  maxExpirationSeconds: int32(3).explicit(),
   credentialBundlePath: str(4),
   keyPath: str(5),
   certificateChainPath: str(6),

@@ -27,20 +27,20 @@ export const EndpointHints = discovery("EndpointHints", {
 export const Endpoint = discovery("Endpoint", {
   addresses: list(1, "string").set().required(),
   conditions: ref(2, EndpointConditions).neverOmitted(),
-  hostname: str(3),
+  hostname: str(3).explicit(),
   targetRef: ref(4, ObjectReference),
   deprecatedTopology: map(5, "string"),
-  nodeName: str(6),
-  zone: str(7),
+  nodeName: str(6).explicit(),
+  zone: str(7).explicit(),
   hints: ref(8, EndpointHints),
 });
 export interface Endpoint extends Infer<typeof Endpoint> {}
 
 export const EndpointPort = discovery.atomic("EndpointPort", {
   name: str(1).explicit(),
-  protocol: str(2).oneOf("TCP", "UDP", "SCTP"),
+  protocol: str(2).oneOf("TCP", "UDP", "SCTP").explicit(),
   port: int32(3).explicit(),
-  appProtocol: str(4),
+  appProtocol: str(4).explicit(),
 });
 export interface EndpointPort extends Infer<typeof EndpointPort> {}
 

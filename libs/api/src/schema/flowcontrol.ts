@@ -47,7 +47,7 @@ export const FlowDistinguisherMethod = flowcontrol("FlowDistinguisherMethod", {
 
 export const FlowSchemaSpec = flowcontrol("FlowSchemaSpec", {
   priorityLevelConfiguration: ref(1, PriorityLevelConfigurationReference).required(),
-  matchingPrecedence: int32(2),
+  matchingPrecedence: int32(2).neverOmitted(),
   distinguisherMethod: ref(3, FlowDistinguisherMethod),
   rules: list(4, PolicyRulesWithSubjects),
 });
@@ -74,9 +74,9 @@ export const FlowSchema = flowcontrol.kind("FlowSchema", {
 export interface FlowSchema extends Infer<typeof FlowSchema> {}
 
 export const QueuingConfiguration = flowcontrol("QueuingConfiguration", {
-  queues: int32(1),
-  handSize: int32(2),
-  queueLengthLimit: int32(3),
+  queues: int32(1).neverOmitted(),
+  handSize: int32(2).neverOmitted(),
+  queueLengthLimit: int32(3).neverOmitted(),
 });
 
 export const LimitResponse = flowcontrol("LimitResponse", {

@@ -25,6 +25,8 @@ export type Scalar =
   | "time"
   | "microTime"
   | "bytes"
+  /** A list of strings as the value of a map (`ExtraValue`). */
+  | "strings"
   /** Any JSON object, kept unchanged (`fieldsV1`, embedded raw objects). */
   | "any";
 
@@ -39,6 +41,7 @@ interface ScalarTypes {
   time: string;
   microTime: string;
   bytes: string;
+  strings: readonly string[];
   any: Record<string, unknown>;
 }
 
@@ -72,6 +75,8 @@ interface FieldDefinition {
   readonly neverOmitted: boolean;
   /** Set if the field is inlined in JSON but nested in protobuf: the enclosing message and its field number. */
   readonly embedded: { readonly number: number; readonly message: Message } | undefined;
+  /** The type in protobuf, if it differs from the type in JSON. */
+  readonly wire?: Message;
 }
 
 const ATOMIC: ListRule = { type: "atomic", keys: [] };
@@ -152,10 +157,15 @@ export class Field<T, N extends Presence = "optional"> {
     return this.with({ embedded: { number, message } });
   }
 
+  /** Encodes the field's value as this message in protobuf. */
+  encodedAs(wire: Message): Field<T, N> {
+    return this.with({ wire });
+  }
+
   /** Whether `value` is a zero value that Go's JSON encoder would omit (`omitempty`). */
   omits(value: unknown): boolean {
-    const { explicit, of } = this.definition;
-    if (explicit || of === "intOrString" || this.presence === "required") return false;
+    const { explicit, neverOmitted, of } = this.definition;
+    if (explicit || neverOmitted || of === "intOrString" || this.presence === "required") return false;
     return value === "" || value === 0 || value === false;
   }
 
@@ -181,6 +191,11 @@ export interface Message<F extends Fields = Fields> {
   readonly kind?: GroupVersionKind;
   /** Whether server-side apply replaces the message as a whole (`x-kubernetes-map-type: atomic`). */
   readonly atomic: boolean;
+  /** Set if the message's JSON is not an object of its fields, like `MarshalJSON` and `UnmarshalJSON` in Go. */
+  readonly json?: {
+    marshal(fields: Record<string, unknown>): unknown;
+    unmarshal(value: unknown): Record<string, unknown>;
+  };
 }
 
 type TypeOf<T> = T extends Field<infer V, Presence> ? V : never;
@@ -218,6 +233,7 @@ export const bool = (number: number): Field<boolean> => field(number, "one", "bo
 export const int32 = (number: number): Field<number> => field(number, "one", "int32");
 /** A 64-bit integer. JSON values beyond 2^53 are rejected. */
 export const int64 = (number: number): Field<number> => field(number, "one", "int64");
+export const double = (number: number): Field<number> => field(number, "one", "double");
 /** A quantity such as `500m` or `1Gi`. Numbers are decoded to strings. */
 export const quantity = (number: number): Field<string> => field(number, "one", "quantity");
 /** An integer or a string, such as a port name or a percentage. */

@@ -16,17 +16,17 @@ export const ListMeta = meta("ListMeta", {
 });
 
 export const Preconditions = meta("Preconditions", {
-  uid: str(1),
-  resourceVersion: str(2),
+  uid: str(1).explicit(),
+  resourceVersion: str(2).explicit(),
 });
 
 export const DeleteOptions = meta.kind("DeleteOptions", {
   gracePeriodSeconds: int64(1).explicit(),
   preconditions: ref(2, Preconditions),
   orphanDependents: bool(3).explicit(),
-  propagationPolicy: str(4).oneOf("Orphan", "Background", "Foreground"),
+  propagationPolicy: str(4).oneOf("Orphan", "Background", "Foreground").explicit(),
   dryRun: list(5, "string"),
-  ignoreStoreReadErrorWithClusterBreakingPotential: bool(6),
+  ignoreStoreReadErrorWithClusterBreakingPotential: bool(6).explicit(),
 });
 export interface DeleteOptions extends Infer<typeof DeleteOptions> {}
 

@@ -58,7 +58,7 @@ export const IngressSpec = networking("IngressSpec", {
 export const IngressPortStatus = networking("IngressPortStatus", {
   port: int32(1).required(),
   protocol: str(2).required(),
-  error: str(3),
+  error: str(3).explicit(),
 });
 
 export const IngressLoadBalancerIngress = networking("IngressLoadBalancerIngress", {
@@ -83,11 +83,11 @@ export const Ingress = networking.kind("Ingress", {
 export interface Ingress extends Infer<typeof Ingress> {}
 
 export const IngressClassParametersReference = networking("IngressClassParametersReference", {
-  apiGroup: str(1),
+  apiGroup: str(1).explicit(),
   kind: str(2).required(),
   name: str(3).required(),
-  scope: str(4).oneOf("Cluster", "Namespace"),
-  namespace: str(5),
+  scope: str(4).oneOf("Cluster", "Namespace").explicit(),
+  namespace: str(5).explicit(),
 });
 export interface IngressClassParametersReference extends Infer<typeof IngressClassParametersReference> {}
 
@@ -103,7 +103,7 @@ export const IngressClass = networking.kind("IngressClass", {
 export interface IngressClass extends Infer<typeof IngressClass> {}
 
 export const NetworkPolicyPort = networking("NetworkPolicyPort", {
-  protocol: str(1).oneOf("SCTP", "TCP", "UDP"),
+  protocol: str(1).oneOf("SCTP", "TCP", "UDP").explicit(),
   port: intOrString(2),
   endPort: int32(3).explicit(),
 });

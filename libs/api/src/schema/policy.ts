@@ -8,7 +8,7 @@ export const PodDisruptionBudgetSpec = policy("PodDisruptionBudgetSpec", {
   minAvailable: intOrString(1),
   selector: ref(2, LabelSelector).replace(),
   maxUnavailable: intOrString(3),
-  unhealthyPodEvictionPolicy: str(4).oneOf("IfHealthyBudget", "AlwaysAllow"),
+  unhealthyPodEvictionPolicy: str(4).oneOf("IfHealthyBudget", "AlwaysAllow").explicit(),
 });
 export interface PodDisruptionBudgetSpec extends Infer<typeof PodDisruptionBudgetSpec> {}
 

@@ -36,13 +36,6 @@ function publishedFolder(): string | undefined {
   return undefined;
 }
 
-/** Fields deliberately left undeclared. They are unused, and the schema cannot express maps of lists. */
-const UNDECLARED: ReadonlySet<string> = new Set([
-  "UserInfo.extra",
-  "SubjectAccessReviewSpec.extra",
-  "CertificateSigningRequestSpec.extra",
-]);
-
 const META = "apimachinery.pkg.apis.meta.v1";
 /** Types that have their own OpenAPI definition upstream but are modeled as scalars here. */
 const SPECIAL: Record<string, Scalar> = {
@@ -59,6 +52,7 @@ const nameOf = (of: Scalar | Message): string => (typeof of === "string" ? of : 
 
 function openApiType(property: Property): string {
   if (property.type === "array") return `list of ${openApiType(property.items!)}`;
+  if (property.additionalProperties?.items?.type === "string") return "map of strings";
   if (property.additionalProperties) return `map of ${openApiType(property.additionalProperties)}`;
   if (property.$ref) {
     const name = property.$ref.replace("#/definitions/io.k8s.", "");
@@ -82,7 +76,7 @@ function protobufType(type: string, inPackage: string): string {
   const full = name.replace(/^\./, "").startsWith("k8s.io.")
     ? name.replace(/^\.?k8s\.io\./, "")
     : `${inPackage}.${name}`;
-  const resolved = scalar ? name : (SPECIAL[full] ?? full);
+  const resolved = scalar ? name : name.endsWith("ExtraValue") ? "strings" : (SPECIAL[full] ?? full);
   return repeated ? `list of ${resolved}` : entry ? `map of ${resolved}` : resolved;
 }
 
@@ -170,7 +164,7 @@ if (folder !== undefined) {
     it.each(published.map((message) => [message.name, message] as const))("say the same of %s", (_, message) => {
       const definition = definitions[`${message.package}.${message.name}`]!;
       const properties = definition.properties ?? {};
-      const declared = Object.keys(properties).filter((name) => !UNDECLARED.has(`${message.name}.${name}`));
+      const declared = Object.keys(properties);
       expect(Object.keys(message.fields).toSorted()).toEqual(declared.toSorted());
       expect(message.atomic).toBe(definition["x-kubernetes-map-type"] === "atomic");
       expect(message.kind !== undefined).toBe(definition["x-kubernetes-group-version-kind"] !== undefined);

@@ -31,7 +31,7 @@ export const ClusterRole = rbac.kind("ClusterRole", {
 export interface ClusterRole extends Infer<typeof ClusterRole> {}
 
 export const RoleRef = rbac.atomic("RoleRef", {
-  apiGroup: str(1),
+  apiGroup: str(1).neverOmitted(),
   kind: str(2).required(),
   name: str(3).required(),
 });

@@ -42,7 +42,10 @@ function generate(message: Message, prng: Prng, depth = 0): Json {
 }
 
 function generateField({ definition }: Field<unknown, Presence>, prng: Prng, depth: number): unknown {
-  const { shape, of, rule } = definition;
+  const { shape, rule, wire } = definition;
+  // protobuf/kubernetes.test.ts covers the content of these fields.
+  if (wire !== undefined) return wire.json?.marshal({}) ?? { type: "object" };
+  const { of } = definition;
   if (shape === "one") return generateValue(of, prng, depth);
   const values = Array.from({ length: prng.int(1, 3) }, () => generateValue(of, prng, depth));
   if (shape === "map") return Object.fromEntries(values.map((value, index) => [`k${index}`, value]));
@@ -76,9 +79,11 @@ function generateValue(of: Scalar | Message, prng: Prng, depth: number): unknown
     case "time":
       return "2026-11-22T10:00:00Z";
     case "microTime":
-      return "2026-11-22T10:00:00.123000Z";
+      return "2026-11-22T10:00:00.123457Z";
     case "bytes":
       return ["eA==", "/+8=", "AAEC"][prng.int(0, 2)];
+    case "strings":
+      return [letters(), letters()];
     case "any":
       return { [letters()]: prng.int(0, 9) };
   }

@@ -15,7 +15,7 @@ export const CSIDriverSpec = storage("CSIDriverSpec", {
   podInfoOnMount: bool(2).explicit(),
   volumeLifecycleModes: list(3, "string").set(),
   storageCapacity: bool(4).explicit(),
-  fsGroupPolicy: str(5).oneOf("File", "None", "ReadWriteOnceWithFSType"),
+  fsGroupPolicy: str(5).oneOf("File", "None", "ReadWriteOnceWithFSType").explicit(),
   tokenRequests: list(6, StorageTokenRequest),
   requiresRepublish: bool(7).explicit(),
   seLinuxMount: bool(8).explicit(),
@@ -67,7 +67,7 @@ export const VolumeError = storage("VolumeError", {
 });
 
 export const VolumeAttachmentSource = storage("VolumeAttachmentSource", {
-  persistentVolumeName: str(1),
+  persistentVolumeName: str(1).explicit(),
   inlineVolumeSpec: ref(2, PersistentVolumeSpec),
 });
 

@@ -9,10 +9,10 @@ export const StorageClass = storage.kind("StorageClass", {
   metadata: ref(1, ObjectMeta).always(),
   provisioner: str(2).required(),
   parameters: map(3, "string"),
-  reclaimPolicy: str(4).oneOf("Retain", "Recycle", "Delete"),
+  reclaimPolicy: str(4).oneOf("Retain", "Recycle", "Delete").explicit(),
   mountOptions: list(5, "string"),
   allowVolumeExpansion: bool(6).explicit(),
-  volumeBindingMode: str(7).oneOf("Immediate", "WaitForFirstConsumer"),
+  volumeBindingMode: str(7).oneOf("Immediate", "WaitForFirstConsumer").explicit(),
   allowedTopologies: list(8, TopologySelectorTerm),
 });
 export interface StorageClass extends Infer<typeof StorageClass> {}

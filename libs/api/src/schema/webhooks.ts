@@ -8,7 +8,7 @@ export const AdmissionRule = admission("Rule", {
   apiGroups: list(1, "string"),
   apiVersions: list(2, "string"),
   resources: list(3, "string"),
-  scope: str(4).oneOf("*", "Cluster", "Namespaced"),
+  scope: str(4).oneOf("*", "Cluster", "Namespaced").explicit(),
 });
 
 export const RuleWithOperations = admission("RuleWithOperations", {
@@ -26,14 +26,14 @@ export interface MatchCondition extends Infer<typeof MatchCondition> {}
 export const WebhookServiceReference = admission("ServiceReference", {
   namespace: str(1).required(),
   name: str(2).required(),
-  path: str(3),
+  path: str(3).explicit(),
   port: int32(4).explicit(),
 });
 
 export const WebhookClientConfig = admission("WebhookClientConfig", {
   service: ref(1, WebhookServiceReference),
   caBundle: bytes(2),
-  url: str(3),
+  url: str(3).explicit(),
 });
 export interface WebhookClientConfig extends Infer<typeof WebhookClientConfig> {}
 
@@ -41,12 +41,12 @@ const webhook = {
   name: str(1).required(),
   clientConfig: ref(2, WebhookClientConfig).required(),
   rules: list(3, RuleWithOperations),
-  failurePolicy: str(4).oneOf("Fail", "Ignore"),
+  failurePolicy: str(4).oneOf("Fail", "Ignore").explicit(),
   namespaceSelector: ref(5, LabelSelector),
   sideEffects: str(6).oneOf("None", "NoneOnDryRun").required(),
   timeoutSeconds: int32(7).explicit(),
   admissionReviewVersions: list(8, "string").required(),
-  matchPolicy: str(9).oneOf("Equivalent", "Exact"),
+  matchPolicy: str(9).oneOf("Equivalent", "Exact").explicit(),
 };
 
 export const ValidatingWebhook = admission("ValidatingWebhook", {
@@ -58,7 +58,7 @@ export interface ValidatingWebhook extends Infer<typeof ValidatingWebhook> {}
 
 export const MutatingWebhook = admission("MutatingWebhook", {
   ...webhook,
-  reinvocationPolicy: str(10).oneOf("IfNeeded", "Never"),
+  reinvocationPolicy: str(10).oneOf("IfNeeded", "Never").explicit(),
   objectSelector: ref(11, LabelSelector),
   matchConditions: list(12, MatchCondition).by("name"),
 });

@@ -89,6 +89,35 @@ describe("clients that accept only protobuf", () => {
   });
 });
 
+describe("clients that send protobuf", () => {
+  // Encoded by kube-apiserver 1.34.3, which has the same encoder as client-go.
+  const DEFINITION =
+    "azhzAAozChdhcGlleHRlbnNpb25zLms4cy5pby92MRIYQ3VzdG9tUmVzb3VyY2VEZWZpbml0aW9uEvwDCrQCChBvYXJzLmV4YW1wbGUuY29t" +
+    "EgAaACIAKiQ4YjIzMTdiZi1lZDE4LTQ1MTAtYmMxMi0zYmUzNjkwYjIwOWYyADgBQggIvva+2QYQAIoB5AEKAW0SBlVwZGF0ZRoXYXBpZXh0" +
+    "ZW5zaW9ucy5rOHMuaW8vdjEiCAi+9r7ZBhAAMghGaWVsZHNWMTqnAQqkAXsiZjpzcGVjIjp7ImY6Y29udmVyc2lvbiI6eyIuIjp7fSwiZjpz" +
+    "dHJhdGVneSI6e319LCJmOmdyb3VwIjp7fSwiZjpuYW1lcyI6eyJmOmtpbmQiOnt9LCJmOmxpc3RLaW5kIjp7fSwiZjpwbHVyYWwiOnt9LCJm" +
+    "OnNpbmd1bGFyIjp7fX0sImY6c2NvcGUiOnt9LCJmOnZlcnNpb25zIjp7fX19QgASsgEKC2V4YW1wbGUuY29tGhkKBG9hcnMSA29hciIDT2Fy" +
+    "KgdPYXJMaXN0IgpOYW1lc3BhY2VkOnIKAnYxEAEYASJmCmQKABIAIgAqBm9iamVjdDIAOgBQAGAAegCQAQDqAT0KBmxlbmd0aBIzCgASACIA" +
+    "KgdpbnRlZ2VyMgA6AEIDCgEwUABZAAAAAAAAAABgAHoAkAEAqAIAuAIAwAIAqAIAuAIAwAIAOABKBgoETm9uZVAAGg4SCAoAEgAiACoAGgJ2" +
+    "MRoAIgA=";
+
+  it("can create a CustomResourceDefinition, whose schema then applies", async () => {
+    const created = await send("/apis/apiextensions.k8s.io/v1/customresourcedefinitions", {
+      method: "POST",
+      body: Buffer.from(DEFINITION, "base64"),
+      headers: { "content-type": PROTOBUF },
+    });
+    expect(created.status, created.text).toBe(201);
+    const create = (content: object): Promise<Answer> =>
+      send("/apis/example.com/v1/namespaces/default/oars", {
+        method: "POST",
+        body: { metadata: { generateName: "a" }, ...content },
+      });
+    expect((await create({})).json).toMatchObject({ kind: "Oar", length: 0 });
+    expect((await create({ length: -1 })).status).toBe(422);
+  });
+});
+
 describe("other formats", () => {
   it("are YAML for objects, lists and errors", async () => {
     expect((await get(`${MAPS}/nope`, "application/yaml")).text).toContain("\nreason: NotFound\n");

@@ -67,7 +67,7 @@ export function stampRequest(
   now: string,
 ): CertificateSigningRequest {
   if (current === undefined) {
-    const { username: _n, uid: _u, groups: _g, ...spec } = next.spec;
+    const { username: _n, uid: _u, groups: _g, extra: _e, ...spec } = next.spec;
     const uid = user.uid === undefined ? {} : { uid: user.uid };
     return { ...next, spec: { ...spec, username: user.name, groups: [...user.groups], ...uid } };
   }

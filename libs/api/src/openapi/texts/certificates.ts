@@ -11,6 +11,7 @@ export const CERTIFICATE_TEXTS: readonly Text[] = [
   text(CertificateSigningRequestSpec, "Requested certificate. Immutable.", {
     expirationSeconds: "Requested lifetime, at least 600 seconds. The signer may issue a shorter one.",
     groups: "Groups of the user that created the request. Set by the cluster.",
+    extra: "Further attributes of that user. The cluster leaves them empty.",
     request: "Certificate request in the format PKCS #10, as PEM.",
     signerName: "Signer, such as kubernetes.io/kube-apiserver-client.",
     uid: "UID of the user that created the request. Set by the cluster.",
