@@ -22,3 +22,4 @@ export { ownValue } from "./own-value.ts";
 export { PingTimeout } from "./ping-timeout.ts";
 export { type Prng, createPrng } from "./prng.ts";
 export { VERSION } from "./version.ts";
+export { whenClosed } from "./when-closed.ts";

@@ -350,6 +350,17 @@ describe.each([{}, { http2: true }] as const)("failover with %j", (protocol) => 
     expect(b.seen).toEqual(["tester GET /api/v1/namespaces/ns/pods/x", "tester POST /api/v1/namespaces/ns/pods"]);
   });
 
+  it.each(["closes", "stalls"])("fails a read whose 503 response %s while another server is tried", async (fault) => {
+    const [a, b] = [await startServer(), await startServer()];
+    a.handle = (_, res) => res.writeHead(503).write("{");
+    b.handle = (req) => {
+      if (fault === "closes") a.stop();
+      setTimeout(() => req.socket.destroy(), 100);
+    };
+    const read = clientOf([a.address, b.address]).resource(PODS, "ns").get("x");
+    await expect(read).rejects.toMatchObject({ code: expect.stringMatching(/^(ServiceUnavailable|Timeout)$/) });
+  });
+
   it("retries a read after a lost connection, and reports Unknown for a write", async () => {
     const [a, b] = [await startServer(), await startServer()];
     a.handle = (req) => req.socket.destroy();

@@ -1,4 +1,4 @@
-import { type Clock, TriremeError, sleep, systemClock } from "@trireme/base";
+import { type Clock, TriremeError, sleep, systemClock, whenClosed } from "@trireme/base";
 import { type Logger, type Registry, silentLogger } from "@trireme/telemetry";
 import { ApiServer, ExchangeError, type OpenedRequest, type Outgoing } from "./api-server.ts";
 import type { ClientTls } from "./client-tls.ts";
@@ -223,7 +223,11 @@ export class Transport {
         if (thrown.sent && !isRead) throw thrown;
       }
     }
-    if (unavailable !== undefined) return unavailable;
+    if (unavailable !== undefined) {
+      // The deadline must abort this response's body, not the request to the last server.
+      attempt.current = unavailable.opened;
+      return unavailable;
+    }
     throw new ExchangeError(problems.join("; "), last?.sent ?? false, last);
   }
 
@@ -289,7 +293,7 @@ function readBody(message: Response, opened: OpenedRequest): Promise<Buffer> {
       const cause = opened.aborted() ?? err;
       reject(new ExchangeError(cause.message, true, cause));
     });
-    message.once("close", () =>
+    whenClosed(message, () =>
       reject(new ExchangeError("connection closed before the end of the response", true, undefined)),
     );
   });

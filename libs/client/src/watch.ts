@@ -1,4 +1,4 @@
-import { TriremeError } from "@trireme/base";
+import { TriremeError, whenClosed } from "@trireme/base";
 import { LineSplitter } from "./line-splitter.ts";
 import { errorFromResponse, errorFromStatus } from "./status-error.ts";
 import type { OpenResponse, Transport } from "./transport.ts";
@@ -106,7 +106,7 @@ export async function runWatch<T>(
       };
       message.once("end", resolve);
       message.once("error", (err) => (signal?.aborted === true ? resolve() : reject(broken(err))));
-      message.once("close", () => (signal?.aborted === true ? resolve() : reject(broken())));
+      whenClosed(message, () => (signal?.aborted === true ? resolve() : reject(broken())));
       expectBytes();
       options.onOpen?.();
       if (signal?.aborted === true) onAbort();

@@ -110,6 +110,7 @@ export class Transport {
     const until = settings.timeoutMs === undefined ? undefined : Date.now() + settings.timeoutMs;
     const connectDeadline = Date.now() + (this.options.timeoutMs ?? TIMEOUT_MS);
     const index = await this.connect(what, Math.min(until ?? connectDeadline, connectDeadline), settings.signal);
+    if (settings.signal?.aborted) throw cancelled(what);
     const call = open(this.clients[index]!, this.metadata(), until === undefined ? {} : { deadline: until });
     // The iterator throws the error; an error event without a listener would end the process.
     call.on("error", () => undefined);
@@ -120,7 +121,7 @@ export class Transport {
       this.order.succeeded(index);
     } catch (thrown) {
       const error = errorFromCall(thrown as ServiceError, what);
-      if (settings.signal?.aborted === true) throw cancelled(what);
+      if (settings.signal?.aborted) throw cancelled(what);
       if (isUnavailable(error)) this.order.failed(index);
       throw error;
     } finally {
@@ -143,6 +144,7 @@ export class Transport {
     const until = timeoutMs === undefined ? undefined : Date.now() + timeoutMs;
     const connectDeadline = Date.now() + (this.options.timeoutMs ?? TIMEOUT_MS);
     const index = await this.connect(what, Math.min(until ?? connectDeadline, connectDeadline), signal);
+    if (signal?.aborted) throw cancelled(what);
     const call = open(this.clients[index]!, this.metadata(), until === undefined ? {} : { deadline: until });
     call.on("error", () => undefined);
     const onAbort = (): void => call.cancel();
@@ -150,7 +152,7 @@ export class Transport {
     try {
       return await run(call);
     } catch (thrown) {
-      if (signal?.aborted === true) throw cancelled(what);
+      if (signal?.aborted) throw cancelled(what);
       if (typeof (thrown as Partial<ServiceError>).code !== "number") throw thrown;
       const error = errorFromCall(thrown as ServiceError, what);
       throw isUnavailable(error) && !error.fromServer ? unknown(what, error) : error;

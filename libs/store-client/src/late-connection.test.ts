@@ -1,3 +1,4 @@
+import { setImmediate } from "node:timers/promises";
 import { afterEach, expect, it, vi } from "vitest";
 import { createStoreClient } from "./client.ts";
 import { Connection } from "./connection.ts";
@@ -15,4 +16,14 @@ it("does not send a write if the connection is established after its deadline", 
   const client = createStoreClient({ endpoints: ["member"], tls: { ca: empty, cert: empty, key: empty } });
   await expect(client.put({ key: "a", value: empty })).rejects.toMatchObject({ code: "ServiceUnavailable" });
   expect(send).not.toHaveBeenCalled();
+});
+
+it("does not open a watch that was closed while it connected", async () => {
+  const watch = vi.fn<Connection["watch"]>();
+  vi.spyOn(Connection, "open").mockResolvedValue({ watch, retire() {} } as unknown as Connection);
+  const empty = Buffer.alloc(0);
+  const client = createStoreClient({ endpoints: ["member"], tls: { ca: empty, cert: empty, key: empty } });
+  client.watch({ key: "a" }, { onEvents() {}, onEnd() {} }).close();
+  await setImmediate();
+  expect(watch).not.toHaveBeenCalled();
 });

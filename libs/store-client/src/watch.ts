@@ -50,6 +50,7 @@ export class ResumingWatch implements Watch {
       let connection: Connection | undefined;
       try {
         connection = await this.connections.connect(signal);
+        if (signal.aborted) return;
         await this.runStream(connection);
       } catch (thrown) {
         if (signal.aborted) return;

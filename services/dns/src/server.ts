@@ -96,6 +96,7 @@ export class DnsServer {
           return;
         }
         const hasRoom = socket.write(withLength(await this.respond(query, bytes, "tcp", source)));
+        if (socket.destroyed) return;
         // Yield to the event loop after each response, and apply backpressure if the client is not reading.
         await (hasRoom ? nextTurn() : Promise.race([once(socket, "drain"), once(socket, "close")]));
       }

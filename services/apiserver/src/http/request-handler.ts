@@ -124,10 +124,13 @@ export class RequestHandler {
     const fence = parseFence(headerOf(request, "trireme-fence"));
     const caller: Caller = { user, fence, userAgent: headerOf(request, "user-agent") };
     let received: Promise<Buffer> | undefined;
-    const receive = (): Promise<Buffer> =>
-      user === ANONYMOUS
+    const receive = async (): Promise<Buffer> => {
+      // A request that was closed during authorization emits no `close` again, and its body may be incomplete.
+      signal.throwIfAborted();
+      return user === ANONYMOUS
         ? this.receiveUnauthenticated(request, response, resources)
         : this.receive(request, user, resources);
+    };
     const body = (): Promise<Buffer> => (received ??= receive());
     return { request, response, method, ...target, caller, body, signal, upgrade };
   }

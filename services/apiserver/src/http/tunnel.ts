@@ -1,4 +1,5 @@
 import type { Duplex } from "node:stream";
+import { whenClosed } from "@trireme/base";
 import type { TunnelOpened, TunnelResponse } from "@trireme/proto/trireme/node/v1/node";
 import { CONNECTION_LOST } from "../pipeline/pod-channels.ts";
 import type { Tunnel } from "../pipeline/pod-streams.ts";
@@ -26,7 +27,7 @@ export function acceptSpdy({ socket, head, detach }: Upgrade, opened: TunnelOpen
  * used to report the failure to the client.
  */
 export async function forwardStream(socket: Duplex, { call }: Tunnel, status?: SpdyStatus): Promise<void> {
-  const closed = new Promise<void>((resolve) => socket.once("close", () => resolve()));
+  const closed = new Promise<void>((resolve) => whenClosed(socket, resolve));
   const forwardInput = (data: Buffer): void => {
     status?.client(data);
     if (call.write({ data })) return;

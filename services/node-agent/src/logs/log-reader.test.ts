@@ -1,6 +1,7 @@
 import { appendFile, mkdtemp, rename, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { tmpdir } from "node:os";
+import { text as readText } from "node:stream/consumers";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import type { LogOptions } from "./log-reader.ts";
 import { readLog } from "./log-reader.ts";
@@ -65,5 +66,16 @@ describe("readLog", () => {
       } else if (piece.toString().includes("three")) ended = true;
     }
     expect(seen.join("")).toBe("one\ntwo\nthree\n");
+  });
+
+  it("returns the last lines if the log is rotated just before the container exits", async () => {
+    await writeFile(path, line(1, "one"));
+    let rotation: Promise<void> | undefined;
+    const hasExited = async (): Promise<boolean> => {
+      await (rotation ??= rename(path, `${path}.20260101-000000`).then(() => writeFile(path, line(2, "two"))));
+      return true;
+    };
+    const pieces = readLog(path, { follow: true, timestamps: false }, hasExited, new AbortController().signal);
+    expect(await readText(pieces)).toBe("one\ntwo\n");
   });
 });

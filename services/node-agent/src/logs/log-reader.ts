@@ -1,6 +1,7 @@
 import type { FileHandle } from "node:fs/promises";
 import { open, readdir, stat } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
+import { sleep } from "@trireme/base";
 import { LineSplitter, parseLogLine } from "./cri-log.ts";
 
 /** Parameters of `kubectl logs`. */
@@ -53,8 +54,10 @@ async function* chunks(
     const buffer = Buffer.alloc(CHUNK_BYTES);
     try {
       for (;;) {
-        // Check for exit before reading, so that the container's final output is not missed.
-        const isLast = !live || !options.follow || signal.aborted || (await hasExited());
+        // Check for exit and rotation before reading, so that the final lines of the file are not missed.
+        const follows = live && options.follow && !signal.aborted;
+        const isLast = !follows || (await hasExited());
+        const isRotated = follows && (await isReplaced(path, handle));
         for (;;) {
           const { bytesRead } = await handle.read(buffer, 0, CHUNK_BYTES, position);
           if (bytesRead === 0) break;
@@ -62,22 +65,27 @@ async function* chunks(
           const out = lines.push(Buffer.from(buffer.subarray(0, bytesRead))).flatMap(render);
           if (out.length > 0) yield Buffer.concat(out);
         }
-        if (isLast) break;
-        const now = await stat(path).catch(() => undefined);
-        if (now !== undefined && now.ino !== (await handle.stat()).ino) {
-          // The log was rotated: continue with the new file.
+        if (isRotated) {
           await handle.close();
           handle = await open(path, "r");
           position = 0;
           lines = new LineSplitter();
           continue;
         }
-        await pause(POLL_MS, signal);
+        if (isLast) break;
+        // The next iteration handles an abort.
+        await sleep(POLL_MS, signal).catch(() => undefined);
       }
     } finally {
       await handle.close();
     }
   }
+}
+
+/** Whether `path` names another file than the open one. */
+async function isReplaced(path: string, handle: FileHandle): Promise<boolean> {
+  const now = await stat(path).catch(() => undefined);
+  return now !== undefined && now.ino !== (await handle.stat()).ino;
 }
 
 function renderer(options: LogOptions): (line: Buffer) => Buffer[] {
@@ -128,16 +136,4 @@ async function startOf(files: readonly string[], lines: number | undefined): Pro
     }
   }
   return { file: 0, offset: 0 };
-}
-
-function pause(ms: number, signal: AbortSignal): Promise<void> {
-  return new Promise((resolve) => {
-    const timer = setTimeout(done, ms);
-    function done(): void {
-      clearTimeout(timer);
-      signal.removeEventListener("abort", done);
-      resolve();
-    }
-    signal.addEventListener("abort", done, { once: true });
-  });
 }

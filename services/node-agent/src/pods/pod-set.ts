@@ -138,6 +138,9 @@ export class PodSet {
 
   private async relistNow(): Promise<void> {
     const { clock, log } = this.options;
+    // A list in progress may have been read before the change that this one is for.
+    await this.relisting;
+    if (this.stopped) return;
     this.cancelRelist?.();
     this.cancelRelist = undefined;
     this.relistRequested = false;

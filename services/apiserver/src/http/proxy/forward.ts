@@ -1,7 +1,7 @@
 import { type ClientRequest, type IncomingMessage, type OutgoingHttpHeaders, request as httpRequest } from "node:http";
 import type { Duplex, Transform } from "node:stream";
 import { createBrotliDecompress, createGunzip, createInflate, createZstdDecompress } from "node:zlib";
-import { TriremeError, errorFrom, ownValue } from "@trireme/base";
+import { TriremeError, errorFrom, ownValue, whenClosed } from "@trireme/base";
 import {
   type Exchange,
   type Request,
@@ -160,7 +160,7 @@ async function joinConnections(
   socket.allowHalfOpen = true;
   socket.setKeepAlive(true, TCP_KEEPALIVE_MS);
   socket.setTimeout(IDLE_MS, () => socket.destroy());
-  const closed = new Promise((resolve) => socket.once("close", resolve));
+  const closed = new Promise<void>((resolve) => whenClosed(socket, resolve));
   const lines = rawHeaders.flatMap((name, i) => (i % 2 === 0 ? [`${name}: ${rawHeaders[i + 1]}\r\n`] : []));
   socket.write(Buffer.from(`HTTP/1.1 101 ${statusMessage}\r\n${lines.join("")}\r\n`, "latin1"));
   if (head.length > 0) socket.write(head);
