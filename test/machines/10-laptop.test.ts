@@ -91,6 +91,16 @@ it("lets a pod reach the internet by name, the LAN and the VPN", async () => {
   expect(await get("wiki.corp")).toBe(`hello ${LAPTOP_VPN_ADDRESS}`);
 });
 
+it("resolves the laptop's names for a pod with dnsPolicy Default", async () => {
+  const spec = { dnsPolicy: "Default", containers: [{ name: "c", image: "nginx" }] };
+  await laptop.ok(
+    "tri apply -f -",
+    JSON.stringify({ apiVersion: "v1", kind: "Pod", metadata: { name: "plain" }, spec }),
+  );
+  const call = "tri exec -n default plain -- timeout 20 wget -q -O - http://wiki.corp/";
+  expect(await eventually("the pod reaches a host by name", () => laptop.ok(call))).toBe(`hello ${LAPTOP_VPN_ADDRESS}`);
+});
+
 it("changes no rule or sysctl, and avoids the subnet of Docker's network", async () => {
   expect(await laptop.ok(SETTINGS)).toBe(before.settings);
   const { servers } = JSON.parse(await laptop.ok("tri status -o json")) as ClusterStatus;
