@@ -123,6 +123,7 @@ export {
 } from "./settings/settings.ts";
 export { isImageName, referenceOf, registryHost, registryOf, repositoryOf } from "./images/image-name.ts";
 export { IMAGES_PATH, MAX_BLOB_PART, PUSHED_IMAGES_CONFIGMAP, pushedImages } from "./images/pushed-images.ts";
+export { type FirewallChain, NETWORK_CHECK_PATH, type NetworkCheck, type PathResult } from "./network-check.ts";
 export { type EvictionSignal, type EvictionThreshold, evictionThresholds } from "./settings/eviction.ts";
 export type { RegistrySetting } from "./settings/registries.ts";
 export type { StubDomain } from "./settings/stub-domains.ts";

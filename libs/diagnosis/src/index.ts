@@ -2,3 +2,4 @@
 export { diagnose } from "./diagnose.ts";
 export type { Diagnosis, Fix } from "./diagnosis.ts";
 export { gatherFacts } from "./facts.ts";
+export { nodesToCheck, withNetwork } from "./network.ts";

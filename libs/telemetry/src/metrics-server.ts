@@ -47,8 +47,8 @@ export interface MetricsServerOptions {
   /** Reasons why this process is not ready; empty if it is. Served without authentication. */
   readonly problems: () => readonly string[];
   readonly authorize: MetricsAuthorizer;
-  /** Optional handler for all paths under a prefix. It must do its own authorization. */
-  readonly handler?: PathHandler;
+  /** Handlers for all paths under a prefix. Each must do its own authorization. */
+  readonly handlers?: readonly PathHandler[];
   readonly log: Logger;
 }
 
@@ -113,9 +113,10 @@ export class MetricsServer {
   }
 
   private async handle(request: IncomingMessage, response: ServerResponse): Promise<void> {
-    const { pages, problems, authorize, handler } = this.options;
+    const { pages, problems, authorize, handlers } = this.options;
     const path = (request.url ?? "/").split("?")[0] ?? "/";
-    if (handler !== undefined && path.startsWith(handler.prefix)) {
+    const handler = handlers?.find(({ prefix }) => path.startsWith(prefix));
+    if (handler !== undefined) {
       return handler.handle(path.slice(handler.prefix.length), request, response);
     }
     const respond = (code: number, text: string): void => {

@@ -22,6 +22,7 @@ import { AgentMetrics, registerGauges } from "./metrics.ts";
 import { agentPages } from "./metrics/pages.ts";
 import { Network } from "./network/network.ts";
 import { PacketFilter } from "./network/packet-filter.ts";
+import { NetworkChecker } from "./network-check/network-checker.ts";
 import { Heartbeat } from "./node/heartbeat.ts";
 import { ImageReport } from "./node/image-report.ts";
 import { NodeKernel } from "./node/kernel.ts";
@@ -59,6 +60,7 @@ export class Agent {
   private readonly drainer: Drainer;
   private readonly kubelet: Kubelet;
   private readonly network: Network;
+  private readonly networkChecker: NetworkChecker;
   private readonly policies: PolicyEnforcer;
   private readonly metricsServer: MetricsServer;
   private readonly running: Component[] = [];
@@ -96,6 +98,7 @@ export class Agent {
     const { settings } = this.kubelet;
     const own = { config, informers, servers, settings, drainer, watcher, events: proxyEvents };
     this.network = new Network({ ...shared, ...own });
+    this.networkChecker = new NetworkChecker({ ...informers, config, tls, log });
     this.metricsServer = this.createMetricsServer(registry, proxyRegistry);
   }
 
@@ -142,6 +145,7 @@ export class Agent {
     this.run(network).catch((err: unknown) => log.error("failed to start network", { err }));
     this.run(policies);
     void this.run(new Ipv6Services({ address, informers, clock, log }));
+    this.networkChecker.start();
     this.run(kubelet).catch((err: unknown) => log.error("failed to start kubelet", { err }));
     const logs = new PodLogs({ host, index, pods: informers.pods, clock });
     await this.run(new GrpcServer({ address, port, tls, logs, streams: new PodStreams(cri, index), log }));
@@ -218,7 +222,7 @@ export class Agent {
     registerGauges(registry, name, index, tls, clock);
     return new MetricsServer({
       tls: this.peerIdentity,
-      handler: this.images.handler,
+      handlers: [this.images.handler, this.networkChecker],
       pages: agentPages({
         node: name,
         kubelet: registry,

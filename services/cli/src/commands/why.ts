@@ -1,20 +1,24 @@
-import type { KubeObject } from "@trireme/api";
+import type { KubeObject, NetworkCheck } from "@trireme/api";
 import { errorFrom } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
-import { type Diagnosis, type Fix, diagnose, gatherFacts } from "@trireme/diagnosis";
+import { type Diagnosis, type Fix, diagnose, gatherFacts, nodesToCheck, withNetwork } from "@trireme/diagnosis";
 import { Command, Option } from "commander";
 import { stringify } from "yaml";
 import { type Paint, painter, plainLine } from "../colour.ts";
+import { checkNodeNetwork } from "../doctor/network.ts";
 import { printNote } from "../objects/output.ts";
 import { type Target, listApplications, resolveAll } from "../objects/resolve.ts";
 import { type ScopeOptions, inScope, withScope } from "./scope-options.ts";
 
 const LOG_LINES = 5;
 const LOG_BYTES = 2000;
+/** Each check starts a few processes on its node. */
+const MAX_CHECKED_NODES = 8;
 
 const HELP = `
 Explains pods, workloads, Services, claims and nodes. In the proposed commands, replace the words in
-capitals. Make the same change in your manifest, or the next apply reverts it.
+capitals. Make the same change in your manifest, or the next apply reverts it. For administrators, it
+also sends packets through the network of the nodes on which the pods run.
 
 Examples:
   tri why                 all applications
@@ -44,7 +48,7 @@ export function whyCommand(): Command {
 }
 
 async function diagnoseAll(client: ApiClient, targets: readonly Target[]): Promise<Diagnosis[]> {
-  const diagnoses: Diagnosis[] = [];
+  const found: { readonly diagnosis: Diagnosis; readonly nodes: readonly string[] }[] = [];
   for (const [namespace, group] of Map.groupBy(targets, ({ object }) => object.metadata.namespace)) {
     const facts = await gatherFacts(
       async (resource, within) => (await client.resource<KubeObject>(resource, within).list()).items,
@@ -52,10 +56,31 @@ async function diagnoseAll(client: ApiClient, targets: readonly Target[]): Promi
       Date.now(),
     );
     for (const { resource, object } of group) {
-      diagnoses.push(await withLogs(client, namespace ?? "", diagnose(facts, resource, object)));
+      const diagnosis = await withLogs(client, namespace ?? "", diagnose(facts, resource, object));
+      found.push({ diagnosis, nodes: nodesToCheck(facts, resource.kind, object) });
     }
   }
-  return diagnoses;
+  const checks = await checkNetworks(client, [...new Set(found.flatMap(({ nodes }) => nodes))]);
+  return found.map(({ diagnosis, nodes }) =>
+    withNetwork(diagnosis, new Map(checks.filter(([node]) => nodes.includes(node)))),
+  );
+}
+
+/** Runs the network checks of nodes, within the cluster. Only administrators may run them. */
+async function checkNetworks(client: ApiClient, nodes: readonly string[]): Promise<[string, NetworkCheck][]> {
+  if (nodes.length > MAX_CHECKED_NODES) {
+    printNote(`The network is checked on ${MAX_CHECKED_NODES} of ${nodes.length} nodes.`);
+  }
+  const checks = nodes.slice(0, MAX_CHECKED_NODES).map(async (node): Promise<[string, NetworkCheck][]> => {
+    try {
+      return [[node, await checkNodeNetwork(client, node, false)]];
+    } catch (thrown) {
+      const { code, message } = errorFrom(thrown);
+      if (code !== "Forbidden") printNote(`The network of node ${node} was not checked: ${message}`);
+      return [];
+    }
+  });
+  return (await Promise.all(checks)).flat();
 }
 
 /** Adds the last lines of the logs that a diagnosis refers to. */

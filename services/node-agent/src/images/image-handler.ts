@@ -5,7 +5,7 @@ import { pipeline } from "node:stream/promises";
 import { HTTP_STATUS, MAX_BLOB_PART, type Node, isImageName, statusOf } from "@trireme/api";
 import { TriremeError, errorFrom } from "@trireme/base";
 import type { ContentStore } from "@trireme/cri";
-import { isOfNodeAuthority } from "@trireme/pki";
+import { callerOf } from "../node/peer-identity.ts";
 import type { BlobUploads } from "./blob-uploads.ts";
 import { isDigest } from "./manifest.ts";
 import { type PushedImages, SHARED, isShared } from "./pushed-images.ts";
@@ -52,11 +52,11 @@ export class ImageHandler {
     const { images, uploads } = this.options;
     const { searchParams: query } = new URL(request.url ?? "/", "https://node");
     const [collection, digest] = path.split("/");
-    const caller = this.callerOf(request.socket as TLSSocket);
+    const caller = callerOf(request.socket as TLSSocket, this.options.nodes);
     if (request.method === "GET" && collection === "blobs" && isDigest(digest ?? null)) {
       return this.sendBlob(digest!, numberOf(query, "offset"), response);
     }
-    if (request.method !== "POST" || caller !== "apiserver") {
+    if (request.method !== "POST" || caller.node !== undefined) {
       throw new TriremeError("Forbidden", `only apiservers may send ${request.method} requests to this path`);
     }
     const body = await readBody(request);
@@ -106,20 +106,6 @@ export class ImageHandler {
     response.writeHead(200, { "content-type": "application/octet-stream", "content-length": length });
     if (length === 0) return void response.end();
     await pipeline(Readable.from(store.read(digest, offset)), response);
-  }
-
-  /**
-   * Authenticates the caller by client certificate, or throws Forbidden. A removed node's certificate stays valid until
-   * it expires, so the Node object must also exist.
-   */
-  private callerOf(socket: TLSSocket): "apiserver" | "node" {
-    const certificate = socket.getPeerCertificate();
-    const { CN = "", O = "" } = (certificate.subject ?? {}) as { CN?: string; O?: string };
-    if (socket.authorized && O === "system:apiservers" && !isOfNodeAuthority(certificate)) return "apiserver";
-    const node = /^system:node:(.+)$/.exec(CN)?.[1];
-    const isNode = socket.authorized && O === "system:nodes" && node !== undefined;
-    if (isNode && this.options.nodes.get("", node) !== undefined) return "node";
-    throw new TriremeError("Forbidden", "only apiservers and nodes of the cluster may read images");
   }
 }
 

@@ -25,7 +25,7 @@ export interface PeersOptions {
   readonly random?: () => number;
 }
 
-/** Reads blobs of pushed images from other nodes. */
+/** Sends requests to the agents of other nodes. */
 export class Peers {
   private readonly options: PeersOptions;
 
@@ -56,7 +56,8 @@ export class Peers {
     for await (const chunk of response) yield chunk as Buffer;
   }
 
-  private open(node: Node, path: string): Promise<IncomingMessage> {
+  /** Sends a GET request to the agent of a peer. */
+  open(node: Node, path: string, totalMs = TRANSFER_MS, idleMs = IDLE_MS): Promise<IncomingMessage> {
     const { ca, cert, key } = this.options.tls;
     const { name } = node.metadata;
     const host = internalIpv4(node);
@@ -65,11 +66,11 @@ export class Peers {
       const outgoing = request({
         ...{ host, port: AGENT_PORT, path, ca, cert, key },
         agent: false,
-        signal: AbortSignal.timeout(TRANSFER_MS),
+        signal: AbortSignal.timeout(totalMs),
         checkServerIdentity: (address, certificate) => checkAgent(name, address, certificate),
       });
-      outgoing.setTimeout(IDLE_MS, () =>
-        outgoing.destroy(new TriremeError("Timeout", `no data received for ${IDLE_MS} ms`)),
+      outgoing.setTimeout(idleMs, () =>
+        outgoing.destroy(new TriremeError("Timeout", `no data received for ${idleMs} ms`)),
       );
       outgoing.once("error", reject).once("response", resolve).end();
     });

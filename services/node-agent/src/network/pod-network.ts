@@ -6,6 +6,7 @@ import { BRIDGE } from "./interfaces.ts";
 export const CNI_NETWORK = { cniVersion: "0.4.0", name: "trireme" } as const;
 /** Configuration of the plugin that forwards host ports. */
 export const PORTMAP = { type: "portmap", capabilities: { portMappings: true }, snat: true } as const;
+export const CONFLIST_FILE = "10-trireme.conflist";
 
 /** Renders the node's CNI configuration. Pure. */
 export function conflist(podCidr: Ipv4Cidr, mtu: number, ipamDir: string): string {
@@ -22,7 +23,7 @@ export function conflist(podCidr: Ipv4Cidr, mtu: number, ipamDir: string): strin
 
 /** Writes the CNI configuration if it has changed. The runtime watches the directory. */
 export async function writeConflist(confDir: string, text: string): Promise<void> {
-  const path = join(confDir, "10-trireme.conflist");
+  const path = join(confDir, CONFLIST_FILE);
   if ((await readFile(path, "utf8").catch(() => "")) === text) return;
   await mkdir(confDir, { recursive: true });
   // Write atomically, since the runtime may read the directory at any time. It ignores the `.new` file.

@@ -1,3 +1,5 @@
+import type { TLSSocket } from "node:tls";
+import type { Node } from "@trireme/api";
 import { type Clock, TriremeError, errorFrom } from "@trireme/base";
 import { type ApiClient, errorFromResponse } from "@trireme/client";
 import { type LiveIdentity, NODE_CA_PATH, isOfNodeAuthority } from "@trireme/pki";
@@ -73,12 +75,32 @@ export class PeerIdentity implements ServingTls {
   }
 }
 
-/** Rejects client certificates issued by the node CA, which grant access only to pushed images. */
+/** Rejects client certificates issued by the node CA, which grant access only to pushed images and network checks. */
 export function rejectPeers(authorize: MetricsAuthorizer): MetricsAuthorizer {
   return async (request) => {
     if (isOfNodeAuthority(request.socket.getPeerCertificate())) {
-      throw new TriremeError("Unauthorized", "Unauthorized: certificates of nodes are only accepted for pushed images");
+      throw new TriremeError(
+        "Unauthorized",
+        "Unauthorized: certificates of nodes are only accepted for pushed images and network checks",
+      );
     }
     return authorize(request);
   };
+}
+
+/**
+ * Authenticates an apiserver or a node by its client certificate, or throws Forbidden. `node` is undefined for an
+ * apiserver. A removed node's certificate stays valid until it expires, so the Node object must also exist.
+ */
+export function callerOf(
+  socket: TLSSocket,
+  nodes: { get(namespace: string, name: string): Node | undefined },
+): { readonly node?: string } {
+  const certificate = socket.getPeerCertificate();
+  const { CN = "", O = "" } = (certificate.subject ?? {}) as { CN?: string; O?: string };
+  if (socket.authorized && O === "system:apiservers" && !isOfNodeAuthority(certificate)) return {};
+  const node = /^system:node:(.+)$/.exec(CN)?.[1];
+  const isNode = socket.authorized && O === "system:nodes" && node !== undefined;
+  if (isNode && nodes.get("", node) !== undefined) return { node };
+  throw new TriremeError("Forbidden", "only apiservers and nodes of the cluster may use this path");
 }
