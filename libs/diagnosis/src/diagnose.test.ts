@@ -2,8 +2,9 @@ import { CONFIGMAPS, DEPENDS_ON, type KubeObject, NAME_LABEL, NODES, PODS, type 
 import { TriremeError } from "@trireme/base";
 import { expect, it } from "vitest";
 import { diagnose } from "./diagnose.ts";
-import { gatherFacts } from "./facts.ts";
+import { type Facts, gatherFacts } from "./facts.ts";
 import { sh } from "./fixes.ts";
+import { nodesToCheck, withNetwork } from "./network.ts";
 
 function pod(name: string, spec: object, status: object = {}, annotations = {}): Pod {
   const metadata = { name, namespace: "shop", uid: name, labels: { [NAME_LABEL]: name }, annotations };
@@ -61,4 +62,21 @@ it("reports a container that is ready between two crashes", () => {
 
 it("rejects other resources", () => {
   expect(() => diagnose({ now: 0 }, CONFIGMAPS, { metadata: { name: "a" } })).toThrow("supported resources: pods");
+});
+
+it("reports no health for a ready pod on a node whose network fails", () => {
+  const ready = { conditions: [{ type: "Ready", status: "True" }] };
+  const containerStatuses = [{ name: "app", ready: true }];
+  const api = pod("api", { nodeName: "node1" }, { ...ready, phase: "Running", containerStatuses });
+  const facts = { now: 0, pods: [api], nodes: [{ metadata: { name: "node1" }, status: ready }] } as Facts;
+  const selecting = (selector: object) => ({ metadata: { name: "api" }, spec: { selector } });
+  expect(nodesToCheck(facts, "Service", selecting({ [NAME_LABEL]: "api" }))).toEqual(["node1"]);
+  expect(nodesToCheck(facts, "Deployment", selecting({ matchLabels: { [NAME_LABEL]: "db" } }))).toEqual([]);
+  const after = (status: "failed" | "skipped") =>
+    withNetwork(
+      diagnose(facts, PODS, api),
+      new Map([["node1", { paths: [{ path: "p", status, message: "m" }], droppedBy: [] }]]),
+    );
+  expect(after("skipped").healthy).toBe(true);
+  expect(after("failed")).toMatchObject({ healthy: false, causes: [{ object: "node/node1", details: ["p: m"] }] });
 });

@@ -49,6 +49,24 @@ export function createPodsCgroup(parent: string, roots = cgroupRoots()): void {
   for (const root of partsOf(parent).length > 0 ? roots : []) setWeight(join(root, parent), 1);
 }
 
+/** A CPU weight above the default, which is that of `system.slice`. */
+export interface ExcessWeight {
+  /** The file that contains the weight. */
+  readonly path: string;
+  readonly value: number;
+  readonly normal: number;
+}
+
+/** Returns the weight of the parent of the cgroup `pods`, if it is above that of {@link createPodsCgroup}. */
+export function excessWeight(pods: string, roots = cgroupRoots()): ExcessWeight | undefined {
+  const parent = partsOf(pods).slice(0, -1);
+  return (parent.length === 0 ? [] : roots)
+    .flatMap((root) => WEIGHT_FILES.map(([file, normal]) => ({ path: join(root, ...parent, file), normal })))
+    .filter(({ path }) => existsSync(path))
+    .map((one) => ({ ...one, value: Number(readFileSync(one.path, "utf8")) }))
+    .find(({ normal, value }) => value > normal);
+}
+
 function partsOf(group: string): string[] {
   return group.split("/").filter((name) => name !== "");
 }

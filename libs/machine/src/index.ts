@@ -5,10 +5,12 @@
  * supervisor if it returns true. gRPC and NATS are loaded lazily.
  */
 export {
+  type ExcessWeight,
   cgroupRoots,
   createCgroup,
   createPodsCgroup,
   enterCgroup,
+  excessWeight,
   killGroup,
   processesIn,
   removeCgroup,
@@ -41,6 +43,7 @@ export {
   BRIDGE_SYSCTLS,
   type KernelProblem,
   NODE_SYSCTLS,
+  inspectKernel,
   loadKernelModules,
   preloadKernelModules,
   setSysctls,

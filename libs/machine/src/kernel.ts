@@ -86,16 +86,44 @@ export interface KernelProblem {
 export async function loadKernelModules(features = KERNEL_FEATURES): Promise<KernelProblem[]> {
   const problems = await Promise.all(
     features.map(async (feature): Promise<KernelProblem[]> => {
-      const { modules, purpose } = feature;
       if (await feature.isPresent()) return [];
       // The exit code proves nothing: modprobe also fails for built-in modules if /lib/modules is missing.
-      await tryTool("modprobe", ["-a", ...modules]);
-      if (await feature.isPresent()) return [];
-      const message = `the kernel lacks ${modules.join(", ")} (needed for ${purpose})`;
-      return [{ message, command: `modprobe -a ${modules.join(" ")}`, modules }];
+      await tryTool("modprobe", ["-a", ...feature.modules]);
+      return (await feature.isPresent()) ? [] : [problemOf(feature)];
     }),
   );
   return problems.flat();
+}
+
+function problemOf({ modules, purpose }: KernelFeature): KernelProblem {
+  const message = `the kernel lacks ${modules.join(", ")} (needed for ${purpose})`;
+  return { message, command: `modprobe -a ${modules.join(" ")}`, modules };
+}
+
+/**
+ * Returns what the kernel lacks for a node, and changes nothing. Unless the node has started, sysctls and modules that
+ * can be loaded do not count, because the start provides them.
+ */
+export async function inspectKernel(hasStarted: boolean): Promise<KernelProblem[]> {
+  const problems: KernelProblem[] = [];
+  for (const feature of KERNEL_FEATURES) {
+    if (await feature.isPresent()) continue;
+    if (!hasStarted && (await tryTool("modprobe", ["--dry-run", "-a", ...feature.modules]))) continue;
+    // The agent has tried plain modprobe. Hardening guides disable modules with an `install` line.
+    problems.push({ ...problemOf(feature), command: `modprobe --ignore-install -a ${feature.modules.join(" ")}` });
+  }
+  for (const [name, value] of hasStarted ? Object.entries(NODE_SYSCTLS) : []) {
+    const path = sysctlPath(name);
+    // A missing file is a missing module.
+    const found = existsSync(path) ? readFileSync(path, "utf8").trim() : value;
+    const message = `sysctl ${name} is ${found}, not ${value}`;
+    if (found !== value) problems.push({ message, command: `echo ${value} >${path}`, modules: [] });
+  }
+  return problems;
+}
+
+function sysctlPath(name: string): string {
+  return `/proc/sys/${name.replaceAll(".", "/")}`;
 }
 
 /**
@@ -121,7 +149,7 @@ export function setSysctls(sysctls: Readonly<Record<string, string>>): {
   const changed: string[] = [];
   const problems: KernelProblem[] = [];
   for (const [name, value] of Object.entries(sysctls)) {
-    const path = `/proc/sys/${name.replaceAll(".", "/")}`;
+    const path = sysctlPath(name);
     try {
       if (readFileSync(path, "utf8").trim() === value) continue;
       writeFileSync(path, value);

@@ -1,10 +1,18 @@
+import { DATA_DIR, DEFAULT_RANGES, firstServerFile } from "@trireme/machine";
 import { describe, expect, it } from "vitest";
 import { type Facts, checkFacts } from "./checks.ts";
+import type { Installation } from "./installation.ts";
 import { identify } from "./ports.ts";
+import { formatResult } from "./result.ts";
 
 const runc = { name: "runc", debianPackage: "runc", path: "/usr/sbin/runc", found: [1, 1] } as const;
 
 const healthy: Facts = {
+  dir: DATA_DIR,
+  ranges: DEFAULT_RANGES,
+  routes: [{ dst: "default", dev: "eth0" }],
+  hasRules: false,
+  firewalls: [],
   kernel: "6.1.0-18-amd64",
   isRoot: true,
   cgroupControllers: new Set(["cpu", "memory", "pids", "io"]),
@@ -41,6 +49,8 @@ describe("checkFacts", () => {
       "fail",
       "install runc",
     ],
+    ["a default range in use", { routes: [{ dst: "10.244.3.0/24", dev: "eth0" }] }, "fail", "--pod-cidr 10.42.0.0/16"],
+    ["rules without a data directory", { hasRules: true }, "fail", "tri uninstall"],
     ["a port in use", { takenPorts: [{ port: 6443, purpose: "API" }] }, "fail", "sport = :6443"],
     ["a slow disk", { fsyncMs: 40 }, "warn", "SSD"],
     ["a very slow disk", { fsyncMs: 900 }, "fail", "SSD"],
@@ -66,7 +76,7 @@ describe("checkFacts", () => {
     const results = checkFacts({ ...healthy, ...facts }).filter((result) => result.level !== "ok");
     expect(results).toHaveLength(1);
     expect(results[0]).toMatchObject({ level });
-    expect(results[0]?.remedy).toContain(remedy);
+    expect(formatResult(results[0]!)).toContain(remedy);
   });
 });
 
@@ -82,4 +92,68 @@ it.each([
   const result = results.find(({ check }) => check === "ports");
   expect(result?.level).toBe(level);
   expect(`${result?.message} ${result?.remedy}`).toContain(text);
+});
+
+describe("checkFacts on an installed machine", () => {
+  const file = firstServerFile({ name: "a", address: "10.0.0.11", withNode: true }, "trireme");
+  const installation: Installation = {
+    ...{ dir: DATA_DIR, file, servers: file.servers, unit: "trireme-server", weight: undefined },
+    ...{ isSupervised: true, running: new Map([["agent", 7]]), hasPods: true },
+  };
+  const silent = [{ name: "a", address: "10.0.0.11", problem: "timeout" }];
+  const failing = (path: string, ...chains: string[]): Partial<Facts> => ({
+    network: {
+      paths: [{ path, status: "failed", message: "timed out" }],
+      droppedBy: chains
+        .map((one) => one.split(" "))
+        .map(([family = "", table = "", chain = ""]) => ({ family, table, chain })),
+    },
+  });
+
+  it.each<[string, Partial<Facts>, Partial<Installation>, string[]]>([
+    ["nothing", {}, {}, []],
+    [
+      "a new address",
+      { servers: silent },
+      { moved: { current: "10.0.0.9" } },
+      ["tri server --address 10.0.0.9 --install"],
+    ],
+    ["its own silent server", { servers: silent }, {}, ["systemctl restart trireme-server"]],
+    ["a stop without systemd", { servers: silent }, { isSupervised: false, unit: undefined }, ["tri server --install"]],
+    ["a silent agent", { network: { error: { code: "Timeout", message: "" } } }, {}, ["kill -KILL 7"]],
+    [
+      "a chain of iptables",
+      failing("pod to DNS", "ip filter INPUT"),
+      {},
+      ["iptables -t filter -I INPUT -i cni0 -j ACCEPT"],
+    ],
+    [
+      "a chain of nftables",
+      failing("client to Ingress", "ip filter in"),
+      {},
+      ["nft insert rule ip filter in ct status dnat accept"],
+    ],
+    [
+      "an untraced firewall",
+      { ...failing("pod to pod"), firewalls: [{ name: "iptables-legacy", isOpen: true, command: "open" }] },
+      {},
+      ["open"],
+    ],
+    [
+      "a module as the cause of a path",
+      { ...failing("pod to Service"), features: [{ message: "", command: "load", modules: ["br_netfilter"] }] },
+      {},
+      ["load"],
+    ],
+    [
+      "the machine's own network in a range",
+      { routes: [...healthy.routes!, { dst: "10.96.0.0/24", dev: "eth0" }] },
+      {},
+      [],
+    ],
+  ])("has these commands for %s", (_, facts, changes, commands) => {
+    const results = checkFacts({ ...healthy, hasRules: true, ...facts, installation: { ...installation, ...changes } });
+    expect(results.flatMap(({ command }) => command ?? [])).toEqual(commands);
+    expect(results.map(formatResult).join("")).not.toContain("server remove");
+  });
 });

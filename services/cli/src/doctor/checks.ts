@@ -1,16 +1,11 @@
-import { type InstalledProgram, type Version, isOlder, versionOf } from "@trireme/machine";
+import { type Firewall, type InstalledProgram, type KernelProblem, type Ranges, type Version, isOlder, versionOf } from "@trireme/machine";
+import { checkInstallation, checkRanges, isUp, leftovers, restartCommand } from "./installation-checks.ts";
+import type { Installation } from "./installation.ts";
+import { type NetworkFact, checkNetwork } from "./network-checks.ts";
 import { type TakenPort, describePort } from "./ports.ts";
 import { type System, installAdvice, installCommand } from "./programs.ts";
-
-export type Level = "ok" | "warn" | "fail";
-
-export interface CheckResult {
-  readonly level: Level;
-  readonly check: string;
-  readonly message: string;
-  /** Suggested fix for a warning or failure. */
-  readonly remedy?: string;
-}
+import type { Route } from "./ranges.ts";
+import { type CheckResult, fail, ok } from "./result.ts";
 
 /** A server of the cluster, as seen from this machine. */
 export interface ServerFact {
@@ -26,7 +21,11 @@ export interface ServerFact {
 
 /** Observed state of a machine. */
 export interface Facts {
+  /** The data directory. */
+  readonly dir: string;
   readonly kernel: string;
+  /** What the kernel lacks for a node. Undefined if that was not checked. */
+  readonly features?: readonly KernelProblem[] | undefined;
   readonly isRoot: boolean;
   /** Available cgroup controllers, v1 and v2 combined. */
   readonly cgroupControllers: ReadonlySet<string>;
@@ -39,6 +38,17 @@ export interface Facts {
   readonly freeBytes: number;
   readonly servers: readonly ServerFact[];
   readonly certificates: readonly { readonly file: string; readonly daysLeft: number }[];
+  /** The ranges of the machine's cluster, or the intended ones. */
+  readonly ranges: Ranges;
+  /** Undefined if `ip` is not installed. */
+  readonly routes: readonly Route[] | undefined;
+  /** Whether the Service proxy's rules are in the kernel. */
+  readonly hasRules: boolean;
+  readonly firewalls: readonly Firewall[];
+  /** Undefined until the machine has joined a cluster. */
+  readonly installation?: Installation | undefined;
+  /** Set on a running node. */
+  readonly network?: NetworkFact | undefined;
   /** Set on a server that was removed from its cluster. */
   readonly removed?: { readonly reason: string; readonly remedy: string } | undefined;
 }
@@ -63,20 +73,57 @@ const SKEW_FAIL_MS = 5 * 60_000;
 const EXPIRY_WARN_DAYS = 30;
 
 export function checkFacts(facts: Facts): CheckResult[] {
+  const { installation } = facts;
+  // Servers do not respond to a machine that is down, and the fix for that is another one.
+  const servers = installation === undefined || isUp(installation) ? facts.servers : [];
   return [
     checkRoot(facts),
     checkKernel(facts),
+    ...checkFeatures(facts),
     checkCgroups(facts),
     ...facts.programs.map((program) => checkProgram(program, facts.system)),
     ...checkPorts(facts),
     checkFsync(facts),
     checkSpace(facts),
-    ...(facts.removed === undefined
-      ? []
-      : [{ level: "fail", check: "membership", message: facts.removed.reason, remedy: facts.removed.remedy } as const]),
-    ...facts.servers.flatMap(checkServer),
+    ...(facts.routes === undefined ? [] : checkRanges(facts.ranges, facts.routes, installation === undefined)),
+    ...checkState(facts),
+    ...servers.flatMap((server) => checkServer(server, installation)),
     ...facts.certificates.map(checkCertificate),
+    ...checkTraffic(facts),
   ];
+}
+
+function checkState({ dir, hasRules, installation, removed, takenPorts }: Facts): CheckResult[] {
+  if (removed !== undefined) return [fail("membership", removed.reason, removed.remedy)];
+  if (installation !== undefined) return checkInstallation(installation, hasRules);
+  const isOtherNode = takenPorts.some(({ listener }) => listener?.name === "node-agent" && !listener.isOwn);
+  return hasRules && !isOtherNode ? [leftovers(dir)] : [];
+}
+
+function checkFeatures({ features }: Facts): CheckResult[] {
+  if (features === undefined) return [];
+  if (features.length === 0) return [ok("kernel features", "modules and sysctls are available")];
+  return features.map(({ command, message, modules }) => {
+    const remedy = "load them; if they are not installed, install the modules of this kernel, or a standard kernel";
+    return fail("kernel features", message, modules.length > 0 ? remedy : "set it", command);
+  });
+}
+
+/** On a node, packets show whether its firewalls are open. */
+function checkTraffic({ features = [], firewalls, installation, network, programs }: Facts): CheckResult[] {
+  if (installation === undefined || !isUp(installation)) return [];
+  if (network === undefined) {
+    return firewalls.map(({ isOpen, name }) =>
+      isOpen
+        ? ok("firewall", `${name} is open for the cluster`)
+        : fail("firewall", `${name} lacks Trireme's rules`, "see control.log, or restart", restartCommand(installation)),
+    );
+  }
+  const agent = installation.running.get("agent");
+  // The supervisor starts a new agent. Pods keep running.
+  const restart = agent === undefined ? restartCommand(installation) : `kill -KILL ${agent}`;
+  const isExplained = features.length > 0 || programs.some(({ problem }) => problem !== undefined);
+  return checkNetwork(network, { firewalls, restart, isExplained });
 }
 
 function checkRoot({ isRoot }: Facts): CheckResult {
@@ -111,8 +158,7 @@ function checkCgroups({ cgroupControllers }: Facts): CheckResult {
 function checkProgram(program: InstalledProgram, system: System): CheckResult {
   const { name, path, found, problem } = program;
   if (problem === undefined) return ok(name, found === undefined ? path! : `${path} ${found.join(".")}`);
-  const remedy = installCommand(program, system) ?? installAdvice(program);
-  return { level: "fail", check: name, message: problem, remedy };
+  return fail(name, problem, installAdvice(program), installCommand(program, system));
 }
 
 function checkPorts({ takenPorts }: Facts): CheckResult[] {
@@ -144,11 +190,17 @@ function checkSpace({ freeBytes }: Facts): CheckResult {
   return freeBytes < FREE_WARN_BYTES ? { level: "warn", check, message, remedy } : ok(check, message);
 }
 
-function checkServer({ name, address, readyStatus, problem, clockSkewMs }: ServerFact): CheckResult[] {
+function checkServer(server: ServerFact, installation: Installation | undefined): CheckResult[] {
+  const { name, address, readyStatus, problem, clockSkewMs } = server;
   const check = `server ${name}`;
   if (readyStatus === undefined) {
-    const remedy = `check that it runs and that ${address}:6443 is open; if it has failed permanently: tri server remove ${name}`;
-    return [{ level: "fail", check, message: `${address} is not responding: ${problem ?? "unknown error"}`, remedy }];
+    const message = `${address} is not responding: ${problem ?? "unknown error"}`;
+    if (installation?.file.name === name) {
+      return [fail(check, message, `see ${installation.dir}/log/control.log, or restart`, restartCommand(installation))];
+    }
+    const isOnly = installation?.servers.length === 1;
+    const remedy = `check that it runs and that ${address}:6443 is open`;
+    return [fail(check, message, isOnly ? remedy : `${remedy}; if it has failed permanently: tri server remove ${name}`)];
   }
   const remedy = "see control.log and store.log in its data directory; a server needs a few seconds to start";
   const ready: CheckResult =
@@ -172,8 +224,4 @@ function checkCertificate({ file, daysLeft }: { readonly file: string; readonly 
   const remedy = "running machines renew their certificates: restart this one, and see agent.log or control.log";
   if (daysLeft < 0) return { level: "fail", check, message, remedy };
   return daysLeft < EXPIRY_WARN_DAYS ? { level: "warn", check, message, remedy } : ok(check, message);
-}
-
-function ok(check: string, message: string): CheckResult {
-  return { level: "ok", check, message };
 }

@@ -13,17 +13,34 @@ import {
 import { request } from "node:https";
 import { release } from "node:os";
 import path from "node:path";
-import { errorFrom } from "@trireme/base";
-import { PORTS, inspectPrograms, knownServers, readHostFile, removedReason } from "@trireme/machine";
+import { errorFrom, sleep } from "@trireme/base";
+import {
+  PORTS,
+  type Ranges,
+  findFirewalls,
+  findProgram,
+  inspectKernel,
+  inspectPrograms,
+  knownServers,
+  readHostFile,
+  removedReason,
+} from "@trireme/machine";
 import type { HostRole, ServerAddress } from "@trireme/pki";
 import type { Facts, ServerFact } from "./checks.ts";
+import { isUp } from "./installation-checks.ts";
+import { type Installation, hasServiceRules, readInstallation } from "./installation.ts";
+import type { NetworkFact } from "./network-checks.ts";
+import { checkOwnNetwork } from "./network.ts";
 import { type RequiredPort, takenPorts } from "./ports.ts";
 import { readSystem } from "./programs.ts";
+import { readRoutes } from "./ranges.ts";
 
 /** Number of timed writes; the median is used. */
 const SYNCS = 15;
 const BLOCK_BYTES = 4096;
 const RESPONSE_TIMEOUT_MS = 3_000;
+const AGENT_START_MS = 15_000;
+const RETRY_MS = 1_000;
 const DAY_MS = 86_400_000;
 
 const SERVER_PORTS: readonly RequiredPort[] = [
@@ -40,25 +57,62 @@ const NODE_PORTS: typeof SERVER_PORTS = [
   [PORTS.dns, "cluster DNS"],
 ];
 
-/** Collects the facts about this machine. `role` and `address` are used until it has joined a cluster. */
-export async function collectFacts(dataDir: string, role?: HostRole, address?: string): Promise<Facts> {
-  const file = readHostFile(dataDir);
-  const expectedRole = file?.withNode ? undefined : (file?.role ?? role);
-  const servers = file === undefined ? [] : knownServers(dataDir, file);
-  const at = file?.address ?? address;
+export interface FactOptions {
+  /** These three apply until the machine has joined a cluster. */
+  readonly role?: HostRole;
+  readonly address?: string;
+  readonly ranges: Ranges;
+  /** Whether the network check may send packets to the machine's nameserver. */
+  readonly hasOutside: boolean;
+  readonly defaultAddress: () => Promise<string | undefined>;
+}
+
+/** Collects the facts about this machine. */
+export async function collectFacts(dir: string, options: FactOptions): Promise<Facts> {
+  const file = readHostFile(dir);
+  const role = file?.withNode ? undefined : (file?.role ?? options.role);
+  const isRoot = process.getuid?.() === 0;
+  const servers = file === undefined ? [] : knownServers(dir, file);
+  const installation = file && (await readInstallation(dir, file, servers, options.defaultAddress));
+  const isRunning = installation !== undefined && isUp(installation);
+  const hasStarted = isRunning || installation?.hasPods === true;
+  const programs = inspectPrograms(role);
+  const ranges = file ?? options.ranges;
+  // Other addresses do not matter: systemd-resolved has port 53 on one of them.
+  const address = file?.address ?? options.address ?? (await options.defaultAddress());
+  const has = (program: string): boolean => findProgram(program) !== undefined;
   return {
+    ...{ dir, isRoot, programs, ranges, installation },
     kernel: release(),
-    isRoot: process.getuid?.() === 0,
+    // Before the network check, whose CNI plugin enables forwarding.
+    features: isRoot && role !== "server" && has("nft") ? await inspectKernel(hasStarted) : undefined,
     cgroupControllers: readControllers(),
     system: readSystem(),
-    programs: inspectPrograms(expectedRole),
-    takenPorts: await takenPorts(dataDir, requiredPorts(expectedRole), at),
-    fsyncMs: timeSync(dataDir),
-    freeBytes: freeBytes(dataDir),
-    servers: await Promise.all(servers.map((server) => probeServer(server, `${dataDir}/pki/ca.crt`))),
-    certificates: readCertificates(`${dataDir}/pki`),
-    removed: removedReason({ dir: dataDir }),
+    takenPorts: await takenPorts(dir, requiredPorts(role), address),
+    fsyncMs: timeSync(dir),
+    freeBytes: freeBytes(dir),
+    routes: has("ip") ? await readRoutes() : undefined,
+    hasRules: await hasServiceRules(),
+    firewalls: isRunning && has("nft") ? await findFirewalls(ranges.podCidr) : [],
+    servers: await Promise.all(servers.map((server) => probeServer(server, `${dir}/pki/ca.crt`))),
+    certificates: readCertificates(`${dir}/pki`),
+    removed: removedReason({ dir }),
+    network: isRunning && role !== "server" ? await ownNetwork(installation, options.hasOutside) : undefined,
   };
+}
+
+/** Runs the network check. An agent that has just been restarted rejects it until it has listed the cluster's objects. */
+async function ownNetwork({ dir, file }: Installation, hasOutside: boolean): Promise<NetworkFact> {
+  const deadline = performance.now() + AGENT_START_MS;
+  for (;;) {
+    try {
+      return await checkOwnNetwork({ dir, address: file.address }, hasOutside);
+    } catch (thrown) {
+      const error = errorFrom(thrown);
+      if (["Timeout", "MethodNotAllowed"].includes(error.code) || performance.now() > deadline) return { error };
+      await sleep(RETRY_MS);
+    }
+  }
 }
 
 function readControllers(): Set<string> {

@@ -1,7 +1,7 @@
 import { readFileSync } from "node:fs";
 import { request } from "node:https";
 import { text } from "node:stream/consumers";
-import { NETWORK_CHECK_PATH, type NetworkCheck } from "@trireme/api";
+import { type FirewallChain, NETWORK_CHECK_PATH, type NetworkCheck } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
 import { type ApiClient, errorFromResponse } from "@trireme/client";
 import { type Machine, PORTS } from "@trireme/machine";
@@ -43,5 +43,8 @@ export function checkOwnNetwork(host: Pick<Machine, "dir" | "address">, hasOutsi
 function parse(status: number, body: Buffer): NetworkCheck {
   if (status === 405) throw new TriremeError("MethodNotAllowed", "the agent is of an older release");
   if (status !== 200) throw errorFromResponse(status, body);
-  return JSON.parse(body.toString()) as NetworkCheck;
+  const { paths, droppedBy } = JSON.parse(body.toString()) as NetworkCheck;
+  // The names become part of a command that an administrator pastes, and the node may be compromised.
+  const isPlain = ({ family, table, chain }: FirewallChain): boolean => /^[\w./-]+$/.test(family + table + chain);
+  return { paths, droppedBy: droppedBy.filter(isPlain) };
 }

@@ -10,11 +10,14 @@ export interface Route {
   readonly dev?: string;
   readonly gateway?: string;
   readonly protocol?: string;
+  /** Undefined for the main table. */
+  readonly table?: string;
 }
 
 /** A route of the machine that shares addresses with a range of the cluster. */
 export interface Overlap {
   readonly key: keyof Ranges;
+  readonly route: Route;
   /** Names the range and the route. */
   readonly message: string;
   /** Whether the route leads through a gateway to a larger network, such as 10.0.0.0/8, which may not use the range. */
@@ -78,10 +81,11 @@ export async function readRoutes(): Promise<Route[]> {
 export function overlapsOf(ranges: Ranges, routes: readonly Route[]): Overlap[] {
   return KEYS.flatMap((key) => {
     const range = ranges[key] as Ipv4Cidr;
-    const found = routesInto(range, routes).map(({ dst, dev, gateway }): Overlap => {
+    const found = routesInto(range, routes).map((entry): Overlap => {
+      const { dst, dev, gateway } = entry;
       const route = `${dst}${gateway === undefined ? "" : ` via ${gateway}`}${dev === undefined ? "" : ` dev ${dev}`}`;
       const message = `the ${RANGES[key].name} ${range} overlaps this machine's route ${route}`;
-      return { key, message, isSummary: gateway !== undefined && prefixOf(dst) < prefixOf(range) };
+      return { key, route: entry, message, isSummary: gateway !== undefined && prefixOf(dst) < prefixOf(range) };
     });
     return found.find(({ isSummary }) => !isSummary) ?? found.slice(0, 1);
   });
@@ -100,11 +104,17 @@ export function routesInto(range: Ipv4Cidr, routes: readonly Route[]): Route[] {
 export function checkNewRanges(ranges: Ranges, routes: readonly Route[]): void {
   const overlaps = overlapsOf(ranges, routes);
   if (overlaps.length === 0) return;
+  throw cliError("range-overlap", overlaps.map(({ message }) => message).join("; "), {
+    fix: `run the command again with ${rangeOptions(ranges, routes)}`,
+  });
+}
+
+/** Returns options that replace the ranges that overlap a route. Pure. */
+export function rangeOptions(ranges: Ranges, routes: readonly Route[]): string {
   const free = CANDIDATES.filter(
     (one) => routesInto(one, routes).length === 0 && !KEYS.some((key) => intersect(one, ranges[key] as Ipv4Cidr)),
   );
-  const options = overlaps.map(({ key }, index) => `${RANGES[key].option} ${free[index] ?? "NETWORK/16"}`);
-  throw cliError("range-overlap", overlaps.map(({ message }) => message).join("; "), {
-    fix: `run the command again with ${options.join(" ")}`,
-  });
+  return overlapsOf(ranges, routes)
+    .map(({ key }, index) => `${RANGES[key].option} ${free[index] ?? "NETWORK/16"}`)
+    .join(" ");
 }

@@ -26,12 +26,14 @@ export function installedRelease(): Release | undefined {
 }
 
 /** Throws if this is the client alone and the command, such as "tri up", needs more. */
-export function checkAvailable(command: string, options: { readonly file?: unknown }): void {
+export function checkAvailable(command: string, options: Readonly<Record<string, unknown>>): void {
   const release = installedRelease();
   if (release === undefined || release.arch !== undefined || !MACHINE_COMMAND.test(command)) return;
-  if (command === "tri down" && options.file !== undefined) return;
+  if (command === "tri down" && options["file"] !== undefined) return;
+  if (command === "tri doctor" && (options["context"] ?? options["kubeconfig"]) !== undefined) return;
   const fixes: Readonly<Record<string, string>> = {
     "tri up": "deploy to an existing cluster with `tri apply -f FILE`, or install the .deb or the archive on Linux",
+    "tri doctor": "check a cluster with `tri doctor --context NAME`, or run this command on one of its machines",
     "tri uninstall": "remove the client with `npm uninstall -g trireme`",
   };
   const fix = fixes[command];

@@ -50,7 +50,7 @@ const MAX_TRACE_BYTES = 4 * 1024 * 1024;
 const MAX_PEERS = 3;
 /** How long a node keeps a target for another node. */
 const TARGET_MS = 45_000;
-/** Limit of waiting checks and targets together. Each target takes an address of the pod CIDR. */
+/** Maximum number of waiting checks and targets together. Each target takes an address of the pod CIDR. */
 const MAX_REQUESTS = 16;
 /** With systemd-resolved, only the second file has the nameservers that pods can reach. */
 const RESOLV_CONFS = ["/etc/resolv.conf", "/run/systemd/resolve/resolv.conf"];

@@ -7,7 +7,7 @@ import { createInterface } from "node:readline";
 import type { Readable, Writable } from "node:stream";
 import { type Ipv4, parseIpv4 } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
-import { findCniFolder } from "@trireme/machine";
+import { runCniPlugin } from "../network/cni.ts";
 import { CONFLIST_FILE } from "../network/pod-network.ts";
 import { runTool } from "../network/tool.ts";
 import { type Attempt, attempt } from "./attempt.ts";
@@ -57,7 +57,7 @@ export class ProbePods {
     const { pid, send } = await startProcess(defer);
     const netns = `/proc/${pid}/ns/net`;
     defer(() => this.cni("DEL", id, existsSync(netns) ? netns : ""));
-    const { ips } = JSON.parse(await this.cni("ADD", id, netns)) as { ips: { address: string }[] };
+    const { ips } = (await this.cni("ADD", id, netns)) as { ips: { address: string }[] };
     return { address: parseIpv4(ips[0]?.address.split("/")[0])!, send };
   }
 
@@ -85,18 +85,10 @@ export class ProbePods {
     return stale.length;
   }
 
-  private async cni(command: "ADD" | "DEL", id: string, netns: string): Promise<string> {
+  private async cni(command: "ADD" | "DEL", id: string, netns: string): Promise<unknown> {
     const list = await readFile(join(this.dir, "cni", CONFLIST_FILE), "utf8");
     const { plugins, ...network } = JSON.parse(list) as { plugins: object[] };
-    const folder = findCniFolder();
-    const variables = { COMMAND: command, CONTAINERID: id, NETNS: netns, IFNAME: "eth0", PATH: folder };
-    const args = [...Object.entries(variables).map(([name, value]) => `CNI_${name}=${value}`), `${folder}/bridge`];
-    // A plugin prints its error as JSON on standard output.
-    const input = JSON.stringify({ ...network, ...plugins[0] });
-    const output = await runTool("env", args, input, (code, text) => code === 0 || text.startsWith("{"));
-    const { msg } = JSON.parse(output || "{}") as { msg?: string };
-    if (msg !== undefined) throw new TriremeError("InternalError", `CNI plugin bridge failed: ${msg}`);
-    return output;
+    return runCniPlugin("bridge", { command, id, netns }, { ...network, ...plugins[0] });
   }
 }
 

@@ -1,9 +1,10 @@
 import type { Pod } from "@trireme/api";
 import { Protocol } from "@trireme/cri";
-import { findCniFolder, runTool } from "@trireme/machine";
+import { runTool } from "@trireme/machine";
 import type { SandboxFact } from "../pods/facts.ts";
 import { portMappingsOf } from "../pods/port-mappings.ts";
 import type { RuntimeIndex } from "../pods/runtime-index.ts";
+import { runCniPlugin } from "./cni.ts";
 import { CNI_NETWORK, PORTMAP } from "./pod-network.ts";
 
 /** The table in which the portmap plugin keeps its rules, through iptables-nft. */
@@ -30,9 +31,8 @@ export async function restoreHostPorts(pods: readonly Pod[], index: Pick<Runtime
   return isRestored;
 }
 
-/** Calls the plugin as the runtime does (CNI specification 0.4.0). It does not enter the sandbox's namespace. */
+/** The plugin does not enter the sandbox's namespace. */
 async function runPortmap(command: "ADD" | "DEL", pod: Pod, { id, ip }: SandboxFact): Promise<void> {
-  const folder = findCniFolder();
   const portMappings = (portMappingsOf(pod) ?? []).map(({ containerPort, hostIp, hostPort, protocol }) => ({
     hostPort,
     containerPort,
@@ -41,7 +41,5 @@ async function runPortmap(command: "ADD" | "DEL", pod: Pod, { id, ip }: SandboxF
   }));
   const prevResult = { cniVersion: CNI_NETWORK.cniVersion, ips: [{ version: "4", address: `${ip}/32` }] };
   const config = { ...CNI_NETWORK, ...PORTMAP, runtimeConfig: { portMappings }, prevResult };
-  const variables = { COMMAND: command, CONTAINERID: id, NETNS: "unused", IFNAME: "eth0", PATH: folder };
-  const settings = Object.entries(variables).map(([name, value]) => `CNI_${name}=${value}`);
-  await runTool("env", [...settings, `${folder}/portmap`], JSON.stringify(config));
+  await runCniPlugin("portmap", { command, id, netns: "unused" }, config);
 }

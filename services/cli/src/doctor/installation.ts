@@ -1,0 +1,87 @@
+import { existsSync, statSync } from "node:fs";
+import { sleep } from "@trireme/base";
+import {
+  type ExcessWeight,
+  type HostFile,
+  type Machine,
+  excessWeight,
+  isNode,
+  processesIn,
+  readLivePid,
+  readSupervisorSpec,
+  specFileOf,
+  waitReady,
+} from "@trireme/machine";
+import type { ServerAddress } from "@trireme/pki";
+import { run } from "../shell.ts";
+import { listenError } from "./ports.ts";
+
+/** Observed state of a machine that has joined a cluster. */
+export interface Installation {
+  readonly dir: string;
+  readonly file: HostFile;
+  readonly servers: readonly ServerAddress[];
+  /** Set if the address of the host file is on no interface. `current` is that of the default route. */
+  readonly moved?: { readonly current: string | undefined } | undefined;
+  /** The systemd unit, if there is one. */
+  readonly unit: string | undefined;
+  readonly isSupervised: boolean;
+  /** The pids of the machine's processes that are running, by name. */
+  readonly running: ReadonlyMap<string, number>;
+  readonly hasPods: boolean;
+  readonly weight: ExcessWeight | undefined;
+}
+
+/** A machine counts as starting for this long. */
+const START_MS = 60_000;
+const POLL_MS = 200;
+
+export async function readInstallation(
+  dir: string,
+  file: HostFile,
+  servers: readonly ServerAddress[],
+  defaultAddress: () => Promise<string | undefined>,
+): Promise<Installation> {
+  const name = `trireme-${file.role === "server" ? "server" : "agent"}`;
+  const unit = existsSync(`/etc/systemd/system/${name}.service`) && existsSync("/run/systemd/system") ? name : undefined;
+  const host = { ...file, dir, cgroup: "" };
+  const hasMoved = (await listenError(0, file.address)) === "EADDRNOTAVAIL";
+  if (!hasMoved) await waitIfStarting(host, unit);
+  const children = existsSync(specFileOf(host)) ? readSupervisorSpec(host).children : [];
+  const flag = "--cgroup-parent=";
+  const pods = children
+    .flatMap(({ command }) => command)
+    .find((part) => part.startsWith(flag))
+    ?.slice(flag.length);
+  const pids = children.map((child) => [child.name, readLivePid(child.pidFile)?.pid] as const);
+  return {
+    ...{ dir, file, servers, unit },
+    moved: hasMoved ? { current: await defaultAddress() } : undefined,
+    isSupervised: readLivePid(supervisorFile(dir)) !== undefined,
+    running: new Map(pids.flatMap(([child, pid]) => (pid === undefined ? [] : [[child, pid]]))),
+    hasPods: pods !== undefined && processesIn(pods).size > 0,
+    weight: pods !== undefined && isNode(file) ? excessWeight(pods) : undefined,
+  };
+}
+
+const supervisorFile = (dir: string): string => `${dir}/run/supervisor.pid`;
+
+/** Waits for a machine that has just been started, so that its start is not reported as a fault. */
+async function waitIfStarting(host: Machine, unit: string | undefined): Promise<void> {
+  const path = supervisorFile(host.dir);
+  const deadline = performance.now() + START_MS;
+  while (readLivePid(path) === undefined) {
+    if (unit === undefined || performance.now() > deadline) return;
+    if ((await run(["systemctl", "is-active", "--quiet", unit])).code !== 0) return;
+    await sleep(POLL_MS);
+  }
+  const leftMs = statSync(path).mtimeMs + START_MS - Date.now();
+  // The checks report why a machine is not ready.
+  if (leftMs > 0) await Promise.race([waitReady(host).catch(() => undefined), sleep(Math.min(leftMs, START_MS))]);
+}
+
+/** Whether the rules of the Service proxy are in the kernel. */
+export async function hasServiceRules(): Promise<boolean> {
+  const listing = await run(["nft", "list", "chain", "ip", "trireme-proxy", "services"]).catch(() => undefined);
+  return listing?.code === 0;
+}
