@@ -1,4 +1,12 @@
-import { type Firewall, type InstalledProgram, type KernelProblem, type Ranges, type Version, isOlder, versionOf } from "@trireme/machine";
+import {
+  type Firewall,
+  type InstalledProgram,
+  type KernelProblem,
+  type Ranges,
+  type Version,
+  isOlder,
+  versionOf,
+} from "@trireme/machine";
 import { checkInstallation, checkRanges, isUp, leftovers, restartCommand } from "./installation-checks.ts";
 import type { Installation } from "./installation.ts";
 import { type NetworkFact, checkNetwork } from "./network-checks.ts";
@@ -116,8 +124,17 @@ function checkTraffic({ features = [], firewalls, installation, network, program
     return firewalls.map(({ isOpen, name }) =>
       isOpen
         ? ok("firewall", `${name} is open for the cluster`)
-        : fail("firewall", `${name} lacks Trireme's rules`, "see control.log, or restart", restartCommand(installation)),
+        : fail(
+            "firewall",
+            `${name} lacks Trireme's rules`,
+            "see control.log, or restart",
+            restartCommand(installation),
+          ),
     );
+  }
+  if ("error" in network && network.error.code === "BadGateway") {
+    const remedy = "accept traffic on the loopback device in each chain that filters input (nft list ruleset)";
+    return [fail("firewall", network.error.message, remedy, "iptables -I INPUT -i lo -j ACCEPT")];
   }
   const agent = installation.running.get("agent");
   // The supervisor starts a new agent. Pods keep running.
@@ -196,11 +213,15 @@ function checkServer(server: ServerFact, installation: Installation | undefined)
   if (readyStatus === undefined) {
     const message = `${address} is not responding: ${problem ?? "unknown error"}`;
     if (installation?.file.name === name) {
-      return [fail(check, message, `see ${installation.dir}/log/control.log, or restart`, restartCommand(installation))];
+      return [
+        fail(check, message, `see ${installation.dir}/log/control.log, or restart`, restartCommand(installation)),
+      ];
     }
     const isOnly = installation?.servers.length === 1;
     const remedy = `check that it runs and that ${address}:6443 is open`;
-    return [fail(check, message, isOnly ? remedy : `${remedy}; if it has failed permanently: tri server remove ${name}`)];
+    return [
+      fail(check, message, isOnly ? remedy : `${remedy}; if it has failed permanently: tri server remove ${name}`),
+    ];
   }
   const remedy = "see control.log and store.log in its data directory; a server needs a few seconds to start";
   const ready: CheckResult =

@@ -109,7 +109,8 @@ async function ownNetwork({ dir, file }: Installation, hasOutside: boolean): Pro
       return await checkOwnNetwork({ dir, address: file.address }, hasOutside);
     } catch (thrown) {
       const error = errorFrom(thrown);
-      if (["Timeout", "MethodNotAllowed"].includes(error.code) || performance.now() > deadline) return { error };
+      if (["BadGateway", "Timeout", "MethodNotAllowed"].includes(error.code) || performance.now() > deadline)
+        return { error };
       await sleep(RETRY_MS);
     }
   }

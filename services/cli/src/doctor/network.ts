@@ -19,7 +19,10 @@ export async function checkNodeNetwork(client: ApiClient, node: string, hasOutsi
   return parse(status, body);
 }
 
-/** Runs the network check of this machine with the node's own certificate, so that it needs no apiserver. */
+/**
+ * Runs the network check of this machine with the node's own certificate, so that it needs no apiserver. Throws BadGateway
+ * if the agent's port is filtered, and Timeout if the agent hangs.
+ */
 export function checkOwnNetwork(host: Pick<Machine, "dir" | "address">, hasOutside: boolean): Promise<NetworkCheck> {
   return new Promise((resolve, reject) => {
     const outgoing = request({
@@ -28,8 +31,16 @@ export function checkOwnNetwork(host: Pick<Machine, "dir" | "address">, hasOutsi
       // The address is this machine's own, and the node CA is not on its disk.
       rejectUnauthorized: false,
     });
-    const abortAfter = (ms: number) =>
-      setTimeout(() => outgoing.destroy(new TriremeError("Timeout", `no response in ${ms / 1000} s`)), ms).unref();
+    const abortAfter = (ms: number): NodeJS.Timeout => {
+      const error = (): Error =>
+        outgoing.socket?.connecting
+          ? new TriremeError(
+              "BadGateway",
+              `connections of this machine to its own port ${PORTS.agentHttps} are dropped`,
+            )
+          : new TriremeError("Timeout", `the agent did not respond in ${ms / 1000} s`);
+      return setTimeout(() => outgoing.destroy(error()), ms).unref();
+    };
     const connecting = abortAfter(CONNECT_TIMEOUT_MS);
     abortAfter(CHECK_TIMEOUT_MS);
     outgoing.on("socket", (socket) => socket.once("secureConnect", () => clearTimeout(connecting)));
