@@ -1,6 +1,6 @@
 import { existsSync, rmSync } from "node:fs";
 import { networkInterfaces } from "node:os";
-import { TriremeError, sleep } from "@trireme/base";
+import { TriremeError, errorFrom, sleep } from "@trireme/base";
 import {
   DATA_DIR,
   type HostFile,
@@ -10,12 +10,12 @@ import {
   changeAddress,
   createCluster,
   createServerIdentities,
-  isNode,
   joinCluster,
   killGroup,
   knownServers,
   processesIn,
   readHostFile,
+  readLivePid,
   readSupervisorSpec,
   removedReason,
   serversFileOf,
@@ -31,6 +31,7 @@ import { cliError } from "../errors/problem.ts";
 import type { Progress } from "../progress.ts";
 import { checkNewNode, defaultAddress, replacementOf } from "./defaults.ts";
 import { stopSupervisor } from "./install.ts";
+import { announceRestart } from "./upgrade-host.ts";
 
 /** The usual grace period of a pod. */
 const STOP_PODS_MS = 30_000;
@@ -62,10 +63,7 @@ export async function prepareMachine(host: Machine, request: StartRequest, progr
   const file = { ...found, withNode, externalAddress, tlsSans };
   if (host.address !== found.address) return move(host, file, request, progress);
   await checkAddress(host, found);
-  if (isNode(host) && externalAddress !== found.externalAddress) {
-    await stopSupervisor(host);
-    await stopProcesses(host.dir, ["agent"]);
-  }
+  if (externalAddress !== found.externalAddress) await stopAgent(host, progress);
   // A newer release, another name, or a node that is added to the server may need new certificates.
   if (host.role === "server") await createServerIdentities(host, file);
   if (JSON.stringify(file) !== JSON.stringify(found)) writeHostFile(host.dir, file);
@@ -108,6 +106,16 @@ function checkIdentity(host: Machine, file: HostFile): void {
     `${host.dir} belongs to ${file.role} "${file.name}" at ${file.address}, not to ${host.role} "${host.name}" at ` +
       `${host.address}; use the same --name and --address, or another --data-dir`,
   );
+}
+
+/** Stops a running agent, so that it starts with its new flags. */
+async function stopAgent(host: Machine, progress: Progress): Promise<void> {
+  if (readLivePid(`${host.dir}/run/agent.pid`) === undefined) return;
+  await announceRestart(host).catch((thrown: unknown) => {
+    progress.note(`warning: failed to extend the node's grace period: ${errorFrom(thrown).message}`);
+  });
+  await stopSupervisor(host);
+  await stopProcesses(host.dir, ["agent"]);
 }
 
 const isLocal = async (address: string): Promise<boolean> => (await listenError(0, address)) !== "EADDRNOTAVAIL";

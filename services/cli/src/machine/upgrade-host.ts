@@ -29,7 +29,7 @@ export async function upgradeHost(host: Machine): Promise<readonly string[]> {
 }
 
 /** Extends the node's grace period. Otherwise its pods are evicted if the agent takes ten seconds to restart. */
-async function announceRestart({ dir, name }: Machine): Promise<void> {
+export async function announceRestart({ dir, name }: Machine): Promise<void> {
   const read = (file: string): string => readFileSync(`${dir}/pki/${file}`, "utf8");
   const tls = { ca: read("ca.crt"), cert: read("node.crt"), key: read("node.key") };
   const servers = knownServers(dir, readHostFile(dir)!).map(({ address }) => `${address}:${PORTS.https}`);
