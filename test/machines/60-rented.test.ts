@@ -188,5 +188,7 @@ describe("a rented server", () => {
     expect(await failure(b, `${move} --install`)).toContain(`tri agent --join https://${a.address}:6443 --token TOKEN`);
     await b.ok(`${move} ${await joinOptions(a.address)}`);
     await isReadyAt("b", MOVED.b);
+    await b.ok(`rm /var/lib/trireme/host/host.json && tri agent --name b ${await joinOptions(a.address)}`);
+    await isReadyAt("b", b.address);
   });
 });

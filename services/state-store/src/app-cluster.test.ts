@@ -256,3 +256,16 @@ describe("a cluster that grows and shrinks", () => {
     expect(await details(put("alone", "2", staying))).toBe("ok");
   });
 });
+
+it("a sole member publishes its peer URL when it starts at another address", async () => {
+  const first = await harness.config("moved", "127.1.1.61", FAST);
+  for (const config of [first, { ...first, address: "127.1.1.62" }]) {
+    await harness.start(config);
+    const { cluster } = harness.clients(config);
+    const members = async (): Promise<Member[]> =>
+      (await call<MemberListResponse>((done) => cluster.memberList({ linearizable: true }, done))).members;
+    const clientURLs = [`https://${config.address}:${config.clientPort}`];
+    await expect.poll(members).toMatchObject([{ peerURLs: [url(config)], clientURLs }]);
+    await harness.stop(config.name);
+  }
+});

@@ -22,6 +22,7 @@ it.each<[Route, string[]]>([
   [{ dst: "10.245.0.0/16", dev: "eth0" }, []],
   [{ dst: "10.244.0.0/24", dev: "cni0" }, []],
   [{ dst: "10.244.1.0/24", gateway: "10.0.0.2", protocol: "84" }, []],
+  [{ dst: "10.244.1.0/24", gateway: "10.0.0.2", protocol: "ovn" }, []],
   [{ dst: "10.96.0.0/16", type: "unreachable" }, []],
   [{ dst: "10.244.7.0/24", dev: "eth1" }, ["podCidr"]],
   [{ dst: "10.96.0.5", type: "local", dev: "lo" }, ["serviceCidr"]],

@@ -33,9 +33,10 @@ const RANGES = {
   serviceCidr: { option: "--service-cidr", name: "Service range" },
 } as const;
 const KEYS = ["podCidr", "serviceCidr"] as const;
-/** The devices and the route protocol of the pod network. */
+/** The devices of the pod network. */
 const OWN_DEVICE = /^(cni0|trireme-(vxlan|wg))$/;
-const OWN_PROTOCOL = "84";
+/** The protocol of the agent's routes. Newer versions of iproute2 print a name for this number. */
+const OWN_PROTOCOL = /^(84|ovn)$/;
 /** Private ranges to suggest. Docker allocates from 172.17.0.0 upwards. */
 const CANDIDATES = ["10.42", "10.43", "172.29", "172.28", "100.80", "100.81"].map((net) => `${net}.0.0/16` as Ipv4Cidr);
 
@@ -93,8 +94,8 @@ export function overlapsOf(ranges: Ranges, routes: readonly Route[]): Overlap[] 
 
 /** Returns the routes that overlap a range. Ignores default routes and those of the pod network. Pure. */
 export function routesInto(range: Ipv4Cidr, routes: readonly Route[]): Route[] {
-  return routes.filter(({ dst, type = "unicast", dev = "", protocol }) => {
-    if ((type !== "unicast" && type !== "local") || OWN_DEVICE.test(dev) || protocol === OWN_PROTOCOL) return false;
+  return routes.filter(({ dst, type = "unicast", dev = "", protocol = "" }) => {
+    if ((type !== "unicast" && type !== "local") || OWN_DEVICE.test(dev) || OWN_PROTOCOL.test(protocol)) return false;
     const network = ipv4RangeOf(dst.includes("/") ? dst : `${dst}/32`);
     return network !== undefined && prefixOf(network) >= MIN_PREFIX && intersect(network, range);
   });

@@ -9,10 +9,13 @@ import { type Link, type Paths, decidePaths, parseLinks } from "./paths.ts";
 import { runTool } from "./tool.ts";
 import type { Tunnels } from "./tunnels.ts";
 
-/** Protocol number that marks the agent's routes (`ip route ... proto`). Other routes are left alone. */
+/**
+ * Protocol number that marks the agent's routes (`ip route ... proto`). Other routes are left alone.
+ * Newer versions of iproute2 print it as `ovn`.
+ */
 const PROTO = "84";
 /** A line of `ip monitor` for a route with that mark: destination, gateway and device. */
-const ROUTE_ADDED = new RegExp(`^(\\S+) via (\\S+) dev (\\S+) proto ${PROTO}(?: onlink)? ?$`);
+const ROUTE_ADDED = new RegExp(`^(\\S+) via (\\S+) dev (\\S+) proto (?:${PROTO}|ovn)(?: onlink)? ?$`);
 /** Resync interval after an update that failed or changed routes, and after one that found nothing to do. */
 const RETRY_MS = 5000;
 const REFRESH_MS = 30_000;
