@@ -121,7 +121,7 @@ async function stopAgent(host: Machine, progress: Progress): Promise<void> {
 const isLocal = async (address: string): Promise<boolean> => (await listenError(0, address)) !== "EADDRNOTAVAIL";
 
 /**
- * Throws if the machine has lost its address, because none of its processes could listen. Systemd gives up only if
+ * Throws if the machine has lost its address, because none of its processes could listen. Systemd stops retrying only if
  * another address of the same subnet has replaced it. Otherwise DHCP or a VPN may still provide it.
  */
 async function checkAddress({ dir }: Machine, file: HostFile): Promise<void> {
