@@ -129,9 +129,13 @@ describe("the .deb", () => {
     expect(await serves(8080)).toMatch(/^web-/);
   });
 
-  it("leaves nothing after uninstall --purge, which needs a confirmation", async () => {
+  it("leaves nothing after uninstall --purge, which needs a confirmation and spares mounted files", async () => {
     expect((await machine.run("tri uninstall --purge")).stderr).toContain("nothing was changed");
     await serves(8080);
+    const disk = "/var/lib/trireme/host/disk";
+    await machine.ok(`mkdir ${disk} /srv/own; echo kept >/srv/own/file; mount --bind /srv/own ${disk}`);
+    expect((await machine.run("tri uninstall --purge --yes")).stderr).toContain(`${disk} is a mount point`);
+    expect(await machine.ok(`umount ${disk}; cat /srv/own/file`)).toBe("kept\n");
     await machine.ok("tri uninstall --purge --yes");
     expect(await machine.ok(SNAPSHOT)).toBe(before.state);
     expect(await packagesOf(machine)).toEqual(expect.arrayContaining(before.packages));

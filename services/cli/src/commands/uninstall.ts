@@ -1,6 +1,7 @@
 import { existsSync } from "node:fs";
 import { resolve } from "node:path";
 import { createInterface } from "node:readline/promises";
+import { processesIn } from "@trireme/machine";
 import { Command, Option } from "commander";
 import { requireRootFor } from "../doctor/root.ts";
 import { cliError } from "../errors/problem.ts";
@@ -14,7 +15,7 @@ import { repoRoot } from "../machine/programs.ts";
 import { createProgress } from "../progress.ts";
 import { deleteData, removeRelease } from "../uninstall/files.ts";
 import { type Installation, removeUnits, stopMachine, stopUnits } from "../uninstall/machine.ts";
-import { removeNodeNetwork } from "../uninstall/network.ts";
+import { removeNetwork } from "../uninstall/network.ts";
 import { DATA_DIR, dataDirOption } from "./cluster-option.ts";
 import { cgroupOption } from "./machine.ts";
 
@@ -67,7 +68,7 @@ async function removeEverything(
   const groups = await progress.step("services", stopUnits);
   for (const machine of machines) {
     await progress.step("processes and containers", () => stopMachine(machine));
-    await progress.step("network", () => removeNodeNetwork(machine.dir));
+    await progress.step("network", () => removeNetwork(machine.dir));
     if (deletesData) await progress.step("data", () => deleteData(machine.dir));
   }
   // The settings are removed last, because a repeated command finds the data directory in them.
@@ -82,11 +83,12 @@ function findMachines({ dataDir, cgroup }: UninstallOptions): Installation[] {
   if (own !== DATA_DIR && existsSync(own) && !existsSync(`${own}/host.json`)) {
     throw cliError("usage", `${own} is not a machine's data directory: it has no host.json`, { place: "--data-dir" });
   }
-  const cgroups = new Map([[own, cgroup]]);
+  // The user may have deleted the directory of a running machine.
+  const cgroups = new Map(existsSync(own) || processesIn(`${cgroup}/pods`).size > 0 ? [[own, cgroup]] : []);
   for (const env of ["server", "agent"].map(readServiceEnvironment)) {
     if (env !== undefined) cgroups.set(env["TRIREME_DATA_DIR"] ?? DATA_DIR, env["TRIREME_CGROUP"] ?? cgroup);
   }
-  return [...cgroups].map(([dir, group]) => ({ dir, cgroup: group })).filter(({ dir }) => existsSync(dir));
+  return [...cgroups].map(([dir, group]) => ({ dir, cgroup: group }));
 }
 
 async function confirm(consequence: string): Promise<void> {

@@ -1,4 +1,4 @@
-import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, readFileSync, realpathSync, rmSync, writeFileSync } from "node:fs";
 import { TriremeError, sleep } from "@trireme/base";
 import { criSocketOf, killGroup, signalGroup, signalProcess } from "@trireme/machine";
 import { mkdirPrivate } from "@trireme/pki";
@@ -89,14 +89,20 @@ export async function clearVolatileState(host: HostPlan): Promise<void> {
   for (const suffix of ["", ".ttrpc"]) rmSync(`${criSocketOf(host)}${suffix}`, { force: true });
 }
 
-/** Unmounts everything below a directory, deepest first. */
+/** Unmounts everything below a directory. */
 export async function unmountBelow(dir: string): Promise<void> {
-  const mounts = readFileSync("/proc/self/mounts", "utf8")
+  const mounts = mountsBelow(dir);
+  if (mounts.length > 0) await run(["umount", "-l", ...mounts]);
+}
+
+/** Returns the mount points below a directory, deepest first. */
+export function mountsBelow(dir: string): string[] {
+  const prefix = `${existsSync(dir) ? realpathSync(dir) : dir}/`;
+  return readFileSync("/proc/self/mounts", "utf8")
     .split("\n")
     .map((line) => unescapeMount(line.split(" ")[1] ?? ""))
-    .filter((path) => path.startsWith(`${dir}/`))
+    .filter((path) => path.startsWith(prefix))
     .toReversed();
-  if (mounts.length > 0) await run(["umount", "-l", ...mounts]);
 }
 
 /** Decodes the octal escapes of a mount table. */

@@ -1,12 +1,20 @@
 import { existsSync, globSync, readdirSync, realpathSync, rmSync, rmdirSync, statSync } from "node:fs";
 import { dirname } from "node:path";
+import { cliError } from "../errors/problem.ts";
+import { mountsBelow } from "../local/hosts.ts";
 import { repoRoot } from "../machine/programs.ts";
 import { ARCHIVE_PREFIX, PACKAGE_ROOT } from "../machine/release.ts";
 import { runOk } from "../shell.ts";
 
-/** Deletes a data directory. If it is a mount point, it is only emptied. */
+/** Deletes a data directory. If it is a mount point, it is only emptied. Throws if it contains one. */
 export async function deleteData(dir: string): Promise<void> {
   if (!existsSync(dir)) return;
+  const [mount] = mountsBelow(dir);
+  if (mount !== undefined) {
+    throw cliError("usage", `${mount} is a mount point, so the data in ${dir} was not deleted`, {
+      fix: `run \`umount ${mount}\`, and this command again`,
+    });
+  }
   // Use rm, because Node.js fails to delete very deep directory trees, which containers can create.
   await runOk(["rm", "-rf", "--one-file-system", ...readdirSync(dir).map((name) => `${dir}/${name}`)]);
   try {

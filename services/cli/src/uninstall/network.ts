@@ -1,44 +1,51 @@
 import { existsSync, rmSync } from "node:fs";
+import { findProgram, removeFirewallRules } from "@trireme/machine";
 import { runOk } from "../shell.ts";
 import { hostPortRemoval } from "./host-ports.ts";
 
 /** The names that the agent uses; see services/node-agent/src/network. */
 const BRIDGE = "cni0";
 const ROUTE_PROTOCOL = "84";
-const PREFIX = "trireme";
+const PREFIX = "trireme-";
+
+type Table = readonly [family: string, name: string];
 
 /**
- * Removes the links, routes and rules of a stopped node. Other software also uses the bridge's name and the route
- * protocol, so these are removed only while the node's CNI configuration shows that it has set up its network.
+ * Removes the links, routes and rules of a stopped machine. Other software also uses the bridge's name and the route
+ * protocol, so these are removed only while a CNI configuration or a table shows that a node has set up its network.
  */
-export async function removeNodeNetwork(dir: string): Promise<void> {
+export async function removeNetwork(dir: string): Promise<void> {
+  await removeFirewallRules();
   const configuration = `${dir}/cni/10-trireme.conflist`;
-  if (!existsSync(configuration)) return;
+  const tables = await listTables();
+  const own = tables.filter(([, name]) => name.startsWith(PREFIX));
+  if (!existsSync(configuration) && own.length === 0) return;
   await runOk(["ip", "route", "flush", "proto", ROUTE_PROTOCOL]);
-  const links = JSON.parse(await runOk(["ip", "-json", "link"])) as { ifname: string }[];
-  for (const { ifname } of links) {
-    if (ifname === BRIDGE || ifname.startsWith(`${PREFIX}-`)) await runOk(["ip", "link", "delete", ifname]);
+  for (const { ifname } of JSON.parse(await runOk(["ip", "-json", "link"])) as { ifname: string }[]) {
+    if (ifname === BRIDGE || ifname.startsWith(PREFIX)) await runOk(["ip", "link", "delete", ifname]);
   }
-  const removal = hostPortRemoval(await runOk(["iptables-save"]).then(natTableOf));
+  const removal = hostPortRemoval(/^\*nat\n[^]*?^COMMIT$/m.exec(await runOk(["iptables-save"]))?.[0] ?? "");
   if (removal !== "") await runOk(["iptables-restore", "--noflush", "--wait"], removal);
-  for (const [, family = "", name = ""] of (await runOk(["nft", "list", "tables"])).matchAll(/^table (\S+) (\S+)$/gm)) {
-    const isOurs =
-      name.startsWith(PREFIX) || (removal !== "" && `${family} ${name}` === "ip nat" && (await isNatEmpty()));
-    if (isOurs) await runOk(["nft", "delete", "table", family, name]);
+  for (const table of tables) {
+    if (own.includes(table) || (await isUnusedNat(table))) await runOk(["nft", "delete", "table", ...table]);
   }
-  rmSync(configuration);
-  // The addresses of pods that no longer exist.
-  rmSync(`${dir}/ipam`, { recursive: true, force: true });
+  // ipam has the addresses of pods that no longer exist.
+  for (const path of [`${dir}/ipam`, configuration]) rmSync(path, { recursive: true, force: true });
 }
 
-function natTableOf(saved: string): string {
-  return /^\*nat\n[^]*?^COMMIT$/m.exec(saved)?.[0] ?? "";
+async function listTables(): Promise<Table[]> {
+  if (findProgram("nft") === undefined) return [];
+  const listed = await runOk(["nft", "list", "tables"]);
+  return [...listed.matchAll(/^table (\S+) (\S+)$/gm)].map(([, family, name]) => [family!, name!]);
 }
 
-/** Whether the table has only the empty base chains that iptables has created for the host ports. */
-async function isNatEmpty(): Promise<boolean> {
-  const { nftables } = JSON.parse(await runOk(["nft", "--json", "list", "table", "ip", "nat"])) as {
-    nftables: { metainfo?: object; table?: object; chain?: { policy?: string } }[];
+/** Whether a table has at most the empty built-in chains that iptables creates for the portmap plugin. */
+async function isUnusedNat([family, name]: Table): Promise<boolean> {
+  if (name !== "nat" || !family.startsWith("ip")) return false;
+  const { nftables } = JSON.parse(await runOk(["nft", "--json", "list", "table", family, name])) as {
+    nftables: { metainfo?: object; table?: object; chain?: { name: string; policy?: string } }[];
   };
-  return nftables.every(({ metainfo, table, chain }) => metainfo ?? table ?? chain?.policy === "accept");
+  return nftables.every(
+    ({ metainfo, table, chain }) => metainfo ?? table ?? (chain?.policy === "accept" && /^[A-Z]+$/.test(chain.name)),
+  );
 }
