@@ -28,6 +28,7 @@ export function renderScript(path: string, { version }: Build): string {
   return readText(`deploy/release/${path}`)
     .replace("@SERVICES@", () => readText("deploy/release/files/services.sh").trim())
     .replace("@PACKAGES@", packagesOf("DATA_PLANE").join("\n"))
+    .replace("@RECOMMENDED@", packagesOf("UPLINK").join("\n"))
     .replace("@VERSION@", version);
 }
 

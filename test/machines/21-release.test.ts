@@ -34,12 +34,12 @@ it("has checksums of all files, and a bill of materials", async () => {
 });
 
 it("is the same when it is built in another folder", async () => {
-  // The copy is inside of the checkout, so that it can use hard links. It shares only downloads.
+  // The copy is inside of the checkout, so that it can use hard links. It shares only Node and busybox.
   const copy = join(ROOT, ".tools/reproduction");
   try {
-    await sh(`rm -rf ${copy}; mkdir -p ${copy}/.tools/release; cd ${ROOT}
+    await sh(`rm -rf ${copy}; mkdir -p ${copy}/.tools; cd ${ROOT}
       cp -al $(ls -A | grep -vxE '\\.(tools|build|git)') ${copy}; rm -r ${copy}/libs/proto/src/gen
-      ln -s ${ROOT}/.tools/busybox ${copy}/.tools; ln -s ${ROOT}/.tools/release/node-* ${copy}/.tools/release`);
+      ln -s ${ROOT}/.tools/{busybox,release} ${copy}/.tools`);
     await sh(`umask 077; TZ=Asia/Tokyo ${copy}/tri dev release --out again`);
   } finally {
     rmSync(copy, { recursive: true, force: true });
@@ -62,14 +62,14 @@ it("has programs and images for arm64 that start under emulation", async () => {
     expect(await sh(`${node}/${name}.mjs --help`)).toContain("--pki-dir");
   }
   await sh(`mkdir images; cd images; tar -xf ../${root}/.build/images/images.tar
-    for layer in $(grep -L '^{' blobs/sha256/*); do tar -xf $layer; done`);
+    for blob in blobs/sha256/*; do [ $(head -c 1 $blob) = { ] || tar -xf $blob; done`);
   expect(await sh("qemu-aarch64 images/bin/busybox uname -m")).toBe("aarch64\n");
   expect(await sh("timeout 1 qemu-aarch64 images/pause || echo $?")).toBe("124\n");
   expect(await sh(`grep -rhoE '"architecture":"\\w+"' images/blobs | sort -u`)).toBe('"architecture":"arm64"\n');
 });
 
 it("has a client that needs neither root nor other programs, nor files of Linux", async () => {
-  await sh(`npm install --global --offline --prefix client release/trireme-${VERSION}.tgz; cp ${process.execPath} node
+  await sh(`npm install --global --offline --prefix client ${release}/trireme-${VERSION}.tgz; cp ${process.execPath} node
     openssl req -x509 -newkey ed25519 -nodes -subj /CN=api -addext subjectAltName=IP:127.0.0.1 -keyout key -out cert`);
   const [key, cert] = ["key", "cert"].map((name) => readFileSync(join(dir, name)));
   const server = createServer({ key, cert }, (_, response) => response.end('{"gitVersion":"v1.35.0+trireme-9.9.9"}'));

@@ -11,6 +11,8 @@ USAGE="usage: sh install.sh [--check] [FILE]
 VERSION=@VERSION@
 # Debian packages, each with the programs of which one shows that it is installed.
 PACKAGES="@PACKAGES@"
+# Only a local cluster needs these.
+RECOMMENDED="@RECOMMENDED@"
 PREFIX=/usr/local
 TARGET=$PREFIX/lib/trireme
 # Twice the size of a release, because an upgrade unpacks the new one before it deletes the old one.
@@ -32,10 +34,10 @@ has() { command -v "$1" >/dev/null; }
 
 has_apt() { has apt-get && has dpkg-query; }
 
-# Prints the packages whose programs are not installed.
+# missing_packages LIST: prints the packages whose programs are not installed.
 missing_packages() {
   PATH=$PATH:/usr/lib/cni:/usr/libexec/cni:/opt/cni/bin
-  echo "$PACKAGES" | while IFS=: read -r package programs; do
+  echo "$1" | while IFS=: read -r package programs; do
     for program in $programs; do if has "$program"; then continue 2; fi; done
     printf '%s ' "$package"
   done
@@ -63,7 +65,7 @@ check_machine() {
 }
 
 check_packages() {
-  missing=$(missing_packages)
+  missing=$(missing_packages "$PACKAGES")
   missing=${missing% }
   [ -n "$missing" ] || return 0
   has_apt || fail "missing packages: $missing" "install the equivalent packages of your distribution (these are Debian's names)"
@@ -125,6 +127,13 @@ install_packages() {
   fi
   disable_new_services
   [ -z "${failed:-}" ] || fail "apt-get failed to install $missing" "correct what its output above reports, and run this command again"
+}
+
+install_recommended() {
+  for package in $(missing_packages "$RECOMMENDED"); do
+    if has_apt && apt_install "$package"; then continue; fi
+    echo "warning: $package is not installed; without it, a local cluster needs \`tri up --offline\`" >&2
+  done
 }
 
 install_deb() {
@@ -205,6 +214,7 @@ main() {
     [ -n "$is_installed" ] || install_files
     [ "$is_installed" = /usr/lib/trireme ] || link_files
   fi
+  install_recommended
   echo "Trireme $version is installed"
 }
 
