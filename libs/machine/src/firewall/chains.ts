@@ -63,6 +63,8 @@ export function parseIptables(tool: string, listing: string): Table {
 type Kind = keyof typeof MARKS;
 
 const COMMENT = /comment "?trireme-(internal|external)"?(?: |$)/;
+/** Also matches the rule that an interrupted `tri cluster add` leaves. */
+const ANY_COMMENT = /comment "?trireme-(?:internal|external|join)\b/;
 
 function kindOf({ text }: Rule): Kind | undefined {
   return COMMENT.exec(text)?.[1] as Kind | undefined;
@@ -74,10 +76,10 @@ const UNSPECIFIC = new RegExp(
     /(?:-m comment --)?comment (?:"[^"]*"|\S+)/,
     /counter(?: packets \d+ bytes \d+)?/,
     /log(?: prefix "[^"]*"| (?:level|flags|group) \S+)*/,
-    /(?:meta l4proto|ip protocol|(?:meta )?pkttype|meta nfproto|[io]if(?:name)?|ct state) (?:!= )?(?:\{[^}]*\}|(?!invalid )\S+)/,
+    /(?:meta l4proto|ip protocol|(?:meta )?pkttype|meta nfproto|[io]if(?:name)?|ct state) (?:!= )?(?:\{[^}]*\}|(?!invalid)\S+)/,
     /(?:! )?-[pio] \S+/,
     /-m (?:tcp|udp|conntrack|state)/,
-    /--(?:ct)?state (?!INVALID )\S+/,
+    /--(?:ct)?state (?!INVALID)\S+/,
   ]
     .map(({ source }) => `(?<= )${source}(?= )`)
     .join("|"),
@@ -136,7 +138,7 @@ export function renderOpening(table: Table): string {
   return transaction(
     table,
     closed.flatMap((filter) => [
-      ...removal(table, filter.chain),
+      ...removal(table, filter.chain, COMMENT),
       insertion(table, filter, "external", filter.end),
       insertion(table, filter, "internal", 0),
     ]),
@@ -147,13 +149,13 @@ export function renderOpening(table: Table): string {
 export function renderRemoval(table: Table): string {
   return transaction(
     table,
-    table.chains.flatMap((chain) => removal(table, chain)),
+    table.chains.flatMap((chain) => removal(table, chain, ANY_COMMENT)),
   );
 }
 
-function removal({ name, tool }: Table, chain: Chain): string[] {
+function removal({ name, tool }: Table, chain: Chain, comment: RegExp): string[] {
   return chain.rules
-    .filter((rule) => kindOf(rule) !== undefined)
+    .filter(({ text }) => comment.test(text))
     .map(({ handle, text }) =>
       tool === "nft" ? `delete rule ${name} ${chain.name} handle ${handle}` : `-D ${chain.name} ${text}`,
     );

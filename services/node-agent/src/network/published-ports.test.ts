@@ -1,0 +1,16 @@
+import type { Service } from "@trireme/api";
+import { expect, it } from "vitest";
+import { publishedPorts } from "./published-ports.ts";
+
+const service = (spec: object): Service => ({ metadata: { name: "s" }, spec }) as Service;
+
+it("publishes node ports and the ports of external addresses, but no port of the cluster itself", () => {
+  const { listeners, published } = publishedPorts([
+    service({ type: "ClusterIP", ports: [{ port: 5432 }] }),
+    service({ type: "NodePort", ports: [{ port: 81, nodePort: 30_081, protocol: "UDP" }] }),
+    service({ type: "LoadBalancer", healthCheckNodePort: 30_001, ports: [{ port: 443 }, { port: 2379 }] }),
+    service({ externalIPs: ["192.0.2.1"], ports: [{ port: 443 }, { port: 80 }] }),
+  ]);
+  expect(published.map(({ port, protocol }) => `${port}/${protocol}`)).toEqual(["80/tcp", "443/tcp", "30081/udp"]);
+  expect(listeners).toEqual([{ family: "ipv4", protocol: "tcp", port: 30_001 }]);
+});
