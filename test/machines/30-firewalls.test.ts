@@ -78,7 +78,9 @@ const get = async (what: string): Promise<Any> => JSON.parse(await a.ok(`tri get
 /** Returns a script that tries all connections at once, and prints those whose outcome is not the expected one. */
 function probes(connect: string, open: readonly string[], closed: readonly string[]): string {
   const each = (targets: readonly string[], operator: string, outcome: string): string[] =>
-    targets.map((target) => `(${connect.replace("TARGET", target)} >/dev/null 2>&1 ${operator} echo "${target} ${outcome}") &`);
+    targets.map(
+      (target) => `(${connect.replace("TARGET", target)} >/dev/null 2>&1 ${operator} echo "${target} ${outcome}") &`,
+    );
   return [...each(open, "||", "is closed"), ...each(closed, "&&", "is open"), "wait"].join("\n");
 }
 
@@ -91,7 +93,16 @@ async function surprises(isFiltered: boolean): Promise<string[]> {
   const published = [80, 8081, 30_080].flatMap((port) => [`${a.address}:${port}`, `[${IPV6.a}]:${port}`]);
   const fromPod = probes(
     "timeout 3 nc TARGET -e true",
-    [`${ips["near"]} 8080`, `${ips["far"]} 8080`, "near 8081", "far 80", "kubernetes 443", `${b.address} 6443`, `${c.address} 53`, `${lab.address} 8000`],
+    [
+      `${ips["near"]} 8080`,
+      `${ips["far"]} 8080`,
+      "near 8081",
+      "far 80",
+      "kubernetes 443",
+      `${b.address} 6443`,
+      `${c.address} 53`,
+      `${lab.address} 8000`,
+    ],
     [`${ips["isolated"]} 8080`, "isolated 80", ...filtered(`${a.address} ${OWN_PORT}`)],
   );
   const outputs = await Promise.all([
@@ -104,10 +115,29 @@ async function surprises(isFiltered: boolean): Promise<string[]> {
       ),
     ),
     lab.ok(
-      probes(TCP, [], filtered(...[6443, 2379, 10_250, 10_880, 53, OWN_PORT].map((port) => `${a.address}/${port}`), `${IPV6.a}/${OWN_PORT}`)),
+      probes(
+        TCP,
+        [],
+        filtered(
+          ...[6443, 2379, 10_250, 10_880, 53, OWN_PORT].map((port) => `${a.address}/${port}`),
+          `${IPV6.a}/${OWN_PORT}`,
+        ),
+      ),
     ),
-    b.ok(probes(TCP, [2379, 2380, 4222, 6222, 6443, 10_251].map((port) => `${a.address}/${port}`), filtered(`${a.address}/${OWN_PORT}`))),
-    a.ok(probes(TCP, [...[2379, 2380, 6222].map((port) => `${b.address}/${port}`), `${c.address}/10251`, `${ips["far"]}/8080`], [])),
+    b.ok(
+      probes(
+        TCP,
+        [2379, 2380, 4222, 6222, 6443, 10_251].map((port) => `${a.address}/${port}`),
+        filtered(`${a.address}/${OWN_PORT}`),
+      ),
+    ),
+    a.ok(
+      probes(
+        TCP,
+        [...[2379, 2380, 6222].map((port) => `${b.address}/${port}`), `${c.address}/10251`, `${ips["far"]}/8080`],
+        [],
+      ),
+    ),
     c.ok(probes(TCP, [`${b.address}/6443`, `${b.address}/4222`], [])),
   ]);
   return outputs.join("").split("\n").filter(Boolean);
@@ -122,7 +152,9 @@ function expectTraffic(isFiltered = true): Promise<void> {
 function expectEvent(reason: string, message: string): Promise<void> {
   return within(WAIT_MS, `the Node has the event ${reason}`, async () => {
     const events = ((await get("events")).items as Any[]).filter((one) => one.involvedObject.name === "a");
-    expect(events.map((one) => `${one.reason}: ${one.message}`).join("\n")).toMatch(new RegExp(`${reason}: .*${message}`));
+    expect(events.map((one) => `${one.reason}: ${one.message}`).join("\n")).toMatch(
+      new RegExp(`${reason}: .*${message}`),
+    );
   });
 }
 
@@ -142,6 +174,19 @@ beforeAll(async () => {
   await a.ok("tri server --with-node --install");
 });
 afterAll(() => lab?.close());
+
+it("reports a missing kernel module as NotReady, until it is there", async () => {
+  const expectReady = (expected: object): Promise<void> =>
+    within(WAIT_MS, "the Node reports its state", async () => {
+      const { conditions } = (await get("node a")).status;
+      expect((conditions as Any[]).find(({ type }) => type === "Ready")).toMatchObject(expected);
+    });
+  // Containers cannot unload modules. This hides the files by which the agent recognizes br_netfilter.
+  await a.ok("mount -t tmpfs tmpfs /proc/sys/net/bridge");
+  await expectReady({ status: "False", message: expect.stringContaining("run: modprobe -a br_netfilter") });
+  await a.ok("umount /proc/sys/net/bridge");
+  await expectReady({ status: "True" });
+});
 
 describe("ufw", () => {
   it("blocks a join, whose error has the command that admits the machine", async () => {
