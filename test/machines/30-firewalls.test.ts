@@ -191,7 +191,7 @@ it("reports a missing kernel module as NotReady, until it is there", async () =>
 describe("ufw", () => {
   it("blocks a join, whose error has the command that admits the machine", async () => {
     const join = async (role: string): Promise<string> => {
-      const token = /--token (\S+)/.exec(await a.ok(`tri token create --role ${role} 2>&1`))![1];
+      const token = (await a.ok(`tri token create --role ${role}`)).trim();
       return `tri ${role === "server" ? "server" : "agent"} --join ${a.address} --token ${token} --install`;
     };
     const [asServer, asNode] = [await join("server"), await join("node")];
@@ -228,7 +228,7 @@ describe("ufw", () => {
     // Without a common subnet, the nodes use the tunnel.
     for (const node of [a, c]) {
       await node.ok(`set -e
-        systemctl stop systemd-networkd.socket systemd-networkd
+        systemctl mask --now systemd-networkd.socket systemd-networkd
         ip address add ${node.address}/32 dev eth0 && ip address del ${node.address}/24 dev eth0
         ip route replace ${lab.address.replace(/\d+$/, "0/24")} dev eth0
         ip route replace default via ${lab.address}`);
