@@ -3,16 +3,21 @@
  * permanent configuration instead, which also survive its reloads. It accepts translated connections by itself.
  */
 import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { POD_BRIDGE } from "../machine.ts";
 import { runTool, tryTool } from "../tool.ts";
 import { type ClusterTraffic, OPEN_PORTS } from "./marks.ts";
 
 export const FIREWALLD_TABLE = "inet firewalld";
 
 const SERVICE_FILE = "/etc/firewalld/services/trireme.xml";
+const ZONE_FILE = "/etc/firewalld/zones/trireme.xml";
 /** Names of the policies, by egress zone. */
 const POLICIES = { HOST: "trireme-host", ANY: "trireme-pods" } as const;
 const policyFile = (name: string): string => `/etc/firewalld/policies/${name}.xml`;
-const FILES = [...Object.values(POLICIES).map(policyFile), SERVICE_FILE];
+const FILES = [...Object.values(POLICIES).map(policyFile), SERVICE_FILE, ZONE_FILE];
+
+/** Exit code of firewall-cmd for an interface without a zone. */
+const NO_ZONE = 2;
 
 /** A rich rule that accepts. Its elements are in the order in which firewalld prints them. */
 interface RichRule {
@@ -38,7 +43,7 @@ function richRules({ listeners, machines, podCidr }: ClusterTraffic): Record<key
 }
 
 function xml(root: string, attributes: string, lines: readonly string[]): string {
-  const body = ["<description>Managed by Trireme. Changes are overwritten.</description>", ...lines];
+  const body = ["<description>Created by Trireme, and removed by tri uninstall.</description>", ...lines];
   const header = '<?xml version="1.0" encoding="utf-8"?>';
   return `${header}\n<${root}${attributes}>\n${body.map((line) => `  ${line}\n`).join("")}</${root}>\n`;
 }
@@ -58,10 +63,21 @@ function writePolicy(name: string, zone: string, rules: readonly RichRule[]): vo
   writeIfChanged(policyFile(name), xml("policy", ' priority="-84" target="CONTINUE"', [...zones, ...lines]));
 }
 
+/**
+ * Binds the pods' bridge to a zone, because firewalld applies no policy between two interfaces that have none. Returns
+ * whether the zone is new. A second zone for an interface would invalidate the whole configuration.
+ */
+async function createZone(): Promise<boolean> {
+  if (existsSync(ZONE_FILE)) return false;
+  const option = `--get-zone-of-interface=${POD_BRIDGE}`;
+  const zone = await runTool("firewall-cmd", ["--permanent", option], "", (code) => code === 0 || code === NO_ZONE);
+  return zone.trim() === "" && writeIfChanged(ZONE_FILE, xml("zone", "", [`<interface name="${POD_BRIDGE}"/>`]));
+}
+
 /** Updates the permanent and the runtime configuration of a running firewalld. */
 export async function openFirewalld(traffic: ClusterTraffic): Promise<void> {
   const ports = OPEN_PORTS.map(({ port, protocol }) => `<port port="${port}" protocol="${protocol}"/>`);
-  const isNew = writeIfChanged(SERVICE_FILE, xml("service", "", ports));
+  const isNew = [await createZone(), writeIfChanged(SERVICE_FILE, xml("service", "", ports))].includes(true);
   const rules = richRules(traffic);
   const zones = ["HOST", "ANY"] as const;
   for (const zone of zones) writePolicy(POLICIES[zone], zone, rules[zone]);
