@@ -1,8 +1,8 @@
 import { connect } from "node:net";
 import { join } from "node:path";
 import { TriremeError } from "@trireme/base";
+import { runTool } from "@trireme/machine";
 import { mkdirPrivate } from "@trireme/pki";
-import { runTool } from "../network/tool.ts";
 import { certificateChanges, hasEntries, linesOf, partsOf } from "./live-changes.ts";
 import { CERTIFICATE_LIST, CONFIG_FILE, type ProxyFiles } from "./render.ts";
 import { type ServerState, parseServerState } from "./slots.ts";

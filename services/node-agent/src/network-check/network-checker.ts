@@ -21,10 +21,10 @@ import {
 } from "@trireme/api";
 import { TriremeError, errorFrom } from "@trireme/base";
 import type { Informer } from "@trireme/controller";
+import { runTool, tryTool } from "@trireme/machine";
 import type { Logger, PathHandler, ServingTls } from "@trireme/telemetry";
 import type { AgentConfig } from "../config.ts";
 import { Peers } from "../images/peers.ts";
-import { runTool, tryTool } from "../network/tool.ts";
 import { callerOf } from "../node/peer-identity.ts";
 import { parseResolvConf } from "../volumes/pod-files.ts";
 import { attempt } from "./attempt.ts";

@@ -7,9 +7,9 @@ import { createInterface } from "node:readline";
 import type { Readable, Writable } from "node:stream";
 import { type Ipv4, parseIpv4 } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
+import { runTool } from "@trireme/machine";
 import { runCniPlugin } from "../network/cni.ts";
 import { CONFLIST_FILE } from "../network/pod-network.ts";
-import { runTool } from "../network/tool.ts";
 import { type Attempt, attempt } from "./attempt.ts";
 
 /** The port on which every probe accepts connections. */

@@ -1,8 +1,8 @@
 import { type Ipv4, type Service, announcedAddresses, parseIpv4 } from "@trireme/api";
 import type { Clock } from "@trireme/base";
 import type { Informer } from "@trireme/controller";
+import { runTool, tryTool } from "@trireme/machine";
 import type { Logger } from "@trireme/telemetry";
-import { runTool, tryTool } from "./tool.ts";
 
 /** Label for announced addresses. They are added to loopback, but Linux answers ARP for them on all interfaces. */
 const LABEL = "lo:lb";

@@ -2,11 +2,11 @@ import { isDeepStrictEqual } from "node:util";
 import type { Ipv4, Ipv4Cidr, Node } from "@trireme/api";
 import { parseIpv4, parseIpv4Cidr } from "@trireme/api";
 import { type Clock, errorFrom } from "@trireme/base";
+import { runTool } from "@trireme/machine";
 import type { Logger } from "@trireme/telemetry";
 import { TUNNELS, type Tunnel } from "./interfaces.ts";
 import { KernelNetworkMonitor } from "./kernel-events.ts";
 import { type Link, type Paths, decidePaths, parseLinks } from "./paths.ts";
-import { runTool } from "./tool.ts";
 import type { Tunnels } from "./tunnels.ts";
 
 /**

@@ -1,8 +1,8 @@
 import { type Ipv4, parseIpv4 } from "@trireme/api";
 import { type Clock, TriremeError } from "@trireme/base";
+import { runTool, tryTool } from "@trireme/machine";
 import { TUNNELS, VXLAN, WIREGUARD } from "./interfaces.ts";
 import type { Link, Paths, TunnelPlan } from "./paths.ts";
-import { runTool, tryTool } from "./tool.ts";
 import { TUNNEL_TABLE, renderTunnelFilter } from "./tunnel-filter.ts";
 import { type VxlanEntries, macOf, vxlanCommands, vxlanDevice } from "./vxlan.ts";
 import { parsePeers, wireguardArguments } from "./wireguard.ts";

@@ -1,13 +1,12 @@
 import type { EndpointSlice, Service } from "@trireme/api";
 import type { Clock } from "@trireme/base";
 import type { EventRecorder } from "@trireme/controller";
-import { setSysctls } from "@trireme/machine";
+import { runTool, setSysctls, tryTool } from "@trireme/machine";
 import type { Logger } from "@trireme/telemetry";
 import type { Drainer } from "../drain/drainer.ts";
 import type { IngressProxy } from "../ingress/ingress-proxy.ts";
 import type { AgentMetrics } from "../metrics.ts";
 import { type NftTable, PartedTable, renderChanges, renderReplacement } from "../network/nft-table.ts";
-import { runTool, tryTool } from "../network/tool.ts";
 import { hasClients, keepClients } from "./affinity.ts";
 import { AcceptedRules, onlyRules } from "./accepted-rules.ts";
 import { FaultEvents } from "./fault.ts";

@@ -1,4 +1,4 @@
-import { runTool } from "../network/tool.ts";
+import { runTool } from "@trireme/machine";
 
 /** Returns the total allocated bytes or inodes of directories. Skips files that cannot be read. */
 export async function diskUsage(paths: readonly string[], unit: "bytes" | "inodes"): Promise<number> {

@@ -1,5 +1,5 @@
 import { lstat, readFile } from "node:fs/promises";
-import { runTool } from "../network/tool.ts";
+import { runTool } from "@trireme/machine";
 
 /** First quota project ID used for volumes. High enough to avoid the IDs that administrators usually choose. */
 const FIRST_PROJECT = 2 ** 31;

@@ -1,1 +1,0 @@
-export { runTool, tryTool } from "@trireme/machine";
