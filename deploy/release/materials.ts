@@ -87,9 +87,12 @@ export function renderBom(version: string, commit: string, time: number, compone
       timestamp: new Date(time * 1000).toISOString(),
       component: { ...trireme, properties: [{ name: "trireme:commit", value: commit }] },
     },
-    components: distinct(components).map(({ license, hash, notice: _, ...identity }) => ({
-      ...identity,
-      "bom-ref": identity.purl,
+    components: distinct(components).map(({ license, hash, purl, ...component }) => ({
+      type: component.type,
+      name: component.name,
+      version: component.version,
+      purl,
+      "bom-ref": purl,
       licenses: [{ expression: license }],
       hashes: [hash],
     })),
