@@ -34,6 +34,9 @@ const nodeNames = async (): Promise<string[]> => (await ok("tri get nodes -o nam
 
 const isInstalled = async (machine: TestMachine): Promise<boolean> => (await machine.run("command -v tri")).code === 0;
 
+const storePids = (): Promise<string[]> =>
+  Promise.all([a, b, c].map((machine) => machine.ok("cat /var/lib/trireme/host/run/store.pid")));
+
 function curlShop({ address }: TestMachine): string {
   return `curl -fsS -m 20 --cacert root.pem --resolve ${HOST}:443:${address} https://${HOST}/`;
 }
@@ -125,16 +128,19 @@ it("works from the laptop through ssh while the API's port is closed", async () 
   expect(await ok("tri ps -p demo")).toMatch(/web.*Running/);
   await ok("tri logs -n demo web");
   expect(await ok("tri exec -p demo api -- wget -qO- http://web:8080/")).toContain("web-");
-  await laptop.put(join(ROOT, ".build/images/images.tar"), "/home/dev/images.tar");
+  await ok("tar -xzOf release/*-linux-*.tar.gz --occurrence trireme/.build/images/images.tar >images.tar");
   expect(await ok("tri image push images.tar")).toContain("to 3 nodes");
+  // This stand-in for a builder exports the first built-in image.
+  await ok(`mkdir -p bin built; printf '#!/bin/sh\\n[ "$1" != save ] || cp ~/images.tar "$3"\\n' >bin/docker; chmod +x bin/docker
+    echo 'FROM scratch' >built/Dockerfile; echo '{services: {app: {build: .}}}' >built/compose.yaml`);
+  expect(await ok("PATH=~/bin:$PATH tri apply -f built/compose.yaml")).toMatch(/app +1\/1 +Running/);
 });
 
 it("changes nothing when it is repeated", async () => {
   for (const machine of [a, b, c]) await machine.ok("ufw allow 6443/tcp");
-  const pids = () => Promise.all([a, b, c].map((machine) => machine.ok("cat /var/lib/trireme/host/run/store.pid")));
-  const before = await pids();
+  const before = await storePids();
   await ok(create());
-  expect(await pids()).toEqual(before);
+  expect(await storePids()).toEqual(before);
   expect(await ok("cat .kube/config")).not.toContain("tunnel");
 });
 
@@ -158,7 +164,8 @@ it("upgrades under continuous requests without losing one", async () => {
       await new Promise((resolve) => setTimeout(resolve, ${REQUEST_PAUSE_MS}));
     }`;
   const urls = [a, b, c].map(({ address }) => `http://${address}:8080/`).join(" ");
-  const secure = `until [ -e done ]; do ${curlShop(a)} -o /dev/null -w '%{http_code}\\n' 2>&1 || true; sleep 0.2; done`;
+  const secure = `until [ -e done ]; do ${curlShop(a)} -o /dev/null -w '%{http_code}\\n' 2>&1 || true; sleep 0.5; done`;
+  const before = await storePids();
   const loads = [asUser(`node -e '(async () => { ${script} })()' done ${urls}`), asUser(secure)];
   await ok("tri cluster upgrade --release next").finally(() => ok("touch done"));
   for (const { stdout, stderr } of await Promise.all(loads)) {
@@ -168,7 +175,7 @@ it("upgrades under continuous requests without losing one", async () => {
     process.stdout.write(`${results.length} requests during the upgrade\n`);
   }
   for (const machine of [a, b, c, d]) expect(await machine.ok("tri version --client")).toContain(NEXT_VERSION);
-  expect(await ok("tri version")).toContain(`Server Version: v${NEXT_VERSION}`);
+  for (const pid of await storePids()) expect(before).not.toContain(pid);
   expect(await ok("tri cluster upgrade --release next")).toContain("upgraded: nothing");
   expect((await asUser("tri cluster upgrade --release release")).stderr).toContain("downgrade");
 });

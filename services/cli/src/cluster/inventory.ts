@@ -1,6 +1,6 @@
 /** The machines of a cluster, read through ssh on one of its servers, because the API may not be reachable directly. */
 import { type ConfigMap, type Node, isNodeReady, parseIpv4 } from "@trireme/api";
-import { sleep } from "@trireme/base";
+import { hasCode, sleep } from "@trireme/base";
 import { HOST_LABEL, type HostData, hostRecordName } from "@trireme/pki";
 import { isSshDestination } from "../access/ssh-tunnel.ts";
 import { CliError, type Problem, cliError } from "../errors/problem.ts";
@@ -56,7 +56,11 @@ export async function recordDestinations(server: Remote, machines: readonly Memb
 /** Waits until the Nodes of these machines are Ready. Throws with the reason of each one that is not. */
 export async function waitForNodes(server: Remote, machines: readonly Member[]): Promise<void> {
   for (const deadline = performance.now() + READY_TIMEOUT_MS; ; await sleep(POLL_MS)) {
-    const nodes = await list<Node>(server, "nodes");
+    const nodes = await list<Node>(server, "nodes").catch((thrown: unknown) => {
+      // A server that has just joined or restarted may cause an election.
+      if (!hasCode(thrown, "ServiceUnavailable") || performance.now() > deadline) throw thrown;
+      return [];
+    });
     const problems = machines.flatMap(({ name, destination }): Problem[] => {
       const node = nodes.find(({ metadata }) => metadata.name === name);
       if (node !== undefined && isNodeReady(node)) return [];

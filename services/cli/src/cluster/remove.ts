@@ -1,11 +1,11 @@
 /** `remove`: take machines out of the cluster, then uninstall Trireme from them. */
 import { hasCode } from "@trireme/base";
 import { isSshDestination } from "../access/ssh-tunnel.ts";
-import type { Problem } from "../errors/problem.ts";
+import { CliError, cliError } from "../errors/problem.ts";
 import { OWN_CLUSTER, change } from "./actions.ts";
 import { checkIsMember, checkRemoval } from "./checks.ts";
 import { writeContext } from "./context.ts";
-import { DATA_DIR } from "./facts.ts";
+import { DATA_DIR, type Facts } from "./facts.ts";
 import { type OpenCluster, readMembers } from "./inventory.ts";
 import { type Machine, type Member, destinationOf } from "./machines.ts";
 import { INCOMPLETE, type Session, UNCHANGED, failOn, forEach, inspect } from "./session.ts";
@@ -17,7 +17,7 @@ export interface RemoveOptions {
 }
 
 /** A machine to remove. It has no facts if it is unreachable, or was reinstalled. */
-type Leaving = Member & Partial<Pick<Machine, "facts">>;
+type Leaving = Member & { readonly facts?: Facts | undefined };
 
 /** Removes the machines with these names or destinations. Returns a line for each. */
 export async function remove(
@@ -72,53 +72,64 @@ function describeRest({ facts, role }: Leaving, { purge }: RemoveOptions): strin
 /** Returns the machines to remove, and a running server that stays. Throws all problems. */
 async function checkAll(
   session: Session,
-  { server, members }: OpenCluster,
+  cluster: OpenCluster,
   words: readonly string[],
-  { force }: RemoveOptions,
+  options: RemoveOptions,
 ): Promise<{ leaving: Leaving[]; staying: Machine }> {
-  const { caHash } = server.facts;
-  const find = (word: string) => members.find((one) => [one.name, one.address, destinationOf(one)].includes(word));
-  const [problems, leaving]: [Problem[], Leaving[]] = [[], []];
-  await forEach([...new Set(words.map((word) => find(word)?.name ?? word))], async (word) => {
-    const member = find(word);
-    // A word that names no member may be the destination of a machine whose removal was interrupted.
-    const destination = member === undefined ? word : destinationOf(member);
-    const inspected = await inspect(session, isSshDestination(destination) ? [{ destination }] : []);
-    const facts = inspected.results[0]?.facts;
-    if (facts?.host !== undefined && facts.caHash === caHash && facts.host.name === (member ?? facts.host).name) {
-      const { name, role, address } = facts.host;
-      const isReplaced = members.some((one) => one.name === name && one.address !== address);
-      if (!isReplaced) return void leaving.push({ name, role, address, destination, facts });
-    }
-    if (member === undefined) {
-      const message = `the cluster has no machine "${word}"; it has ${members.map(({ name }) => name).join(", ")}`;
-      problems.push({ id: "not-found", message, fix: "use one of these names" });
-    } else if (force) leaving.push(member);
-    else if (facts !== undefined) problems.push(...checkIsMember({ ...member, destination, facts }, caHash));
-    else
-      problems.push(
-        ...inspected.problems.map((one) => ({ ...one, fix: `${one.fix}; if the machine is lost, add --force` })),
-      );
-  }).then((done) => problems.push(...done.problems));
-
+  const { server, members } = cluster;
+  const { results, problems } = await forEach(words, (word) => findLeaving(session, cluster, word, options));
+  const leaving = [...new Map(results.map((one) => [one.name, one])).values()];
   const names = leaving.map(({ name }) => name);
-  const isNeeded = ({ name, role }: Member): boolean =>
-    role === "server" &&
-    !names.includes(name) &&
-    (name === server.name || leaving.some((one) => one.role === "server"));
-  const { results } = await inspect(
+  if (leaving.every(({ role }) => role === "node")) {
+    failOn(problems, UNCHANGED);
+    return { leaving, staying: server };
+  }
+  const others = members.filter(({ name, role }) => role === "server" && !names.includes(name));
+  const inspected = await inspect(
     session,
-    members.filter(isNeeded).map((one) => ({ ...one, destination: destinationOf(one) })),
+    others.map((one) => ({ ...one, destination: destinationOf(one) })),
   );
-  const running = results.filter((one) => one.facts.isRunning && checkIsMember(one, caHash).length === 0);
-  if (leaving.some(({ role }) => role === "server"))
-    problems.push(
+  const running = inspected.results.filter(
+    (one) => one.facts.isRunning && checkIsMember(one, server.facts.caHash).length === 0,
+  );
+  failOn(
+    [
+      ...problems,
       ...checkRemoval(
         members,
         names,
         running.map(({ name }) => name),
       ),
-    );
-  failOn(problems, UNCHANGED);
-  return { leaving, staying: running[0] ?? server };
+    ],
+    UNCHANGED,
+  );
+  return { leaving, staying: running[0]! };
+}
+
+/** Finds a member by name, address or destination. A machine that is no longer listed is found by its destination. */
+async function findLeaving(
+  session: Session,
+  { server, members }: OpenCluster,
+  word: string,
+  { force }: RemoveOptions,
+): Promise<Leaving> {
+  const member = members.find((one) => [one.name, one.address, destinationOf(one)].includes(word));
+  const destination = member === undefined ? word : destinationOf(member);
+  const { results, problems } = await inspect(session, isSshDestination(destination) ? [{ destination }] : []);
+  const facts = results[0]?.facts;
+  if (member === undefined) {
+    const host = facts?.caHash === server.facts.caHash ? facts?.host : undefined;
+    const isReplaced = members.some(({ name, address }) => name === host?.name && address !== host.address);
+    if (host !== undefined && !isReplaced)
+      return { name: host.name, role: host.role, address: host.address, destination, facts };
+    const message = `the cluster has no machine "${word}"; it has ${members.map(({ name }) => name).join(", ")}`;
+    throw cliError("not-found", message, { fix: "use one of these names" });
+  }
+  const obstacles =
+    facts === undefined
+      ? problems.map((one) => ({ ...one, fix: `${one.fix}; if the machine is lost, add --force` }))
+      : checkIsMember({ ...member, destination, facts }, server.facts.caHash);
+  if (obstacles.length === 0) return { ...member, facts };
+  if (force) return member;
+  throw new CliError(obstacles);
 }
