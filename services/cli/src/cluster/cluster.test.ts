@@ -184,9 +184,15 @@ describe("the plan", () => {
 
   it.each([
     ["a bare machine", machine("a", 1), true, "create"],
-    ["an interrupted installation", machine("a", 1, { version: "0.2.0", isStaging: true }), true, "create"],
-    ["another release", machine("a", 1, { version: "0.1.0" }), true, "create"],
-    ["an installed machine", machine("a", 1, { version: "0.2.0" }), false, "create"],
+    [
+      "an interrupted installation",
+      machine("a", 1, { installedAs: "deb", version: "0.2.0", isStaging: true }),
+      true,
+      "create",
+    ],
+    ["another release", machine("a", 1, { installedAs: "deb", version: "0.1.0" }), true, "create"],
+    ["only the npm client", machine("a", 1, { version: "0.2.0" }), true, "create"],
+    ["an installed machine", machine("a", 1, { installedAs: "deb", version: "0.2.0" }), false, "create"],
     ["a stopped server", joined("a", 1, { startedWith, isRunning: false }), false, "resume"],
     ["an interrupted join", joined("a", 1, {}, { phase: "admitted" }), false, "resume"],
     ["an interrupted start", joined("a", 1), false, "reconfigure"],

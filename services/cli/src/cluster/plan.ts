@@ -30,7 +30,8 @@ export interface Start {
 /** Whether a machine has to install the release. Members change their release only in an upgrade. */
 export function needsRelease({ facts }: Machine, version: string): boolean {
   if (facts.host !== undefined) return facts.version === undefined;
-  return facts.version !== version || facts.isStaging;
+  // The npm client also reports a version.
+  return facts.installedAs === undefined || facts.version !== version || facts.isStaging;
 }
 
 /** Returns the start that a machine needs, if any. The first machine of `create` receives the options of the cluster. */

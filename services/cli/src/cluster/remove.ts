@@ -8,7 +8,7 @@ import { writeContext } from "./context.ts";
 import { DATA_DIR, type Facts } from "./facts.ts";
 import { type OpenCluster, readMembers } from "./inventory.ts";
 import { type Machine, type Member, destinationOf } from "./machines.ts";
-import { INCOMPLETE, type Session, UNCHANGED, failOn, forEach, inspect } from "./session.ts";
+import { type Session, UNCHANGED, failOn, forEach, inspect } from "./session.ts";
 import { quote } from "./ssh.ts";
 
 export interface RemoveOptions {
