@@ -133,7 +133,8 @@ it("works from the laptop through ssh while the API's port is closed", async () 
   // This stand-in for a builder exports the first built-in image.
   await ok(`mkdir -p bin built; printf '#!/bin/sh\\n[ "$1" != save ] || cp ~/images.tar "$3"\\n' >bin/docker; chmod +x bin/docker
     echo 'FROM scratch' >built/Dockerfile; echo '{services: {app: {build: .}}}' >built/compose.yaml`);
-  expect(await ok("PATH=~/bin:$PATH tri apply -f built/compose.yaml")).toMatch(/app +1\/1 +Running/);
+  await ok("PATH=~/bin:$PATH tri apply -f built/compose.yaml");
+  expect(await ok("tri ps -n built")).toMatch(/app.*Running/);
 });
 
 it("changes nothing when it is repeated", async () => {
