@@ -12,10 +12,13 @@ import {
   ROOT,
   ensureCluster,
   freshNamespace,
+  inHost,
   kubeconfig,
   kubectl,
   kubectlPath,
   leaveNamespace,
+  status,
+  tri,
   triOk,
   tryKubectl,
 } from "./cluster.ts";
@@ -101,6 +104,20 @@ it("explains a request that is too large", async () => {
   onTestFinished(async () => void (await kubectl("delete", "pod", "large", "-n", NAMESPACE)));
   const container = { resources: { requests: { memory: "4Ti" } } };
   await expectResolved([onFirstNode("large", /Insufficient memory\. Request at least \w+ less memory/, container)]);
+});
+
+it("explains a node that the pods of other nodes cannot reach, and doctor prints the fix", async () => {
+  const { netns } = (await status()).nodes[0]!;
+  const chain = "add chain ip strict early { type filter hook forward priority -200; }";
+  onTestFinished(async () => void (await inHost(netns, "nft", ["delete table ip strict"])));
+  await inHost(netns, "nft", [`add table ip strict; ${chain}; add rule ip strict early iifname eth0 drop`]);
+  expect(await triOk("why", "node/node1")).toMatch(/network does not work[^]*pod to pod on node2: .*timed out/);
+  const { code, stdout } = await tri(["doctor"]);
+  expect(stdout).toMatch(/^ok +node1: pod to pod  [^]*^skip +node1: pod to outside +offline/m);
+  expect(code).toBe(1);
+  const env = { PATH: `${ROOT}:${process.env["PATH"]}` };
+  for (const [, command] of stdout.matchAll(/^ +\$ (.*)$/gm)) await must("sh", ["-c", command!], { env });
+  expect(await triOk("doctor")).toMatch(/^ok +node2: pod to pod on node1 /m);
 });
 
 it("explains pods, rollouts, claims and Services that do not work", () => expectResolved(SITUATIONS), 600_000);

@@ -29,7 +29,7 @@ import type { HostRole, ServerAddress } from "@trireme/pki";
 import type { Facts, ServerFact } from "./checks.ts";
 import { isUp } from "./installation-checks.ts";
 import { type Installation, hasServiceRules, readInstallation } from "./installation.ts";
-import type { NetworkFact } from "./network-checks.ts";
+import { type NetworkFact, mayConverge } from "./network-checks.ts";
 import { checkOwnNetwork } from "./network.ts";
 import { type RequiredPort, takenPorts } from "./ports.ts";
 import { readSystem } from "./programs.ts";
@@ -39,8 +39,8 @@ import { readRoutes } from "./ranges.ts";
 const SYNCS = 15;
 const BLOCK_BYTES = 4096;
 const RESPONSE_TIMEOUT_MS = 3_000;
-const AGENT_START_MS = 15_000;
-const RETRY_MS = 1_000;
+const CONVERGENCE_MS = 45_000;
+const RETRY_MS = 2_000;
 const DAY_MS = 86_400_000;
 
 const SERVER_PORTS: readonly RequiredPort[] = [
@@ -101,18 +101,17 @@ export async function collectFacts(dir: string, options: FactOptions): Promise<F
   };
 }
 
-/** Runs the network check. An agent that has just been restarted rejects it until it has listed the cluster's objects. */
+/**
+ * Runs the network check, and repeats it while the node may be converging. A restarted agent rejects it until it has
+ * listed the cluster's objects, and the Ingress follows a new address or readiness only once the controllers run.
+ */
 async function ownNetwork({ dir, file }: Installation, hasOutside: boolean): Promise<NetworkFact> {
-  const deadline = performance.now() + AGENT_START_MS;
+  const deadline = performance.now() + CONVERGENCE_MS;
   for (;;) {
-    try {
-      return await checkOwnNetwork({ dir, address: file.address }, hasOutside);
-    } catch (thrown) {
-      const error = errorFrom(thrown);
-      if (["BadGateway", "Timeout", "MethodNotAllowed"].includes(error.code) || performance.now() > deadline)
-        return { error };
-      await sleep(RETRY_MS);
-    }
+    const host = { dir, address: file.address };
+    const fact = await checkOwnNetwork(host, hasOutside).catch((thrown) => ({ error: errorFrom(thrown) }));
+    if (!mayConverge(fact) || performance.now() > deadline) return fact;
+    await sleep(RETRY_MS);
   }
 }
 

@@ -21,6 +21,15 @@ export interface NetworkContext {
 
 const PERMANENT = "add the same to the firewall's configuration, or its next reload reverts it";
 
+const isForeign = ({ table }: FirewallChain): boolean => !table.startsWith("trireme-");
+
+/** Whether a failure can end by itself: the agent is starting, or only the Ingress fails and no firewall is the cause. */
+export function mayConverge(fact: NetworkFact): boolean {
+  if ("error" in fact) return !["BadGateway", "Timeout", "MethodNotAllowed"].includes(fact.error.code);
+  const failed = fact.paths.filter(({ status }) => status === "failed").map(({ path }) => path);
+  return failed.join() === "client to Ingress" && !fact.droppedBy.some(isForeign);
+}
+
 /** Returns one result per path, and one per cause of failed paths. Pure. */
 export function checkNetwork(fact: NetworkFact, context: NetworkContext): CheckResult[] {
   const named = (check: string): string => (context.node === undefined ? check : `${context.node}: ${check}`);
@@ -36,16 +45,20 @@ export function checkNetwork(fact: NetworkFact, context: NetworkContext): CheckR
   const failed = fact.paths.filter(({ status }) => status === "failed").map(({ path }) => path);
   const causes = failed.length === 0 ? [] : causesOf(fact.droppedBy, failed, context);
   const { onNode = (command) => command } = context;
-  return [...results, ...causes.map((one) => ({ ...one, check: named(one.check), command: one.command && onNode(one.command) }))];
+  return [
+    ...results,
+    ...causes.map((one) => ({ ...one, check: named(one.check), command: one.command && onNode(one.command) })),
+  ];
 }
 
 function causesOf(chains: readonly FirewallChain[], failed: readonly string[], context: NetworkContext): CheckResult[] {
   const { firewalls = [], isExplained = false, restart } = context;
-  const foreign = chains.filter(({ table }) => !table.startsWith("trireme-"));
+  const foreign = chains.filter(isForeign);
   if (foreign.length > 0) {
     return foreign.map((chain) => {
       const message = `chain ${chain.chain} of table ${chain.family} ${chain.table} drops packets of the cluster`;
-      if (chain.table !== "firewalld") return fail("firewall", message, `accept them; ${PERMANENT}`, accept(chain, failed));
+      if (chain.table !== "firewalld")
+        return fail("firewall", message, `accept them; ${PERMANENT}`, accept(chain, failed));
       const command = firewalls.find(({ name }) => name === "firewalld")?.command;
       return fail("firewall", message, "add the pod range to firewalld's zone trusted", command);
     });
@@ -65,7 +78,9 @@ function causesOf(chains: readonly FirewallChain[], failed: readonly string[], c
       "within a subnet, packets with the addresses of pods (disable the provider's source check)";
     return [fail("network", message, remedy)];
   }
-  return [fail("network", message, "see agent.log, dns.log and ingress.log of the node, or restart its agent", restart)];
+  return [
+    fail("network", message, "see agent.log, dns.log and ingress.log of the node, or restart its agent", restart),
+  ];
 }
 
 /** Returns the command that accepts the traffic of the failed paths at the top of a chain. */

@@ -85,7 +85,7 @@ export const MACHINE_ERRORS = {
     fix: "install it, or add its folder to PATH",
     details:
       "On Debian, `tri` installs the packages that it needs when it runs as root. On other systems it prints " +
-      "their Debian names. `tri doctor` checks the installed programs.",
+      "their Debian names. A program that is too old counts as missing. `tri doctor` checks them all.",
   },
   "packages-interrupted": {
     code: "Conflict",

@@ -15,6 +15,7 @@ import {
   ipv4Contains,
   parseIpv4Cidr,
   type Service,
+  isNodeReady,
   isUnicastIpv4,
   parseIpv4,
   statusOf,
@@ -197,9 +198,11 @@ export class NetworkChecker implements PathHandler {
     const { config, nodes, services } = this.options;
     const service = services.get(INGRESS_SERVICE.namespace, INGRESS_SERVICE.name);
     if (service === undefined) return { skipped: "the cluster has no Ingress" };
+    const node = nodes.get("", config.name);
+    if (node === undefined || !isNodeReady(node)) return { skipped: "the node is not ready, so it serves no Ingress" };
     const addresses = service.status?.loadBalancer?.ingress?.flatMap(({ ip }) => parseIpv4(ip) ?? []) ?? [];
     // Packets for the node's external address arrive with its own.
-    const isOwn = nodes.get("", config.name)?.status?.addresses?.some((one) => addresses.includes(one.address as Ipv4));
+    const isOwn = node.status?.addresses?.some((one) => addresses.includes(one.address as Ipv4));
     return isOwn ? own : (addresses[0] ?? { skipped: "the Ingress has no address" });
   }
 }
