@@ -23,7 +23,7 @@ export const SHORT: Tier = {
   ...SIMULATIONS,
 };
 
-/** `tri test full`: every test. Only `soak`, which runs for as long as it is asked to, is in no tier. */
+/** `tri test full`: every test. Only `soak`, which runs for an hour, is in no tier. */
 export const FULL: Tier = {
   check: [],
   unit: [],

@@ -1,0 +1,161 @@
+/**
+ * Goal: the README's "From a bare machine to HTTPS" holds on a stock kernel with modules, cgroup v2, AppArmor and a
+ * firewall, through a reboot and a power cut, and can be undone. Method: one emulated machine with Debian 13 gets the
+ * Debian package. ufw admits only ssh, HTTP and HTTPS. Pebble, outside of the machine, issues the certificate.
+ */
+import { type ChildProcess, spawn } from "node:child_process";
+import { once } from "node:events";
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { afterAll, beforeAll, expect, it } from "vitest";
+import { type Any, ROOT, isReady } from "../e2e/cluster.ts";
+import { within } from "../e2e/process.ts";
+import { type Lab, type TestMachine, openLab } from "./lab.ts";
+import { SNAPSHOT, install } from "./release.ts";
+
+/** Emulation is about ten times slower than the processor. */
+const SLOW = { timeoutMs: 800_000 };
+const HOST = "shop.example.com";
+const KUBECONFIG = "/var/lib/trireme/host/admin.kubeconfig";
+const PODS = "/api/v1/namespaces/default/pods";
+const IMAGE = "trireme.local/hello:1";
+
+const README = readFileSync(join(ROOT, "README.md"), "utf8").split("## From a bare machine to HTTPS")[1]!;
+/** The README's file, with a built-in image, since the lab has no registry. */
+const COMPOSE = /```yaml\n(.*?)```/s
+  .exec(README)![1]!
+  .replace("image: nginx", `image: ${IMAGE}`)
+  .replace("port: 80", "port: 8080");
+
+/** Returns the README's command that starts with these words. */
+const readmeCommand = (start: string): string => new RegExp(`^(${start}.*?) +#`, "m").exec(README)![1]!;
+
+const pod = (name: string, more: object): object => ({
+  metadata: { name, labels: { app: name } },
+  spec: { terminationGracePeriodSeconds: 1, containers: [{ name, image: IMAGE, ...more }] },
+});
+
+let lab: Lab;
+let vm: TestMachine;
+let issuer: ChildProcess | undefined;
+let directory: string;
+let before: string;
+
+const inClient = (script: string): Promise<string> => vm.ok(`tri exec client -- sh -c '${script}'`, SLOW);
+const pods = async (): Promise<Any[]> => (await api("GET", "/api/v1/namespaces/shop/pods")).items;
+
+/** Sends a request as the administrator. It uses curl, because each start of `tri` takes ten seconds under emulation. */
+async function api(method: string, path: string, body?: object): Promise<Any> {
+  const pem = (field: string): string => `<(grep ${field}-data ${KUBECONFIG} | cut -d'"' -f4 | base64 -d)`;
+  const curl = `curl -ksS --fail-with-body --cert ${pem("client-certificate")} --key ${pem("client-key")}`;
+  const data = body === undefined ? "" : `--json '${JSON.stringify(body)}'`;
+  return JSON.parse(await vm.ok(`${curl} -X ${method} ${data} https://${vm.address}:6443${path}`, SLOW)) as Any;
+}
+
+/** Polls slowly, because each attempt takes processor time from the machine. */
+function soon<T>(what: string, probe: () => Promise<T>): Promise<T> {
+  return within(SLOW.timeoutMs, what, async () => {
+    await new Promise((resolve) => setTimeout(resolve, 2_000));
+    return probe();
+  });
+}
+
+/** Waits until the application responds from outside, with a certificate of the issuer. Returns the pod's name. */
+function served(): Promise<string> {
+  const curl = `curl -fsS -m 20 --noproxy '*' --cacert ${lab.dir}/root.pem --resolve ${HOST}:443:${vm.address}`;
+  return soon("the site responds", async () => (await lab.ok(`${curl} https://${HOST}/`)).trim());
+}
+
+beforeAll(async () => {
+  lab = await openLab("vm");
+  vm = await lab.virtualMachine("vm");
+  const command = [process.execPath, join(import.meta.dirname, "issuer.ts"), lab.address, vm.address, lab.dir];
+  issuer = spawn("nsenter", [`--net=/run/netns/${lab.netns}`, ...command], { stdio: ["ignore", "pipe", "inherit"] });
+  directory = String(await once(issuer.stdout!, "data"));
+  await vm.put(`${lab.dir}/ca.pem`, "issuer.pem");
+  await vm.ok("apt-get update && apt-get install -y ufw && ufw allow 22,80,443/tcp && ufw --force enable", SLOW);
+  before = await vm.ok(SNAPSHOT, SLOW);
+  await install(vm);
+});
+
+afterAll(async () => {
+  if (issuer?.kill() === true) await once(issuer, "exit");
+  await lab?.close();
+});
+
+it("serves HTTPS after the README's two commands", async () => {
+  expect(await vm.ok("stat -fc %T /sys/fs/cgroup")).toBe("cgroup2fs\n");
+  await vm.ok(`${readmeCommand("tri server")} --acme-directory ${directory} --acme-ca issuer.pem`, SLOW);
+  await vm.ok("mkdir shop && cat >shop/compose.yaml", { input: COMPOSE });
+  expect(await vm.ok(`cd shop && ${readmeCommand("tri apply")}`, SLOW)).toContain(`https://${HOST}`);
+  expect(await served()).toMatch(/^web-/);
+});
+
+it("keeps the API closed to the outside", async () => {
+  expect((await lab.run(`curl -ks -m 5 --noproxy '*' https://${vm.address}:6443/livez`)).code).toBe(28);
+});
+
+it("lets a pod call a Service of its own node, and the API, by name", async () => {
+  await api("POST", PODS, pod("client", { resources: { limits: { cpu: "200m", memory: "32Mi" } } }));
+  await soon("the client runs", async () => expect(isReady(await api("GET", `${PODS}/client`))).toBe(true));
+  expect(await inClient("wget -qO- http://web.shop:8080/ && nc -w 10 kubernetes 443 -e true")).toMatch(/^web-/);
+});
+
+it("limits CPU and memory", async () => {
+  const files = await inClient(
+    'timeout 1 sh -c "while :; do :; done"; cd /sys/fs/cgroup; cat cpu.max memory.max cpu.stat',
+  );
+  expect(files).toMatch(/^20000 100000\n33554432\n.*^nr_throttled [1-9]/ms);
+  await api("POST", PODS, pod("hog", { command: ["tail", "/dev/zero"], resources: { limits: { memory: "16Mi" } } }));
+  await soon("the pod is killed", async () =>
+    expect(JSON.stringify(await api("GET", `${PODS}/hog`))).toContain("OOMKilled"),
+  );
+  await api("DELETE", `${PODS}/hog`);
+});
+
+it("shows usage with top", async () => {
+  await soon("usage is reported", async () =>
+    expect(await vm.ok("tri top -A --no-stream", SLOW)).toMatch(/web-\S+ +\d+m +\d+Mi/),
+  );
+});
+
+it("enforces a NetworkPolicy", async () => {
+  const ingress = { podSelector: { matchLabels: { "app.kubernetes.io/name": "ingress" } }, namespaceSelector: {} };
+  await api("POST", "/apis/networking.k8s.io/v1/namespaces/shop/networkpolicies", {
+    metadata: { name: "only-ingress" },
+    spec: { podSelector: {}, ingress: [{ from: [ingress] }] },
+  });
+  await soon("the client is denied", async () =>
+    expect(await inClient("nc -w 1 web.shop 8080 -e true 2>&1 || true")).toContain("nc: timed out"),
+  );
+  await served();
+});
+
+it("passes doctor", async () => {
+  await api("DELETE", `${PODS}/client`);
+  await vm.ok("tri doctor", SLOW);
+});
+
+it("serves again after a reboot, without leftover pods", async () => {
+  await vm.reboot();
+  await served();
+  await soon("one pod remains", async () => expect((await pods()).map(isReady)).toEqual([true]));
+});
+
+it("keeps the last write through a power cut, and counts the restart", async () => {
+  const [{ metadata, status }] = (await pods()) as [Any];
+  await api("POST", "/api/v1/namespaces/shop/configmaps", { metadata: { name: "last" }, data: { write: "kept" } });
+  await vm.kill();
+  await vm.boot();
+  expect(await served()).toBe(metadata.name);
+  await soon("the restart is reported", async () => {
+    const [after] = (await pods()) as [Any];
+    expect(after.status.containerStatuses[0].restartCount).toBe(status.containerStatuses[0].restartCount + 1);
+  });
+  expect((await api("GET", "/api/v1/namespaces/shop/configmaps/last")).data).toEqual({ write: "kept" });
+});
+
+it("leaves nothing after uninstall", async () => {
+  await vm.ok("tri uninstall --purge --yes", SLOW);
+  expect(await vm.ok(SNAPSHOT, SLOW)).toBe(before);
+});
