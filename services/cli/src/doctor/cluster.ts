@@ -28,14 +28,22 @@ export async function checkNodes(
   );
   const rest = ready.slice(MAX_NODES);
   return [
-    ...unready.map(({ metadata: { name } }) => fail(`node ${name}`, "not ready", "find the cause", `tri why node/${name}`)),
+    ...unready.map(({ metadata: { name } }) =>
+      fail(`node ${name}`, "not ready", "find the cause", `tri why node/${name}`),
+    ),
     ...checked.flat(),
-    ...(rest.length === 0 ? [] : [warn("network", `${rest.length} more nodes were not checked`, "run tri doctor on each")]),
+    ...(rest.length === 0
+      ? []
+      : [warn("network", `${rest.length} more nodes were not checked`, "run tri doctor on each")]),
   ];
 }
 
 /** Checks that the API certificate has the name that a kubeconfig context uses. `dataDir` is a flag of the fix. */
-export async function checkContext(name: string, { host, port, tls }: ContextSettings, dataDir = ""): Promise<CheckResult> {
+export async function checkContext(
+  name: string,
+  { host, port, tls }: ContextSettings,
+  dataDir = "",
+): Promise<CheckResult> {
   const check = `context ${name}`;
   const socket = connect({ ...tls, host, port });
   try {

@@ -74,9 +74,9 @@ export function checkRanges(ranges: Ranges, routes: readonly Route[], isNew: boo
     return [fail("ranges", overlaps.map(({ message }) => message).join("; "), remedy, `tri doctor ${options}`)];
   }
   return overlaps.map(({ message, isSummary, route }) => {
-    const anew = `create a new cluster with ${options}`;
-    if (isSummary) return warn("ranges", message, `if that network has hosts in the range, ${anew}`);
-    const remedy = `the ranges of a cluster are fixed: ${anew}, or renumber that network`;
+    const recreate = `create a new cluster with ${options}`;
+    if (isSummary) return warn("ranges", message, `if that network has hosts in the range, ${recreate}`);
+    const remedy = `the ranges of a cluster are fixed: ${recreate}, or renumber that network`;
     // Without its address or route, the machine would lose its own network.
     if (route.gateway === undefined) return fail("ranges", message, remedy, removalOfNetwork(route, routes));
     const table = route.table === undefined ? "" : ` table ${route.table}`;

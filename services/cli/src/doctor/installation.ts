@@ -43,7 +43,8 @@ export async function readInstallation(
   defaultAddress: () => Promise<string | undefined>,
 ): Promise<Installation> {
   const name = `trireme-${file.role === "server" ? "server" : "agent"}`;
-  const unit = existsSync(`/etc/systemd/system/${name}.service`) && existsSync("/run/systemd/system") ? name : undefined;
+  const unit =
+    existsSync(`/etc/systemd/system/${name}.service`) && existsSync("/run/systemd/system") ? name : undefined;
   const host = { ...file, dir, cgroup: "" };
   const hasMoved = (await listenError(0, file.address)) === "EADDRNOTAVAIL";
   if (!hasMoved) await waitIfStarting(host, unit);
