@@ -3,13 +3,15 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { closeSync, mkdirSync, openSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { createCgroup, killGroup, removeCgroup, removeEmptyCgroup } from "@trireme/machine";
+import { cgroupRoots, createCgroup, killGroup, removeCgroup, removeEmptyCgroup } from "@trireme/machine";
 import { type Finished, type RunOptions, must, run } from "../e2e/process.ts";
 
 /** A documentation network (RFC 5737). */
 const NETWORK = "192.0.2";
 const FIRST_MACHINE = 11;
 const LABS_CGROUP = "/trireme-labs";
+/** The weight of the tests themselves; see cpu-share.ts. */
+const WEIGHT_IN_PROCESSES = 4;
 const COMMAND_MS = 240_000;
 /** Long enough for an emulated machine on a busy processor. */
 const BOOT_MS = 900_000;
@@ -145,7 +147,7 @@ export class TestMachine extends Shell {
 
   /** Powers the machine on, and waits until sshd responds. */
   async boot(): Promise<void> {
-    createCgroup(this.#cgroup);
+    createCgroup(this.#cgroup, cgroupRoots(), WEIGHT_IN_PROCESSES);
     const log = openSync(`${this.#dir}/console.log`, "a");
     const child = spawn("setpriv", ["--pdeathsig", "KILL", ...this.#bootCommand], { stdio: ["ignore", log, log] });
     closeSync(log);

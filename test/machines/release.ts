@@ -31,7 +31,7 @@ export async function install(machine: TestMachine): Promise<void> {
 /** Prints the state that Trireme must restore. */
 export const SNAPSHOT = String.raw`
   ps -eo comm= | grep -E '^(node|MainThread|containerd|haproxy|nats|pause|hello|nft|ip$|pasta|passt)' | sort
-  findmnt -rn -o TARGET | grep -vE '^/run/(user|credentials)/'
+  findmnt -rn -o TARGET | grep -vE '^/run/(user|credentials)/' | sort
   ip -brief link | cut -d' ' -f1; ip route; ip netns list
   nft list tables; iptables-save | grep -v '^#' | sed 's/\[.*\]$//'
   systemctl list-units --all --plain --no-legend 'trireme*'
