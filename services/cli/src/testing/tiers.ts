@@ -16,7 +16,7 @@ export const SHORT: Tier = {
   unit: [],
   tidy: [],
   integration: ["control-plane", "proxy", "store-etcdctl"].map((name) => `test/integration/${name}.test.ts`),
-  e2e: ["03-up", "10-kubectl", "15-grpc", "20-workload", "30-raft", "75-prometheus", "99-purge"].map(
+  e2e: ["03-up", "10-kubectl", "13-tri-commands", "15-grpc", "30-raft", "75-prometheus", "99-purge"].map(
     (name) => `test/e2e/${name}.test.ts`,
   ),
   chaos: [],
