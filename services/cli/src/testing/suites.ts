@@ -82,7 +82,8 @@ function simulationSuite(name: string, subject: string, main: string): Suite {
   return {
     name,
     help: `${subject} under faults in virtual time: --seed N, --seeds N, --bugs`,
-    beside: "integration",
+    // Not before the end of e2e, which compares the machine's processes before and after.
+    beside: "chaos",
     // Runs at idle priority: a busy machine does not affect virtual time.
     run: (root, extra, show) =>
       runScript(name, [...(show === undefined ? [] : IDLE), process.execPath, main], root, extra, show),
