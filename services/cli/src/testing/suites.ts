@@ -82,8 +82,7 @@ function simulationSuite(name: string, subject: string, main: string): Suite {
   return {
     name,
     help: `${subject} under faults in virtual time: --seed N, --seeds N, --bugs`,
-    // Not before the end of e2e, which compares the machine's processes before and after.
-    beside: "chaos",
+    beside: "integration",
     // Runs at idle priority: a busy machine does not affect virtual time.
     run: (root, extra, show) =>
       runScript(name, [...(show === undefined ? [] : IDLE), process.execPath, main], root, extra, show),

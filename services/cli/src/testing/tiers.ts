@@ -8,8 +8,8 @@ type Tier = Readonly<Record<string, readonly string[]>>;
 const SIMULATIONS: Tier = { sim: ["--ci"], "sim-control": ["--ci", "--jobs=1"] };
 
 /**
- * `tri test`, which CI runs: every test that needs no real process, and each real path once. It should take about 12
- * minutes on two cores, so a new file of `integration`, `e2e` or `machines` belongs to the full tier only.
+ * `tri test`, which CI runs: every test that needs no real process, and the main paths of a real cluster. It should take
+ * about 12 minutes on two cores, so a new file of `integration`, `e2e` or `machines` belongs to the full tier only.
  */
 export const SHORT: Tier = {
   check: [],
