@@ -1,8 +1,10 @@
+import { spawn } from "node:child_process";
+import { once } from "node:events";
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, describe, expect, it } from "vitest";
-import { cgroupRoots, createCgroup, createPodsCgroup, processesIn, removeCgroup } from "./cgroups.ts";
+import { cgroupRoots, createCgroup, createPodsCgroup, processesIn, removeCgroup, terminateGroups } from "./cgroups.ts";
 
 const dir = mkdtempSync(join(tmpdir(), "trireme-cgroups-"));
 afterAll(() => rmSync(dir, { recursive: true }));
@@ -61,5 +63,19 @@ describe("cgroups", () => {
     writeFileSync(join(dir, "a", "trireme", "cgroup.procs"), "10\n");
     expect([...processesIn("/trireme/x", [join(dir, "a")])]).toEqual([11, 12, 13]);
     expect(processesIn("/trireme/none", [join(dir, "a")]).size).toBe(0);
+  });
+
+  it("sends SIGTERM, and waits for the grace period unless the remaining processes are ignored", async () => {
+    const root = join(dir, "terminate");
+    const child = spawn("sleep", ["60"]);
+    const exited = once(child, "exit");
+    mkdirSync(join(root, "pods"), { recursive: true });
+    // Unlike a real cgroup, this file still lists the process after its exit.
+    writeFileSync(join(root, "pods", "cgroup.procs"), `${child.pid}\n`);
+    const start = performance.now();
+    await terminateGroups(["/none", "/pods"], 100, undefined, [root]);
+    expect(performance.now() - start).toBeGreaterThanOrEqual(100);
+    expect(await exited).toEqual([null, "SIGTERM"]);
+    await terminateGroups(["/pods"], Infinity, (pid) => pid === child.pid, [root]);
   });
 });

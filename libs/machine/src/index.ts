@@ -17,6 +17,7 @@ export {
   removeEmptyCgroup,
   signalGroup,
   signalProcess,
+  terminateGroups,
 } from "./cgroups.ts";
 export {
   knownServers,

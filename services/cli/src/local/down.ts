@@ -1,6 +1,5 @@
 import { rmSync } from "node:fs";
-import { sleep } from "@trireme/base";
-import { killGroup, processesIn, removeCgroup, removeEmptyCgroup, signalGroup, signalProcess } from "@trireme/machine";
+import { killGroup, removeCgroup, removeEmptyCgroup, signalProcess, terminateGroups } from "@trireme/machine";
 import type { Progress } from "../progress.ts";
 import { run, runOk } from "../shell.ts";
 import type { ClusterPlan, HostPlan } from "./cluster-plan.ts";
@@ -13,7 +12,6 @@ import { uplinkFile } from "./uplink.ts";
 
 /** Time for containers to exit after SIGTERM. */
 const GRACE_MS = 1_000;
-const POLL_MS = 20;
 
 /** Stops a local cluster and its containers. Data is preserved for the next `up`. */
 export async function down(plan: ClusterPlan, progress: Progress): Promise<void> {
@@ -43,11 +41,8 @@ async function stopAll(plan: ClusterPlan): Promise<void> {
   await killGroup(localCgroup(plan));
   // Kill supervisors and agents first, so that they cannot restart anything.
   for (const host of plan.hosts) killSupervisors(host);
-  for (const node of plan.hosts) signalGroup(`${node.cgroup}/pods`, "SIGTERM");
-  const deadline = performance.now() + GRACE_MS;
-  while (performance.now() < deadline && plan.hosts.some((node) => processesIn(`${node.cgroup}/pods`).size > 0)) {
-    await sleep(POLL_MS);
-  }
+  const pods = plan.hosts.map(({ cgroup }) => `${cgroup}/pods`);
+  await terminateGroups(pods, GRACE_MS);
   await killGroup(plan.cgroup);
 }
 

@@ -1,6 +1,6 @@
 import { existsSync, rmSync } from "node:fs";
 import { networkInterfaces } from "node:os";
-import { TriremeError, errorFrom, sleep } from "@trireme/base";
+import { TriremeError, errorFrom } from "@trireme/base";
 import {
   DATA_DIR,
   type HostFile,
@@ -13,15 +13,14 @@ import {
   joinCluster,
   killGroup,
   knownServers,
-  processesIn,
   readHostFile,
   readLivePid,
   readSupervisorSpec,
   removedReason,
   serversFileOf,
-  signalGroup,
   specFileOf,
   stopProcesses,
+  terminateGroups,
   writeHostFile,
 } from "@trireme/machine";
 import { isOnlyServer, moveCommands } from "../doctor/address.ts";
@@ -35,7 +34,6 @@ import { announceRestart } from "./upgrade-host.ts";
 
 /** The usual grace period of a pod. */
 const STOP_PODS_MS = 30_000;
-const POLL_MS = 100;
 
 /** What a command requests beyond the machine's description. */
 export interface StartRequest {
@@ -171,9 +169,7 @@ async function stopForNewAddresses(host: Machine): Promise<void> {
   const agent = readSupervisorSpec(host).children.find(({ name }) => name === "agent");
   if (agent === undefined || agent.command.includes(`--address=${host.address}`)) return;
   const pods = `${host.cgroup}/pods`;
-  signalGroup(pods, "SIGTERM");
-  const deadline = performance.now() + STOP_PODS_MS;
-  while (processesIn(pods).size > 0 && performance.now() < deadline) await sleep(POLL_MS);
+  await terminateGroups([pods], STOP_PODS_MS);
   const left = await killGroup(pods);
   if (left.length > 0) throw new TriremeError("Timeout", `failed to kill the pod processes ${left.join(", ")}`);
 }

@@ -5,12 +5,11 @@ import {
   isAlive,
   killGroup,
   processIdOf,
-  processesIn,
   removeCgroup,
   removeEmptyCgroup,
-  signalGroup,
   signalProcess,
   stopProcesses,
+  terminateGroups,
 } from "@trireme/machine";
 import { unmountBelow } from "../local/hosts.ts";
 import { removeCniResults, removeDeadShimSockets } from "../local/runtime-leftovers.ts";
@@ -60,9 +59,8 @@ export async function removeUnits(groups: readonly string[]): Promise<void> {
 export async function stopMachine({ dir, cgroup }: Installation): Promise<void> {
   await stopProcesses(dir, PROCESSES);
   const pods = `${cgroup}/pods`;
-  signalGroup(pods, "SIGTERM");
   // The sandboxes ignore the signal.
-  await waitFor(() => [...processesIn(pods)].every((pid) => commandOf(pid)[0] === "/pause"), GRACE_MS);
+  await terminateGroups([pods], GRACE_MS, (pid) => commandOf(pid)[0] === "/pause");
   await stopProcesses(dir, ["containerd"]);
   await destroyCgroup(pods);
   const helpers = helpersOf(dir).flatMap((pid) => processIdOf(pid) ?? []);
