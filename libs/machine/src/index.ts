@@ -56,6 +56,7 @@ export {
   type Machine,
   POD_BRIDGE,
   PORTS,
+  ROUTE_PROTOCOL,
   type Ranges,
   isNode,
 } from "./machine.ts";

@@ -32,6 +32,12 @@ export const DATA_DIR = "/var/lib/trireme/host";
 /** Bridge device that the pods of a node attach to. */
 export const POD_BRIDGE = "cni0";
 
+/**
+ * Protocol number that marks the agent's routes (`ip route ... proto`). Other routes are left alone.
+ * Newer versions of iproute2 print it as `ovn`.
+ */
+export const ROUTE_PROTOCOL = "84";
+
 /** Standard ports. Every host has its own address, so they never collide. */
 export const PORTS = {
   natsClient: 4222,

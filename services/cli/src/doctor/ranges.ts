@@ -1,5 +1,5 @@
 import { type Ipv4Cidr, ipv4Bounds, ipv4RangeOf, isUnicastIpv4, formatIpv4, parseIpv4Cidr } from "@trireme/api";
-import { DEFAULT_RANGES, type Ranges } from "@trireme/machine";
+import { DEFAULT_RANGES, POD_BRIDGE, ROUTE_PROTOCOL, type Ranges } from "@trireme/machine";
 import { cliError } from "../errors/problem.ts";
 import { runOk } from "../shell.ts";
 
@@ -34,9 +34,9 @@ const RANGES = {
 } as const;
 const KEYS = ["podCidr", "serviceCidr"] as const;
 /** The devices of the pod network. */
-const OWN_DEVICE = /^(cni0|trireme-(vxlan|wg))$/;
+const OWN_DEVICE = new RegExp(`^(${POD_BRIDGE}|trireme-(vxlan|wg))$`);
 /** The protocol of the agent's routes. Newer versions of iproute2 print a name for this number. */
-const OWN_PROTOCOL = /^(84|ovn)$/;
+const OWN_PROTOCOL = new RegExp(`^(${ROUTE_PROTOCOL}|ovn)$`);
 /** Private ranges to suggest. Docker allocates from 172.17.0.0 upwards. */
 const CANDIDATES = ["10.42", "10.43", "172.29", "172.28", "100.80", "100.81"].map((net) => `${net}.0.0/16` as Ipv4Cidr);
 

@@ -1,11 +1,9 @@
 import { existsSync, rmSync } from "node:fs";
-import { findProgram, removeFirewallRules } from "@trireme/machine";
+import { POD_BRIDGE, ROUTE_PROTOCOL, findProgram, removeFirewallRules } from "@trireme/machine";
 import { runOk } from "../shell.ts";
 import { hostPortRemoval } from "./host-ports.ts";
 
-/** The names that the agent uses; see services/node-agent/src/network. */
-const BRIDGE = "cni0";
-const ROUTE_PROTOCOL = "84";
+/** Prefix of the agent's nftables tables, and of its links other than the bridge. */
 const PREFIX = "trireme-";
 
 type Table = readonly [family: string, name: string];
@@ -22,7 +20,7 @@ export async function removeNetwork(dir: string): Promise<void> {
   if (!existsSync(configuration) && own.length === 0) return;
   await runOk(["ip", "route", "flush", "proto", ROUTE_PROTOCOL]);
   for (const { ifname } of JSON.parse(await runOk(["ip", "-json", "link"])) as { ifname: string }[]) {
-    if (ifname === BRIDGE || ifname.startsWith(PREFIX)) await runOk(["ip", "link", "delete", ifname]);
+    if (ifname === POD_BRIDGE || ifname.startsWith(PREFIX)) await runOk(["ip", "link", "delete", ifname]);
   }
   const removal = hostPortRemoval(/^\*nat\n[^]*?^COMMIT$/m.exec(await runOk(["iptables-save"]))?.[0] ?? "");
   if (removal !== "") await runOk(["iptables-restore", "--noflush", "--wait"], removal);

@@ -2,20 +2,15 @@ import { isDeepStrictEqual } from "node:util";
 import type { Ipv4, Ipv4Cidr, Node } from "@trireme/api";
 import { parseIpv4, parseIpv4Cidr } from "@trireme/api";
 import { type Clock, errorFrom } from "@trireme/base";
-import { runTool } from "@trireme/machine";
+import { ROUTE_PROTOCOL, runTool } from "@trireme/machine";
 import type { Logger } from "@trireme/telemetry";
 import { TUNNELS, type Tunnel } from "./interfaces.ts";
 import { KernelNetworkMonitor } from "./kernel-events.ts";
 import { type Link, type Paths, decidePaths, parseLinks } from "./paths.ts";
 import type { Tunnels } from "./tunnels.ts";
 
-/**
- * Protocol number that marks the agent's routes (`ip route ... proto`). Other routes are left alone.
- * Newer versions of iproute2 print it as `ovn`.
- */
-const PROTO = "84";
-/** A line of `ip monitor` for a route with that mark: destination, gateway and device. */
-const ROUTE_ADDED = new RegExp(`^(\\S+) via (\\S+) dev (\\S+) proto (?:${PROTO}|ovn)(?: onlink)? ?$`);
+/** A line of `ip monitor` for a route of the agent: destination, gateway and device. */
+const ROUTE_ADDED = new RegExp(`^(\\S+) via (\\S+) dev (\\S+) proto (?:${ROUTE_PROTOCOL}|ovn)(?: onlink)? ?$`);
 /** Resync interval after an update that failed or changed routes, and after one that found nothing to do. */
 const RETRY_MS = 5000;
 const REFRESH_MS = 30_000;
@@ -44,11 +39,13 @@ export function wantedRoutes({ direct, tunnel }: Paths): Route[] {
 /** Returns the `ip -batch` commands that turn the `present` routes into the `wanted` ones. Pure. */
 export function routeCommands(wanted: readonly Route[], present: readonly Route[]): string[] {
   const textOf = ({ cidr, tunnel, via }: Route): string =>
-    `${cidr} via ${via}${tunnel === undefined ? "" : ` dev ${tunnel} onlink`} proto ${PROTO}`;
+    `${cidr} via ${via}${tunnel === undefined ? "" : ` dev ${tunnel} onlink`} proto ${ROUTE_PROTOCOL}`;
   const have = new Set(present.map(textOf));
   const want = new Set(wanted.map((route) => route.cidr));
   return [
-    ...present.filter((route) => !want.has(route.cidr)).map((route) => `route del ${route.cidr} proto ${PROTO}`),
+    ...present
+      .filter((route) => !want.has(route.cidr))
+      .map((route) => `route del ${route.cidr} proto ${ROUTE_PROTOCOL}`),
     ...wanted.filter((route) => !have.has(textOf(route))).map((route) => `route replace ${textOf(route)}`),
   ];
 }
@@ -164,7 +161,7 @@ export class Routes {
     this.latest = { links, paths };
     onPaths?.(paths);
     const hasTunnel = await this.updateTunnel(paths, links);
-    const present = parseRoutes(await runTool("ip", ["-j", "route", "show", "proto", PROTO]));
+    const present = parseRoutes(await runTool("ip", ["-j", "route", "show", "proto", ROUTE_PROTOCOL]));
     this.wanted = wantedRoutes(paths).filter(({ tunnel }) => hasTunnel || tunnel === undefined);
     const commands = routeCommands(this.wanted, present);
     if (commands.length > 0) await this.apply(commands);
