@@ -25,6 +25,7 @@ const FOLDER_LAYERS: Readonly<Record<string, readonly (readonly string[])[]>> = 
     ["local"],
     ["machine"],
     ["access", "completion", "compose", "doctor", "monitoring"],
+    ["addresses"],
     ["errors", "colour.ts", "progress.ts", "shell.ts", "stdin.ts", "table.ts"],
   ],
   "services/state-store": [

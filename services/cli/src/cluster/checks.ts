@@ -1,7 +1,7 @@
 /** The checks that precede every change. Each returns all problems that it finds. */
 import type { Ranges } from "@trireme/machine";
+import { checkNewRanges, overlapsOf } from "../addresses/ranges.ts";
 import { requiredPorts } from "../doctor/facts.ts";
-import { checkNewRanges, overlapsOf } from "../doctor/ranges.ts";
 import { problemsOf } from "../errors/classify.ts";
 import type { Problem } from "../errors/problem.ts";
 import { DATA_DIR } from "./facts.ts";

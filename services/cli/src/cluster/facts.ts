@@ -1,6 +1,6 @@
 /** The state of a machine, read with the programs that a bare Linux server has. */
 import type { HostFile } from "@trireme/machine";
-import type { Route } from "../doctor/ranges.ts";
+import type { Route } from "../addresses/ranges.ts";
 
 export const DATA_DIR = "/var/lib/trireme/host";
 /** Holds the release from the start of its transfer until it is installed. */

@@ -1,7 +1,7 @@
 /** `create` and `add`: check all machines, then install the release and start or join them. */
 import type { Ipv4Cidr } from "@trireme/api";
 import { VERSION, hasCode } from "@trireme/base";
-import { newRanges } from "../doctor/ranges.ts";
+import { newRanges } from "../addresses/ranges.ts";
 import type { Problem } from "../errors/problem.ts";
 import { installedRelease } from "../machine/release.ts";
 import { copyRelease, createJoinToken, installRelease, startMachine } from "./actions.ts";

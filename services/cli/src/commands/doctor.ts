@@ -4,11 +4,11 @@ import { clusterOfContext, contextSettings, loadKubeconfig } from "@trireme/clie
 import { type Ranges, readHostFile } from "@trireme/machine";
 import type { HostRole } from "@trireme/pki";
 import { Command, Option } from "commander";
+import { newRanges } from "../addresses/ranges.ts";
 import { checkFacts } from "../doctor/checks.ts";
 import { checkContext, checkNodes } from "../doctor/cluster.ts";
 import { collectFacts } from "../doctor/facts.ts";
 import { dataDirFlag } from "../doctor/installation-checks.ts";
-import { newRanges } from "../doctor/ranges.ts";
 import { type CheckResult, formatResult } from "../doctor/result.ts";
 import { localClusterOf } from "../local/api.ts";
 import { isOffline } from "../local/choose-plan.ts";

@@ -7,12 +7,12 @@ import {
   isOlder,
   versionOf,
 } from "@trireme/machine";
+import type { Route } from "../addresses/ranges.ts";
 import { checkInstallation, checkRanges, isUp, leftovers, restartCommand } from "./installation-checks.ts";
 import type { Installation } from "./installation.ts";
 import { type NetworkFact, checkNetwork } from "./network-checks.ts";
 import { type TakenPort, describePort } from "./ports.ts";
 import { type System, installAdvice, installCommand } from "./programs.ts";
-import type { Route } from "./ranges.ts";
 import { type CheckResult, fail, ok } from "./result.ts";
 
 /** A server of the cluster, as seen from this machine. */

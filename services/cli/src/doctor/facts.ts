@@ -26,6 +26,7 @@ import {
   removedReason,
 } from "@trireme/machine";
 import type { HostRole, ServerAddress } from "@trireme/pki";
+import { readRoutes } from "../addresses/ranges.ts";
 import type { Facts, ServerFact } from "./checks.ts";
 import { isUp } from "./installation-checks.ts";
 import { type Installation, hasServiceRules, readInstallation } from "./installation.ts";
@@ -33,7 +34,6 @@ import { type NetworkFact, mayConverge } from "./network-checks.ts";
 import { checkOwnNetwork } from "./network.ts";
 import { type RequiredPort, takenPorts } from "./ports.ts";
 import { readSystem } from "./programs.ts";
-import { readRoutes } from "./ranges.ts";
 
 /** Number of timed writes; the median is used. */
 const SYNCS = 15;

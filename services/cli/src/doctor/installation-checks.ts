@@ -1,7 +1,7 @@
 import { DATA_DIR, type Ranges, isNode } from "@trireme/machine";
-import { isOnlyServer, moveCommands } from "./address.ts";
+import { isOnlyServer, moveCommands } from "../addresses/move.ts";
+import { type Route, overlapsOf, rangeOptions } from "../addresses/ranges.ts";
 import type { Installation } from "./installation.ts";
-import { type Route, overlapsOf, rangeOptions } from "./ranges.ts";
 import { type CheckResult, fail, ok, warn } from "./result.ts";
 
 export function dataDirFlag(dir: string): string {

@@ -1,7 +1,7 @@
 import { TriremeError } from "@trireme/base";
 import { createCgroup } from "@trireme/machine";
 import { mkdirPrivate } from "@trireme/pki";
-import { readRoutes } from "../doctor/ranges.ts";
+import { readRoutes } from "../addresses/ranges.ts";
 import { type ClusterPlan, type ClusterShape, type HostPlan, hostOf, planCluster } from "./cluster-plan.ts";
 import { createNetwork } from "./network.ts";
 import { recordSharedFolders } from "./shared-folders.ts";

@@ -3,7 +3,7 @@ import { createServer } from "node:net";
 import { TriremeError, errorFrom } from "@trireme/base";
 import { PORTS, readHostFile } from "@trireme/machine";
 import { writePrivateFile } from "@trireme/pki";
-import type { Route } from "../doctor/ranges.ts";
+import type { Route } from "../addresses/ranges.ts";
 import { cliError } from "../errors/problem.ts";
 import { type ClusterPlan, type ClusterShape, planCluster } from "./cluster-plan.ts";
 import { chooseSubnet } from "./subnet.ts";

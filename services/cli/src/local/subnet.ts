@@ -1,7 +1,7 @@
 import type { Ipv4Cidr } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
 import { DEFAULT_RANGES } from "@trireme/machine";
-import { type Route, overlapsOf, routesInto } from "../doctor/ranges.ts";
+import { type Route, overlapsOf, routesInto } from "../addresses/ranges.ts";
 import { type ClusterPlan, type ClusterShape, DEFAULT_PREFIX } from "./cluster-plan.ts";
 
 /**

@@ -1,8 +1,8 @@
 import { existsSync } from "node:fs";
 import { availableParallelism } from "node:os";
 import { type Programs, createCgroup, enterCgroup, preloadKernelModules, readHostFile } from "@trireme/machine";
+import { readRoutes } from "../addresses/ranges.ts";
 import { requirePorts, requirePrograms, requireSpace } from "../doctor/preflight.ts";
-import { readRoutes } from "../doctor/ranges.ts";
 import { builtinImages, loadImages } from "../machine/images.ts";
 import { findPrograms } from "../machine/programs.ts";
 import type { Progress } from "../progress.ts";

@@ -23,9 +23,9 @@ import {
   terminateGroups,
   writeHostFile,
 } from "@trireme/machine";
-import { isOnlyServer, moveCommands } from "../doctor/address.ts";
+import { isOnlyServer, moveCommands } from "../addresses/move.ts";
+import { checkNewRanges, checkUnchanged, newRanges, overlapsOf, readRoutes } from "../addresses/ranges.ts";
 import { listenError } from "../doctor/ports.ts";
-import { checkNewRanges, checkUnchanged, newRanges, overlapsOf, readRoutes } from "../doctor/ranges.ts";
 import { cliError } from "../errors/problem.ts";
 import type { Progress } from "../progress.ts";
 import { checkNewNode, defaultAddress, replacementOf } from "./defaults.ts";
