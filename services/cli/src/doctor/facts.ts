@@ -39,9 +39,21 @@ import { readSystem } from "./programs.ts";
 const SYNCS = 15;
 const BLOCK_BYTES = 4096;
 const RESPONSE_TIMEOUT_MS = 3_000;
-const CONVERGENCE_MS = 45_000;
 const RETRY_MS = 2_000;
 const DAY_MS = 86_400_000;
+
+/** The start delay of the controllers (5 s), the expiry of their Lease (7 s), and the catch-up of their caches (10 s). */
+const CONTROLLERS_START_MS = 22_000;
+/** The longest backoff of the agent's informers. */
+const WATCH_BACKOFF_MS = 5_000;
+/** The minimum interval between reloads of haproxy (3 s), and the timeout for its start (15 s). */
+const HAPROXY_START_MS = 18_000;
+/**
+ * Time for the Ingress to follow a restart. Unlike the other paths, it depends on the controllers: the Service proxy
+ * forwards port 80 only while the EndpointSlice `ingress-nodes` lists the node as ready at its current address, and the
+ * ingress controller updates that slice after the Node. Haproxy must also listen on that address.
+ */
+const CONVERGENCE_MS = CONTROLLERS_START_MS + WATCH_BACKOFF_MS + HAPROXY_START_MS;
 
 const SERVER_PORTS: readonly RequiredPort[] = [
   [PORTS.https, "API"],
@@ -103,7 +115,7 @@ export async function collectFacts(dir: string, options: FactOptions): Promise<F
 
 /**
  * Runs the network check, and repeats it while the node may be converging. A restarted agent rejects it until it has
- * listed the cluster's objects, and the Ingress follows a new address or readiness only once the controllers run.
+ * listed the cluster's objects, and the Ingress lags by up to {@link CONVERGENCE_MS}.
  */
 async function ownNetwork({ dir, file }: Installation, hasOutside: boolean): Promise<NetworkFact> {
   const deadline = performance.now() + CONVERGENCE_MS;
