@@ -58,7 +58,8 @@ function uninstall({ connect }: Session, machine: Leaving, { purge }: RemoveOpti
   const script = isInstalled
     ? `tri uninstall --yes${purge ? " --purge" : ""}`
     : purge
-      ? `rm -rf --one-file-system ${DATA_DIR}`
+      ? // The directory may be a link to another disk.
+        `rm -rf --one-file-system ${DATA_DIR}/* ${DATA_DIR}`
       : ":";
   return change(connect(destinationOf(machine)), script);
 }

@@ -1,4 +1,6 @@
-import { type Machine, inspectPrograms, readHostFile } from "@trireme/machine";
+import { existsSync, readdirSync } from "node:fs";
+import { dirname } from "node:path";
+import { DATA_DIR, type Machine, inspectPrograms, readHostFile } from "@trireme/machine";
 import type { HostRole } from "@trireme/pki";
 import { CliError, type Problem, cliError } from "../errors/problem.ts";
 import { freeBytes, requiredPorts } from "./facts.ts";
@@ -18,6 +20,7 @@ export async function checkFirstStart(host: Machine, isJoining: boolean): Promis
   if (role !== "server") requireRootFor("a node");
   requirePrograms(role);
   if (readHostFile(host.dir) !== undefined) return;
+  requireOwnFolder(host.dir);
   requireSpace(host.dir);
   // Skip this when joining, because the server then checks the address.
   if (!isJoining && (await listenError(0, host.address)) === "EADDRNOTAVAIL") {
@@ -36,6 +39,18 @@ export function requirePrograms(role: HostRole | undefined): void {
     return [{ id: "missing-program", place: program.name, message: program.problem, fix }];
   });
   if (problems.length > 0) throw new CliError(problems);
+}
+
+/** Throws if a new data directory has files of the user, which `uninstall --purge` would delete. */
+function requireOwnFolder(dir: string): void {
+  // An interrupted first start leaves keys.
+  if (dir.startsWith(`${dirname(DATA_DIR)}/`) || !existsSync(dir) || existsSync(`${dir}/pki`)) return;
+  const other = readdirSync(dir).find((name) => name !== "lost+found");
+  if (other === undefined) return;
+  throw cliError("usage", `the data directory of a new machine must be empty, but it contains ${other}`, {
+    place: dir,
+    fix: `use a folder of its own: --data-dir ${dir}/trireme`,
+  });
 }
 
 export function requireSpace(dir: string): void {
