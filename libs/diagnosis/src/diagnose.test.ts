@@ -34,6 +34,13 @@ it("pauses while it builds the scheduler's state", async () => {
   expect(diagnose(facts, PODS, pods[0]!).message).toContain("the cluster has none");
 });
 
+it("proposes to run pods on the server if the cluster has no nodes", async () => {
+  const pending = pod("api", {});
+  const facts = await gatherFacts(async (resource) => (resource === PODS ? [pending] : []), "shop", 0);
+  const commands = diagnose(facts, PODS, pending).fixes.map(({ command }) => command);
+  expect(commands).toEqual(["tri server --with-node --install", "tri token create"]);
+});
+
 it("follows dependencies to a failed node, and stops at cycles", async () => {
   const waiting = (name: string, on: string): Pod =>
     pod(name, { schedulingGates: [{ name: DEPENDS_ON }] }, {}, { [DEPENDS_ON]: on });

@@ -7,6 +7,12 @@ import { uncordon } from "./node.ts";
 
 export const ADD_NODE: Fix = { description: "Add a node (this creates its join token)", command: "tri token create" };
 
+/** The fixes for a cluster without nodes, such as a server that was installed without `--with-node`. */
+export const ADD_FIRST_NODE: readonly Fix[] = [
+  { description: "To run pods on a server, run there as root", command: "tri server --with-node --install" },
+  { ...ADD_NODE, description: "Or join another machine as a node (this creates its join token)" },
+];
+
 /** Returns the fix that applies one of the scheduler's remedies for a pod on a node. */
 export function fixOf(facts: Facts, pod: Pod, node: string, remedy: Remedy): Fix {
   const change = (description: string, patch: object): Fix => changePod(facts, pod, { description, patch });

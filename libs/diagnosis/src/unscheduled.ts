@@ -5,7 +5,7 @@ import { type Diagnosis, type Fix, problem } from "./diagnosis.ts";
 import { type Facts, conditionIn, named } from "./facts.ts";
 import { fixIn, sh, workloadOf } from "./fixes.ts";
 import { diagnoseNode } from "./node.ts";
-import { ADD_NODE, fixOf, isSetByNode, obstacleOf } from "./remedies.ts";
+import { ADD_FIRST_NODE, fixOf, isSetByNode, obstacleOf } from "./remedies.ts";
 
 /** Maximum number of nodes listed for a pod, beginning with those that need the smallest change. */
 const MAX_NODES = 20;
@@ -25,7 +25,8 @@ export function diagnoseUnscheduled(facts: Facts, pod: Pod): Diagnosis {
     (a, b) => Number(isExcluded(a)) - Number(isExcluded(b)),
   );
   const [best] = explanations;
-  if (best === undefined) return problem(pod, "does not fit on any node: the cluster has none", { fixes: [ADD_NODE] });
+  if (best === undefined)
+    return problem(pod, "does not fit on any node: the cluster has none", { fixes: ADD_FIRST_NODE });
   if (best.failures.length === 0) return problem(pod, `fits on ${best.node} and is about to be scheduled`);
   if (pod.status?.nominatedNodeName) {
     return problem(pod, `is waiting for pods of lower priority to leave ${pod.status.nominatedNodeName}`);

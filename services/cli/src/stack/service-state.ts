@@ -9,7 +9,7 @@ interface Diagnosis {
   readonly phase: Phase;
   readonly status: string;
   /** Set if the service is unlikely to start. It counts as failed once this state has lasted for `graceMs`. */
-  readonly failure?: { readonly id: ErrorId; readonly graceMs: number } | undefined;
+  readonly failure?: { readonly id: ErrorId; readonly graceMs: number; readonly fix?: string } | undefined;
   /** The container that is not ready. */
   readonly container?: { readonly pod: string; readonly name: string; readonly hasLog: boolean };
 }
@@ -29,6 +29,12 @@ export interface Dependents {
 const PERSISTENT = { id: "not-ready", graceMs: 25_000 } as const;
 const NO_IMAGE = { id: "image-not-found", graceMs: 3_000 } as const;
 const FINAL = { id: "not-ready", graceMs: 0 } as const;
+const NO_NODES = {
+  ...PERSISTENT,
+  fix:
+    "the cluster has no nodes: to run pods on a server, run `tri server --with-node --install` there,\n" +
+    "or join another machine with a token from `tri token create`",
+} as const;
 const IMAGE_REASONS = /^(?:ErrImage|ImagePullBackOff|InvalidImageName)/;
 const WRONG_ARCHITECTURE = /no match for platform|exec format error/;
 const PHASES: readonly Phase[] = ["failing", "starting", "waiting"];
@@ -92,9 +98,11 @@ function diagnose(pod: Pod): Diagnosis | undefined {
   const { reason, message } = conditions.find(({ type }) => type === "PodScheduled") ?? {};
   if ((pod.spec.schedulingGates ?? []).length > 0) return { phase: "waiting", status: message ?? "Waiting" };
   if (reason === "Unschedulable") {
+    const status = `${reason}: ${message}`;
+    if (message?.startsWith("no nodes available")) return { phase: "failing", status, failure: NO_NODES };
     // A taint is not a failure: nodes are tainted while they start or recover.
     const failure = message?.includes("taint") ? undefined : PERSISTENT;
-    return { phase: "failing", status: `${reason}: ${message}`, failure };
+    return { phase: "failing", status, failure };
   }
   const initializing = initContainerStatuses.filter(({ state }) => state?.terminated?.exitCode !== 0);
   const found = [...initializing, ...containerStatuses]

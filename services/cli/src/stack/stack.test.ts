@@ -34,6 +34,13 @@ describe("serviceState", () => {
     lastState: { terminated: { exitCode: 137, reason: "OOMKilled" } },
   });
 
+  it("proposes a node if the cluster has none", () => {
+    const metadata = { name: "p", ownerReferences: [{ uid: "10" }] };
+    const pods = [{ metadata, spec: {}, ...unscheduled("Unschedulable", "no nodes available to schedule pods") }];
+    const { failure } = serviceState(deployment, { pods, replicaSets } as unknown as Dependents);
+    expect(failure?.fix).toMatch(/tri server --with-node --install[^]*tri token create/);
+  });
+
   it.each([
     [
       "waiting / Waiting for db",

@@ -126,7 +126,8 @@ function problemOf({ manifest, state: { container, failure, status }, log }: Tra
   const message = `${nameOf(manifest)} did not start: ${plainLine(status)}${log === undefined ? "" : `\nlast log line: ${log}`}`;
   if (id === "not-ready") {
     const command = `tri ${container?.hasLog ? "logs" : "describe"} ${resource.singular}/${object.metadata.name}`;
-    const fix = `inspect it with \`${command} -n ${namespaceOf(object)}\`, correct the file and apply it again`;
+    const fix =
+      failure?.fix ?? `inspect it with \`${command} -n ${namespaceOf(object)}\`, correct the file and apply it again`;
     return { id, message, place: locate?.("metadata.name") ?? manifest.place, fix };
   }
   const { spec } = (object as Deployment).spec.template;
