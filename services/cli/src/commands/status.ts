@@ -1,21 +1,38 @@
 import { Command } from "commander";
+import { describeApiStatus, readApiStatus } from "../access/api-status.ts";
 import { observeActors } from "../local/actors.ts";
+import type { ClusterPlan } from "../local/cluster-plan.ts";
 import { observe } from "../local/observe.ts";
-import { readCluster } from "../local/state.ts";
+import { findCluster, readCluster } from "../local/state.ts";
 import { type ClusterStatus, statusOf } from "../local/status.ts";
-import { type ClusterOption, withCluster } from "./cluster-option.ts";
+import { type AccessOptions, withAccess, withClient } from "./access-options.ts";
 
 export function statusCommand(): Command {
   const command = new Command("status")
     .description("show servers, nodes, leaders and addresses")
     .option("-o, --output <format>", "output format: json or text (default)");
-  return withCluster(command).action(async (options: ClusterOption & { output?: string }) => {
-    const plan = readCluster(options.cluster);
+  return withAccess(command).action(async (options: AccessOptions & { output?: string }) => {
     const isJson = options.output === "json";
+    const plan = selectedLocalCluster(options, command.getOptionValueSource("dataDir") === "cli");
+    if (plan === undefined) {
+      const status = await withClient(options, ({ client }) => readApiStatus(client));
+      process.stdout.write(isJson ? `${JSON.stringify(status, null, 2)}\n` : describeApiStatus(status));
+      return;
+    }
     const [observed, actors] = await Promise.all([observe(plan), isJson ? observeActors(plan) : []]);
     const status = statusOf(plan, observed);
     process.stdout.write(isJson ? `${JSON.stringify({ ...status, actors }, null, 2)}\n` : describe(status));
   });
+}
+
+/** Returns the local cluster that `--cluster` names, or else the default one unless an option selects another cluster. */
+function selectedLocalCluster(
+  { cluster, context, kubeconfig }: AccessOptions,
+  hasDataDir: boolean,
+): ClusterPlan | undefined {
+  if (context !== undefined || kubeconfig !== undefined) return undefined;
+  if (cluster !== undefined) return readCluster(cluster);
+  return hasDataDir ? undefined : findCluster("local");
 }
 
 function describe(status: ClusterStatus): string {
