@@ -5,6 +5,7 @@ import { diagnoseClaim } from "./claim.ts";
 import { type Diagnosis, problem, referenceTo } from "./diagnosis.ts";
 import type { Facts } from "./facts.ts";
 import { fixIn, sh } from "./fixes.ts";
+import { diagnoseIngress, withCertificates } from "./ingress.ts";
 import { diagnoseNode } from "./node.ts";
 import { diagnosePod, diagnosePods } from "./pod.ts";
 import { diagnoseService } from "./service.ts";
@@ -21,6 +22,7 @@ const BY_RESOURCE: Readonly<Record<string, (facts: Facts, object: never) => Diag
   "statefulsets.apps": diagnoseStatefulSet,
   "daemonsets.apps": diagnoseDaemonSet,
   "jobs.batch": diagnoseJob,
+  "ingresses.networking.k8s.io": diagnoseIngress,
 };
 
 /** Explains the state of an object. Throws BadRequest if its resource is not supported. */
@@ -36,7 +38,8 @@ export function diagnose(
   }
   const object = { ...listed, kind };
   const { deletionTimestamp, finalizers = [] } = object.metadata;
-  if (deletionTimestamp === undefined || finalizers.length === 0) return explain(facts, object as never);
+  if (deletionTimestamp === undefined || finalizers.length === 0)
+    return withCertificates(facts, object, explain(facts, object as never));
   const fixes = [fixIn(object, "Find what still uses it", sh`tri describe ${referenceTo(object)}`)];
   return problem(object, `is being deleted, and is waiting for the finalizers ${finalizers.join(", ")}`, { fixes });
 }

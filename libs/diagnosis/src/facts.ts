@@ -8,6 +8,7 @@ const LOCAL = {
   pods: api.PODS,
   events: api.EVENTS,
   services: api.SERVICES,
+  ingresses: api.INGRESSES,
   slices: api.ENDPOINTSLICES,
   claims: api.PERSISTENTVOLUMECLAIMS,
   deployments: api.DEPLOYMENTS,
@@ -31,6 +32,10 @@ type Lists<R> = { readonly [K in keyof R]?: R[K] extends Resource<infer T> ? rea
 export interface Facts extends Lists<typeof LOCAL & typeof GLOBAL> {
   /** Milliseconds since the epoch. */
   readonly now: number;
+  /** The metadata of the Secrets. Only read if an Ingress uses ACME. */
+  readonly secrets?: readonly KubeObject[] | undefined;
+  /** The directory URL of the ACME issuer, or "" if the cluster has none. Only read if an Ingress uses ACME. */
+  readonly issuer?: string | undefined;
   /** The scheduler's state. Undefined if no pod is unscheduled, or if the caller may not read all that it needs. */
   readonly cluster?: ClusterState | undefined;
 }
@@ -52,13 +57,24 @@ export async function gatherFacts(
   pause?: Pause,
 ): Promise<Facts> {
   if (namespace === undefined) return { now };
-  const facts: Facts = { now, ...(await listEach(list, LOCAL, namespace)) };
+  const local: Facts = { now, ...(await listEach(list, LOCAL, namespace)) };
+  const facts = local.ingresses?.some(api.usesAcme) ? { ...local, ...(await acmeFacts(list, namespace)) } : local;
   const isUnscheduled = facts.pods?.some((pod) => !pod.spec.nodeName) === true;
   if (!isUnscheduled) return facts;
   const all: Facts = { ...facts, ...(await listEach(list, GLOBAL, undefined)) };
   // Derive `pods` from `allPods` so that they agree: a pod may have been bound between the two requests.
   const pods = all.allPods?.filter(({ metadata }) => metadata.namespace === namespace);
   return pods === undefined ? all : { ...all, pods, cluster: await buildCluster(all, pause) };
+}
+
+async function acmeFacts(list: List, namespace: string): Promise<Pick<Facts, "secrets" | "issuer">> {
+  const { secrets } = await listEach(list, { secrets: api.SECRETS }, namespace);
+  const { configMaps } = await listEach(list, { configMaps: api.CONFIGMAPS }, api.SETTINGS_CONFIGMAP.namespace);
+  const settings = api.clusterSettings(named(configMaps, api.SETTINGS_CONFIGMAP.name)?.data);
+  return {
+    secrets: secrets?.map(({ metadata }) => ({ metadata })),
+    issuer: configMaps && settings["ingress.acme-directory"],
+  };
 }
 
 async function buildCluster(facts: Facts, pause: Pause | undefined): Promise<ClusterState | undefined> {
@@ -72,11 +88,11 @@ async function buildCluster(facts: Facts, pause: Pause | undefined): Promise<Clu
   return cluster;
 }
 
-async function listEach(
+async function listEach<R extends Record<string, Resource>>(
   list: List,
-  resources: Record<string, Resource>,
+  resources: R,
   namespace: string | undefined,
-): Promise<object> {
+): Promise<Lists<R>> {
   const facts: Record<string, readonly KubeObject[]> = {};
   for (const [key, resource] of Object.entries(resources)) {
     try {
@@ -86,7 +102,7 @@ async function listEach(
       if (!hasCode(thrown, "Forbidden")) throw thrown;
     }
   }
-  return facts;
+  return facts as Lists<R>;
 }
 
 export function named<T extends KubeObject>(
@@ -100,10 +116,13 @@ export function ownedBy<T extends KubeObject>(objects: readonly T[] | undefined,
   return objects?.filter((object) => api.controllerOf(object)?.uid === owner.metadata.uid) ?? [];
 }
 
+/** Returns the time of an event's latest occurrence, in RFC 3339. */
+export function timeOf(event: Event): string {
+  return event.series?.lastObservedTime ?? event.lastTimestamp ?? event.eventTime ?? "";
+}
+
 /** Returns the message of an object's latest warning whose `<reason>: <message>` matches. */
 export function lastWarning(facts: Facts, { metadata }: KubeObject, pattern = /./): string | undefined {
-  const timeOf = (event: Event): string =>
-    event.series?.lastObservedTime ?? event.lastTimestamp ?? event.eventTime ?? "";
   return facts.events
     ?.filter(({ type, involvedObject }) => type === "Warning" && involvedObject.uid === metadata.uid)
     .toSorted((a, b) => timeOf(a).localeCompare(timeOf(b)))

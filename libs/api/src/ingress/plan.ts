@@ -53,6 +53,11 @@ export interface IngressProblem {
 /** Annotations that enable automatic ACME certificates for an Ingress. */
 const TLS_ACME = ["kubernetes.io/tls-acme", "trireme.dev/tls-acme"];
 
+/** Whether an Ingress requests its certificates from the cluster's ACME issuer. */
+export function usesAcme({ metadata }: Ingress): boolean {
+  return TLS_ACME.some((key) => metadata.annotations?.[key] === "true");
+}
+
 /** If this annotation is "true", an Ingress's default backend only applies to the hosts listed in its rules. */
 export const OWN_HOSTS_ONLY = "trireme.dev/own-hosts-only";
 
@@ -232,8 +237,8 @@ class Planner {
 
   /** Registers an Ingress's TLS hosts and certificates. A `spec.tls` entry without hosts covers all of its hosts. */
   private addTls(ingress: Ingress, all: readonly HostPattern[]): void {
-    const { annotations = {}, namespace = "" } = ingress.metadata;
-    const isAutomatic = TLS_ACME.some((key) => annotations[key] === "true");
+    const { namespace = "" } = ingress.metadata;
+    const isAutomatic = usesAcme(ingress);
     for (const { hosts = [], secretName: secret } of ingress.spec?.tls ?? []) {
       for (const host of hosts.length === 0 ? all : hosts.flatMap((text) => parseHostPattern(text) ?? [])) {
         this.tlsHosts.add(host);

@@ -16,9 +16,9 @@ const LOG_BYTES = 2000;
 const MAX_CHECKED_NODES = 8;
 
 const HELP = `
-Explains pods, workloads, Services, claims and nodes. In the proposed commands, replace the words in
-capitals. Make the same change in your manifest, or the next apply reverts it. For administrators, it
-also sends packets through the network of the nodes on which the pods run.
+Explains pods, workloads, Services, Ingresses, claims and nodes. In the proposed commands, replace the
+words in capitals. Make the same change in your manifest, or the next apply reverts it. For administrators,
+it also sends packets through the network of the nodes on which the pods run.
 
 Examples:
   tri why                 all applications
