@@ -7,6 +7,7 @@ import type { ImageArchive } from "../machine/images.ts";
 import { type Change, applyChanges, describeChange, planChanges } from "../manifests/apply.ts";
 import type { ManifestObject } from "../manifests/parse.ts";
 import { resolveManifests } from "../manifests/resolve.ts";
+import { certificateNote } from "../manifests/certificates.ts";
 import { publishedUrls } from "../manifests/urls.ts";
 import { printLine } from "../objects/output.ts";
 import type { Progress } from "../progress.ts";
@@ -140,4 +141,9 @@ export async function deployStack(access: Access, stack: Stack, options: DeployO
     outcome: `the objects are applied${canRollBack ? `; \`tri rollback ${application.name}\` restores the previous version` : ""}`,
   });
   for (const url of await urls.confirmed()) printLine(url);
+  const note = await certificateNote(
+    client,
+    live.map(({ object }) => object),
+  );
+  if (note !== undefined) progress.note(note);
 }
