@@ -176,6 +176,13 @@ describe("the checkout and the archive", () => {
     expect(services.stdout).toBe("disabled\ndisabled\n");
   });
 
+  it("keep the programs that a previous .deb has left marked as automatic", async () => {
+    await machine.ok(
+      `apt-mark auto haproxy nats-server && sh ${installer} ${await upload(machine, current, ".tar.gz")}`,
+    );
+    expect(await machine.ok("apt-mark showauto haproxy nats-server")).toBe("");
+  });
+
   it("run a local cluster, upgrade it, and leave nothing", async () => {
     const up = `tri up --small --offline -f /usr/local/lib/trireme/${DEMO} && curl -fsS http://127.0.0.1:8080/`;
     expect(await machine.ok(up)).toMatch(/^web-/m);

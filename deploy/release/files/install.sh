@@ -129,6 +129,16 @@ install_packages() {
   [ -z "${failed:-}" ] || fail "apt-get failed to install $missing" "correct what its output above reports, and run this command again"
 }
 
+# A previous .deb leaves its dependencies marked as automatic, and `apt autoremove` would remove them.
+keep_packages() {
+  has apt-mark || return 0
+  # shellcheck disable=SC2046 # a list of words
+  automatic=$(apt-mark showauto $(printf '%s\n' "$PACKAGES" "$RECOMMENDED" | cut -d: -f1) | xargs)
+  # shellcheck disable=SC2086 # a list of words
+  [ -z "$automatic" ] || apt-mark manual $automatic ||
+    echo "warning: apt autoremove may remove programs that Trireme needs; run: apt-mark manual $automatic" >&2
+}
+
 install_recommended() {
   for package in $(missing_packages "$RECOMMENDED"); do
     if has_apt && apt_install "$package"; then continue; fi
@@ -212,7 +222,10 @@ main() {
   else
     install_packages
     [ -n "$is_installed" ] || install_files
-    [ "$is_installed" = /usr/lib/trireme ] || link_files
+    if [ "$is_installed" != /usr/lib/trireme ]; then
+      link_files
+      keep_packages
+    fi
   fi
   install_recommended
   echo "Trireme $version is installed"
