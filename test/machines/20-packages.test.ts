@@ -183,6 +183,11 @@ describe("the checkout and the archive", () => {
     expect(await machine.ok("apt-mark showauto haproxy nats-server")).toBe("");
   });
 
+  it("report that the .deb of the same release is not installed", async () => {
+    const output = await machine.ok(`sh ${installer} ${await upload(machine, current, ".deb")}`);
+    expect(output).toContain("the .deb was not installed");
+  });
+
   it("run a local cluster, upgrade it, and leave nothing", async () => {
     const up = `tri up --small --offline -f /usr/local/lib/trireme/${DEMO} && curl -fsS http://127.0.0.1:8080/`;
     expect(await machine.ok(up)).toMatch(/^web-/m);

@@ -228,7 +228,11 @@ main() {
     fi
   fi
   install_recommended
-  echo "Trireme $version is installed"
+  case $is_installed:$kind in
+    $TARGET:deb) echo "Trireme $version is already installed from an archive, so the .deb was not installed; to change, run \`tri uninstall\` first" ;;
+    /usr/lib/trireme:archive | /usr/lib/trireme:folder) echo "Trireme $version is already installed from a .deb, so the archive was not installed; to change, run \`tri uninstall\` first" ;;
+    *) echo "Trireme $version is installed" ;;
+  esac
 }
 
 main "$@"
