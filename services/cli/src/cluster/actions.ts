@@ -1,6 +1,6 @@
 /** The scripts that change a machine. They use only documented commands of `tri`, which other releases also have. */
-import { PORTS } from "@trireme/machine";
-import { DATA_DIR, INSTALLED_FILE, LOCK_FILE, STAGING_DIR, STARTED_FILE } from "./facts.ts";
+import { DATA_DIR, PORTS } from "@trireme/machine";
+import { INSTALLED_FILE, LOCK_FILE, STAGING_DIR, STARTED_FILE } from "./facts.ts";
 import type { Start } from "./plan.ts";
 import type { ReleaseFile } from "./release.ts";
 import { type Remote, quote } from "./ssh.ts";

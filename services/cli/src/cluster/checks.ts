@@ -1,10 +1,9 @@
 /** The checks that precede every change. Each returns all problems that it finds. */
-import type { Ranges } from "@trireme/machine";
+import { DATA_DIR, type Ranges } from "@trireme/machine";
 import { checkNewRanges, overlapsOf } from "../addresses/ranges.ts";
 import { requiredPorts } from "../doctor/facts.ts";
 import { problemsOf } from "../errors/classify.ts";
 import type { Problem } from "../errors/problem.ts";
-import { DATA_DIR } from "./facts.ts";
 import type { Machine, Member } from "./machines.ts";
 import type { ServerOptions } from "./plan.ts";
 

@@ -1,8 +1,7 @@
 /** The state of a machine, read with the programs that a bare Linux server has. */
-import type { HostFile } from "@trireme/machine";
+import { DATA_DIR, type HostFile } from "@trireme/machine";
 import type { Route } from "../addresses/ranges.ts";
 
-export const DATA_DIR = "/var/lib/trireme/host";
 /** Holds the release from the start of its transfer until it is installed. */
 export const STAGING_DIR = "/var/cache/trireme-release";
 /** Empty from before the first start. Identifies the options of the last start that has completed. */

@@ -1,6 +1,6 @@
 /** `create` and `add`: check all machines, then install the release and start or join them. */
 import type { Ipv4Cidr } from "@trireme/api";
-import { VERSION, hasCode } from "@trireme/base";
+import { VERSION, errorFrom, hasCode } from "@trireme/base";
 import { newRanges } from "../addresses/ranges.ts";
 import type { Problem } from "../errors/problem.ts";
 import { installedRelease } from "../machine/release.ts";
@@ -194,7 +194,7 @@ async function execute(session: Session, plan: Plan, planned: (machine: Machine)
 
 /** Opens the server's firewall for `joining` during `work`. Closes it for all machines, in case a run was interrupted. */
 async function withJoinRules(
-  { connect }: Session,
+  { connect, progress }: Session,
   server: Machine,
   machines: readonly Machine[],
   joining: readonly Machine[],
@@ -207,7 +207,12 @@ async function withJoinRules(
   try {
     await apply("add", joining);
     await work();
-  } finally {
-    await apply("remove", machines);
+  } catch (thrown) {
+    // A failed cleanup must not replace the original error.
+    await apply("remove", machines).catch((cause: unknown) => {
+      progress.note(`warning: failed to remove the join rules of ${server.name}: ${errorFrom(cause).message}`);
+    });
+    throw thrown;
   }
+  await apply("remove", machines);
 }

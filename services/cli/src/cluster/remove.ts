@@ -1,11 +1,12 @@
 /** `remove`: take machines out of the cluster, then uninstall Trireme from them. */
 import { hasCode } from "@trireme/base";
+import { DATA_DIR } from "@trireme/machine";
 import { isSshDestination } from "../access/ssh-tunnel.ts";
 import { CliError, cliError } from "../errors/problem.ts";
 import { OWN_CLUSTER, change } from "./actions.ts";
 import { checkIsMember, checkRemoval } from "./checks.ts";
 import { writeContext } from "./context.ts";
-import { DATA_DIR, type Facts } from "./facts.ts";
+import type { Facts } from "./facts.ts";
 import { type OpenCluster, readMembers } from "./inventory.ts";
 import { type Machine, type Member, destinationOf } from "./machines.ts";
 import { type Session, UNCHANGED, failOn, forEach, inspect } from "./session.ts";
