@@ -111,6 +111,10 @@ describe("the .deb", () => {
     expect(await serves(8099)).toBe("direct\n");
   });
 
+  it("refuses to stop a server that systemd would restart", async () => {
+    expect((await machine.run("tri server stop")).stderr).toContain("systemctl stop trireme-server");
+  });
+
   it("upgrades to the next file without restarting a container, and refuses the way back", async () => {
     const running = await containers();
     const upgrade = `tri upgrade ${await upload(machine, next, ".deb")}`;

@@ -14,9 +14,10 @@ import {
 import type { HostRole } from "@trireme/pki";
 import { Command, Option } from "commander";
 import { checkFirstStart } from "../doctor/preflight.ts";
+import { cliError } from "../errors/problem.ts";
 import { checkNewNode, defaultAddress, defaultName } from "../machine/defaults.ts";
 import { type ExternalNameOptions, externalNamesOf } from "../machine/external-names.ts";
-import { installService } from "../machine/install.ts";
+import { installService, runningUnit } from "../machine/install.ts";
 import { prepareMachine } from "../machine/prepare.ts";
 import { findPrograms } from "../machine/programs.ts";
 import { checkNotRunning, describeStarted, execSupervisor, finishStart } from "../machine/run.ts";
@@ -149,7 +150,15 @@ function stopCommand(): Command {
   return new Command("stop")
     .description("stop the control plane of a server without systemd; pods keep running")
     .action(async (_: unknown, self: Command) => {
-      const { dir, name } = joinedMachine(self.optsWithGlobals());
+      const host = joinedMachine(self.optsWithGlobals());
+      const { dir, name } = host;
+      // The unit's ExecStopPost also runs this command, but only after the supervisor has exited.
+      const unit = runningUnit(host);
+      if (unit !== undefined) {
+        throw cliError("usage", `${host.role} "${name}" runs as a service, and systemd would restart it`, {
+          fix: `systemctl stop ${unit}`,
+        });
+      }
       await stopProcesses(dir, ["supervisor", "control", "store", "nats"]);
       process.stdout.write(`server "${name}" is stopped\n`);
     });

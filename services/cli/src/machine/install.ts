@@ -61,13 +61,25 @@ export async function installService(host: Machine, progress: Progress): Promise
   progress.note(`service ${unit} starts at boot; its output is in journalctl -u ${unit}`);
 }
 
+function supervisorPid({ dir }: Machine): number | undefined {
+  const pid = readLivePid(`${dir}/run/supervisor.pid`)?.pid;
+  // After a reboot, this process can have the pid and start time of the previous supervisor.
+  return pid === process.pid ? undefined : pid;
+}
+
+/** Returns the systemd unit in which a machine's supervisor is running, if any. */
+export function runningUnit(host: Machine): string | undefined {
+  const pid = supervisorPid(host);
+  if (pid === undefined) return undefined;
+  const unit = `trireme-${commandOf(host)}`;
+  return readFileSync(`/proc/${pid}/cgroup`, "utf8").includes(`/${unit}.service`) ? unit : undefined;
+}
+
 /** Stops a machine's supervisor, if it is running, so that it restarts no process. */
 export async function stopSupervisor(host: Machine): Promise<void> {
-  const pid = readLivePid(`${host.dir}/run/supervisor.pid`)?.pid;
-  // After a reboot, this process can have the pid and start time of the previous supervisor.
-  if (pid === undefined || pid === process.pid) return;
-  const unit = `trireme-${commandOf(host)}.service`;
-  if (readFileSync(`/proc/${pid}/cgroup`, "utf8").includes(`/${unit}`)) await runOk(["systemctl", "stop", unit]);
+  if (supervisorPid(host) === undefined) return;
+  const unit = runningUnit(host);
+  if (unit !== undefined) await runOk(["systemctl", "stop", unit]);
   await stopProcesses(host.dir, ["supervisor"]);
 }
 
