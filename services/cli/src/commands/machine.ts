@@ -18,7 +18,7 @@ import { cliError } from "../errors/problem.ts";
 import { checkNewNode, defaultAddress, defaultName } from "../machine/defaults.ts";
 import { type ExternalNameOptions, externalNamesOf } from "../machine/external-names.ts";
 import { installService, runningUnit } from "../machine/install.ts";
-import { prepareMachine } from "../machine/prepare.ts";
+import { DEFAULT_CLUSTER, prepareMachine } from "../machine/prepare.ts";
 import { findPrograms } from "../machine/programs.ts";
 import { checkNotRunning, describeStarted, execSupervisor, finishStart } from "../machine/run.ts";
 import { type AcmeOptions, acmeSettings, applySettings } from "../machine/settings.ts";
@@ -39,7 +39,7 @@ interface MachineOptions extends AcmeOptions, ExternalNameOptions, Partial<Range
   readonly cgroup: string;
   readonly join?: string;
   readonly token?: string;
-  readonly clusterName: string;
+  readonly clusterName?: string;
   readonly replace?: string;
 }
 
@@ -113,7 +113,9 @@ export function machineCommand(name: "server" | "agent", description: string): C
       .option("--acme-directory <url>", "the ACME issuer (default: Let's Encrypt)")
       .option("--acme-ca <file>", "CA certificates of a private issuer's URL")
       .addOption(
-        new Option("--cluster-name <name>", "name of a new cluster").env("TRIREME_CLUSTER_NAME").default("trireme"),
+        new Option("--cluster-name <name>", `name of a new cluster (default: ${DEFAULT_CLUSTER})`).env(
+          "TRIREME_CLUSTER_NAME",
+        ),
       )
       .addOption(
         new Option("--replace <name>", "the failed server that this one replaces; the token has to allow it").env(

@@ -14,6 +14,9 @@ export const UNITS_DIR = "/etc/systemd/system";
 export const CONFIG_DIR = "/etc/trireme";
 /** Variables that the service needs to find Node.js and to reach registries. */
 const INHERITED = /^(PATH|HOME|SSL_CERT_(FILE|DIR)|NODE_EXTRA_CA_CERTS|(HTTPS?|NO)_PROXY)$/i;
+/** Options that the data directory stores. In the environment file, they would override those of a later `--install`. */
+const STORED =
+  /^TRIREME_(NAME|(EXTERNAL_)?ADDRESS|JOIN|TOKEN|REPLACE|WITH_NODE|TLS_SAN|(POD|SERVICE)_CIDR|CLUSTER_NAME)$/;
 
 type Environment = Readonly<Record<string, string | undefined>>;
 
@@ -37,6 +40,16 @@ export function serviceEnvironment(host: Machine, env: Environment): Environment
   return { ...Object.fromEntries(inherited), TRIREME_DATA_DIR: host.dir, TRIREME_CGROUP: host.cgroup };
 }
 
+/** Returns an environment file with the variables of `env`, and with the other lines of the `previous` one. Pure. */
+export function environmentFile(previous: string, env: Environment): string {
+  const kept = previous.split("\n").filter((line) => {
+    const name = /^\s*(\w+)\s*=/.exec(line)?.[1];
+    return name === undefined ? line !== "" : !(name in env) && !STORED.test(name);
+  });
+  const written = Object.entries(env).map(([name, value]) => `${name}=${JSON.stringify(value)}`);
+  return `${[...written, ...kept].join("\n")}\n`;
+}
+
 /** Starts a configured machine as a systemd service or, without systemd, in the background. */
 export async function installService(host: Machine, progress: Progress): Promise<void> {
   const command = commandOf(host);
@@ -50,8 +63,8 @@ export async function installService(host: Machine, progress: Progress): Promise
     return;
   }
   writeUnits(host);
-  const lines = Object.entries(env).map(([name, value]) => `${name}=${JSON.stringify(value)}\n`);
-  writePrivateFile(`${CONFIG_DIR}/${command}.env`, lines.join(""));
+  const path = `${CONFIG_DIR}/${command}.env`;
+  writePrivateFile(path, environmentFile(existsSync(path) ? readFileSync(path, "utf8") : "", env));
   const unit = `trireme-${command}`;
   await runOk(["systemctl", "daemon-reload"]);
   await runOk(["systemctl", "stop", unit]);

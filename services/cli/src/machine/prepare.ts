@@ -35,10 +35,12 @@ import { announceRestart } from "./upgrade-host.ts";
 /** The usual grace period of a pod. */
 const STOP_PODS_MS = 30_000;
 
+export const DEFAULT_CLUSTER = "trireme";
+
 /** What a command requests beyond the machine's description. */
 export interface StartRequest {
-  /** Name of a new cluster. */
-  readonly cluster: string;
+  /** Name of the cluster, if the command sets one. */
+  readonly cluster: string | undefined;
   readonly ranges: Partial<Ranges>;
   readonly join: JoinOptions | undefined;
   readonly install: boolean;
@@ -55,7 +57,7 @@ export async function prepareMachine(host: Machine, request: StartRequest, progr
   }
   const found = readHostFile(host.dir);
   if (found === undefined) return firstStart(host, request, progress);
-  checkIdentity(host, found);
+  checkIdentity(host, found, request.cluster);
   checkUnchanged(request.ranges, found);
   const { withNode, externalAddress, tlsSans } = host;
   const file = { ...found, withNode, externalAddress, tlsSans };
@@ -78,7 +80,7 @@ async function firstStart(host: Machine, request: StartRequest, progress: Progre
   }
   const ranges = newRanges(request.ranges);
   checkNewRanges(ranges, await readRoutes());
-  return createCluster(host, request.cluster, [], ranges);
+  return createCluster(host, request.cluster ?? DEFAULT_CLUSTER, [], ranges);
 }
 
 function join(host: Machine, options: JoinOptions, wanted: Partial<Ranges>, progress: Progress): Promise<HostFile> {
@@ -97,8 +99,21 @@ function join(host: Machine, options: JoinOptions, wanted: Partial<Ranges>, prog
   });
 }
 
-function checkIdentity(host: Machine, file: HostFile): void {
-  if (file.name === host.name && file.role === host.role) return;
+/** Throws if a command requests another role, name or cluster name than the host file has. Pure. */
+export function checkIdentity(host: Machine, file: HostFile, cluster: string | undefined): void {
+  if (file.role !== host.role) {
+    const fix =
+      file.role === "server"
+        ? "to run pods on this server: tri server --with-node --install"
+        : "run tri agent; to change the role, run tri node remove and tri uninstall --purge, and join again";
+    throw cliError("usage", `${host.dir} belongs to ${file.role} "${file.name}", not to a ${host.role}`, { fix });
+  }
+  if (cluster !== undefined && cluster !== file.cluster) {
+    throw cliError("usage", `--cluster-name ${cluster}: the cluster's name is ${file.cluster} and cannot be changed`, {
+      fix: "omit --cluster-name, or create a new cluster",
+    });
+  }
+  if (file.name === host.name) return;
   throw new TriremeError(
     "Conflict",
     `${host.dir} belongs to ${file.role} "${file.name}" at ${file.address}, not to ${host.role} "${host.name}" at ` +
