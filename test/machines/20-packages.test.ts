@@ -143,6 +143,13 @@ describe("the .deb", () => {
     await machine.ok("tri uninstall --purge --yes");
     expect(await machine.ok(SNAPSHOT)).toBe(before.state);
     expect(await packagesOf(machine)).toEqual(expect.arrayContaining(before.packages));
+  });
+
+  it("uses the data directory of the service by default", async () => {
+    await install(machine);
+    await machine.ok("tri server --data-dir /srv/trireme --install");
+    expect(await machine.ok("tri get namespaces")).toContain("default");
+    await machine.ok("tri uninstall --purge --yes && test ! -e /srv/trireme/host.json");
     await machine.kill();
   });
 });

@@ -12,11 +12,10 @@ import { problemsOf } from "../errors/classify.ts";
 import { CliError, cliError } from "../errors/problem.ts";
 import { adminAccess, localClusterAt } from "../local/api.ts";
 import { findCluster, readCluster, requireReadable } from "../local/state.ts";
-import { DATA_DIR, dataDirOption } from "./cluster-option.ts";
+import { type DataDirOption, dataDirOption, hasCustomDataDir } from "./cluster-option.ts";
 
 /** Sources of credentials: a kubeconfig, a local cluster or a server's data directory. */
-export interface AccessOptions {
-  readonly dataDir: string;
+export interface AccessOptions extends DataDirOption {
   readonly cluster?: string | undefined;
   readonly kubeconfig?: string | undefined;
   readonly context?: string | undefined;
@@ -73,7 +72,7 @@ async function openAccess(options: AccessOptions, isAdministrative: boolean): Pr
   }
   if (cluster !== undefined) return adminAccess(readCluster(cluster));
   // TRIREME_DATA_DIR selects a cluster only on a server. It is also set on nodes, which need a kubeconfig.
-  const isSelected = dataDir !== DATA_DIR && (dataDir !== process.env.TRIREME_DATA_DIR || isServer(dataDir));
+  const isSelected = hasCustomDataDir(options) && (dataDir !== process.env.TRIREME_DATA_DIR || isServer(dataDir));
   if (isSelected) return ownServerAccess(dataDir);
   return defaultAccess(dataDir, isAdministrative);
 }

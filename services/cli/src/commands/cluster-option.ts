@@ -1,5 +1,6 @@
 import { DATA_DIR } from "@trireme/machine";
 import { type Command, InvalidArgumentError, Option } from "commander";
+import { defaultDataDir } from "../machine/service-settings.ts";
 
 export interface ClusterOption {
   readonly cluster: string;
@@ -12,8 +13,22 @@ export function withCluster(command: Command): Command {
 
 export { DATA_DIR };
 
+export interface DataDirOption {
+  readonly dataDir: string;
+  /** Whether the command line or the environment sets the directory. */
+  readonly isDataDirSet?: boolean | undefined;
+}
+
+/** Whether the caller has named a data directory other than the standard one. That of the service is only a default. */
+export function hasCustomDataDir({ dataDir, isDataDirSet }: DataDirOption): boolean {
+  return dataDir !== DATA_DIR && (isDataDirSet === true || dataDir !== defaultDataDir());
+}
+
 export function dataDirOption(): Option {
-  return new Option("--data-dir <dir>", "the machine's data directory").env("TRIREME_DATA_DIR").default(DATA_DIR);
+  return new Option("--data-dir <dir>", "the machine's data directory")
+    .env("TRIREME_DATA_DIR")
+    .default(defaultDataDir())
+    .implies({ isDataDirSet: true });
 }
 
 /** Returns an option parser that accepts integers greater than or equal to `min`. */

@@ -15,7 +15,6 @@ import { isOffline } from "../local/choose-plan.ts";
 import { keeperPid } from "../local/keeper.ts";
 import { findCluster } from "../local/state.ts";
 import { defaultAddress } from "../machine/defaults.ts";
-import { readServiceEnvironment } from "../machine/install.ts";
 import { type AccessOptions, kubeconfigFiles, withAccess, withClient } from "./access-options.ts";
 
 const HELP = `
@@ -47,15 +46,8 @@ export function doctorCommand(): Command {
     const { context, kubeconfig } = options;
     const isOfCluster = command.getOptionValueSource("cluster") === "cli" || (context ?? kubeconfig) !== undefined;
     if (isOfCluster) return checkCluster(options);
-    const installed = command.getOptionValueSource("dataDir") === "default" ? installedDataDir() : undefined;
-    return checkMachine({ ...options, dataDir: installed ?? options.dataDir });
+    return checkMachine(options);
   });
-}
-
-/** Returns the data directory of the machine's service. Only root can read its settings. */
-function installedDataDir(): string | undefined {
-  if (process.getuid?.() !== 0) return undefined;
-  return (readServiceEnvironment("server") ?? readServiceEnvironment("agent"))?.["TRIREME_DATA_DIR"];
 }
 
 /** Prints results, and sets the exit code if one is a failure. */

@@ -7,10 +7,15 @@ import { mergeIntoFiles } from "../access/merge-kubeconfig.ts";
 import { kubeconfigPath } from "../local/cluster-plan.ts";
 import { STATE_ROOT, findCluster, readCluster } from "../local/state.ts";
 import { isServer, kubeconfigFiles } from "./access-options.ts";
-import { type ClusterOption, DATA_DIR, dataDirOption, withCluster } from "./cluster-option.ts";
+import {
+  type ClusterOption,
+  type DataDirOption,
+  dataDirOption,
+  hasCustomDataDir,
+  withCluster,
+} from "./cluster-option.ts";
 
-interface KubeconfigOptions extends ClusterOption {
-  readonly dataDir: string;
+interface KubeconfigOptions extends ClusterOption, DataDirOption {
   readonly merge?: boolean;
   readonly useContext?: boolean;
   readonly kubeconfig?: string;
@@ -41,7 +46,8 @@ export function kubeconfigCommand(): Command {
   return withCluster(command).action(async (options: KubeconfigOptions) => {
     const { cluster, dataDir } = options;
     if (options.export) return void process.stdout.write(await exportKubeconfig(dataDir, options.server));
-    const isOwnServer = cluster === "local" && isServer(dataDir) && (dataDir !== DATA_DIR || !findCluster(cluster));
+    const isOwnServer =
+      cluster === "local" && isServer(dataDir) && (hasCustomDataDir(options) || !findCluster(cluster));
     const source = isOwnServer ? `${dataDir}/admin.kubeconfig` : kubeconfigPath(readCluster(cluster));
     process.stdout.write(`${options.merge ? await merge(source, options) : source}\n`);
   });

@@ -10,8 +10,8 @@ import { down, purge } from "../local/down.ts";
 import { withClusterLock } from "../local/guards.ts";
 import { removeIfEmpty } from "../local/shared-folders.ts";
 import { STATE_ROOT, clusterNames, readCluster } from "../local/state.ts";
-import { readServiceEnvironment } from "../machine/install.ts";
 import { repoRoot } from "../machine/programs.ts";
+import { readServiceEnvironment } from "../machine/service-settings.ts";
 import { createProgress } from "../progress.ts";
 import { deleteData, removeRelease } from "../uninstall/files.ts";
 import { type Installation, removeUnits, stopMachine, stopUnits } from "../uninstall/machine.ts";
@@ -35,12 +35,14 @@ interface UninstallOptions {
 }
 
 export function uninstallCommand(): Command {
+  // The directories of the services are removed in addition to this one.
+  const dataDir = dataDirOption().default(DATA_DIR);
   return new Command("uninstall")
     .description("remove Trireme from this machine")
     .option("--purge", "also delete all data: the cluster's state, keys, images and volumes")
     .option("-y, --yes", "do not prompt for confirmation")
     .addOption(new Option("--keep-release", "keep the programs; used by dpkg, which removes them").hideHelp())
-    .addOption(dataDirOption())
+    .addOption(dataDir)
     .addOption(cgroupOption())
     .addHelpText("after", HELP)
     .action(uninstall);

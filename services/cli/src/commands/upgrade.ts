@@ -7,10 +7,11 @@ import { withClusterLock } from "../local/guards.ts";
 import { keeperPid } from "../local/keeper.ts";
 import { findCluster, readCluster } from "../local/state.ts";
 import { upgrade } from "../local/upgrade.ts";
-import { readServiceEnvironment, updateUnits } from "../machine/install.ts";
+import { updateUnits } from "../machine/install.ts";
 import { installRelease } from "../machine/install-release.ts";
 import { findPrograms } from "../machine/programs.ts";
 import { installedRelease } from "../machine/release.ts";
+import { installedEnvironment } from "../machine/service-settings.ts";
 import { upgradeHost } from "../machine/upgrade-host.ts";
 import { createProgress } from "../progress.ts";
 import { type ClusterOption, withCluster, dataDirOption } from "./cluster-option.ts";
@@ -38,8 +39,9 @@ export function upgradeCommand(): Command {
     .addHelpText("after", HELP);
   return withCluster(command).action(async (file: string | undefined, options: UpgradeOptions) => {
     requireRootFor("an upgrade");
-    const { cluster } = options;
-    const { dataDir, cgroup } = withServiceDefaults(command, options);
+    const { cluster, dataDir } = options;
+    const isOfService = command.getOptionValueSource("dataDir") === "default";
+    const cgroup = (isOfService ? installedEnvironment()["TRIREME_CGROUP"] : undefined) ?? options.cgroup;
     const progress = createProgress();
     const isMachine = command.getOptionValueSource("cluster") !== "cli" && existsSync(`${dataDir}/host.json`);
     if (file !== undefined) {
@@ -60,17 +62,6 @@ export function upgradeCommand(): Command {
     await withClusterLock(cluster, () => upgrade(readCluster(cluster), progress));
     process.stdout.write(`cluster ${cluster} is upgraded\n`);
   });
-}
-
-/** Replaces the default data directory and cgroup with those of the machine's service. */
-function withServiceDefaults(command: Command, options: UpgradeOptions): UpgradeOptions {
-  if (command.getOptionValueSource("dataDir") !== "default") return options;
-  const env = readServiceEnvironment("server") ?? readServiceEnvironment("agent") ?? {};
-  return {
-    ...options,
-    dataDir: env["TRIREME_DATA_DIR"] ?? options.dataDir,
-    cgroup: env["TRIREME_CGROUP"] ?? options.cgroup,
-  };
 }
 
 /** Upgrades the machine that uses this data directory. Its `tri server` or `tri agent` must be running. */

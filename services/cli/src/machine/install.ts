@@ -1,24 +1,21 @@
 import { spawn } from "node:child_process";
 import { closeSync, existsSync, mkdirSync, openSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
-import { parseEnv } from "node:util";
 import { type Machine, readLivePid, stopProcesses } from "@trireme/machine";
 import { mkdirPrivate, writePrivateFile } from "@trireme/pki";
 import type { Progress } from "../progress.ts";
 import { runOk } from "../shell.ts";
 import { repoRoot } from "./programs.ts";
+import { type Environment, environmentPath, readServiceEnvironment } from "./service-settings.ts";
 
 /** Exists if systemd is the init system; see sd_booted(3). */
 export const SYSTEMD_RUNNING = "/run/systemd/system";
 export const UNITS_DIR = "/etc/systemd/system";
-export const CONFIG_DIR = "/etc/trireme";
 /** Variables that the service needs to find Node.js and to reach registries. */
 const INHERITED = /^(PATH|HOME|SSL_CERT_(FILE|DIR)|NODE_EXTRA_CA_CERTS|(HTTPS?|NO)_PROXY)$/i;
 /** Options that the data directory stores. In the environment file, they would override those of a later `--install`. */
 const STORED =
   /^TRIREME_(NAME|(EXTERNAL_)?ADDRESS|JOIN|TOKEN|REPLACE|WITH_NODE|TLS_SAN|(POD|SERVICE)_CIDR|CLUSTER_NAME)$/;
-
-type Environment = Readonly<Record<string, string | undefined>>;
 
 const commandOf = ({ role }: Machine): string => (role === "server" ? "server" : "agent");
 
@@ -63,7 +60,7 @@ export async function installService(host: Machine, progress: Progress): Promise
     return;
   }
   writeUnits(host);
-  const path = `${CONFIG_DIR}/${command}.env`;
+  const path = environmentPath(command);
   writePrivateFile(path, environmentFile(existsSync(path) ? readFileSync(path, "utf8") : "", env));
   const unit = `trireme-${command}`;
   await runOk(["systemctl", "daemon-reload"]);
@@ -102,12 +99,6 @@ export async function updateUnits(host: Machine): Promise<void> {
   if (dir !== host.dir || !existsSync(SYSTEMD_RUNNING)) return;
   writeUnits(host);
   await runOk(["systemctl", "daemon-reload"]);
-}
-
-/** Reads the environment file of `tri server` or `tri agent`; undefined if there is no such service. */
-export function readServiceEnvironment(command: string): Environment | undefined {
-  const path = `${CONFIG_DIR}/${command}.env`;
-  return existsSync(path) ? parseEnv(readFileSync(path, "utf8")) : undefined;
 }
 
 function writeUnits(host: Machine): void {
