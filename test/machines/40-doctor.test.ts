@@ -120,6 +120,12 @@ it("sends nothing beyond an offline machine", async () => {
   expect(queries).toBe("");
 });
 
+it("reports only the need for root to another user", async () => {
+  const asNobody = "setpriv --reuid=65534 --regid=65534 --clear-groups env HOME=/nonexistent tri";
+  expect((await machine.run(`${asNobody} doctor`)).stdout).toMatch(/^fail +user +not root.*\n.*sudo.*\n$/);
+  expect((await machine.run(`${asNobody} kubeconfig --export`)).stderr).toContain("error[needs-root]");
+});
+
 it("loads an image archive", async () => {
   const output = await machine.ok(`tri image load $(find /usr/lib/trireme -name images.tar)`);
   expect(output).toContain("trireme.local/hello:1: loaded onto a\n");

@@ -3,6 +3,7 @@ import { readFileSync } from "node:fs";
 import { isIP, isIPv6 } from "node:net";
 import { PORTS, kubeconfigOf, readHostFile } from "@trireme/machine";
 import { issue, readCa, sharedFolderOf } from "@trireme/pki";
+import { requireReadableDataDir } from "../doctor/root.ts";
 import { cliError } from "../errors/problem.ts";
 
 /** Parses `HOST`, `HOST:PORT` or `https://HOST:PORT`. Pure. */
@@ -19,6 +20,7 @@ export function parseServer(text: string): { readonly host: string; readonly url
  * API certificate of the server in `dir` is not valid for `server`.
  */
 export async function exportKubeconfig(dir: string, server: string | undefined): Promise<string> {
+  requireReadableDataDir(dir);
   const file = readHostFile(dir);
   if (file?.role !== "server") {
     throw cliError("usage", `${dir} is not the data directory of a server`, { fix: "run this command on a server" });

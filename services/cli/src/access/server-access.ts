@@ -1,6 +1,7 @@
 import { TriremeError } from "@trireme/base";
 import { PORTS, knownServers, readHostFile } from "@trireme/machine";
 import { issue, readCa, sharedFolderOf } from "@trireme/pki";
+import { requireReadableDataDir } from "../doctor/root.ts";
 import { type Access, createAccess } from "./access.ts";
 
 /** Short-lived, since a new certificate is issued for every command. */
@@ -10,6 +11,7 @@ const COMMAND_CERTIFICATE_DAYS = 1;
  * Opens administrator access on a server. Root can read the CA's key there, so a short-lived certificate is issued.
  */
 export async function serverAccess(dataDir: string): Promise<Access> {
+  requireReadableDataDir(dataDir);
   const file = readHostFile(dataDir);
   if (file === undefined)
     throw new TriremeError("NotFound", `${dataDir}/host.json is missing: no server has joined here`);

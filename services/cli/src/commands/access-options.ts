@@ -8,6 +8,7 @@ import { type Command, Option } from "commander";
 import { type Access, createAccess } from "../access/access.ts";
 import { chooseCluster } from "../access/choose-cluster.ts";
 import { contextServers, failoverAddresses } from "../access/context-servers.ts";
+import { requireReadableDataDir } from "../doctor/root.ts";
 import { problemsOf } from "../errors/classify.ts";
 import { CliError, cliError } from "../errors/problem.ts";
 import { adminAccess, localClusterAt } from "../local/api.ts";
@@ -96,6 +97,7 @@ async function defaultAccess(dataDir: string, isAdministrative: boolean): Promis
   if (chosen === "context") return contextAccess(config);
   if (chosen === undefined) {
     requireReadable("local");
+    requireReadableDataDir(dataDir);
     throw cliError(
       "no-cluster",
       `no cluster: ${dataDir} is not a server's data directory (--data-dir), KUBECONFIG is not set, and no local cluster exists`,

@@ -9,12 +9,13 @@ import { checkFacts } from "../doctor/checks.ts";
 import { checkContext, checkNodes } from "../doctor/cluster.ts";
 import { collectFacts } from "../doctor/facts.ts";
 import { dataDirFlag } from "../doctor/installation-checks.ts";
-import { type CheckResult, formatResult } from "../doctor/result.ts";
+import { type CheckResult, fail, formatResult } from "../doctor/result.ts";
 import { localClusterOf } from "../local/api.ts";
 import { isOffline } from "../local/choose-plan.ts";
 import { keeperPid } from "../local/keeper.ts";
 import { findCluster } from "../local/state.ts";
 import { defaultAddress } from "../machine/defaults.ts";
+import { isDataDirDenied } from "../machine/service-settings.ts";
 import { type AccessOptions, kubeconfigFiles, withAccess, withClient } from "./access-options.ts";
 
 const HELP = `
@@ -58,6 +59,12 @@ function report(results: readonly CheckResult[]): void {
 
 async function checkMachine(options: DoctorOptions): Promise<void> {
   const dir = resolve(options.dataDir);
+  if (isDataDirDenied(dir)) {
+    // The other checks would report the machine's own ports and routes as conflicts.
+    report([fail("user", "not root, so the data directory is not readable", "use sudo to check this machine")]);
+    await checkCurrentContext(options);
+    return;
+  }
   const facts = await collectFacts(dir, {
     ...options,
     ranges: newRanges(options),

@@ -14,6 +14,7 @@ import {
 import type { HostRole } from "@trireme/pki";
 import { Command, Option } from "commander";
 import { checkFirstStart } from "../doctor/preflight.ts";
+import { requireReadableDataDir } from "../doctor/root.ts";
 import { cliError } from "../errors/problem.ts";
 import { checkNewNode, defaultAddress, defaultName } from "../machine/defaults.ts";
 import { type ExternalNameOptions, externalNamesOf } from "../machine/external-names.ts";
@@ -202,6 +203,7 @@ async function machineOf(options: MachineOptions, role: HostRole): Promise<Machi
 }
 
 function joinedMachine({ dataDir: dir, cgroup }: MachineOptions): Machine {
+  requireReadableDataDir(dir);
   const file = readHostFile(dir);
   if (file === undefined) throw new TriremeError("NotFound", `${dir} is not a machine's data directory (--data-dir)`);
   return { ...file, dir, cgroup };

@@ -189,8 +189,9 @@ function checkPorts({ takenPorts }: Facts): CheckResult[] {
   });
 }
 
-function checkFsync({ fsyncMs }: Facts): CheckResult {
+function checkFsync({ fsyncMs, isRoot }: Facts): CheckResult {
   const check = "disk sync";
+  if (fsyncMs === undefined && !isRoot) return { level: "skip", check, message: "needs root" };
   if (fsyncMs === undefined)
     return { level: "fail", check, message: "cannot write to the data directory", remedy: "check --data-dir" };
   const message = `${fsyncMs.toFixed(1)} ms`;

@@ -1,10 +1,20 @@
 import { cliError } from "../errors/problem.ts";
+import { isDataDirDenied } from "../machine/service-settings.ts";
 
 export function requireRootFor(subject: string): void {
   const uid = process.getuid?.();
   if (uid === 0) return;
   throw cliError("needs-root", `${subject} needs root (network namespaces, cgroups, containers)`, {
     place: `user ${uid}`,
+    fix: "use sudo to run this command",
+  });
+}
+
+/** Throws if this user may not read a data directory, which would otherwise appear to belong to no machine. */
+export function requireReadableDataDir(dir: string): void {
+  if (!isDataDirDenied(dir)) return;
+  throw cliError("needs-root", "only root can read the data directory of this machine", {
+    place: `user ${process.getuid?.()}`,
     fix: "use sudo to run this command",
   });
 }
