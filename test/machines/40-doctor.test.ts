@@ -126,6 +126,14 @@ it("reports only the need for root to another user", async () => {
   expect((await machine.run(`${asNobody} kubeconfig --export`)).stderr).toContain("error[needs-root]");
 });
 
+it("finds a web server whose requests the Ingress receives", async () => {
+  await machine.ok(`systemd-run -u other-web /usr/lib/trireme/node -e 'require("http").createServer().listen(80, "0.0.0.0")'
+    until ss -Hltn 'sport = :80' | grep -q .; do sleep 0.1; done`);
+  await diagnose(/^fail +ports +80 \(Ingress\) is in use by node/m);
+  await machine.ok("systemctl stop other-web");
+  await expectHealth();
+});
+
 it("loads an image archive", async () => {
   const output = await machine.ok(`tri image load $(find /usr/lib/trireme -name images.tar)`);
   expect(output).toContain("trireme.local/hello:1: loaded onto a\n");

@@ -2,6 +2,7 @@
 import { DATA_DIR, type Ranges } from "@trireme/machine";
 import { checkNewRanges, overlapsOf } from "../addresses/ranges.ts";
 import { requiredPorts } from "../doctor/facts.ts";
+import { INGRESS_PORTS } from "../doctor/ports.ts";
 import { problemsOf } from "../errors/classify.ts";
 import type { Problem } from "../errors/problem.ts";
 import type { Machine, Member } from "./machines.ts";
@@ -13,7 +14,6 @@ const MIN_FREE_BYTES = 1024 ** 3;
 const MAX_CLOCK_OFFSET_MS = 5 * 60_000;
 const NAME = /^(?!localhost$|kubernetes$)[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$/;
 const WILDCARDS = ["0.0.0.0", "*", "[::]"];
-const INGRESS_PORTS = [80, 443].map((port) => [port, "Ingress"] as const);
 
 /** The cluster that machines join. */
 export interface Cluster {

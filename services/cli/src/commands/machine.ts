@@ -130,9 +130,9 @@ export function machineCommand(name: "server" | "agent", description: string): C
 async function start(options: MachineOptions, role: HostRole): Promise<void> {
   const host = await machineOf(options, role);
   const settings = acmeSettings(options);
-  if (!options.postStart) await checkFirstStart(host, options.join !== undefined);
-  const programs = findPrograms();
   const progress = createProgress();
+  if (!options.postStart) await checkFirstStart(host, options.join !== undefined, progress);
+  const programs = findPrograms();
   if (options.postStart) return finishStart(host, settings, programs, progress);
   if (!options.install) checkNotRunning(host);
   const { clusterName: cluster, install = false } = options;

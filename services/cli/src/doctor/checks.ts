@@ -11,7 +11,7 @@ import type { Route } from "../addresses/ranges.ts";
 import { checkInstallation, checkRanges, isUp, leftovers, restartCommand } from "./installation-checks.ts";
 import type { Installation } from "./installation.ts";
 import { type NetworkFact, checkNetwork } from "./network-checks.ts";
-import { type TakenPort, describePort } from "./ports.ts";
+import { type TakenPort, describeIngressPort, describePort } from "./ports.ts";
 import { type System, installAdvice, installCommand } from "./programs.ts";
 import { type CheckResult, fail, ok } from "./result.ts";
 
@@ -41,6 +41,8 @@ export interface Facts {
   readonly programs: readonly InstalledProgram[];
   /** Required ports that are in use. */
   readonly takenPorts: readonly TakenPort[];
+  /** Ports 80 and 443 of a node, if other programs listen on them. */
+  readonly takenIngressPorts: readonly TakenPort[];
   /** Median duration of a 4 KiB write and its fsync in the data directory. */
   readonly fsyncMs: number | undefined;
   readonly freeBytes: number;
@@ -91,6 +93,7 @@ export function checkFacts(facts: Facts): CheckResult[] {
     checkCgroups(facts),
     ...facts.programs.map((program) => checkProgram(program, facts.system)),
     ...checkPorts(facts),
+    ...checkIngressPorts(facts),
     checkFsync(facts),
     checkSpace(facts),
     ...(facts.routes === undefined ? [] : checkRanges(facts.ranges, facts.routes, installation === undefined)),
@@ -186,6 +189,15 @@ function checkPorts({ takenPorts }: Facts): CheckResult[] {
     // A local cluster listens only on loopback, so it does not conflict with a machine's address.
     if (isOwn === true || cluster !== undefined) return ok("ports", message);
     return { level: taken.listener?.isTrireme === true ? "warn" : "fail", check: "ports", message, remedy: fix };
+  });
+}
+
+function checkIngressPorts({ network, takenIngressPorts }: Facts): CheckResult[] {
+  const paths = network === undefined || "error" in network ? [] : network.paths;
+  const hasIngress = paths.some(({ path, status }) => path === "client to Ingress" && status !== "skipped");
+  return takenIngressPorts.map((taken) => {
+    const { message, fix } = describeIngressPort(taken);
+    return { level: hasIngress ? "fail" : "warn", check: "ports", message, remedy: fix };
   });
 }
 

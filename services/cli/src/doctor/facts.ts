@@ -32,7 +32,7 @@ import { isUp } from "./installation-checks.ts";
 import { type Installation, hasServiceRules, readInstallation } from "./installation.ts";
 import { type NetworkFact, mayConverge } from "./network-checks.ts";
 import { checkOwnNetwork } from "./network.ts";
-import { type RequiredPort, takenPorts } from "./ports.ts";
+import { type RequiredPort, takenIngressPorts, takenPorts } from "./ports.ts";
 import { readSystem } from "./programs.ts";
 
 /** Number of timed writes; the median is used. */
@@ -101,6 +101,7 @@ export async function collectFacts(dir: string, options: FactOptions): Promise<F
     cgroupControllers: readControllers(),
     system: readSystem(),
     takenPorts: await takenPorts(dir, requiredPorts(role), address),
+    takenIngressPorts: role === "server" ? [] : await takenIngressPorts(dir, address),
     fsyncMs: timeSync(dir),
     freeBytes: freeBytes(dir),
     routes: has("ip") ? await readRoutes() : undefined,

@@ -25,6 +25,11 @@ export interface TakenPort {
   readonly listener?: Listener | undefined;
 }
 
+export const INGRESS_PORTS: readonly RequiredPort[] = [
+  [80, "Ingress"],
+  [443, "Ingress"],
+];
+
 const ANY = "0.0.0.0";
 
 /** Returns the ports that are in use at `address`, or at any address. */
@@ -36,6 +41,11 @@ export async function takenPorts(dataDir: string, ports: readonly RequiredPort[]
     taken.push({ port, purpose, listener: await findListener(port, address, dataDir).catch(() => undefined) });
   }
   return taken;
+}
+
+/** Returns the ports of the Ingress on which other programs listen. */
+export async function takenIngressPorts(dataDir: string, address?: string): Promise<TakenPort[]> {
+  return (await takenPorts(dataDir, INGRESS_PORTS, address)).filter(({ listener }) => listener?.isTrireme !== true);
 }
 
 /** Tries to listen on a port. Returns the error code, or undefined on success. */
@@ -87,4 +97,10 @@ export function describePort({ port, purpose, listener }: TakenPort): { message:
   }
   const stop = unit === undefined ? `kill ${pid}` : `systemctl disable --now ${unit}`;
   return describe(`${name} (pid ${pid})`, `move that program to another port or address, or stop it: \`${stop}\``);
+}
+
+/** The Ingress receives its ports by address translation, so neither it nor the other program reports a conflict. */
+export function describeIngressPort(taken: TakenPort): { message: string; fix: string } {
+  const { message, fix } = describePort(taken);
+  return { message: `${message}, which receives no requests while the cluster has an Ingress`, fix };
 }

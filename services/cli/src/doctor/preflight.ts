@@ -3,8 +3,16 @@ import { dirname } from "node:path";
 import { DATA_DIR, type Machine, inspectPrograms, readHostFile } from "@trireme/machine";
 import type { HostRole } from "@trireme/pki";
 import { CliError, type Problem, cliError } from "../errors/problem.ts";
+import type { Progress } from "../progress.ts";
 import { freeBytes, requiredPorts } from "./facts.ts";
-import { type RequiredPort, describePort, listenError, takenPorts } from "./ports.ts";
+import {
+  type RequiredPort,
+  describeIngressPort,
+  describePort,
+  listenError,
+  takenIngressPorts,
+  takenPorts,
+} from "./ports.ts";
 import { installAdvice, installCommand, readSystem } from "./programs.ts";
 import { requireRootFor } from "./root.ts";
 
@@ -15,7 +23,7 @@ const MIN_FREE_MIB = 16;
  * Throws if a machine's processes would crash-loop. On a machine that has already joined it checks only the programs,
  * because the machine must supervise its other processes even if one cannot start.
  */
-export async function checkFirstStart(host: Machine, isJoining: boolean): Promise<void> {
+export async function checkFirstStart(host: Machine, isJoining: boolean, progress: Progress): Promise<void> {
   const role = host.withNode === true ? undefined : host.role;
   if (role !== "server") requireRootFor("a node");
   requirePrograms(role);
@@ -29,6 +37,10 @@ export async function checkFirstStart(host: Machine, isJoining: boolean): Promis
     });
   }
   await requirePorts(host.dir, requiredPorts(role), host.address);
+  if (role === "server") return;
+  for (const { message, fix } of (await takenIngressPorts(host.dir, host.address)).map(describeIngressPort)) {
+    progress.note(`warning: port ${message}; ${fix}`);
+  }
 }
 
 /** Throws if a program that a role needs is missing or too old. Without a role, checks the programs of both. */
