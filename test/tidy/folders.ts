@@ -26,7 +26,7 @@ const FOLDER_LAYERS: Readonly<Record<string, readonly (readonly string[])[]>> = 
     ["machine"],
     ["access", "completion", "compose", "doctor", "monitoring"],
     ["addresses"],
-    ["errors", "colour.ts", "progress.ts", "shell.ts", "stdin.ts", "table.ts"],
+    ["errors", "colour.ts", "progress.ts", "service-settings.ts", "shell.ts", "stdin.ts", "table.ts"],
   ],
   "services/state-store": [
     ["grpc"],

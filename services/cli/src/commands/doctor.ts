@@ -15,7 +15,7 @@ import { isOffline } from "../local/choose-plan.ts";
 import { keeperPid } from "../local/keeper.ts";
 import { findCluster } from "../local/state.ts";
 import { defaultAddress } from "../machine/defaults.ts";
-import { isDataDirDenied } from "../machine/service-settings.ts";
+import { isDataDirDenied } from "../service-settings.ts";
 import { type AccessOptions, kubeconfigFiles, withAccess, withClient } from "./access-options.ts";
 
 const HELP = `

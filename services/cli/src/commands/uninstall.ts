@@ -11,7 +11,7 @@ import { withClusterLock } from "../local/guards.ts";
 import { removeIfEmpty } from "../local/shared-folders.ts";
 import { STATE_ROOT, clusterNames, readCluster } from "../local/state.ts";
 import { repoRoot } from "../machine/programs.ts";
-import { readServiceEnvironment } from "../machine/service-settings.ts";
+import { readServiceEnvironment } from "../service-settings.ts";
 import { createProgress } from "../progress.ts";
 import { deleteData, removeRelease } from "../uninstall/files.ts";
 import { type Installation, removeUnits, stopMachine, stopUnits } from "../uninstall/machine.ts";

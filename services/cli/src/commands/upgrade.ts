@@ -11,7 +11,7 @@ import { updateUnits } from "../machine/install.ts";
 import { installRelease } from "../machine/install-release.ts";
 import { findPrograms } from "../machine/programs.ts";
 import { installedRelease } from "../machine/release.ts";
-import { installedEnvironment } from "../machine/service-settings.ts";
+import { installedEnvironment } from "../service-settings.ts";
 import { upgradeHost } from "../machine/upgrade-host.ts";
 import { createProgress } from "../progress.ts";
 import { type ClusterOption, withCluster, dataDirOption } from "./cluster-option.ts";

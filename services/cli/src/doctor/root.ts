@@ -1,5 +1,5 @@
 import { cliError } from "../errors/problem.ts";
-import { isDataDirDenied } from "../machine/service-settings.ts";
+import { isDataDirDenied } from "../service-settings.ts";
 
 export function requireRootFor(subject: string): void {
   const uid = process.getuid?.();

@@ -6,7 +6,7 @@ import { mkdirPrivate, writePrivateFile } from "@trireme/pki";
 import type { Progress } from "../progress.ts";
 import { runOk } from "../shell.ts";
 import { repoRoot } from "./programs.ts";
-import { type Environment, environmentPath, readServiceEnvironment } from "./service-settings.ts";
+import { type Environment, environmentPath, readServiceEnvironment } from "../service-settings.ts";
 
 /** Exists if systemd is the init system; see sd_booted(3). */
 export const SYSTEMD_RUNNING = "/run/systemd/system";

@@ -14,7 +14,7 @@ import {
 import { unmountBelow } from "../local/hosts.ts";
 import { removeCniResults, removeDeadShimSockets } from "../local/runtime-leftovers.ts";
 import { SYSTEMD_RUNNING, UNITS_DIR } from "../machine/install.ts";
-import { CONFIG_DIR } from "../machine/service-settings.ts";
+import { CONFIG_DIR } from "../service-settings.ts";
 import { runOk } from "../shell.ts";
 
 /** The data directory of a server or node, and the parent cgroup of its pods. */
