@@ -113,6 +113,10 @@ it("limits CPU and memory", async () => {
   await api("DELETE", `${PODS}/hog`);
 });
 
+it("protects its own processes from the OOM killer", async () => {
+  expect(await vm.ok("ps -o oomadj= -C nats-server,containerd", SLOW)).toMatch(/^(?: *-999\n){2}$/);
+});
+
 it("shows usage with top", async () => {
   await soon("usage is reported", async () =>
     expect(await vm.ok("tri top -A --no-stream", SLOW)).toMatch(/web-\S+ +\d+m +\d+Mi/),

@@ -2,6 +2,7 @@
 import { existsSync, readdirSync, rmSync, statSync } from "node:fs";
 import { readFile } from "node:fs/promises";
 import { connect } from "node:net";
+import { basename } from "node:path";
 import { sleep } from "@trireme/base";
 
 const SHIM_SOCKETS = "/run/containerd/s";
@@ -28,7 +29,10 @@ export async function removeDeadShimSockets(since: string, dir = SHIM_SOCKETS): 
   );
 }
 
-/** Removes the cached CNI results of a stopped host. A result names the pod's namespace, in the host's directory. */
+/**
+ * Removes the cached CNI results of a stopped host. A result names the pod's namespace, in the host's directory. Also
+ * removes results of our network that a power cut has left without content.
+ */
 export async function removeCniResults(hostDir: string, dir = CNI_RESULTS): Promise<void> {
   for (const path of pathsIn(dir)) {
     const result = await readFile(path, "utf8").catch((thrown: NodeJS.ErrnoException) => {
@@ -36,7 +40,8 @@ export async function removeCniResults(hostDir: string, dir = CNI_RESULTS): Prom
       if (thrown.code === "ENOENT") return "";
       throw thrown;
     });
-    if (result.includes(`"${hostDir}/`)) rmSync(path, { force: true });
+    const isLost = basename(path).startsWith("trireme-") && !result.startsWith("{");
+    if (isLost || result.includes(`"${hostDir}/`)) rmSync(path, { force: true });
   }
 }
 
