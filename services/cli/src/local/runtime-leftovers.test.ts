@@ -41,6 +41,8 @@ it("removes the CNI results of one host only", async () => {
     const interfaces = [{ name: "eth0", sandbox: `/hosts/${host}/containerd/state/netns/cni-1` }];
     writeFileSync(`${dir}/${host}`, JSON.stringify({ result: { interfaces } }));
   }
+  // A power cut leaves empty files.
+  for (const network of ["trireme", "other"]) writeFileSync(`${dir}/${network}-f4f5-eth0`, "");
   await removeCniResults("/hosts/node1", dir);
-  expect(readdirSync(dir)).toEqual(["node10"]);
+  expect(readdirSync(dir)).toEqual(["node10", "other-f4f5-eth0"]);
 });
