@@ -89,7 +89,8 @@ it("has a client that needs neither root nor other programs, nor files of Linux"
   writeFileSync(join(dir, "compose.yaml"), "services: {web: {image: nginx}}");
   chmodSync(dir, 0o755);
   // Node's permission model rejects child processes and all other paths, such as /proc.
-  const node = [`${dir}/node`, "--permission", `--allow-fs-read=${dir}`, "--allow-fs-read=/var/lib/trireme/*"];
+  const readable = [dir, "/etc/trireme/*", "/var/lib/trireme/*"];
+  const node = [`${dir}/node`, "--permission", ...readable.map((path) => `--allow-fs-read=${path}`)];
   const user = ["--reuid=65534", "--regid=65534", "--clear-groups", "env", "-i", `HOME=${dir}`];
   const tri = (...args: string[]): Promise<Finished> =>
     run("setpriv", [...user, ...node, "client/bin/tri", ...args], { cwd: dir });
