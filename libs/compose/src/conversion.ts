@@ -7,6 +7,43 @@ export interface ConvertOptions {
    * ports that are bound to 127.0.0.1, because only this machine can reach a local cluster.
    */
   readonly target: "kubernetes" | "trireme" | "local";
+  /** The images of the services, by their key in the file. Undefined if no cluster has inspected them. */
+  readonly images?: ReadonlyMap<string, ImageInfo> | undefined;
+}
+
+/** The configuration of an image (OCI image specification, `config.md`). */
+export interface ImageInfo {
+  /** A name that always refers to this content, such as `nginx:1.27@sha256:...`. */
+  readonly reference: string;
+  /** The absolute paths of `VOLUME`. */
+  readonly volumes: readonly string[];
+  /** The ports of `EXPOSE`; the protocol is `TCP`, `UDP` or `SCTP`. */
+  readonly ports: readonly { readonly port: number; readonly protocol: string }[];
+  /** `USER`, or "" for root. */
+  readonly user: string;
+  readonly healthcheck: ImageHealthcheck | undefined;
+  /** The architectures for which the image exists, such as `amd64`. */
+  readonly architectures: readonly string[];
+}
+
+/** `HEALTHCHECK`. A field is undefined if the image keeps Docker's default. */
+export interface ImageHealthcheck {
+  /** Starts with `CMD` or `CMD-SHELL`. */
+  readonly test: readonly string[];
+  readonly intervalMs?: number | undefined;
+  readonly timeoutMs?: number | undefined;
+  readonly startPeriodMs?: number | undefined;
+  readonly retries?: number | undefined;
+}
+
+/** A claim of the project. */
+export interface ProjectVolume {
+  readonly claim: string;
+  /** `service` is the name of the workload. */
+  readonly mounts: readonly { readonly service: string; readonly target: string }[];
+  /** Where docker compose keeps this data: an absolute path on the caller's machine, or the name of a Docker volume. */
+  readonly origin: { readonly folder: string } | { readonly dockerVolume: string } | undefined;
+  readonly place: Place;
 }
 
 export interface Conversion {
@@ -20,6 +57,7 @@ export interface Conversion {
   readonly inactive: readonly string[];
   /** The paths of the writable bind mounts, keyed by claim name. */
   readonly writableBinds: ReadonlyMap<string, string>;
+  readonly volumes: readonly ProjectVolume[];
   readonly builds: readonly Build[];
   readonly ports: readonly PublishedPort[];
   readonly report: readonly ReportEntry[];

@@ -13,7 +13,7 @@ import {
   validateCreate,
 } from "@trireme/api";
 import { assert } from "@trireme/base";
-import type { ConvertOptions } from "../conversion.ts";
+import type { ConvertOptions, ImageInfo } from "../conversion.ts";
 import type { Project } from "../load/load.ts";
 import type { Value } from "../value.ts";
 import { type Note, Report } from "./report.ts";
@@ -34,6 +34,8 @@ export interface Service {
   readonly key: string;
   readonly name: string;
   readonly source: Value;
+  /** Undefined if no cluster has inspected it. */
+  readonly image: ImageInfo | undefined;
   readonly container: Container;
   readonly pod: Draft;
   readonly note: Note;
@@ -61,14 +63,16 @@ interface Content {
 export class Context {
   readonly project: Project;
   readonly target: ConvertOptions["target"];
+  readonly images: ConvertOptions["images"];
   readonly report = new Report();
   /** By key, dependencies first. */
   readonly services = new Map<string, Service>();
   private readonly added = new Map<string, { readonly object: KubeObject; readonly source: Value }>();
 
-  constructor(project: Project, { target }: ConvertOptions) {
+  constructor(project: Project, { images, target }: ConvertOptions) {
     this.project = project;
     this.target = target;
+    this.images = images;
   }
 
   get isPortable(): boolean {

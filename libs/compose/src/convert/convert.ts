@@ -55,6 +55,7 @@ export function convert(project: Project, options: ConvertOptions): Conversion {
       place: source.origin.keyPlace,
     })),
     writableBinds: writableBinds(context),
+    volumes: [],
     inactive: project.root.entries("services").flatMap(([key]) => (project.services.has(key) ? [] : serviceName(key))),
     builds: services.flatMap((service) => buildOf(context, service)),
     ports,
@@ -79,7 +80,8 @@ function createService(context: Context, key: string, source: Value): Service {
   };
   const container = { name };
   pod.spec.containers.push(container);
-  return { key, name, source, container, pod, note: context.report.noteFor(`services.${key}`, source) };
+  const image = context.images?.get(key);
+  return { key, name, source, image, container, pod, note: context.report.noteFor(`services.${key}`, source) };
 }
 
 function convertNetworking(context: Context): PublishedPort[] {
