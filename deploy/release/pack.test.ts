@@ -13,5 +13,5 @@ it("has the same version in the programs, the packages and the changelog", () =>
   const { packages } = JSON.parse(read("package-lock.json")) as { packages: Record<string, { version: string }> };
   const own = Object.entries(packages).filter(([path]) => !path.includes("node_modules"));
   expect(new Set(own.map(([, { version }]) => version))).toEqual(new Set([VERSION]));
-  expect(/^## (.*)$/m.exec(read("CHANGELOG.md"))?.[1]).toBe(VERSION);
+  expect(/^## (\d.*)$/m.exec(read("CHANGELOG.md"))?.[1]).toBe(VERSION);
 });
