@@ -58,6 +58,7 @@ export interface Conversion {
   /** The paths of the writable bind mounts, keyed by claim name. */
   readonly writableBinds: ReadonlyMap<string, string>;
   readonly volumes: readonly ProjectVolume[];
+  readonly images: readonly ServiceImage[];
   readonly builds: readonly Build[];
   readonly ports: readonly PublishedPort[];
   readonly report: readonly ReportEntry[];
@@ -73,6 +74,19 @@ export interface ConvertedService {
   /** The name of the workload, and the value of its label `app.kubernetes.io/name`. */
   readonly name: string;
   readonly kind: WorkloadKind;
+  readonly place: Place;
+}
+
+/** The image that the file names for a service. */
+export interface ServiceImage {
+  /** The name of the service in the file. */
+  readonly key: string;
+  /** The name of its container. */
+  readonly service: string;
+  readonly image: string;
+  readonly pull: "always" | "missing" | "never";
+  /** The architecture of the key `platform`. */
+  readonly architecture: string | undefined;
   readonly place: Place;
 }
 

@@ -9,7 +9,7 @@ import { Context, type Draft, type Service } from "./context.ts";
 import { convertDependencies, networkOwner, startOrder } from "./dependencies.ts";
 import { addServices, convertResolver } from "./discovery.ts";
 import { convertEnvironment } from "./environment.ts";
-import { buildOf, convertImage } from "./images.ts";
+import { buildOf, convertImage, imageOf } from "./images.ts";
 import { addIngress } from "./ingress.ts";
 import { convertPlacement } from "./placement.ts";
 import { addPolicy } from "./policies.ts";
@@ -57,7 +57,8 @@ export function convert(project: Project, options: ConvertOptions): Conversion {
     writableBinds: writableBinds(context),
     volumes: [],
     inactive: project.root.entries("services").flatMap(([key]) => (project.services.has(key) ? [] : serviceName(key))),
-    builds: services.flatMap((service) => buildOf(context, service)),
+    images: services.map((service) => imageOf(context, service)),
+    builds: services.flatMap((service) => buildOf(context, service, imageOf(context, service).image)),
     ports,
     report: context.report.entries(project),
     warnings: [

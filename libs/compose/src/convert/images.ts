@@ -1,6 +1,6 @@
 import { isImageName, repositoryOf } from "@trireme/api";
 import { ownValue } from "@trireme/base";
-import type { Build } from "../conversion.ts";
+import type { Build, ServiceImage } from "../conversion.ts";
 import { baseName, resolvePath } from "../files.ts";
 import { type Value, definitionOf } from "../value.ts";
 import type { Context, Service } from "./context.ts";
@@ -52,26 +52,40 @@ const ARCHITECTURES: Readonly<Record<string, string>> = { x86_64: "amd64", aarch
 
 export const architectureOf = (name: string): string => ownValue(ARCHITECTURES, name) ?? name;
 
-export function convertImage({ project }: Context, { container, name, note, pod, source }: Service): void {
+export function imageOf({ project }: Context, { key, name, source }: Service): ServiceImage {
   const image = source.given("image");
   if (!image && !source.get("build"))
     source.fail("neither an image nor a build is given", 'add the key "image" or "build"');
   if (image && !isImageName(image.text)) image.invalid("a name such as nginx:1.27, and set the variables in it");
-  container.image = image?.text ?? `${project.name}-${name}:latest`;
+  const policy = isPeriodic(source)
+    ? "always"
+    : source.given("pull_policy")?.oneOf("always", "never", "missing", "if_not_present", "build");
+  const [system, architecture] = source.given("platform")?.text.split("/") ?? [];
+  return {
+    key,
+    service: name,
+    image: image?.text ?? `${project.name}-${name}:latest`,
+    pull: policy === "always" || policy === "never" ? policy : "missing",
+    architecture: system === "linux" && architecture ? architectureOf(architecture) : undefined,
+    place: image?.origin.keyPlace ?? source.origin.keyPlace,
+  };
+}
 
-  // Kubernetes would pull the tag `latest` at every start. Compose does not.
-  const policy = source.given("pull_policy");
-  if (policy && /^(?:daily|weekly|refresh|every_.+)$/.test(policy.text)) {
-    container.imagePullPolicy = "Always";
-    note("pull_policy", "adapted", "the image is pulled whenever a container starts");
-  } else {
-    const chosen = policy?.oneOf("always", "never", "missing", "if_not_present", "build");
-    container.imagePullPolicy = chosen === "always" ? "Always" : chosen === "never" ? "Never" : "IfNotPresent";
-  }
+const isPeriodic = (source: Value): boolean =>
+  /^(?:daily|weekly|refresh|every_.+)$/.test(source.given("pull_policy")?.text ?? "");
 
-  const [system, architecture] = source.given("platform")?.text.split("/") ?? ["linux"];
+export function convertImage(context: Context, service: Service): void {
+  const { container, image: pinned, note, pod, source } = service;
+  const { architecture, image, pull } = imageOf(context, service);
+  container.image = pinned?.reference ?? image;
+  // Kubernetes would pull the tag `latest` at every start. Compose does not. A pinned image is pulled by the apply.
+  container.imagePullPolicy = pull === "never" ? "Never" : pull === "always" && !pinned ? "Always" : "IfNotPresent";
+  if (isPeriodic(source))
+    note("pull_policy", "adapted", `the image is pulled ${pinned ? "at every apply" : "whenever a container starts"}`);
+
+  const system = source.given("platform")?.text.split("/")[0] ?? "linux";
   if (system !== "linux") note("platform", "ignored", "only linux/ARCHITECTURE selects nodes");
-  else if (architecture) pod.spec.nodeSelector = { "kubernetes.io/arch": architectureOf(architecture) };
+  else if (architecture) pod.spec.nodeSelector = { "kubernetes.io/arch": architecture };
 }
 
 /** Returns the folder or the URL from which the service's image is built. */
@@ -82,8 +96,8 @@ export function buildContext(source: Value): string | undefined {
 
 const locationOf = (value: Value): string => (/^(?:[\w-]+:|git@)/.test(value.text) ? value.text : value.path());
 
-export function buildOf({ isPortable, project }: Context, { container, name, note, source }: Service): Build[] {
-  const [build, context, image = ""] = [source.get("build"), buildContext(source), container.image];
+export function buildOf({ isPortable, project }: Context, { name, note, source }: Service, image: string): Build[] {
+  const [build, context] = [source.get("build"), buildContext(source)];
   if (build === undefined || context === undefined) return [];
   if (isPortable) note("build", "adapted", `the cluster needs the image ${image}: build and push it first`);
   const flag = (option: string, value?: Value): string[] => (value ? [`--${option}=${value.text}`] : []);

@@ -3,9 +3,11 @@ import type { Conversion } from "@trireme/compose";
 import type { Access } from "../access/access.ts";
 import { parseDuration } from "../access/duration.ts";
 import { withComposeOptions } from "../compose/read.ts";
+import { printReport } from "../compose/report.ts";
 import { printLine } from "../objects/output.ts";
 import type { Progress } from "../progress.ts";
-import { deployStack, prepareApplication } from "../stack/deploy.ts";
+import { deployStack } from "../stack/deploy.ts";
+import { prepareStack } from "../stack/prepare.ts";
 import type { Source, SourceOptions } from "../stack/source.ts";
 import { collect } from "./cluster-option.ts";
 
@@ -61,20 +63,20 @@ export function withApplyOptions(command: Command): Command {
     .addHelpText("after", FILE_HELP);
 }
 
-export function printDryRun({ manifests }: Source, conversion: Conversion | undefined): void {
+export function printDryRun({ manifests }: Source, conversion: Conversion | undefined, options: FileOptions): void {
+  if (conversion !== undefined) printReport(conversion, options);
   for (const { kind = "", metadata } of [...(conversion?.objects ?? []), ...manifests.map(({ object }) => object)]) {
     printLine(`${kind.toLowerCase()}/${metadata.name} (dry run)`);
   }
 }
 
-/** Builds and applies the files of `up` or `apply`. */
+/** Builds and applies the files of `up` or `apply`. `waitsForManifests` is the default without a compose file. */
 export async function deployFiles(
   access: Access,
-  { manifests }: Source,
-  conversion: Conversion | undefined,
-  options: ApplyOptions & { readonly progress: Progress; readonly timeoutMs: number | undefined },
+  source: Source,
+  options: ApplyOptions & { readonly progress: Progress; readonly waitsForManifests: boolean },
 ): Promise<void> {
-  const application =
-    conversion && (await prepareApplication(access.client, conversion, options.build ?? true, options.progress));
-  await deployStack(access, { manifests, application, conversion }, { ...options, cause: "apply" });
+  const stack = await prepareStack(access, source, options);
+  const timeoutMs = waitTimeout(options, options.waitsForManifests || stack.application !== undefined);
+  await deployStack(access, stack, { ...options, timeoutMs, cause: "apply" });
 }

@@ -1,6 +1,5 @@
 import { Command, Option } from "commander";
 import { isCompose } from "../compose/read.ts";
-import { printReport } from "../compose/report.ts";
 import { apiAddressOf, kubeconfigPath } from "../local/cluster-plan.ts";
 import { buildImages, loadEverywhere } from "../local/folder-images.ts";
 import { requireRoot, withClusterLock } from "../local/guards.ts";
@@ -10,7 +9,7 @@ import { pushArchives } from "../stack/deploy.ts";
 import { readSource } from "../stack/source.ts";
 import { withClient } from "./access-options.ts";
 import { type ClusterOption, DATA_DIR, count, withCluster } from "./cluster-option.ts";
-import { type ApplyOptions, deployFiles, printDryRun, waitTimeout, withApplyOptions } from "./deploy-options.ts";
+import { type ApplyOptions, deployFiles, printDryRun, withApplyOptions } from "./deploy-options.ts";
 
 export function upCommand(): Command {
   const command = new Command("up")
@@ -30,8 +29,7 @@ async function run(options: ClusterOption & ApplyOptions & { servers?: number; n
   // Report invalid files before starting a cluster.
   const source = readSource(options.file ?? [], options);
   const conversion = source.convert("local");
-  if (conversion !== undefined) printReport(conversion, options);
-  if (options.dryRun) return printDryRun(source, conversion);
+  if (options.dryRun) return printDryRun(source, conversion, options);
   requireRoot();
   const archives = await withClusterLock(options.cluster, async () => {
     const folders = options.build === false ? [] : source.imageFolders;
@@ -48,6 +46,6 @@ async function run(options: ClusterOption & ApplyOptions & { servers?: number; n
   await withClient({ cluster: options.cluster, dataDir: DATA_DIR }, async (access) => {
     // The nodes already have the images. Push anyway, to register them for nodes that join later.
     await pushArchives(access.client, archives, progress);
-    await deployFiles(access, source, conversion, { ...options, progress, timeoutMs: waitTimeout(options) });
+    await deployFiles(access, source, { ...options, progress, waitsForManifests: true });
   });
 }

@@ -11,11 +11,11 @@ import { certificateNote } from "../manifests/certificates.ts";
 import { publishedUrls } from "../manifests/urls.ts";
 import { printLine } from "../objects/output.ts";
 import type { Progress } from "../progress.ts";
-import { buildImage, findBuilder, removeImages } from "./build.ts";
+import { removeImages } from "./build.ts";
 import { type Application, readHistory, recordRevision } from "./history.ts";
 import { checkPorts } from "./ports.ts";
 import { COMPOSE_MANAGER, checkBindsKeepClaims, isVolume, listMembers, orphansOf } from "./prune.ts";
-import { applicationOf, manifestsOf } from "./source.ts";
+import { manifestsOf } from "./source.ts";
 import { waitForServices } from "./wait.ts";
 
 /** The desired state: manifests, a compose application, or both. */
@@ -43,29 +43,6 @@ export interface DeployOptions extends PlanOptions {
 /** How long services must stay ready. Most misconfigured programs exit within this time. */
 const SETTLE_MS = 2_000;
 
-/** Builds the images of a project and returns its application. Without `build` the last built images are used. */
-export async function prepareApplication(
-  client: ApiClient,
-  conversion: Conversion,
-  build: boolean,
-  progress: Progress,
-): Promise<Application> {
-  const { name, builds, inactive } = conversion;
-  const previous = Object.entries((await readHistory(client, name)).at(-1)?.application.images ?? {});
-  const services = new Set([...inactive, ...builds.map(({ service }) => service)]);
-  const images = Object.fromEntries(previous.filter(([service]) => services.has(service)));
-  if (build && builds[0] !== undefined) {
-    const builder = await findBuilder(builds[0]);
-    const push = { client, nodes: await readNodes(client), progress };
-    for (const one of builds) {
-      images[one.service] = await progress.step(`build ${one.service} with ${builder}`, () =>
-        buildImage(builder, name, one, push),
-      );
-    }
-  }
-  return applicationOf(conversion, images);
-}
-
 /** Pushes the images that were built from `images.ts` files. */
 export async function pushArchives(
   client: ApiClient,
@@ -77,7 +54,7 @@ export async function pushArchives(
   }
 }
 
-/** Returns the changes that bring the cluster to the desired state. Changes nothing. */
+/** Returns the changes that bring the cluster to the desired state, or throws if a check fails. Changes nothing. */
 export async function planStack(
   access: Access,
   { manifests, application, conversion }: Stack,

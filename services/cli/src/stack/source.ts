@@ -1,4 +1,4 @@
-import { type Deployment, NAME_LABEL, resourceForKind } from "@trireme/api";
+import { NAME_LABEL, resourceForKind } from "@trireme/api";
 import type { Conversion, ConvertOptions, ConvertedService, Place } from "@trireme/compose";
 import { type ComposeOptions, convertProject, isCompose, readProject, shownPlace } from "../compose/read.ts";
 import { cliError } from "../errors/problem.ts";
@@ -10,8 +10,11 @@ import type { Application } from "./history.ts";
 /** The content of the files that a command names with `-f`. */
 export interface Source {
   readonly manifests: readonly ManifestObject[];
-  /** Converts the compose files, if there are any. */
-  readonly convert: (target: ConvertOptions["target"]) => Conversion | undefined;
+  /** Converts the compose files, if there are any. `known` is what has been read from the cluster. */
+  readonly convert: (
+    target: ConvertOptions["target"],
+    known?: Omit<ConvertOptions, "target">,
+  ) => Conversion | undefined;
   /** Folders with an `images.ts`. */
   readonly imageFolders: readonly string[];
 }
@@ -44,25 +47,9 @@ export function readSource(paths: readonly string[], options: SourceOptions): So
   }
   return {
     manifests,
-    convert: (target) => project && convertProject(project, { target }),
+    convert: (target, known) => project && convertProject(project, { ...known, target }),
     imageFolders: imageFolders(project === undefined ? others : [project.directory, ...others]),
   };
-}
-
-/** Returns a converted project in which built images have the given names. */
-export function applicationOf(
-  { name, objects, inactive, builds }: Conversion,
-  images: Application["images"],
-): Application {
-  const renamed = new Map(builds.map(({ service, image }) => [image, images[service]]));
-  const copies = structuredClone(objects);
-  for (const object of copies) {
-    const { containers = [], initContainers = [] } = (object as Partial<Deployment>).spec?.template?.spec ?? {};
-    for (const container of [...containers, ...initContainers]) {
-      Object.assign(container, { image: renamed.get(container.image ?? "") ?? container.image });
-    }
-  }
-  return { name, objects: copies, inactive, images };
 }
 
 /** Returns the objects of an application. With a conversion, errors point into the compose file. */

@@ -1,0 +1,28 @@
+import type { Conversion } from "@trireme/compose";
+import type { Access } from "../access/access.ts";
+import type { ComposeOptions } from "../compose/read.ts";
+import { printReport } from "../compose/report.ts";
+import { localClusterOf } from "../local/api.ts";
+import type { Stack } from "./deploy.ts";
+import { type ImageOptions, resolveImages } from "./images.ts";
+import type { Source } from "./source.ts";
+
+export interface PrepareOptions extends ComposeOptions, ImageOptions {}
+
+/** Returns the desired state of the files on this cluster, and prints the report. Changes no running application. */
+export async function prepareStack(access: Access, source: Source, options: PrepareOptions): Promise<Stack> {
+  const { manifests } = source;
+  const target = localClusterOf(access) === undefined ? "trireme" : "local";
+  // The first conversion validates the files and lists their images.
+  const draft = source.convert(target);
+  if (draft === undefined) return { manifests };
+  const { images, built } = await resolveImages(access.client, draft, options);
+  const conversion = source.convert(target, { images })!;
+  if (!options.isPlan || needsAttention(conversion)) printReport(conversion, options);
+  const { name, objects, inactive } = conversion;
+  return { manifests, conversion, application: { name, objects, inactive, images: built } };
+}
+
+function needsAttention({ report, warnings }: Conversion): boolean {
+  return warnings.length > 0 || report.some(({ outcome }) => outcome === "ignored");
+}
