@@ -2,8 +2,8 @@ import type { ImageConfig } from "./image.ts";
 
 /**
  * Describes an image. A folder of manifests may contain a file `images.ts` that exports `images: ImageRecipe[]`;
- * `tri up -f FOLDER` builds them and loads them onto the nodes. Source paths are relative to that folder; paths in
- * images have no leading slash.
+ * `tri up -f FOLDER --run-images-ts` builds them and loads them onto the nodes. Source paths are relative to that
+ * folder; paths in images have no leading slash.
  */
 export interface ImageRecipe {
   /** Repository and tag, e.g. `trireme.local/blog-backend:1`. */

@@ -111,7 +111,7 @@ describe("the example blog", () => {
     await tryKubectl(["delete", "namespace", NS, "--ignore-not-found", "--timeout=60s"]);
     const started = performance.now();
     // The timeout allows for image builds and package downloads.
-    const result = await tri(["up", "-f", FILE], { timeoutMs: 280_000 });
+    const result = await tri(["up", "-f", FILE, "--run-images-ts"], { timeoutMs: 280_000 });
     if (result.code !== 0) throw new Error(`tri up: exit ${result.code}\n${result.stdout}\n${result.stderr}`);
     figure("up", started);
     url = result.stdout.trim().split("\n").at(-1)!;

@@ -28,7 +28,7 @@ beforeAll(async () => {
   issuer = spawn(process.execPath, [join(ROOT, EXAMPLE, "issuer.ts"), ...args], {
     stdio: ["ignore", "ignore", "inherit"],
   });
-  urls = (await triOk("up", "-f", EXAMPLE)).split("\n").filter((line) => /^https?:/.test(line));
+  urls = (await triOk("up", "-f", EXAMPLE, "--run-images-ts")).split("\n").filter((line) => /^https?:/.test(line));
 }, 300_000);
 
 afterAll(async () => {

@@ -48,7 +48,7 @@ async function untilReady(replicas: number): Promise<Any> {
 describe("the example operator", () => {
   beforeAll(async () => {
     await ensureCluster();
-    const started = await tri(["up", "-f", "deploy/examples/operator"], { timeoutMs: 280_000 });
+    const started = await tri(["up", "-f", "deploy/examples/operator", "--run-images-ts"], { timeoutMs: 280_000 });
     if (started.code !== 0) throw new Error(`tri up: exit ${started.code}\n${started.stdout}\n${started.stderr}`);
     await freshNamespace(NS);
   }, 400_000);

@@ -1,4 +1,4 @@
-# ./tri up -f deploy/examples/blog/compose.yaml
+# ./tri up -f deploy/examples/blog/compose.yaml --run-images-ts
 name: blog
 
 x-defaults: &defaults

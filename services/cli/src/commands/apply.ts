@@ -3,7 +3,7 @@ import type { Access } from "../access/access.ts";
 import { painter } from "../colour.ts";
 import { isCompose } from "../compose/read.ts";
 import { cliError } from "../errors/problem.ts";
-import { buildImages } from "../local/folder-images.ts";
+import { buildImages, permittedFolders } from "../local/folder-images.ts";
 import type { Change } from "../manifests/apply.ts";
 import { formatPlan } from "../manifests/diff.ts";
 import { createProgress } from "../progress.ts";
@@ -32,7 +32,7 @@ function applyCommand(): Command {
     if (options.dryRun) return printDryRun(source, source.convert("trireme"), options);
     await withClient(options, async (access) => {
       const progress = createProgress();
-      const archives = await buildImages(options.build === false ? [] : source.imageFolders, progress);
+      const archives = await buildImages(permittedFolders(source.imageFolders, options, progress), progress);
       await pushArchives(access.client, archives, progress);
       await deployFiles(access, source, { ...options, progress, waitsForManifests: false });
     });

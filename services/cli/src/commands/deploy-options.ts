@@ -25,13 +25,13 @@ export interface WaitOptions {
 
 export interface ApplyOptions extends FileOptions, WaitOptions {
   readonly build?: boolean;
+  readonly runImagesTs?: boolean;
   readonly dryRun?: true | string;
 }
 
 const FILE_HELP = `
 Several compose files are merged. A folder stands for its compose file or, if it has none, for its
-*.yaml, *.yml and *.json files. If the folder has an images.ts (see deploy/images/recipe.ts), the
-images that this file defines are built and pushed.`;
+*.yaml, *.yml and *.json files.`;
 
 export function withFileOptions(command: Command): Command {
   command
@@ -58,6 +58,7 @@ export function withApplyOptions(command: Command): Command {
   return withWaitOptions(withFileOptions(command))
     .option("--build", "build the images of services with a build key (default)")
     .option("--no-build", "use the images that were last built or pushed")
+    .option("--run-images-ts", "run the folder's images.ts with your permissions, and push the images that it defines")
     .addOption(new Option("--remove-orphans", "remove services that have left the compose file (default)").hideHelp())
     .addOption(dryRun.choices(["client"]))
     .addHelpText("after", FILE_HELP);

@@ -26,7 +26,7 @@ Examples:
   tri image push shop.tar                    an archive (OCI, docker save), also compressed with gzip
   docker save shop:1 | tri image push -
   tri image push build.tar --name shop:1     for archives without a name
-  tri image push deploy/examples/shop        a folder with images.ts: builds its images first
+  tri image push deploy/examples/shop        runs the folder's images.ts, which builds its images
 
 Requires the permission to create nodes/proxy, which only administrators have by default.`;
 

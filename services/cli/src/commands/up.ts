@@ -1,7 +1,7 @@
 import { Command, Option } from "commander";
 import { isCompose } from "../compose/read.ts";
 import { apiAddressOf, kubeconfigPath } from "../local/cluster-plan.ts";
-import { buildImages, loadEverywhere } from "../local/folder-images.ts";
+import { buildImages, loadEverywhere, permittedFolders } from "../local/folder-images.ts";
 import { requireRoot, withClusterLock } from "../local/guards.ts";
 import { up } from "../local/up.ts";
 import { createProgress } from "../progress.ts";
@@ -32,7 +32,7 @@ async function run(options: ClusterOption & ApplyOptions & { servers?: number; n
   if (options.dryRun) return printDryRun(source, conversion, options);
   requireRoot();
   const archives = await withClusterLock(options.cluster, async () => {
-    const folders = options.build === false ? [] : source.imageFolders;
+    const folders = permittedFolders(source.imageFolders, options, progress);
     const [plan, built] = await Promise.all([up(options, progress), buildImages(folders, progress)]);
     await loadEverywhere(plan, built, progress);
     process.stdout.write(`cluster ${plan.name} is ready at ${apiAddressOf(plan)}\n`);

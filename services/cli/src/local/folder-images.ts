@@ -17,6 +17,19 @@ export function imageFolders(paths: readonly string[]): string[] {
   return paths.filter((path) => hasRecipes(join(path, "images.ts")));
 }
 
+/** Returns the folders whose `images.ts` may run. It is a program, so the caller must permit it. */
+export function permittedFolders(
+  folders: readonly string[],
+  { build = true, runImagesTs = false }: { readonly build?: boolean; readonly runImagesTs?: boolean },
+  progress: Progress,
+): readonly string[] {
+  if (runImagesTs) return folders;
+  for (const folder of build ? folders : []) {
+    progress.note(`${join(folder, "images.ts")} is a program and is not run; if you trust it, add --run-images-ts`);
+  }
+  return [];
+}
+
 /** Builds the images defined in each folder, reusing cached images that have not changed. */
 export async function buildImages(folders: readonly string[], progress: Progress): Promise<ImageArchive[]> {
   const archives: ImageArchive[] = [];
@@ -47,7 +60,7 @@ export async function loadEverywhere(
 export function builderOf(folder: string): readonly string[] {
   if (installedRelease() !== undefined) {
     throw cliError("usage", `only a checkout of Trireme builds the images of ${folder}/images.ts`, {
-      fix: "run this command in a checkout, or push the images with `tri image push` and add --no-build",
+      fix: "run this command in a checkout, or push the images with `tri image push` and omit --run-images-ts",
     });
   }
   const cache = cacheOf(folder);
