@@ -1,0 +1,40 @@
+import { type Progress, progressMode } from "../progress.ts";
+
+const WIDTH = 20;
+const REDRAW_MS = 100;
+/** Interval between the lines of output that is not a terminal. */
+const REPEAT_MS = 3000;
+
+export function formatBytes(bytes: number): string {
+  const power = Math.min(4, Math.floor(Math.log10(Math.max(1, bytes)) / 3));
+  return power === 0 ? `${bytes} B` : `${(bytes / 1000 ** power).toFixed(1)} ${"kMGT"[power - 1]}B`;
+}
+
+export function formatBar(name: string, bytes: number, total: number | undefined): string {
+  if (!total) return `${name} ${formatBytes(bytes)}`;
+  const done = "#".repeat(Math.floor(Math.min(1, bytes / total) * WIDTH));
+  return `${name} [${done.padEnd(WIDTH, "-")}] ${formatBytes(bytes)} of ${formatBytes(total)}`;
+}
+
+/** Runs a transfer and shows its progress. Returns the number of bytes that it has reported. */
+export async function withProgressBar(
+  progress: Progress,
+  { name, total }: { readonly name: string; readonly total?: number | undefined },
+  transfer: (onBytes: (bytes: number) => void) => Promise<void>,
+): Promise<number> {
+  let sum = 0;
+  const isTerminal = progressMode() === "tty";
+  const draw = (): void => {
+    const line = formatBar(name, sum, total);
+    if (isTerminal) process.stderr.write(`${`  ${line}`.slice(0, (process.stderr.columns || 80) - 1)}\u001B[K\r`);
+    else progress.note(line);
+  };
+  const timer = setInterval(draw, isTerminal ? REDRAW_MS : REPEAT_MS);
+  try {
+    await transfer((bytes) => (sum += bytes));
+    return sum;
+  } finally {
+    clearInterval(timer);
+    if (isTerminal) process.stderr.write("\u001B[K");
+  }
+}

@@ -1,0 +1,100 @@
+/** Resolves the VOLUME argument of the `volume` commands. */
+import {
+  type KubeObject,
+  NAMESPACES,
+  PART_OF_LABEL,
+  PERSISTENTVOLUMECLAIMS,
+  type PersistentVolumeClaim,
+  type StatefulSet,
+} from "@trireme/api";
+import { dnsLabel, serviceName } from "@trireme/compose";
+import { type Access, ignoreNotFound } from "../access/access.ts";
+import { convertProject, currentProject, readProject } from "../compose/read.ts";
+import { cliError } from "../errors/problem.ts";
+import { listApplications } from "../objects/resolve.ts";
+import { createScope, ignoreForbidden } from "../objects/scope.ts";
+import type { ClaimRef } from "./copy-pod.ts";
+import { claimsOf, mountsOf, podSpecOf, serviceOf } from "./mounts.ts";
+
+export interface FoundVolume extends ClaimRef {
+  /** The objects of the namespace that may use or define the claim. */
+  readonly objects: readonly KubeObject[];
+  /** The claims that exist. */
+  readonly existing: readonly string[];
+}
+
+const DEFAULT_SIZE = "10Gi";
+
+/**
+ * Returns the claim that a word refers to: a claim, a volume of the compose file, a service with one claim, or
+ * `SERVICE:/PATH`. Returns undefined if there is none. Throws if the word fits several.
+ */
+export function claimNamed(word: string, claims: readonly string[], objects: readonly KubeObject[]): string | undefined {
+  const known = new Set([...claims, ...objects.flatMap((one) => claimsOf(podSpecOf(one)))]);
+  if (known.has(word)) return word;
+  const [service = "", path] = word.split(":");
+  if (path === undefined && known.has(dnsLabel(word))) return dnsLabel(word);
+  const owners = objects.filter((one) => podSpecOf(one) && [service, serviceName(service)].includes(serviceOf(one)));
+  if (owners.length === 0) return undefined;
+  const mounted = owners.flatMap((owner) => {
+    const spec = podSpecOf(owner);
+    const templates = ((owner as StatefulSet).spec.volumeClaimTemplates ?? []).map(({ metadata }) => metadata.name);
+    const isOwn = (claim: string): boolean =>
+      templates.some((one) => claim.replace(/-\d+$/, "") === `${one}-${owner.metadata.name}`);
+    if (path === undefined) return [...claimsOf(spec), ...claims.filter(isOwn)];
+    return claimsOf(spec).filter((claim) => mountsOf(spec, claim).some((mount) => mount.path === path));
+  });
+  const [claim, ...others] = new Set(mounted);
+  if (claim === undefined) {
+    throw cliError("not-found", `service ${service} has no claim${path ? ` at ${path}` : ""}`, {
+      fix: "see `tri volume ls`",
+    });
+  }
+  if (others.length === 0) return claim;
+  throw cliError("ambiguous-name", `service ${service} has several volumes`, {
+    fix: `name one of them: ${[claim, ...others].join(", ")}`,
+  });
+}
+
+/**
+ * Finds a claim in the namespace of the options, the context or the working directory's project. With `mayBeNew` it
+ * need not exist, and the compose file also counts if it has not been applied yet.
+ */
+export async function findVolume(
+  access: Access,
+  word: string,
+  options: { readonly namespace?: string | undefined; readonly mayBeNew?: boolean },
+): Promise<FoundVolume> {
+  const { client } = access;
+  const project = currentProject();
+  const namespace = options.namespace ?? (access.namespace === "default" ? project : undefined) ?? access.namespace;
+  const { items } = await client.resource<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, namespace).list();
+  const existing = items.map(({ metadata }) => metadata.name);
+  const live = await listApplications(createScope(access, { namespace }));
+  const objects: KubeObject[] = live.map(({ object }) => object);
+  let name = claimNamed(word, existing, objects);
+  if (options.mayBeNew && namespace === project && !existing.includes(name ?? "")) {
+    objects.push(...convertProject(readProject([], {}), { target: "trireme" }).objects);
+    name = claimNamed(word, existing, objects);
+  }
+  if (options.mayBeNew && !word.includes(":")) name ??= /^[a-z0-9.-]+$/.test(word) ? word : dnsLabel(word);
+  if (name !== undefined && (options.mayBeNew || existing.includes(name)))
+    return { client, namespace, name, objects, existing };
+  throw cliError("not-found", `namespace ${namespace} has no volume or service "${word}"`, {
+    fix: existing.length > 0 ? `name one of: ${existing.join(", ")}` : "select a project with -n; see `tri volume ls`",
+  });
+}
+
+/** Creates a claim, and its namespace if that is missing. The compose file's definition is the default. */
+export async function createClaim({ client, namespace, name, objects }: FoundVolume, size?: string): Promise<void> {
+  const namespaces = client.resource<KubeObject>(NAMESPACES);
+  if ((await ignoreForbidden(ignoreNotFound(namespaces.get(namespace)).then((found) => !found))) === true)
+    await namespaces.create({ metadata: { name: namespace, labels: { [PART_OF_LABEL]: namespace } } });
+  const defined = objects.find(({ kind, metadata }) => kind === "PersistentVolumeClaim" && metadata.name === name);
+  const { spec } = (defined ?? {}) as Partial<PersistentVolumeClaim>;
+  const storage = size ?? spec?.resources?.requests?.["storage"] ?? DEFAULT_SIZE;
+  await client.resource<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, namespace).create({
+    metadata: { name },
+    spec: { accessModes: ["ReadWriteOnce"], ...spec, resources: { requests: { storage } } },
+  });
+}
