@@ -25,6 +25,7 @@ export interface WaitOptions {
 
 export interface ApplyOptions extends FileOptions, WaitOptions {
   readonly build?: boolean;
+  readonly import?: boolean;
   readonly runImagesTs?: boolean;
   readonly dryRun?: true | string;
 }
@@ -59,6 +60,7 @@ export function withApplyOptions(command: Command): Command {
     .option("--build", "build the images of services with a build key (default)")
     .option("--no-build", "use the images that were last built or pushed")
     .option("--run-images-ts", "run the folder's images.ts with your permissions, and push the images that it defines")
+    .option("--no-import", "start new volumes empty instead of copying local folders and Docker volumes")
     .addOption(new Option("--remove-orphans", "remove services that have left the compose file (default)").hideHelp())
     .addOption(dryRun.choices(["client"]))
     .addHelpText("after", FILE_HELP);

@@ -12,6 +12,7 @@ import { publishedUrls } from "../manifests/urls.ts";
 import { printLine } from "../objects/output.ts";
 import type { Progress } from "../progress.ts";
 import { removeImages } from "./build.ts";
+import { type FillOptions, fillVolumes, planFills } from "./fill.ts";
 import { type Application, readHistory, recordRevision } from "./history.ts";
 import { checkPorts } from "./ports.ts";
 import { COMPOSE_MANAGER, checkBindsKeepClaims, isVolume, listMembers, orphansOf } from "./prune.ts";
@@ -33,7 +34,7 @@ export interface PlanOptions {
   readonly progress: Progress;
 }
 
-export interface DeployOptions extends PlanOptions {
+export interface DeployOptions extends PlanOptions, FillOptions {
   /** How long to wait for the services. Undefined skips the wait. */
   readonly timeoutMs: number | undefined;
   /** Describes the revision in the history. */
@@ -91,16 +92,20 @@ export async function deployStack(access: Access, stack: Stack, options: DeployO
   const { application } = stack;
   const { progress, timeoutMs, cause } = options;
   const changes = await planStack(access, stack, options);
+  const fills = application ? await planFills(client, application.name, { ...stack, changes }, options) : [];
   const report = (change: Change): void => {
     if (application === undefined || change.result !== "unchanged") printLine(describeChange(change));
   };
   // The revision is stored as soon as its Namespace exists, so that an interrupted update can be rolled back.
   const first = changes.filter(({ manifest }) => application !== undefined && manifest.resource.kind === "Namespace");
   await applyChanges(client, first, report);
+  const claims = changes.filter((one) => application && one.result === "created" && isVolume(one.manifest));
+  await applyChanges(client, claims, report);
+  await fillVolumes(fills, changes, progress);
   const expired = application && (await recordRevision(client, application, cause, progress));
   const applied = await applyChanges(
     client,
-    changes.filter((one) => !first.includes(one)),
+    changes.filter((one) => !first.includes(one) && !claims.includes(one)),
     report,
   );
   if (application !== undefined) {

@@ -40,7 +40,10 @@ export function copyPod(claim: string, purpose: "import" | "export", { claims, s
   const prefix = `tri-${purpose}-${claim}`.slice(0, 240).replace(/[.-]+$/, "");
   return {
     // A claim has one pod for imports, so that they cannot overlap.
-    metadata: { ...(purpose === "import" ? { name: prefix } : { name: "", generateName: `${prefix}-` }), labels: { [COPY_LABEL]: purpose } },
+    metadata: {
+      ...(purpose === "import" ? { name: prefix } : { name: "", generateName: `${prefix}-` }),
+      labels: { [COPY_LABEL]: purpose },
+    },
     spec: {
       ...spec,
       restartPolicy: "Never",

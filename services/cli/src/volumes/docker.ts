@@ -91,21 +91,26 @@ export function runningUsers(
 
 /** Returns the content of a volume. */
 export async function* readDockerVolume(name: string, warn: Warn): Entries {
-  await using container = await createContainer(name, ",readonly");
-  yield* decode(output(["cp", `${container.id}:/${FOLDER}`, "-"]), `docker:${name}`, warn, FOLDER);
+  const { id, remove } = await createContainer(name, ",readonly");
+  try {
+    yield* decode(output(["cp", `${id}:/${FOLDER}`, "-"]), `docker:${name}`, warn, FOLDER);
+  } finally {
+    await remove();
+  }
 }
 
 /** Creates a volume that does not exist yet. Removes it again if the copy fails. */
 export async function writeDockerVolume(entries: Entries, name: string): Promise<void> {
   await docker(["volume", "create", name]);
   try {
-    await using container = await createContainer(name, "");
+    const { id, remove } = await createContainer(name, "");
     const archive = Readable.from(encode(entries, FOLDER));
     const cancel = new AbortController();
-    const args = ["cp", "-", `${container.id}:/`];
+    const args = ["cp", "-", `${id}:/`];
     const { code, stderr } = await run(["docker", ...args], archive, { signal: cancel.signal }).finally(() => {
       cancel.abort();
       archive.destroy();
+      return remove();
     });
     if (code !== 0) throw failed(args, stderr);
   } catch (thrown) {
@@ -114,7 +119,7 @@ export async function writeDockerVolume(entries: Entries, name: string): Promise
   }
 }
 
-async function createContainer(volume: string, flags: string): Promise<AsyncDisposable & { readonly id: string }> {
+async function createContainer(volume: string, flags: string): Promise<{ id: string; remove: () => Promise<void> }> {
   const image = await docker(["import", "-"], EMPTY_ARCHIVE);
   const mount = `--mount=type=volume,source=${volume},target=/${FOLDER},volume-nocopy${flags}`;
   const id = await docker(["create", "--network=none", mount, image, "none"]).catch(async (thrown: unknown) => {
@@ -123,7 +128,7 @@ async function createContainer(volume: string, flags: string): Promise<AsyncDisp
   });
   return {
     id,
-    async [Symbol.asyncDispose]() {
+    remove: async () => {
       await docker(["rm", id]);
       await docker(["rmi", image]);
     },

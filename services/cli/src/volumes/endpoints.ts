@@ -33,11 +33,11 @@ export function dockerSource(volume: string): Source {
 }
 
 /** Throws unless the list of running Docker containers that use some data is empty. */
-export function checkStopped(containers: readonly string[], data: string, alternative = ""): void {
+export function checkStopped(containers: readonly string[], data: string): void {
   if (containers.length === 0) return;
   throw cliError("conflict", `${data} is in use by Docker (${containers.join(", ")}), so it cannot be copied safely`, {
     place: data,
-    fix: `run \`docker stop ${containers.join(" ")}\`, then this command again${alternative}`,
+    fix: `run \`docker stop ${containers.join(" ")}\`, then this command again`,
   });
 }
 
@@ -54,7 +54,10 @@ export async function openSource(name: string): Promise<Source> {
     if (folder !== undefined) return folderSource(folder, surveyFolder(folder).bytes, name);
     if (state === undefined) throw noDocker(name);
     if (!state.volumes.includes(dockerVolume))
-      throw cliError("not-found", `Docker has no volume ${dockerVolume}`, { place: name, fix: "see `docker volume ls`" });
+      throw cliError("not-found", `Docker has no volume ${dockerVolume}`, {
+        place: name,
+        fix: "see `docker volume ls`",
+      });
     checkStopped(runningUsers(state, { dockerVolume }), name);
     return dockerSource(dockerVolume);
   }

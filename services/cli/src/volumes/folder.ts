@@ -15,13 +15,22 @@ export interface Survey {
   readonly fingerprint: string;
 }
 
+/** Returns whether a path does not exist. Throws if a parent folder is unreadable. */
+export function isMissing(path: string): boolean {
+  try {
+    return fs.statSync(path, { throwIfNoEntry: false }) === undefined;
+  } catch (thrown) {
+    throw unreadable(path, thrown);
+  }
+}
+
 /** Measures a folder. Throws if any part of it is unreadable. */
 export function surveyFolder(root: string): Survey {
   const hash = createHash("sha256");
-  let [count, bytes] = [-1, 0];
+  let [count, bytes] = [0, 0];
   for (const { path, type, size = 0, mtime, mode, uid, gid, target } of walk(root, () => {})) {
     hash.update(JSON.stringify([path, type, size, type === "file" && mtime, mode, uid, gid, target]));
-    count++;
+    if (path !== "") count++;
     bytes += size;
   }
   return { count, bytes, fingerprint: hash.digest("hex").slice(0, 16) };
@@ -59,7 +68,10 @@ function* walk(root: string, warn: Warn): Generator<Entry> {
       throw unreadable(file, thrown);
     }
   }
-  yield* visit("");
+  if (fs.statSync(root).isDirectory()) return yield* visit("");
+  // A single file becomes the only entry of the volume.
+  const name = basename(root);
+  for (const entry of visit("")) yield { ...entry, path: name };
 }
 
 async function* contentOf(file: string, before: fs.BigIntStats): AsyncGenerator<Buffer> {

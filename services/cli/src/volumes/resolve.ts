@@ -29,7 +29,11 @@ const DEFAULT_SIZE = "10Gi";
  * Returns the claim that a word refers to: a claim, a volume of the compose file, a service with one claim, or
  * `SERVICE:/PATH`. Returns undefined if there is none. Throws if the word fits several.
  */
-export function claimNamed(word: string, claims: readonly string[], objects: readonly KubeObject[]): string | undefined {
+export function claimNamed(
+  word: string,
+  claims: readonly string[],
+  objects: readonly KubeObject[],
+): string | undefined {
   const known = new Set([...claims, ...objects.flatMap((one) => claimsOf(podSpecOf(one)))]);
   if (known.has(word)) return word;
   const [service = "", path] = word.split(":");

@@ -19,7 +19,10 @@ import { DISCARD, FINISH, INSPECT, RECEIVE, SWITCH, stagedArchive } from "./impo
 import { claimsOf, placementOf, serviceOf } from "./mounts.ts";
 import { withProgressBar } from "./progress-bar.ts";
 
-/** Claim annotation: `incomplete` while the volume lacks data that an import is to bring, then `complete`. */
+/**
+ * Claim annotation: `pending` until the first import into a new volume is complete, `switching` while a later one
+ * replaces the data, and otherwise `complete`. An apply starts no pod on a claim in the first two states.
+ */
 export const IMPORT_STATE = "trireme.dev/import";
 /** Claim annotation: the fingerprint of the folder that an apply has copied. */
 export const IMPORT_FINGERPRINT = "trireme.dev/import-fingerprint";
@@ -46,8 +49,10 @@ export async function importVolume(claim: ClaimRef, source: Source, options: Imp
   const checkUsers = (): Promise<void> | undefined => (replace === "data-in-use" ? undefined : checkUnused(claim));
   await checkUsers();
   const { items } = await client.resource<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, namespace).list();
-  const isBound = items.some(({ metadata, spec }) => metadata.name === name && spec.volumeName);
-  if (!isBound) await annotate(claim, { [IMPORT_STATE]: "incomplete" });
+  const live = items.find(({ metadata }) => metadata.name === name);
+  const isBound = Boolean(live?.spec.volumeName);
+  const isNew = !isBound || live?.metadata.annotations?.[IMPORT_STATE] === "pending";
+  if (!isBound) await annotate(claim, { [IMPORT_STATE]: "pending" });
   const { claims, spec } = placementOf(name, options.workloads);
   const existing = claims.filter((one) => items.some(({ metadata }) => metadata.name === one));
   const placement = isBound ? placementOfBound(name) : { claims: existing, spec };
@@ -73,10 +78,10 @@ export async function importVolume(claim: ClaimRef, source: Source, options: Imp
       await Promise.allSettled([run(DISCARD)]);
       throw thrown;
     }
-    await annotate(claim, { [IMPORT_STATE]: "incomplete" });
+    const cleared = { [IMPORT_FINGERPRINT]: null, [IMPORT_READ_ONLY]: null };
+    if (!isNew) await annotate(claim, { [IMPORT_STATE]: "switching", ...(replace !== "data-in-use" && cleared) });
     await run(SWITCH);
-    const forgotten = { [IMPORT_FINGERPRINT]: null, [IMPORT_READ_ONLY]: null };
-    await annotate(claim, { [IMPORT_STATE]: "complete", ...forgotten, ...options.annotations });
+    await annotate(claim, { [IMPORT_STATE]: "complete", ...cleared, ...options.annotations });
     await run(FINISH);
     return bytes;
   });
@@ -90,7 +95,8 @@ export async function exportVolume(claim: ClaimRef, destination: Destination, pr
   if (!spec.volumeName)
     throw cliError("conflict", `volume ${name} has no data, because no pod has used it yet`, { place });
   const warn = (text: string): void => progress.note(printable(text));
-  if (metadata.annotations?.[IMPORT_STATE] === "incomplete") warn(`the last import into ${name} was interrupted`);
+  if ((metadata.annotations?.[IMPORT_STATE] ?? "complete") !== "complete")
+    warn(`the last import into ${name} was interrupted`);
   const users = await usersOf(claim);
   if (users.length > 0)
     warn(`${name} is in use; a consistent copy of a database needs \`${stopCommand(claim, users)}\` first`);
@@ -131,7 +137,7 @@ export async function usersOf({ client, namespace, name }: ClaimRef): Promise<Po
 }
 
 /** Throws if pods use a claim. Waits for those that are terminating. */
-async function checkUnused(claim: ClaimRef): Promise<void> {
+export async function checkUnused(claim: ClaimRef): Promise<void> {
   const users = await usersOf(claim);
   const staying = users.filter(({ metadata }) => metadata.deletionTimestamp === undefined);
   if (staying.length > 0) {
