@@ -101,6 +101,7 @@ export * from "./volume-task.ts";
 export { formatMicroTime, formatTime, parseTime } from "./time.ts";
 export { fromBase64, toBase64 } from "./base64.ts";
 export * from "./compose.ts";
+export * from "./compose-releases.ts";
 export { envNameProblems, qualifiedNameProblems } from "./validate/names.ts";
 export {
   type LevelVersion,

@@ -4,6 +4,7 @@ import {
   type Pod,
   controllerOf,
   isNodeReady,
+  isPodCompleted,
   isPodReady,
   parseDependencies,
 } from "@trireme/api";
@@ -35,7 +36,7 @@ export function diagnosePods(facts: Facts, pods: readonly Pod[], visited = new S
 
 export function diagnosePod(facts: Facts, pod: Pod, visited = new Set([pod])): Diagnosis {
   const { spec, status, metadata } = pod;
-  if (status?.phase === "Succeeded") return healthy(pod, "has completed");
+  if (status?.phase === "Succeeded" || isPodCompleted(pod)) return healthy(pod, "has completed");
   if (status?.phase === "Failed" && status.reason) {
     const fixes = [fixIn(pod, "Delete it; a workload replaces it", sh`tri delete pod ${metadata.name}`)];
     return problem(pod, `has failed (${status.reason}): ${status.message}`, { fixes });

@@ -80,7 +80,10 @@ export function msUntilAvailable(pod: Pod, minReadySeconds: number, now: number)
   if (ready === undefined) return undefined;
   if (minReadySeconds === 0) return 0;
   if (ready.lastTransitionTime === undefined) return undefined;
-  return Math.max(0, Date.parse(ready.lastTransitionTime) + minReadySeconds * 1000 - now);
+  // A container without probes can restart so quickly that its pod is never reported as unready.
+  const starts = (pod.status?.containerStatuses ?? []).flatMap(({ state }) => state?.running?.startedAt ?? []);
+  const since = Math.max(...[ready.lastTransitionTime, ...starts].map((time) => Date.parse(time)));
+  return Math.max(0, since + minReadySeconds * 1000 - now);
 }
 
 /** Orders objects by creation time, oldest first, and then by name. */

@@ -8,7 +8,8 @@ import {
   isUnicastIpv4,
   parseIpv4,
 } from "@trireme/api";
-import { isLost, isReady } from "./ownership.ts";
+import { isLost } from "./ownership.ts";
+import { decideTraffic } from "./release-traffic.ts";
 import type { EndpointGroup } from "./service-pods.ts";
 
 /** Input to {@link endpointGroups}. */
@@ -18,13 +19,23 @@ export interface EndpointSources {
   readonly pods: readonly Pod[];
   /** Looks up a node in the cache. A node that is not cached yet is treated as ready. */
   readonly nodeOf: (name: string) => Node | undefined;
+  readonly now: number;
+}
+
+export interface ServiceEndpoints {
+  readonly groups: readonly EndpointGroup[];
+  /** Time until the groups change although their sources do not. */
+  readonly changesInMs?: number | undefined;
 }
 
 /**
  * Returns a Service's endpoints grouped by resolved target ports. Returns a single empty group if there are no
  * endpoints.
  */
-export function endpointGroups({ service, pods, nodeOf }: EndpointSources): EndpointGroup[] {
+export function endpointGroups({ service, pods, nodeOf, now }: EndpointSources): ServiceEndpoints {
+  // Readiness is unknown if the node's agent no longer reports: send traffic elsewhere.
+  const reporting = pods.filter((pod) => !isLost(nodeOf(pod.spec.nodeName ?? "")));
+  const { serving, changesInMs } = decideTraffic(reporting, now);
   const groups = new Map<string, { ports: EndpointPort[]; endpoints: Endpoint[] }>();
   for (const pod of pods) {
     const address = parseIpv4(pod.status?.podIP);
@@ -35,10 +46,10 @@ export function endpointGroups({ service, pods, nodeOf }: EndpointSources): Endp
     if (ports.length === 0 && (service.spec.ports?.length ?? 0) > 0) continue;
     const key = JSON.stringify(ports);
     const group = groups.get(key) ?? { ports, endpoints: [] };
-    group.endpoints.push(endpointOf(service, pod, address, nodeOf(pod.spec.nodeName ?? "")));
+    group.endpoints.push(endpointOf(service, pod, address, nodeOf(pod.spec.nodeName ?? ""), serving.has(pod)));
     groups.set(key, group);
   }
-  return groups.size === 0 ? [{ ports: [], endpoints: [] }] : [...groups.values()];
+  return { groups: groups.size === 0 ? [{ ports: [], endpoints: [] }] : [...groups.values()], changesInMs };
 }
 
 function portsOf(service: Service, pod: Pod): EndpointPort[] {
@@ -69,11 +80,9 @@ function targetPort(target: number | string, port: number, protocol: string, pod
   return undefined;
 }
 
-function endpointOf(service: Service, pod: Pod, address: string, node: Node | undefined): Endpoint {
+function endpointOf(service: Service, pod: Pod, address: string, node: Node | undefined, serving: boolean): Endpoint {
   const { name, namespace, uid } = pod.metadata;
   const terminating = pod.metadata.deletionTimestamp !== undefined;
-  // Readiness is unknown if the node's agent no longer reports: send traffic elsewhere.
-  const serving = isReady(pod) && !isLost(node);
   const ready = service.spec.publishNotReadyAddresses === true || (serving && !terminating);
   const zone = node?.metadata.labels?.["topology.kubernetes.io/zone"];
   return {

@@ -55,6 +55,7 @@ function endpointFields({ metadata, spec, status }: Pod): string {
     status?.podIP,
     status?.phase,
     ready,
+    status?.containerStatuses?.map(({ state }) => state?.running?.startedAt),
   ]);
 }
 

@@ -1,4 +1,3 @@
-import type { Probe } from "@trireme/api";
 import { splitWords } from "../load/short-syntax.ts";
 import { dnsLabel } from "../names.ts";
 import type { Value } from "../value.ts";
@@ -8,10 +7,6 @@ import { literal } from "./environment.ts";
 /** Docker's defaults. */
 const STOP_GRACE_SECONDS = 10;
 const CPU_PERIOD_MICROSECONDS = 100_000;
-const HEALTH = { interval: 30, timeout: 30, start_interval: 5, retries: 3 };
-
-/** A failure threshold that is not reached in practice. */
-const UNLIMITED = 1_000_000;
 
 /** Converts the keys that describe the process of a container. */
 export function convertContainer(service: Service): void {
@@ -36,7 +31,6 @@ export function convertContainer(service: Service): void {
   Object.assign(pod.annotations, annotationsOf(service, "labels"), annotationsOf(service, "annotations"));
   convertRuntime(service);
   convertResources(service);
-  convertHealthcheck(service);
   convertHooks(service);
 }
 
@@ -69,28 +63,6 @@ function convertResources({ container, source }: Service): void {
   // A request defaults to the limit, whereas a limit in compose reserves nothing.
   for (const name of Object.keys(limits)) requests[name] ??= "0";
   assign(container, { resources: assign<NonNullable<typeof container.resources>>({}, { limits, requests }) });
-}
-
-function convertHealthcheck({ container, note, source }: Service): void {
-  const check = source.get("healthcheck");
-  if (check === undefined) return;
-  const [first, ...rest] = check.list("test");
-  const type = check.isTrue("disable") ? "NONE" : first?.oneOf("CMD", "CMD-SHELL", "NONE");
-  if (type === "NONE") return note("healthcheck", "honoured", "no probes");
-  if (rest.length === 0)
-    return note("healthcheck", "ignored", "the HEALTHCHECK of an image does not run; add the key test");
-  const exec = { command: [...(type === "CMD" ? [] : ["/bin/sh", "-c"]), ...rest.map(({ text }) => text)] };
-  const seconds = (key: keyof typeof HEALTH): number => check.given(key)?.seconds() || HEALTH[key];
-  const failureThreshold = check.given("retries")?.integer() || HEALTH.retries;
-  const probe = { exec, periodSeconds: seconds("interval"), timeoutSeconds: seconds("timeout"), failureThreshold };
-  // Docker lets a container become healthy at any time, so a slow start must not cause a restart.
-  const periodSeconds = Math.min(seconds("start_interval"), probe.periodSeconds);
-  container.startupProbe = { ...probe, periodSeconds, failureThreshold: UNLIMITED };
-  container.readinessProbe = probe;
-  container.livenessProbe = assign<Probe>(
-    { ...probe },
-    { initialDelaySeconds: check.given("start_period")?.seconds() || undefined },
-  );
 }
 
 function convertHooks(service: Service): void {

@@ -75,7 +75,7 @@ describe("workloads", () => {
   it("waits for dependencies in init containers only on other clusters", () => {
     const services = { web: "depends_on: {task: {condition: service_completed_successfully}}", task: "" };
     const [native, portable] = [converted(services), converted(services, "kubernetes")];
-    expect(native.template.metadata?.annotations).toEqual({ [DEPENDS_ON]: "task=completed" });
+    expect(native.template.metadata?.annotations).toMatchObject({ [DEPENDS_ON]: "task=completed" });
     expect(native.pod.initContainers).toBeUndefined();
     expect(portable.pod).toMatchObject({
       automountServiceAccountToken: false,

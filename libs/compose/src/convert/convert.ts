@@ -1,4 +1,4 @@
-import type { Conversion, ConvertOptions, PublishedPort } from "../conversion.ts";
+import type { Conversion, ConvertOptions, PublishedPort, WorkloadKind } from "../conversion.ts";
 import type { Project } from "../load/load.ts";
 import { serviceName } from "../names.ts";
 import type { Value } from "../value.ts";
@@ -13,11 +13,12 @@ import { buildOf, convertImage, imageOf } from "./images.ts";
 import { addIngress } from "./ingress.ts";
 import { convertPlacement } from "./placement.ts";
 import { addPolicy } from "./policies.ts";
-import { type Port, publishPorts } from "./ports.ts";
+import { type Port, publishPorts, targetOf } from "./ports.ts";
+import { convertHealthcheck, probePorts } from "./readiness.ts";
 import { convertSecurity } from "./security.ts";
 import { needsServerSideApply } from "./stored-files.ts";
 import { convertVolumes } from "./volumes.ts";
-import { addWorkload, isReplicated, kindOf, reportSharedPod } from "./workload.ts";
+import { addWorkload, convertRestart, isReplicated, kindOf, reportSharedPod, writesAlone } from "./workload.ts";
 
 /** Converts a project to valid objects. Equal projects give equal results. Throws a ComposeError. */
 export function convert(project: Project, options: ConvertOptions): Conversion {
@@ -31,6 +32,7 @@ export function convert(project: Project, options: ConvertOptions): Conversion {
     convertImage(context, service);
     convertSecurity(context, service);
     convertContainer(service);
+    convertHealthcheck(context, service);
     convertEnvironment(context, service);
     convertResolver(service);
     convertVolumes(context, service);
@@ -39,8 +41,10 @@ export function convert(project: Project, options: ConvertOptions): Conversion {
   }
   const kinds = new Map(owners.map((service) => [service.pod, kindOf(context, service)]));
   for (const service of services) convertDependencies(context, service, kinds);
-  colocate(context, (pod) => owners.some((service) => service.pod === pod && isReplicated(service.source)));
-  const ports = convertNetworking(context);
+  const overlaps = (service: Service): boolean =>
+    isReplicated(service.source) || (kinds.get(service.pod) === "Deployment" && !writesAlone(context, service));
+  colocate(context, (pod) => owners.some((service) => service.pod === pod && overlaps(service)));
+  const ports = convertNetworking(context, kinds);
   for (const service of owners) addWorkload(context, service, kinds.get(service.pod)!);
 
   const objects = context.objects();
@@ -85,7 +89,7 @@ function createService(context: Context, key: string, source: Value): Service {
   return { key, name, source, image, container, pod, note: context.report.noteFor(`services.${key}`, source) };
 }
 
-function convertNetworking(context: Context): PublishedPort[] {
+function convertNetworking(context: Context, kinds: ReadonlyMap<Draft, WorkloadKind>): PublishedPort[] {
   const published: PublishedPort[] = [];
   const open = new Map<Draft, Port[]>(context.owners.map(({ pod }) => [pod, []]));
   for (const service of context.services.values()) {
@@ -94,6 +98,9 @@ function convertNetworking(context: Context): PublishedPort[] {
     const own = publishPorts(context, service, published);
     published.push(...own);
     open.get(service.pod)!.push(...routed, ...own.map(({ protocol, target }) => ({ port: target, protocol })));
+    if (kinds.get(service.pod) === "Job") continue;
+    probePorts(context, service, [...routed, ...service.source.list("ports").map(targetOf)]);
+    convertRestart(context, service, routed);
   }
   for (const service of context.owners) addPolicy(context, service, open.get(service.pod)!);
   return published;

@@ -24,7 +24,7 @@ export const distinctPorts = (ports: readonly Port[]): Port[] => [
 
 const protocolOf = (value?: Value): string =>
   value?.with(value.text.toLowerCase()).oneOf("tcp", "udp", "sctp").toUpperCase() ?? "TCP";
-const targetOf = (item: Value): Port => ({
+export const targetOf = (item: Value): Port => ({
   port: item.require("target").integer(1, 65_535),
   protocol: protocolOf(item.given("protocol")),
 });

@@ -1,14 +1,17 @@
+import { CONFIG_CHECKSUM, ON_SUCCESS, WARM_UP_SECONDS } from "@trireme/api";
 import type { WorkloadKind } from "../conversion.ts";
 import { checksum } from "../names.ts";
 import type { Value } from "../value.ts";
-import { claimsOf } from "./claims.ts";
 import { type Context, type Service, annotationsOf, unlessEmpty } from "./context.ts";
 import { awaitedConditions, replicasOf } from "./dependencies.ts";
+import { ownsData, ownsNode } from "./exclusive.ts";
 import { isDatabase } from "./images.ts";
-import { containerPorts } from "./ports.ts";
+import { type Port, containerPorts } from "./ports.ts";
 
-/** Template annotation that changes with the pod's Secrets and ConfigMaps, which starts a rollout. */
-const CHECKSUM = "trireme.dev/config-checksum";
+/** How long a new pod must stay ready. The API truncates times to seconds, so this guarantees five. */
+const MIN_READY_SECONDS = 6;
+/** Replaces any number of pods in two steps. */
+const DEFAULT_SURGE = "50%";
 
 const UNLIMITED_RETRIES = 2 ** 31 - 1;
 const DEFAULT_UTILIZATION = 70;
@@ -35,9 +38,34 @@ function restartOf(source: Value): Restart {
 export const isReplicated = (source: Value): boolean =>
   replicasOf(source) > 1 || source.get("x-trireme.autoscale") !== undefined;
 
-/** Chooses the kind of workload. The service's volumes must have been converted. */
+/** Whether the file shows that the service is meant to keep running. An image's check also applies to its tasks. */
+function isServer(context: Context, service: Service): boolean {
+  const { container, source } = service;
+  return (
+    containerPorts(source).length > 0 ||
+    container.livenessProbe !== undefined ||
+    source.get("x-trireme.host") !== undefined ||
+    awaitedConditions(context, service).has("healthy")
+  );
+}
+
+/** Chooses the kind of workload. The volumes of all services must have been converted. */
 export function kindOf(context: Context, service: Service): WorkloadKind {
-  const { container, pod, source } = service;
+  const { pod, source } = service;
+  const isStateful = writesAlone(context, service) || isDatabase(source);
+  // Use a Deployment if a host name is set, because a StatefulSet would override it.
+  return declaredKind(context, service) ?? (isStateful && !pod.spec.hostname ? "StatefulSet" : "Deployment");
+}
+
+/** Whether the service is the only long-running writer of one of its volumes. */
+export function writesAlone(context: Context, { pod }: Service): boolean {
+  const peers = context.owners.filter((one) => declaredKind(context, one) !== "Job");
+  return ownsData(context, pod, peers);
+}
+
+/** Returns the kind that follows from the keys of a service, regardless of its volumes. */
+function declaredKind(context: Context, service: Service): WorkloadKind | undefined {
+  const { source } = service;
   const awaited = awaitedConditions(context, service);
   const chosen = source.given("x-trireme.kind");
   if (chosen && chosen.text !== "Job" && awaited.has("completed"))
@@ -49,14 +77,22 @@ export function kindOf(context: Context, service: Service): WorkloadKind {
   if (isReplicated(source)) return "Deployment";
   // Long-running servers often set `restart: on-failure`. They must not become Jobs, which have no rolling updates.
   const { policy } = restartOf(source);
-  const isServer =
-    containerPorts(source).length > 0 ||
-    container.startupProbe ||
-    source.get("x-trireme.host") ||
-    awaited.has("healthy");
-  if (!isServer && (policy === "no" || (policy === "on-failure" && awaited.size === 0))) return "Job";
-  // Use a Deployment if a host name is set, because a StatefulSet would override it.
-  return (claimsOf(pod).length > 0 || isDatabase(source)) && !pod.spec.hostname ? "StatefulSet" : "Deployment";
+  const mayEnd = policy === "no" || (policy === "on-failure" && awaited.size === 0);
+  return mayEnd && !isServer(context, service) ? "Job" : undefined;
+}
+
+/**
+ * Lets a container that is not in a Job stay ended after exit code 0, unless it always restarts. The file does not show
+ * whether a service without ports is a task or a worker, so both get a workload with rolling updates.
+ */
+export function convertRestart(context: Context, service: Service, routed: readonly Port[]): void {
+  const { container, note, pod, source } = service;
+  const { key, policy } = restartOf(source);
+  if (policy === "always") return;
+  pod.annotations[ON_SUCCESS + container.name] = routed.length > 0 || isServer(context, service) ? "stop" : "complete";
+  if (policy === undefined) return;
+  if (context.isPortable) note(key, "adapted", "other clusters always restart it; for a task, set x-trireme.kind: Job");
+  else if (policy === "no") note(key, "adapted", "it stays ended after exit code 0, but restarts after a failure");
 }
 
 /** The keys that only some kinds support. */
@@ -67,6 +103,7 @@ const SUPPORTED: Readonly<Record<string, readonly WorkloadKind[]>> = {
   "deploy.update_config.order": ["Deployment"],
   "deploy.update_config.parallelism": ["Deployment"],
   "deploy.update_config.delay": ["Deployment", "StatefulSet", "DaemonSet"],
+  "deploy.update_config.monitor": ["Deployment", "StatefulSet", "DaemonSet"],
   "x-trireme.autoscale": ["Deployment", "StatefulSet"],
   hostname: ["Deployment", "DaemonSet", "Job"],
 };
@@ -87,7 +124,7 @@ export function addWorkload(context: Context, service: Service, kind: WorkloadKi
   const autoscale = kind === "Job" || kind === "DaemonSet" ? undefined : source.get("x-trireme.autoscale");
   const autoscaler = autoscale && autoscalerSpec(service, kind, autoscale);
   const spec = kind === "Job" ? jobSpec(service) : serverSpec(context, service, kind);
-  if (pod.inputs.length > 0) pod.annotations[CHECKSUM] = checksum(pod.inputs);
+  if (pod.inputs.length > 0) pod.annotations[CONFIG_CHECKSUM] = checksum(pod.inputs);
   if (pod.spec.initContainers || pod.spec.containers.length > 1)
     pod.annotations["kubectl.kubernetes.io/default-container"] = name;
   const metadata = { labels: { ...context.selector(pod), ...pod.labels }, annotations: unlessEmpty(pod.annotations) };
@@ -104,35 +141,44 @@ function jobSpec({ container, note, pod, source }: Service): object {
   if (source.get("deploy.mode")?.text.startsWith("global")) note("deploy.mode", "adapted", "the Job runs on one node");
   const retries = policy === "always" || policy === "on-failure";
   pod.spec.restartPolicy = retries ? "OnFailure" : "Never";
+  // An inherited check is written for the image's server.
+  if (source.get("healthcheck") === undefined && container.startupProbe !== undefined) {
+    delete container.startupProbe;
+    delete container.readinessProbe;
+  }
   delete container.livenessProbe;
   const count = replicasOf(source) === 1 ? undefined : replicasOf(source);
   return { completions: count, parallelism: count, backoffLimit: retries ? attempts || UNLIMITED_RETRIES : 0 };
 }
 
 function serverSpec(context: Context, service: Service, kind: WorkloadKind): object {
-  const { name, note, source } = service;
-  const { key, policy = "always" } = restartOf(source);
-  if (policy !== "always") note(key, "adapted", `a ${kind} always restarts; for a task, set x-trireme.kind: Job`);
+  const { name, pod, source } = service;
+  const seconds = (key: string): number | undefined => source.given(`deploy.update_config.${key}`)?.seconds();
+  const monitor = seconds("monitor") ?? MIN_READY_SECONDS;
+  pod.annotations[WARM_UP_SECONDS] = String(monitor);
+  const isExclusive = ownsNode(pod) || (writesAlone(context, service) && !isReplicated(source));
   return {
     // Omit replicas with an autoscaler, or each apply would reset them.
     replicas: kind === "DaemonSet" || source.get("x-trireme.autoscale") ? undefined : replicasOf(source),
-    minReadySeconds: source.given("deploy.update_config.delay")?.seconds() || undefined,
-    ...(kind === "Deployment" && { strategy: strategyOf(service) }),
+    minReadySeconds: Math.max(monitor, seconds("delay") ?? 0) || undefined,
+    ...(kind === "Deployment" && { strategy: strategyOf(service, isExclusive) }),
+    ...(kind === "DaemonSet" && !isExclusive && { updateStrategy: rollingUpdate(1, false) }),
     // With the default policy, a pod that never becomes ready blocks the update that would repair it.
     ...(kind === "StatefulSet" && { serviceName: name, podManagementPolicy: "Parallel" }),
     selector: { matchLabels: context.selector(service.pod) },
   };
 }
 
-function strategyOf({ pod, source }: Service): object | undefined {
+function strategyOf({ source }: Service, isExclusive: boolean): object {
   const order = source.given("deploy.update_config.order")?.oneOf("start-first", "stop-first");
   const parallelism = source.given("deploy.update_config.parallelism")?.integer();
-  const isExclusive =
-    pod.spec.hostNetwork || pod.spec.affinity?.podAntiAffinity || (claimsOf(pod).length > 0 && !isReplicated(source));
-  const stopsFirst = order === undefined ? Boolean(isExclusive) : order === "stop-first";
+  const stopsFirst = order === undefined ? isExclusive : order === "stop-first";
   if (stopsFirst && !isReplicated(source)) return { type: "Recreate" };
-  if (!stopsFirst && (order ?? parallelism) === undefined) return undefined;
-  const step = parallelism === 0 ? "100%" : (parallelism ?? 1);
+  const usual = stopsFirst || order !== undefined ? 1 : DEFAULT_SURGE;
+  return rollingUpdate(parallelism === 0 ? "100%" : (parallelism ?? usual), stopsFirst);
+}
+
+function rollingUpdate(step: number | string, stopsFirst: boolean): object {
   return {
     type: "RollingUpdate",
     rollingUpdate: { maxSurge: stopsFirst ? 0 : step, maxUnavailable: stopsFirst ? step : 0 },

@@ -61,7 +61,8 @@ const DEPLOY = object({
   update_config: object({
     ...all("parallelism order", honoured("maxSurge and maxUnavailable of a Deployment")),
     delay: adapted("minReadySeconds"),
-    ...all("failure_action monitor max_failure_ratio", ignored("a rollout pauses while new pods are not ready")),
+    monitor: honoured("how long a new pod must stay ready"),
+    ...all("failure_action max_failure_ratio", ignored("a failed apply rolls back, unless it has --no-rollback")),
   }),
   rollback_config: ignored("a rollback proceeds like an update"),
   placement: object({
@@ -189,6 +190,7 @@ export const SERVICE = object({
     autoscale: honoured("HorizontalPodAutoscaler", object(all("min max cpu memory", text))),
     host: honoured("Ingress", texts),
     ...all("port https", honoured("Ingress")),
+    ready_port: honoured("the port that shows readiness"),
     host_access: honoured("permits access to the node"),
   }),
   logging: ignored("the nodes store and rotate logs"),

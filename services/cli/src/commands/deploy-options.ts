@@ -26,6 +26,7 @@ export interface WaitOptions {
 export interface ApplyOptions extends FileOptions, WaitOptions {
   readonly build?: boolean;
   readonly import?: boolean;
+  readonly rollback?: boolean;
   readonly runImagesTs?: boolean;
   readonly dryRun?: true | string;
 }
@@ -61,6 +62,7 @@ export function withApplyOptions(command: Command): Command {
     .option("--no-build", "use the images that were last built or pushed")
     .option("--run-images-ts", "run the folder's images.ts with your permissions, and push the images that it defines")
     .option("--no-import", "start new volumes empty instead of copying local folders and Docker volumes")
+    .option("--no-rollback", "leave a failed release in place instead of returning to the last good one")
     .addOption(new Option("--remove-orphans", "remove services that have left the compose file (default)").hideHelp())
     .addOption(dryRun.choices(["client"]))
     .addHelpText("after", FILE_HELP);

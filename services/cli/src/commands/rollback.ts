@@ -10,7 +10,7 @@ import { hasRollouts, undoRollout } from "../objects/rollout.ts";
 import { type Scope, createScope, ignoreForbidden } from "../objects/scope.ts";
 import { createProgress } from "../progress.ts";
 import { deployStack, planStack } from "../stack/deploy.ts";
-import { type Revision, changedNames, readHistory } from "../stack/history.ts";
+import { type Revision, changedNames, previousRevision, readHistory } from "../stack/history.ts";
 import { readSource } from "../stack/source.ts";
 import { waitForServices } from "../stack/wait.ts";
 import { formatTable } from "../table.ts";
@@ -29,7 +29,7 @@ interface RollbackOptions extends ScopeOptions, WaitOptions {
 const HELP = `
 An application returns to the services, settings, secrets and built images of one of its last 10
 revisions, and Jobs that differ run again. Data in volumes is not rolled back. The result is a new
-revision, so a second rollback undoes the first.
+revision, so a second rollback undoes the first. Revisions that failed are skipped.
 
 Examples:
   tri rollback blog                  the whole compose application
@@ -74,7 +74,7 @@ async function rollBackApplication(
 ): Promise<void> {
   if (options.history) return void process.stdout.write(formatHistory(history));
   const { toRevision = 0 } = options;
-  const target = toRevision === 0 ? history.at(-2) : history.find(({ revision }) => revision === toRevision);
+  const target = toRevision === 0 ? previousRevision(history) : history.find(({ revision }) => revision === toRevision);
   if (target === undefined) {
     const wanted = toRevision === 0 ? "previous revision" : `revision ${toRevision}`;
     throw cliError("not-found", `application ${name} has no ${wanted}`, {
@@ -96,16 +96,17 @@ async function rollBackApplication(
 }
 
 function formatHistory(history: readonly Revision[]): string {
-  const rows = history.map(({ revision, time, cause, application }, i) => {
+  const rows = history.map(({ revision, time, cause, application, outcome }, i) => {
     const previous = history[i - 1]?.application;
     return [
       String(revision),
       time,
       cause,
+      outcome ?? "unknown",
       previous === undefined ? "" : changedNames(previous, application).join(", "),
     ];
   });
-  return formatTable([["REVISION", "TIME", "CAUSE", "CHANGED"], ...rows]);
+  return formatTable([["REVISION", "TIME", "CAUSE", "OUTCOME", "CHANGED"], ...rows]);
 }
 
 async function rollBackWorkload(scope: Scope, words: readonly string[], options: RollbackOptions): Promise<void> {

@@ -13,9 +13,11 @@ import { printLine } from "../objects/output.ts";
 import type { Progress } from "../progress.ts";
 import { removeImages } from "./build.ts";
 import { type FillOptions, fillVolumes, planFills } from "./fill.ts";
-import { type Application, readHistory, recordRevision } from "./history.ts";
+import { lateDeletions } from "./deletions.ts";
+import { type Application, type Revision, recordRevision } from "./history.ts";
 import { checkPorts } from "./ports.ts";
 import { COMPOSE_MANAGER, checkBindsKeepClaims, isVolume, listMembers, orphansOf } from "./prune.ts";
+import { lastGoodRevision, restartEnded, runRelease } from "./release.ts";
 import { manifestsOf } from "./source.ts";
 import { waitForServices } from "./wait.ts";
 
@@ -39,10 +41,14 @@ export interface DeployOptions extends PlanOptions, FillOptions {
   readonly timeoutMs: number | undefined;
   /** Describes the revision in the history. */
   readonly cause: string;
+  /** If false, a failed release stays in place. */
+  readonly rollback?: boolean | undefined;
 }
 
 /** How long services must stay ready. Most misconfigured programs exit within this time. */
 const SETTLE_MS = 2_000;
+/** A short timeout for a release does not apply to the return from it. */
+const MIN_ROLLBACK_MS = 120_000;
 
 /** Pushes the images that were built from `images.ts` files. */
 export async function pushArchives(
@@ -86,7 +92,7 @@ export async function planStack(
   return changes;
 }
 
-/** Applies the desired state, waits for its services and prints their URLs. */
+/** Applies the desired state and waits for its services. If they fail, returns to the last good revision and throws. */
 export async function deployStack(access: Access, stack: Stack, options: DeployOptions): Promise<void> {
   const { client } = access;
   const { application } = stack;
@@ -102,25 +108,55 @@ export async function deployStack(access: Access, stack: Stack, options: DeployO
   const claims = changes.filter((one) => application && one.result === "created" && isVolume(one.manifest));
   await applyChanges(client, claims, report);
   await fillVolumes(fills, changes, progress);
+  const good = application && (await lastGoodRevision(client, application.name));
   const expired = application && (await recordRevision(client, application, cause, progress));
-  const applied = await applyChanges(
-    client,
-    changes.filter((one) => !first.includes(one) && !claims.includes(one)),
-    report,
-  );
-  if (application !== undefined) {
-    await removeImages(client, application.name, expired ?? []);
-    if (changes.every(({ result }) => result === "unchanged")) printLine(`application ${application.name} unchanged`);
-  }
-  if (timeoutMs === undefined) return;
+  // Removed services keep running until the release is good, so that a failure leaves them untouched.
+  const last = timeoutMs === undefined ? [] : lateDeletions(changes);
+  const rollOut = async (): Promise<void> => {
+    const rest = changes.filter((one) => ![...first, ...claims, ...last].includes(one));
+    const applied = await applyChanges(client, rest, report);
+    if (application !== undefined) {
+      await removeImages(client, application.name, expired ?? []);
+      await restartEnded(client, application.name, changes);
+      if (changes.every(({ result }) => result === "unchanged")) printLine(`application ${application.name} unchanged`);
+    }
+    if (timeoutMs !== undefined) await awaitStack(access, stack, changes, applied, { ...options, timeoutMs });
+  };
+  if (application === undefined || timeoutMs === undefined) return rollOut();
+  const returnTo = (revision: Revision): Promise<void> =>
+    deployStack(
+      access,
+      { manifests: [], application: revision.application },
+      {
+        progress,
+        timeoutMs: Math.max(timeoutMs, MIN_ROLLBACK_MS),
+        cause: `rollback to ${revision.revision}`,
+        rollback: false,
+      },
+    );
+  await runRelease(client, { application, good, returnTo: options.rollback === false ? undefined : returnTo }, rollOut);
+  await applyChanges(client, last, report);
+}
+
+/** Waits for the services among the applied objects, and prints their URLs. */
+async function awaitStack(
+  access: Access,
+  { application }: Stack,
+  planned: readonly Change[],
+  applied: readonly Change[],
+  { progress, timeoutMs }: DeployOptions & { readonly timeoutMs: number },
+): Promise<void> {
+  const { client } = access;
   const live = applied.flatMap(({ manifest, after }) => (after === undefined ? [] : [{ ...manifest, object: after }]));
   const urls = await publishedUrls(access, live, progress);
-  const canRollBack = application !== undefined && (await readHistory(client, application.name)).length > 1;
   await waitForServices(client, live, {
     timeoutMs,
     settleMs: application === undefined ? 0 : SETTLE_MS,
+    updated: planned.flatMap(({ before, manifest }) =>
+      application && before && manifest.resource.group === "apps" ? before.metadata.name : [],
+    ),
     urlsOf: urls.of,
-    outcome: `the objects are applied${canRollBack ? `; \`tri rollback ${application.name}\` restores the previous version` : ""}`,
+    outcome: "the objects are applied",
   });
   for (const url of await urls.confirmed()) printLine(url);
   const note = await certificateNote(

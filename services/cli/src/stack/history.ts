@@ -23,11 +23,14 @@ export interface Revision {
   readonly time: string;
   readonly cause: string;
   readonly application: Application;
+  /** Undefined until a command has seen its services start or fail. */
+  readonly outcome?: "good" | "failed" | undefined;
 }
 
 /** A revision is a Secret because it contains the application's Secrets. The type carries the version of the format. */
 const TYPE = "trireme.dev/revision.v1";
 const LABEL = "trireme.dev/revision";
+const OUTCOME_LABEL = "trireme.dev/outcome";
 /** The default `revisionHistoryLimit` of Kubernetes. */
 const MAX_REVISIONS = 10;
 const MAX_SECRET_BYTES = 1024 * 1024;
@@ -41,7 +44,8 @@ export async function readHistory(client: ApiClient, name: string): Promise<Revi
     .map(({ data, metadata }) => {
       const json = gunzipSync(Buffer.from(data?.["revision"] ?? "", "base64"), { maxOutputLength: MAX_INFLATED_BYTES });
       const revision = JSON.parse(json.toString()) as Revision;
-      if (isConfinedTo(name, revision.application)) return revision;
+      const outcome = (["good", "failed"] as const).find((one) => one === metadata.labels?.[OUTCOME_LABEL]);
+      if (isConfinedTo(name, revision.application)) return { ...revision, outcome };
       const fix = `delete it: \`tri delete secret ${metadata.name} -n ${name}\``;
       throw cliError("invalid-request", `${metadata.name} contains objects that are not part of ${name}`, { fix });
     })
@@ -75,10 +79,10 @@ export async function recordRevision(
   cause: string,
   progress: Progress,
 ): Promise<string[]> {
-  const application = { ...applied, objects: applied.objects.filter(({ kind }) => kind !== "Namespace") };
+  const application = storedForm(applied);
   const history = await readHistory(client, application.name);
   const latest = history.at(-1);
-  if (isDeepStrictEqual(latest?.application, JSON.parse(JSON.stringify(application)))) return [];
+  if (latest !== undefined && isSameVersion(latest.application, application)) return [];
   const next: Revision = { revision: (latest?.revision ?? 0) + 1, time: formatTime(Date.now()), cause, application };
   const content = gzipSync(JSON.stringify(next));
   if (content.length > MAX_SECRET_BYTES) {
@@ -93,9 +97,36 @@ export async function recordRevision(
     data: { revision: content.toString("base64") },
   });
   const all = [...history, next];
-  const expired = all.slice(0, -MAX_REVISIONS);
+  const good = history.findLast(({ outcome }) => outcome === "good");
+  const expired = all.slice(0, -MAX_REVISIONS).filter((one) => one !== good);
   await deleteRevisions(client, application.name, expired);
-  return imagesOnlyIn(expired, all.slice(-MAX_REVISIONS));
+  return imagesOnlyIn(
+    expired,
+    all.filter((one) => !expired.includes(one)),
+  );
+}
+
+function storedForm(application: Application): Application {
+  const objects = application.objects.filter(({ kind }) => kind !== "Namespace");
+  return JSON.parse(JSON.stringify({ ...application, objects })) as Application;
+}
+
+export function isSameVersion(a: Application, b: Application): boolean {
+  return isDeepStrictEqual(storedForm(a), storedForm(b));
+}
+
+/** Returns the newest revision that has not failed and differs from the latest. */
+export function previousRevision(history: readonly Revision[]): Revision | undefined {
+  return history.findLast(
+    ({ application, outcome }) => outcome !== "failed" && !isSameVersion(application, history.at(-1)!.application),
+  );
+}
+
+export async function markRevision(client: ApiClient, revision: Revision, outcome: "good" | "failed"): Promise<void> {
+  if (revision.outcome === outcome) return;
+  const body = { metadata: { labels: { [OUTCOME_LABEL]: outcome } } };
+  const secrets = client.resource<Secret>(SECRETS, revision.application.name);
+  await ignoreNotFound(secrets.patch(secretName(revision), { type: "merge", body }));
 }
 
 export async function deleteRevisions(client: ApiClient, name: string, revisions: readonly Revision[]): Promise<void> {

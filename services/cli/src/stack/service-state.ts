@@ -1,6 +1,19 @@
-import type { ContainerStatus, Deployment, Job, KubeObject, Pod, ReplicaSet, StatefulSet } from "@trireme/api";
+import {
+  type ContainerStatus,
+  type Deployment,
+  type Job,
+  type KubeObject,
+  type Pod,
+  type ReplicaSet,
+  START_SECONDS,
+  type StatefulSet,
+  WARM_UP_SECONDS,
+  isPodCompleted,
+  onSuccessOf,
+} from "@trireme/api";
 import type { ErrorId } from "../errors/catalogue.ts";
 import { countsOf, rolloutState } from "../objects/rollout.ts";
+import { startsFirst, writtenBy } from "./deletions.ts";
 
 /** A service is `waiting` while its dependencies are not up. */
 export type Phase = "ready" | "starting" | "waiting" | "failing";
@@ -9,7 +22,11 @@ interface Diagnosis {
   readonly phase: Phase;
   readonly status: string;
   /** Set if the service is unlikely to start. It counts as failed once this state has lasted for `graceMs`. */
-  readonly failure?: { readonly id: ErrorId; readonly graceMs: number; readonly fix?: string } | undefined;
+  readonly failure?:
+    | { readonly id: ErrorId; readonly graceMs: number; readonly fix?: string; readonly isCrash?: boolean }
+    | undefined;
+  /** Whether a container runs, but has not passed its probes. */
+  readonly isProbing?: boolean;
   /** The container that is not ready. */
   readonly container?: { readonly pod: string; readonly name: string; readonly hasLog: boolean };
 }
@@ -17,6 +34,10 @@ interface Diagnosis {
 export interface ServiceState extends Diagnosis {
   readonly ready: number;
   readonly desired: number;
+  /** The time that its health checks allow for a start. Undefined unless it comes from a compose file. */
+  readonly startMs?: number | undefined;
+  /** Whether it writes a volume, and stops before its replacement starts. */
+  readonly writesAlone?: boolean;
 }
 
 /** The objects in the namespace of a workload. */
@@ -29,6 +50,13 @@ export interface Dependents {
 const PERSISTENT = { id: "not-ready", graceMs: 25_000 } as const;
 const NO_IMAGE = { id: "image-not-found", graceMs: 3_000 } as const;
 const FINAL = { id: "not-ready", graceMs: 0 } as const;
+const CRASHING = { ...PERSISTENT, isCrash: true } as const;
+/** The grace period covers a container that a probe has stopped, which is about to restart. */
+const ENDED = {
+  id: "not-ready",
+  graceMs: 2_000,
+  fix: "a service with ports or a healthcheck must keep running: start its program in the foreground,\nor declare it as a task with `x-trireme: {kind: Job}`",
+} as const;
 const NO_NODES = {
   ...PERSISTENT,
   fix:
@@ -48,7 +76,9 @@ export function serviceState(workload: KubeObject, dependents: Dependents): Serv
   if (workload.kind === "Job") return jobState(workload as Job, pods, worst);
   const { kind = "" } = workload;
   const { wanted, available = 0 } = countsOf(kind, workload);
-  const counts = { ready: available, desired: wanted };
+  const counts = { ready: available, desired: wanted, ...traitsOf(workload) };
+  if (wanted > 0 && pods.length === wanted && pods.every(isPodCompleted))
+    return { ...counts, ready: wanted, phase: "ready", status: "Completed" };
   if ((workload as Deployment).spec.paused === true) return { ...counts, phase: "ready", status: "Paused" };
   const isDone = rolloutState(kind, workload) === undefined;
   if (isDone && worst === undefined)
@@ -57,8 +87,19 @@ export function serviceState(workload: KubeObject, dependents: Dependents): Serv
   if (rejected !== undefined)
     return { ...counts, phase: "failing", status: rejected.message ?? "", failure: PERSISTENT };
   const replaces = ((workload as Deployment).status?.replicas ?? 0) > wanted;
-  const status = pods.length === 0 ? "Starting" : replaces ? "Replacing old pods" : "Started";
+  const isNew = pods.length > 0 && counts.startMs !== undefined && (replaces || available < wanted);
+  const started = replaces ? "Replacing old pods" : "Started";
+  const status = pods.length === 0 ? "Starting" : isNew ? "Started, checking that it stays up" : started;
   return { ...counts, ...(worst ?? { phase: "starting", status }) };
+}
+
+function traitsOf(workload: KubeObject): Pick<ServiceState, "startMs" | "writesAlone"> {
+  const { metadata, spec } = (workload as Deployment).spec.template ?? {};
+  const annotations = metadata?.annotations ?? {};
+  return {
+    startMs: WARM_UP_SECONDS in annotations ? (Number(annotations[START_SECONDS]) || 0) * 1000 : undefined,
+    writesAlone: spec !== undefined && !startsFirst(workload) && writtenBy(spec).length > 0,
+  };
 }
 
 /** A running Job counts as ready, because it may run forever. Services that need its result wait for it. */
@@ -109,18 +150,24 @@ function diagnose(pod: Pod): Diagnosis | undefined {
     .filter(({ ready }) => !ready)
     .map((one) => {
       const hasLog = one.state?.waiting === undefined || one.lastState?.terminated !== undefined;
-      return { ...diagnoseContainer(one), container: { pod: pod.metadata.name, name: one.name, hasLog } };
+      return { ...diagnoseContainer(pod, one), container: { pod: pod.metadata.name, name: one.name, hasLog } };
     });
   const starting: Diagnosis = { phase: "starting", status: "Starting", ...found[0] };
   const isInitializing = initializing.some(({ ready }) => !ready);
   return (
     found.find((one) => one.phase === "failing") ??
-    (isInitializing ? { ...starting, status: "Initializing" } : starting)
+    (isInitializing ? { ...starting, status: "Initializing", isProbing: false } : starting)
   );
 }
 
-function diagnoseContainer({ state, lastState, restartCount }: ContainerStatus): Diagnosis {
-  if (state?.running !== undefined) return { phase: "starting", status: "Started, not healthy yet" };
+function diagnoseContainer(pod: Pod, { name, state, lastState, restartCount }: ContainerStatus): Diagnosis {
+  if (state?.running !== undefined) {
+    const port = pod.spec.containers?.find((one) => one.name === name)?.startupProbe?.tcpSocket?.port;
+    const status = port === undefined ? "Started, not healthy yet" : `Started, not listening on port ${port} yet`;
+    return { phase: "starting", status, isProbing: true };
+  }
+  if (state?.terminated?.exitCode === 0 && onSuccessOf(pod, name) === "stop")
+    return { phase: "failing", status: "Exited with code 0", failure: ENDED };
   const { reason = "", message = "" } = state?.waiting ?? {};
   const status = `${reason}: ${message}`;
   if (WRONG_ARCHITECTURE.test(message))
@@ -135,7 +182,7 @@ function diagnoseContainer({ state, lastState, restartCount }: ContainerStatus):
   return {
     phase: "failing",
     status: `Exited with code ${exit.exitCode}${cause ? `: ${cause}` : ""}`,
-    failure: isLoop ? PERSISTENT : undefined,
+    failure: isLoop ? CRASHING : undefined,
   };
 }
 

@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from "node:util";
 import type { Deployment, KubeObject, Pod, ReplicaSet } from "@trireme/api";
 import { sleep } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
@@ -8,6 +9,7 @@ import { nameOf } from "../objects/resolve.ts";
 import { type Dependents, type ServiceState, serviceState } from "./service-state.ts";
 import { plainLine } from "../colour.ts";
 import { type Row, createTree } from "./tree.ts";
+import { type Watched, failedServices, isBusy } from "./verdict.ts";
 
 const WORKLOAD_KINDS = new Set(["Deployment", "StatefulSet", "DaemonSet", "Job"]);
 /** The interval between polls grows with the time waited. */
@@ -16,6 +18,7 @@ const MAX_POLL_MS = 500;
 /** Interval between reads of a container's log. No log line is shown for a container that starts faster. */
 const LOG_INTERVAL_MS = 3_000;
 const MAX_LOG_LENGTH = 300;
+const LOG_LINES = 10;
 
 const UNKNOWN: ServiceState = { phase: "starting", status: "Status unavailable", ready: 0, desired: 0 };
 
@@ -23,17 +26,28 @@ export interface WaitOptions {
   readonly timeoutMs: number;
   /** How long all services must stay ready. A container without a probe is ready until it crashes. */
   readonly settleMs: number;
+  /** The names of the workloads that ran another version before. */
+  readonly updated?: readonly string[];
   readonly urlsOf: (workload: KubeObject) => readonly string[];
   /** Describes the state after a failure. */
   readonly outcome: string;
 }
 
-interface Tracked {
+interface Tracked extends Watched {
   readonly manifest: ResolvedManifest;
-  state: ServiceState;
-  failingSince?: number;
-  log?: string | undefined;
+  /** The last lines. They are read during the wait, because a rollback deletes the pod. */
+  log?: readonly string[];
   logDueAt?: number;
+}
+
+/** The wait has timed out while a service was initializing or migrating a volume. */
+export class StillStartingError extends CliError {
+  readonly service: string;
+
+  constructor(service: string, problems: readonly Problem[], outcome: string) {
+    super(problems, { outcome });
+    this.service = service;
+  }
 }
 
 /** Shows the workloads among `manifests` until all are ready. Throws once one is unlikely to start, or on timeout. */
@@ -42,28 +56,46 @@ export async function waitForServices(
   manifests: readonly ResolvedManifest[],
   options: WaitOptions,
 ): Promise<void> {
-  const services = manifests
-    .filter(({ resource }) => WORKLOAD_KINDS.has(resource.kind) && ["apps", "batch"].includes(resource.group))
-    .map((manifest): Tracked => ({ manifest, state: UNKNOWN }));
+  const services = track(manifests, options.updated);
   const tree = createTree();
   const rows = (): Row[] => services.map((one) => rowOf(one, options));
   const start = performance.now();
-  let unreadyAt = -Infinity;
   for (;;) {
     await observe(client, services);
     const now = performance.now();
+    const doomed = failedServices(services, now);
     const unready = services.filter(({ state }) => state.phase !== "ready");
-    if (unready.length > 0) unreadyAt = now;
-    else if (now - unreadyAt >= options.settleMs) return tree.finish(rows());
-    const failed = now - start > options.timeoutMs ? unready : failedServices(services, now);
+    // The controller has already watched the pods of a compose service for its `minReadySeconds`.
+    const isSettled = ({ state, unreadyAt = -Infinity }: Tracked): boolean =>
+      state.startMs !== undefined || now - unreadyAt >= options.settleMs;
+    if (unready.length === 0 && services.every(isSettled)) return tree.finish(rows());
+    const isLate = now - start > options.timeoutMs;
+    const busy = services.find((one) => isBusy(one, now));
+    const failed = isLate ? unready : busy === undefined ? doomed : [];
     await Promise.all(services.map((one) => updateLog(client, one, failed.includes(one))));
     if (failed.length > 0) {
       tree.finish(rows());
-      throw new CliError(failed.map(problemOf), { outcome: options.outcome });
+      const problems = failed.map((one) => problemOf(one, isLate));
+      if (busy !== undefined)
+        throw new StillStartingError(busy.manifest.object.metadata.name, problems, options.outcome);
+      throw new CliError(problems, { outcome: options.outcome });
     }
     tree.update(rows());
     await sleep(Math.min(MAX_POLL_MS, MIN_POLL_MS + (now - start) / 20));
   }
+}
+
+/** Returns the present states of the workloads among `manifests`. */
+export async function readStates(client: ApiClient, manifests: readonly ResolvedManifest[]): Promise<ServiceState[]> {
+  const services = track(manifests);
+  await observe(client, services);
+  return services.map(({ state }) => state);
+}
+
+function track(manifests: readonly ResolvedManifest[], updated: readonly string[] = []): Tracked[] {
+  return manifests
+    .filter(({ resource }) => WORKLOAD_KINDS.has(resource.kind) && ["apps", "batch"].includes(resource.group))
+    .map((manifest) => ({ manifest, state: UNKNOWN, isUpdate: updated.includes(manifest.object.metadata.name) }));
 }
 
 async function observe(client: ApiClient, services: readonly Tracked[]): Promise<void> {
@@ -84,23 +116,6 @@ async function observe(client: ApiClient, services: readonly Tracked[]): Promise
   }
 }
 
-/**
- * Returns the failed services. A service may crash only because another is not up yet, so its grace period begins once
- * no other is starting.
- */
-function failedServices(services: readonly Tracked[], now: number): Tracked[] {
-  const othersAreStarting = services.some(
-    ({ state, failingSince }) => state.phase === "starting" && failingSince === undefined,
-  );
-  return services.filter((service) => {
-    const { failure } = service.state;
-    if (failure === undefined) return false;
-    if (service.failingSince === undefined || (othersAreStarting && failure.id === "not-ready"))
-      service.failingSince = now;
-    return now - service.failingSince >= failure.graceMs;
-  });
-}
-
 async function updateLog(client: ApiClient, service: Tracked, isFinal: boolean): Promise<void> {
   const { container, phase } = service.state;
   if (container?.hasLog !== true) return;
@@ -109,25 +124,35 @@ async function updateLog(client: ApiClient, service: Tracked, isFinal: boolean):
   if (now < service.logDueAt && !isFinal) return;
   service.logDueAt = now + LOG_INTERVAL_MS;
   const pod = `/api/v1/namespaces/${namespaceOf(service.manifest.object)}/pods/${container.pod}`;
-  const text = await tryGetText(client, `${pod}/log?container=${container.name}&tailLines=5&limitBytes=65536`);
-  const line = text?.split("\n").findLast((one) => one.trim() !== "");
-  if (line !== undefined) service.log = plainLine(line).slice(0, MAX_LOG_LENGTH);
+  const text = await tryGetText(
+    client,
+    `${pod}/log?container=${container.name}&tailLines=${LOG_LINES}&limitBytes=65536`,
+  );
+  const lines = (text ?? "").split("\n").flatMap((one) => (one.trim() ? plainLine(one).slice(0, MAX_LOG_LENGTH) : []));
+  if (lines.length === 0) return;
+  if (service.log !== undefined && !isDeepStrictEqual(service.log, lines)) service.loggedAt = now;
+  service.log = lines;
 }
 
 function rowOf({ manifest: { object }, state, log }: Tracked, { urlsOf }: WaitOptions): Row {
   const { phase, ready, desired, status } = state;
   const identity = { namespace: namespaceOf(object), name: object.metadata.name };
-  return { ...identity, phase, ready, desired, status, urls: urlsOf(object), log: state.container && log };
+  return { ...identity, phase, ready, desired, status, urls: urlsOf(object), log: state.container && log?.at(-1) };
 }
 
-function problemOf({ manifest, state: { container, failure, status }, log }: Tracked): Problem {
+function problemOf({ manifest, state, log = [] }: Tracked, isLate: boolean): Problem {
+  const { container, failure, status } = state;
   const { object, resource, locate } = manifest;
-  const id = log?.includes("exec format error") ? "wrong-architecture" : (failure?.id ?? "not-ready");
-  const message = `${nameOf(manifest)} did not start: ${plainLine(status)}${log === undefined ? "" : `\nlast log line: ${log}`}`;
+  const id = log.at(-1)?.includes("exec format error") ? "wrong-architecture" : (failure?.id ?? "not-ready");
+  const tail =
+    log.length > 1
+      ? ["last log lines:", ...log.map((line) => `  ${line}`)]
+      : log.map((line) => `last log line: ${line}`);
+  const message = [`${nameOf(manifest)} did not start: ${plainLine(status)}`, ...tail].join("\n");
   if (id === "not-ready") {
     const command = `tri ${container?.hasLog ? "logs" : "describe"} ${resource.singular}/${object.metadata.name}`;
-    const fix =
-      failure?.fix ?? `inspect it with \`${command} -n ${namespaceOf(object)}\`, correct the file and apply it again`;
+    const usual = `inspect it with \`${command} -n ${namespaceOf(object)}\`, correct the file and apply it again`;
+    const fix = failure?.fix ?? (state.isProbing && state.startMs !== undefined ? slowStartFix(isLate) : usual);
     return { id, message, place: locate?.("metadata.name") ?? manifest.place, fix };
   }
   const { spec } = (object as Deployment).spec.template;
@@ -137,4 +162,11 @@ function problemOf({ manifest, state: { container, failure, status }, log }: Tra
     ),
   );
   return { id, message, place: locate?.(field) ?? manifest.place };
+}
+
+function slowStartFix(isLate: boolean): string {
+  return (
+    `correct the file and apply it again; if it only needs more time, raise ${isLate ? "--timeout" : "healthcheck.start_period"}.\n` +
+    "`healthcheck: {disable: true}` turns off the image's check, and `x-trireme: {ready_port: none}` that of the port"
+  );
 }

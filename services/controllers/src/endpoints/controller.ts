@@ -9,8 +9,8 @@ import {
 } from "../context.ts";
 import { Expectations, STALE_CACHE_REQUEUE_MS } from "../expectations.ts";
 import { ignoring } from "../parallel.ts";
-import { endpointGroups } from "../pod-endpoints.ts";
-import { type EndpointGroup, hasSelector, podsOf, watchServices } from "../service-pods.ts";
+import { type ServiceEndpoints, endpointGroups } from "../pod-endpoints.ts";
+import { hasSelector, podsOf, watchServices } from "../service-pods.ts";
 import { MANAGED_ENDPOINTS, decideEndpoints } from "./decide.ts";
 
 /** Keys of the built-in Services whose EndpointSlices the control plane maintains. */
@@ -54,25 +54,28 @@ export class EndpointsController implements ReconcilerSpec {
     const present = this.endpoints.get(namespace, name);
     if (service === undefined) return this.remove(key, present);
     this.removed.delete(key);
-    const groups = this.groupsOf(service);
+    const { groups, changesInMs } = this.groupsOf(service) ?? {};
     const next = groups === undefined ? released(present) : decideEndpoints(service, groups, present);
-    if (next === undefined) return;
+    const outcome = changesInMs === undefined ? undefined : { requeueAfterMs: changesInMs };
+    if (next === undefined) return outcome;
     const api = client.resource<Endpoints>(ENDPOINTS, namespace);
     const written = await (present === undefined ? api.create(next) : api.update(next));
     this.expectations.wrote(key, this.endpoints, written);
+    return outcome;
   }
 
   /** Returns the Service's endpoints grouped by ports, or undefined if they are user-managed. */
-  private groupsOf(service: Service): readonly EndpointGroup[] | undefined {
-    const { caches } = this.context;
+  private groupsOf(service: Service): ServiceEndpoints | undefined {
+    const { caches, clock } = this.context;
     if (hasSelector(service)) {
       const nodeOf = (node: string) => caches.nodes.get("", node);
-      return endpointGroups({ service, pods: podsOf(caches, service), nodeOf });
+      return endpointGroups({ service, pods: podsOf(caches, service), nodeOf, now: clock.now() });
     }
     if (!OWN_SERVICES.has(keyOf(service))) return undefined;
-    return caches.endpointSlices
+    const groups = caches.endpointSlices
       .byIndex(BY_SERVICE, keyOf(service))
       .map(({ ports = [], endpoints = [] }) => ({ ports, endpoints }));
+    return { groups };
   }
 
   /** Deletes the Endpoints of a deleted Service. User-created Endpoints that never had a Service are kept. */

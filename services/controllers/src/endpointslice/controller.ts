@@ -19,7 +19,7 @@ import {
 } from "../context.ts";
 import { Expectations, STALE_CACHE_REQUEUE_MS } from "../expectations.ts";
 import { inParallel } from "../parallel.ts";
-import { endpointGroups } from "../pod-endpoints.ts";
+import { type ServiceEndpoints, endpointGroups } from "../pod-endpoints.ts";
 import { hasSelector, podsOf, watchServices } from "../service-pods.ts";
 import { type EndpointSliceObserved, decideEndpointSlices, serviceOwner } from "./decide.ts";
 import { isMirrored, mirrorOwner, mirroredGroups } from "./mirror.ts";
@@ -28,7 +28,7 @@ import { decideWeights, withWeights } from "./weights.ts";
 /** Interval between weight updates. Each usage sample is a CPU average over up to 6 s. */
 const WEIGHING_MS = 10_000;
 
-type Desired = Omit<EndpointSliceObserved, "slices">;
+type Desired = Omit<EndpointSliceObserved, "slices"> & ServiceEndpoints;
 
 /** Maintains the EndpointSlices of Services with a selector, and those that mirror user-managed Endpoints. */
 export class EndpointSliceController implements ReconcilerSpec {
@@ -91,11 +91,13 @@ export class EndpointSliceController implements ReconcilerSpec {
       this.expectations.wrote(key, this.context.caches.endpointSlices, written);
     });
     if (failure !== undefined) throw failure;
-    return this.weigh(service, actions.length === 0 ? slices : []);
+    const weighed = await this.weigh(service, actions.length === 0 ? slices : []);
+    if (desired.changesInMs === undefined) return weighed;
+    return { requeueAfterMs: Math.min(desired.changesInMs, weighed?.requeueAfterMs ?? Infinity) };
   }
 
   /** Updates endpoint weights if the Service opts in to least-busy balancing, and clears them otherwise. */
-  private async weigh(service: Service, slices: readonly EndpointSlice[]): Promise<Outcome | void> {
+  private async weigh(service: Service, slices: readonly EndpointSlice[]): Promise<Outcome | undefined> {
     const key = keyOf(service);
     const { clock } = this.context;
     const isWeighted = prefersLeastBusy(service);
@@ -118,11 +120,11 @@ export class EndpointSliceController implements ReconcilerSpec {
   }
 
   private fromPods(service: Service): Desired {
-    const { caches } = this.context;
+    const { caches, clock } = this.context;
     const nodeOf = (node: string) => caches.nodes.get("", node);
     return {
       owner: serviceOwner(service),
-      groups: endpointGroups({ service, pods: podsOf(caches, service), nodeOf }),
+      ...endpointGroups({ service, pods: podsOf(caches, service), nodeOf, now: clock.now() }),
     };
   }
 

@@ -37,7 +37,7 @@ function pod(
 function run(svc: Service, pods: Pod[], slices: EndpointSlice[] = [], node?: Node): EndpointSliceAction[] {
   return decideEndpointSlices({
     owner: serviceOwner(svc),
-    groups: endpointGroups({ service: svc, pods, nodeOf: () => node }),
+    groups: endpointGroups({ service: svc, pods, nodeOf: () => node, now: 0 }).groups,
     slices,
   });
 }

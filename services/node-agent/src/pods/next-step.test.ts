@@ -1,4 +1,4 @@
-import type { Container, Pod } from "@trireme/api";
+import { type Container, ON_SUCCESS, type Pod } from "@trireme/api";
 import { describe, expect, it } from "vitest";
 import { crashDelayMs, restartOf } from "./crash-delay.ts";
 import type { ContainerFact, PodFacts, SandboxFact } from "./facts.ts";
@@ -499,4 +499,27 @@ it.each<[string, object, number]>([
 ])("counts the start of a container that is not in the runtime and %s", (_, reported, attempt) => {
   const status = { containerStatuses: [{ name: "c", ...reported }] };
   expect(nextStep(facts({ pod: { ...pod(), status } as Pod }), NOW)).toMatchObject({ type: "startContainer", attempt });
+});
+
+describe("a container that stays ended after success", () => {
+  const task = pod({}, { annotations: { [`${ON_SUCCESS}c`]: "complete" } });
+  const done = exited({ exitCode: 0 });
+  const status = {
+    name: "c",
+    image: "",
+    imageID: "",
+    ready: true,
+    restartCount: 0,
+    state: { terminated: { exitCode: 0 } },
+  };
+  const completed = { ...task, status: { containerStatuses: [status] } };
+  const rebooted = [sandbox({ id: "s1", attempt: 1 })];
+
+  it.each([
+    ["waits, and keeps its pod", { containers: [done] }, "wait"],
+    ["restarts after a failure", { containers: [exited()] }, "startContainer"],
+    ["restarts if a probe has killed it", { containers: [done], killing: { "c-0": NOW } }, "startContainer"],
+    ["restarts if it stopped with its sandbox", { containers: [done], sandboxes: rebooted }, "startContainer"],
+    ["does not run again after a reboot", { pod: completed, sandboxes: rebooted }, "wait"],
+  ])("%s", (_, change, type) => expect(nextStep(facts({ pod: task, ...change }), NOW).type).toBe(type));
 });

@@ -1,5 +1,6 @@
 import type { Container, Pod } from "@trireme/api";
 import { probeFact } from "../probes/probe-state.ts";
+import { reportedCompletion, staysEnded } from "./completion.ts";
 import { isOutdated, isReplaced, restartOf } from "./crash-delay.ts";
 import type { ContainerFact, EndFact, PodFacts } from "./facts.ts";
 import { PULL_FAILURE_SHOWN_MS, hasHadInstance, newestOf } from "./facts.ts";
@@ -41,19 +42,20 @@ function deadlineOf(pod: Pod, facts: PodFacts): number {
   return seconds === undefined ? NEVER : facts.acceptedAt + seconds * 1000;
 }
 
-type FactsOfPod = Pick<PodFacts, "killing"> & { readonly pod: Pod };
+type FactsOfPod = Pick<PodFacts, "killing" | "runtime"> & { readonly pod: Pod };
 
 /** A container's role in its pod. */
 export type Role = "init" | "main" | "sidecar" | "ephemeral";
 
 /** Whether an exited container should restart, either under the restart policy or because its image was changed. */
-export function restarts({ killing, pod }: FactsOfPod, ended: ContainerFact, role: Role): boolean {
+export function restarts(facts: FactsOfPod, ended: ContainerFact, role: Role): boolean {
+  const { killing, pod } = facts;
   if (role === "sidecar") return true;
   if (role === "ephemeral") return false;
   const policy = pod.spec.restartPolicy ?? "Always";
   if (role === "init") return ended.exitCode !== 0 && policy !== "Never";
   if (killing[ended.id] !== undefined && isReplaced(pod, ended)) return true;
-  return policy === "Always" || (policy === "OnFailure" && ended.exitCode !== 0);
+  return policy === "Always" ? !staysEnded(facts, ended) : policy === "OnFailure" && ended.exitCode !== 0;
 }
 
 function retry(facts: PodFacts, name: string, now: number): Step | undefined {
@@ -106,6 +108,7 @@ function outcome(pod: Pod, facts: PodFacts, now: number): EndFact | undefined {
     if (isSidecar(init) || last === undefined || last.state !== "exited") continue;
     if (last.exitCode !== 0 && !restarts({ ...facts, pod }, last, "init")) return { phase: "Failed" };
   }
+  if ((pod.spec.restartPolicy ?? "Always") === "Always") return undefined;
   let failed = false;
   for (const container of pod.spec.containers) {
     const last = newestOf(facts.runtime, container.name);
@@ -188,6 +191,7 @@ function stepOf(pod: Pod, facts: PodFacts, container: Container, role: Role, now
     const why = `Container ${container.name} definition changed, will be restarted`;
     return killOne(facts, last, ownGraceOf(pod), why, now);
   }
+  if (role === "main" && reportedCompletion(pod, container.name) !== undefined) return undefined;
   if (role === "ephemeral" && last !== undefined && last.state !== "created") return undefined;
   if (last?.state === "unknown") return { type: "removeContainer", id: last.id };
   // In a new sandbox, containers restart without backoff, but their restart count still increases.

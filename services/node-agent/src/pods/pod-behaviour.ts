@@ -1,5 +1,5 @@
 import type { Behaviour, Transition } from "@trireme/actor";
-import type { Pod, PodCondition, PodStatus } from "@trireme/api";
+import { type Pod, type PodCondition, type PodStatus, onSuccessOf } from "@trireme/api";
 import { assert } from "@trireme/base";
 import { podStatus } from "../status/pod-status.ts";
 import { statusEvents } from "../status/status-events.ts";
@@ -171,14 +171,14 @@ function withContainer(runtime: RuntimePod, container: ContainerFact): RuntimePo
   return { ...runtime, containers: [container, ...others].toSorted((a, b) => b.attempt - a.attempt) };
 }
 
-/** Drops the state of stopped containers. Keeps `killing` for those stopped for an image change, so they restart. */
+/** Drops the state of stopped containers. Keeps `killing` for those that restart only because they were killed. */
 function pruned(facts: PodFacts, runtime: RuntimePod): Pick<PodFacts, "probes" | "hooks" | "killing"> {
   const running = new Set(runtime.containers.filter(isRunning).map((c) => c.id));
   const keep = <T>(map: Readonly<Record<string, T>>, ids = running): Record<string, T> =>
     Object.fromEntries(Object.entries(map).filter(([id]) => ids.has(id)));
   const { pod } = facts;
-  const replaced = runtime.containers.filter((c) => pod !== undefined && isReplaced(pod, c)).map((c) => c.id);
-  const killing = keep(facts.killing, new Set([...running, ...replaced]));
+  const killed = runtime.containers.filter((c) => pod && (isReplaced(pod, c) || onSuccessOf(pod, c.name)));
+  const killing = keep(facts.killing, new Set([...running, ...killed.map((c) => c.id)]));
   return { probes: keep(facts.probes), hooks: keep(facts.hooks), killing };
 }
 

@@ -2,7 +2,7 @@ import type { IncomingHttpHeaders } from "node:http";
 import { request as httpRequest } from "node:http";
 import { request as httpsRequest } from "node:https";
 import { connect } from "node:net";
-import type { Container, HTTPGetAction, Probe } from "@trireme/api";
+import { type Container, type HTTPGetAction, type Probe, parsePort } from "@trireme/api";
 import { MAX_TIMEOUT_MS, TriremeError, errorFrom } from "@trireme/base";
 import type { Cri } from "@trireme/cri";
 import { grpcCheck } from "./grpc-check.ts";
@@ -124,10 +124,24 @@ export function tcpCheck(host: string, port: number, timeoutMs: number): Promise
   });
 }
 
-/** Runs a probe once. */
+/** Bounds the connections of one TCP probe. */
+const MAX_PROBE_PORTS = 100;
+
+/** Returns the valid ports in a value of `PROBE_PORTS`. */
+export function portsIn(list = ""): number[] {
+  return list.split(",", MAX_PROBE_PORTS).flatMap((text) => parsePort(Number(text)) ?? []);
+}
+
+/** Runs a probe once. A TCP probe also passes if one of `ports` is open. */
 export async function check(
   probe: Probe,
-  where: { readonly cri: Cri; readonly container: Container; readonly containerId: string; readonly ip: string },
+  where: {
+    readonly cri: Cri;
+    readonly container: Container;
+    readonly containerId: string;
+    readonly ip: string;
+    readonly ports?: readonly number[];
+  },
 ): Promise<CheckResult> {
   const timeoutSeconds = probe.timeoutSeconds ?? 1;
   const timeoutMs = Math.min(timeoutSeconds * 1000, MAX_TIMEOUT_MS);
@@ -138,7 +152,10 @@ export async function check(
     }
     if (probe.tcpSocket !== undefined) {
       const port = portOf(probe.tcpSocket.port, where.container);
-      return await tcpCheck(probe.tcpSocket.host || where.ip, port, timeoutMs);
+      const host = probe.tcpSocket.host || where.ip;
+      const ports = [...new Set([port, ...(where.ports ?? [])])];
+      const results = await Promise.all(ports.map((one) => tcpCheck(host, one, timeoutMs)));
+      return results.find(({ ok }) => ok) ?? results[0]!;
     }
     if (probe.grpc !== undefined) {
       return await grpcCheck(atPort(where.ip, probe.grpc.port), probe.grpc.service ?? "", timeoutMs);

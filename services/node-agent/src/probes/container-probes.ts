@@ -1,9 +1,9 @@
-import type { Container, Pod, Probe } from "@trireme/api";
+import { type Container, PROBE_PORTS, type Pod, type Probe } from "@trireme/api";
 import type { Clock } from "@trireme/base";
 import type { Cri } from "@trireme/cri";
 import type { ContainerFact } from "../pods/facts.ts";
 import type { PodActor, PodEvents } from "../pods/messages.ts";
-import { check } from "./checks.ts";
+import { check, portsIn } from "./checks.ts";
 import { type ProbeKind, type ProbeState, afterCheck, beginProbe, probeFact, probeOf } from "./probe-state.ts";
 
 /** Success and failure counts for one container probe. */
@@ -100,7 +100,8 @@ export class ContainerProbes {
   private async check(kind: ProbeKind, probe: Probe, state: ProbeState): Promise<void> {
     const { clock, cri, events } = this.dependencies;
     const { pod, container, running, ip } = this.target;
-    const result = await check(probe, { cri, container, containerId: running.id, ip });
+    const ports = portsIn(pod.metadata.annotations?.[PROBE_PORTS + container.name]);
+    const result = await check(probe, { cri, container, containerId: running.id, ip, ports });
     if (this.stopped) return;
     this.count(kind, result.ok);
     if (!result.ok) {

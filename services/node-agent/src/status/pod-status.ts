@@ -5,8 +5,10 @@ import {
   type Pod,
   type PodCondition,
   type PodStatus,
+  onSuccessOf,
   qosClassOf,
 } from "@trireme/api";
+import { reportedCompletion, staysEnded } from "../pods/completion.ts";
 import { restartOf } from "../pods/crash-delay.ts";
 import type { ContainerFact, NodeIdentity, PodFacts } from "../pods/facts.ts";
 import { PULL_FAILURE_SHOWN_MS, hasHadInstance, newestOf, previousOf } from "../pods/facts.ts";
@@ -104,6 +106,8 @@ function statusOf(
   now: number,
 ): ContainerStatus {
   const newest = newestOf(facts.runtime, container.name);
+  const completion = role === "main" && newest?.state !== "running" && reportedCompletion(facts.pod, container.name);
+  if (completion) return completion;
   const known = statusesOf(last);
   const removed = newest === undefined ? known.find(({ name }) => name === container.name) : undefined;
   if (facts.ended !== undefined && removed?.state?.terminated !== undefined) return removed;
@@ -115,13 +119,15 @@ function statusOf(
   const before = state.waiting !== undefined && newest?.state === "exited" ? newest : older;
   // After an agent restart, containers keep their reported readiness until their probes produce a result.
   const reported = known.find((status) => newest !== undefined && status.containerID === `containerd://${newest.id}`);
-  const ended = role === "init" && newest?.state === "exited" && newest.exitCode === 0;
+  let ended = role === "init" && newest?.state === "exited" && newest.exitCode === 0;
+  const completes = role === "main" && onSuccessOf(facts.pod, container.name) === "complete" && !isEnding(facts);
+  if (completes && newest !== undefined && staysEnded(facts, newest)) ended = true;
   const out: ContainerStatus = {
     name: container.name,
     state,
     lastState: before?.state === "exited" ? { terminated: terminated(before) } : {},
     ready:
-      role === "init"
+      role === "init" || ended
         ? ended
         : // Ephemeral containers do not serve traffic.
           role !== "ephemeral" && running && !isEnding(facts) && (probe?.ready ?? reported?.ready ?? false),

@@ -1,4 +1,4 @@
-import type { Pod } from "@trireme/api";
+import { CONFIG_CHECKSUM, type Pod } from "@trireme/api";
 import { ManualClock } from "@trireme/base";
 import { silentLogger } from "@trireme/telemetry";
 import { describe, expect, it } from "vitest";
@@ -129,4 +129,20 @@ describe("LiveFiles", () => {
     await world.settle();
     expect(world.writes).toEqual(["p1 absent", "p1 1"]);
   });
+});
+
+it("keeps the files of a ready pod that a change replaces", async () => {
+  const world = new World();
+  const released = (uid: string, status: string): Pod => ({
+    ...pod(uid),
+    metadata: { ...pod(uid).metadata, annotations: { [CONFIG_CHECKSUM]: "1" } },
+    status: { conditions: [{ type: "Ready", status }] },
+  });
+  world.set("good");
+  world.live.follow(released("serving", "True"));
+  world.live.follow(released("broken", "False"));
+  await world.settle();
+  world.set("new");
+  await world.settle();
+  expect(world.writes).toEqual(["serving good", "broken good", "broken new"]);
 });

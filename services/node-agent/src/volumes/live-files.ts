@@ -1,4 +1,4 @@
-import type { Pod } from "@trireme/api";
+import { CONFIG_CHECKSUM, type Pod, isPodReady } from "@trireme/api";
 import type { Clock } from "@trireme/base";
 import type { Logger } from "@trireme/telemetry";
 import type { PodHost } from "../pods/pod-host.ts";
@@ -111,7 +111,9 @@ export class LiveFiles {
       return;
     }
     const uids = new Set([uid]);
-    const onChange = (): void => uids.forEach((one) => this.write(one));
+    const onChange = (): void => {
+      for (const one of uids) if (!keepsFiles(this.pods.get(one)?.pod)) this.write(one);
+    };
     this.watches.set(key, { object: this.options.watcher.watch(need, namespace, onChange), uids });
   }
 
@@ -160,6 +162,11 @@ export class LiveFiles {
       this.scheduleTokenCheck(uid, entry);
     });
   }
+}
+
+/** New files are meant for the pod that replaces this one, and must not break it while it serves. */
+function keepsFiles(pod: Pod | undefined): boolean {
+  return pod?.metadata.annotations?.[CONFIG_CHECKSUM] !== undefined && isPodReady(pod);
 }
 
 function keyOf({ kind, name }: ConfigRef, namespace: string): string {

@@ -1,0 +1,57 @@
+/** Decides when the wait for a release has failed. Pure; times are monotonic milliseconds. */
+import type { ServiceState } from "./service-state.ts";
+
+/** How long a running container may stay unready, unless its health checks allow more. */
+const UPDATE_START_MS = 60_000;
+/** A first start may include the initialization of a database. */
+const FIRST_START_MS = 120_000;
+/** A service with a volume counts as busy for this long after its last new log line. */
+const BUSY_MS = 15_000;
+
+export interface Watched {
+  state: ServiceState;
+  /** Whether the workload ran another version before. */
+  readonly isUpdate: boolean;
+  /** When the service was last seen unready. */
+  unreadyAt?: number;
+  failingSince?: number;
+  probingSince?: number | undefined;
+  /** When new lines last appeared in the log. */
+  loggedAt?: number;
+}
+
+/** Updates the times of the services from their states, and returns those that have failed. */
+export function failedServices<T extends Watched>(services: readonly T[], now: number): T[] {
+  for (const service of services) {
+    if (service.state.phase !== "ready") service.unreadyAt = now;
+    service.probingSince = service.state.isProbing ? (service.probingSince ?? now) : undefined;
+  }
+  // A service may be unready or crash only because another is not up yet, so its time counts from then.
+  const lastReadyAt = Math.max(...services.map(({ state, unreadyAt }) => (state.phase === "ready" && unreadyAt) || 0));
+  const overdue = services.filter((service) => now >= startDeadline(service, lastReadyAt));
+  const othersAreStarting = services.some(
+    (one) => one.state.phase === "starting" && one.failingSince === undefined && !overdue.includes(one),
+  );
+  return services.filter((service) => {
+    const { failure } = service.state;
+    if (failure === undefined) return overdue.includes(service) && !othersAreStarting;
+    if (service.failingSince === undefined || (othersAreStarting && failure.id === "not-ready"))
+      service.failingSince = now;
+    const isAlone = services.every((other) => other === service || other.unreadyAt === undefined);
+    return (failure.isCrash && service.isUpdate && isAlone) || now - service.failingSince >= failure.graceMs;
+  });
+}
+
+/** A service that may be initializing or migrating its data has time for as long as it logs. */
+function startDeadline({ state, isUpdate, probingSince, loggedAt = 0 }: Watched, lastReadyAt: number): number {
+  if (probingSince === undefined || state.startMs === undefined) return Infinity;
+  const since = Math.max(probingSince, lastReadyAt);
+  const patience = isUpdate ? UPDATE_START_MS : FIRST_START_MS;
+  const progressAt = state.writesAlone || !isUpdate ? Math.max(since, loggedAt) : since;
+  return Math.max(since + state.startMs, progressAt + patience);
+}
+
+/** Whether a rollback might interrupt the initialization or the migration of a volume. */
+export function isBusy({ state, failingSince, loggedAt = -Infinity }: Watched, now: number): boolean {
+  return Boolean(state.isProbing && state.writesAlone) && failingSince === undefined && now - loggedAt < BUSY_MS;
+}

@@ -1,0 +1,40 @@
+import { type Pod, SERVE_UNREADY, WARM_UP_SECONDS, formatTime } from "@trireme/api";
+import { expect, it } from "vitest";
+import { decideTraffic } from "./release-traffic.ts";
+
+const NOW = 1_000_000;
+const ago = (seconds: number): string => formatTime(NOW - seconds * 1000);
+
+/** The first letter of the name stands for the release. */
+function pod(name: string, age: number, change: { ready?: false; deleted?: true; state?: object } = {}): Pod {
+  const { ready = true, deleted, state = { running: { startedAt: ago(age) } } } = change;
+  return {
+    metadata: {
+      name,
+      annotations: { [WARM_UP_SECONDS]: "6", [SERVE_UNREADY]: "true" },
+      creationTimestamp: ago(age),
+      ownerReferences: [{ uid: name[0], controller: true }],
+      ...(deleted && { deletionTimestamp: ago(0) }),
+    },
+    status: {
+      conditions: [{ type: "Ready", status: ready ? "True" : "False", lastTransitionTime: ago(age) }],
+      containerStatuses: [{ ready, state }],
+    },
+  } as unknown as Pod;
+}
+
+it.each([
+  ["the first release serves at once", [pod("a", 0)], "a", undefined],
+  ["so does another replica", [pod("a1", 60), pod("a2", 0)], "a1 a2", undefined],
+  ["a new release warms up", [pod("b", 2), pod("a", 60)], "a", 4000],
+  ["and then serves", [pod("a", 60), pod("b", 6)], "a b", undefined],
+  ["a restart starts over", [pod("a", 60), pod("b", 9, { state: { running: { startedAt: ago(1) } } })], "a", 5000],
+  ["it serves once the old pod goes", [pod("a", 60, { deleted: true }), pod("b", 2)], "a b", undefined],
+  ["or is unready", [pod("a", 60, { ready: false }), pod("b", 2)], "b", undefined],
+  ["an unready pod serves if no other does", [pod("a", 60, { ready: false })], "a", undefined],
+  ["a completed pod does not", [pod("a", 60, { state: { terminated: { exitCode: 0 } } })], "", undefined],
+])("%s", (_, pods, names, changesInMs) => {
+  const traffic = decideTraffic(pods, NOW);
+  expect([...traffic.serving].map(({ metadata }) => metadata.name).join(" ")).toBe(names);
+  expect(traffic.changesInMs).toBe(changesInMs);
+});
