@@ -16,3 +16,9 @@ export const RUN_AS_USERNAME = "username.trireme.dev/";
  * A static busybox image. Nodes preload Debian's build of this version under the same name, so no registry is needed.
  */
 export const BUSYBOX_IMAGE = "docker.io/library/busybox:1.35.0-uclibc";
+
+/**
+ * The namespace of the ServiceAccounts that `tri user add` creates. They are not in their projects, where every member
+ * could request tokens for them.
+ */
+export const USERS_NAMESPACE = "trireme-users";

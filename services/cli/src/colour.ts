@@ -14,11 +14,16 @@ export function isTerminal(stream: Stream, env = process.env): boolean {
 
 /** Returns a function that colours text if `stream` is a terminal and NO_COLOR is unset or empty (no-color.org). */
 export function painter(stream: Stream, env = process.env): Paint {
-  if (!isTerminal(stream, env) || (env.NO_COLOR ?? "") !== "") return (_, text) => text;
-  return (style, text) => styleText(style, text, { validateStream: false });
+  if (!isTerminal(stream, env) || (env.NO_COLOR ?? "") !== "") return (_, text) => printable(text);
+  return (style, text) => styleText(style, printable(text), { validateStream: false });
 }
 
 /** Removes line breaks and the escape sequences with which a container's output could control the terminal. */
 export function plainLine(text: string): string {
   return stripVTControlCharacters(text).replaceAll(/\p{Cc}/gu, " ");
+}
+
+/** Replaces control characters, with which the author of an object could control the reader's terminal. */
+export function printable(text: string): string {
+  return text.replaceAll(/[^\P{Cc}\n\t]/gu, "\uFFFD");
 }

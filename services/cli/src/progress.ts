@@ -1,5 +1,5 @@
 import { errorFrom } from "@trireme/base";
-import { isTerminal } from "./colour.ts";
+import { isTerminal, printable } from "./colour.ts";
 
 /** Reports the progress of slow steps, on stderr. */
 export interface Progress {
@@ -30,7 +30,7 @@ export function progressMode(): "tty" | "plain" | "json" {
 export function createProgress(write = (line: string): void => void process.stderr.write(line)): Progress {
   const emit = (event: ProgressEvent): void => {
     const line = progressMode() === "json" ? JSON.stringify(event) : formatEvent(event);
-    if (line !== undefined) write(`${line}\n`);
+    if (line !== undefined) write(`${printable(line)}\n`);
   };
   return {
     async step(name, work) {

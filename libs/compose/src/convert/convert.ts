@@ -17,6 +17,7 @@ import { type Port, publishPorts, targetOf } from "./ports.ts";
 import { convertHealthcheck, probePorts } from "./readiness.ts";
 import { convertSecurity } from "./security.ts";
 import { needsServerSideApply } from "./stored-files.ts";
+import { withStoredSecrets } from "./stored-secrets.ts";
 import { convertVolumes } from "./volumes.ts";
 import { addWorkload, convertRestart, isReplicated, kindOf, reportSharedPod, writesAlone } from "./workload.ts";
 
@@ -47,7 +48,7 @@ export function convert(project: Project, options: ConvertOptions): Conversion {
   const ports = convertNetworking(context, kinds);
   for (const service of owners) addWorkload(context, service, kinds.get(service.pod)!);
 
-  const objects = context.objects();
+  const objects = withStoredSecrets(project, context.objects());
   const large = context.isPortable ? objects.filter(needsServerSideApply) : [];
   return {
     name: project.name,

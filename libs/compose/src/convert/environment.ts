@@ -1,4 +1,5 @@
 import { type EnvVar, envNameProblems, toBase64 } from "@trireme/api";
+import { markedNames } from "../load/stored-secrets.ts";
 import { serviceName, sortedByKey } from "../names.ts";
 import type { Value } from "../value.ts";
 import { type Context, type Service, assign } from "./context.ts";
@@ -27,7 +28,7 @@ export function convertEnvironment(context: Context, service: Service): void {
     const value = context.isPortable ? withValidHosts(context, service, name, written) : written;
     const isSecret = (SECRET_NAME.test(name) && !/_(?:FILE|PATH)$/i.test(name)) || SECRET_VALUE.test(value);
     if (value === "") return [{ name }];
-    if (!isSecret) return [{ name, value: literal(value) }];
+    if (!isSecret || markedNames(value).length > 0) return [{ name, value: literal(value) }];
     data[name] = toBase64(new TextEncoder().encode(value));
     return [{ name, valueFrom: { secretKeyRef: { name: secret, key: name } } }];
   });

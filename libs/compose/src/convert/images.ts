@@ -94,7 +94,8 @@ export function buildContext(source: Value): string | undefined {
   return context && locationOf(context);
 }
 
-const locationOf = (value: Value): string => (/^(?:[\w-]+:|git@)/.test(value.text) ? value.text : value.path());
+const locationOf = (value: Value): string =>
+  /^(?:[a-z][\w-]*:\/\/|(?:service|target):|git@)/i.test(value.text) ? value.text : value.path();
 
 export function buildOf({ isPortable, project }: Context, { name, note, source }: Service, image: string): Build[] {
   const [build, context] = [source.get("build"), buildContext(source)];
@@ -114,11 +115,20 @@ export function buildOf({ isPortable, project }: Context, { name, note, source }
       const secret = definitionOf(project.root, "secrets", item.require("source"));
       const variable = secret.given("environment");
       const from = variable ? `env=${variable.text}` : `src=${secret.require("file").path()}`;
-      return `--secret=id=${(item.given("target") ?? item.require("source")).text},${from}`;
+      const fields = [`id=${(item.given("target") ?? item.require("source")).text}`, from];
+      // A comma would start another field, such as a second `src`.
+      if (fields.some((field) => /[,"\n]/.test(field)))
+        item.fail("the name or path contains a comma or quote", "rename it");
+      return `--secret=${fields.join(",")}`;
     }),
   ];
   const file = build.given("dockerfile")?.text;
   const dockerfile = file !== undefined && context.startsWith("/") ? resolvePath(context, file) : file;
+  if (file?.endsWith(".in")) {
+    build
+      .require("dockerfile")
+      .fail("podman and buildah would run this file through cpp, which can read any file", "rename it");
+  }
   const dockerfileInline = build.given("dockerfile_inline")?.text;
   return [{ service: name, image, context, dockerfile, dockerfileInline, flags, place: build.origin.keyPlace }];
 }

@@ -1,4 +1,5 @@
 import { ComposeError, type Place } from "../error.ts";
+import { MissingVariable } from "./stored-secrets.ts";
 
 export interface Interpolation {
   readonly lookup: (name: string) => string | undefined;
@@ -51,7 +52,8 @@ function evaluate(expression: string, place: Place, context: Interpolation): str
   if (operator === "-") return interpolate(word, place, context);
   if (operator === "?") {
     const message = `required variable ${name} is missing a value${word && `: ${interpolate(word, place, context)}`}`;
-    throw new ComposeError("variable", place, message, `set ${name} in the environment or in the file .env`);
+    const fix = `set ${name} in the environment or in the file .env, or run \`tri secret set ${name}\``;
+    throw Object.assign(new MissingVariable("variable", place, message, fix), { variable: name });
   }
   if (!context.unset.has(name)) context.unset.set(name, place);
   return "";

@@ -7,6 +7,7 @@ import { interpolate } from "./interpolate.ts";
 import { parseFile } from "./parse.ts";
 import { PROJECT, SECTIONS, SERVICE } from "./schema.ts";
 import { compact, merge, normalize } from "./shape.ts";
+import { MissingVariable, type StoredSecret, checkSecretUses, withMarkers } from "./stored-secrets.ts";
 
 export interface LoadOptions {
   /** Absolute paths of the files to merge. Their relative paths are resolved against the folder of the first file. */
@@ -17,6 +18,11 @@ export interface LoadOptions {
   readonly profiles?: readonly string[] | undefined;
   /** Absolute paths of the files that replace `.env`. */
   readonly envFiles?: readonly string[] | undefined;
+  /**
+   * The Secrets in the project's namespace. They take precedence over `.env`, but not over `environment`. With
+   * "unknown", required variables that are not set are assumed to be among them.
+   */
+  readonly secrets?: readonly StoredSecret[] | "unknown" | undefined;
 }
 
 export interface Project {
@@ -29,6 +35,8 @@ export interface Project {
   readonly services: ReadonlyMap<string, Value>;
   readonly files: Files;
   readonly warnings: readonly string[];
+  /** Undefined if no cluster was consulted. */
+  readonly secrets?: readonly StoredSecret[] | undefined;
 }
 
 /** Bounds `include` and `extends`, which can multiply the work at each level. */
@@ -36,6 +44,43 @@ const MAX_READS = 2000;
 
 /** Loads a project as docker compose does. Throws a ComposeError. */
 export function loadProject(options: LoadOptions): Project {
+  const { secrets, environment } = options;
+  if (secrets === "unknown") return loadAssumingSecrets(options);
+  const names = secrets?.flatMap(({ managed }) => managed?.keys ?? []) ?? [];
+  const project = loadFiles({ ...options, environment: withMarkers(environment, names) });
+  checkSecretUses(project.root, project.services);
+  const hidden = names
+    .filter((name) => environment.has(name))
+    .map((name) => `the variable ${name} is set in the environment, so the secret of this name is not used for it`);
+  return { ...project, secrets, warnings: [...project.warnings, ...hidden] };
+}
+
+function loadAssumingSecrets(options: LoadOptions): Project {
+  const assumed: string[] = [];
+  let first: unknown;
+  for (;;) {
+    try {
+      const project = loadProject({
+        ...options,
+        secrets: undefined,
+        environment: withMarkers(options.environment, assumed),
+      });
+      const unset = project.root
+        .entries("secrets")
+        .flatMap(([, definition]) => definition.given("environment") ?? [])
+        .find(({ text, origin }) => !origin.scope.variables.has(text) && !assumed.includes(text));
+      if (unset === undefined) return project;
+      assumed.push(unset.text);
+    } catch (thrown) {
+      // If the variable cannot be a secret, the error is that it is not set.
+      first ??= thrown;
+      if (!(thrown instanceof MissingVariable) || assumed.includes(thrown.variable)) throw first;
+      assumed.push(thrown.variable);
+    }
+  }
+}
+
+function loadFiles(options: LoadOptions): Project {
   const { files, paths } = options;
   const { loader, directory, variables, name } = identify(options);
   const root = loader.project(paths, { directory, variables: variables.set("COMPOSE_PROJECT_NAME", name) }, []);

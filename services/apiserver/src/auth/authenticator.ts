@@ -1,9 +1,13 @@
 import type { TLSSocket } from "node:tls";
+import { USERS_NAMESPACE } from "@trireme/api";
 import { type Clock, type ConnectionGuard, TriremeError, hasCode } from "@trireme/base";
 import type { Logger } from "@trireme/telemetry";
 import { expiryOf, userOfConnection } from "./client-certificate.ts";
 import type { TokenAuthority } from "./tokens/token-authority.ts";
-import { ANONYMOUS, type User, flowOf } from "../request/user.ts";
+import { ANONYMOUS, type User, accountNamespace, flowOf } from "../request/user.ts";
+
+/** Interval at which the open requests of a project's user are authenticated again. */
+const RECHECK_MS = 1000;
 
 /** Authenticates requests by the connection's client certificate or, without one, by a bearer token. */
 export class Authenticator {
@@ -44,12 +48,26 @@ export class Authenticator {
     }
   }
 
+  /**
+   * Calls `abort` once the user of a project has been removed or has expired, so that watches and streams end too.
+   * Returns a function that cancels this. As in Kubernetes, the requests of other users are authenticated only once.
+   */
+  onRevoked(user: User, authorization: string | undefined, abort: () => void): () => void {
+    const token = accountNamespace(user.name) === USERS_NAMESPACE ? bearerToken(authorization) : undefined;
+    if (token === undefined) return () => {};
+    const check = (): void => {
+      if (this.tokens.isRevoked(token)) abort();
+      else cancel = this.clock.after(RECHECK_MS, check);
+    };
+    let cancel = this.clock.after(RECHECK_MS, check);
+    return () => cancel();
+  }
+
   private async authenticate(socket: TLSSocket, authorization: string | undefined): Promise<User> {
     const user = userOfConnection(socket);
     const expiresAt = expiryOf(socket);
     if (expiresAt !== undefined) this.onCertificate((expiresAt - this.clock.now()) / 1000);
-    if (user !== ANONYMOUS || authorization === undefined) return user;
-    const token = /^Bearer +(\S+) *$/i.exec(authorization)?.[1];
+    const token = user === ANONYMOUS ? bearerToken(authorization) : undefined;
     if (token === undefined) return user;
     const found = await this.tokens.authenticate(token);
     if (found.user !== undefined) return found.user;
@@ -57,4 +75,8 @@ export class Authenticator {
     this.log.debug("rejected bearer token", { reason: found.reason });
     throw new TriremeError("Unauthorized", "Unauthorized");
   }
+}
+
+function bearerToken(authorization = ""): string | undefined {
+  return /^Bearer +(\S+) *$/i.exec(authorization)?.[1];
 }

@@ -59,4 +59,9 @@ export class CallAuthenticator {
     const impersonated = requestedUser((name) => call.metadata.get(name).map(String));
     return impersonated === undefined ? caller : await this.parts.pipeline.access.impersonate(caller, impersonated);
   }
+
+  /** See {@link Authenticator.onRevoked}. */
+  onRevoked(metadata: Metadata, { user, actor = user }: Caller, abort: () => void): () => void {
+    return this.parts.authenticator.onRevoked(actor, metadata.get("authorization")[0]?.toString(), abort);
+  }
 }

@@ -99,6 +99,7 @@ export class CallReceiver {
       onReceiveMetadata: (metadata, next) => {
         const begin = async (): Promise<void> => {
           const caller = await authenticator.authenticate({ metadata, getPeer: () => call.getPeer() }, goAway);
+          hold(authenticator.onRevoked(metadata, caller, () => reset(stream)));
           this.received.set(metadata, { caller, hold, reset: () => reset(stream) });
           // Handlers of bidirectional streams read the messages themselves.
           if (!isConversation) arrived = this.expectMessage(stream, caller, hold, refuse, limits);

@@ -121,6 +121,9 @@ export class RequestHandler {
     const authorization = headerOf(request, "authorization") ?? (upgrade && authorizationIn(request.headers));
     const user = await this.parts.authenticator.userOf(socket, authorization);
     if (user !== ANONYMOUS) resources.limitTime(REQUEST_TIMEOUT_MS);
+    resources.add(
+      this.parts.authenticator.onRevoked(user, authorization, () => (upgrade?.socket ?? response).destroy()),
+    );
     const fence = parseFence(headerOf(request, "trireme-fence"));
     const caller: Caller = { user, fence, userAgent: headerOf(request, "user-agent") };
     let received: Promise<Buffer> | undefined;

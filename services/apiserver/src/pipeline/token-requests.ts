@@ -8,6 +8,7 @@ import {
   type TokenRequestSpec,
   type TokenReview,
   TokenRequest as TokenRequestSchema,
+  USERS_NAMESPACE,
   conflict,
   decodeStrict,
   formatTime,
@@ -61,13 +62,15 @@ export async function createToken(
   return { object: answer as KubeObject, created: true, warnings: decoded.warnings };
 }
 
-function checkExpiration({ resource, name }: NamedTarget, seconds: number): void {
+function checkExpiration({ resource, namespace, name }: NamedTarget, seconds: number): void {
   const field = "spec.expirationSeconds";
   const wrong = (message: string): TriremeError =>
     invalidObject({ ...resource, ...KIND } as Resource, name, [
       { field, reason: "FieldValueInvalid", message: `Invalid value: ${seconds}: ${message}` },
     ]);
-  if (seconds < MIN_SECONDS) throw wrong("may not specify a duration less than 10 minutes");
+  // The minimum limits how often tokens are renewed. Those of users are not renewed.
+  const minimum = namespace === USERS_NAMESPACE ? 1 : MIN_SECONDS;
+  if (seconds < minimum) throw wrong("may not specify a duration less than 10 minutes");
   if (seconds > MAX_SECONDS) throw wrong("may not specify a duration larger than 2^32 seconds");
 }
 

@@ -1,3 +1,5 @@
+import { USERS_NAMESPACE } from "@trireme/api";
+
 /** An authenticated user. For a client certificate, `name` is the common name and `groups` are the organizations. */
 export interface User {
   readonly name: string;
@@ -45,9 +47,9 @@ export function accountNamespace(name: string): string | undefined {
 
 /**
  * Returns the flow key that per-user limits are tracked by. All ServiceAccounts of a namespace share one, since a user
- * with write access to the namespace can create any number of them.
+ * with write access to the namespace can create any number of them. Users of projects have one each.
  */
 export function flowOf({ name }: User): string {
   const namespace = accountNamespace(name);
-  return namespace === undefined ? name : `system:serviceaccounts:${namespace}`;
+  return namespace === undefined || namespace === USERS_NAMESPACE ? name : `system:serviceaccounts:${namespace}`;
 }

@@ -10,6 +10,8 @@ export interface Access {
   readonly ca: string | undefined;
   /** The namespace of the kubeconfig context, or `default`. */
   readonly namespace: string;
+  /** `host:port` of the servers, the preferred one first. */
+  readonly servers?: readonly string[];
 }
 
 /** Unlike a controller, a command fails if a write times out, so it waits longer for a slow server. */
@@ -23,7 +25,7 @@ export function createAccess(
 ): Access {
   if (tls.cert !== undefined && token === undefined) rejectExpired(new X509Certificate(tls.cert));
   const client = createApiClient({ servers, tls, token, timing: TIMING, userAgent: "tri" });
-  return { client, namespace, ca: tls.ca?.toString() };
+  return { client, namespace, servers, ca: tls.ca?.toString() };
 }
 
 /** Throws if the client certificate has expired. The server would report only "Unauthorized". */

@@ -5,6 +5,9 @@ import { isSshDestination, openTunnel } from "./ssh-tunnel.ts";
 /** The extension of a kubeconfig's cluster that lists all servers. Other clients ignore it. */
 export const SERVERS_EXTENSION = "trireme.dev/servers";
 
+/** A name in the certificate of every apiserver, so that any address of a server can be used. */
+export const SERVER_NAME = "kubernetes";
+
 /** How this computer reaches a server. */
 export interface ContextServer {
   readonly name: string;

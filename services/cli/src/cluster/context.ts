@@ -6,15 +6,13 @@ import { type Kubeconfig, loadKubeconfig } from "@trireme/client";
 import { PORTS, kubeconfigOf } from "@trireme/machine";
 import { parse } from "yaml";
 import { createAccess } from "../access/access.ts";
-import { type ContextServer, SERVERS_EXTENSION, contextServers } from "../access/context-servers.ts";
+import { type ContextServer, SERVERS_EXTENSION, SERVER_NAME, contextServers } from "../access/context-servers.ts";
 import { mergeIntoFiles } from "../access/merge-kubeconfig.ts";
 import type { Problem } from "../errors/problem.ts";
 import { OWN_CLUSTER } from "./actions.ts";
 import { type Machine, type Member, destinationOf } from "./machines.ts";
 import type { Session } from "./session.ts";
 
-/** A name in the certificate of every apiserver, so that any address of a server can be used. */
-const SERVER_NAME = "kubernetes";
 const PROBE_TIMEOUT_MS = 3_000;
 
 type Credentials = Readonly<Record<"ca" | "cert" | "key", Buffer>>;

@@ -20,6 +20,7 @@ const GROUPS: Readonly<Record<string, readonly string[]>> = {
     "port-forward",
   ],
   "Change applications:": ["scale", "restart", "rollout", "rollback", "delete", "volume"],
+  "Work with others:": ["user", "secret"],
   "Local cluster:": ["status", "kubeconfig", "host", "down"],
   "Machines:": [
     "cluster",

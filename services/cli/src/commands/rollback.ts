@@ -11,6 +11,8 @@ import { type Scope, createScope, ignoreForbidden } from "../objects/scope.ts";
 import { createProgress } from "../progress.ts";
 import { deployStack, planStack } from "../stack/deploy.ts";
 import { type Revision, changedNames, previousRevision, readHistory } from "../stack/history.ts";
+import { listMembers } from "../stack/prune.ts";
+import { checkHostAccess } from "../stack/revision.ts";
 import { readSource } from "../stack/source.ts";
 import { waitForServices } from "../stack/wait.ts";
 import { formatTable } from "../table.ts";
@@ -24,6 +26,7 @@ interface RollbackOptions extends ScopeOptions, WaitOptions {
   readonly toRevision?: number;
   readonly history?: boolean;
   readonly dryRun?: boolean;
+  readonly force?: boolean;
 }
 
 const HELP = `
@@ -45,6 +48,7 @@ export function rollbackCommand(): Command {
     .option("--to-revision <n>", "revision to return to", count(0))
     .option("--history", "only list the revisions of an application")
     .option("--dry-run", "only show the changes to an application")
+    .option("--force", "also return to a revision whose services have more access to their nodes")
     .addHelpText("after", HELP);
   return withScope(withWaitOptions(command)).action(async (words: string[], options: RollbackOptions) => {
     const name = words[0] ?? options.namespace ?? projectOf(options);
@@ -84,9 +88,13 @@ async function rollBackApplication(
   const stack = { manifests: [], application: target.application };
   const progress = createProgress();
   if (options.dryRun) {
-    process.stdout.write(formatPlan(await planStack(access, stack, { progress }), painter(process.stdout)));
+    process.stdout.write(
+      formatPlan(await planStack(access, stack, { progress, dryRun: true }), painter(process.stdout)),
+    );
     return;
   }
+  const current = (await listMembers(access.client, name)).map(({ object }) => object);
+  if (!options.force) checkHostAccess(current, target);
   printLine(`rolling back ${name} to revision ${target.revision}`);
   await deployStack(access, stack, {
     progress,

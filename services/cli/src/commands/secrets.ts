@@ -1,4 +1,5 @@
 import { Command } from "commander";
+import { cliError } from "../errors/problem.ts";
 import { parseResponse } from "../local/api.ts";
 import { type AccessOptions, withAccess, asAdministrator } from "./access-options.ts";
 
@@ -29,7 +30,15 @@ key.`;
 
 /** `secrets`: shows or rotates the Secret encryption key. */
 export function secretsCommand(): Command {
-  const command = new Command("secrets").description("show or rotate the key that encrypts Secrets");
+  const command = new Command("secrets").description(
+    "show or rotate the key that encrypts Secrets; for a project's values see secret",
+  );
+  command.on("command:*", ([word = ""]: string[]) => {
+    const fix = /^(?:set|list|ls|remove|rm)$/.test(word)
+      ? `for a project's values, run \`tri secret ${word}\``
+      : "use status or rotate-key";
+    throw cliError("usage", `unknown command '${word}'`, { place: "tri secrets", fix });
+  });
   command.addCommand(
     withAccess(
       new Command("rotate-key")

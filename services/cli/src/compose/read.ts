@@ -1,5 +1,6 @@
 import { accessSync, constants, existsSync, readdirSync, statSync } from "node:fs";
 import { basename, delimiter, dirname, join, relative, resolve } from "node:path";
+import { USERS_NAMESPACE } from "@trireme/api";
 import {
   ComposeError,
   type ComposeErrorKind,
@@ -25,6 +26,7 @@ export interface ComposeOptions {
   readonly profile?: readonly string[];
   readonly envFile?: readonly string[];
   readonly strict?: boolean;
+  readonly secrets?: LoadOptions["secrets"];
 }
 
 /** The default names, in compose's order of preference. */
@@ -65,7 +67,21 @@ export function isCompose(path: string): boolean {
 
 /** Loads files or folders; `-` is stdin. Without any, uses COMPOSE_FILE or searches upwards, as compose does. */
 export function readProject(given: readonly string[], options: ComposeOptions): Project {
-  return withCliErrors(() => loadProject(loadOptions(given, options)));
+  const project = withCliErrors(() => loadProject(loadOptions(given, options)));
+  if (!isReservedName(project.name) || options.projectName !== undefined) return project;
+  throw cliError(
+    "compose-invalid",
+    `the project is named ${project.name}, which is a namespace of the cluster itself`,
+    {
+      place: project.directory,
+      fix: "choose another name with -p",
+    },
+  );
+}
+
+/** Whether a namespace holds credentials of the cluster, which the pods of a project could use. */
+export function isReservedName(name: string): boolean {
+  return ["kube-system", "kube-public", "kube-node-lease", USERS_NAMESPACE].includes(name);
 }
 
 /** Returns the name of the project that compose would use in the working directory, if there is one. */
@@ -89,7 +105,15 @@ function loadOptions(given: readonly string[], options: ComposeOptions): LoadOpt
   const environment = new Map(Object.entries(process.env).map(([name, value = ""]) => [name, value]));
   const { envFile, profile: profiles, projectName: name } = options;
   const envFiles = envFile?.map((file) => resolve(file));
-  return { paths: [first, ...rest], files: createFiles(), environment, name, profiles, envFiles };
+  return {
+    paths: [first, ...rest],
+    files: createFiles(),
+    environment,
+    name,
+    profiles,
+    envFiles,
+    secrets: options.secrets,
+  };
 }
 
 export function convertProject(project: Project, options: ConvertOptions): Conversion {
@@ -126,14 +150,17 @@ function nearestProject(folder: string): string {
 
 const SPECIAL: FileInfo = { type: "other", bytes: 0, isExecutable: false };
 
-/** Caches content, because a pipe can be read only once. */
+/** The content of pipes, which can be read only once. A project is loaded again once its secrets are known. */
+const pipes = new Map<string, Uint8Array>();
+
 function createFiles(): Files {
   const stdin = resolve("-");
-  const cache = new Map<string, Uint8Array>();
+  const files = new Map<string, Uint8Array>();
   return {
     stat: (path) => (path === stdin ? SPECIAL : stat(path)),
     list: (path) => readdirSync(path),
     read(path) {
+      const cache = stat(path)?.type === "file" ? files : pipes;
       const content = cache.get(path) ?? readInput(path === stdin ? "-" : path);
       cache.set(path, content);
       return content;

@@ -1,5 +1,5 @@
 import type { Conversion, ReportEntry } from "@trireme/compose";
-import { type Paint, painter } from "../colour.ts";
+import { type Paint, painter, printable } from "../colour.ts";
 import { CliError, formatPlace } from "../errors/problem.ts";
 import { progressMode } from "../progress.ts";
 import { type ComposeOptions, shownPlace } from "./read.ts";
@@ -39,12 +39,14 @@ function reportLines({ name, report, services, warnings }: Conversion, paint: Pa
         : "";
     if (section !== "") lines.push(paint("bold", section) + result);
     const { honoured = [], adapted = [], ignored = [] } = Object.groupBy(entries, ({ outcome }) => outcome);
-    const textOf = ({ key, reason }: ReportEntry): string => `${key}: ${reason}`;
+    const textOf = ({ key, reason }: ReportEntry): string => printable(`${key}: ${reason}`);
     if (honoured.length > 0)
       lines.push(`  ${paint("green", "honoured")}  ${[...new Set(honoured.map(({ key }) => key))].join(", ")}`);
     for (const entry of adapted) lines.push(`  ${paint("cyan", "adapted")}   ${textOf(entry)}`);
     for (const entry of ignored)
-      lines.push(`  ${paint("yellow", "ignored")}   ${textOf(entry)} (${formatPlace(shownPlace(entry.place))})`);
+      lines.push(
+        `  ${paint("yellow", "ignored")}   ${textOf(entry)} (${printable(formatPlace(shownPlace(entry.place)))})`,
+      );
   }
-  return [...lines, ...warnings.map((text) => `${paint("yellow", "warning")}: ${text}`)];
+  return [...lines, ...warnings.map((text) => `${paint("yellow", "warning")}: ${printable(text)}`)];
 }

@@ -52,6 +52,7 @@ async function planChange(
   manifest: ResolvedManifest,
   before: KubeObject | undefined,
 ): Promise<Change> {
+  if (manifest.isCreateOnly && before !== undefined) return { manifest, result: "unchanged", before, after: before };
   try {
     const after = parseResponse<KubeObject>(await send(client, manifest, true));
     if (before === undefined) return { manifest, result: "created", after };
@@ -106,7 +107,8 @@ export async function applyChanges(
   for (const change of changes) {
     const { manifest, result } = change;
     try {
-      const after = result === "deleted" ? undefined : parseResponse<KubeObject>(await send(client, manifest, false));
+      const isSkipped = result === "deleted" || (manifest.isCreateOnly && result === "unchanged");
+      const after = isSkipped ? change.after : parseResponse<KubeObject>(await send(client, manifest, false));
       applied.push({ ...change, after });
       report(change);
     } catch (cause) {
@@ -158,10 +160,11 @@ async function send(client: ApiClient, manifest: ResolvedManifest, dryRun: boole
     fieldValidation: "Strict",
   });
   if (dryRun) query.set("dryRun", "All");
+  const sender = manifest.asUser === undefined ? client : client.as(manifest.asUser);
   const deadline = performance.now() + SEND_TIMEOUT_MS;
   for (;;) {
     try {
-      const response = await client.raw("PATCH", `${pathOf(manifest)}?${query.toString()}`, {
+      const response = await sender.raw("PATCH", `${pathOf(manifest)}?${query.toString()}`, {
         body: manifest.object,
         headers: { "content-type": "application/apply-patch+yaml" },
       });

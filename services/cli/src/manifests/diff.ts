@@ -1,7 +1,7 @@
 import type { KubeObject, Secret } from "@trireme/api";
 import { structuredPatch } from "diff";
 import { stringify } from "yaml";
-import type { Paint } from "../colour.ts";
+import { type Paint, printable } from "../colour.ts";
 import { nameOf } from "../objects/resolve.ts";
 import { type Change, desiredState } from "./apply.ts";
 import { namespaceOf } from "./resolve.ts";
@@ -18,7 +18,7 @@ export function formatPlan(changes: readonly Change[], paint: Paint): string {
     if (result === "unchanged") return [];
     const scope = manifest.resource.namespaced ? ` (${namespaceOf(manifest.object)})` : "";
     const lines = differences(change).map((line) =>
-      /^[+-]/.test(line) ? paint(line.startsWith("+") ? "green" : "red", line) : line,
+      /^[+-]/.test(line) ? paint(line.startsWith("+") ? "green" : "red", line) : printable(line),
     );
     return [paint("bold", `${VERBS[result]} ${nameOf(manifest)}${scope}`), ...lines, ""];
   });

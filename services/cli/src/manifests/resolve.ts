@@ -10,6 +10,10 @@ export interface ResolvedManifest extends ManifestObject {
   readonly fieldManager?: string;
   /** Whether the object is deleted and created again if an immutable field changes, or if it is a failed Job. */
   readonly isReplaceable?: boolean;
+  /** Whether an existing object is left as it is. */
+  readonly isCreateOnly?: boolean;
+  /** The user to impersonate. */
+  readonly asUser?: string | undefined;
 }
 
 /** Returns the API resources defined by CRDs in the manifests. */

@@ -6,7 +6,8 @@ import {
   type Probe,
   formatLabelSelector,
 } from "@trireme/api";
-import { formatRows, printable } from "./output.ts";
+import { printable } from "../colour.ts";
+import { formatRows } from "./output.ts";
 import type { Target } from "./resolve.ts";
 
 /** A label with a value, one value per line, or nested fields. */

@@ -2,9 +2,12 @@ import type { KubeObject } from "@trireme/api";
 import { errorFrom } from "@trireme/base";
 import { InvalidArgumentError, Option } from "commander";
 import { stringify } from "yaml";
+import { printable } from "../colour.ts";
 import { formatTable } from "../table.ts";
 import { compileTemplate } from "./json-template.ts";
 import { type Target, nameOf } from "./resolve.ts";
+
+export { printable };
 
 /** The value of `-o`. */
 export type Output = "table" | "wide" | "name" | "json" | "yaml" | `jsonpath=${string}`;
@@ -65,9 +68,7 @@ export function formatRows(
   rows: readonly (readonly string[])[],
   { headers = true }: Partial<OutputOptions> = {},
 ): string {
-  return formatTable(
-    rows.slice(headers ? 0 : 1).map((row) => row.map((cell) => printable(cell).replaceAll("\n", " "))),
-  );
+  return formatTable(rows.slice(headers ? 0 : 1));
 }
 
 /** Returns a function that prints a table in parts, each passed with the header. Columns never become narrower. */
@@ -81,13 +82,8 @@ export function rowPrinter({ headers = true }: OutputOptions): (rows: readonly (
   };
 }
 
-/** Replaces control characters, with which the author of an object could control the reader's terminal. */
-export function printable(text: string): string {
-  return text.replaceAll(/[^\P{Cc}\n\t]/gu, "\uFFFD");
-}
-
 export function printLine(line: string): void {
-  process.stdout.write(`${line}\n`);
+  process.stdout.write(`${printable(line)}\n`);
 }
 
 /** Prints a line that is not part of a command's result. */

@@ -123,7 +123,8 @@ export async function resolveReference(scope: Scope, { resource, name }: Referen
   }
   if (scope.namespace !== undefined || !resource.namespaced) {
     const request = scope.client.resource<KubeObject>(resource, scope.namespace).get(name);
-    const isFinal = (await ignoreNotFound(request)) !== undefined || (await scope.projects()).length === 0;
+    const isFinal =
+      (await ignoreForbidden(ignoreNotFound(request))) !== undefined || (await scope.projects()).length === 0;
     if (isFinal) return targets([await request]);
   }
   const found = targets(await listIn(scope, resource, { fieldSelector: `metadata.name=${name}` }));

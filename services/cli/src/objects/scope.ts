@@ -1,4 +1,4 @@
-import { type KubeObject, NAMESPACES, PART_OF_LABEL } from "@trireme/api";
+import { type KubeObject, NAMESPACES, PART_OF_LABEL, SERVICES } from "@trireme/api";
 import { hasCode } from "@trireme/base";
 import type { ListOptions, ResourceRef } from "@trireme/client";
 import type { Access } from "../access/access.ts";
@@ -44,18 +44,32 @@ export function createScope(access: Access, selection: Selection): Scope {
   };
 }
 
-async function listProjects({ client }: Access): Promise<string[]> {
-  const list = await ignoreForbidden(client.resource<KubeObject>(NAMESPACES).list({ labelSelector: PART_OF_LABEL }));
-  return (list?.items ?? []).flatMap(({ metadata: { name, labels, deletionTimestamp } }) =>
-    name === labels?.[PART_OF_LABEL] && name !== "default" && deletionTimestamp === undefined ? [name] : [],
+/** Returns the compose projects of the cluster, or undefined if the caller may not list namespaces. */
+async function listProjects({ client }: Access): Promise<string[] | undefined> {
+  const namespaces = await ignoreForbidden(client.resource<KubeObject>(NAMESPACES).list());
+  if (namespaces === undefined) return undefined;
+  const candidates = namespaces.items.filter(
+    ({ metadata: { name, deletionTimestamp } }) => !/^default$|^kube-/.test(name) && deletionTimestamp === undefined,
   );
+  // A namespace that existed before its project has no label. The project's Services have one.
+  const request = candidates.every(isLabelled)
+    ? undefined
+    : ignoreForbidden(client.metadataOnly().resource<KubeObject>(SERVICES).list({ labelSelector: PART_OF_LABEL }));
+  const services = ((await request)?.items ?? []).filter(isLabelled).map(({ metadata }) => metadata.namespace);
+  return candidates
+    .filter((one) => isLabelled(one) || services.includes(one.metadata.name))
+    .map(({ metadata }) => metadata.name);
+}
+
+function isLabelled({ metadata: { name, namespace = name, labels } }: KubeObject): boolean {
+  return labels?.[PART_OF_LABEL] === namespace;
 }
 
 async function findProjects(access: Access): Promise<Projects> {
   const names = await listProjects(access);
-  const current = names.length === 0 ? undefined : (await import("../compose/read.ts")).currentProject();
-  if (current === undefined) return { names };
-  if (names.includes(current)) return { names: [current], current };
+  const current = names?.length === 0 ? undefined : (await import("../compose/read.ts")).currentProject();
+  if (current === undefined) return { names: names ?? [] };
+  if (names === undefined || names.includes(current)) return { names: [current], current };
   // Do not fall back to a service of the same name in another project.
   process.stderr.write(
     `The compose project "${current}" of this folder is not deployed. For another one, add -n ${names.join(" or -n ")}\n`,
@@ -85,7 +99,9 @@ export async function listIn<T extends KubeObject>(
 ): Promise<T[]> {
   const list = (namespace: string | undefined) => scope.client.resource<T>(resource, namespace).list(options);
   const projects = resource.namespaced ? await scope.projects() : [];
-  const lists = await Promise.all([list(scope.namespace), ...projects.map((name) => ignoreForbidden(list(name)))]);
+  const lists = await Promise.all(projects.map((name) => ignoreForbidden(list(name))));
+  // A user may have access to the project alone.
+  lists.unshift(await (lists.some(Boolean) ? ignoreForbidden(list(scope.namespace)) : list(scope.namespace)));
   return lists.flatMap((one) => one?.items ?? []);
 }
 

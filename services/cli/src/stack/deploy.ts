@@ -11,6 +11,7 @@ import { certificateNote } from "../manifests/certificates.ts";
 import { publishedUrls } from "../manifests/urls.ts";
 import { printLine } from "../objects/output.ts";
 import type { Progress } from "../progress.ts";
+import { projectIdentity } from "../users/project-identity.ts";
 import { removeImages } from "./build.ts";
 import { type FillOptions, fillVolumes, planFills } from "./fill.ts";
 import { lateDeletions } from "./deletions.ts";
@@ -18,6 +19,7 @@ import { type Application, type Revision, recordRevision } from "./history.ts";
 import { checkPorts } from "./ports.ts";
 import { COMPOSE_MANAGER, checkBindsKeepClaims, isVolume, listMembers, orphansOf } from "./prune.ts";
 import { lastGoodRevision, restartEnded, runRelease } from "./release.ts";
+import { checkHostAccess } from "./revision.ts";
 import { manifestsOf } from "./source.ts";
 import { waitForServices } from "./wait.ts";
 
@@ -33,6 +35,8 @@ export interface PlanOptions {
   readonly namespace?: string | undefined;
   /** Whether to delete the volumes that were removed from the compose file. */
   readonly volumes?: boolean | undefined;
+  /** Set if the changes are only shown. */
+  readonly dryRun?: unknown;
   readonly progress: Progress;
 }
 
@@ -61,7 +65,7 @@ export async function pushArchives(
   }
 }
 
-/** Returns the changes that bring the cluster to the desired state, or throws if a check fails. Changes nothing. */
+/** Returns the changes that bring the cluster to the desired state, or throws if a check fails. Changes no service. */
 export async function planStack(
   access: Access,
   { manifests, application, conversion }: Stack,
@@ -70,9 +74,18 @@ export async function planStack(
   const { client } = access;
   const converted = application === undefined ? [] : manifestsOf(application, conversion);
   const namespace = options.namespace ?? application?.name ?? access.namespace;
+  // The project's users can write its history, so it is applied with no more than their permissions.
+  const isFromHistory = application !== undefined && conversion === undefined && !options.dryRun;
+  const asUser = isFromHistory ? await projectIdentity(client, application.name) : undefined;
   const resolved = (await resolveManifests(client, [...converted, ...manifests], namespace)).map((one, i) =>
     i < converted.length
-      ? { ...one, fieldManager: COMPOSE_MANAGER, isReplaceable: one.resource.namespaced && !isVolume(one) }
+      ? {
+          ...one,
+          asUser,
+          fieldManager: COMPOSE_MANAGER,
+          isCreateOnly: one.resource.kind === "Namespace",
+          isReplaceable: one.resource.namespaced && !isVolume(one),
+        }
       : one,
   );
   const deletions: Change[] = [];
@@ -123,8 +136,12 @@ export async function deployStack(access: Access, stack: Stack, options: DeployO
     if (timeoutMs !== undefined) await awaitStack(access, stack, changes, applied, { ...options, timeoutMs });
   };
   if (application === undefined || timeoutMs === undefined) return rollOut();
-  const returnTo = (revision: Revision): Promise<void> =>
-    deployStack(
+  const returnTo = async (revision: Revision): Promise<void> => {
+    checkHostAccess(
+      changes.flatMap(({ before }) => before ?? []),
+      revision,
+    );
+    await deployStack(
       access,
       { manifests: [], application: revision.application },
       {
@@ -134,6 +151,7 @@ export async function deployStack(access: Access, stack: Stack, options: DeployO
         rollback: false,
       },
     );
+  };
   await runRelease(client, { application, good, returnTo: options.rollback === false ? undefined : returnTo }, rollOut);
   await applyChanges(client, last, report);
 }

@@ -1,11 +1,12 @@
 import { isDeepStrictEqual } from "node:util";
-import { gunzipSync, gzipSync } from "node:zlib";
-import { type KubeObject, NAME_LABEL, SECRETS, type Secret, apiVersionOf, formatTime } from "@trireme/api";
+import { gzipSync } from "node:zlib";
+import { type KubeObject, NAME_LABEL, SECRETS, type Secret, formatTime } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
 import { ignoreNotFound } from "../access/access.ts";
-import { cliError } from "../errors/problem.ts";
+import { plainLine } from "../colour.ts";
+import { printNote } from "../objects/output.ts";
 import type { Progress } from "../progress.ts";
-import { MEMBER_KINDS } from "./prune.ts";
+import { parseRevision } from "./revision.ts";
 
 /** A compose project, converted to objects. */
 export interface Application {
@@ -34,32 +35,36 @@ const OUTCOME_LABEL = "trireme.dev/outcome";
 /** The default `revisionHistoryLimit` of Kubernetes. */
 const MAX_REVISIONS = 10;
 const MAX_SECRET_BYTES = 1024 * 1024;
-const MAX_INFLATED_BYTES = 64 * MAX_SECRET_BYTES;
+const SECRET_NAME = /^tri\.revision\.([1-9]\d{0,14})$/;
 
-/** Returns the revisions of an application, oldest first. */
+/** Returns the revisions of an application, oldest first. Skips malformed and forged ones, with a warning. */
 export async function readHistory(client: ApiClient, name: string): Promise<Revision[]> {
-  const { items } = await client.resource<Secret>(SECRETS, name).list({ labelSelector: LABEL });
-  return items
-    .filter(({ type }) => type === TYPE)
-    .map(({ data, metadata }) => {
-      const json = gunzipSync(Buffer.from(data?.["revision"] ?? "", "base64"), { maxOutputLength: MAX_INFLATED_BYTES });
-      const revision = JSON.parse(json.toString()) as Revision;
-      const outcome = (["good", "failed"] as const).find((one) => one === metadata.labels?.[OUTCOME_LABEL]);
-      if (isConfinedTo(name, revision.application)) return { ...revision, outcome };
-      const fix = `delete it: \`tri delete secret ${metadata.name} -n ${name}\``;
-      throw cliError("invalid-request", `${metadata.name} contains objects that are not part of ${name}`, { fix });
-    })
-    .toSorted((a, b) => a.revision - b.revision);
+  return decodeHistory(name, await listRevisions(client, name));
 }
 
-/**
- * Whether all objects belong to the application's namespace. Users of the namespace can edit its history, but a
- * rollback may run with admin permissions.
- */
-function isConfinedTo(name: string, application: Application): boolean {
-  const isMember = ({ apiVersion, kind, metadata }: KubeObject): boolean =>
-    metadata.namespace === name && MEMBER_KINDS.some((one) => one.kind === kind && apiVersionOf(one) === apiVersion);
-  return application.name === name && application.objects.every(isMember);
+/** Returns the Secrets of the newest revisions by number, oldest first. */
+async function listRevisions(client: ApiClient, name: string): Promise<[number, Secret][]> {
+  const { items } = await client.resource<Secret>(SECRETS, name).list({ labelSelector: LABEL });
+  return items
+    .map((secret): [number, Secret] => [Number(SECRET_NAME.exec(secret.metadata.name)?.[1]), secret])
+    .filter(([number, { type }]) => number > 0 && type === TYPE)
+    .toSorted(([a], [b]) => a - b)
+    .slice(-2 * MAX_REVISIONS);
+}
+
+const warned = new Set<string>();
+
+function decodeHistory(name: string, secrets: readonly [number, Secret][]): Revision[] {
+  return secrets.flatMap(([number, secret]) => {
+    const parsed = parseRevision(name, number, secret);
+    const outcome = (["good", "failed"] as const).find((one) => one === secret.metadata.labels?.[OUTCOME_LABEL]);
+    if (typeof parsed !== "string") return [{ ...(parsed as Revision), outcome }];
+    const warning = `warning: revision ${number} of ${name} is skipped: ${plainLine(parsed)}`;
+    if (!warned.has(warning))
+      printNote(`${warning}; \`tri delete secret ${secret.metadata.name} -n ${name}\` deletes it`);
+    warned.add(warning);
+    return [];
+  });
 }
 
 /** Returns the names of the services and other objects that differ between two versions. */
@@ -80,10 +85,11 @@ export async function recordRevision(
   progress: Progress,
 ): Promise<string[]> {
   const application = storedForm(applied);
-  const history = await readHistory(client, application.name);
+  const stored = await listRevisions(client, application.name);
+  const history = decodeHistory(application.name, stored);
   const latest = history.at(-1);
   if (latest !== undefined && isSameVersion(latest.application, application)) return [];
-  const next: Revision = { revision: (latest?.revision ?? 0) + 1, time: formatTime(Date.now()), cause, application };
+  const next: Revision = { revision: (stored.at(-1)?.[0] ?? 0) + 1, time: formatTime(Date.now()), cause, application };
   const content = gzipSync(JSON.stringify(next));
   if (content.length > MAX_SECRET_BYTES) {
     progress.note(`warning: ${application.name} is too large for its history, so tri rollback is not available`);

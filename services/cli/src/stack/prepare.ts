@@ -5,12 +5,14 @@ import { printReport } from "../compose/report.ts";
 import { localClusterOf } from "../local/api.ts";
 import type { Stack } from "./deploy.ts";
 import { type ImageOptions, resolveImages } from "./images.ts";
+import { readStoredSecrets } from "./secrets.ts";
 import type { Source } from "./source.ts";
 
 export interface PrepareOptions extends ComposeOptions, ImageOptions {}
 
 /** Returns the desired state of the files on this cluster, and prints the report. Changes no running application. */
-export async function prepareStack(access: Access, source: Source, options: PrepareOptions): Promise<Stack> {
+export async function prepareStack(access: Access, files: Source, options: PrepareOptions): Promise<Stack> {
+  const source = files.projectName ? files.withSecrets(await readStoredSecrets(access, files.projectName)) : files;
   const { manifests } = source;
   const target = localClusterOf(access) === undefined ? "trireme" : "local";
   // The first conversion validates the files and lists their images.

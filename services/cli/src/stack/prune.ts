@@ -18,6 +18,7 @@ import type { ApiClient } from "@trireme/client";
 import { cliError } from "../errors/problem.ts";
 import type { ResourceType, Target } from "../objects/resolve.ts";
 import { ignoreForbidden } from "../objects/scope.ts";
+import { SECRET_LABEL } from "./secrets.ts";
 
 /** The field manager of converted objects. It distinguishes them from others with the labels of the application. */
 export const COMPOSE_MANAGER = "tri-compose";
@@ -37,10 +38,12 @@ export const MEMBER_KINDS: readonly ResourceType[] = [
   PERSISTENTVOLUMECLAIMS,
 ];
 
-/** Lists the objects with the label of an application. */
+/** Lists the objects with the label of an application, except for Secrets that `tri secret set` has taken over. */
 export async function listMembers(client: ApiClient, name: string): Promise<Target[]> {
   const lists = MEMBER_KINDS.map(async (resource) => {
-    const list = client.resource<KubeObject>(resource, name).list({ labelSelector: `${PART_OF_LABEL}=${name}` });
+    const list = client
+      .resource<KubeObject>(resource, name)
+      .list({ labelSelector: `${PART_OF_LABEL}=${name},!${SECRET_LABEL}` });
     return ((await ignoreForbidden(list))?.items ?? []).map((object) => ({ resource, object }));
   });
   return (await Promise.all(lists)).flat();

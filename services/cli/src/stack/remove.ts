@@ -5,6 +5,7 @@ import { type Deletion, deleteTargets } from "../objects/delete.ts";
 import { type Target, nameOf } from "../objects/resolve.ts";
 import { ignoreForbidden } from "../objects/scope.ts";
 import { createProgress } from "../progress.ts";
+import { PROJECT_BINDING } from "../users/project-identity.ts";
 import { removeImages } from "./build.ts";
 import { type Application, deleteRevisions, imagesOnlyIn, readHistory } from "./history.ts";
 import { isAmong, isConverted, isVolume, listMembers } from "./prune.ts";
@@ -39,7 +40,14 @@ export async function removeApplication(
 }
 
 /** Kinds and objects that the cluster creates by itself. */
-const AUTOMATIC = new Set(["Event", "Endpoints", "PodMetrics", "serviceaccount/default", "configmap/kube-root-ca.crt"]);
+const AUTOMATIC = new Set([
+  "Event",
+  "Endpoints",
+  "PodMetrics",
+  "serviceaccount/default",
+  "configmap/kube-root-ca.crt",
+  `rolebinding.rbac.authorization.k8s.io/${PROJECT_BINDING}`,
+]);
 
 /** Returns why a namespace may hold objects of a user, or undefined if it holds none. */
 async function findOtherContent(client: ApiClient, namespace: string): Promise<string | undefined> {
@@ -48,7 +56,7 @@ async function findOtherContent(client: ApiClient, namespace: string): Promise<s
     ({ namespaced, kind }) => namespaced && !AUTOMATIC.has(kind),
   )) {
     const list = await ignoreForbidden(client.resource<KubeObject>(resource, namespace).list());
-    if (list === undefined) return `its ${resource.resource} cannot be listed`;
+    if (list === undefined) return "only an administrator can delete it";
     const found = list.items
       .map((object): Target => ({ resource, object }))
       .find((one) => {

@@ -1,5 +1,5 @@
 import { NAME_LABEL, resourceForKind } from "@trireme/api";
-import type { Conversion, ConvertOptions, ConvertedService, Place } from "@trireme/compose";
+import type { Conversion, ConvertOptions, ConvertedService, Place, StoredSecret } from "@trireme/compose";
 import { type ComposeOptions, convertProject, isCompose, readProject, shownPlace } from "../compose/read.ts";
 import { cliError } from "../errors/problem.ts";
 import { imageFolders } from "../local/folder-images.ts";
@@ -15,22 +15,29 @@ export interface Source {
     target: ConvertOptions["target"],
     known?: Omit<ConvertOptions, "target">,
   ) => Conversion | undefined;
+  /** The name of the compose project, if there is one. */
+  readonly projectName: string | undefined;
+  /** Returns the same files, with the variables that are kept in the cluster. */
+  readonly withSecrets: (secrets: readonly StoredSecret[]) => Source;
   /** Folders with an `images.ts`. */
   readonly imageFolders: readonly string[];
 }
 
 export interface SourceOptions extends ComposeOptions {
   readonly namespace?: string | undefined;
+  readonly dryRun?: unknown;
 }
 
 /** Reads compose files, which are merged into one project, and manifests. Needs no cluster. */
 export function readSource(paths: readonly string[], options: SourceOptions): Source {
   const { namespace, projectName = namespace } = options;
   const composePaths = paths.filter((path) => isCompose(path));
-  const project =
+  const load = (secrets: ComposeOptions["secrets"]) =>
     composePaths.length === 0
       ? undefined
-      : readProject(composePaths, { ...options, ...(projectName && { projectName }) });
+      : readProject(composePaths, { ...options, secrets, ...(projectName && { projectName }) });
+  // A dry run consults no cluster, so it cannot postpone the error for a missing variable.
+  const project = load(options.secrets ?? (options.dryRun ? undefined : "unknown"));
   const others = paths.filter((path) => !composePaths.includes(path));
   const manifests = readManifests(others);
   if (project !== undefined && namespace !== undefined && projectName !== namespace) {
@@ -45,11 +52,14 @@ export function readSource(paths: readonly string[], options: SourceOptions): So
       fix: "omit -n, or remove the namespace from the file",
     });
   }
-  return {
+  const sourceOf = (loaded: typeof project): Source => ({
     manifests,
-    convert: (target, known) => project && convertProject(project, { ...known, target }),
+    convert: (target, known) => loaded && convertProject(loaded, { ...known, target }),
+    projectName: project?.name,
+    withSecrets: (secrets) => sourceOf(load(secrets)),
     imageFolders: imageFolders(project === undefined ? others : [project.directory, ...others]),
-  };
+  });
+  return sourceOf(project);
 }
 
 /** Returns the objects of an application. With a conversion, errors point into the compose file. */

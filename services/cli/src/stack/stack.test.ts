@@ -123,12 +123,13 @@ describe("the history", () => {
     expect(released).toEqual(["b"]);
   });
 
-  it("rejects objects of other namespaces", async () => {
+  it("skips a revision with objects of other namespaces, and does not reuse its number", async () => {
     const client = emptyCluster();
     await record(client, "a", [
       { apiVersion: "v1", kind: "Secret", metadata: { name: "s", namespace: "kube-system" } },
     ]);
-    await expect(readHistory(client, "app")).rejects.toThrow("not part of app");
+    await record(client, "b", []);
+    expect((await readHistory(client, "app")).map(({ revision }) => revision)).toEqual([2]);
   });
 });
 

@@ -1,5 +1,5 @@
 import { randomUUID } from "node:crypto";
-import { type KubeObject, NODES, PODS, type Resource, SECRETS, SERVICEACCOUNTS } from "@trireme/api";
+import { type KubeObject, NODES, PODS, type Resource, SECRETS, SERVICEACCOUNTS, USERS_NAMESPACE } from "@trireme/api";
 import type { Clock } from "@trireme/base";
 import type { ObjectStore } from "../../registry/object-store.ts";
 import type { ConsistentReads } from "../../storage/consistent-reads.ts";
@@ -68,6 +68,15 @@ export class TokenAuthority {
     return { user: userOfClaims(claims), audiences: claims.aud.filter((one) => audiences.includes(one)) };
   }
 
+  /** Whether a token that was once valid has expired or lost its ServiceAccount. Reads only the cache. */
+  isRevoked(token: string): boolean {
+    const claims = parseClaims(verifiedClaims(this.keys.verifying, token) ?? {});
+    if (claims === undefined || claims.exp * 1000 <= this.clock.now()) return true;
+    const { namespace, serviceaccount } = claims["kubernetes.io"];
+    const at = { resource: SERVICEACCOUNTS as Resource, namespace, name: serviceaccount.name };
+    return this.objects.cached(at)?.object.metadata.uid !== serviceaccount.uid;
+  }
+
   private async missingReference({ "kubernetes.io": subject }: Claims): Promise<string | undefined> {
     const { namespace, serviceaccount, pod, secret, node } = subject;
     if (!(await this.exists(SERVICEACCOUNTS as Resource, namespace, serviceaccount)))
@@ -85,8 +94,8 @@ export class TokenAuthority {
   private async exists(resource: Resource, namespace: string | undefined, { name, uid }: Reference): Promise<boolean> {
     const at = { resource, namespace, name };
     let found = this.objects.cached(at)?.object;
-    if (found?.metadata.uid !== uid) {
-      // The cache may lack an object that another server has just created.
+    if (found?.metadata.uid !== uid || namespace === USERS_NAMESPACE) {
+      // The cache may lack an object that another server has just created, or hold a user that it has just removed.
       found = ((await this.reads.fresh()) ? this.objects.cached(at) : await this.objects.fresh(at))?.object;
     }
     return found !== undefined && found.metadata.uid === uid && !this.isDeleted(found);

@@ -1,0 +1,142 @@
+/** Connects the pods of a project to the Secrets that exist in its namespace. */
+import type { Container, Deployment, EnvVar, KubeObject, PodSpec, Secret } from "@trireme/api";
+import { ComposeError } from "../error.ts";
+import type { Project } from "../load/load.ts";
+import { MARKER, markedNames, markerOf } from "../load/stored-secrets.ts";
+import { checksum, dnsLabel } from "../names.ts";
+
+/** Pod annotation that changes with the stored secrets that the pod uses. It is not derived from their values. */
+const VERSIONS = "trireme.dev/secret-versions";
+
+/** A pod's use of one key of a Secret. */
+interface Reference {
+  readonly name: string;
+  readonly key: string;
+  set(name: string, key: string): void;
+}
+
+/** Replaces the markers in the objects with references. Throws if a Secret that a pod needs is missing. */
+export function withStoredSecrets(project: Project, converted: readonly KubeObject[]): KubeObject[] {
+  // `secrets: {x: {environment: NAME}}` has produced a Secret that contains only a marker.
+  const aliases = new Map(converted.flatMap((object) => aliasOf(object)));
+  const objects = structuredClone(converted.filter((object) => aliasOf(object).length === 0));
+  const own = new Set(objects.filter(({ kind }) => kind === "Secret").map(({ metadata }) => metadata.name));
+  const missing = new Set<string>();
+  for (const object of objects) {
+    const template = (object as Partial<Deployment>).spec?.template;
+    if (template?.spec === undefined) continue;
+    for (const container of containersOf(template.spec)) replaceMarkers(container);
+    const versions = referencesOf(template.spec).flatMap((reference) => {
+      const alias = aliases.get(reference.name);
+      const [name, key] = alias === undefined ? [reference.name, reference.key] : [dnsLabel(alias), alias];
+      const stored = project.secrets?.find((one) => one.name === name);
+      if (project.secrets && !stored && !own.has(name)) missing.add(dnsLabel(key) === name ? key : name);
+      const { keys = [key], version } = stored?.managed ?? {};
+      // The key in the file differs from that of the Secret if an external secret has a `name`.
+      reference.set(name, keys.includes(key) || own.has(name) ? key : (keys[0] ?? key));
+      return version ?? [];
+    });
+    if (versions.length === 0) continue;
+    const annotations = { ...template.metadata?.annotations, [VERSIONS]: checksum(versions) };
+    template.metadata = { ...template.metadata, annotations };
+  }
+  if (missing.size > 0) {
+    const commands = [...missing].map((name) => `tri secret set ${name} -p ${project.name}`).join("\n");
+    const place = project.root.get("secrets")?.origin.keyPlace;
+    throw new ComposeError("reference", place, `the cluster has no secret ${[...missing].join(", ")}`, commands);
+  }
+  checkNoMarkers(project, objects);
+  return objects;
+}
+
+function aliasOf({ kind, metadata, data = {} }: Secret): [string, string][] {
+  const [text = "", ...others] = kind === "Secret" ? Object.values(data).map(decode) : [];
+  const [name] = markedNames(text);
+  return name !== undefined && text === markerOf(name) && others.length === 0 ? [[metadata.name, name]] : [];
+}
+
+function decode(base64: string): string {
+  return new TextDecoder().decode(Uint8Array.from(atob(base64), (char) => char.charCodeAt(0)));
+}
+
+const containersOf = ({ initContainers = [], containers }: PodSpec): Container[] => [...initContainers, ...containers];
+
+function replaceMarkers(container: Container): void {
+  const used = new Set<string>();
+  const variableOf = (name: string): string => {
+    used.add(name);
+    return `TRI_SECRET_${name}`;
+  };
+  // The node expands `$(NAME)`. A `$` before it must be escaped.
+  const expandable = (text: string): string =>
+    text.replaceAll("$\uE000", "$$$$\uE000").replaceAll(MARKER, (_, name: string) => `$(${variableOf(name)})`);
+  const env = (container.env ?? []).map((one): EnvVar => {
+    const [name] = markedNames(one.value ?? "");
+    if (name === undefined) return one;
+    return one.value === markerOf(name)
+      ? secretVariable(one.name, name)
+      : { ...one, value: expandable(one.value ?? "") };
+  });
+  if (container.command) container.command = container.command.map(expandable);
+  if (container.args) container.args = container.args.map(expandable);
+  const { startupProbe, readinessProbe, livenessProbe, lifecycle } = container;
+  for (const handler of [startupProbe, readinessProbe, livenessProbe, lifecycle?.postStart, lifecycle?.preStop]) {
+    const words = handler?.exec?.command ?? [];
+    if (handler === undefined || markedNames(words.join()).length === 0) continue;
+    // The node does not expand these commands, so a shell does.
+    const quoted = words.map((word) =>
+      `'${word.replaceAll("'", "'\\''")}'`.replaceAll(MARKER, (_, name: string) => `'"$${variableOf(name)}"'`),
+    );
+    handler.exec = { command: ["/bin/sh", "-c", `exec ${quoted.join(" ")}`] };
+  }
+  // A variable can refer only to earlier ones.
+  const all = [...[...used].map((name) => secretVariable(`TRI_SECRET_${name}`, name)), ...env];
+  if (all.length > 0) container.env = all;
+}
+
+function secretVariable(name: string, key: string): EnvVar {
+  return { name, valueFrom: { secretKeyRef: { name: dnsLabel(key), key } } };
+}
+
+/** Returns the names of the Secrets whose keys a pod uses. */
+export function secretNamesOf(spec: PodSpec): string[] {
+  return referencesOf(spec).map(({ name }) => name);
+}
+
+function referencesOf(spec: PodSpec): Reference[] {
+  const variables = containersOf(spec)
+    .flatMap(({ env = [] }) => env.flatMap(({ valueFrom }) => valueFrom?.secretKeyRef ?? []))
+    .map((ref): Reference => ({
+      name: ref.name ?? "",
+      key: ref.key,
+      set: (name, key) => Object.assign(ref, { name, key }),
+    }));
+  const files = (spec.volumes ?? [])
+    .flatMap(({ secret, projected }) => [secret, ...(projected?.sources ?? []).map((one) => one.secret)])
+    .flatMap((source) => {
+      const field = source !== undefined && "secretName" in source ? "secretName" : "name";
+      return (source?.items ?? []).map((item): Reference => ({
+        name: Reflect.get(source!, field) as string,
+        key: item.key,
+        set(name, key) {
+          Reflect.set(source!, field, name);
+          item.key = key;
+        },
+      }));
+    });
+  return [...variables, ...files];
+}
+
+/** Throws if a marker has reached an object by a path that loading does not check. */
+function checkNoMarkers(project: Project, objects: readonly KubeObject[]): void {
+  for (const object of objects) {
+    const values = object.kind === "Secret" ? Object.values((object as Secret).data ?? {}).map(decode) : [];
+    const [name] = markedNames(JSON.stringify([object, values]));
+    if (name === undefined) continue;
+    project.root.fail(
+      `${name} is a secret in the cluster, but ${object.kind} ${object.metadata.name} would have to contain its value`,
+      `set ${name} in the environment of this command`,
+      "variable",
+    );
+  }
+}

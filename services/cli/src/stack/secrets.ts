@@ -1,0 +1,36 @@
+/** Values that `tri secret set` keeps in a project's namespace. Each is a key of the Secret that is named after it. */
+import { type KubeObject, SECRETS, type Secret } from "@trireme/api";
+import type { ApiClient } from "@trireme/client";
+import type { StoredSecret } from "@trireme/compose";
+import type { Access } from "../access/access.ts";
+import { cliError } from "../errors/problem.ts";
+import { ignoreForbidden } from "../objects/scope.ts";
+
+export const SECRET_LABEL = "trireme.dev/secret";
+
+export async function listManagedSecrets(client: ApiClient, project: string): Promise<readonly Secret[]> {
+  return (await client.resource<Secret>(SECRETS, project).list({ labelSelector: SECRET_LABEL })).items;
+}
+
+/** Returns the Secrets of a project without their values. Throws if the caller may not deploy the project. */
+export async function readStoredSecrets({ client, namespace }: Access, project: string): Promise<StoredSecret[]> {
+  const all = await ignoreForbidden(client.metadataOnly().resource<KubeObject>(SECRETS, project).list());
+  if (all === undefined) {
+    const isOther = namespace !== project && namespace !== "default";
+    const message = isOther
+      ? `this user may not deploy ${project}; the kubeconfig is for project ${namespace}`
+      : `this user may not read the Secrets and the history of ${project}, which plan and apply need`;
+    throw cliError("forbidden", message, {
+      place: `project ${project}`,
+      fix: isOther
+        ? `if these are the files of ${namespace}, add -p ${namespace}`
+        : "ask an administrator for the role edit; `tri apply --dry-run` checks the files without a cluster",
+    });
+  }
+  const managed = await listManagedSecrets(client, project);
+  return all.items.map(({ metadata: { name } }) => {
+    const found = managed.find(({ metadata }) => metadata.name === name);
+    const version = found?.metadata.resourceVersion ?? "";
+    return { name, managed: found && { keys: Object.keys(found.data ?? {}).toSorted(), version } };
+  });
+}
