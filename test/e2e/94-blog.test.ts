@@ -202,7 +202,7 @@ describe("the example blog", () => {
         env: { BACKEND_VERSION: "2" },
       });
       expect(code, stderr).toBe(0);
-      expect(stdout).toContain("job.batch/migrate replaced (blog)\ndeployment.apps/backend configured (blog)\n");
+      expect(stdout).toMatch(/^migrate: runs again$.*^backend: restarts, without downtime$/ms);
     };
     const done = roll().finally(() => (rolling = false));
     while (rolling) await reload();

@@ -18,6 +18,7 @@ const FOLDER_LAYERS: Readonly<Record<string, readonly (readonly string[])[]>> = 
   // `tri server` and `tri agent` (machine) work without the local cluster (local).
   "services/cli": [
     ["commands"],
+    ["watch"],
     ["stack", "uninstall"],
     ["backup", "cluster", "forecast", "images", "manifests", "testing", "users", "volumes"],
     ["pods"],

@@ -7,8 +7,11 @@
 export type * from "./conversion.ts";
 export { convert } from "./convert/convert.ts";
 export { secretNamesOf } from "./convert/stored-secrets.ts";
+export { edgesOf } from "./convert/dependencies.ts";
 export { ComposeError, type ComposeErrorKind, type Place } from "./error.ts";
 export type { FileInfo, Files } from "./files.ts";
+export { configOf } from "./load/config.ts";
 export { type LoadOptions, type Project, loadProject, projectNameOf } from "./load/load.ts";
 export type { StoredSecret } from "./load/stored-secrets.ts";
 export { dnsLabel, serviceName } from "./names.ts";
+export { type WatchRule, watchRulesOf } from "./watch.ts";

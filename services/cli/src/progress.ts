@@ -13,6 +13,8 @@ const QUIET_MS = 150;
 /** Interval at which a running step is printed. */
 const REPEAT_MS = 3_000;
 
+const ERASE_LINE = "\u001B[K";
+
 type ProgressEvent =
   | { type: "note"; message: string }
   | { type: "step"; name: string; status: "started" | "running" | "done" | "failed"; ms: number; message?: string };
@@ -30,7 +32,12 @@ export function progressMode(): "tty" | "plain" | "json" {
 export function createProgress(write = (line: string): void => void process.stderr.write(line)): Progress {
   const emit = (event: ProgressEvent): void => {
     const line = progressMode() === "json" ? JSON.stringify(event) : formatEvent(event);
-    if (line !== undefined) write(`${printable(line)}\n`);
+    if (line === undefined) return;
+    if (progressMode() !== "tty") return write(`${printable(line)}\n`);
+    // On a terminal, the next line overwrites that of a running step.
+    const isRunning = event.type === "step" && event.status === "running";
+    const clipped = printable(line).slice(0, (process.stderr.columns || 80) - 1);
+    write(`${ERASE_LINE}${isRunning ? `${clipped}\r` : `${printable(line)}\n`}`);
   };
   return {
     async step(name, work) {

@@ -108,6 +108,17 @@ const HOOKS = listOf(
   }),
 );
 
+const WATCH_RULE = object({
+  ...all("path action target initial_sync x-initialSync", text),
+  ...all("ignore include", texts),
+  exec: object({
+    command: words,
+    working_dir: text,
+    environment: pairs,
+    ...all("user privileged", ignored("the command runs with the container's user and privileges")),
+  }),
+});
+
 const ATTACHMENT = object({
   aliases: honoured("additional DNS names", texts),
   ...all(
@@ -195,7 +206,7 @@ export const SERVICE = object({
   }),
   logging: ignored("the nodes store and rotate logs"),
   attach: ignored("logs are only shown on request"),
-  develop: ignored("files are not watched; apply the project again after a change"),
+  develop: honoured("tri watch follows these rules", object({ watch: listOf(WATCH_RULE) })),
   ulimits: ignored("containers inherit the limits of the node's runtime"),
   pids_limit: ignored("the nodes set one limit for all pods"),
   cpu_shares: ignored("shares are derived from deploy.resources.reservations.cpus"),

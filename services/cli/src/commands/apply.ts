@@ -1,15 +1,13 @@
 import { Command } from "commander";
 import type { Access } from "../access/access.ts";
-import { painter } from "../colour.ts";
-import { isCompose } from "../compose/read.ts";
-import { cliError } from "../errors/problem.ts";
+import { requireProjectFiles } from "../compose/read.ts";
 import { buildImages, permittedFolders } from "../local/folder-images.ts";
 import type { Change } from "../manifests/apply.ts";
-import { formatPlan } from "../manifests/diff.ts";
 import { createProgress } from "../progress.ts";
 import { planStack, pushArchives } from "../stack/deploy.ts";
 import { prepareStack } from "../stack/prepare.ts";
 import { type Source, readSource } from "../stack/source.ts";
+import { printPlan } from "../stack/plan-output.ts";
 import { withClient } from "./access-options.ts";
 import {
   type ApplyOptions,
@@ -27,25 +25,27 @@ export function applyCommands(): Command[] {
 
 function applyCommand(): Command {
   const command = new Command("apply").description("create or update an application from compose files or manifests");
-  return withScope(withApplyOptions(command)).action(async (options: ApplyOptions & ScopeOptions) => {
-    const source = readFiles(options);
-    if (options.dryRun) return printDryRun(source, source.convert("trireme"), options);
-    await withClient(options, async (access) => {
-      const progress = createProgress();
-      const archives = await buildImages(permittedFolders(source.imageFolders, options, progress), progress);
-      await pushArchives(access.client, archives, progress);
-      await deployFiles(access, source, { ...options, progress, waitsForManifests: false });
-    });
+  return withScope(withApplyOptions(command)).action(applyFiles);
+}
+
+export async function applyFiles(options: ApplyOptions & ScopeOptions): Promise<void> {
+  const source = readFiles(options);
+  if (options.dryRun) return printDryRun(source, source.convert("trireme"), options);
+  await withClient(options, async (access) => {
+    const progress = createProgress();
+    const archives = await buildImages(permittedFolders(source.imageFolders, options, progress), progress);
+    await pushArchives(access.client, archives, progress);
+    await deployFiles(access, source, { ...options, progress, waitsForManifests: false });
   });
 }
 
 function planCommand(): Command {
   const command = new Command("plan").description("show what apply would create, change and delete");
-  return withScope(withFileOptions(command)).action(async (options: FileOptions & ScopeOptions) => {
+  withFileOptions(command).option("--diff", "show the changes to a compose project as differences of its manifests");
+  return withScope(command).action(async (options: FileOptions & ScopeOptions & { diff?: boolean }) => {
     const source = readFiles(options);
     await withClient(options, async (access) => {
-      const changes = await planFiles(access, source, options);
-      process.stdout.write(formatPlan(changes, painter(process.stdout)));
+      printPlan(await planFiles(access, source, options), options.diff);
     });
   });
 }
@@ -62,8 +62,5 @@ export async function planFiles(
 }
 
 export function readFiles(options: FileOptions): Source {
-  if (options.file === undefined && !isCompose(".")) {
-    throw cliError("usage", "there is no compose file in this folder", { fix: "name a file or folder with -f" });
-  }
-  return readSource(options.file ?? ["."], options);
+  return readSource(options.file ?? requireProjectFiles(), options);
 }

@@ -22,6 +22,6 @@ export function composeCommand(): Command {
     process.stdout.write(formatManifests(conversion.objects, options.output));
   });
   return new Command("compose")
-    .description("convert compose files; up, apply, plan and delete take them with -f")
+    .description("convert a compose project; `tri compose up` and the like are the commands of the same name")
     .addCommand(convert);
 }

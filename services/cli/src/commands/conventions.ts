@@ -1,3 +1,4 @@
+import { delimiter } from "node:path";
 import { type Command, Option } from "commander";
 import { painter } from "../colour.ts";
 import { EXIT_MEANINGS } from "../errors/exit-codes.ts";
@@ -5,7 +6,19 @@ import { cliError } from "../errors/problem.ts";
 
 /** The sections of `tri help`, with their commands in order. Commands that are not listed form a last section. */
 const GROUPS: Readonly<Record<string, readonly string[]>> = {
-  "Deploy applications:": ["up", "create", "plan", "apply", "run", "compose", "image"],
+  "Deploy applications:": [
+    "up",
+    "down",
+    "config",
+    "build",
+    "watch",
+    "create",
+    "plan",
+    "apply",
+    "run",
+    "compose",
+    "image",
+  ],
   "Inspect applications:": [
     "ps",
     "logs",
@@ -19,9 +32,9 @@ const GROUPS: Readonly<Record<string, readonly string[]>> = {
     "cp",
     "port-forward",
   ],
-  "Change applications:": ["scale", "restart", "rollout", "rollback", "delete", "volume"],
+  "Change applications:": ["stop", "start", "scale", "restart", "rollout", "rollback", "delete", "volume"],
   "Work with others:": ["user", "secret"],
-  "Local cluster:": ["status", "kubeconfig", "host", "down"],
+  "Local cluster:": ["status", "kubeconfig", "host"],
   "Machines:": [
     "cluster",
     "server",
@@ -56,23 +69,62 @@ Environment:
   TRIREME_DEBUG   adds stack traces to errors`;
 
 /** Options that kubectl and compose also accept before the command. */
-const LEADING_OPTION = /^(?:-n|-p|--(?:namespace|project-name|context|kubeconfig|cluster))(=.*)?$/;
+const LEADING_OPTION =
+  /^(?:-[npf]|--(?:namespace|project-name|file|profile|env-file|context|kubeconfig|cluster))(=.*)?$/;
+
+/** The commands of compose that have another name, or that mean something else in `tri`. */
+const COUNTERPARTS: Readonly<Record<string, string>> = {
+  attach: "logs -f",
+  create: "up",
+  images: "config --images",
+  kill: "stop",
+  ls: "ps -A",
+  pause: "stop",
+  port: "ps",
+  push: "build",
+  rm: "down",
+  stats: "top",
+  unpause: "start",
+  wait: "up --wait",
+};
 
 /** Rewrites leading options, `help COMMAND` and `--version`, so that the first argument selects the module to load. */
 export function canonicalArguments(args: readonly string[], commands: readonly string[]): string[] {
   const [first = "help", ...rest] = args;
   if (["--version", "-V", "-v"].includes(first)) return ["version", ...rest];
+  if (first === "compose") return composeArguments(rest, commands);
+  if (!commands.includes(first)) rejectCounterpart(first);
   const [leading = "", value] = LEADING_OPTION.exec(first) ?? [];
-  const option = [first.replace(/^-p/, "--project-name"), ...rest.slice(0, value === undefined ? 1 : 0)];
+  const option = [
+    first.replace(/^-p/, "--project-name").replace(/^-f/, "--file"),
+    ...rest.slice(0, value === undefined ? 1 : 0),
+  ];
   if (leading !== "" && args.length > option.length) {
     const [command = "", ...others] = canonicalArguments(args.slice(option.length), commands);
-    // For exec and run, insert the option first: trailing arguments belong to the container. For other commands, append
-    // it: the first argument may be a subcommand.
-    return ["exec", "run"].includes(command) ? [command, ...option, ...others] : [command, ...others, ...option];
+    // For exec and run, insert the option first: trailing arguments belong to the container. So for files, whose order
+    // matters. For other commands, append it: the first argument may be a subcommand.
+    const isFirst = ["exec", "run"].includes(command) || /^--(?:env-)?file/.test(option[0]!);
+    return isFirst ? [command, ...option, ...others] : [command, ...others, ...option];
   }
   if (first !== "help") return [...args];
   if (rest[0] === undefined || rest[0] === "help") return ["--help"];
   return commands.includes(rest[0]) ? [...rest, "--help"] : ["help", rest[0]];
+}
+
+/** `tri compose COMMAND` is `tri COMMAND`, except that `up` and `down` always refer to a project. */
+function composeArguments(args: readonly string[], commands: readonly string[]): string[] {
+  const [command = "", ...rest] = canonicalArguments(args, commands);
+  if (command === "convert") return ["compose", command, ...rest];
+  rejectCounterpart(command);
+  if (!commands.includes(command)) return ["compose", ...args];
+  return [command, ...(["up", "down"].includes(command) ? ["--as-compose"] : []), ...rest];
+}
+
+function rejectCounterpart(word: string): void {
+  if (!Object.hasOwn(COUNTERPARTS, word)) return;
+  throw cliError("usage", `tri has no counterpart of \`docker compose ${word}\` by that name`, {
+    fix: `use \`tri ${COUNTERPARTS[word]}\``,
+  });
 }
 
 /** Returns the words that invoke a command, such as "tri image push". */
@@ -123,5 +175,17 @@ function applyConventions(command: Command): void {
       },
     })
     .exitOverride();
+  acceptComposeFile(command);
   for (const child of command.commands) applyConventions(child);
+}
+
+/** Lets `--file` select the project of commands that read no file, as in `tri compose -f prod.yaml logs`. */
+function acceptComposeFile(command: Command): void {
+  const has = (name: string): boolean => command.options.some(({ long }) => long === name);
+  if (!has("--namespace") || has("--file")) return;
+  const files: string[] = [];
+  command.addOption(new Option("--file <file>").hideHelp()).on("option:file", (file: string) => {
+    files.push(file);
+    process.env.COMPOSE_FILE = files.join(delimiter);
+  });
 }

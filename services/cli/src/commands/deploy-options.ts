@@ -25,6 +25,7 @@ export interface WaitOptions {
 
 export interface ApplyOptions extends FileOptions, WaitOptions {
   readonly build?: boolean;
+  readonly only?: readonly string[] | undefined;
   readonly import?: boolean;
   readonly rollback?: boolean;
   readonly runImagesTs?: boolean;

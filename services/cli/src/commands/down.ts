@@ -10,31 +10,43 @@ import { createProgress } from "../progress.ts";
 import { type AccessOptions, withAccess } from "./access-options.ts";
 import { collect } from "./cluster-option.ts";
 import { deleteFiles } from "./delete.ts";
+import { implicitProject } from "./implicit-project.ts";
 import { inScope } from "./scope-options.ts";
 
 interface DownOptions extends AccessOptions, ComposeOptions {
   readonly file?: string[];
   readonly volumes?: boolean;
+  readonly all?: boolean;
   readonly purge: boolean;
 }
 
 export function downCommand(): Command {
   const command = new Command("down")
-    .description("stop the local cluster and its containers; with -f, remove only an application")
+    .description("remove the project of this folder or of -f; elsewhere, stop the local cluster and its containers")
     .addOption(
       new Option("-f, --file <file>", "compose file, manifest or folder; repeatable")
         .argParser(collect)
         .conflicts("purge"),
     )
-    .option("-v, --volumes", "with -f: also delete the volumes of the application, with their data")
+    .option("-v, --volumes", "also delete the volumes of the application, with their data")
+    .addOption(new Option("--all", "stop the local cluster, also in a project's folder").conflicts("file"))
+    .addOption(new Option("--remove-orphans").hideHelp())
+    .addOption(new Option("--as-compose").hideHelp())
     .option("--purge", "delete the cluster with all its data", false);
   return withAccess(withComposeOptions(command)).action(async (options: DownOptions) => {
     const { file, cluster = "local" } = options;
     const selectsOther = ["context", "kubeconfig", "dataDir"].some(
       (key) => command.getOptionValueSource(key) === "cli",
     );
+    const deletion = { ...options, cascade: "background", ignoreNotFound: true } as const;
+    const project = file === undefined && !options.purge && !options.all ? implicitProject(command) : undefined;
+    if (project !== undefined) {
+      const local = selectsOther ? undefined : project.cluster;
+      await inScope({ ...deletion, cluster: local }, (scope) => deleteFiles(scope, project.file, deletion));
+      if (local !== undefined) createProgress().note(`cluster ${local} keeps running; \`tri down --all\` stops it`);
+      return;
+    }
     if (file !== undefined) {
-      const deletion = { ...options, cascade: "background", ignoreNotFound: true } as const;
       return inScope(deletion, (scope) => {
         if (!selectsOther && options.cluster === undefined) checkUnambiguous(scope.client.currentServer);
         return deleteFiles(scope, file, deletion);

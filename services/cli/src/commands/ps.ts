@@ -1,4 +1,4 @@
-import { PODS, type Pod } from "@trireme/api";
+import { type KubeObject, PODS, type Pod } from "@trireme/api";
 import { Command } from "commander";
 import { podUrls } from "../manifests/pod-urls.ts";
 import {
@@ -10,10 +10,11 @@ import {
   printLine,
   printNote,
 } from "../objects/output.ts";
-import { selectPods } from "../objects/resolve.ts";
+import { listApplications, selectPods } from "../objects/resolve.ts";
 import { type Scope, needsNamespaceColumn } from "../objects/scope.ts";
 import { rowsOf } from "../objects/tables.ts";
 import { isRunning } from "../pods/containers.ts";
+import { isStopped } from "../stack/stop.ts";
 import { type ScopeOptions, inScope, withScope } from "./scope-options.ts";
 
 interface PsOptions extends ScopeOptions, OutputOptions {
@@ -40,7 +41,10 @@ export function psCommand(): Command {
 }
 
 async function ps(scope: Scope, words: readonly string[], options: PsOptions): Promise<void> {
-  const { pods: all } = await selectPods(scope, words);
+  const { pods: all, targets } = await selectPods(scope, words);
+  const isListing = !options.quiet && !options.services && isTable(options.output);
+  const workloads = !isListing ? [] : words.length > 0 ? targets : await listApplications(scope);
+  const stopped = workloads.map(({ object }) => object).filter(isStopped);
   const pods = all.filter(({ status }) => options.all || words.length > 0 || status?.phase !== "Succeeded");
   if (options.services) for (const name of new Set(pods.map(serviceOf))) printLine(name);
   else if (options.quiet) for (const { metadata } of pods) printLine(metadata.name);
@@ -51,8 +55,8 @@ async function ps(scope: Scope, words: readonly string[], options: PsOptions): P
         options.output,
       ),
     );
-  else if (pods.length > 0)
-    process.stdout.write(formatRows(await tableOf(scope, pods, options.output === "wide"), options));
+  else if (pods.length + stopped.length > 0)
+    process.stdout.write(formatRows(await tableOf(scope, pods, stopped, options.output === "wide"), options));
   else
     printNote(
       all.length > 0
@@ -61,9 +65,15 @@ async function ps(scope: Scope, words: readonly string[], options: PsOptions): P
     );
 }
 
-async function tableOf(scope: Scope, pods: readonly Pod[], wide: boolean): Promise<string[][]> {
+async function tableOf(
+  scope: Scope,
+  pods: readonly Pod[],
+  stopped: readonly KubeObject[],
+  wide: boolean,
+): Promise<string[][]> {
   const urlsOf = await podUrls(scope);
-  const [titles = [], ...cells] = await rowsOf(scope.client, PODS, pods, { wide });
+  const [titles = [], ...cells] =
+    pods.length > 0 ? await rowsOf(scope.client, PODS, pods, { wide }) : [["NAME", "READY", "STATUS"]];
   const state = (row: readonly string[] = []): string[] => row.filter((_, i) => i > 0 && !OMITTED.has(titles[i] ?? ""));
   const rows = pods.map((pod, i) => {
     const { metadata, spec } = pod;
@@ -81,8 +91,12 @@ async function tableOf(scope: Scope, pods: readonly Pod[], wide: boolean): Promi
     ];
   });
   const header = ["NAMESPACE", "NAME", "SERVICE", ...state(titles), ...(wide ? ["IMAGE"] : []), "PORTS"];
-  const skipped = needsNamespaceColumn(scope, pods) ? 0 : 1;
-  return [header, ...rows].map((row) => row.slice(skipped));
+  const idle = stopped.map(({ metadata: { name, namespace = "" } }) => {
+    const known: Record<string, string> = { NAMESPACE: namespace, SERVICE: name, READY: "0/0", STATUS: "Stopped" };
+    return header.map((title) => known[title] ?? "-");
+  });
+  const skipped = needsNamespaceColumn(scope, [...pods, ...stopped]) ? 0 : 1;
+  return [header, ...rows, ...idle].map((row) => row.slice(skipped));
 }
 
 /** Returns the name of a pod's application, as other commands accept it. */

@@ -1,9 +1,7 @@
 import { Command } from "commander";
 import type { Access } from "../access/access.ts";
-import { painter } from "../colour.ts";
 import { isCompose } from "../compose/read.ts";
 import { cliError } from "../errors/problem.ts";
-import { formatPlan } from "../manifests/diff.ts";
 import { printLine } from "../objects/output.ts";
 import { nameOf, resolveOne } from "../objects/resolve.ts";
 import { hasRollouts, undoRollout } from "../objects/rollout.ts";
@@ -11,6 +9,7 @@ import { type Scope, createScope, ignoreForbidden } from "../objects/scope.ts";
 import { createProgress } from "../progress.ts";
 import { deployStack, planStack } from "../stack/deploy.ts";
 import { type Revision, changedNames, previousRevision, readHistory } from "../stack/history.ts";
+import { printPlan } from "../stack/plan-output.ts";
 import { listMembers } from "../stack/prune.ts";
 import { checkHostAccess } from "../stack/revision.ts";
 import { readSource } from "../stack/source.ts";
@@ -88,9 +87,7 @@ async function rollBackApplication(
   const stack = { manifests: [], application: target.application };
   const progress = createProgress();
   if (options.dryRun) {
-    process.stdout.write(
-      formatPlan(await planStack(access, stack, { progress, dryRun: true }), painter(process.stdout)),
-    );
+    printPlan(await planStack(access, stack, { progress, dryRun: true }));
     return;
   }
   const current = (await listMembers(access.client, name)).map(({ object }) => object);

@@ -5,7 +5,7 @@ import { deadlineAfter } from "../access/duration.ts";
 import { cliError } from "../errors/problem.ts";
 import { waitFor } from "../objects/follow.ts";
 import { formatRows, formatYaml, printLine } from "../objects/output.ts";
-import { type Target, listApplications, nameOf, resolveAll } from "../objects/resolve.ts";
+import { type Target, nameOf, resolveAll, wholeProject } from "../objects/resolve.ts";
 import {
   findRevision,
   hasRollouts,
@@ -15,7 +15,6 @@ import {
   setPaused,
   undoRollout,
 } from "../objects/rollout.ts";
-import { type Scope, narrowed } from "../objects/scope.ts";
 import { count } from "./cluster-option.ts";
 import { type ScopeOptions, inScope, withScope } from "./scope-options.ts";
 
@@ -83,18 +82,6 @@ function withAction(command: Command, action: Action, wholeKinds: boolean): Comm
       }
     }),
   );
-}
-
-async function wholeProject(scope: Scope): Promise<Target[]> {
-  const project = await scope.currentProject();
-  if (project !== undefined) return listApplications(narrowed(scope, project));
-  const found = await listApplications(scope);
-  const namespaces = [...new Set(found.map(({ object }) => `-n ${object.metadata.namespace}`))];
-  if (scope.isExplicit || found.length === 0 || (scope.selectors.labelSelector && namespaces.length === 1))
-    return found;
-  throw cliError("ambiguous-name", "no application or project is selected", {
-    fix: `name the applications, or restart all with ${namespaces.join(" or ")}`,
-  });
 }
 
 async function status(

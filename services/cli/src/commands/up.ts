@@ -1,20 +1,24 @@
 import { Command, Option } from "commander";
-import { isCompose } from "../compose/read.ts";
 import { apiAddressOf, kubeconfigPath } from "../local/cluster-plan.ts";
 import { buildImages, loadEverywhere, permittedFolders } from "../local/folder-images.ts";
 import { requireRoot, withClusterLock } from "../local/guards.ts";
 import { findCluster } from "../local/state.ts";
 import { up } from "../local/up.ts";
 import { createProgress } from "../progress.ts";
+import { defaultDataDir } from "../service-settings.ts";
 import { pushArchives } from "../stack/deploy.ts";
 import { readSource } from "../stack/source.ts";
 import { withClient } from "./access-options.ts";
+import { applyFiles } from "./apply.ts";
 import { type ClusterOption, DATA_DIR, count, withCluster } from "./cluster-option.ts";
 import { type ApplyOptions, deployFiles, printDryRun, withApplyOptions } from "./deploy-options.ts";
+import { implicitProject } from "./implicit-project.ts";
 
 export function upCommand(): Command {
   const command = new Command("up")
-    .description("start the local cluster, wait until it is ready, apply files and wait until they are available")
+    .description(
+      "start the local cluster, and the project of this folder or the given files; wait until they are available",
+    )
     .option("--small", "create one host that is both server and node; more can be added later")
     .option("--servers <n>", "number of servers in a new cluster (default 3)", count(1))
     .option("--nodes <n>", "number of nodes (default 3); more can be added later", count(0))
@@ -22,7 +26,15 @@ export function upCommand(): Command {
     .addOption(
       new Option("--online", "let the cluster reach what this machine reaches (default)").conflicts("offline"),
     );
-  return withCluster(withApplyOptions(command)).action(run);
+  command.addOption(new Option("--as-compose").hideHelp());
+  return withCluster(withApplyOptions(command)).action(async (options: ClusterOption & ApplyOptions) => {
+    const project = options.file === undefined ? implicitProject(command) : undefined;
+    if (project === undefined) return run(options);
+    const { file, cluster } = project;
+    if (cluster !== undefined) return run({ ...options, file, cluster });
+    createProgress().note("this machine is a server, so the project runs on its cluster");
+    return applyFiles({ ...options, file, cluster, dataDir: process.env.TRIREME_DATA_DIR ?? defaultDataDir() });
+  });
 }
 
 async function run(options: ClusterOption & ApplyOptions & { servers?: number; nodes?: number }): Promise<void> {
@@ -40,10 +52,7 @@ async function run(options: ClusterOption & ApplyOptions & { servers?: number; n
     process.stdout.write(`export KUBECONFIG=${kubeconfigPath(plan)}\n`);
     return built;
   });
-  if (options.file === undefined) {
-    if (isCompose(".")) progress.note("to start the compose application in this folder, run: tri up -f .");
-    return;
-  }
+  if (options.file === undefined) return;
   await withClient({ cluster: options.cluster, dataDir: DATA_DIR }, async (access) => {
     // The nodes already have the images. Push anyway, to register them for nodes that join later.
     await pushArchives(access.client, archives, progress);

@@ -13,6 +13,7 @@ import {
   type Project,
   convert,
   dnsLabel,
+  edgesOf,
   loadProject,
   projectNameOf,
 } from "@trireme/compose";
@@ -27,6 +28,7 @@ export interface ComposeOptions {
   readonly envFile?: readonly string[];
   readonly strict?: boolean;
   readonly secrets?: LoadOptions["secrets"];
+  readonly report?: boolean;
 }
 
 /** The default names, in compose's order of preference. */
@@ -49,6 +51,7 @@ export function withComposeOptions(command: Command): Command {
     .option("-p, --project-name <name>", "name of the compose project and its namespace (default: its folder's name)")
     .option("--profile <name>", "also run the services of this compose profile; repeatable", append)
     .option("--env-file <file>", "read variables from this file instead of .env; repeatable", append)
+    .option("--report", "print what becomes of each key, also if that has not changed")
     .option("--strict", "fail if a key of the compose file would be ignored");
 }
 
@@ -82,6 +85,39 @@ export function readProject(given: readonly string[], options: ComposeOptions): 
 /** Whether a namespace holds credentials of the cluster, which the pods of a project could use. */
 export function isReservedName(name: string): boolean {
   return ["kube-system", "kube-public", "kube-node-lease", USERS_NAMESPACE].includes(name);
+}
+
+/** Returns the files that COMPOSE_FILE names, or else the folder if it has a compose file. */
+export function projectFiles(folder = "."): string[] | undefined {
+  return process.env.COMPOSE_FILE
+    ? process.env.COMPOSE_FILE.split(delimiter)
+    : isCompose(folder)
+      ? [folder]
+      : undefined;
+}
+
+/** Like {@link projectFiles}, but also searches the parent folders, as compose does. Throws if there is no project. */
+export function requireProjectFiles(): string[] {
+  const found = projectFiles(relative(".", nearestProject(resolve())) || ".");
+  if (found !== undefined) return found;
+  throw cliError("usage", "there is no compose file in this folder", { fix: "name a file or folder with -f" });
+}
+
+/** Returns the keys of the named services, by default with their dependencies, or without names those of all. */
+export function selectServices(project: Project, names: readonly string[], withDependencies = true): string[] {
+  const { root, services } = project;
+  const selected = new Set(names.length === 0 ? services.keys() : names);
+  for (const name of selected) {
+    const service = services.get(name);
+    if (service === undefined) {
+      const [profile] = root.get("services")?.fields.get(name)?.list("profiles") ?? [];
+      throw cliError("not-found", `no ${profile ? "active " : ""}service "${name}" in the project ${project.name}`, {
+        fix: profile ? `add --profile ${profile.text}` : `use one of: ${[...services.keys()].join(", ")}`,
+      });
+    }
+    for (const { key } of withDependencies ? withCliErrors(() => edgesOf(project, service)) : []) selected.add(key);
+  }
+  return [...selected];
 }
 
 /** Returns the name of the project that compose would use in the working directory, if there is one. */
@@ -126,7 +162,7 @@ export function shownPlace({ isSecret, ...place }: Place): SourcePlace {
   return { ...place, file: file.startsWith("..") ? place.file : file, text: isSecret ? "" : undefined };
 }
 
-function withCliErrors<T>(work: () => T): T {
+export function withCliErrors<T>(work: () => T): T {
   try {
     return work();
   } catch (thrown) {

@@ -1,8 +1,28 @@
+import { createHash } from "node:crypto";
 import type { Conversion, ReportEntry } from "@trireme/compose";
 import { type Paint, painter, printable } from "../colour.ts";
 import { CliError, formatPlace } from "../errors/problem.ts";
 import { progressMode } from "../progress.ts";
 import { type ComposeOptions, shownPlace } from "./read.ts";
+
+/** Returns a digest of the keys that are adapted or ignored. Their places do not count. */
+export function reportDigest({ report }: Conversion): string {
+  const lines = report.flatMap(({ section, key, outcome, reason }) =>
+    outcome === "honoured" ? [] : JSON.stringify([section, key, outcome, reason]),
+  );
+  return createHash("sha256").update(lines.toSorted().join("\n")).digest("hex").slice(0, 16);
+}
+
+/** Prints the report if it differs from the one with the digest `previous`, or on request. Otherwise prints its warnings. */
+export function printReportIfNew(conversion: Conversion, previous: string | undefined, options: ComposeOptions): void {
+  const ignored = conversion.report.filter(({ outcome }) => outcome === "ignored").length;
+  const isWanted = options.report || (options.strict && ignored > 0) || progressMode() === "json";
+  if (isWanted || reportDigest(conversion) !== previous) return printReport(conversion, options);
+  const paint = painter(process.stderr);
+  for (const text of conversion.warnings) process.stderr.write(`${paint("yellow", "warning")}: ${text}\n`);
+  if (ignored === 0) return;
+  process.stderr.write(`  ${ignored} ${ignored === 1 ? "key is" : "keys are"} still ignored; --report shows why\n`);
+}
 
 /** Prints the result for each key on stderr. With `--strict`, throws if a key was ignored. */
 export function printReport(conversion: Conversion, { strict }: ComposeOptions): void {

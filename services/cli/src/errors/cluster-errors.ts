@@ -142,6 +142,14 @@ export const CLUSTER_ERRORS = {
       "`tri cp` runs tar in the container, as the container's user. From a container it accepts only regular " +
       "files and folders below the requested path. Files that were copied before the error remain.",
   },
+  "watch-failed": {
+    code: "BadRequest",
+    title: "a change of a file could not be applied",
+    fix: "check the rule under develop.watch",
+    details:
+      "`tri watch` copies and deletes files with tar and rm of the image, as the container's user. It keeps " +
+      "watching after a failure, and sends the files again with the next change.",
+  },
   conflict: {
     code: "Conflict",
     title: "the request conflicts with the current state",

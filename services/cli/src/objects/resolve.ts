@@ -144,6 +144,19 @@ export async function listApplications(scope: Scope): Promise<Target[]> {
   return lists.flat().filter(({ object }) => !object.metadata.ownerReferences?.some(({ kind }) => kind === "CronJob"));
 }
 
+/** Returns the workloads of the selected project or namespace. Throws if that is ambiguous. */
+export async function wholeProject(scope: Scope): Promise<Target[]> {
+  const project = await scope.currentProject();
+  if (project !== undefined) return listApplications(narrowed(scope, project));
+  const found = await listApplications(scope);
+  const namespaces = [...new Set(found.map(({ object }) => `-n ${object.metadata.namespace}`))];
+  if (scope.isExplicit || found.length === 0 || (scope.selectors.labelSelector && namespaces.length === 1))
+    return found;
+  throw cliError("ambiguous-name", "no application or project is selected", {
+    fix: `name the applications, or select all with ${namespaces.join(" or ")}`,
+  });
+}
+
 /** Returns the workloads with the given name, or else those labelled with it as their application. */
 function named(known: readonly Target[], word: string): Target[] {
   // Compose allows names such as `my_api`, which the conversion has changed.

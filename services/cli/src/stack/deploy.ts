@@ -16,6 +16,8 @@ import { removeImages } from "./build.ts";
 import { type FillOptions, fillVolumes, planFills } from "./fill.ts";
 import { lateDeletions } from "./deletions.ts";
 import { type Application, type Revision, recordRevision } from "./history.ts";
+import { resetOverrides } from "./overrides.ts";
+import { isProjectChange, printChanges, printUrls } from "./plan-output.ts";
 import { checkPorts } from "./ports.ts";
 import { COMPOSE_MANAGER, checkBindsKeepClaims, isVolume, listMembers, orphansOf } from "./prune.ts";
 import { lastGoodRevision, restartEnded, runRelease } from "./release.ts";
@@ -113,8 +115,9 @@ export async function deployStack(access: Access, stack: Stack, options: DeployO
   const changes = await planStack(access, stack, options);
   const fills = application ? await planFills(client, application.name, { ...stack, changes }, options) : [];
   const report = (change: Change): void => {
-    if (application === undefined || change.result !== "unchanged") printLine(describeChange(change));
+    if (!isProjectChange(change)) printLine(describeChange(change));
   };
+  if (application !== undefined) printChanges(application.name, changes);
   // The revision is stored as soon as its Namespace exists, so that an interrupted update can be rolled back.
   const first = changes.filter(({ manifest }) => application !== undefined && manifest.resource.kind === "Namespace");
   await applyChanges(client, first, report);
@@ -129,9 +132,9 @@ export async function deployStack(access: Access, stack: Stack, options: DeployO
     const rest = changes.filter((one) => ![...first, ...claims, ...last].includes(one));
     const applied = await applyChanges(client, rest, report);
     if (application !== undefined) {
+      await resetOverrides(client, applied);
       await removeImages(client, application.name, expired ?? []);
       await restartEnded(client, application.name, changes);
-      if (changes.every(({ result }) => result === "unchanged")) printLine(`application ${application.name} unchanged`);
     }
     if (timeoutMs !== undefined) await awaitStack(access, stack, changes, applied, { ...options, timeoutMs });
   };
@@ -176,7 +179,7 @@ async function awaitStack(
     urlsOf: urls.of,
     outcome: "the objects are applied",
   });
-  for (const url of await urls.confirmed()) printLine(url);
+  printUrls(await urls.confirmed(), live, urls.of);
   const note = await certificateNote(
     client,
     live.map(({ object }) => object),

@@ -17,6 +17,8 @@ export interface Application {
   readonly inactive: readonly string[];
   /** Built images by service. */
   readonly images: Readonly<Record<string, string>>;
+  /** The digest of the report of its keys. */
+  readonly report?: string | undefined;
 }
 
 export interface Revision {

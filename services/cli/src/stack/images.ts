@@ -8,6 +8,8 @@ import { type Application, readHistory } from "./history.ts";
 export interface ImageOptions {
   /** With false, the images that were last built are used. */
   readonly build?: boolean | undefined;
+  /** The services to build. Default: all. */
+  readonly only?: readonly string[] | undefined;
   /** A plan builds nothing. */
   readonly isPlan?: boolean | undefined;
   readonly progress: Progress;
@@ -23,7 +25,7 @@ export interface ResolvedImages {
 export async function resolveImages(
   client: ApiClient,
   draft: Conversion,
-  { build = true, isPlan = false, progress }: ImageOptions,
+  { build = true, only, isPlan = false, progress }: ImageOptions,
 ): Promise<ResolvedImages> {
   const { name, builds, inactive } = draft;
   const previous = Object.entries((await readHistory(client, name)).at(-1)?.application.images ?? {});
@@ -33,7 +35,7 @@ export async function resolveImages(
   else if (build && builds[0] !== undefined) {
     const builder = await findBuilder(builds[0]);
     const push = { client, nodes: await readNodes(client), progress };
-    for (const one of builds) {
+    for (const one of builds.filter(({ service }) => only?.includes(service) ?? true)) {
       built[one.service] = await progress.step(`build ${one.service} with ${builder}`, () =>
         buildImage(builder, name, one, push),
       );

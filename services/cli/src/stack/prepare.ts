@@ -1,9 +1,9 @@
-import type { Conversion } from "@trireme/compose";
 import type { Access } from "../access/access.ts";
 import type { ComposeOptions } from "../compose/read.ts";
-import { printReport } from "../compose/report.ts";
+import { printReportIfNew, reportDigest } from "../compose/report.ts";
 import { localClusterOf } from "../local/api.ts";
 import type { Stack } from "./deploy.ts";
+import { readHistory } from "./history.ts";
 import { type ImageOptions, resolveImages } from "./images.ts";
 import { readStoredSecrets } from "./secrets.ts";
 import type { Source } from "./source.ts";
@@ -20,11 +20,11 @@ export async function prepareStack(access: Access, files: Source, options: Prepa
   if (draft === undefined) return { manifests };
   const { images, built } = await resolveImages(access.client, draft, options);
   const conversion = source.convert(target, { images })!;
-  if (!options.isPlan || needsAttention(conversion)) printReport(conversion, options);
+  printReportIfNew(conversion, (await readHistory(access.client, draft.name)).at(-1)?.application.report, options);
   const { name, objects, inactive } = conversion;
-  return { manifests, conversion, application: { name, objects, inactive, images: built } };
-}
-
-function needsAttention({ report, warnings }: Conversion): boolean {
-  return warnings.length > 0 || report.some(({ outcome }) => outcome === "ignored");
+  return {
+    manifests,
+    conversion,
+    application: { name, objects, inactive, images: built, report: reportDigest(conversion) },
+  };
 }

@@ -145,7 +145,7 @@ describe("the tree", () => {
     log: "\u001B[2Joops",
   };
   const running: Row = { ...failing, phase: "ready", ready: 1, status: "Running", urls: ["http://a/"], log: undefined };
-  const final = "app\n└─ web  1/1  Running\n     http://a/\n";
+  const final = "app\n└─ web  1/1  Running\n";
   function writes(mode: "tty" | "plain" | "json"): string[] {
     const written: string[] = [];
     const tree = createTree({ columns: 20, rows: 10, isTTY: false, write: (text) => written.push(text) }, mode);

@@ -10,6 +10,7 @@ export interface Row {
   readonly ready: number;
   readonly desired: number;
   readonly status: string;
+  /** Only in JSON. As text, the URLs are printed once they respond. */
   readonly urls: readonly string[];
   /** The last log line of a container that does not start. */
   readonly log?: string | undefined;
@@ -62,11 +63,10 @@ function formatTree(rows: readonly Row[], paint: Paint, columns: number): string
     head.slice(0, columns) + paint(style, plainLine(text).slice(0, Math.max(0, columns - head.length)));
   return [...Map.groupBy(rows, ({ namespace }) => namespace)].flatMap(([namespace, group]) => [
     line("", "bold", namespace),
-    ...group.flatMap(({ name, ready, desired, phase, status, urls, log }, i) => {
+    ...group.flatMap(({ name, ready, desired, phase, status, log }, i) => {
       const [branch, trunk] = i === group.length - 1 ? ["└─", "  "] : ["├─", "│ "];
       return [
         line(`${branch} ${name.padEnd(width)}  ${ready}/${desired}  `, COLOURS[phase], status),
-        ...urls.map((url) => line(`${trunk}   `, "cyan", url)),
         ...(log === undefined ? [] : [line(`${trunk}   `, "dim", `log: ${log}`)]),
       ];
     }),

@@ -1,0 +1,280 @@
+/** Describes planned changes in the terms of a compose file. Pure. Never shows a variable's value or a secret. */
+import { isDeepStrictEqual } from "node:util";
+import {
+  type ConfigMap,
+  type Container,
+  type Deployment,
+  type HorizontalPodAutoscaler,
+  type Ingress,
+  type KubeObject,
+  NAME_LABEL,
+  type PodSpec,
+  type Service,
+} from "@trireme/api";
+import { structuredPatch } from "diff";
+import { type Paint, plainLine } from "../colour.ts";
+import { type Change, desiredState } from "../manifests/apply.ts";
+import { watchManagersOf } from "./overrides.ts";
+import { isStopped } from "./stop.ts";
+
+/** One line of a summary. */
+export interface Difference {
+  /** A service, or a kind and a name such as "volume data". */
+  readonly subject: string;
+  readonly text: string;
+  /** The changed lines of a file. */
+  readonly diff?: readonly string[];
+}
+
+const WORKLOADS = new Set(["Deployment", "StatefulSet", "DaemonSet", "Job"]);
+const NOUNS: Readonly<Record<string, string>> = { PersistentVolumeClaim: "volume" };
+const RESULTS = { created: "new", configured: "changed", replaced: "replaced", deleted: "removed", unchanged: "" };
+/** Maximum number of changed lines for which a file's difference is computed. */
+const MAX_EDITS = 1000;
+
+/** The keys of a compose file, by the fields of a workload, pod or container that they set. */
+const KEYS: Readonly<Record<string, string>> = {
+  args: "command",
+  command: "entrypoint",
+  workingDir: "working_dir",
+  startupProbe: "healthcheck",
+  readinessProbe: "healthcheck",
+  livenessProbe: "healthcheck",
+  securityContext: "user or privileges",
+  lifecycle: "hooks",
+  ports: "container ports",
+  terminationGracePeriodSeconds: "stop_grace_period",
+  hostAliases: "extra_hosts",
+  dnsConfig: "dns",
+  affinity: "placement",
+  nodeSelector: "placement",
+  topologySpreadConstraints: "placement",
+  hostNetwork: "network_mode",
+  restartPolicy: "restart",
+  imagePullPolicy: "pull_policy",
+  annotations: "labels",
+  "trireme.dev/depends-on": "depends_on",
+};
+/** Fields that have a line of their own, or follow from such fields. */
+const DESCRIBED = /^(?:name|image|env|volumeMounts|volumes|containers|initContainers|trireme\.dev\/config-checksum)$/;
+
+/** Returns the differences, those of services first. */
+export function summarize(changes: readonly Change[]): Difference[] {
+  const [before, after] = [changes.flatMap((it) => it.before ?? []), changes.flatMap((it) => it.after ?? [])];
+  const serviceOf = ({ manifest }: Change): string => manifest.object.metadata.labels?.[NAME_LABEL] ?? "";
+  const mounted = [before, after].flatMap((objects) => objects.flatMap(podsOf).flatMap(sourcesOf));
+  const groups = Map.groupBy(changes, serviceOf);
+  const services = [...groups].flatMap(([name, own]) => {
+    const [old, next] = [stateOf(name, before), stateOf(name, after)];
+    if (name === "" || (old ?? next) === undefined) return [];
+    groups.delete(name);
+    return compareService(old, next, own).map((one) => ({ subject: name, ...one }));
+  });
+  const others = [...groups.values()].flat().flatMap(({ manifest: { resource, object }, result }) => {
+    const { name } = object.metadata;
+    if (result === "unchanged" || mounted.some((it) => it.kind === resource.kind && it.name === name)) return [];
+    if (resource.kind === "Namespace") return [];
+    const loss = result === "deleted" && resource.kind === "PersistentVolumeClaim" ? ", with its data" : "";
+    return [{ subject: `${NOUNS[resource.kind] ?? resource.singular} ${name}`, text: RESULTS[result] + loss }];
+  });
+  return [...services, ...others];
+}
+
+/** Formats differences as lines. Without `paint`, the changed lines of files are omitted. */
+export function formatSummary(differences: readonly Difference[], paint?: Paint): string[] {
+  return differences.flatMap(({ subject, text, diff = [] }) => [
+    plainLine(`${subject}: ${text}`),
+    ...(paint === undefined ? [] : diff).map((line) =>
+      paint!(line.startsWith("+") ? "green" : line.startsWith("-") ? "red" : "dim", `    ${plainLine(line)}`),
+    ),
+  ]);
+}
+
+type State = NonNullable<ReturnType<typeof stateOf>>;
+type Line = Omit<Difference, "subject">;
+
+function stateOf(name: string, all: readonly KubeObject[]) {
+  const own = all.filter(({ metadata }) => metadata.labels?.[NAME_LABEL] === name);
+  const workload = own.find(({ kind = "" }) => WORKLOADS.has(kind)) as Deployment | undefined;
+  const pod = workload?.spec.template.spec;
+  if (workload === undefined || pod === undefined) return undefined;
+  const ofKind = <T>(wanted: string): T[] => own.filter(({ kind }) => kind === wanted) as T[];
+  const [autoscaler] = ofKind<HorizontalPodAutoscaler>("HorizontalPodAutoscaler");
+  const variables = pod.containers.flatMap(({ env = [] }) => env);
+  return {
+    workload,
+    pod,
+    replicas: autoscaler
+      ? `${autoscaler.spec.minReplicas ?? 1} to ${autoscaler.spec.maxReplicas}`
+      : workload.spec.replicas,
+    ports: ofKind<Service>("Service").flatMap(publishedPorts),
+    hosts: ofKind<Ingress>("Ingress").flatMap(({ spec }) => (spec?.rules ?? []).flatMap(({ host }) => host ?? [])),
+    volumes: pod.containers.flatMap((container) => claimsOf(pod, container)),
+    files: new Map(pod.containers.flatMap((container) => filesOf(pod, container, all))),
+    environment: new Map(
+      variables.map(({ name: variable, value = "", valueFrom: { secretKeyRef: from } = {} }) => [
+        variable,
+        from === undefined ? value : (contentOf(all, "Secret", from.name).get(from.key) ?? JSON.stringify(from)),
+      ]),
+    ),
+  };
+}
+
+function compareService(old: State | undefined, next: State | undefined, changes: readonly Change[]): Line[] {
+  if (next === undefined) return [{ text: "removed" }];
+  if (old === undefined) {
+    const image = next.pod.containers[0]?.image?.split("@")[0];
+    return [{ text: `new, image ${image}${next.ports.length > 0 ? `, ports ${next.ports.join(", ")}` : ""}` }];
+  }
+  const wasStopped = isStopped(old.workload);
+  const arrow = (key: string, a: unknown, b: unknown): string[] =>
+    String(a) === String(b) ? [] : [`${key} ${String(a) || "none"} -> ${String(b) || "none"}`];
+  const list = (key: "ports" | "hosts" | "volumes"): string[] =>
+    arrow(key, old[key].toSorted().join(", "), next[key].toSorted().join(", "));
+  const texts = [
+    ...next.pod.containers.flatMap(({ image = "" }, i) => imageChange(old.pod.containers[i]?.image ?? image, image)),
+    ...changedKeys(old.environment, next.environment).map(([name, how]) => `environment ${name} ${how}`),
+    ...list("ports"),
+    ...list("hosts"),
+    ...list("volumes"),
+    ...(wasStopped ? [] : arrow("replicas", old.replicas ?? 1, next.replicas ?? 1)),
+    ...arrow("kind", old.workload.kind, next.workload.kind),
+    ...changedSettings(old, next).map((key) => `${key} changed`),
+  ];
+  const lines: Line[] = [...texts.map((text) => ({ text })), ...fileChanges(old, next)];
+  const changed = changes.filter(({ result }) => result !== "unchanged");
+  const isReplaced = changed.some(
+    ({ manifest, result }) => result !== "configured" && WORKLOADS.has(manifest.resource.kind),
+  );
+  if (wasStopped) return [...lines, { text: "is stopped, and starts" }];
+  const isWatched = watchManagersOf(old.workload).length > 0;
+  if (isWatched) lines.push({ text: "returns from the files of `tri watch` to those of its image" });
+  const restarts =
+    isReplaced || isWatched || !isDeepStrictEqual(old.workload.spec.template, next.workload.spec.template);
+  if (lines.length === 0 && changed.length > 0 && !isReplaced) {
+    const fields = changed.flatMap((change) =>
+      changedFields(change).map((it) => `${change.manifest.resource.kind}${it}`),
+    );
+    lines.push({ text: `settings changed (${[...new Set(fields)].join(", ")})` });
+  }
+  return restarts ? [...lines, { text: restartOf(next.workload, isReplaced) }] : lines;
+}
+
+function restartOf({ kind, spec: { replicas = 1, strategy } }: Deployment, isReplaced: boolean): string {
+  if (kind === "Job") return "runs again";
+  if (isReplaced || strategy?.type === "Recreate") return "restarts, with downtime";
+  if (kind === "DaemonSet") return "restarts, one node after the other";
+  const startsFirst = kind === "Deployment" && strategy?.rollingUpdate?.maxSurge !== 0;
+  return startsFirst || replicas > 1 ? "restarts, without downtime" : "restarts, with downtime";
+}
+
+/** Shows only the part of an image's name that differs. */
+function imageChange(before: string, after: string): string[] {
+  if (before === after) return [];
+  const [old, next] = [before, after].map((reference) => {
+    const [, repository = "", tag = "latest", digest = ""] =
+      /^(.*?)(?::([\w.-]+))?(?:@\w+:(\w{1,12})\w*)?$/.exec(reference) ?? [];
+    return { repository, tag, digest, name: reference.split("@")[0] };
+  });
+  if (old!.repository !== next!.repository) return [`image ${old!.name} -> ${next!.name}`];
+  if (old!.tag !== next!.tag) return [`image ${old!.tag} -> ${next!.tag}`];
+  return [`image ${next!.name}: digest ${old!.digest || "unknown"} -> ${next!.digest || "unknown"}`];
+}
+
+function changedKeys<T>(old: ReadonlyMap<string, T>, next: ReadonlyMap<string, T>): [string, string][] {
+  return [...new Set([...old.keys(), ...next.keys()])]
+    .filter((key) => !isDeepStrictEqual(old.get(key), next.get(key)))
+    .map((key) => [key, !old.has(key) ? "added" : next.has(key) ? "changed" : "removed"]);
+}
+
+const fieldsOf = (value: object = {}): Map<string, unknown> => new Map(Object.entries(value));
+
+function changedSettings(old: State, next: State): string[] {
+  const annotationsOf = ({ workload }: State) => workload.spec.template.metadata?.annotations;
+  const differing = (a?: object, b?: object): string[] =>
+    changedKeys(fieldsOf(a), fieldsOf(b)).flatMap(([key]) => (DESCRIBED.test(key) ? [] : key));
+  const fields = [
+    ...next.pod.containers.flatMap((container, i) => differing(old.pod.containers[i], container)),
+    ...differing(old.pod, next.pod),
+    ...differing(annotationsOf(old), annotationsOf(next)).map((key) =>
+      Object.hasOwn(KEYS, key) ? key : "annotations",
+    ),
+  ];
+  return [...new Set(fields.map((field) => KEYS[field] ?? field))];
+}
+
+function changedFields({ before, after }: Change): string[] {
+  if (before === undefined || after === undefined) return [""];
+  const [old, next] = [before, after].map((one) => fieldsOf(Reflect.get(desiredState(one), "spec") as object));
+  const fields = changedKeys(old!, next!).map(([key]) => ` ${key}`);
+  return fields.length > 0 ? fields : [""];
+}
+
+function fileChanges(old: State, next: State): Line[] {
+  return changedKeys(old.files, next.files).map(([path, how]) => {
+    const [a, b] = [old.files.get(path), next.files.get(path)];
+    const text = `${(b ?? a)?.isSecret ? "secret" : "file"} ${path} ${how}`;
+    if (!a?.isText || !b?.isText) return { text };
+    const patch = structuredPatch("", "", a.content, b.content, "", "", { context: 1, maxEditLength: MAX_EDITS });
+    const lines = (patch?.hunks ?? []).flatMap((hunk, i) => [...(i > 0 ? ["..."] : []), ...hunk.lines]);
+    return { text, diff: lines.filter((line) => !line.startsWith("\\")) };
+  });
+}
+
+function podsOf(object: KubeObject): PodSpec[] {
+  const pod = (object as Partial<Deployment>).spec?.template?.spec;
+  return pod === undefined ? [] : [pod];
+}
+
+/** Returns the ConfigMaps and Secrets in the volumes of a pod. */
+function sourcesOf({ volumes = [] }: PodSpec) {
+  return volumes.flatMap(({ name: volume, configMap, secret, projected }) =>
+    [{ configMap, secret: secret && { ...secret, name: secret.secretName } }, ...(projected?.sources ?? [])].flatMap(
+      (source) => {
+        const { name, items } = source.configMap ?? source.secret ?? {};
+        return name === undefined ? [] : [{ volume, kind: source.configMap ? "ConfigMap" : "Secret", name, items }];
+      },
+    ),
+  );
+}
+
+function contentOf(all: readonly KubeObject[], kind: string, name: string | undefined): Map<string, string> {
+  const found = all.find((one) => one.kind === kind && one.metadata.name === name) as ConfigMap | undefined;
+  return new Map(Object.entries({ ...found?.binaryData, ...found?.data }));
+}
+
+/** Returns the files that a container receives from ConfigMaps and Secrets, by their path in the container. */
+function filesOf(pod: PodSpec, { volumeMounts = [] }: Container, all: readonly KubeObject[]) {
+  return sourcesOf(pod).flatMap(({ volume, kind, name, items }) => {
+    const contents = contentOf(all, kind, name);
+    const { data = {} } = (all.find((one) => one.kind === "ConfigMap" && one.metadata.name === name) ??
+      {}) as ConfigMap;
+    const mounts = volumeMounts.filter((mount) => mount.name === volume);
+    return (items ?? [...contents.keys()].map((key) => ({ key, path: key }))).flatMap(({ key, path }) => {
+      const isSecret = kind === "Secret";
+      const file = { content: contents.get(key) ?? "", isSecret, isText: !isSecret && Object.hasOwn(data, key) };
+      const paths = mounts.flatMap(({ mountPath, subPath }) => {
+        if (subPath === undefined) return `${mountPath}/${path}`;
+        return `${path}/`.startsWith(`${subPath}/`) ? mountPath + path.slice(subPath.length) : [];
+      });
+      // Without a mount, an init container copies the files.
+      return (mounts.length > 0 ? paths : [path]).map((one) => [one, file] as const);
+    });
+  });
+}
+
+function claimsOf({ volumes = [] }: PodSpec, { volumeMounts = [] }: Container): string[] {
+  return volumeMounts.flatMap(({ name, mountPath, readOnly }) => {
+    const { persistentVolumeClaim, hostPath } = volumes.find((one) => one.name === name) ?? {};
+    const source = persistentVolumeClaim?.claimName ?? hostPath?.path;
+    return source === undefined ? [] : `${source}:${mountPath}${readOnly ? ":ro" : ""}`;
+  });
+}
+
+function publishedPorts({ spec }: Service): string[] {
+  if (spec?.type !== "LoadBalancer" && spec?.type !== "NodePort") return [];
+  return (spec.ports ?? []).map(({ port, nodePort, targetPort = port, protocol = "TCP" }) => {
+    const published = spec.type === "NodePort" ? nodePort : port;
+    return `${published ? `${published}:` : ""}${targetPort}${protocol === "TCP" ? "" : `/${protocol.toLowerCase()}`}`;
+  });
+}

@@ -1,0 +1,132 @@
+import type { Stats } from "node:fs";
+import { lstat, readFile, readlink, stat } from "node:fs/promises";
+import { join, relative } from "node:path";
+import type { Readable } from "node:stream";
+import type { WatchRule } from "@trireme/compose";
+import { type Header, pack } from "tar-stream";
+import type { Access } from "../access/access.ts";
+import { plainLine } from "../colour.ts";
+import { CliError, cliError } from "../errors/problem.ts";
+import type { ContainerRef } from "../pods/containers.ts";
+import { exec } from "../pods/exec.ts";
+import { isMissing } from "./files.ts";
+import { GATE_BUSYBOX } from "./gate.ts";
+
+/** A container that receives files. */
+export interface Destination extends ContainerRef {
+  readonly client: Access["client"];
+  readonly isGate: boolean;
+}
+
+/** Files are read at once, because the size of a file may change while it is sent. */
+const MAX_FILE_BYTES = 256 * 1024 * 1024;
+/** Arguments are part of the request's URL, whose length servers limit. */
+const MAX_ARGUMENT_BYTES = 2_000;
+const MAX_OUTPUT = 2_000;
+const FIXES = {
+  tar: "add tar and rm to the image, or use the action sync+restart or rebuild, which need neither",
+  write: "let the container's user write to the target, as with `COPY --chown`, or use the action sync+restart",
+};
+
+/** Makes paths in a container equal to their local state: deletes those that are gone, and copies the others. */
+export async function syncPaths(to: Destination, rule: WatchRule, paths: readonly string[]): Promise<void> {
+  const targetOf = (path: string): string => join(rule.target ?? "", relative(rule.path, path));
+  const present = new Map<string, Stats>();
+  const deleted: string[] = [];
+  for (const path of paths.toSorted()) {
+    const stats = await unlessMissing((path === rule.path ? stat : lstat)(path));
+    // The target itself stays as it is: it may be a mount point, or have files that the local folder never had.
+    if (path === rule.path && (stats === undefined || stats.isDirectory())) continue;
+    if (stats === undefined) deleted.push(targetOf(path));
+    else present.set(path, stats);
+  }
+  for (const batch of batches(deleted)) await runTool(to, ["rm", "-rf", "--", ...batch]);
+  if (present.size === 0) return;
+  // The gate runs as root, so it gives the files the owner of the target. In the service, they belong to its user.
+  const owner = to.isGate ? await ownerOf(to, rule.target ?? "/") : {};
+  await runTool(to, ["tar", to.isGate ? "-xmf" : "-xmof", "-", "-C", "/"], archiveOf(present, targetOf, owner));
+}
+
+async function ownerOf(to: Destination, path: string): Promise<{ uid: number; gid: number }> {
+  const script = `until [ -e "\${1:-/}" ]; do set -- "\${1%/*}"; done; ${GATE_BUSYBOX} stat -Lc %u:%g "\${1:-/}"`;
+  const [uid = 0, gid = 0] = (await runTool(to, ["sh", "-c", script, "owner", path])).split(":").map(Number);
+  return { uid, gid };
+}
+
+async function* archiveOf(
+  files: ReadonlyMap<string, Stats>,
+  targetOf: (path: string) => string,
+  owner: object,
+): AsyncGenerator<Buffer> {
+  const archive = pack();
+  const add = (header: Partial<Header> & { name: string }, content: Buffer = Buffer.alloc(0)): Promise<void> =>
+    new Promise((resolve, reject) => archive.entry(header, content, (error) => (error ? reject(error) : resolve())));
+  const addAll = async (): Promise<void> => {
+    for (const [path, stats] of files) {
+      const header = { name: targetOf(path).slice(1), mode: stats.mode & 0o777, ...owner };
+      if (stats.size > MAX_FILE_BYTES) {
+        throw cliError("watch-failed", `${path} is too large to sync`, { fix: "list it under `ignore`" });
+      }
+      // A file that is deleted meanwhile causes another change.
+      const content = stats.isFile() ? await unlessMissing(readFile(path)) : undefined;
+      const linkname = stats.isSymbolicLink() ? await unlessMissing(readlink(path)) : undefined;
+      if (content !== undefined) await add(header, content);
+      else if (linkname !== undefined) await add({ ...header, type: "symlink", linkname });
+      else if (stats.isDirectory()) await add({ ...header, type: "directory" });
+    }
+  };
+  const output = archive as unknown as Readable;
+  addAll().then(
+    () => archive.finalize(),
+    (error: Error) => output.destroy(error),
+  );
+  yield* output;
+}
+
+/** Runs a program of the image, or of busybox in a gate. Returns its output. */
+export async function runTool(
+  to: Destination,
+  words: readonly string[],
+  stdin?: AsyncIterable<Buffer>,
+): Promise<string> {
+  const place = `pod/${to.pod.metadata.name}`;
+  try {
+    const { code, output } = await runIn(to, to.isGate ? [GATE_BUSYBOX, ...words] : words, stdin);
+    if (code === 0) return output;
+    const message = plainLine(output).trim() || `${words[0]} exited with code ${code}`;
+    throw cliError("watch-failed", message, { place, fix: FIXES.write });
+  } catch (cause) {
+    if (!(cause instanceof CliError) || cause.problems[0]?.id !== "exec-failed") throw cause;
+    const message = `cannot sync files: the image of ${to.container} has no ${words[0]}`;
+    throw cliError("watch-failed", message, { place, fix: FIXES.tar, cause });
+  }
+}
+
+/** Runs a command, and returns its exit code and the end of its output. */
+export async function runIn(to: Destination, command: readonly string[], stdin?: AsyncIterable<Buffer>) {
+  let output = "";
+  const collect = (data: Buffer): void => void (output = (output + data.toString()).slice(-MAX_OUTPUT));
+  const code = await exec(to.client, to, command, { stdin, stdout: collect, stderr: collect });
+  return { code, output };
+}
+
+function* batches(words: readonly string[]): Generator<string[]> {
+  let [batch, bytes] = [[] as string[], 0];
+  for (const word of words) {
+    batch.push(word);
+    bytes += Buffer.byteLength(word);
+    if (bytes < MAX_ARGUMENT_BYTES) continue;
+    yield batch;
+    [batch, bytes] = [[], 0];
+  }
+  if (batch.length > 0) yield batch;
+}
+
+async function unlessMissing<T>(request: Promise<T>): Promise<T | undefined> {
+  try {
+    return await request;
+  } catch (thrown) {
+    if (isMissing(thrown)) return undefined;
+    throw thrown;
+  }
+}
