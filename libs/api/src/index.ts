@@ -59,7 +59,8 @@ export * from "./depends-on.ts";
 export * from "./endpoint-weights.ts";
 export * from "./ingress/class.ts";
 export * from "./ingress/plan.ts";
-export type { IngressOptions, Rewrite } from "./ingress/options.ts";
+export * from "./ingress/htpasswd.ts";
+export { type IngressOptions, NGINX_PREFIX, PROXY_PREFIX, type Rewrite, parseIngressOptions } from "./ingress/options.ts";
 export {
   ANY_HOST,
   type CookieName,

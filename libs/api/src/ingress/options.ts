@@ -1,16 +1,21 @@
 import { type Ipv4Cidr, type Ipv6Cidr, ipv4RangeOf, ipv6RangeOf } from "../address.ts";
 import {
   type CookieName,
+  type Header,
   type HeaderValue,
   type Origin,
   type PlainPath,
   parseCookieName,
+  parseHeader,
   parseHeaderValue,
+  parseHostPattern,
   parseOrigin,
   parsePlainPath,
 } from "./text.ts";
 
-const PREFIX = "nginx.ingress.kubernetes.io/";
+export const NGINX_PREFIX = "nginx.ingress.kubernetes.io/";
+/** Prefix of the options for which ingress-nginx has no annotation. */
+export const PROXY_PREFIX = "ingress.trireme.dev/";
 
 /** A parsed `rewrite-target` annotation. */
 export interface Rewrite {
@@ -53,6 +58,14 @@ export interface IngressOptions {
   readonly corsHeaders?: HeaderValue;
   readonly corsExposedHeaders?: HeaderValue;
   readonly corsSeconds?: number;
+  /** Name of the Secret with the users for basic authentication. */
+  readonly authSecret?: string;
+  readonly authRealm?: HeaderValue;
+  readonly requestHeaders?: readonly Header[];
+  readonly responseHeaders?: readonly Header[];
+  readonly compresses?: boolean;
+  /** Whether a prefix may end within a path segment, so that `/a` also matches `/ab`. */
+  readonly hasPartialPaths?: boolean;
 }
 
 type Parser = (text: string) => IngressOptions | undefined;
@@ -63,10 +76,13 @@ const MAX_SECONDS = 86_400;
 const MAX_SOURCES = 250;
 /** Maximum length of the CORS origin list. Each origin adds a rule that haproxy evaluates on every request. */
 const MAX_ORIGINS_LENGTH = 2048;
+/** Maximum length of a list of headers. It must fit in the space that haproxy reserves in each buffer. */
+const MAX_HEADERS_LENGTH = 3000;
+const MAX_HEADERS = 32;
 const BACKEND_PROTOCOLS = ["HTTP", "HTTPS", "GRPC", "GRPCS"] as const;
 
 const flag =
-  (key: "redirectsTls" | "redirectsAll" | "hasCors" | "corsCredentials"): Parser =>
+  (key: "redirectsTls" | "redirectsAll" | "hasCors" | "corsCredentials" | "compresses" | "hasPartialPaths"): Parser =>
   (text) =>
     text === "true" || text === "false" ? { [key]: text === "true" } : undefined;
 
@@ -82,7 +98,7 @@ const seconds =
 
 const header =
   (
-    key: "appRoot" | "upstreamHost" | "forwardedPrefix" | "corsMethods" | "corsHeaders" | "corsExposedHeaders",
+    key: "appRoot" | "authRealm" | "upstreamHost" | "forwardedPrefix" | "corsMethods" | "corsHeaders" | "corsExposedHeaders",
   ): Parser =>
   (text) => {
     const value = parseHeaderValue(text);
@@ -95,6 +111,21 @@ const redirect =
     const url = parseHeaderValue(text.replace(/\$request_uri$/, ""));
     return url && /^https?:\/\//.test(url) ? { redirect: { url, code, keepsPath: url !== text } } : undefined;
   };
+
+const headers =
+  (key: "requestHeaders" | "responseHeaders"): Parser =>
+  (text) => {
+    const list = text.split("\n").map(parseHeader);
+    const fits = text.length <= MAX_HEADERS_LENGTH && list.length <= MAX_HEADERS;
+    return fits && list.every((one) => one !== undefined) ? { [key]: list } : undefined;
+  };
+
+const PROXY_PARSERS: Readonly<Record<string, Parser>> = {
+  "request-headers": headers("requestHeaders"),
+  "response-headers": headers("responseHeaders"),
+  compression: flag("compresses"),
+  "partial-paths": flag("hasPartialPaths"),
+};
 
 const PARSERS: Readonly<Record<string, Parser>> = {
   "backend-protocol": (text) => {
@@ -145,6 +176,14 @@ const PARSERS: Readonly<Record<string, Parser>> = {
   "cors-allow-headers": header("corsHeaders"),
   "cors-expose-headers": header("corsExposedHeaders"),
   "cors-max-age": seconds("corsSeconds", Infinity),
+  "auth-type": (text) => (text === "basic" ? {} : undefined),
+  // A name without a namespace: an Ingress must not use the Secrets of others.
+  "auth-secret": (text) => (parseHostPattern(text) && !text.startsWith("*") ? { authSecret: text } : undefined),
+  "auth-secret-type": (text) => (text === "auth-file" ? {} : undefined),
+  "auth-realm": header("authRealm"),
+  // No-op. Marks an open route that would receive protected paths without `partial-paths`. Releases that lack that
+  // option reject the route's requests, as for any unknown `auth-` annotation.
+  "auth-partial-paths": () => ({}),
   // No-op: there is no global authentication to disable.
   "enable-global-auth": (text) => (text === "false" ? {} : undefined),
   // No-op: unsupported regular expressions are reported when the paths are parsed.
@@ -168,20 +207,20 @@ export interface ParsedOptions {
 
 /** Returns whether the Ingress is a canary, meant to receive a share of another Ingress's traffic. */
 export function isCanary(annotations: Readonly<Record<string, string>> = {}): boolean {
-  return annotations[`${PREFIX}canary`] === "true";
+  return annotations[`${NGINX_PREFIX}canary`] === "true";
 }
 
-/** Parses ingress-nginx annotations. */
+/** Parses the annotations of ingress-nginx, and Trireme's own. */
 export function parseIngressOptions(annotations: Readonly<Record<string, string>> = {}): ParsedOptions {
   let options: IngressOptions = {};
   const ignored: string[] = [];
   let isUnsafe = false;
   for (const [key, text] of Object.entries(annotations)) {
     const name = key.slice(key.indexOf("/") + 1);
-    const isNginx = key.startsWith(PREFIX);
+    const parsers = key.startsWith(NGINX_PREFIX) ? PARSERS : key.startsWith(PROXY_PREFIX) ? PROXY_PARSERS : undefined;
     const restricts = CONTROLLERS.test(key) && (RESTRICTS.test(name) || AUTH_DIRECTIVE.test(text));
-    if (!isNginx && !restricts) continue;
-    const parse = isNginx && Object.hasOwn(PARSERS, name) ? PARSERS[name] : undefined;
+    if (parsers === undefined && !restricts) continue;
+    const parse = parsers && Object.hasOwn(parsers, name) ? parsers[name] : undefined;
     const found = parse?.(text.trim());
     options = { ...options, ...found };
     if (found !== undefined) continue;
@@ -189,6 +228,10 @@ export function parseIngressOptions(annotations: Readonly<Record<string, string>
     isUnsafe ||= restricts;
     // Fail closed: the default would allow all origins.
     if (name === "cors-allow-origin") options = { ...options, corsOrigins: [] };
+  }
+  if (!isUnsafe && `${NGINX_PREFIX}auth-type` in annotations && options.authSecret === undefined) {
+    ignored.push(`${NGINX_PREFIX}auth-type needs auth-secret`);
+    isUnsafe = true;
   }
   return { options, ignored, isUnsafe };
 }

@@ -18,6 +18,8 @@ export interface IngressRoute {
   readonly path: UrlPath;
   /** If false, the path matches as a prefix. */
   readonly isExact: boolean;
+  /** Set if the prefix may end within a path segment. */
+  readonly isPartial?: true;
   /** Name of an {@link IngressTarget}. */
   readonly target: string;
 }
@@ -33,6 +35,8 @@ export interface IngressTarget {
   readonly options: IngressOptions;
   /** The prefix that a rewrite removes. */
   readonly prefix?: PlainPath;
+  /** The Secret with the users for basic authentication. */
+  readonly users?: { readonly namespace: string; readonly secret: string };
 }
 
 /** A reference to the TLS Secret for a host. */
@@ -61,7 +65,7 @@ export function usesAcme({ metadata }: Ingress): boolean {
 /** If this annotation is "true", an Ingress's default backend only applies to the hosts listed in its rules. */
 export const OWN_HOSTS_ONLY = "trireme.dev/own-hosts-only";
 
-/** Maximum number of TLS Secrets per namespace. Each needs a watch on every node, and watches per node are limited. */
+/** Maximum number of Secrets per namespace. Each needs a watch on every node, and watches per node are limited. */
 const MAX_SECRETS = 250;
 
 /** Desired routing and TLS configuration of the ingress proxies. */
@@ -170,7 +174,8 @@ class Planner {
     const target = this.target(ingress, item.backend, item.path || ROOT, options, isUnsafe, prefix);
     if (target === undefined) return;
     const owner = keyOf(ingress);
-    const older = this.route({ host, path, isExact, target: target.name, owner });
+    const partial = options.hasPartialPaths && !isExact ? { isPartial: true as const } : {};
+    const older = this.route({ host, path, isExact, ...partial, target: target.name, owner });
     if (older === owner) return;
     this.report(
       ingress,
@@ -221,12 +226,15 @@ class Planner {
             ? `has no port ${wantedPort}`
             : undefined;
     if (problem !== undefined) this.report(ingress, "BackendUnavailable", `Service ${wanted.name}: ${problem}`);
-    const isServed = problem === undefined && !isUnsafe && service !== undefined && port !== undefined;
+    const secret = options.authSecret;
+    const isAllowed = !isUnsafe && (secret === undefined || this.addSecret(ingress, secret, "AccessNotRestricted"));
+    const isServed = problem === undefined && isAllowed && service !== undefined && port !== undefined;
     const target: IngressTarget = {
       name: id,
       options,
       ...(isServed ? { backend: { service, port } } : {}),
       ...(prefix === undefined ? {} : { prefix }),
+      ...(isServed && secret !== undefined ? { users: { namespace, secret } } : {}),
     };
     const content = JSON.stringify([namespace, wanted.name, wantedPort, isServed, options, prefix]);
     const shared = this.shared.get(content) ?? target;
@@ -242,21 +250,21 @@ class Planner {
     for (const { hosts = [], secretName: secret } of ingress.spec?.tls ?? []) {
       for (const host of hosts.length === 0 ? all : hosts.flatMap((text) => parseHostPattern(text) ?? [])) {
         this.tlsHosts.add(host);
-        if (secret && !this.certificates.has(host) && this.addSecret(ingress, secret)) {
+        if (secret && !this.certificates.has(host) && this.addSecret(ingress, secret, "CertificateUnavailable")) {
           this.certificates.set(host, { host, namespace, secret, isAutomatic });
         }
       }
     }
   }
 
-  /** Records a TLS Secret as in use. Returns false if that would exceed the per-namespace limit. */
-  private addSecret(ingress: Ingress, secret: string): boolean {
+  /** Records a Secret as in use. Returns false if that would exceed the per-namespace limit. */
+  private addSecret(ingress: Ingress, secret: string, reason: string): boolean {
     const { namespace = "" } = ingress.metadata;
     const names = this.secrets.get(namespace) ?? new Set();
     if (names.size < MAX_SECRETS) this.secrets.set(namespace, names.add(secret));
     if (names.has(secret)) return true;
     const message = `Secret ${secret} is ignored: the Ingresses of a namespace may use at most ${MAX_SECRETS} Secrets`;
-    this.report(ingress, "CertificateUnavailable", message);
+    this.report(ingress, reason, message);
     return false;
   }
 

@@ -14,6 +14,11 @@ export type CookieName = Parsed<"CookieName">;
 export type HeaderValue = Parsed<"HeaderValue">;
 /** A CORS origin: scheme, host or wildcard host, and optional port. */
 export type Origin = Parsed<"Origin">;
+export type UserName = Parsed<"UserName">;
+/** A hash in one of the formats of htpasswd. */
+export type PasswordHash = Parsed<"PasswordHash">;
+/** An HTTP header. The value is printable ASCII, and must be quoted. An empty value removes the header. */
+export type Header = { readonly name: Parsed<"HeaderName">; readonly value: Parsed<"HeaderText"> };
 
 export const ANY_HOST = "*" as HostPattern;
 /** Catch-all for hosts that match no rule. */
@@ -30,6 +35,30 @@ const PLAIN_PATH = /^\/[A-Za-z0-9/._-]*$/;
 const COOKIE = /^[A-Za-z0-9_.-]{1,64}$/;
 const HEADER_VALUE = /^[\w ,.:/*?&=#%+~@-]{1,1024}$/;
 const ORIGIN = /^[a-z]{1,32}:\/\/(?:\*\.)?[A-Za-z0-9.-]{1,253}(?::\d{1,5})?$/;
+const USER_NAME = /^\w[\w.@+-]{0,63}$/;
+const PASSWORD_HASHES = [
+  /^\$2[aby]\$(?:0[4-9]|[12]\d|3[01])\$[./A-Za-z\d]{53}$/,
+  /^\$(?:apr)?1\$[./A-Za-z\d]{1,8}\$[./A-Za-z\d]{22}$/,
+  /^\$[56]\$[./A-Za-z\d]{1,16}\$[./A-Za-z\d]{43,86}$/,
+  /^\{SHA\}[+/A-Za-z\d]{27}=$/,
+];
+const HEADER = /^([A-Za-z][\w-]{0,63}):([ -~]*)$/;
+/** Headers that delimit messages. Changing them would allow request smuggling. */
+const FRAMING = /^(?:connection|content-length|te|transfer-encoding|upgrade)$/i;
+
+export function parseUserName(text: string): UserName | undefined {
+  return USER_NAME.test(text) ? (text as UserName) : undefined;
+}
+
+export function parsePasswordHash(text: string): PasswordHash | undefined {
+  return PASSWORD_HASHES.some((format) => format.test(text)) ? (text as PasswordHash) : undefined;
+}
+
+/** Parses `Name: value`. */
+export function parseHeader(line: string): Header | undefined {
+  const [, name, value = ""] = HEADER.exec(line) ?? [];
+  return name === undefined || FRAMING.test(name) ? undefined : ({ name, value: value.trim() } as Header);
+}
 
 export function parseHostPattern(text: string): HostPattern | undefined {
   return text.length <= MAX_HOST && HOST.test(text) ? (text as HostPattern) : undefined;

@@ -10,9 +10,10 @@ import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { connect } from "node:tls";
-import { type HostPattern, type Ingress, type Ipv4, type Port, type Service, planIngresses } from "@trireme/api";
+import { type HostPattern, type Ingress, type Ipv4, NGINX_PREFIX, PROXY_PREFIX, type Port, type Service, planIngresses } from "@trireme/api";
 import { createCa } from "@trireme/pki";
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
+import { userListsOf } from "./basic-auth.ts";
 import { ConfigFiles } from "./config-files.ts";
 import { Haproxy } from "./haproxy.ts";
 import { type CertificateFile, type ProxyFiles, proxyFiles } from "./render.ts";
@@ -32,7 +33,9 @@ async function listen(name: string): Promise<Port> {
   const server = createServer(({ headers, url }, response) =>
     response
       .setHeader("received", `${headers.host} ${headers["x-forwarded-prefix"]}`)
-      .end(`${name} ${url} ${headers["x-forwarded-proto"]} ${headers["x-forwarded-for"]}`),
+      .setHeader("request", JSON.stringify(headers))
+      .setHeader("content-type", "text/plain")
+      .end(url === "/large" ? "x".repeat(100_000) : `${name} ${url} ${headers["x-forwarded-proto"]} ${headers["x-forwarded-for"]}`),
   );
   servers.push(server);
   await new Promise<void>((resolve) => server.listen(0, LOCAL, resolve));
@@ -41,6 +44,7 @@ async function listen(name: string): Promise<Port> {
 
 const web = { metadata: { name: "web", namespace: "n" }, spec: { ports: [{ port: 80 }] } } as Service;
 
+/** A path that starts with `=` is exact. An annotation that starts with `+` is one of Trireme's own. */
 function ingress(
   name: string,
   host: string,
@@ -55,7 +59,7 @@ function ingress(
       annotations: {
         "kubernetes.io/tls-acme": "true",
         ...Object.fromEntries(
-          Object.entries(annotations).map(([key, text]) => [`nginx.ingress.kubernetes.io/${key}`, text]),
+          Object.entries(annotations).map(([key, text]) => [key.startsWith("+") ? PROXY_PREFIX + key.slice(1) : NGINX_PREFIX + key, text]),
         ),
       },
     },
@@ -77,7 +81,28 @@ function ingress(
   } as Ingress;
 }
 
+const PASSWORD = "open: sesame, 17+ bytes";
+const HASHES = {apr1: "$apr1$a.b/C123$rNJ6f8Ng539IpoIfld4mu/", bcrypt: "$2y$05$abcdefghijklmnopqrstuuozwWyCry12FG9YaUNK7IhXli7mngl3K", sha1: "{SHA}5jwS8T0bGzbMyAYQRv3ZINtFGOo=", sha256: "$5$salt$eD0TB8tGMeE1bHJATow1bsYmo0pLduLm2EI9fqOMvs7"};
+const SECRETS: Readonly<Record<string, string>> = {
+  users: Object.entries(HASHES).map((user) => user.join(":")).join("\n"),
+  others: `other:${HASHES.sha1}`,
+  slow: `slow:$2b$12$abcdefghijklmnopqrstuu2fe1lRnUkHtgACrCGmOrwcAcUaE1N22\nfast:${HASHES.sha1}`,
+  plain: "ada:password",
+};
+const POLICY = `default-src 'self' "a" \\ #b %[src] $HOME \${HOME} ${"x".repeat(2500)}`;
+
 const INGRESSES = [
+  ...["users", "others", "plain", "missing"].map((secret) =>
+    ingress(secret, `${secret}.example`, ["/"], { "auth-type": "basic", "auth-secret": secret, "auth-realm": "A b" }),
+  ),
+  { ...ingress("slow", "slow.example", ["/"]), metadata: { name: "slow", namespace: "other", annotations: { [`${NGINX_PREFIX}auth-secret`]: "slow" } } },
+  ingress("tls-users", "tls.users.test", ["/"], { "auth-secret": "users" }),
+  ingress("partial", "partial.example", ["/api(/|$)(.*)"], { "+partial-paths": "true", "rewrite-target": "/$2" }),
+  ingress("headers", "headers.example", ["/"], {
+    "+request-headers": "X-Added: it's 100%\nX-Removed:",
+    "+response-headers": `Content-Security-Policy: ${POLICY}\nReceived:`,
+    "+compression": "true",
+  }),
   ingress("a", "a.example", ["/shop"]),
   ingress("moved", "a.example", ["/shop/old(/|$)(.*)"], { "rewrite-target": "/new/$2" }),
   ingress("fixed", "a.example", ["=/exact"], { "rewrite-target": "/fixed" }),
@@ -118,7 +143,7 @@ function filesFor(
     socket,
     root,
     thumbprint,
-  });
+  }, userListsOf(plan.targets, (_, secret) => SECRETS[secret]));
 }
 
 const isServing = ({ structure }: ProxyFiles): Promise<void> =>
@@ -186,6 +211,13 @@ it.each([
   ["a.example", "/x/..//%73hop/./cart", 200, "/x/..//%73hop/./cart"],
   ["a.example", "/shop/%2e%2e/x", 404, undefined],
   ["a.example", "/shop//old/../old/item%20", 200, "/new/item%20"],
+  ["partial.example", "/api", 200, "/"],
+  ["partial.example", "/api/a?b", 200, "/a?b"],
+  ["partial.example", "/apiv2", 200, "/v2"],
+  ["partial.example", "/ap", 404, undefined],
+  ["plain.example", "/", 503, undefined],
+  ["missing.example", "/", 503, undefined],
+  ["tls.users.test", "/", 308, undefined],
   ["b.example", "/any", 200, "/any"],
   ["b.c.example", "/any", 404, undefined],
   ["closed.example", "/", 403, undefined],
@@ -203,6 +235,7 @@ it.each([
   ["gone.example", "/x?y", 301, { location: "https://b.example/a%20b/x?y" }],
   ["away.example", "/x", 302, { location: "https://b.example/?a=b#c" }],
   ["vhost.example", "/", 200, { received: "inner:81 /p" }],
+  ["users.example", "/", 401, { "www-authenticate": 'Basic realm="A b"' }],
   ["open.example", "/", 200, { "access-control-allow-origin": "*" }],
 ])("%s%s: %i with %j", async (host, path, status, headers) => {
   expect(await send(host, path)).toMatchObject({ status, headers });
@@ -218,6 +251,40 @@ it.each([
   expect([status, headers["access-control-allow-origin"], headers["access-control-allow-methods"]]).toEqual(
     isAllowed ? [204, origin, "GET, PUT"] : [204, undefined, undefined],
   );
+});
+
+async function logIn(host: string, user: string, password: string): Promise<number> {
+  const authorization = `Basic ${btoa(`${user}:${password}`)}`;
+  return (await send(host, "/", { headers: { authorization } })).status;
+}
+
+it.each(Object.keys(HASHES))("verifies a password with a %s hash", async (user) => {
+  const statuses: number[] = [];
+  for (const password of ["wrong", "", PASSWORD, PASSWORD, `${PASSWORD}x`, "wrong"]) {
+    statuses.push(await logIn("users.example", user, password));
+  }
+  expect(statuses).toEqual([401, 401, 200, 200, 401, 401]);
+  expect([await logIn("others.example", user, PASSWORD), await logIn("users.example", "other", PASSWORD)]).toEqual([401, 401]);
+});
+
+it("limits the password checks of a namespace, but not its verified clients or other namespaces", async () => {
+  expect(await logIn("slow.example", "slow", PASSWORD)).toBe(200);
+  const guesses = Array.from({ length: 30 }, (_, guess) => logIn("slow.example", "fast", String(guess)));
+  expect(new Set(await Promise.all(guesses))).toEqual(new Set([401, 429]));
+  expect([await logIn("slow.example", "slow", PASSWORD), await logIn("others.example", "other", PASSWORD)]).toEqual([200, 200]);
+});
+
+it("sets and removes headers literally, also in a response that fills the buffer", async () => {
+  const { body, headers } = await send("headers.example", "/large", { headers: { "x-removed": "1" } });
+  expect([body.length, headers["content-security-policy"], headers["received"]]).toEqual([100_000, POLICY, undefined]);
+  const received = JSON.parse(String(headers["request"])) as Record<string, string>;
+  expect([received["x-added"], received["x-removed"]]).toEqual(["it's 100%", undefined]);
+});
+
+it("compresses responses if the Ingress enables it", async () => {
+  const encodingOf = async (host: string): Promise<unknown> =>
+    (await send(host, "/large", { headers: { "accept-encoding": "gzip" } })).headers["content-encoding"];
+  expect([await encodingOf("headers.example"), await encodingOf("b.example")]).toEqual(["gzip", undefined]);
 });
 
 it("sends unknown hosts to a default backend, but not the hosts of other Ingresses", async () => {

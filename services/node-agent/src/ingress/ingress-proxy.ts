@@ -26,10 +26,11 @@ import { ipv6ListenError, reportListenError } from "../proxy/ipv6-relay.ts";
 import type { NodeNetwork } from "../proxy/node-network.ts";
 import { slicesByService } from "../proxy/service-rules.ts";
 import type { ConfigWatcher } from "../volumes/config-watch.ts";
-import { Certificates } from "./certificates.ts";
+import { userListsOf } from "./basic-auth.ts";
 import { ConfigFiles } from "./config-files.ts";
 import { Haproxy } from "./haproxy.ts";
 import { type CertificateFile, type ProxyFiles, proxyFiles } from "./render.ts";
+import { Secrets } from "./secrets.ts";
 import { type ServerState, assignSlots, serverCommands } from "./slots.ts";
 
 /** Minimum interval between updates. */
@@ -39,7 +40,7 @@ const RELOAD_GAP_MS = 3000;
 /** Initial retry delay. Doubles up to REFRESH_MS. */
 const RETRY_MS = 1000;
 const REFRESH_MS = 30_000;
-/** Timeout for reading TLS Secrets. A Secret that has not synced by then is treated as missing. */
+/** Timeout for reading Secrets. A Secret that has not synced by then is treated as missing. */
 const SECRETS_MS = 5000;
 const POLL_MS = 50;
 /** Worker startup timeout, long enough for a busy machine. */
@@ -69,7 +70,7 @@ export class IngressProxy {
   private readonly options: IngressProxyOptions;
   private readonly haproxy: Haproxy;
   private readonly files: ConfigFiles;
-  private readonly certificates: Certificates;
+  private readonly secrets: Secrets;
   /** Undefined while there are no Ingresses. */
   private plan: IngressPlan | undefined;
   /** Whether haproxy can listen on each wanted IPv6 port. */
@@ -90,7 +91,7 @@ export class IngressProxy {
     this.options = options;
     this.haproxy = new Haproxy(options.dir);
     this.files = new ConfigFiles(options.dir);
-    this.certificates = new Certificates(options.watcher, () => {
+    this.secrets = new Secrets(options.watcher, () => {
       this.rejected.clear();
       this.requestUpdate();
     });
@@ -110,7 +111,7 @@ export class IngressProxy {
   stop(): void {
     this.stopped = true;
     this.cancel?.();
-    this.certificates.stop();
+    this.secrets.stop();
   }
 
   /** Applies the slices' endpoints to haproxy. Resolves once removed endpoints receive no new requests. */
@@ -172,7 +173,7 @@ export class IngressProxy {
     const managed = all.filter(({ metadata }) => !this.rejected.has(metadata.uid ?? ""));
     if (managed.length === 0) return this.end();
     this.plan = this.planOf(managed);
-    await this.readCertificates(this.plan);
+    await this.readSecrets(this.plan);
     const present: ServerState = await this.haproxy.servers().catch(() => new Map());
     await this.probeIpv6(present.size > 0);
     const files = this.filesOf(this.plan, present);
@@ -211,7 +212,7 @@ export class IngressProxy {
   private filesOf(plan: IngressPlan, present: ServerState): ProxyFiles {
     const { address, informers } = this.options;
     const { annotations } = informers.services.get(INGRESS_SERVICE.namespace, INGRESS_SERVICE.name)?.metadata ?? {};
-    return proxyFiles(plan, this.slotsOf(plan, informers.slices.list(), present), this.certificatesOf(plan), {
+    const proxy = {
       address,
       httpPort: INGRESS_PORTS.http,
       httpsPort: INGRESS_PORTS.https,
@@ -219,7 +220,10 @@ export class IngressProxy {
       socket: this.haproxy.socket,
       root: this.haproxy.root,
       thumbprint: annotations?.[ACME_THUMBPRINT] ?? "",
-    });
+    };
+    const users = userListsOf(plan.targets, (namespace, secret) => this.secrets.htpasswd(namespace, secret));
+    const slots = this.slotsOf(plan, informers.slices.list(), present);
+    return proxyFiles(plan, slots, this.certificatesOf(plan), proxy, users);
   }
 
   /**
@@ -277,7 +281,7 @@ export class IngressProxy {
 
   private async end(): Promise<void> {
     this.plan = undefined;
-    this.certificates.follow([]);
+    this.secrets.follow([]);
     const isRunning = (await this.haproxy.structure()) !== undefined;
     if (this.files.current === undefined && !isRunning) return;
     this.files.clear();
@@ -299,16 +303,17 @@ export class IngressProxy {
     );
   }
 
-  /** Loads newly referenced TLS Secrets and the self-signed default certificate. */
-  private async readCertificates({ certificates: wanted }: IngressPlan): Promise<void> {
+  /** Loads newly referenced Secrets and the self-signed default certificate. */
+  private async readSecrets({ certificates, targets }: IngressPlan): Promise<void> {
+ const wanted = [...certificates, ...targets.flatMap(({ users }) => users ?? [])];
     this.defaultCertificate ||= await this.selfSigned();
     const deadline = this.options.clock.monotonic() + SECRETS_MS;
-    while (!this.certificates.follow(wanted) && this.options.clock.monotonic() < deadline) await this.sleep(POLL_MS);
+    while (!this.secrets.follow(wanted) && this.options.clock.monotonic() < deadline) await this.sleep(POLL_MS);
   }
 
   /** Returns the certificates, the default one first. */
   private certificatesOf({ certificates: wanted }: IngressPlan): CertificateFile[] {
-    const files = this.certificates.files(wanted);
+    const files = this.secrets.certificates(wanted);
     const forAll = files.find(({ hosts }) => hosts.includes(ANY_HOST));
     const own = { pem: this.defaultCertificate, hosts: [] };
     const first = forAll === undefined ? own : { ...forAll, hosts: forAll.hosts.filter((host) => host !== ANY_HOST) };

@@ -10,6 +10,7 @@ import {
   type UrlPath,
   prefersLeastBusy,
 } from "@trireme/api";
+import { APR1_FILE, APR1_SCRIPT, type UserList, authentication, needsScript, userSections } from "./basic-auth.ts";
 import { type ServerState, type Slots, serverName } from "./slots.ts";
 
 /** Settings of the proxy itself, independent of any Ingress. */
@@ -61,7 +62,10 @@ export function proxyFiles(
   slots: ServerState,
   certificates: readonly CertificateFile[],
   proxy: ProxyAddress,
+  users: ReadonlyMap<string, UserList>,
 ): ProxyFiles {
+  // Only apr1 hashes need a haproxy with Lua.
+  const hasScript = needsScript(users.values());
   // Files are named by content hash, so a changed certificate can be added without a reload.
   const named = certificates.map(({ pem, hosts }) => ({ file: `${digestOf(pem)}.pem`, pem, hosts }));
   const list = named.map(({ file, hosts }) => [file, ...hosts].join(" "));
@@ -73,14 +77,16 @@ export function proxyFiles(
     ["prefix.map", linesOf(plan.routes.filter(({ isExact }) => !isExact).map(prefixEntry))],
     // Haproxy loads a map only if a rule references it.
     ...(challenges(proxy.thumbprint).length === 0 ? [] : [["acme.map", linesOf(automatic)] as const]),
+    ...(hasScript ? [[APR1_FILE, APR1_SCRIPT] as const] : []),
     [CERTIFICATE_LIST, linesOf(list)],
     ...named.map(({ file, pem }) => [file, pem] as const),
   ]);
   const configOf = (structure: string, state: (name: string) => Slots): string =>
     linesOf([
-      ...globalSection(structure, proxy),
+      ...globalSection(structure, proxy, hasScript),
+...userSections(users.values()),
       ...frontend(proxy),
-      ...plan.targets.flatMap((target) => backend(target, state(target.name))),
+      ...plan.targets.flatMap((target) => backend(target, state(target.name), users.get(target.name))),
     ]);
   const withoutEndpoints = configOf("", (name) => (slots.get(name) ?? []).map(() => undefined));
   const structure = digestOf(withoutEndpoints + list[0]);
@@ -98,12 +104,12 @@ const linesOf = (lines: readonly string[]): string => lines.map((line) => `${lin
 
 const exactEntry = ({ host, path, target }: IngressRoute): string => `${host}${path} ${target}`;
 
-/** Both sides of the comparison end with a slash, so that `/a` does not match `/ab`. */
-const prefixEntry = ({ host, path, target }: IngressRoute): string => `${host}${withSlash(path)} ${target}`;
+/** Both sides of the comparison end with a slash, so that `/a` matches `/ab` only if it is partial. */
+const prefixEntry = ({ host, isPartial, path, target }: IngressRoute): string => `${host}${isPartial ? path : withSlash(path)} ${target}`;
 
 const withSlash = (path: UrlPath): string => (path.endsWith("/") ? path : `${path}/`);
 
-function globalSection(structure: string, { root, socket }: ProxyAddress): string[] {
+function globalSection(structure: string, { root, socket }: ProxyAddress, hasScript: boolean): string[] {
   return [
     "global",
     "  default-path config",
@@ -118,6 +124,10 @@ function globalSection(structure: string, { root, socket }: ProxyAddress): strin
     `  chroot "${root}"`,
     // Cap file descriptors, because haproxy reserves memory for every possible connection.
     "  fd-hard-limit 20000",
+    // Reserve space for the headers that Ingresses add. Messages keep the default of 15 KiB.
+    "  tune.bufsize 20480",
+    "  tune.maxrewrite 5120",
+    ...(hasScript ? [`  lua-load ${APR1_FILE}`] : []),
     ...LIMITS.map((line) => `  ${line}`),
     "  ssl-default-bind-options ssl-min-ver TLSv1.2 no-tls-tickets",
     "defaults",
@@ -203,9 +213,9 @@ const SERVER_OPTIONS: Readonly<Record<NonNullable<IngressOptions["protocol"]>, s
   GRPCS: " ssl verify none alpn h2",
 };
 
-function backend({ backend: served, name, options, prefix }: IngressTarget, slots: Slots): string[] {
-  if (served === undefined) {
-    const text = `string "the Service of this Ingress is not available"`;
+function backend({ backend: served, name, options, prefix }: IngressTarget, slots: Slots, users: UserList | undefined): string[] {
+  if (served === undefined || (options.authSecret !== undefined && users === undefined)) {
+    const text = `string "the ${served === undefined ? "Service" : "auth-secret"} of this Ingress is not available"`;
     return [
       `backend ${name}`,
       ...access(options),
@@ -225,7 +235,11 @@ function backend({ backend: served, name, options, prefix }: IngressTarget, slot
     ...redirect(options),
     ...locations(options),
     ...cors(options),
+    ...(users === undefined ? [] : authentication(users, options.authRealm ?? "Authentication required")),
     ...requestHeaders(options),
+    ...customHeaders("http-request", options.requestHeaders),
+    ...customHeaders("http-after-response", options.responseHeaders),
+    ...(options.compresses ? COMPRESSION : []),
     ...timeouts(options),
     ...cookie(options),
     ...rewrite(options, prefix),
@@ -255,7 +269,7 @@ function redirect({ redirectsAll = false, redirectsTls = true }: IngressOptions)
 }
 
 /** Quotes a value for use in a log-format argument, escaping `%`. */
-const quoted = (value: HeaderValue): string => `'${value.replaceAll("%", "%%")}'`;
+const quoted = (value: string): string => `'${value.replaceAll("%", "%%").replaceAll("'", String.raw`'\''`)}'`;
 
 function locations({ appRoot, redirect: to }: IngressOptions): string[] {
   const rule = "  http-request redirect location";
@@ -270,6 +284,17 @@ function requestHeaders({ forwardedPrefix, upstreamHost }: IngressOptions): stri
     value === undefined ? [] : [`  http-request set-header ${name} ${quoted(value)}`],
   );
 }
+
+function customHeaders(rule: string, headers: IngressOptions["requestHeaders"] = []): string[] {
+  return headers.map(({ name, value }) => value === "" ? `  ${rule} del-header ${name}` : `  ${rule} set-header ${name} ${quoted(value)}`);
+}
+
+/** Types match as prefixes. Event streams are omitted, because compression would delay their events. */
+const COMPRESSION = [
+  "  compression algo gzip",
+  "  compression type text/html text/plain text/css text/csv text/javascript text/xml image/svg+xml",
+  "  compression type application/json application/javascript application/xml application/wasm",
+];
 
 /** The same CORS defaults as ingress-nginx. */
 const CORS_METHODS = "GET, PUT, POST, DELETE, PATCH, OPTIONS" as HeaderValue;
@@ -323,7 +348,7 @@ function cookie({ cookieName, cookieSeconds, isSticky = false }: IngressOptions)
 function rewrite({ rewrite: target }: IngressOptions, prefix: string | undefined): string[] {
   if (target === undefined) return [];
   if (target.group === undefined || prefix === undefined) return [`  http-request set-path ${target.path}`];
-  // The captured remainder of the path starts after the prefix and its trailing slash.
-  const start = prefix.replace(/\/$/, "").length + 1;
-  return [`  http-request set-path ${target.path}%[var(txn.path),bytes(${start})]`];
+  // The captured remainder of the path starts after the prefix and the slash that follows it, if any.
+  const start = prefix.replace(/\/$/, "").length;
+  return [`  http-request set-path ${target.path}%[var(txn.path),bytes(${start}),regsub(^/,)]`];
 }

@@ -9,6 +9,7 @@ import {
   type PersistentVolume,
   type Pod,
   managedIngresses,
+  parseIngressOptions,
 } from "@trireme/api";
 import type { StoredEvent } from "../../request/stored-object.ts";
 import type { WatchCache } from "../../storage/watch-cache.ts";
@@ -37,7 +38,7 @@ export class NodeGraph implements NodeReferences {
 
   isReferenced(node: string, kind: ReferencedKind, namespace: string, name: string): boolean {
     const isOfPod = this.byNode.get(node)?.has(referenceKey(kind, namespace, name)) ?? false;
-    return isOfPod || (kind === "secrets" && this.isCertificate(namespace, name));
+    return isOfPod || (kind === "secrets" && this.isOfIngress(namespace, name));
   }
 
   claimOf(volume: string): { readonly namespace: string; readonly name: string } | undefined {
@@ -53,10 +54,10 @@ export class NodeGraph implements NodeReferences {
     });
   }
 
-  /** Whether this is the TLS Secret of a managed Ingress, which every node's ingress proxy must read. */
-  private isCertificate(namespace: string, name: string): boolean {
+  /** Whether this Secret has the certificate or the users of a managed Ingress, which every node's ingress proxy must read. */
+  private isOfIngress(namespace: string, name: string): boolean {
     const all = [...this.cache.of(INGRESSES).range(`${namespace}/`)].map(({ object }) => object as Ingress);
-    const users = all.filter(({ spec }) => spec?.tls?.some(({ secretName }) => secretName === name));
+    const users = all.filter(({ metadata, spec }) => spec?.tls?.some(({ secretName }) => secretName === name) || parseIngressOptions(metadata.annotations).options.authSecret === name);
     if (users.length === 0) return false;
     const classes = [...this.cache.of(INGRESSCLASSES).range("")].map(({ object }) => object as IngressClass);
     return managedIngresses(users, classes).length > 0;

@@ -1,11 +1,11 @@
-import type { IngressCertificate } from "@trireme/api";
+import { HTPASSWD_KEY, type IngressCertificate } from "@trireme/api";
 import { servingPair } from "@trireme/pki";
 import type { KeyValues } from "../pods/environment.ts";
 import type { ConfigWatcher, WatchedConfig } from "../volumes/config-watch.ts";
 import type { CertificateFile } from "./render.ts";
 
-/** Watches TLS Secrets. */
-export class Certificates {
+/** Watches the Secrets with certificates and users. */
+export class Secrets {
   private readonly watcher: ConfigWatcher;
   private readonly onChange: () => void;
   private watches = new Map<string, WatchedConfig>();
@@ -16,7 +16,7 @@ export class Certificates {
   }
 
   /** Watches the given Secrets and stops all other watches. Returns whether every watch has synced. */
-  follow(wanted: readonly IngressCertificate[]): boolean {
+  follow(wanted: readonly { readonly namespace: string; readonly secret: string }[]): boolean {
     const next = new Map<string, WatchedConfig>();
     for (const { namespace, secret } of wanted) {
       const key = keyOf(namespace, secret);
@@ -30,12 +30,16 @@ export class Certificates {
   }
 
   /** Returns one entry per valid TLS Secret, with all the hosts that use it. */
-  files(wanted: readonly IngressCertificate[]): CertificateFile[] {
+  certificates(wanted: readonly IngressCertificate[]): CertificateFile[] {
     return [...Map.groupBy(wanted, ({ namespace, secret }) => keyOf(namespace, secret))].flatMap(([key, group]) => {
       const data = this.watches.get(key)?.data;
       const pem = data && certificateOf(data);
       return pem === undefined ? [] : [{ pem, hosts: group.map(({ host }) => host) }];
     });
+  }
+
+  htpasswd(namespace: string, secret: string): string {
+    return Buffer.from(this.watches.get(keyOf(namespace, secret))?.data?.get(HTPASSWD_KEY) ?? []).toString();
   }
 
   stop(): void {

@@ -1,0 +1,120 @@
+/** Renders HTTP basic authentication (RFC 7617) for haproxy. */
+import { createHash } from "node:crypto";
+import { type IngressTarget, MAX_USERS_COST_MS, type ProxyUser, costOfUsers, parseHtpasswd } from "@trireme/api";
+
+/** The users of one Secret. */
+export interface UserList {
+  /** Changes with the content, which invalidates the cached credentials. */
+  readonly id: string;
+  readonly namespace: string;
+  readonly users: readonly ProxyUser[];
+}
+
+/** CPU time that the password checks of one namespace may use in 10 s. Further checks get the status 429. */
+const BUDGET_MS = 2000;
+
+export const APR1_FILE = "apr1.lua";
+
+/** Apache's variant of MD5-crypt, the default of htpasswd, which crypt(3) lacks. Returns the part after the salt. */
+export const APR1_SCRIPT = String.raw`
+local DIGITS = "./0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
+local ORDER = { { 1, 7, 13 }, { 2, 8, 14 }, { 3, 9, 15 }, { 4, 10, 16 }, { 5, 11, 6 }, { 12 } }
+core.register_fetches("apr1", function(txn, salt)
+  local password = txn.sf:http_auth_pass()
+  if #password > 255 then return "" end
+  local function md5(text) return txn.sc:digest(text, "md5") end
+  local input = password .. "$apr1$" .. salt .. md5(password .. salt .. password):rep(16):sub(1, #password)
+  local length = #password
+  while length > 0 do
+    input = input .. (length & 1 == 1 and "\0" or password:sub(1, 1))
+    length = length >> 1
+  end
+  local sum = md5(input)
+  for round = 0, 999 do
+    local middle = (round % 3 > 0 and salt or "") .. (round % 7 > 0 and password or "")
+    sum = md5(round & 1 == 1 and password .. middle .. sum or sum .. middle .. password)
+  end
+  local text = ""
+  for _, group in ipairs(ORDER) do
+    local bits = 0
+    for _, at in ipairs(group) do bits = bits << 8 | sum:byte(at) end
+    for _ = 0, #group do
+      text = text .. DIGITS:sub((bits & 63) + 1, (bits & 63) + 1)
+      bits = bits >> 6
+    end
+  end
+  return text
+end)
+`;
+
+/** Returns the users by target name. A target is missing if its Secret is missing, invalid or over the limit. */
+export function userListsOf(
+  targets: readonly IngressTarget[],
+  htpasswdOf: (namespace: string, secret: string) => string | undefined,
+): Map<string, UserList> {
+  const lists = new Map<string, UserList>();
+  const costs = new Map<string, number>();
+  const protectedTargets = targets.flatMap(({ name, users }) => (users === undefined ? [] : { name, ...users }));
+  for (const group of Map.groupBy(protectedTargets, ({ namespace, secret }) => `${namespace}/${secret}`).values()) {
+    const { namespace, secret } = group[0]!;
+    const users = parseHtpasswd(htpasswdOf(namespace, secret) ?? "");
+    if (typeof users === "string") continue;
+    const cost = (costs.get(namespace) ?? 0) + costOfUsers(users);
+    if (cost > MAX_USERS_COST_MS) continue;
+    costs.set(namespace, cost);
+    const id = createHash("sha256")
+      .update(JSON.stringify([namespace, secret, users]))
+      .digest("hex")
+      .slice(0, 32);
+    for (const { name } of group) lists.set(name, { id, namespace, users });
+  }
+  return lists;
+}
+
+const isApr1 = ({ hash }: ProxyUser): boolean => hash.startsWith("$apr1$");
+const isSha1 = ({ hash }: ProxyUser): boolean => hash.startsWith("{SHA}");
+
+export const needsScript = (lists: Iterable<UserList>): boolean => [...lists].some(({ users }) => users.some(isApr1));
+
+/** Renders the sections that the rules of {@link authentication} refer to. */
+export function userSections(lists: Iterable<UserList>): string[] {
+  const distinct = [...new Set(lists)];
+  if (distinct.length === 0) return [];
+  return [
+    "backend verified",
+    "  stick-table type string len 100 size 10k expire 1h store gpt0",
+    "backend checks",
+    "  stick-table type string len 64 size 10k expire 1m store gpc0_rate(10s)",
+    ...distinct.flatMap(({ id, users }) => [
+      `userlist ${id}`,
+      ...users.flatMap((user) => (isApr1(user) || isSha1(user) ? [] : `  user ${user.name} password '${user.hash}'`)),
+    ]),
+  ];
+}
+
+/** Renders the rules of a backend. Verified credentials are cached, because hashes are slow by design. */
+export function authentication({ id, namespace, users }: UserList, realm: string): string[] {
+  const isVerified = "{ var(txn.verified) -m found }";
+  const isChecked = "{ var(txn.checked) -m found }";
+  const isUser = ({ name }: ProxyUser): string => `{ http_auth_user -m str -- ${name} }`;
+  const matches = (user: ProxyUser): string => {
+    if (isSha1(user)) return `{ http_auth_pass,sha1,base64 -m str ${user.hash.slice("{SHA}".length)} }`;
+    const [, , salt, sum] = user.hash.split("$");
+    return isApr1(user) ? `{ lua.apr1(${salt}) -m str ${sum} }` : `{ http_auth(${id}) }`;
+  };
+  const maxChecks = Math.floor(BUDGET_MS / Math.max(...users.map(({ costMs }) => costMs)));
+  return [
+    // With several headers, the cache and the check would read different ones.
+    "deny status 400 if { req.fhdr_cnt(authorization) gt 1 }",
+    `set-var(txn.credentials) req.fhdr(authorization),sha2(256),hex,concat(${id})`,
+    "set-var(txn.verified) bool(1) if { var(txn.credentials),table_gpt0(verified) eq 1 }",
+    ...users.map((user) => `set-var(txn.checked) bool(1) if !${isVerified} ${isUser(user)}`),
+    `track-sc1 str(${namespace}) table checks if ${isChecked}`,
+    `deny status 429 if ${isChecked} { sc_gpc0_rate(1) ge ${maxChecks} }`,
+    `sc-inc-gpc0(1) if ${isChecked}`,
+    ...users.map((user) => `set-var(txn.verified) bool(1) if ${isChecked} ${isUser(user)} ${matches(user)}`),
+    `auth realm '${realm}' unless ${isVerified}`,
+    "track-sc0 var(txn.credentials) table verified",
+    "sc-set-gpt0(0) 1",
+  ].map((rule) => `  http-request ${rule}`);
+}
