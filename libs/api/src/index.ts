@@ -60,7 +60,13 @@ export * from "./endpoint-weights.ts";
 export * from "./ingress/class.ts";
 export * from "./ingress/plan.ts";
 export * from "./ingress/htpasswd.ts";
-export { type IngressOptions, NGINX_PREFIX, PROXY_PREFIX, type Rewrite, parseIngressOptions } from "./ingress/options.ts";
+export {
+  type IngressOptions,
+  NGINX_PREFIX,
+  PROXY_PREFIX,
+  type Rewrite,
+  parseIngressOptions,
+} from "./ingress/options.ts";
 export {
   ANY_HOST,
   type CookieName,

@@ -40,6 +40,8 @@ it.each(corpus)("converts $name and reports all keys", ({ ignored, text }) => {
   const portable = convert(project, { target: "kubernetes" });
   const { services } = parse(text, { merge: true }) as { services: Record<string, object> };
   for (const name of project.services.keys()) {
+    if (portable.report.some(({ reason, section }) => section === `services.${name}` && reason.startsWith("left out")))
+      continue;
     const reported = portable.report.flatMap(({ key, section }) =>
       section === `services.${name}` ? key.split(".")[0] : [],
     );

@@ -98,7 +98,14 @@ const seconds =
 
 const header =
   (
-    key: "appRoot" | "authRealm" | "upstreamHost" | "forwardedPrefix" | "corsMethods" | "corsHeaders" | "corsExposedHeaders",
+    key:
+      | "appRoot"
+      | "authRealm"
+      | "upstreamHost"
+      | "forwardedPrefix"
+      | "corsMethods"
+      | "corsHeaders"
+      | "corsExposedHeaders",
   ): Parser =>
   (text) => {
     const value = parseHeaderValue(text);

@@ -38,6 +38,8 @@ export interface Service {
   readonly image: ImageInfo | undefined;
   readonly container: Container;
   readonly pod: Draft;
+  /** The TCP ports that Ingresses route to. */
+  readonly routed: number[];
   readonly note: Note;
 }
 
@@ -149,7 +151,11 @@ export function hasHostAccess({ note, source }: Service, key: string, subject: s
 /** Returns the entries of a mapping of labels that are valid annotations, and reports the others. */
 export function annotationsOf({ note, source }: Pick<Service, "note" | "source">, key: string): Record<string, string> {
   const valid = source.entries(key).filter(([name, value]) => {
+    // Password hashes go into a Secret, since the role `view` can read annotations.
+    if (/^(?:traefik|caddy).*(?:basic_?|digest)auth/i.test(name)) return false;
     if (qualifiedNameProblems(name).length === 0) return true;
+    // These labels act through an Ingress.
+    if (/^(?:traefik|caddy(?:_\d+)?)\./.test(name)) return false;
     note(key, "ignored", `${name} is not a valid name for an annotation`, value);
     return false;
   });

@@ -10,10 +10,11 @@ import { convertDependencies, networkOwner, startOrder } from "./dependencies.ts
 import { addServices, convertResolver } from "./discovery.ts";
 import { convertEnvironment } from "./environment.ts";
 import { buildOf, convertImage, imageOf } from "./images.ts";
-import { addIngress } from "./ingress.ts";
+import { addIngresses } from "./ingress.ts";
 import { convertPlacement } from "./placement.ts";
 import { addPolicy } from "./policies.ts";
-import { type Port, publishPorts, targetOf } from "./ports.ts";
+import { type Port, publishPorts, targetOf, tcp } from "./ports.ts";
+import { findProxies, leaveOut, withoutServices } from "./proxies/detect.ts";
 import { convertHealthcheck, probePorts } from "./readiness.ts";
 import { convertSecurity } from "./security.ts";
 import { needsServerSideApply } from "./stored-files.ts";
@@ -22,7 +23,9 @@ import { convertVolumes } from "./volumes.ts";
 import { addWorkload, convertRestart, isReplicated, kindOf, reportSharedPod, writesAlone } from "./workload.ts";
 
 /** Converts a project to valid objects. Equal projects give equal results. Throws a ComposeError. */
-export function convert(project: Project, options: ConvertOptions): Conversion {
+export function convert(whole: Project, options: ConvertOptions): Conversion {
+  const proxies = findProxies(whole);
+  const project = withoutServices(whole, proxies);
   const context = new Context(project, options);
   context.add("Namespace", project.name, { source: project.root }, {});
   for (const [key, source] of startOrder(project)) context.services.set(key, createService(context, key, source));
@@ -40,6 +43,7 @@ export function convert(project: Project, options: ConvertOptions): Conversion {
     convertPlacement(context, service);
     if (!owners.includes(service)) reportSharedPod(service);
   }
+  addIngresses(context, leaveOut(context, whole, proxies));
   const kinds = new Map(owners.map((service) => [service.pod, kindOf(context, service)]));
   for (const service of services) convertDependencies(context, service, kinds);
   const overlaps = (service: Service): boolean =>
@@ -61,7 +65,7 @@ export function convert(project: Project, options: ConvertOptions): Conversion {
     })),
     writableBinds: writableBinds(context),
     volumes: [],
-    inactive: project.root.entries("services").flatMap(([key]) => (project.services.has(key) ? [] : serviceName(key))),
+    inactive: project.root.entries("services").flatMap(([key]) => (whole.services.has(key) ? [] : serviceName(key))),
     images: services.map((service) => imageOf(context, service)),
     builds: services.flatMap((service) => buildOf(context, service, imageOf(context, service).image)),
     ports,
@@ -87,14 +91,23 @@ function createService(context: Context, key: string, source: Value): Service {
   const container = { name };
   pod.spec.containers.push(container);
   const image = context.images?.get(key);
-  return { key, name, source, image, container, pod, note: context.report.noteFor(`services.${key}`, source) };
+  return {
+    key,
+    name,
+    source,
+    image,
+    container,
+    pod,
+    routed: [],
+    note: context.report.noteFor(`services.${key}`, source),
+  };
 }
 
 function convertNetworking(context: Context, kinds: ReadonlyMap<Draft, WorkloadKind>): PublishedPort[] {
   const published: PublishedPort[] = [];
   const open = new Map<Draft, Port[]>(context.owners.map(({ pod }) => [pod, []]));
   for (const service of context.services.values()) {
-    const routed = addIngress(context, service);
+    const routed = service.routed.map(tcp);
     addServices(context, service, routed);
     const own = publishPorts(context, service, published);
     published.push(...own);

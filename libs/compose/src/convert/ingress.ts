@@ -1,86 +1,167 @@
+import { HTPASSWD_KEY, NGINX_PREFIX, PROXY_PREFIX, toBase64 } from "@trireme/api";
+import { checksum, sortedByKey } from "../names.ts";
 import type { Context, Service } from "./context.ts";
-import { type Port, containerPorts, tcp } from "./ports.ts";
+import { containerPorts } from "./ports.ts";
+import { caddyRoutes } from "./proxies/caddy.ts";
+import type { Proxy } from "./proxies/detect.ts";
+import { nginxProxyRoutes } from "./proxies/nginx-proxy.ts";
+import { keyOf, resolveRoutes } from "./proxies/resolve.ts";
+import { HOST, type Route, coversPath, protectionOf, withoutSlash } from "./proxies/route.ts";
+import { traefikRoutes } from "./proxies/traefik.ts";
 
-interface Route {
-  readonly host: string;
-  readonly path: string;
-  readonly port: number;
-  readonly isSecure: boolean;
-}
+type ServedRoute = Route & { readonly backend: NonNullable<Route["backend"]> };
 
-const HOST = /^(?:\*\.)?(?:[a-z\d](?:[a-z\d-]*[a-z\d])?\.)*[a-z](?:[a-z\d-]*[a-z\d])?$/;
-const TRAEFIK_RULE = /^\s*Host\(`([^`]+)`\)\s*(?:&&\s*PathPrefix\(`(\/[^`]*)`\)\s*)?$/;
+/** The class of Trireme's ingress proxy. */
+const OWN_CLASS = "trireme";
+/** Hosts for which no public issuer signs. They get a certificate of their own, whose order may fail. */
+const PRIVATE_HOST = /^[^.]*$|\.(?:localhost|local|lan|home|internal|home\.arpa)$/;
 
-/** Adds an Ingress for `x-trireme.host`, or else for the host rules of Traefik. Returns the ports that it uses. */
-export function addIngress(context: Context, service: Service): Port[] {
-  const { name, note, source } = service;
-  const hasHost = source.list("x-trireme.host").length > 0;
-  for (const key of ["x-trireme.port", "x-trireme.https"]) {
-    if (!hasHost && source.get(key)) note(key, "ignored", "it needs x-trireme.host");
-  }
-  const routes = hasHost ? ownRoutes(service) : traefikRoutes(service);
-  if (routes.length === 0) return [];
-  const hosts = [...new Set(routes.flatMap(({ host, isSecure }) => (isSecure ? host : [])))];
-  const rules = [...new Map(routes.map((route) => [route.host + route.path, route])).values()].map(
-    ({ host, path, port }) => ({
-      host,
-      http: { paths: [{ path, pathType: "Prefix", backend: { service: { name, port: { number: port } } } }] },
-    }),
+/** Adds the Ingresses for `x-trireme.host` and for the settings of reverse proxies. */
+export function addIngresses(context: Context, proxies: readonly Proxy[]): void {
+  const services = [...context.services.values()];
+  const converted = [traefikRoutes, nginxProxyRoutes, caddyRoutes].flatMap((routesOf) => routesOf(context, proxies));
+  const resolved = resolveRoutes([...services.flatMap(ownRoutes), ...converted]).flatMap(withExactRewrite);
+  for (const { backend } of resolved) backend?.service.routed.push(backend.port);
+  // A redirect needs no backend, but an Ingress does.
+  const service = services.find(({ routed }) => routed.length > 0) ?? services[0];
+  const spare = service && { service, port: service.routed[0] ?? containerPorts(service.source)[0]?.port ?? 80 };
+  const routes = resolved.flatMap(({ backend = spare, ...route }): ServedRoute[] =>
+    backend ? [{ ...route, backend }] : [],
   );
-  context.add("Ingress", name, service, {
-    annotations: hosts.length > 0 ? { "kubernetes.io/tls-acme": "true" } : undefined,
-    spec: { tls: hosts.length > 0 ? [{ hosts, secretName: `${name}-tls` }] : undefined, rules },
-  });
-  return routes.map(({ port }) => tcp(port));
+  for (const { kind, note } of routes.length === 0 ? proxies : []) {
+    if (kind !== "helper") note("image", "adapted", "no service of this project has a route");
+  }
+  for (const [{ note }, group] of Map.groupBy(routes, ({ origin }) => origin)) {
+    const urls = group.map(({ host, path, scheme }) => `${scheme}://${host || "*"}${path}`);
+    note("adapted", `an Ingress for ${[...new Set(urls)].join(", ")}`);
+  }
+  addObjects(context, routes);
 }
-
-const firstPort = ({ source }: Service): number | undefined =>
-  containerPorts(source).find(({ protocol }) => protocol === "TCP")?.port;
 
 function ownRoutes(service: Service): Route[] {
-  const options = service.source.require("x-trireme");
+  const { note, source } = service;
+  if (source.list("x-trireme.host").length === 0) {
+    for (const key of ["x-trireme.port", "x-trireme.https"])
+      if (source.get(key)) note(key, "ignored", "it needs x-trireme.host");
+    return [];
+  }
+  const options = source.require("x-trireme");
   const port =
     options.given("port")?.integer(1, 65_535) ??
-    firstPort(service) ??
+    containerPorts(source).find(({ protocol }) => protocol === "TCP")?.port ??
     options.fail("the port for the host is unknown", "add x-trireme.port");
-  return options.list("host").map((item) => {
-    const [name = "", ...path] = item.text.split("/");
+  const scheme = (options.given("https")?.boolean() ?? true) ? "https" : "http";
+  return options.list("host").map((at) => {
+    const [name = "", ...path] = at.text.split("/");
     const host = name.toLowerCase();
-    if (!HOST.test(host)) item.invalid("a host name such as shop.example.com, optionally with a path");
-    return { host, path: `/${path.join("/")}`, port, isSecure: options.given("https")?.boolean() ?? true };
+    if (!HOST.test(host)) at.invalid("a host name such as shop.example.com, optionally with a path");
+    const origin: Route["origin"] = {
+      name: `x-trireme.host of ${service.key}`,
+      at,
+      note: (outcome, reason) => outcome === "ignored" && note("x-trireme.host", outcome, reason, at),
+    };
+    return {
+      host,
+      path: `/${path.join("/")}`,
+      type: "prefix",
+      scheme,
+      priority: 0,
+      backend: { service, port },
+      annotations: {},
+      origin,
+    };
   });
 }
 
-function traefikRoutes(service: Service): Route[] {
-  const { note, source } = service;
-  const labels = new Map([...source.entries("labels"), ...source.entries("deploy.labels")]);
-  if (labels.get("traefik.enable")?.text === "false") return [];
-  const ports = [...labels].filter(([name]) => /^traefik\.http\.services\..*\.server\.port$/.test(name));
-  return [...labels].flatMap(([label, rule]) => {
-    const router = /^(traefik\.http\.routers\.[^.]+)\.rule$/.exec(label)?.[1];
-    if (router === undefined) return [];
-    const backend = labels.get(`${router}.service`)?.text;
-    const [, labelled] = ports.find(([name]) => backend === undefined || name.split(".")[3] === backend) ?? [];
-    const port = labelled?.text ? labelled.integer(1, 65_535) : backend === undefined ? firstPort(service) : undefined;
-    const matches = rule.text.split("||").map((part) => TRAEFIK_RULE.exec(part) ?? []);
-    // A middleware may authenticate requests, so the route must not be served without it.
-    if (
-      labels.has(`${router}.middlewares`) ||
-      port === undefined ||
-      !matches.every(([, host = ""]) => HOST.test(host))
-    ) {
-      note(
-        "labels",
-        "ignored",
-        `${router}: an Ingress needs a Host rule, a port and no middlewares; use x-trireme.host`,
-        rule,
-      );
-      return [];
-    }
-    note("labels", "adapted", `${router} becomes an Ingress`, rule);
-    const isSecure =
-      /^(?:websecure|https)$/.test(labels.get(`${router}.entrypoints`)?.text ?? "") ||
-      [...labels].some(([name, { text }]) => name.startsWith(`${router}.tls`) && text !== "false");
-    return matches.map(([, host = "", path = "/"]) => ({ host, path, port, isSecure }));
+/** The rewrite of a prefix would turn the prefix itself into a path with a trailing slash. */
+function withExactRewrite(route: Route, _: number, all: readonly Route[]): Route[] {
+  const exact: Route = { ...route, type: "exact" };
+  const needsOwn = route.rewrite?.endsWith("/") === false && !all.some((other) => keyOf(other) === keyOf(exact));
+  return needsOwn ? [route, exact] : [route];
+}
+
+function annotationsOf(route: Route, all: readonly Route[]): Record<string, string> {
+  const { rewrite, type } = route;
+  const isRegex = rewrite !== undefined && type !== "exact";
+  const containsProtected = all.some(
+    (other) =>
+      other.host === route.host &&
+      other.type === "partial" &&
+      coversPath(route, other) &&
+      ![protectionOf(route), ""].includes(protectionOf(other)),
+  );
+  return Object.fromEntries(
+    sortedByKey(
+      Object.entries({
+        ...route.annotations,
+        ...(rewrite !== undefined && {
+          [`${NGINX_PREFIX}rewrite-target`]: isRegex
+            ? `${withoutSlash(rewrite)}/$${route.path === "/" ? 1 : 2}`
+            : rewrite,
+        }),
+        ...(isRegex && { [`${NGINX_PREFIX}use-regex`]: "true" }),
+        ...(type === "partial" && { [`${PROXY_PREFIX}partial-paths`]: "true" }),
+        ...(containsProtected && { [`${NGINX_PREFIX}auth-partial-paths`]: "true" }),
+      }),
+    ),
+  );
+}
+
+function ruleOf({ backend, host, path, rewrite, type }: ServedRoute): object {
+  const match =
+    type === "exact"
+      ? { path, pathType: "Exact" }
+      : rewrite === undefined
+        ? { path, pathType: "Prefix" }
+        : { path: path === "/" ? "/(.*)" : `${withoutSlash(path)}(/|$)(.*)`, pathType: "ImplementationSpecific" };
+  const service = { name: backend.service.name, port: { number: backend.port } };
+  return { host: host || undefined, http: { paths: [{ ...match, backend: { service } }] } };
+}
+
+/** Adds an Ingress for each service and set of annotations, since annotations apply to all rules of an Ingress. */
+function addObjects(context: Context, routes: readonly ServedRoute[]): void {
+  const isProtected = routes.some((route) => protectionOf(route) !== "");
+  // Another controller would ignore the restrictions. The open routes may lead to the same paths, so they get the class too.
+  const ingressClassName = isProtected ? OWN_CLASS : undefined;
+  const secureHosts = (some: readonly Route[]): string[] => [
+    ...new Set(some.flatMap(({ host, scheme }) => (scheme === "https" && host) || [])),
+  ];
+  const certified = new Set<string>();
+  const ingresses = [...Map.groupBy(routes, ({ backend }) => backend.service)].flatMap(([service, own]) => {
+    const sorted = own.toSorted((a, b) => a.path.length - b.path.length);
+    const groups = [...Map.groupBy(sorted, (route) => JSON.stringify(annotationsOf(route, routes))).values()];
+    // The first Ingress of a service requests the certificates for all its hosts.
+    const hosts = secureHosts(own).filter((host) => !certified.has(host));
+    for (const host of hosts) certified.add(host);
+    return groups.map((group, index) => ({
+      service,
+      group,
+      hosts: index === 0 ? hosts : [],
+      name: index === 0 ? service.name : `${service.name}.${checksum(keyOf(group[0]!))}`,
+    }));
   });
+  // Restrictions are applied before the open routes that contain their paths.
+  const isOpen = ({ group }: (typeof ingresses)[number]): number => Number(protectionOf(group[0]!) === "");
+  for (const { group, hosts, name, service } of ingresses.toSorted((a, b) => isOpen(a) - isOpen(b))) {
+    const route = group[0]!;
+    if (route.users) {
+      const data = { [HTPASSWD_KEY]: toBase64(new TextEncoder().encode(route.users.htpasswd)) };
+      context.add("Secret", route.users.secret, { source: context.project.root }, { data });
+    }
+    if (context.isPortable && protectionOf(route) !== "")
+      route.origin.note(
+        "adapted",
+        `the project's Ingresses have the class ${OWN_CLASS}, because other controllers may ignore its restrictions`,
+      );
+    const others = secureHosts(group).filter((host) => !hosts.includes(host));
+    const tls = [
+      { hosts: hosts.filter((host) => !PRIVATE_HOST.test(host)), secretName: `${service.name}-tls` },
+      { hosts: hosts.filter((host) => PRIVATE_HOST.test(host)), secretName: `${service.name}.private-tls` },
+      { hosts: others },
+    ].filter((one) => one.hosts.length > 0);
+    context.add("Ingress", name, service, {
+      annotations: { ...(hosts.length > 0 && { "kubernetes.io/tls-acme": "true" }), ...annotationsOf(route, routes) },
+      spec: { ingressClassName, tls: tls.length > 0 ? tls : undefined, rules: group.map(ruleOf) },
+    });
+  }
 }

@@ -44,7 +44,7 @@ function isServer(context: Context, service: Service): boolean {
   return (
     containerPorts(source).length > 0 ||
     container.livenessProbe !== undefined ||
-    source.get("x-trireme.host") !== undefined ||
+    service.routed.length > 0 ||
     awaitedConditions(context, service).has("healthy")
   );
 }

@@ -40,6 +40,8 @@ export interface PublishedUrl {
   readonly scheme: string;
   /** The host name of an Ingress. */
   readonly host?: string;
+  /** The shortest path of the host, unless that is `/`. */
+  readonly path?: string;
   /** The port on the nodes. A different local port is used if this one is taken. */
   readonly port: number;
 }
@@ -63,10 +65,18 @@ function serviceUrls({ spec }: Service): PublishedUrl[] {
 
 function ingressUrls({ spec }: Ingress): PublishedUrl[] {
   const secured = new Set((spec?.tls ?? []).flatMap(({ hosts = [] }) => hosts));
-  const hosts = (spec?.rules ?? []).flatMap(({ host = "" }) => (host === "" || host.startsWith("*") ? [] : [host]));
-  return [...new Set(hosts)].map((host) =>
-    secured.has(host) ? { scheme: "https", host, port: 443 } : { scheme: "http", host, port: 80 },
-  );
+  const rules = (spec?.rules ?? []).filter(({ host = "" }) => host !== "" && !host.startsWith("*"));
+  return [...Map.groupBy(rules, ({ host = "" }) => host)].map(([host, own]) => {
+    const paths = own
+      .flatMap(({ http }) => http?.paths ?? [])
+      .map(({ path = "" }) => path.replace(/\.?[(*?].*/, "") || "/");
+    const [path = "/"] = paths.toSorted((a, b) => a.length - b.length);
+    return {
+      ...(secured.has(host) ? { scheme: "https", port: 443 } : { scheme: "http", port: 80 }),
+      host,
+      ...(path !== "/" && { path }),
+    };
+  });
 }
 
 export interface PublishedUrls {
@@ -135,14 +145,29 @@ export async function publishedUrls(
   };
   return {
     of: (workload) =>
-      exposed.flatMap(({ object }) =>
-        urlsOf(partLeadingTo(workload, object, targets)).flatMap((url) => {
-          const endpoint = endpointOf(object, url);
-          return endpoint === undefined ? [] : [format(url, endpoint)];
-        }),
+      withoutSubpaths(
+        exposed.flatMap(({ object }) =>
+          urlsOf(partLeadingTo(workload, object, targets)).map((url) => ({ object, url })),
+        ),
+      ).flatMap(({ object, url }) => {
+        const endpoint = endpointOf(object, url);
+        return endpoint === undefined ? [] : [format(url, endpoint)];
+      }),
+    confirmed: () =>
+      Promise.all(
+        withoutSubpaths(exposed.flatMap((one) => urlsOf(one.object).map((url) => ({ one, url })))).map(({ one, url }) =>
+          confirm(one, url),
+        ),
       ),
-    confirmed: () => Promise.all(exposed.flatMap((one) => urlsOf(one.object).map((url) => confirm(one, url)))),
   };
+}
+
+/** Omits the URLs that repeat or extend another, since several Ingresses may share a host. */
+function withoutSubpaths<T extends { readonly url: PublishedUrl }>(all: readonly T[]): T[] {
+  const textOf = ({ url }: T): string => `${url.scheme}://${url.host}${url.path?.replace(/\/$/, "") ?? ""}/`;
+  const hides = (a: T, b: T): boolean =>
+    textOf(a) === textOf(b) ? all.indexOf(a) < all.indexOf(b) : textOf(b).startsWith(textOf(a));
+  return all.filter((one) => one.url.host === undefined || !all.some((other) => hides(other, one)));
 }
 
 /** Returns a Service or Ingress without the ports and rules that route to other workloads. */
@@ -167,8 +192,8 @@ function partLeadingTo(workload: KubeObject, object: KubeObject, all: readonly T
   return { ...object, spec: { ...spec, rules } } as KubeObject;
 }
 
-function format({ scheme, host }: PublishedUrl, { address, port }: Endpoint): string {
-  return new URL(`${scheme}://${host ?? address}:${port}`).href;
+function format({ scheme, host, path = "" }: PublishedUrl, { address, port }: Endpoint): string {
+  return new URL(`${scheme}://${host ?? address}:${port}${path}`).href;
 }
 
 /** Browsers resolve `*.localhost` to loopback by themselves. */

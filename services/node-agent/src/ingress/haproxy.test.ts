@@ -10,7 +10,16 @@ import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { connect } from "node:tls";
-import { type HostPattern, type Ingress, type Ipv4, NGINX_PREFIX, PROXY_PREFIX, type Port, type Service, planIngresses } from "@trireme/api";
+import {
+  type HostPattern,
+  type Ingress,
+  type Ipv4,
+  NGINX_PREFIX,
+  PROXY_PREFIX,
+  type Port,
+  type Service,
+  planIngresses,
+} from "@trireme/api";
 import { createCa } from "@trireme/pki";
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
 import { userListsOf } from "./basic-auth.ts";
@@ -35,7 +44,11 @@ async function listen(name: string): Promise<Port> {
       .setHeader("received", `${headers.host} ${headers["x-forwarded-prefix"]}`)
       .setHeader("request", JSON.stringify(headers))
       .setHeader("content-type", "text/plain")
-      .end(url === "/large" ? "x".repeat(100_000) : `${name} ${url} ${headers["x-forwarded-proto"]} ${headers["x-forwarded-for"]}`),
+      .end(
+        url === "/large"
+          ? "x".repeat(100_000)
+          : `${name} ${url} ${headers["x-forwarded-proto"]} ${headers["x-forwarded-for"]}`,
+      ),
   );
   servers.push(server);
   await new Promise<void>((resolve) => server.listen(0, LOCAL, resolve));
@@ -59,7 +72,10 @@ function ingress(
       annotations: {
         "kubernetes.io/tls-acme": "true",
         ...Object.fromEntries(
-          Object.entries(annotations).map(([key, text]) => [key.startsWith("+") ? PROXY_PREFIX + key.slice(1) : NGINX_PREFIX + key, text]),
+          Object.entries(annotations).map(([key, text]) => [
+            key.startsWith("+") ? PROXY_PREFIX + key.slice(1) : NGINX_PREFIX + key,
+            text,
+          ]),
         ),
       },
     },
@@ -82,9 +98,16 @@ function ingress(
 }
 
 const PASSWORD = "open: sesame, 17+ bytes";
-const HASHES = {apr1: "$apr1$a.b/C123$rNJ6f8Ng539IpoIfld4mu/", bcrypt: "$2y$05$abcdefghijklmnopqrstuuozwWyCry12FG9YaUNK7IhXli7mngl3K", sha1: "{SHA}5jwS8T0bGzbMyAYQRv3ZINtFGOo=", sha256: "$5$salt$eD0TB8tGMeE1bHJATow1bsYmo0pLduLm2EI9fqOMvs7"};
+const HASHES = {
+  apr1: "$apr1$a.b/C123$rNJ6f8Ng539IpoIfld4mu/",
+  bcrypt: "$2y$05$abcdefghijklmnopqrstuuozwWyCry12FG9YaUNK7IhXli7mngl3K",
+  sha1: "{SHA}5jwS8T0bGzbMyAYQRv3ZINtFGOo=",
+  sha256: "$5$salt$eD0TB8tGMeE1bHJATow1bsYmo0pLduLm2EI9fqOMvs7",
+};
 const SECRETS: Readonly<Record<string, string>> = {
-  users: Object.entries(HASHES).map((user) => user.join(":")).join("\n"),
+  users: Object.entries(HASHES)
+    .map((user) => user.join(":"))
+    .join("\n"),
   others: `other:${HASHES.sha1}`,
   slow: `slow:$2b$12$abcdefghijklmnopqrstuu2fe1lRnUkHtgACrCGmOrwcAcUaE1N22\nfast:${HASHES.sha1}`,
   plain: "ada:password",
@@ -95,7 +118,10 @@ const INGRESSES = [
   ...["users", "others", "plain", "missing"].map((secret) =>
     ingress(secret, `${secret}.example`, ["/"], { "auth-type": "basic", "auth-secret": secret, "auth-realm": "A b" }),
   ),
-  { ...ingress("slow", "slow.example", ["/"]), metadata: { name: "slow", namespace: "other", annotations: { [`${NGINX_PREFIX}auth-secret`]: "slow" } } },
+  {
+    ...ingress("slow", "slow.example", ["/"]),
+    metadata: { name: "slow", namespace: "other", annotations: { [`${NGINX_PREFIX}auth-secret`]: "slow" } },
+  },
   ingress("tls-users", "tls.users.test", ["/"], { "auth-secret": "users" }),
   ingress("partial", "partial.example", ["/api(/|$)(.*)"], { "+partial-paths": "true", "rewrite-target": "/$2" }),
   ingress("headers", "headers.example", ["/"], {
@@ -136,14 +162,20 @@ function filesFor(
   const own = { pem: certificate, hosts: [] };
   const { http: httpPort, https: httpsPort } = ports;
   const { root, socket } = haproxy;
-  return proxyFiles(plan, slots, [own, ...certificates], {
-    address: LOCAL,
-    httpPort,
-    httpsPort,
-    socket,
-    root,
-    thumbprint,
-  }, userListsOf(plan.targets, (_, secret) => SECRETS[secret]));
+  return proxyFiles(
+    plan,
+    slots,
+    [own, ...certificates],
+    {
+      address: LOCAL,
+      httpPort,
+      httpsPort,
+      socket,
+      root,
+      thumbprint,
+    },
+    userListsOf(plan.targets, (_, secret) => SECRETS[secret]),
+  );
 }
 
 const isServing = ({ structure }: ProxyFiles): Promise<void> =>
@@ -264,14 +296,18 @@ it.each(Object.keys(HASHES))("verifies a password with a %s hash", async (user) 
     statuses.push(await logIn("users.example", user, password));
   }
   expect(statuses).toEqual([401, 401, 200, 200, 401, 401]);
-  expect([await logIn("others.example", user, PASSWORD), await logIn("users.example", "other", PASSWORD)]).toEqual([401, 401]);
+  expect([await logIn("others.example", user, PASSWORD), await logIn("users.example", "other", PASSWORD)]).toEqual([
+    401, 401,
+  ]);
 });
 
 it("limits the password checks of a namespace, but not its verified clients or other namespaces", async () => {
   expect(await logIn("slow.example", "slow", PASSWORD)).toBe(200);
   const guesses = Array.from({ length: 30 }, (_, guess) => logIn("slow.example", "fast", String(guess)));
   expect(new Set(await Promise.all(guesses))).toEqual(new Set([401, 429]));
-  expect([await logIn("slow.example", "slow", PASSWORD), await logIn("others.example", "other", PASSWORD)]).toEqual([200, 200]);
+  expect([await logIn("slow.example", "slow", PASSWORD), await logIn("others.example", "other", PASSWORD)]).toEqual([
+    200, 200,
+  ]);
 });
 
 it("sets and removes headers literally, also in a response that fills the buffer", async () => {

@@ -305,7 +305,7 @@ export class IngressProxy {
 
   /** Loads newly referenced Secrets and the self-signed default certificate. */
   private async readSecrets({ certificates, targets }: IngressPlan): Promise<void> {
- const wanted = [...certificates, ...targets.flatMap(({ users }) => users ?? [])];
+    const wanted = [...certificates, ...targets.flatMap(({ users }) => users ?? [])];
     this.defaultCertificate ||= await this.selfSigned();
     const deadline = this.options.clock.monotonic() + SECRETS_MS;
     while (!this.secrets.follow(wanted) && this.options.clock.monotonic() < deadline) await this.sleep(POLL_MS);

@@ -84,7 +84,7 @@ export function proxyFiles(
   const configOf = (structure: string, state: (name: string) => Slots): string =>
     linesOf([
       ...globalSection(structure, proxy, hasScript),
-...userSections(users.values()),
+      ...userSections(users.values()),
       ...frontend(proxy),
       ...plan.targets.flatMap((target) => backend(target, state(target.name), users.get(target.name))),
     ]);
@@ -105,7 +105,8 @@ const linesOf = (lines: readonly string[]): string => lines.map((line) => `${lin
 const exactEntry = ({ host, path, target }: IngressRoute): string => `${host}${path} ${target}`;
 
 /** Both sides of the comparison end with a slash, so that `/a` matches `/ab` only if it is partial. */
-const prefixEntry = ({ host, isPartial, path, target }: IngressRoute): string => `${host}${isPartial ? path : withSlash(path)} ${target}`;
+const prefixEntry = ({ host, isPartial, path, target }: IngressRoute): string =>
+  `${host}${isPartial ? path : withSlash(path)} ${target}`;
 
 const withSlash = (path: UrlPath): string => (path.endsWith("/") ? path : `${path}/`);
 
@@ -213,7 +214,11 @@ const SERVER_OPTIONS: Readonly<Record<NonNullable<IngressOptions["protocol"]>, s
   GRPCS: " ssl verify none alpn h2",
 };
 
-function backend({ backend: served, name, options, prefix }: IngressTarget, slots: Slots, users: UserList | undefined): string[] {
+function backend(
+  { backend: served, name, options, prefix }: IngressTarget,
+  slots: Slots,
+  users: UserList | undefined,
+): string[] {
   if (served === undefined || (options.authSecret !== undefined && users === undefined)) {
     const text = `string "the ${served === undefined ? "Service" : "auth-secret"} of this Ingress is not available"`;
     return [
@@ -286,7 +291,9 @@ function requestHeaders({ forwardedPrefix, upstreamHost }: IngressOptions): stri
 }
 
 function customHeaders(rule: string, headers: IngressOptions["requestHeaders"] = []): string[] {
-  return headers.map(({ name, value }) => value === "" ? `  ${rule} del-header ${name}` : `  ${rule} set-header ${name} ${quoted(value)}`);
+  return headers.map(({ name, value }) =>
+    value === "" ? `  ${rule} del-header ${name}` : `  ${rule} set-header ${name} ${quoted(value)}`,
+  );
 }
 
 /** Types match as prefixes. Event streams are omitted, because compression would delay their events. */

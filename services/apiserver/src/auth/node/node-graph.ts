@@ -57,7 +57,11 @@ export class NodeGraph implements NodeReferences {
   /** Whether this Secret has the certificate or the users of a managed Ingress, which every node's ingress proxy must read. */
   private isOfIngress(namespace: string, name: string): boolean {
     const all = [...this.cache.of(INGRESSES).range(`${namespace}/`)].map(({ object }) => object as Ingress);
-    const users = all.filter(({ metadata, spec }) => spec?.tls?.some(({ secretName }) => secretName === name) || parseIngressOptions(metadata.annotations).options.authSecret === name);
+    const users = all.filter(
+      ({ metadata, spec }) =>
+        spec?.tls?.some(({ secretName }) => secretName === name) ||
+        parseIngressOptions(metadata.annotations).options.authSecret === name,
+    );
     if (users.length === 0) return false;
     const classes = [...this.cache.of(INGRESSCLASSES).range("")].map(({ object }) => object as IngressClass);
     return managedIngresses(users, classes).length > 0;

@@ -1,0 +1,154 @@
+/** Finds the reverse proxies that configure themselves through the Docker socket, and leaves them out of a project. */
+import { baseName } from "../../files.ts";
+import type { Project } from "../../load/load.ts";
+import type { Value } from "../../value.ts";
+import type { Context } from "../context.ts";
+import type { Note } from "../report.ts";
+import { labelsOf, staticSettings } from "./traefik-settings.ts";
+
+/** A helper is a service that only serves a proxy. */
+type Kind = "traefik" | "nginx-proxy" | "caddy" | "helper";
+
+export interface Proxy {
+  readonly key: string;
+  readonly kind: Kind;
+  readonly source: Value;
+  /** The container's ports that clients can reach. Undefined if the file does not list them. */
+  readonly ports: ReadonlySet<number> | undefined;
+  readonly note: Note;
+}
+
+const programOf = (source: Value): string => baseName(source.get("image")?.text ?? "").replace(/[:@].*/, "");
+const textOf = (value: Value | undefined): string =>
+  value ? [value.text, ...[...value.items, ...value.fields.values()].map(textOf)].join(" ") : "";
+const socketOf = (source: Value): string | undefined =>
+  source
+    .list("volumes")
+    .find((mount) => /(?:docker|podman)\.sock$/.test(mount.get("source")?.text ?? ""))
+    ?.get("target")?.text;
+const namesOf = (key: string, source: Value): string[] => [key, source.get("container_name")?.text ?? key];
+const wordsOf = (text: string): string[] => text.split(/[^\w.-]+/);
+
+function kindOf(project: Project, source: Value): Kind | undefined {
+  const [program, socket] = [programOf(source), socketOf(source)];
+  const has = (variable: string): boolean => source.get("environment")?.fields.has(variable) ?? false;
+  const hasDocker = socket !== undefined || has("DOCKER_HOST") || source.isTrue("use_api_socket");
+  if (
+    program === "traefik" ||
+    /--providers\.(?:docker|swarm)/.test(textOf(source.get("command"))) ||
+    (hasDocker && /traefik\/?$/.test(source.get("build.context")?.text ?? ""))
+  ) {
+    const providers = staticSettings(project, source).below("providers");
+    return providers.has("docker") || providers.has("swarm") || (hasDocker && providers.names.length === 0)
+      ? "traefik"
+      : undefined;
+  }
+  if (
+    program === "caddy-docker-proxy" ||
+    (hasDocker && (has("CADDY_INGRESS_NETWORKS") || wordsOf(textOf(source.get("command"))).includes("docker-proxy")))
+  )
+    return "caddy";
+  if (!hasDocker) return undefined;
+  if (/^(?:acme-companion|(?:docker-)?letsencrypt-nginx-proxy-companion)$/.test(program)) return "helper";
+  if (program === "docker-gen") return /nginx/.test(textOf(source)) ? "helper" : undefined;
+  // An image that is built from nginx-proxy has no telling name.
+  const servesWeb = source.list("ports").some((port) => /^(?:80|443)$/.test(port.get("target")?.text ?? ""));
+  return program === "nginx-proxy" || (socket === "/tmp/docker.sock" && servesWeb) ? "nginx-proxy" : undefined;
+}
+
+/** Returns the services to leave out, by key. */
+export function findProxies(project: Project): Map<string, Kind> {
+  const found = new Map<string, Kind>();
+  const all = [...project.services];
+  for (const [key, source] of all) {
+    const kind = kindOf(project, source);
+    if (kind !== undefined) found.set(key, kind);
+  }
+  // docker-gen writes the configuration of a plain nginx.
+  const generators = all.filter(([key, source]) => found.has(key) && programOf(source) === "docker-gen");
+  const notified = generators.flatMap(
+    ([, source]) => /-notify-(?:sighup|container)[ =]+(\S+)/.exec(textOf(source))?.[1] ?? [],
+  );
+  for (const [key, source] of generators.length > 0 ? all : []) {
+    const isLabelled = labelsOf(source).some(([name]) => /^com\.github\..*\.nginx(?:_proxy)?$/.test(name));
+    if (isLabelled || namesOf(key, source).some((name) => notified.includes(name))) found.set(key, "nginx-proxy");
+  }
+  for (const [key, source] of all) {
+    if (!/socket-proxy$/.test(programOf(source)) || ![...found.values()].some((kind) => kind !== "helper")) continue;
+    const uses = ([other, value]: [string, Value]): boolean =>
+      other !== key &&
+      !found.has(other) &&
+      (value.get("depends_on")?.fields.has(key) ||
+        namesOf(key, source).some((name) =>
+          wordsOf(textOf(value.get("environment")) + textOf(value.get("command"))).includes(name),
+        ));
+    if (!all.some(uses)) found.set(key, "helper");
+  }
+  return found;
+}
+
+/** Returns the project without the given services and the references to them. */
+export function withoutServices(project: Project, keys: ReadonlyMap<string, unknown>): Project {
+  if (keys.size === 0) return project;
+  const isKept = (key: string): boolean => !keys.has(key.split(":")[0]!);
+  const services = [...project.services]
+    .filter(([key]) => isKept(key))
+    .map(([key, source]): [string, Value] => {
+      const mode = source.get("network_mode");
+      if (mode && !isKept(mode.text.replace(/^service:/, "")) && mode.text.startsWith("service:"))
+        mode.fail("the ingress proxy replaces this service, so its network cannot be shared", "remove this key");
+      const fields = [...source.fields].map(([name, value]): [string, Value] => {
+        if (name === "depends_on")
+          return [name, value.with(new Map([...value.fields].filter(([other]) => isKept(other))))];
+        return [
+          name,
+          name === "links" || name === "volumes_from"
+            ? value.with(value.items.filter(({ text }) => isKept(text)))
+            : value,
+        ];
+      });
+      return [key, source.with(new Map(fields))];
+    });
+  return { ...project, services: new Map(services) };
+}
+
+/** Reports the services that are left out. Fails if that would make private routes public. */
+export function leaveOut(context: Context, project: Project, kinds: ReadonlyMap<string, Kind>): Proxy[] {
+  return [...kinds].map(([key, kind]) => {
+    const source = project.services.get(key)!;
+    const note = context.report.noteFor(`services.${key}`, source);
+    const reason =
+      kind === "helper"
+        ? "it only serves a proxy that needs the Docker socket"
+        : "it needs the Docker socket; the cluster's ingress proxy serves its routes on ports 80 and 443";
+    note(source.get("image") ? "image" : "build", "adapted", `left out: ${reason}`);
+    const ports = kind === "helper" ? undefined : publicPorts(context, source, note);
+    return { key, kind, source, ports, note };
+  });
+}
+
+function publicPorts({ target }: Context, source: Value, note: Note): Set<number> | undefined {
+  const message =
+    "the routes of this proxy would become public, because Ingresses are served on all addresses of the nodes";
+  const mode = source.get("network_mode");
+  if (mode?.text.includes(":")) mode.fail(message, "remove this key, and restrict the routes with an allowlist");
+  const all = source.list("ports");
+  if (all.length === 0) {
+    if (mode?.text !== "host") note("ports", "ignored", "the proxy publishes no port, but its routes are now public");
+    return undefined;
+  }
+  // Only this machine can reach a local cluster.
+  const open = all.filter((port) => target === "local" || /^(?:0\.0\.0\.0|::|)$/.test(port.get("host_ip")?.text ?? ""));
+  if (open.length === 0)
+    all[0]!.fail(message, "remove the address from the port, and restrict the routes with an allowlist");
+  const moved = [...new Set(open.flatMap((port) => port.given("published")?.text ?? []))].filter(
+    (port) => port !== "80" && port !== "443",
+  );
+  if (moved.length > 0)
+    note(
+      "ports",
+      "adapted",
+      `nothing listens on ${moved.join(", ")}; HTTP routes are on port 80, and HTTPS routes on 443`,
+    );
+  return new Set(open.map((port) => Number(port.get("target")?.text)));
+}

@@ -1,0 +1,479 @@
+/**
+ * Goal: the settings of reverse proxies become Ingresses that route and restrict as the proxy did. Method: convert a project,
+ * plan its Ingresses as the ingress proxy does, and compare the routes.
+ */
+import { type Ingress, type Secret, type Service, fromBase64, planIngresses } from "@trireme/api";
+import { describe, expect, it } from "vitest";
+import { projectOf } from "../../../testing/project.ts";
+import { type ConvertOptions, type ImageInfo, convert } from "../../index.ts";
+
+type Services = Record<string, Record<string, unknown>>;
+
+const SOCKET = "/var/run/docker.sock:/var/run/docker.sock:ro";
+const USER = `ada:$apr1$salt$${"a".repeat(22)}`;
+
+function converted(services: Services, files: Record<string, string> = {}, options: Partial<ConvertOptions> = {}) {
+  const all = Object.entries(services).map(([key, service]) => [
+    key,
+    { ...(!service["build"] && { image: "app" }), ...service },
+  ]);
+  const text = JSON.stringify({
+    services: Object.fromEntries(all),
+    volumes: { certs: {} },
+    networks: { edge: { external: true } },
+  });
+  const result = convert(projectOf(text.replaceAll("$", "$$$$"), files), { target: "trireme", ...options });
+  const ofKind = <T>(kind: string): T[] => result.objects.filter((one) => one.kind === kind) as T[];
+  const ingresses = ofKind<Ingress>("Ingress");
+  const plan = planIngresses(ingresses, (_, name) =>
+    ofKind<Service>("Service").find(({ metadata }) => metadata.name === name),
+  );
+  expect(plan.problems.map(({ message }) => message)).toEqual([]);
+  const entries = plan.routes.map(({ host, isExact, isPartial, path, target }) => {
+    const { backend, options: own } = plan.targets.find(({ name }) => name === target)!;
+    const scheme = own.redirectsAll
+      ? "https"
+      : !plan.hosts.get(host)
+        ? "http"
+        : own.redirectsTls === false
+          ? "both"
+          : "https";
+    const url = `${scheme}://${host}${path}${isExact ? "$" : isPartial ? "*" : ""}`;
+    const to = own.redirect
+      ? own.redirect.url + (own.redirect.keepsPath ? "..." : "")
+      : `${backend?.service.metadata.name}:${backend?.port.port}${own.rewrite?.path ?? ""}`;
+    return {
+      url,
+      own,
+      line: `${url} ${to}${own.authSecret ? " auth" : ""}${own.sources ? ` ${own.sources.join(",")}` : ""}`,
+    };
+  });
+  return {
+    ...result,
+    ingresses,
+    secrets: ofKind<Secret>("Secret").map(({ data }) =>
+      new TextDecoder().decode(fromBase64(data?.["auth"] ?? "")).trim(),
+    ),
+    routes: entries.map(({ line }) => line).toSorted(),
+    options: entries[0]?.own,
+    ignored: result.report.flatMap(({ outcome, reason }) => (outcome === "ignored" ? reason : [])),
+    kept: result.services.map(({ key }) => key),
+  };
+}
+
+/** A service with labels, in which `r.`, `m.` and `s.` abbreviate routers, middlewares and services. */
+function labelled(...labels: string[]): Record<string, unknown> {
+  const kinds: Record<string, string> = { r: "routers", m: "middlewares", s: "services" };
+  return {
+    expose: [80],
+    labels: labels.map((label) => label.replace(/^([rms])\./, (_, kind: string) => `traefik.http.${kinds[kind]}.`)),
+  };
+}
+
+const traefik = (...flags: string[]) => ({
+  image: "traefik:v3",
+  command: ["--providers.docker", ...flags],
+  ports: ["80:80", "443:443"],
+  volumes: [SOCKET],
+});
+const HOST_RULE = "r.a.rule=Host(`a.test`)";
+const withMiddleware = (...options: string[]) =>
+  converted({ web: labelled(HOST_RULE, "r.a.middlewares=x", ...options.map((one) => `m.x.${one}`)) });
+
+describe("Traefik's routers", () => {
+  it.each([
+    ["Host(`A.test`, `b.test`)", ["http://a.test/", "http://b.test/"]],
+    ["(Host(`a.test`) || Host(`b.test`)) && PathPrefix(`/x`)", ["http://a.test/x*", "http://b.test/x*"]],
+    ['Path("/x") && Host("a.test") || Host(`b.localhost`)', ["http://a.test/x$", "http://b.localhost/"]],
+    ["PathPrefix(`/x{regex:$|/.*}`)", ["http://*/x"]],
+    ["HostRegexp(`^.+\\.a\\.test$`)", ["http://*.a.test/"]],
+  ])("converts %s", (rule, urls) => {
+    expect(converted({ web: labelled(`r.a.rule=${rule}`) }).routes).toEqual(urls.map((url) => `${url} web:80`));
+  });
+
+  it.each([
+    "Host(`a.test`) && Header(`A`, `b`)",
+    "Host(``)",
+    "Host(`a.test`",
+    "Host(`a.test`) && !PathPrefix(`/admin`)",
+    "PathRegexp(`a`)",
+  ])("rejects %s", (rule) => expect(() => converted({ web: labelled(`r.a.rule=${rule}`) })).toThrow("Ingress cannot"));
+
+  it.each([
+    [["r.a.tls.certresolver=le"], "https"],
+    [["r.a.entryPoints=websecure"], "https"],
+    [["r.a.entrypoints=web", "r.a.tls=false"], "http"],
+    [["r.b.rule=Host(`a.test`)", "r.b.tls=true"], "both"],
+    [["r.b.rule=Host(`a.test`)", "r.b.tls=true", "r.a.middlewares=defined-elsewhere"], "https"],
+    [["r.a.middlewares=x", "m.x.redirectscheme.scheme=https"], "https"],
+  ])("serves %j with %s", (labels, scheme) => {
+    expect(converted({ web: labelled(HOST_RULE, ...labels) }).routes).toEqual([`${scheme}://a.test/ web:80`]);
+  });
+
+  it("takes the port from the labels, or else the lowest of the image", () => {
+    const imagesWith = (...ports: number[]) => ({
+      images: new Map([
+        [
+          "web",
+          {
+            reference: "app",
+            volumes: [],
+            user: "",
+            architectures: [],
+            healthcheck: undefined,
+            ports: ports.map((port) => ({ port, protocol: "TCP" })),
+          } satisfies ImageInfo,
+        ],
+      ]),
+    });
+    const web = { deploy: { labels: labelled(HOST_RULE)["labels"] }, restart: "no" };
+    expect(converted({ web }, {}, imagesWith(9000, 3000))).toMatchObject({
+      routes: ["http://a.test/ web:3000"],
+      services: [{ kind: "Deployment" }],
+    });
+    expect(() => converted({ web }, {}, imagesWith())).toThrow("exposes no port");
+    const other = labelled("s.b.loadbalancer.server.port=81", "s.b.loadbalancer.server.scheme=https");
+    expect(converted({ web: labelled(HOST_RULE, "r.a.service=b@docker"), other })).toMatchObject({
+      routes: ["http://a.test/ other:81"],
+      options: { protocol: "HTTPS" },
+    });
+  });
+
+  it("shares a host and its certificate between services, in the order of their priorities", () => {
+    const api = labelled("r.b.rule=Host(`a.test`) && PathPrefix(`/api`)", "r.b.tls=true");
+    const web = (...more: string[]) =>
+      labelled("r.a.rule=Host(`a.test`) && !PathPrefix(`/api`)", "r.a.tls=true", ...more);
+    const { ingresses, routes } = converted({ api, web: web() });
+    expect(routes).toEqual(["https://a.test/ web:80", "https://a.test/api* api:80"]);
+    expect(ingresses.flatMap(({ spec }) => spec?.tls?.flatMap(({ secretName }) => secretName ?? []))).toEqual([
+      "web-tls",
+    ]);
+    expect(converted({ api, web: labelled(HOST_RULE, "r.a.tls=true", "r.a.priority=99") })).toMatchObject({
+      routes: ["https://a.test/ web:80"],
+      ignored: ["router b: router a receives its requests"],
+    });
+  });
+
+  it("follows the proxy's options in its command, variables and files", () => {
+    const options = [
+      "entryPoints.web.address=:80",
+      "entryPoints.web.http.redirections.entryPoint.to=s",
+      "entryPoints.s.address=:443",
+      "entryPoints.s.http.middlewares=lan@file",
+      "providers.docker.exposedByDefault=false",
+      "providers.file.directory=/rules",
+    ];
+    const files = {
+      "rules/a.yml": "http: {middlewares: {lan: {ipAllowList: {sourceRange: [10.0.0.0/8]}}}}",
+      "rules/template.yml": "{{ range }}: [",
+      "t.yml":
+        'entryPoints: {web: {address: ":80", http: {redirections: {entryPoint: {to: s}}}}, s: {address: ":443", http: {middlewares: [lan@file]}}}\nproviders: {docker: {exposedByDefault: false}, file: {directory: /rules}}',
+      "t.toml":
+        '[entryPoints.web]\naddress = ":80"\n[entryPoints.web.http.redirections.entryPoint]\nto = "s"\n[entryPoints.s]\naddress = ":443" # TLS\nhttp.middlewares = [\n"lan@file",\n]\n[providers.docker]\nexposedByDefault = false\n[providers.file]\ndirectory = "/rules"',
+    };
+    const volumes = [SOCKET, "./rules:/rules"];
+    for (const own of [
+      { command: options.map((one) => `--${one}`).join(" ") },
+      {
+        environment: options.map(
+          (one) => `TRAEFIK_${one.replace(/^[^=]*/, (key) => key.toUpperCase().replaceAll(".", "_"))}`,
+        ),
+      },
+      { volumes: [...volumes, "./t.yml:/etc/traefik/traefik.yml"] },
+      { volumes: [...volumes, "./t.toml:/c.toml"], command: "--configFile /c.toml" },
+    ]) {
+      const services = {
+        proxy: { ...traefik(), command: [], volumes, ...own },
+        web: labelled(HOST_RULE, "traefik.enable=true"),
+        off: labelled("r.b.rule=Host(`b.test`)"),
+      };
+      expect(converted(services, files).routes).toEqual(["https://a.test/ web:80 10.0.0.0/8"]);
+    }
+  });
+});
+
+describe("Traefik's middlewares", () => {
+  it.each([
+    ["stripprefix.prefixes=/x,/y/", ["/ web:80", "/x web:80/", "/y web:80/"]],
+    ["addprefix.prefix=/v1", ["/ web:80/v1/"]],
+    ["ipwhitelist.sourcerange=10.0.0.1, fd00::/8", ["/ web:80 10.0.0.1/32,fd00::/8"]],
+    [`basicauth.users=${USER}`, ["/ web:80 auth"]],
+  ])("converts %s", (option, routes) => {
+    expect(withMiddleware(option)).toMatchObject({
+      routes: routes.map((route) => `http://a.test${route}`),
+      ignored: [],
+    });
+  });
+
+  it.each([
+    ["^https?://(?:www\\.)?a\\.test/(.*)", "https://b.test/${1}", ["/ https://b.test..."]],
+    ["^http://www\\.(.+)", "http://${1}", ["/ web:80"]],
+    ["^(.*)://a.test/?$", "${1}://a.test/admin/", ["/ web:80", "/$ http://a.test/admin/"]],
+    [
+      "http://(.*)/.well-known/(?:card|cal)dav",
+      "http://${1}/dav/",
+      ["/ web:80", "/.well-known/caldav$ http://a.test/dav/", "/.well-known/carddav$ http://a.test/dav/"],
+    ],
+    ["^http://[^/]+/old/.*", "https://b.test/", ["/ web:80", "/old https://b.test/"]],
+  ])("redirects %s to %s", (regex, replacement, routes) => {
+    const result = withMiddleware(`redirectregex.regex=${regex}`, `redirectregex.replacement=${replacement}`);
+    expect(result).toMatchObject({ routes: routes.map((route) => `http://a.test${route}`), ignored: [] });
+  });
+
+  it("converts headers and compression", () => {
+    const headers = [
+      "customRequestHeaders.X-A=1",
+      "customResponseHeaders.Server=",
+      "frameDeny=true",
+      "STSSeconds=9",
+      "stsPreload=true",
+      "forceSTSHeader=true",
+      "accessControlAllowOriginList=https://b.test",
+    ];
+    expect(withMiddleware(...headers.map((one) => `headers.${one}`)).options).toMatchObject({
+      requestHeaders: [{ name: "x-a", value: "1" }],
+      responseHeaders: [
+        { name: "X-Frame-Options", value: "DENY" },
+        { name: "Strict-Transport-Security", value: "max-age=9; preload" },
+        { name: "server", value: "" },
+      ],
+      corsOrigins: ["https://b.test"],
+      corsCredentials: false,
+    });
+    expect(withMiddleware("compress=true").options).toMatchObject({ compresses: true });
+  });
+
+  it.each([
+    [["ratelimit.average=1"]],
+    [["headers.customResponseHeaders.Content-Length=1"]],
+    [["redirectregex.regex=^http://a.test/old/(.*)", "redirectregex.replacement=http://a.test/new/$1"]],
+  ])("keeps the route without %j, and reports it", (options) => {
+    expect(withMiddleware(...options)).toMatchObject({
+      routes: ["http://a.test/ web:80"],
+      ignored: [expect.stringContaining("router a")],
+    });
+  });
+
+  it.each([
+    "forwardauth.address=http://auth",
+    "plugin.geoblock.enabled=true",
+    "chain.middlewares=auth@file",
+    "chain.middlewares=x",
+    "basicauth.users=ada:password",
+    `basicauth.users=ada:$2y$14$${"a".repeat(53)}`,
+    "basicauth.usersfile=/users",
+    "ipallowlist.sourcerange=",
+    "ipallowlist.ipstrategy.depth=1",
+  ])("refuses to serve a route without %s", (option) =>
+    expect(() => withMiddleware(option)).toThrow("router a would be open to everyone"),
+  );
+
+  it.each(["r.a.entrypoints=internal", "r.a.tls.options=mtls@file"])("refuses %s", (label) => {
+    expect(() => converted({ web: labelled(HOST_RULE, label) })).toThrow("would be open to everyone");
+  });
+
+  it("applies a chain of the proxy, and keeps hashes out of all objects but a Secret", () => {
+    const proxy = {
+      ...traefik(),
+      ...labelled("m.all.chain.middlewares=auth,strip", "m.strip.stripprefix.prefixes=/admin"),
+    };
+    const web = labelled(
+      HOST_RULE,
+      "r.b.rule=Host(`a.test`) && PathPrefix(`/admin`)",
+      "r.b.middlewares=all@docker",
+      `m.auth.basicauth.users=${USER}`,
+    );
+    const { ingresses, objects, routes, secrets } = converted({ proxy, web });
+    expect([routes, secrets]).toEqual([["http://a.test/ web:80", "http://a.test/admin* web:80/ auth"], [USER]]);
+    expect(JSON.stringify(objects)).not.toContain("apr1");
+    // Other controllers serve neither, and 0.2.0 rejects the requests of both because of their `auth-` annotations.
+    expect(
+      ingresses.map(({ metadata, spec }) => [
+        spec?.ingressClassName,
+        Object.keys(metadata.annotations ?? {})
+          .find((key) => key.includes("/auth-"))
+          ?.split("/")[1],
+      ]),
+    ).toEqual([
+      ["trireme", "auth-secret"],
+      ["trireme", "auth-partial-paths"],
+    ]);
+  });
+
+  it("does not let an HTTP router or a specific host bypass a restriction", () => {
+    const auth = [`m.auth.basicauth.users=${USER}`, "r.b.middlewares=auth"];
+    const redirect = [
+      "r.c.rule=Host(`a.test`) && PathPrefix(`/x`)",
+      "r.c.entrypoints=web",
+      "r.c.middlewares=up",
+      "m.up.redirectscheme.scheme=https",
+    ];
+    expect(
+      converted({ web: labelled(HOST_RULE, "r.b.rule=Host(`a.test`)", "r.b.tls=true", ...auth, ...redirect) }).routes,
+    ).toEqual(["https://a.test/ web:80 auth"]);
+    expect(converted({ web: labelled(HOST_RULE, "r.b.rule=PathPrefix(`/admin`)", ...auth) }).routes).toContain(
+      "http://a.test/admin* web:80 auth",
+    );
+  });
+});
+
+describe("the proxy's service", () => {
+  it("is left out with its helpers, dashboard, volumes and dependents' references", () => {
+    const proxy = {
+      ...traefik("--providers.docker.endpoint=tcp://socket:2375"),
+      ...labelled("r.d.rule=Host(`t.test`)", "r.d.service=api@internal", "r.d.middlewares=sso@file"),
+      ports: ["8080:80"],
+      volumes: ["certs:/certs"],
+    };
+    const socket = { image: "tecnativa/docker-socket-proxy", volumes: [SOCKET] };
+    const result = converted({
+      proxy,
+      socket,
+      web: { ...labelled(HOST_RULE), depends_on: ["proxy"], networks: ["edge"] },
+    });
+    expect(result).toMatchObject({
+      kept: ["web"],
+      routes: ["http://a.test/ web:80"],
+      ignored: [],
+      inactive: [],
+      ports: [],
+    });
+    expect(result.objects.map(({ kind }) => kind).toSorted()).toEqual([
+      "Deployment",
+      "Ingress",
+      "Namespace",
+      "Service",
+    ]);
+    expect(result.report.flatMap(({ reason, section }) => (section === "services.proxy" ? reason : []))).toEqual(
+      expect.arrayContaining([
+        expect.stringContaining("left out: it needs the Docker socket"),
+        expect.stringContaining("nothing listens on 8080"),
+        expect.stringContaining("dashboard"),
+      ]),
+    );
+    expect(converted({ proxy, socket, web: { environment: ["DOCKER_HOST=tcp://socket:2375"] } }).kept).toEqual([
+      "socket",
+      "web",
+    ]);
+  });
+
+  it("stays if it has a static configuration", () => {
+    expect(
+      converted({ proxy: { image: "traefik", command: "--providers.file.filename=/a.yml" }, other: { image: "caddy" } })
+        .kept,
+    ).toEqual(["other", "proxy"]);
+  });
+
+  it("does not make private routes public", () => {
+    const services = { proxy: { ...traefik(), ports: ["127.0.0.1:80:80"] }, web: labelled(HOST_RULE) };
+    expect(() => converted(services)).toThrow("would become public");
+    expect(converted(services, {}, { target: "local" }).routes).toHaveLength(1);
+    const proxy = traefik("--entrypoints.ops.address=:9000");
+    expect(() => converted({ proxy, web: labelled(HOST_RULE, "r.a.entrypoints=ops") })).toThrow("look private");
+  });
+});
+
+describe("nginx-proxy", () => {
+  const proxy = {
+    build: "./proxy",
+    ports: ["80:80"],
+    volumes: [
+      "/var/run/docker.sock:/tmp/docker.sock",
+      "./nginx/htpasswd:/etc/nginx/htpasswd",
+      "./nginx/vhost.d:/etc/nginx/vhost.d",
+    ],
+  };
+  const acme = { image: "nginxproxy/acme-companion", volumes: [SOCKET], volumes_from: ["proxy"] };
+  const withVariables = (variables: string[], files = {}) =>
+    converted({ proxy, acme, web: { environment: ["VIRTUAL_HOST=a.test", ...variables] } }, files);
+
+  it.each([
+    [[], ["http://a.test/ web:80"]],
+    [["LETSENCRYPT_HOST=a.test", "VIRTUAL_PORT=81"], ["https://a.test/ web:81"]],
+    [["LETSENCRYPT_HOST=a.test", "HTTPS_METHOD=noredirect"], ["both://a.test/ web:80"]],
+    [["VIRTUAL_PATH=/api/", "VIRTUAL_DEST=/"], ["http://a.test/api web:80/"]],
+    [["NETWORK_ACCESS=internal"], ["http://a.test/ web:80 127.0.0.0/8,10.0.0.0/8,172.16.0.0/12,192.168.0.0/16"]],
+    [
+      ["VIRTUAL_HOST_MULTIPORTS={b.test: , c.test: {/x/: {port: 82}}}"],
+      ["http://b.test/ web:80", "http://c.test/x/ web:82"],
+    ],
+  ])("converts %j", (variables, routes) =>
+    expect(withVariables(variables)).toMatchObject({ routes, kept: ["web"], builds: [], ignored: [] }),
+  );
+
+  it("reads the users of a host, and refuses other restrictions", () => {
+    expect(withVariables([], { "nginx/htpasswd/a.test": USER })).toMatchObject({
+      routes: ["http://a.test/ web:80 auth"],
+      secrets: [USER],
+    });
+    expect(() => withVariables([], { "nginx/vhost.d/a.test_location": "deny all;" })).toThrow("open to everyone");
+    expect(withVariables([], { "nginx/vhost.d/default": "gzip on;" }).ignored).toHaveLength(1);
+    expect(() => withVariables(["VIRTUAL_PROTO=fastcgi"])).toThrow("fastcgi");
+  });
+
+  it("distinguishes a proxy in another project from an application's own variable", () => {
+    const web = { environment: ["VIRTUAL_HOST=a.test"], ports: ["8080:80"] };
+    expect([converted({ web }).routes, converted({ web: { ...web, networks: ["edge"] } }).routes]).toEqual([
+      [],
+      ["http://a.test/ web:80"],
+    ]);
+  });
+});
+
+describe("caddy-docker-proxy", () => {
+  const proxy = {
+    image: "lucaslorentz/caddy-docker-proxy:ci-alpine",
+    ports: ["80:80"],
+    volumes: [SOCKET],
+    labels: ["caddy.email=a@a.test"],
+  };
+  const SITE = ["caddy=a.test", "caddy.reverse_proxy={{upstreams 81}}"];
+  const withLabels = (labels: string[]) => converted({ proxy, web: { labels } });
+
+  it.each([
+    [SITE, ["https://a.test/ web:81"]],
+    [
+      ["caddy_0=http://a.test, http://b.test", "caddy_0.reverse_proxy={{upstreams}}"],
+      ["http://a.test/ web:80", "http://b.test/ web:80"],
+    ],
+    [
+      ["caddy=a.test", "caddy.handle_path=/api/*", "caddy.handle_path.0_reverse_proxy={{upstreams 81}}"],
+      ["https://a.test/api web:81/"],
+    ],
+    [
+      [...SITE, "caddy_1=www.a.test", "caddy_1.redir=https://a.test{uri} permanent"],
+      ["https://a.test/ web:81", "https://www.a.test/ https://a.test..."],
+    ],
+    [
+      [...SITE, "caddy.basic_auth=/admin/*", `caddy.basic_auth.${USER.replace(":", "=")}`],
+      ["https://a.test/ web:81", "https://a.test/admin/ web:81 auth"],
+    ],
+  ])("converts %j", (labels, routes) =>
+    expect(withLabels(labels)).toMatchObject({ routes, kept: ["web"], ignored: [] }),
+  );
+
+  it("converts headers and compression", () => {
+    const { options } = withLabels([
+      ...SITE,
+      "caddy.encode=zstd gzip",
+      'caddy.header.X-A="a b"',
+      "caddy.header.-Server=",
+    ]);
+    expect(options).toMatchObject({
+      compresses: true,
+      responseHeaders: [
+        { name: "X-A", value: "a b" },
+        { name: "Server", value: "" },
+      ],
+    });
+  });
+
+  it.each([
+    "caddy.forward_auth=auth:9091",
+    "caddy.import=elsewhere",
+    "caddy.respond=/admin 403",
+    "caddy.tls.client_auth.mode=require",
+  ])("refuses %s", (label) => {
+    expect(() => withLabels([...SITE, label])).toThrow("open to everyone");
+  });
+});

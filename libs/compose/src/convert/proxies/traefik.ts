@@ -1,0 +1,305 @@
+import { resolvePath } from "../../files.ts";
+import type { Value } from "../../value.ts";
+import type { Context, Service } from "../context.ts";
+import type { Proxy } from "./detect.ts";
+import { mountedFiles } from "./mounted-files.ts";
+import { keyOf } from "./resolve.ts";
+import {
+  type Match,
+  NO_TIMEOUT,
+  type Origin,
+  type Route,
+  exposedPorts,
+  isRedirect,
+  refuse,
+  withAllowlist,
+  withOptions,
+} from "./route.ts";
+import { type Middlewares, applyMiddlewares } from "./traefik-middlewares.ts";
+import { parseRule } from "./traefik-rule.ts";
+import { Settings, fileSettings, labelsOf, staticSettings } from "./traefik-settings.ts";
+
+/** A service with its labels below `traefik`. */
+interface Labelled {
+  readonly key: string;
+  readonly source: Value;
+  readonly labels: Settings;
+}
+
+interface Router {
+  readonly owner: Labelled;
+  readonly options: Settings;
+  readonly rule: string;
+  readonly origin: Origin;
+}
+
+/** The entry points of a proxy in another project are known only by their names. */
+const SECURE_NAME = /secure|https|tls|ssl|443/;
+const PRIVATE_NAME =
+  /internal|intranet|private|local|admin|vpn|tailscale|tailnet|wireguard|(?:\b|_)lan(?:\b|_)|^traefik$/;
+const PROTOCOLS: Readonly<Record<string, string>> = { https: "HTTPS", h2c: "GRPC" };
+
+/** Returns the routes of the labels of Traefik 2 and 3. */
+export function traefikRoutes(context: Context, proxies: readonly Proxy[]): Route[] {
+  return new Traefik(context, proxies).routes();
+}
+
+class Traefik {
+  private readonly context: Context;
+  /** Undefined if Traefik belongs to another project. */
+  private readonly proxy: Proxy | undefined;
+  private readonly options: Settings;
+  private readonly file: Settings;
+  private readonly labelled: readonly Labelled[];
+
+  constructor(context: Context, proxies: readonly Proxy[]) {
+    const { project } = context;
+    const [proxy, second] = proxies.filter(({ kind }) => kind === "traefik");
+    second?.source.fail(`${proxy?.key} is also a Traefik, and the cluster has one ingress proxy`, "merge the two");
+    this.context = context;
+    this.proxy = proxy;
+    this.options = proxy ? staticSettings(project, proxy.source) : new Settings();
+    this.file = proxy ? fileSettings(project, proxy.source, this.options) : new Settings();
+    this.labelled = [...context.services.values(), ...proxies].map(({ key, source }) => ({
+      key,
+      source,
+      labels: new Settings(labelsOf(source)).below("traefik"),
+    }));
+  }
+
+  routes(): Route[] {
+    for (const name of ["http", "tcp", "udp"].flatMap((kind) => this.file.below(`${kind}.routers`).names))
+      this.proxy?.note("volumes", "ignored", `router ${name}@file: only the routers in labels are converted`);
+    const routers = this.labelled.flatMap((owner) => this.routersOf(owner));
+    const excluded: [Match, Origin][] = [];
+    // An HTTP router can redirect to its HTTPS twin, whatever its own middlewares are.
+    const secure = routers.filter((router) => this.entryPointsOf(router).some(([scheme]) => scheme === "https"));
+    const routes = routers.flatMap((router) => {
+      const hasTwin = !secure.includes(router) && secure.some(({ rule }) => rule === router.rule);
+      return this.routesOf(router, hasTwin, (match) => excluded.push([match, router.origin]));
+    });
+    for (const [match, { at, name }] of excluded) {
+      if (routes.some((route) => keyOf(route) === keyOf(match) && route.origin.name !== name)) continue;
+      at.fail(
+        `${name} excludes ${match.path}, which an Ingress cannot do`,
+        `add a router for ${match.path}, or remove the negation`,
+      );
+    }
+    return routes;
+  }
+
+  private provider(key: string): string | undefined {
+    return this.options.text(`providers.docker.${key}`) ?? this.options.text(`providers.swarm.${key}`);
+  }
+
+  private isEnabled({ labels, source }: Labelled): boolean {
+    const constraints = this.provider("constraints") ?? "";
+    const required = /[|!]/.test(constraints) ? [] : [...constraints.matchAll(/Label\(`([^`]+)`,\s*`([^`]*)`\)/g)];
+    const all = new Map(labelsOf(source));
+    return (
+      (labels.text("enable") ?? this.provider("exposedbydefault"))?.toLowerCase() !== "false" &&
+      required.every(([, name = "", text]) => all.get(name)?.text === text)
+    );
+  }
+
+  private routersOf(owner: Labelled): Router[] {
+    const { key, labels, source } = owner;
+    const note = this.context.report.noteFor(`services.${key}`, source);
+    const originOf = (name: string, at = source): Origin => ({
+      name,
+      at,
+      note: (outcome, reason) =>
+        note(at.origin.path.includes(".deploy.") ? "deploy.labels" : "labels", outcome, `${name}: ${reason}`, at),
+    });
+    const first = (settings: Settings): Value | undefined =>
+      settings.entries.get("rule") ?? settings.entries.values().next().value;
+    const all = labels.below("http.routers");
+    if (!this.isEnabled(owner) || source.list("x-trireme.host").length > 0) {
+      if (all.names.length === 0 || labels.text("enable") === "false") return [];
+      const reason = this.isEnabled(owner)
+        ? "x-trireme.host replaces them"
+        : "the proxy's exposedByDefault or constraints exclude the service";
+      originOf("Traefik's routers", first(all)).note("adapted", reason);
+      return [];
+    }
+    for (const kind of ["tcp", "udp"]) {
+      for (const name of labels.below(`${kind}.routers`).names) {
+        const origin = originOf(`${kind} router ${name}`, first(labels.below(`${kind}.routers.${name}`)));
+        origin.note("ignored", "an Ingress serves only HTTP; publish the port with the key ports");
+      }
+    }
+    const [, legacy] = [...labels.entries].find(([name]) => name.endsWith("frontend.rule")) ?? [];
+    if (legacy !== undefined && all.names.length === 0) {
+      const fix = "use traefik.http.routers.NAME.rule";
+      if (this.proxy) legacy.fail("the labels of Traefik 1 are not supported", fix);
+      originOf("the labels of Traefik 1", legacy).note("ignored", fix);
+    }
+    const defaultRule = this.provider("defaultrule")
+      ?.replaceAll(/\{\{\s*(?:normalize )?\.Name\s*\}\}/g, `${key}-${this.context.project.name}`)
+      .replaceAll(/\{\{\s*index \.Labels "com\.docker\.compose\.service"\s*\}\}/g, key);
+    const names = all.names.length === 0 && defaultRule && labels.isTrue("enable") ? [key] : all.names;
+    return names.flatMap((name) => {
+      const options = all.below(name);
+      const origin = originOf(`router ${name}`, first(options));
+      const rule = options.text("rule") ?? defaultRule;
+      if (rule === undefined) origin.note("ignored", "it has no rule");
+      return rule === undefined ? [] : { owner, options, rule, origin };
+    });
+  }
+
+  /** Returns the scheme and the name of each entry point at which clients reach a router. */
+  private entryPointsOf({ options }: Router): [Route["scheme"], string][] {
+    const defined = this.options.below("entrypoints");
+    const given = options.list("entrypoints").map((name) => name.toLowerCase());
+    const defaults = defined.names.filter((name) => defined.isTrue(`${name}.asdefault`));
+    const names = [given, defaults, defined.names].find(({ length }) => length > 0) ?? [""];
+    const redirects = (name: string): boolean => defined.has(`${name}.http.redirections`);
+    const hasTls = options.has("tls");
+    return names.flatMap((name): [Route["scheme"], string][] => {
+      const port = /:(\d+)(?:\/tcp)?$/.exec(defined.text(`${name}.address`) ?? "")?.[1];
+      const isPublic = port && this.proxy?.ports ? this.proxy.ports.has(Number(port)) : !PRIVATE_NAME.test(name);
+      // An entry point such as `internal:8443` is usually closed by a firewall.
+      if (!isPublic || (PRIVATE_NAME.test(name) && port !== "80" && port !== "443")) return [];
+      if (hasTls || defined.has(`${name}.http.tls`)) return [["https", name]];
+      if (redirects(name)) return given.length === 1 ? [["https", name]] : [];
+      if (port !== "443" && !SECURE_NAME.test(name.replace("insecure", ""))) return [["http", name]];
+      return given.length > 0 || defined.names.some(redirects) || names.length === 1 ? [["https", name]] : [];
+    });
+  }
+
+  private routesOf(router: Router, hasTwin: boolean, exclude: (match: Match) => void): Route[] {
+    const { options, origin, rule } = router;
+    const service = options.text("service")?.toLowerCase() ?? "";
+    const isOnProxy = !this.context.services.has(router.owner.key);
+    const own = options.list("middlewares");
+    if (/^(?!noop@).*@internal$/.test(service) || (isOnProxy && service === "" && own.length === 0)) {
+      origin.note("adapted", "left out with Traefik's dashboard and API");
+      return [];
+    }
+    const entryPoints = this.entryPointsOf(router);
+    if (entryPoints.length === 0) {
+      refuse(
+        origin,
+        "its entry points look private, but an Ingress is served on ports 80 and 443",
+        "use a public entry point and an ipallowlist, or remove the router",
+      );
+    }
+    const matches = parseRule(rule, (part) =>
+      origin.at.fail(
+        `${origin.name}: an Ingress cannot match ${part}`,
+        "use Host, Path and PathPrefix with valid names, joined by && and ||",
+      ),
+    );
+    const definition = this.serviceOf(router, service);
+    const routes = entryPoints.flatMap(([scheme, entryPoint]) => {
+      if (scheme === "https")
+        this.checkTls(
+          origin,
+          options.text("tls.options") ?? this.options.text(`entrypoints.${entryPoint}.http.tls.options`),
+        );
+      const names = [...this.options.list(`entrypoints.${entryPoint}.http.middlewares`), ...own];
+      const isUnknown = names.some((name) => this.definitionOf(name.toLowerCase()).names.length === 0);
+      if (isUnknown && hasTwin)
+        origin.note("adapted", "the project does not define its middleware, so it redirects to HTTPS");
+      return matches.flatMap(({ clients, except, ...match }) => {
+        const priority = Number(options.text("priority")) || rule.length;
+        const base: Route = { ...match, except, scheme, priority, origin, backend: undefined, annotations: NO_TIMEOUT };
+        if (isUnknown && hasTwin) return { ...base, redirectsToHttps: true };
+        const convert = (route: Route): Route[] =>
+          applyMiddlewares(clients ? withAllowlist(route, clients) : route, names, this.middlewares);
+        let found = convert(base);
+        // A router for all entry points that redirects to HTTPS relies on their default certificate.
+        if (entryPoint === "" && !hasTwin && match.host !== "" && found.some((one) => one.redirectsToHttps))
+          found = convert({ ...base, scheme: "https" });
+        return found.flatMap((route) => {
+          if (isRedirect(route) || (route.redirectsToHttps && route.scheme === "http")) return route;
+          for (const one of except) exclude({ ...one, host: match.host });
+          return definition ? this.withBackend(route, ...definition) : [];
+        });
+      });
+    });
+    if (routes.length === 0) origin.note("adapted", "left out with the proxy");
+    return routes;
+  }
+
+  /** Returns the service that receives a router's requests and its options, unless that is the proxy itself. */
+  private serviceOf({ origin, owner }: Router, reference: string): [Service, Settings] | undefined {
+    if (reference === "noop@internal") return undefined;
+    const name = reference.replace(/@(?:docker|swarm)$/, "") || owner.labels.below("http.services").names[0];
+    const path = `http.services.${name}`;
+    // Without a definition, Traefik names the service after the container.
+    const holder =
+      name === undefined
+        ? owner
+        : ([owner, ...this.labelled].find(({ labels }) => labels.has(path)) ??
+          this.labelled.find(
+            ({ key }) => name === key.toLowerCase() || name === `${key}-${this.context.project.name}`.toLowerCase(),
+          ));
+    const options = holder?.labels.below(`${path}.loadbalancer`);
+    if (
+      holder === undefined ||
+      options === undefined ||
+      options.has("server.url") ||
+      holder.labels.below(path).names.some((kind) => kind !== "loadbalancer")
+    ) {
+      const fix = `add the label traefik.http.services.${name?.split("@")[0]}.loadbalancer.server.port to the service that it routes to`;
+      return origin.at.fail(`${origin.name}: the service ${name} is not a port of a container in this project`, fix);
+    }
+    const service = this.context.services.get(holder.key);
+    return service && [service, options];
+  }
+
+  private withBackend(route: Route, service: Service, options: Settings): Route {
+    const { at, name, note } = route.origin;
+    const given = options.text("server.port") ? options.entries.get("server.port")?.integer(1, 65_535) : undefined;
+    const port = given ?? exposedPorts(service)[0];
+    const label = `traefik.http.services.${service.name}.loadbalancer.server.port`;
+    if (port === undefined && service.image) at.fail(`${name}: the image exposes no port`, `add the label ${label}`);
+    if (port === undefined)
+      note("adapted", `the image is not inspected, so port 80 is assumed; the label ${label} sets it`);
+    const isSticky = options.has("sticky");
+    return withOptions(
+      { ...route, backend: { service, port: port ?? 80 } },
+      {
+        "backend-protocol": PROTOCOLS[options.text("server.scheme") ?? ""],
+        affinity: isSticky ? "cookie" : undefined,
+        "session-cookie-name": options.text("sticky.cookie.name"),
+        "upstream-vhost": options.text("passhostheader") === "false" ? `${service.name}:${port ?? 80}` : undefined,
+      },
+    );
+  }
+
+  /** Fails if the TLS options may require client certificates. */
+  private checkTls(origin: Origin, reference = "default"): void {
+    const name = reference.toLowerCase().replace(/@file$/, "");
+    const options = this.file.below(`tls.options.${name}`);
+    if (!options.has("clientauth") && (name === "default" || options.names.length > 0)) return;
+    refuse(
+      origin,
+      `its TLS options ${reference} may require client certificates, which the ingress proxy lacks`,
+      "remove tls.options; use basicauth or ipallowlist to restrict access",
+    );
+  }
+
+  /** Labels may also replace a middleware of a file that is not part of the project. */
+  private definitionOf(reference: string): Settings {
+    const [name, provider] = reference.split("@");
+    const sources = [...(provider === "file" ? [this.file] : []), ...this.labelled.map(({ labels }) => labels)];
+    const found = sources.map((one) => one.below(`http.middlewares.${name}`)).filter(({ names }) => names.length > 0);
+    const [first = new Settings()] = found;
+    const textOf = ({ entries }: Settings): string =>
+      JSON.stringify([...entries].map(([key, { text }]) => `${key}=${text}`).toSorted());
+    const other = provider === "file" ? undefined : found.find((one) => textOf(one) !== textOf(first));
+    other?.entries
+      .values()
+      .next()
+      .value?.fail(`two services define the middleware ${name} differently`, "rename one of them");
+    return first;
+  }
+
+  private readonly middlewares: Middlewares = {
+    definitionOf: (name) => this.definitionOf(name),
+    read: (path) =>
+      this.proxy && mountedFiles(this.context.project, this.proxy.source, resolvePath("/", path))[0]?.read(),
+  };
+}
