@@ -1,8 +1,20 @@
 /** Pod annotations for the releases of compose projects. Other clusters and older nodes ignore them. */
 import type { ContainerStatus, Pod } from "./kinds.ts";
 
-/** Changes with the pod's Secrets and ConfigMaps, which starts a rollout. While it is ready, the pod keeps its files. */
+/** Changes with the pod's Secrets and ConfigMaps, which starts a rollout. */
 export const CONFIG_CHECKSUM = "trireme.dev/config-checksum";
+
+/**
+ * On a ConfigMap or Secret, the checksum of the content that a release gave it. On a pod, those of its own release,
+ * separated by commas. The files of such a pod follow manual edits, but not the content of another release.
+ */
+export const FILES_CHECKSUM = "trireme.dev/files-checksum";
+
+/**
+ * Prefix of a key that ends in the port name of a load balancer Service. The value replaces its `targetPort` for this pod, which
+ * keeps the pod reachable while a release with another port starts.
+ */
+export const TARGET_PORT = "target-port.trireme.dev/";
 
 /** A ready pod receives no traffic for this many seconds, as long as a pod of an earlier release serves. */
 export const WARM_UP_SECONDS = "trireme.dev/warm-up-seconds";

@@ -4,9 +4,11 @@ import {
   type Node,
   type Pod,
   type Service,
+  TARGET_PORT,
   isPodTerminal,
   isUnicastIpv4,
   parseIpv4,
+  parsePort,
 } from "@trireme/api";
 import { isLost } from "./ownership.ts";
 import { decideTraffic } from "./release-traffic.ts";
@@ -56,7 +58,9 @@ function portsOf(service: Service, pod: Pod): EndpointPort[] {
   const ports: EndpointPort[] = [];
   for (const port of service.spec.ports ?? []) {
     const protocol = port.protocol ?? "TCP";
-    const number = targetPort(port.targetPort ?? port.port, port.port, protocol, pod);
+    const pinned = service.spec.type === "LoadBalancer" && pod.metadata.annotations?.[TARGET_PORT + port.name];
+    const number =
+      parsePort(Number(pinned || NaN)) ?? targetPort(port.targetPort ?? port.port, port.port, protocol, pod);
     if (number === undefined) continue;
     ports.push({
       name: port.name ?? "",

@@ -69,7 +69,10 @@ export function probePorts({ isPortable }: Context, service: Service, ports: rea
     return;
   }
   if (chosen?.text === "none") return void delete container.readinessProbe;
-  const open = new Set(ports.flatMap(({ port, protocol }) => (protocol === "TCP" ? port : [])));
+  // Docker ignores the ports of a container in the host's network.
+  const open = new Set(
+    (pod.spec.hostNetwork ? [] : ports).flatMap(({ port, protocol }) => (protocol === "TCP" ? port : [])),
+  );
   const candidates = chosen ? [chosen.integer(1, 65_535)] : [...open].slice(0, MAX_PORTS);
   const [port] = candidates;
   // Other clusters would probe only the first port.

@@ -6,6 +6,7 @@ import { type Context, type Service, annotationsOf, unlessEmpty } from "./contex
 import { awaitedConditions, replicasOf } from "./dependencies.ts";
 import { ownsData, ownsNode } from "./exclusive.ts";
 import { isDatabase } from "./images.ts";
+import { pinToRelease } from "./old-pods.ts";
 import { type Port, containerPorts } from "./ports.ts";
 
 /** How long a new pod must stay ready. The API truncates times to seconds, so this guarantees five. */
@@ -124,6 +125,7 @@ export function addWorkload(context: Context, service: Service, kind: WorkloadKi
   const autoscale = kind === "Job" || kind === "DaemonSet" ? undefined : source.get("x-trireme.autoscale");
   const autoscaler = autoscale && autoscalerSpec(service, kind, autoscale);
   const spec = kind === "Job" ? jobSpec(service) : serverSpec(context, service, kind);
+  pinToRelease(context, pod);
   if (pod.inputs.length > 0) pod.annotations[CONFIG_CHECKSUM] = checksum(pod.inputs);
   if (pod.spec.initContainers || pod.spec.containers.length > 1)
     pod.annotations["kubectl.kubernetes.io/default-container"] = name;

@@ -9,6 +9,7 @@ import type { Progress } from "../progress.ts";
 import { deployStack } from "../stack/deploy.ts";
 import { prepareStack } from "../stack/prepare.ts";
 import type { Source, SourceOptions } from "../stack/source.ts";
+import { DEFAULT_TIMEOUT_MS } from "../stack/verdict.ts";
 import { collect } from "./cluster-option.ts";
 
 export interface FileOptions extends SourceOptions {
@@ -48,7 +49,7 @@ export function withWaitOptions(command: Command): Command {
   return command
     .option("-d, --detach", "do not wait for the services")
     .option("--wait", "wait for the services; the default, except for manifests in `tri apply`")
-    .addOption(timeout.argParser(parseDuration).default(parseDuration("5m"), "5m"));
+    .addOption(timeout.argParser(parseDuration).default(DEFAULT_TIMEOUT_MS, "5m"));
 }
 
 export function waitTimeout({ detach, wait, timeout }: WaitOptions, waitsByDefault = true): number | undefined {

@@ -163,7 +163,8 @@ export const CLUSTER_ERRORS = {
     title: "an application did not become ready",
     fix: "inspect it with `tri describe` and `tri logs`",
     details:
-      "The objects are applied, and the cluster keeps trying to start their pods. Usual causes are a program " +
+      "A compose project returns to its last good revision, if it has one. Otherwise the objects stay applied, and " +
+      "the cluster keeps trying to start their pods. Usual causes are a program " +
       "that exits, a failing readiness probe, and resource requests that no node can satisfy.",
   },
   unavailable: {

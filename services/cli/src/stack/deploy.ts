@@ -49,6 +49,8 @@ export interface DeployOptions extends PlanOptions, FillOptions {
   readonly cause: string;
   /** If false, a failed release stays in place. */
   readonly rollback?: boolean | undefined;
+  /** Set for the return from a failed release, which prints no URLs. */
+  readonly isRecovery?: boolean;
 }
 
 /** How long services must stay ready. Most misconfigured programs exit within this time. */
@@ -152,6 +154,7 @@ export async function deployStack(access: Access, stack: Stack, options: DeployO
         timeoutMs: Math.max(timeoutMs, MIN_ROLLBACK_MS),
         cause: `rollback to ${revision.revision}`,
         rollback: false,
+        isRecovery: true,
       },
     );
   };
@@ -165,7 +168,7 @@ async function awaitStack(
   { application }: Stack,
   planned: readonly Change[],
   applied: readonly Change[],
-  { progress, timeoutMs }: DeployOptions & { readonly timeoutMs: number },
+  { progress, timeoutMs, isRecovery }: DeployOptions & { readonly timeoutMs: number },
 ): Promise<void> {
   const { client } = access;
   const live = applied.flatMap(({ manifest, after }) => (after === undefined ? [] : [{ ...manifest, object: after }]));
@@ -179,6 +182,7 @@ async function awaitStack(
     urlsOf: urls.of,
     outcome: "the objects are applied",
   });
+  if (isRecovery) return;
   printUrls(await urls.confirmed(), live, urls.of);
   const note = await certificateNote(
     client,

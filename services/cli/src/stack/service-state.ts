@@ -57,6 +57,10 @@ const ENDED = {
   graceMs: 2_000,
   fix: "a service with ports or a healthcheck must keep running: start its program in the foreground,\nor declare it as a task with `x-trireme: {kind: Job}`",
 } as const;
+const RESTARTED = {
+  ...CRASHING,
+  fix: 'its node runs an older release, which restarts a service that has ended: upgrade the cluster, or add `restart: "no"`',
+} as const;
 const NO_NODES = {
   ...PERSISTENT,
   fix:
@@ -87,10 +91,9 @@ export function serviceState(workload: KubeObject, dependents: Dependents): Serv
   if (rejected !== undefined)
     return { ...counts, phase: "failing", status: rejected.message ?? "", failure: PERSISTENT };
   const replaces = ((workload as Deployment).status?.replicas ?? 0) > wanted;
-  const isNew = pods.length > 0 && counts.startMs !== undefined && (replaces || available < wanted);
   const started = replaces ? "Replacing old pods" : "Started";
-  const status = pods.length === 0 ? "Starting" : isNew ? "Started, checking that it stays up" : started;
-  return { ...counts, ...(worst ?? { phase: "starting", status }) };
+  const status = counts.startMs === undefined ? started : "Started, checking that it stays up";
+  return { ...counts, ...(worst ?? { phase: "starting", status: pods.length === 0 ? "Starting" : status }) };
 }
 
 function traitsOf(workload: KubeObject): Pick<ServiceState, "startMs" | "writesAlone"> {
@@ -178,11 +181,12 @@ function diagnoseContainer(pod: Pod, { name, state, lastState, restartCount }: C
   if (exit === undefined) return { phase: "starting", status: message === "" ? "Starting" : `Starting: ${message}` };
   const cause = exit.reason === "OOMKilled" ? "out of memory" : exit.message;
   // Containers that were lost with their node have an unknown reason and do not indicate a crash loop.
+  const isTask = onSuccessOf(pod, name) === "complete";
   const isLoop = restartCount > 0 && !exit.reason?.endsWith("Unknown");
   return {
     phase: "failing",
     status: `Exited with code ${exit.exitCode}${cause ? `: ${cause}` : ""}`,
-    failure: isLoop ? CRASHING : undefined,
+    failure: isLoop ? (exit.exitCode === 0 && isTask ? RESTARTED : CRASHING) : undefined,
   };
 }
 

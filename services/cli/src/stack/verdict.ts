@@ -1,6 +1,7 @@
 /** Decides when the wait for a release has failed. Pure; times are monotonic milliseconds. */
 import type { ServiceState } from "./service-state.ts";
 
+export const DEFAULT_TIMEOUT_MS = 300_000;
 /** How long a running container may stay unready, unless its health checks allow more. */
 const UPDATE_START_MS = 60_000;
 /** A first start may include the initialization of a database. */
@@ -54,4 +55,10 @@ function startDeadline({ state, isUpdate, probingSince, loggedAt = 0 }: Watched,
 /** Whether a rollback might interrupt the initialization or the migration of a volume. */
 export function isBusy({ state, failingSince, loggedAt = -Infinity }: Watched, now: number): boolean {
   return Boolean(state.isProbing && state.writesAlone) && failingSince === undefined && now - loggedAt < BUSY_MS;
+}
+
+/** Extends a timeout of at least the default to the longest start that the health checks allow. */
+export function timeoutOf(services: readonly Watched[], timeoutMs: number): number {
+  if (timeoutMs < DEFAULT_TIMEOUT_MS) return timeoutMs;
+  return Math.max(timeoutMs, ...services.map(({ state }) => (state.startMs ?? 0) + UPDATE_START_MS));
 }

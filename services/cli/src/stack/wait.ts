@@ -9,7 +9,7 @@ import { nameOf } from "../objects/resolve.ts";
 import { type Dependents, type ServiceState, serviceState } from "./service-state.ts";
 import { plainLine } from "../colour.ts";
 import { type Row, createTree } from "./tree.ts";
-import { type Watched, failedServices, isBusy } from "./verdict.ts";
+import { type Watched, failedServices, isBusy, timeoutOf } from "./verdict.ts";
 
 const WORKLOAD_KINDS = new Set(["Deployment", "StatefulSet", "DaemonSet", "Job"]);
 /** The interval between polls grows with the time waited. */
@@ -69,7 +69,7 @@ export async function waitForServices(
     const isSettled = ({ state, unreadyAt = -Infinity }: Tracked): boolean =>
       state.startMs !== undefined || now - unreadyAt >= options.settleMs;
     if (unready.length === 0 && services.every(isSettled)) return tree.finish(rows());
-    const isLate = now - start > options.timeoutMs;
+    const isLate = now - start > timeoutOf(services, options.timeoutMs);
     const busy = services.find((one) => isBusy(one, now));
     const failed = isLate ? unready : busy === undefined ? doomed : [];
     await Promise.all(services.map((one) => updateLog(client, one, failed.includes(one))));

@@ -1,4 +1,4 @@
-import { CONFIGMAPS, type ConfigMap, SECRETS, type Secret } from "@trireme/api";
+import { CONFIGMAPS, type ConfigMap, FILES_CHECKSUM, SECRETS, type Secret } from "@trireme/api";
 import type { Clock } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import { createInformer, listWatchOf } from "@trireme/controller";
@@ -12,6 +12,8 @@ export interface WatchedConfig {
   readonly hasSynced: boolean;
   /** Undefined if the object does not exist. */
   readonly data: KeyValues | undefined;
+  /** The annotation `FILES_CHECKSUM`. */
+  readonly checksum?: string | undefined;
   stop(): void;
 }
 
@@ -62,6 +64,9 @@ export class ApiConfigWatcher implements ConfigWatcher {
       },
       get data() {
         return data;
+      },
+      get checksum() {
+        return informer.get(namespace, name)?.metadata.annotations?.[FILES_CHECKSUM];
       },
       stop() {
         unsubscribe();

@@ -1,4 +1,4 @@
-import { CONFIG_CHECKSUM, type Pod } from "@trireme/api";
+import { CONFIG_CHECKSUM, FILES_CHECKSUM, type Pod } from "@trireme/api";
 import { ManualClock } from "@trireme/base";
 import { silentLogger } from "@trireme/telemetry";
 import { describe, expect, it } from "vitest";
@@ -15,6 +15,7 @@ class World {
   /** If set, writes block until this promise resolves. */
   hold: Promise<void> | undefined;
   failing = false;
+  checksum: string | undefined;
   readonly live = new LiveFiles({
     watcher: {
       watch: ({ kind, name }, namespace, onChange) => {
@@ -22,11 +23,15 @@ class World {
         this.open.add(key);
         this.listeners.set(key, onChange);
         const { objects } = this;
+        const checksum = (): string | undefined => this.checksum;
         return {
           hasSynced: true,
           get data() {
             const value = objects.get(key);
             return value === undefined ? undefined : new Map([["k", Buffer.from(value)]]);
+          },
+          get checksum() {
+            return checksum();
           },
           stop: () => void this.open.delete(key),
         };
@@ -131,18 +136,20 @@ describe("LiveFiles", () => {
   });
 });
 
-it("keeps the files of a ready pod that a change replaces", async () => {
+it("gives a pod the files of its own release and manual edits, but not those of another release", async () => {
   const world = new World();
-  const released = (uid: string, status: string): Pod => ({
-    ...pod(uid),
-    metadata: { ...pod(uid).metadata, annotations: { [CONFIG_CHECKSUM]: "1" } },
-    status: { conditions: [{ type: "Ready", status }] },
-  });
+  const annotations = { [CONFIG_CHECKSUM]: "any", [FILES_CHECKSUM]: "0,1" };
   world.set("good");
-  world.live.follow(released("serving", "True"));
-  world.live.follow(released("broken", "False"));
+  world.live.follow({ ...pod("a"), metadata: { ...pod("a").metadata, annotations } });
+  for (const [value, checksum] of [
+    ["typo", "2"],
+    ["restored", "1"],
+    ["edited", "1"],
+  ] as const) {
+    await world.settle();
+    world.checksum = checksum;
+    world.set(value);
+  }
   await world.settle();
-  world.set("new");
-  await world.settle();
-  expect(world.writes).toEqual(["serving good", "broken good", "broken new"]);
+  expect(world.writes).toEqual(["a good", "a restored", "a edited"]);
 });

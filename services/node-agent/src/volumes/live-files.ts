@@ -1,4 +1,4 @@
-import { CONFIG_CHECKSUM, type Pod, isPodReady } from "@trireme/api";
+import { CONFIG_CHECKSUM, FILES_CHECKSUM, type Pod } from "@trireme/api";
 import type { Clock } from "@trireme/base";
 import type { Logger } from "@trireme/telemetry";
 import type { PodHost } from "../pods/pod-host.ts";
@@ -111,9 +111,7 @@ export class LiveFiles {
       return;
     }
     const uids = new Set([uid]);
-    const onChange = (): void => {
-      for (const one of uids) if (!keepsFiles(this.pods.get(one)?.pod)) this.write(one);
-    };
+    const onChange = (): void => uids.forEach((one) => this.write(one));
     this.watches.set(key, { object: this.options.watcher.watch(need, namespace, onChange), uids });
   }
 
@@ -136,7 +134,8 @@ export class LiveFiles {
       return;
     }
     // An unsynced watch would make its object look missing. This method runs again once the watch syncs.
-    if ([...entry.keys].some((key) => this.watches.get(key)?.object.hasSynced === false)) return;
+    const objects = [...entry.keys].flatMap((key) => this.watches.get(key)?.object ?? []);
+    if (objects.some((object) => !object.hasSynced || isOfOtherRelease(object, entry.pod))) return;
     entry.isStale = false;
     const { pod } = entry;
     const { namespace = "default", name } = pod.metadata;
@@ -164,9 +163,10 @@ export class LiveFiles {
   }
 }
 
-/** New files are meant for the pod that replaces this one, and must not break it while it serves. */
-function keepsFiles(pod: Pod | undefined): boolean {
-  return pod?.metadata.annotations?.[CONFIG_CHECKSUM] !== undefined && isPodReady(pod);
+/** Whether the object holds the files of another release, which must not reach a pod that still serves. */
+function isOfOtherRelease({ checksum }: WatchedConfig, { metadata: { annotations = {} } }: Pod): boolean {
+  if (checksum === undefined || !(CONFIG_CHECKSUM in annotations)) return false;
+  return !(annotations[FILES_CHECKSUM] ?? "").split(",").includes(checksum);
 }
 
 function keyOf({ kind, name }: ConfigRef, namespace: string): string {

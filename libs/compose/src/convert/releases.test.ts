@@ -1,0 +1,82 @@
+import { type Deployment, ON_SUCCESS, PROBE_PORTS, SERVE_UNREADY, START_SECONDS } from "@trireme/api";
+import { describe, expect, it } from "vitest";
+import { projectOf } from "../../testing/project.ts";
+import { type ImageInfo, convert } from "../index.ts";
+
+const CHECKED = { healthcheck: { test: ["CMD", "check"], intervalMs: 7_000, startPeriodMs: 100_000 } };
+
+/** Converts the service `web`. Each service is given as the content of a flow mapping. */
+function web(keys: string, image: Partial<ImageInfo> = {}, other = "") {
+  const text = `services:\n  web: {image: app, ${keys}}\n  other: {image: app, ${other}}\nvolumes: {data: {}}`;
+  const info = {
+    reference: "app",
+    volumes: [],
+    ports: [],
+    user: "",
+    healthcheck: undefined,
+    architectures: [],
+    ...image,
+  };
+  const { objects } = convert(projectOf(text, {}), { target: "trireme", images: new Map([["web", info]]) });
+  const workload = objects.findLast(
+    (one) => one.metadata.name === "web" && "spec" in one && one.kind !== "Service" && one.kind !== "Ingress",
+  );
+  const { kind, spec } = workload as Deployment;
+  return { kind, spec, annotations: spec.template.metadata?.annotations ?? {}, ...spec.template.spec!.containers[0]! };
+}
+
+describe("readiness", () => {
+  it("merges the image's check with the file's fields, and does not restart for it", () => {
+    const { annotations, livenessProbe, readinessProbe } = web("healthcheck: {retries: 2}", CHECKED);
+    expect(readinessProbe).toMatchObject({ exec: { command: ["check"] }, periodSeconds: 7, failureThreshold: 2 });
+    expect(livenessProbe).toBeUndefined();
+    expect(annotations).toMatchObject({ [START_SECONDS]: "114", [SERVE_UNREADY]: "true" });
+  });
+
+  it.each([
+    ["healthcheck: {test: [CMD, own]}, ports: [80]", CHECKED, "own"],
+    ["ports: [80], command: serve", CHECKED, "check"],
+    ["command: work", CHECKED, undefined],
+    ["restart: no", CHECKED, undefined],
+    ["ports: [80], healthcheck: {disable: true}", CHECKED, 80],
+    ["healthcheck: {test: [NONE]}", CHECKED, undefined],
+    ["ports: [5000/udp, 81:80]", {}, 80],
+    ["ports: [5000/udp]", {}, undefined],
+    ["x-trireme: {host: a.example, port: 3000}", {}, 3000],
+    ["ports: [80], x-trireme: {ready_port: 81}", {}, 81],
+    ["ports: [80], x-trireme: {ready_port: none}", {}, undefined],
+  ])("{%s}", (keys, image, expected) => {
+    const { exec, tcpSocket } = web(keys, image).startupProbe ?? {};
+    expect(exec?.command?.[0] ?? tcpSocket?.port).toBe(expected);
+  });
+
+  it("accepts any of several ports", () => {
+    expect(web("ports: [9229, 3000]").annotations[`${PROBE_PORTS}web`]).toBe("9229,3000");
+  });
+});
+
+it.each([
+  ["a reader", "volumes: [data:/d:ro]", {}, "volumes: [data:/d]", "Deployment"],
+  ["one of two writers", "volumes: [data:/d]", {}, "volumes: [data:/d]", "Deployment"],
+  ["the only writer", "volumes: [data:/d]", {}, "volumes: [data:/d:ro]", "StatefulSet"],
+  ["a writer beside a Job", "volumes: [data:/d]", {}, "volumes: [data:/d], restart: no", "StatefulSet"],
+  ["the writer of its image's volume", "volumes: [data:/d]", { volumes: ["/d"] }, "volumes: [data:/d]", "StatefulSet"],
+])("%s", (_, keys, image, other, kind) => expect(web(keys, image, other).kind).toBe(kind));
+
+it("removes no pod before its replacement is available", () => {
+  expect(web("scale: 8").spec).toMatchObject({
+    minReadySeconds: 6,
+    strategy: { rollingUpdate: { maxUnavailable: 0 } },
+  });
+});
+
+it.each([
+  ["", "complete"],
+  ["ports: [80]", "stop"],
+  ["ports: [80], restart: on-failure", "stop"],
+  ["restart: unless-stopped", undefined],
+])("after exit code 0, {%s} does %s", (keys, expected) => {
+  expect(web(keys, { ...CHECKED, ports: [{ port: 80, protocol: "TCP" }] }).annotations[`${ON_SUCCESS}web`]).toBe(
+    expected,
+  );
+});

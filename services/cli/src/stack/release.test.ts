@@ -1,0 +1,90 @@
+import { type KubeObject, resourceForKind } from "@trireme/api";
+import { describe, expect, it } from "vitest";
+import type { Change } from "../manifests/apply.ts";
+import { lateDeletions } from "./deletions.ts";
+import { type Revision, previousRevision } from "./history.ts";
+import type { ServiceState } from "./service-state.ts";
+import { type Watched, failedServices, isBusy, timeoutOf } from "./verdict.ts";
+
+describe("lateDeletions", () => {
+  const workload = (kind: string, name: string, mount?: "ro" | "rw"): KubeObject => {
+    const volumes = [{ name: "v", persistentVolumeClaim: { claimName: "data" } }];
+    const containers = [{ volumeMounts: mount && [{ name: "v", readOnly: mount === "ro" }] }];
+    return {
+      apiVersion: "apps/v1",
+      kind,
+      metadata: { name },
+      spec: { template: { spec: { containers, volumes } } },
+    } as KubeObject;
+  };
+  const service = (name: string, type: string): KubeObject =>
+    ({ apiVersion: "v1", kind: "Service", metadata: { name }, spec: { type } }) as KubeObject;
+  const change = (object: KubeObject, result: Change["result"]): Change =>
+    ({
+      manifest: { object, resource: resourceForKind(object.apiVersion!, object.kind!), place: "" },
+      result,
+    }) as Change;
+
+  it.each([
+    ["an unrelated service", workload("Deployment", "a"), workload("Deployment", "b"), true],
+    ["a renamed database", workload("StatefulSet", "a", "rw"), workload("StatefulSet", "b", "rw"), false],
+    ["a reader that becomes a Deployment", workload("StatefulSet", "a", "ro"), workload("Deployment", "a", "ro"), true],
+    ["a service that gets a volume", workload("Deployment", "a"), workload("StatefulSet", "a", "rw"), false],
+    ["a name", service("a", "ClusterIP"), service("b", "LoadBalancer"), true],
+    ["a published port", service("a", "LoadBalancer"), service("b", "LoadBalancer"), false],
+  ])("%s", (_, leaving, arriving, isLate) => {
+    expect(lateDeletions([change(leaving, "deleted"), change(arriving, "created")])).toHaveLength(Number(isLate));
+  });
+});
+
+describe("the verdict", () => {
+  const probing: ServiceState = { phase: "starting", status: "", ready: 0, desired: 1, isProbing: true, startMs: 0 };
+  const crashing: ServiceState = {
+    ...probing,
+    phase: "failing",
+    isProbing: false,
+    failure: { id: "not-ready", graceMs: 25_000, isCrash: true },
+  };
+  const ready: ServiceState = { ...probing, phase: "ready", isProbing: false };
+
+  /** Returns the second at which `service` fails. `step` changes the services before each check. */
+  function failsAt(service: Watched, others: Watched[] = [], step = (_second: number): void => {}): number {
+    for (let second = 0; second < 1_000; second++) {
+      step(second);
+      if (failedServices([service, ...others], second * 1000).includes(service)) return second;
+    }
+    return Infinity;
+  }
+
+  it.each([
+    ["an update that never listens", { state: probing, isUpdate: true }, 60],
+    ["a first start", { state: probing, isUpdate: false }, 120],
+    ["a start period", { state: { ...probing, startMs: 400_000 }, isUpdate: true }, 400],
+    ["a manifest", { state: { ...probing, startMs: undefined }, isUpdate: true }, Infinity],
+    ["an update that crashes", { state: crashing, isUpdate: true }, 0],
+    ["a first start that crashes", { state: crashing, isUpdate: false }, 25],
+  ])("%s", (_, service, second) => expect(failsAt(service)).toBe(second));
+
+  it("gives a migration time while it logs, and its clients time after it", () => {
+    const database: Watched = { state: { ...probing, writesAlone: true }, isUpdate: true };
+    const migrate = (second: number): void => {
+      database.loggedAt = second * 1000;
+      expect(isBusy(database, second * 1000)).toBe(second <= 200);
+      if (second === 200) database.state = ready;
+    };
+    expect(failsAt({ state: probing, isUpdate: true }, [database], migrate)).toBe(259);
+  });
+
+  it("extends the default timeout for a long start period, but not a shorter one", () => {
+    const services = [{ state: { ...probing, startMs: 600_000 }, isUpdate: true }];
+    expect([300_000, 30_000].map((ms) => timeoutOf(services, ms))).toEqual([660_000, 30_000]);
+  });
+});
+
+it("a rollback skips failed revisions, and those that equal the latest", () => {
+  const history = ["a good", "b good", "c failed", "b good"].map((text, i) => {
+    const [web, outcome] = text.split(" ");
+    return { revision: i + 1, outcome, application: { objects: [], images: { web } } } as unknown as Revision;
+  });
+  expect([4, 3].map((length) => previousRevision(history.slice(0, length))?.revision)).toEqual([1, 2]);
+});
