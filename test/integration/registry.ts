@@ -69,7 +69,7 @@ export class PrivateRegistry {
    */
   async push(ctr: (...args: string[]) => unknown, image: string, path: string): Promise<string> {
     const name = `${this.address}/${path}`;
-    await ctr("images", "tag", image, name);
+    await ctr("images", "tag", "--force", image, name);
     await ctr("images", "push", "--tlscacert", join(this.dir, "ca.crt"), "--user", `${USER}:${PASSWORD}`, name);
     await ctr("images", "rm", name);
     return name;

@@ -109,7 +109,7 @@ export { formatMicroTime, formatTime, parseTime } from "./time.ts";
 export { fromBase64, toBase64 } from "./base64.ts";
 export * from "./compose.ts";
 export * from "./compose-releases.ts";
-export { envNameProblems, qualifiedNameProblems } from "./validate/names.ts";
+export { dnsLabelProblems, envNameProblems, qualifiedNameProblems } from "./validate/names.ts";
 export {
   type LevelVersion,
   type PodSecurityPolicy,
@@ -130,6 +130,22 @@ export {
   validateClusterSettings,
 } from "./settings/settings.ts";
 export { isImageName, referenceOf, registryHost, registryOf, repositoryOf } from "./images/image-name.ts";
+export {
+  IMAGES_RESOURCE,
+  IMAGE_API_PATH,
+  type InspectRequest,
+  type InspectedImage,
+  type Inspection,
+  type NodeInspectRequest,
+  type NodeInspection,
+  PROJECT_IMAGES_PATH,
+  type ProjectImageList,
+  isBuiltInImage,
+  isPinnedImageName,
+  pinnedImageName,
+  projectImageName,
+  projectOfImage,
+} from "./images/project-images.ts";
 export { IMAGES_PATH, MAX_BLOB_PART, PUSHED_IMAGES_CONFIGMAP, pushedImages } from "./images/pushed-images.ts";
 export { type FirewallChain, NETWORK_CHECK_PATH, type NetworkCheck, type PathResult } from "./network-check.ts";
 export { type EvictionSignal, type EvictionThreshold, evictionThresholds } from "./settings/eviction.ts";

@@ -25,6 +25,7 @@ export {
 } from "./kubeconfig.ts";
 export { type LogLine, LogLines } from "./log-lines.ts";
 export { collectionPath, objectPath, queryString } from "./paths.ts";
+export { pushedImageKey } from "./pushed-images.ts";
 export { errorFromResponse, errorFromStatus } from "./status-error.ts";
 export { type ClientTiming, DEFAULT_TIMING } from "./timing.ts";
 export type {

@@ -68,10 +68,10 @@ export class ContentStore {
 
   /**
    * Starts or resumes writing a blob, or returns undefined if it already exists. Either way, the blob is added to
-   * `lease`. Throws ServiceUnavailable while another writer has the same blob open.
+   * `lease`. Throws ServiceUnavailable while another writer of the same `scope` has the blob open.
    */
-  async openWriter(digest: string, lease: string): Promise<BlobWriter | undefined> {
-    const ref = `push-${digest}`;
+  async openWriter(digest: string, lease: string, scope = "push"): Promise<BlobWriter | undefined> {
+    const ref = `${scope}-${digest}`;
     const discard = async (): Promise<void> => {
       await this.call("abort", READ_TIMEOUT_MS, methodsOf(this.content)("abort"), { ref });
     };

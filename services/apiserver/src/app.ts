@@ -28,6 +28,10 @@ import { ProxyCertificate } from "./http/aggregation/proxy-certificate.ts";
 import { Discovery } from "./http/discovery.ts";
 import { emptyResourcesRoute } from "./http/empty-resources.ts";
 import { Readiness, healthRoutes } from "./http/health.ts";
+import { createPostToAgent } from "./http/images/agent-requests.ts";
+import { imageRoutes } from "./http/images/image-routes.ts";
+import { ProjectImages } from "./http/images/project-images.ts";
+import { PushedList } from "./http/images/pushed-list.ts";
 import { type ApiMetrics, createApiMetrics, metricsRoute, renderHealth } from "./http/metrics.ts";
 import { openIdRoutes } from "./http/openid-discovery.ts";
 import { ResourceProxy } from "./http/proxy/resource-proxy.ts";
@@ -254,6 +258,7 @@ function createRoutes(context: Context, metrics: ApiMetrics, tls: LiveIdentity):
   const authorize: Authorize = ({ caller, method, path }) => access.authorizePath(caller.user, method, path);
   const reserved = reservedIn(core.ranges, tls.cert);
   const discovery = new Discovery(authorize, core.catalog, (own) => aggregated.withOthers(own, availability.versions));
+  const images = new ProjectImages({ ...core, list: new PushedList(core), post: createPostToAgent(core), clock, log });
   const routes = [
     ...healthRoutes(authorize, readiness),
     ...new JoinHandler({ ...core, config, store, clock, log, reserved }).routes(),
@@ -261,6 +266,7 @@ function createRoutes(context: Context, metrics: ApiMetrics, tls: LiveIdentity):
     ...openIdRoutes(authorize, tokenKeys),
     ...sealingRoutes(authorize, keys, rotator),
     ...tokenKeyRoutes(authorize, tokenKeys, new TokenKeyRotator(tokenKeys, tokenKeyPeers(servers), log)),
+    ...imageRoutes(access, images),
     emptyResourcesRoute(authorize, core.catalog, core.cache),
     metricsRoute(authorize, metrics),
   ];
@@ -282,6 +288,7 @@ function createTasks(
   return [
     new EventExpiry(pipeline, cache, clock, log),
     new DefinitionCleanup(pipeline, cache, clock, log),
+    startable(() => new PushedList(core).removeWithNamespaces(log)),
     availability,
     new RequestSigner({ pipeline, cache, pkiDir, clock, log }),
     startable(() => startCertificateRenewal(pkiDir, clock, log)),

@@ -14,7 +14,7 @@ import { BackupHooks } from "./backups/hooks.ts";
 import { VolumeBackups } from "./backups/volume-backups.ts";
 import { Drainer } from "./drain/drainer.ts";
 import { LeaseAcks } from "./drain/lease-acks.ts";
-import { ImageSharing } from "./images/image-sharing.ts";
+import { ImageSharing, type ImageSharingOptions } from "./images/image-sharing.ts";
 import { apiSecretReader } from "./images/pull-secrets.ts";
 import { Kubelet, type KubeletApi } from "./kubelet.ts";
 import { PodLogs } from "./logs/pod-logs.ts";
@@ -91,7 +91,8 @@ export class Agent {
     const tls = new PeerIdentity({ identity: this.cluster.tls, client, clock, log });
     this.peerIdentity = tls;
     const file = join(dir, "pushed-images.json");
-    this.images = new ImageSharing({ ...shared, ...informers, node, criSocket, cri, tls, watcher, file });
+    const resolve: ImageSharingOptions["resolve"] = (...request) => this.kubelet.puller.resolve(...request);
+    this.images = new ImageSharing({ ...shared, ...informers, node, criSocket, cri, tls, watcher, file, resolve });
     const { images } = this.images;
     this.kubelet = new Kubelet({ ...shared, config, api, cri, drainer, images, policies, actors, events });
     const proxyEvents = events.withComponent("kube-proxy");
@@ -222,7 +223,7 @@ export class Agent {
     registerGauges(registry, name, index, tls, clock);
     return new MetricsServer({
       tls: this.peerIdentity,
-      handlers: [this.images.handler, this.networkChecker],
+      handlers: [...this.images.handlers, this.networkChecker],
       pages: agentPages({
         node: name,
         kubelet: registry,

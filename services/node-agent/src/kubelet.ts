@@ -108,6 +108,7 @@ export class Kubelet {
   readonly volumes: Volumes;
   readonly host: PodHost;
   readonly prober: Prober;
+  readonly puller: ImagePuller;
   readonly settings: LiveConfig<ClusterSettings>;
   readonly evictions: EvictionManager;
   private readonly options: KubeletOptions;
@@ -147,6 +148,13 @@ export class Kubelet {
     });
     this.cgroups = new PodCgroups(cgroupParent, () => this.settings.current["pods.pids-limit"]);
     this.pullRecords = new PullRecords(join(dir, "image-pulls.json"), clock, log);
+    this.puller = new ImagePuller({
+      ...options,
+      secrets: api.secrets,
+      nodeCredentials: (image) => nodeCredentials(join(dir, "docker-config.json"), image, log),
+      records: this.pullRecords,
+      pushed: options.images,
+    });
     this.collector = new ImageCollector({
       ...options,
       records: this.pullRecords,
@@ -272,7 +280,7 @@ export class Kubelet {
   }
 
   private createRunner(): PodRunner {
-    const { api, clock, config, cri, drainer, events, images, log, metrics, policies } = this.options;
+    const { api, clock, config, cri, drainer, events, log, metrics, policies } = this.options;
     const { cgroups, host, index, live, settings } = this;
     const parallel = config.parallelStarts || Math.min(MAX_STARTS, STARTS_PER_CPU * availableParallelism());
     const volumes = new PodVolumes({ host, volumes: this.volumes, live });
@@ -282,13 +290,7 @@ export class Kubelet {
     return new PodRunner({
       sandboxes: new SandboxRunner({ ...shared, cgroups, runtimes: api.runtimes }),
       containers: new ContainerRunner({ ...shared, hooks, links, settings, policies, events, config: api.config }),
-      images: new ImagePuller({
-        ...this.options,
-        secrets: api.secrets,
-        nodeCredentials: (image) => nodeCredentials(join(config.dir, "docker-config.json"), image, log),
-        records: this.pullRecords,
-        pushed: images,
-      }),
+      images: this.puller,
       hooks,
       volumes,
       cgroups,

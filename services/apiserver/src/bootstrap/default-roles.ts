@@ -10,6 +10,7 @@ import {
   type RoleBinding,
   type Subject,
   CONTROLLER_ACCOUNTS,
+  IMAGES_RESOURCE,
   SETTINGS_CONFIGMAP,
   aggregatedRules,
 } from "@trireme/api";
@@ -139,6 +140,7 @@ const EDIT: readonly PolicyRule[] = [
   ruleFor(WRITE, "policy", "poddisruptionbudgets"),
   ruleFor(WRITE, "networking.k8s.io", "ingresses", "networkpolicies"),
   ruleFor(READ_WRITE, "coordination.k8s.io", "leases"),
+  ruleFor("create delete list", IMAGES_RESOURCE.group, IMAGES_RESOURCE.resource),
 ];
 
 const ADMIN: readonly PolicyRule[] = [

@@ -34,7 +34,7 @@ export async function applyFiles(options: ApplyOptions & ScopeOptions): Promise<
   await withClient(options, async (access) => {
     const progress = createProgress();
     const archives = await buildImages(permittedFolders(source.imageFolders, options, progress), progress);
-    await pushArchives(access.client, archives, progress);
+    await pushArchives(access, archives, progress);
     await deployFiles(access, source, { ...options, progress, waitsForManifests: false });
   });
 }

@@ -27,6 +27,7 @@ export interface WaitOptions {
 export interface ApplyOptions extends FileOptions, WaitOptions {
   readonly build?: boolean;
   readonly only?: readonly string[] | undefined;
+  readonly pull?: "always" | "missing" | "never";
   readonly import?: boolean;
   readonly rollback?: boolean;
   readonly runImagesTs?: boolean;
@@ -59,7 +60,9 @@ export function waitTimeout({ detach, wait, timeout }: WaitOptions, waitsByDefau
 /** Adds the options that `up` and `apply` share. */
 export function withApplyOptions(command: Command): Command {
   const dryRun = new Option("--dry-run [mode]", "check the files and list their objects; see also `tri plan`");
+  const pull = new Option("--pull [policy]", "ask the registries for the current version of each tag");
   return withWaitOptions(withFileOptions(command))
+    .addOption(pull.choices(["always", "missing", "never"]).preset("always"))
     .option("--build", "build the images of services with a build key (default)")
     .option("--no-build", "use the images that were last built or pushed")
     .option("--run-images-ts", "run the folder's images.ts with your permissions, and push the images that it defines")

@@ -1,21 +1,32 @@
 import { existsSync } from "node:fs";
 import { resolve } from "node:path";
-import { isImageName } from "@trireme/api";
+import { isImageName, projectImageName, projectOfImage } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
+import type { ApiClient } from "@trireme/client";
 import { type Machine, isNode, readHostFile } from "@trireme/machine";
 import { Command } from "commander";
+import type { Access } from "../access/access.ts";
+import { currentProject } from "../compose/read.ts";
 import { requireRootFor } from "../doctor/root.ts";
-import { namesInArchive, pushArchive } from "../images/push-archive.ts";
-import { type PushOptions, type PushResult, megabytes, readNodes } from "../images/push.ts";
+import { ImageApi } from "../images/image-api.ts";
+import {
+  defaultTarget,
+  isImageAdministrator,
+  namesInArchive,
+  projectTarget,
+  pushArchive,
+} from "../images/push-archive.ts";
+import { type PushResult, megabytes } from "../images/push.ts";
 import { listPushedImages, removePushedImage } from "../images/pushed-list.ts";
 import { type Source, withSource } from "../images/sources.ts";
 import { buildImages, imageFolders } from "../local/folder-images.ts";
 import { holdFileOf } from "../local/processes.ts";
 import { readCluster } from "../local/state.ts";
 import { importImages } from "../machine/images.ts";
-import { createProgress } from "../progress.ts";
-import { type AccessOptions, withAccess, withClient } from "./access-options.ts";
+import { type Progress, createProgress } from "../progress.ts";
+import { withClient } from "./access-options.ts";
 import { type ClusterOption, dataDirOption, withCluster } from "./cluster-option.ts";
+import { type ScopeOptions, withScope } from "./scope-options.ts";
 
 const PUSH_HELP = `
 Sends only the layers that no node has; the nodes copy them from each other. Pods use a pushed image
@@ -28,7 +39,8 @@ Examples:
   tri image push build.tar --name shop:1     for archives without a name
   tri image push deploy/examples/shop        runs the folder's images.ts, which builds its images
 
-Requires the permission to create nodes/proxy, which only administrators have by default.`;
+With -n, only that project can use the image. Without it, an administrator pushes for all projects,
+and other users push for their own.`;
 
 /** `image push`, `ls`, `rm` and `load`. */
 export function imageCommand(): Command {
@@ -40,7 +52,7 @@ export function imageCommand(): Command {
     .addCommand(loadCommand());
 }
 
-interface PushCommandOptions extends AccessOptions {
+interface PushCommandOptions extends ScopeOptions {
   readonly name?: string;
 }
 
@@ -50,23 +62,49 @@ function pushCommand(): Command {
     .argument("<image...>", "docker or podman image, archive, folder, or - for an archive on stdin")
     .option("--name <name>", "name of the image in the cluster (default: its own name)")
     .addHelpText("after", PUSH_HELP);
-  return withAccess(command).action(async (sources: string[], options: PushCommandOptions) => {
-    const { name } = options;
+  return withScope(command).action(async (sources: string[], options: PushCommandOptions) => {
+    const { name, namespace } = options;
     if (name !== undefined && !isImageName(name)) throw new TriremeError("BadRequest", `--name "${name}" is invalid`);
-    await withClient(options, async ({ client }) => {
-      const push: PushOptions = { client, nodes: await readNodes(client), progress: createProgress() };
+    await withClient(options, async (access) => {
+      const { client } = access;
+      const progress = createProgress();
+      const target = await (namespace === undefined
+        ? defaultTarget(client, () => projectOf(access), progress)
+        : projectTarget(client, namespace, progress));
+      const pushed: string[] = [];
+      const push = (source: Source): Promise<void> =>
+        pushArchive(source.path, name ?? source.name, target, (own, result) => {
+          pushed.push(own);
+          process.stdout.write(describe(target.namespace ? `${own} for ${target.namespace}` : own, result));
+        });
       for (const source of sources) {
-        const built = await buildImages(imageFolders([source]), push.progress);
-        for (const { archive } of built) await pushSource({ path: archive }, name, push);
-        if (built.length === 0) await withSource(source, (found) => pushSource(found, name, push));
+        const built = await buildImages(imageFolders([source]), progress);
+        for (const { archive } of built) await push({ path: archive });
+        if (built.length === 0) await withSource(source, push);
       }
+      if (target.namespace === undefined) await noteOverrides(client, pushed, progress);
     });
   });
 }
 
-async function pushSource(source: Source, name: string | undefined, options: PushOptions): Promise<void> {
-  const printed = (own: string, result: PushResult): void => void process.stdout.write(describe(own, result));
-  await pushArchive(source.path, name ?? source.name, options, printed);
+/** Returns the project of a user who is not an administrator. */
+function projectOf({ namespace }: Access): string {
+  return namespace === "default" ? (currentProject() ?? namespace) : namespace;
+}
+
+/** Returns the images of the selected project, or undefined if an administrator selects none. */
+async function projectImages(access: Access, { namespace }: ScopeOptions): Promise<ImageApi | undefined> {
+  if (namespace === undefined && (await isImageAdministrator(access.client))) return undefined;
+  return new ImageApi(access.client, namespace ?? projectOf(access));
+}
+
+/** Names the projects whose own images take precedence over those that were just pushed. */
+async function noteOverrides(client: ApiClient, images: readonly string[], progress: Progress): Promise<void> {
+  for (const name of (await listPushedImages(client)).keys()) {
+    const project = projectOfImage(name);
+    const image = images.find((one) => project && !projectOfImage(one) && projectImageName(project, one) === name);
+    if (image !== undefined) progress.note(`${project} keeps its own ${image}; to replace it, push with -n ${project}`);
+  }
 }
 
 function describe(name: string, { failures, layers, nodes, sentBytes, sentLayers }: PushResult): string {
@@ -77,8 +115,11 @@ function describe(name: string, { failures, layers, nodes, sentBytes, sentLayers
 
 function listCommand(): Command {
   const command = new Command("ls").description("list pushed images, with the digests of their manifests");
-  return withAccess(command).action(async (options: AccessOptions) => {
-    const images = await withClient(options, ({ client }) => listPushedImages(client));
+  return withScope(command).action(async (options: ScopeOptions) => {
+    const images = await withClient(options, async (access) => {
+      const own = await (await projectImages(access, options))?.list();
+      return own ? new Map(own.images.map(({ digest, name }) => [name, digest])) : listPushedImages(access.client);
+    });
     for (const [name, digest] of [...images].toSorted()) process.stdout.write(`${name}  ${digest}\n`);
   });
 }
@@ -87,10 +128,11 @@ function removeCommand(): Command {
   const command = new Command("rm")
     .description("remove pushed images from each node once no container uses them")
     .argument("<image...>", "as listed by `image ls`");
-  return withAccess(command).action(async (images: string[], options: AccessOptions) => {
-    await withClient(options, async ({ client }) => {
+  return withScope(command).action(async (images: string[], options: ScopeOptions) => {
+    await withClient(options, async (access) => {
+      const project = await projectImages(access, options);
       for (const image of images) {
-        await removePushedImage(client, image);
+        await (project?.remove(image) ?? removePushedImage(access.client, image));
         process.stdout.write(`removed ${image} from the list; each node deletes it once no container uses it\n`);
       }
     });

@@ -27,6 +27,7 @@ export const FAMILIES: readonly Family[] = [
   { names: ["config", "build"], load: async () => (await import("./project.ts")).projectCommands() },
   { names: ["watch"], load: async () => [(await import("./watch.ts")).watchCommand()] },
   { names: ["stop", "start"], load: async () => (await import("./stop.ts")).stopCommands() },
+  { names: ["pull"], load: async () => [(await import("./pull.ts")).pullCommand()] },
   { names: ["rollback"], load: async () => [(await import("./rollback.ts")).rollbackCommand()] },
   { names: ["compose"], load: async () => [(await import("./compose.ts")).composeCommand()] },
   { names: ["user"], load: async () => [(await import("./user.ts")).userCommand()] },

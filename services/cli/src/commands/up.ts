@@ -55,7 +55,7 @@ async function run(options: ClusterOption & ApplyOptions & { servers?: number; n
   if (options.file === undefined) return;
   await withClient({ cluster: options.cluster, dataDir: DATA_DIR }, async (access) => {
     // The nodes already have the images. Push anyway, to register them for nodes that join later.
-    await pushArchives(access.client, archives, progress);
+    await pushArchives(access, archives, progress);
     await deployFiles(access, source, { ...options, progress, waitsForManifests: true });
   });
 }

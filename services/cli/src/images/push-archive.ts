@@ -1,7 +1,39 @@
 import { referenceOf } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
+import type { ApiClient } from "@trireme/client";
+import { ignoreForbidden } from "../objects/scope.ts";
+import type { Progress } from "../progress.ts";
+import { ImageApi } from "./image-api.ts";
 import { type ArchivedImage, ImageArchive } from "./image-archive.ts";
-import { type PushOptions, type PushResult, pushImage } from "./push.ts";
+import { type PushResult, architecturesOf, pushImage, readNodes } from "./push.ts";
+import { listPushedImages } from "./pushed-list.ts";
+
+/** Receives images for one namespace, or for all. */
+export interface PushTarget {
+  /** Undefined if all namespaces may use the images. */
+  readonly namespace: string | undefined;
+  readonly architectures: readonly string[];
+  push(image: ArchivedImage, name: string): Promise<PushResult>;
+}
+
+export async function projectTarget(client: ApiClient, namespace: string, progress: Progress): Promise<PushTarget> {
+  const api = new ImageApi(client, namespace);
+  const { architectures } = await api.list();
+  return { namespace, architectures, push: (image, name) => api.push(image, name, progress) };
+}
+
+/** Returns the whole cluster for an administrator, and the caller's project for other users. */
+export async function defaultTarget(client: ApiClient, project: () => string, progress: Progress): Promise<PushTarget> {
+  if (!(await isImageAdministrator(client))) return projectTarget(client, project(), progress);
+  const nodes = await readNodes(client);
+  const push = (image: ArchivedImage, name: string) => pushImage(image, name, { client, nodes, progress });
+  return { namespace: undefined, architectures: architecturesOf(nodes), push };
+}
+
+/** Whether the caller may read the list of all pushed images. */
+export async function isImageAdministrator(client: ApiClient): Promise<boolean> {
+  return (await ignoreForbidden(listPushedImages(client))) !== undefined;
+}
 
 /**
  * Pushes the images in an uncompressed archive and reports each result. `name` renames the image and requires a
@@ -10,24 +42,23 @@ import { type PushOptions, type PushResult, pushImage } from "./push.ts";
 export async function pushArchive(
   path: string,
   name: string | undefined,
-  options: PushOptions,
+  target: PushTarget,
   report: (name: string, result: PushResult) => void,
 ): Promise<void> {
-  await withArchivedImages(path, options.nodes, async (images) => {
-    for (const { image, name: own } of namedImages(images, name)) report(own, await pushImage(image, own, options));
+  await withArchivedImages(path, target.architectures, async (images) => {
+    for (const { image, name: own } of namedImages(images, name)) report(own, await target.push(image, own));
   });
 }
 
 /** Runs `work` with an archive's images, selecting the variants that match the nodes' architecture. */
 export async function withArchivedImages<T>(
   path: string,
-  nodes: PushOptions["nodes"],
+  architectures: readonly string[],
   work: (images: readonly ArchivedImage[]) => Promise<T>,
 ): Promise<T> {
-  const architectures = nodes.flatMap(({ status }) => status?.nodeInfo?.architecture ?? []);
   const archive = await ImageArchive.open(path);
   try {
-    return await work(await archive.images([...new Set(architectures)]));
+    return await work(await archive.images(architectures));
   } finally {
     await archive.close();
   }

@@ -52,14 +52,21 @@ export async function readNodes(client: ApiClient): Promise<readonly Node[]> {
   throw new TriremeError("ServiceUnavailable", "cannot push: no node of the cluster is Ready");
 }
 
+export function architecturesOf(nodes: readonly Node[]): string[] {
+  return [...new Set(nodes.flatMap(({ status }) => status?.nodeInfo?.architecture ?? []))];
+}
+
+export function checkPushName(name: string): void {
+  if (isImageName(name) && !name.includes("@")) return;
+  throw new TriremeError("BadRequest", `invalid image name "${name}": must be NAME[:TAG]; set it with --name`);
+}
+
 /**
  * Uploads the blobs that are missing cluster-wide to one node, registers the image as pushed, and replicates it to the
  * remaining nodes. Idempotent: pushing again resumes an interrupted push.
  */
 export async function pushImage(image: ArchivedImage, name: string, options: PushOptions): Promise<PushResult> {
-  if (!isImageName(name) || name.includes("@")) {
-    throw new TriremeError("BadRequest", `invalid image name "${name}": must be NAME[:TAG]; set it with --name`);
-  }
+  checkPushName(name);
   const { config, layers, manifest } = image;
   const blobs = new Map([...layers, config, manifest].map((blob) => [blob.digest, blob]));
   const { found, failures } = await findMissing([...blobs.keys()], manifest.digest, options);

@@ -1,7 +1,6 @@
-import { createHash } from "node:crypto";
 import { CONFIGMAPS, type ConfigMap, PUSHED_IMAGES_CONFIGMAP, pushedImages, referenceOf } from "@trireme/api";
 import { TriremeError, hasCode } from "@trireme/base";
-import type { ApiClient } from "@trireme/client";
+import { type ApiClient, pushedImageKey } from "@trireme/client";
 import { ignoreNotFound } from "../access/access.ts";
 
 const { name: LIST, namespace } = PUSHED_IMAGES_CONFIGMAP;
@@ -14,7 +13,7 @@ export async function listPushedImages(client: ApiClient): Promise<ReadonlyMap<s
 
 /** Registers an image in the ConfigMap that nodes use to resolve pushed images. `name` must be fully qualified. */
 export async function addPushedImage(client: ApiClient, name: string, digest: string): Promise<void> {
-  const data = { [keyOf(name)]: `${name}@${digest}` };
+  const data = { [pushedImageKey(name)]: `${name}@${digest}` };
   const resource = client.resource<ConfigMap>(CONFIGMAPS, namespace);
   const patch = () => resource.patch(LIST, { type: "merge", body: { data } });
   try {
@@ -32,11 +31,6 @@ export async function removePushedImage(client: ApiClient, image: string): Promi
   if (!(await listPushedImages(client)).has(name)) {
     throw new TriremeError("NotFound", `${image} was not pushed; see \`tri image ls\``);
   }
-  const body = { data: { [keyOf(name)]: null } };
+  const body = { data: { [pushedImageKey(name)]: null } };
   await client.resource<ConfigMap>(CONFIGMAPS, namespace).patch(LIST, { type: "merge", body });
-}
-
-/** Hashes the image name, which may contain characters that are invalid in a ConfigMap key. */
-function keyOf(name: string): string {
-  return createHash("sha256").update(name).digest("hex").slice(0, 32);
 }

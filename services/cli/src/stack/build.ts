@@ -11,16 +11,19 @@ import { ignoreNotFound } from "../access/access.ts";
 import { shownPlace } from "../compose/read.ts";
 import { cliError } from "../errors/problem.ts";
 import { withArchivedImages } from "../images/push-archive.ts";
-import { type PushOptions, pushImage } from "../images/push.ts";
+import type { ImageApi } from "../images/image-api.ts";
+import type { ArchivedImage } from "../images/image-archive.ts";
+import { architecturesOf, pushImage, readNodes } from "../images/push.ts";
 import { removePushedImage } from "../images/pushed-list.ts";
+import { ignoreForbidden } from "../objects/scope.ts";
 import type { Progress } from "../progress.ts";
 import { run, runOk } from "../shell.ts";
 
 const BUILDERS = ["docker", "podman", "buildah"] as const;
-export type Builder = (typeof BUILDERS)[number];
+type Builder = (typeof BUILDERS)[number];
 
 /** Returns the first builder that works. Docker may be installed without a running daemon. */
-export async function findBuilder(build: Build): Promise<Builder> {
+async function findBuilder(build: Build): Promise<Builder> {
   const reasons: string[] = [];
   for (const builder of BUILDERS) {
     try {
@@ -38,27 +41,70 @@ export async function findBuilder(build: Build): Promise<Builder> {
   });
 }
 
+/** Builds images and pushes them for the project, under their names in the compose file. */
+export async function buildForProject(api: ImageApi, builds: readonly Build[], progress: Progress): Promise<void> {
+  if (builds.length === 0) return;
+  const { architectures } = await api.list();
+  await buildAll(builds, architectures, progress, (image, build) => api.push(image, build.image, progress));
+}
+
 /**
- * Builds and pushes the image of a service. Returns a name that is derived from the content, so that pods restart
- * exactly when the image changes, and a rollback finds the old image.
+ * Builds images and pushes them for all namespaces, as a cluster of release 0.2.0 requires. Returns a name for each
+ * service that is derived from the content, so that pods restart exactly when the image changes.
  */
-export async function buildImage(builder: Builder, project: string, build: Build, push: PushOptions): Promise<string> {
+export async function buildForCluster(
+  client: ApiClient,
+  project: string,
+  builds: readonly Build[],
+  progress: Progress,
+): Promise<Record<string, string>> {
+  if (builds.length === 0) return {};
+  const nodes = await readNodes(client);
+  const names: Record<string, string> = {};
+  await buildAll(builds, architecturesOf(nodes), progress, async (image, build) => {
+    const name = `${repositoryPrefix(project)}${build.service}:${image.config.digest.replace("sha256:", "").slice(0, 12)}`;
+    for (const one of [name, build.image]) await pushImage(image, one, { client, nodes, progress });
+    names[build.service] = name;
+  });
+  return names;
+}
+
+type Push = (image: ArchivedImage, build: Build) => Promise<unknown>;
+
+async function buildAll(
+  builds: readonly Build[],
+  architectures: readonly string[],
+  progress: Progress,
+  push: Push,
+): Promise<void> {
+  const builder = await findBuilder(builds[0]!);
+  for (const build of builds) {
+    await progress.step(`build ${build.service} with ${builder}`, () =>
+      buildImage(builder, build, architectures, progress, push),
+    );
+  }
+}
+
+async function buildImage(
+  builder: Builder,
+  build: Build,
+  architectures: readonly string[],
+  progress: Progress,
+  push: Push,
+): Promise<void> {
   const dir = await mkdtemp(join(tmpdir(), "tri-build-"));
   try {
     const archive = join(dir, "image.tar");
     const dockerfile = build.dockerfileInline === undefined ? build.dockerfile : join(dir, "Dockerfile");
     if (build.dockerfileInline !== undefined) await writeFile(join(dir, "Dockerfile"), build.dockerfileInline);
-    await runBuilder(builder, { ...build, dockerfile }, push.progress);
+    await runBuilder(builder, { ...build, dockerfile }, progress);
     const save =
       builder === "buildah" ? ["push", build.image, `docker-archive:${archive}`] : ["save", "-o", archive, build.image];
     await runOk([builder, ...save]);
-    return await withArchivedImages(archive, push.nodes, async ([image]) => {
+    await withArchivedImages(archive, architectures, async ([image]) => {
       if (image === undefined)
         throw cliError("invalid-archive", `${builder} exported no image`, { place: build.place });
-      const name = `${repositoryPrefix(project)}${build.service}:${image.config.digest.replace("sha256:", "").slice(0, 12)}`;
-      // Also push the image under its name in the compose file, which other services and `compose convert` refer to.
-      for (const one of [name, build.image]) await pushImage(image, one, push);
-      return name;
+      await push(image, build);
     });
   } finally {
     await rm(dir, { recursive: true, force: true });
@@ -70,7 +116,9 @@ async function runBuilder(builder: Builder, build: Build, progress: Progress): P
   // Buildah has no cache by default, so every build would produce another image.
   const cache = builder === "buildah" ? ["--layers"] : [];
   const file = dockerfile === undefined ? [] : [`--file=${dockerfile}`];
-  const args = ["build", ...cache, `--tag=${image}`, ...file, ...flags, context];
+  // The default format of podman and buildah, OCI, has no HEALTHCHECK.
+  const format = builder === "docker" ? [] : ["--format=docker"];
+  const args = ["build", ...cache, ...format, `--tag=${image}`, ...file, ...flags, context];
   const child = spawn(builder, args, { stdio: ["ignore", "pipe", "pipe"] });
   let lastError = "";
   for (const input of [child.stdout, child.stderr]) {
@@ -84,10 +132,14 @@ async function runBuilder(builder: Builder, build: Build, progress: Progress): P
     throw cliError("build-failed", `${builder} failed to build ${service}: ${lastError}`, { place: shownPlace(place) });
 }
 
-/** Removes built images. Users of the namespace can edit its history, so other names are skipped. */
+/**
+ * Removes images of {@link buildForCluster}, if the caller is an administrator. Users of the namespace can edit its
+ * history, so other names are skipped.
+ */
 export async function removeImages(client: ApiClient, project: string, images: readonly string[]): Promise<void> {
   for (const image of images) {
-    if (image.startsWith(repositoryPrefix(project))) await ignoreNotFound(removePushedImage(client, image));
+    if (image.startsWith(repositoryPrefix(project)))
+      await ignoreForbidden(ignoreNotFound(removePushedImage(client, image)));
   }
 }
 

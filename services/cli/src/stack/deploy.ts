@@ -1,8 +1,6 @@
-import type { ApiClient } from "@trireme/client";
 import type { Conversion } from "@trireme/compose";
 import type { Access } from "../access/access.ts";
-import { pushArchive } from "../images/push-archive.ts";
-import { readNodes } from "../images/push.ts";
+import { defaultTarget, pushArchive } from "../images/push-archive.ts";
 import type { ImageArchive } from "../machine/images.ts";
 import { type Change, applyChanges, describeChange, planChanges } from "../manifests/apply.ts";
 import type { ManifestObject } from "../manifests/parse.ts";
@@ -18,6 +16,7 @@ import { lateDeletions } from "./deletions.ts";
 import { type Application, type Revision, recordRevision } from "./history.ts";
 import { resetOverrides } from "./overrides.ts";
 import { isProjectChange, printChanges, printUrls } from "./plan-output.ts";
+import { deletePulled, removeUnusedPins } from "./pins.ts";
 import { checkPorts } from "./ports.ts";
 import { COMPOSE_MANAGER, checkBindsKeepClaims, isVolume, listMembers, orphansOf } from "./prune.ts";
 import { lastGoodRevision, restartEnded, runRelease } from "./release.ts";
@@ -60,12 +59,12 @@ const MIN_ROLLBACK_MS = 120_000;
 
 /** Pushes the images that were built from `images.ts` files. */
 export async function pushArchives(
-  client: ApiClient,
+  { client, namespace }: Access,
   archives: readonly ImageArchive[],
   progress: Progress,
 ): Promise<void> {
   for (const { archive } of archives) {
-    await pushArchive(archive, undefined, { client, nodes: await readNodes(client), progress }, () => {});
+    await pushArchive(archive, undefined, await defaultTarget(client, () => namespace, progress), () => {});
   }
 }
 
@@ -136,9 +135,11 @@ export async function deployStack(access: Access, stack: Stack, options: DeployO
     if (application !== undefined) {
       await resetOverrides(client, applied);
       await removeImages(client, application.name, expired ?? []);
+      if (stack.conversion !== undefined) await deletePulled(client, application.name);
       await restartEnded(client, application.name, changes);
     }
     if (timeoutMs !== undefined) await awaitStack(access, stack, changes, applied, { ...options, timeoutMs });
+    if (application !== undefined) await removeUnusedPins(client, application.name, application);
   };
   if (application === undefined || timeoutMs === undefined) return rollOut();
   const returnTo = async (revision: Revision): Promise<void> => {

@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from "node:util";
 import { gzipSync } from "node:zlib";
-import { type KubeObject, NAME_LABEL, SECRETS, type Secret, formatTime } from "@trireme/api";
+import { type InspectedImage, type KubeObject, NAME_LABEL, SECRETS, type Secret, formatTime } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
 import { ignoreNotFound } from "../access/access.ts";
 import { plainLine } from "../colour.ts";
@@ -15,10 +15,18 @@ export interface Application {
   readonly objects: readonly KubeObject[];
   /** Services whose profiles are not active. They are neither applied nor removed. */
   readonly inactive: readonly string[];
-  /** Built images by service. */
+  /** The images that were built for a cluster of release 0.2.0, by service. */
   readonly images: Readonly<Record<string, string>>;
   /** The digest of the report of its keys. */
   readonly report?: string | undefined;
+  /** The inspected images, by service. Undefined if the cluster could not inspect images. */
+  readonly pins?: Readonly<Record<string, Pin>>;
+}
+
+/** The version of an image that a project uses. */
+export interface Pin extends InspectedImage {
+  /** The name in the compose file. */
+  readonly image: string;
 }
 
 export interface Revision {

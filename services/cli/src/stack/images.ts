@@ -1,16 +1,25 @@
+import type { Inspection } from "@trireme/api";
+import { errorFrom, hasCode } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
-import type { Conversion, ImageInfo } from "@trireme/compose";
-import { readNodes } from "../images/push.ts";
+import type { Build, Conversion, ImageInfo, ServiceImage } from "@trireme/compose";
+import { shownPlace } from "../compose/read.ts";
+import { CliError, type Problem, cliError } from "../errors/problem.ts";
+import { ImageApi, isOlderRelease } from "../images/image-api.ts";
+import { printable } from "../objects/output.ts";
 import type { Progress } from "../progress.ts";
-import { buildImage, findBuilder } from "./build.ts";
-import { type Application, readHistory } from "./history.ts";
+import { buildForCluster, buildForProject } from "./build.ts";
+import { type Application, type Pin, readHistory } from "./history.ts";
+import { imageInfoOf } from "./image-info.ts";
+import { isPin, readPulled } from "./pins.ts";
 
 export interface ImageOptions {
   /** With false, the images that were last built are used. */
   readonly build?: boolean | undefined;
   /** The services to build. Default: all. */
   readonly only?: readonly string[] | undefined;
-  /** A plan builds nothing. */
+  /** `always` resolves all tags in their registries again. Overrides the key `pull_policy`. */
+  readonly pull?: ServiceImage["pull"] | undefined;
+  /** A plan builds and pins nothing. */
   readonly isPlan?: boolean | undefined;
   readonly progress: Progress;
 }
@@ -18,35 +27,191 @@ export interface ImageOptions {
 export interface ResolvedImages {
   /** By the key of the service. */
   readonly images: ReadonlyMap<string, ImageInfo>;
-  readonly built: Application["images"];
+  readonly stored: Pick<Application, "images" | "pins">;
 }
 
-/** Builds and inspects the images of a project. */
+/** Number of concurrent inspections, as many as a node pulls at once. */
+const PARALLEL = 3;
+
+/** Builds and inspects the images of a project. Throws if one is missing or cannot run on any node. */
 export async function resolveImages(
   client: ApiClient,
   draft: Conversion,
-  { build = true, only, isPlan = false, progress }: ImageOptions,
+  options: ImageOptions,
 ): Promise<ResolvedImages> {
   const { name, builds, inactive } = draft;
-  const previous = Object.entries((await readHistory(client, name)).at(-1)?.application.images ?? {});
-  const services = new Set([...inactive, ...builds.map(({ service }) => service)]);
-  const built = Object.fromEntries(previous.filter(([service]) => services.has(service)));
+  const { build = true, isPlan = false, progress } = options;
+  const applications = (await readHistory(client, name)).map(({ application }) => application);
+  const latest = applications.at(-1);
+  const api = new ImageApi(client, name);
   if (isPlan) for (const { service } of builds) progress.note(`the image of ${service} is not built for a plan`);
-  else if (build && builds[0] !== undefined) {
-    const builder = await findBuilder(builds[0]);
-    const push = { client, nodes: await readNodes(client), progress };
-    for (const one of builds.filter(({ service }) => only?.includes(service) ?? true)) {
-      built[one.service] = await progress.step(`build ${one.service} with ${builder}`, () =>
-        buildImage(builder, name, one, push),
+  try {
+    if (build && !isPlan) await buildForProject(api, selected(builds, options), progress);
+    const known = await knownPins(client, name, applications);
+    const isUnbuilt = (image: string): boolean => isPlan && builds.some((one) => one.image === image);
+    const pins = await inspectImages(api, draft.images, { ...options, known, isUnbuilt });
+    const own = [...pins].map(([{ service }, pin]): [string, Pin] => [service, pin]);
+    return {
+      images: new Map([...pins].map(([{ key }, pin]) => [key, imageInfoOf(pin)])),
+      stored: {
+        images: pick(inactive, latest?.images),
+        pins: { ...pick(inactive, latest?.pins), ...Object.fromEntries(own) },
+      },
+    };
+  } catch (thrown) {
+    if (!isOlderRelease(thrown)) throw thrown;
+    return resolveOnOlderRelease(client, draft, latest, options);
+  }
+}
+
+/** Returns the versions that a project has used or pulled. Later ones take precedence. */
+export async function knownPins(
+  client: ApiClient,
+  project: string,
+  applications: readonly Application[],
+): Promise<Map<string, Pin>> {
+  const used = applications.flatMap(({ pins }) => Object.values(pins ?? {})).filter(isPin);
+  return new Map([...used, ...(await readPulled(client, project))].map((pin) => [pin.image, pin]));
+}
+
+interface InspectOptions extends ImageOptions {
+  /** By image name. */
+  readonly known: ReadonlyMap<string, Pin>;
+  /** Whether an image may be missing, because it would be built first. */
+  readonly isUnbuilt?: (image: string) => boolean;
+}
+
+/** Inspects each image once, and reports all problems together. */
+export async function inspectImages(
+  api: ImageApi,
+  services: readonly ServiceImage[],
+  options: InspectOptions,
+): Promise<Map<ServiceImage, Pin>> {
+  const { architectures } = await api.list();
+  const queue = [...Map.groupBy(services, ({ image }) => image).values()];
+  const results = new Map<string, Pin | Problem | undefined>();
+  const work = async (): Promise<void> => {
+    for (let users = queue.shift(); users !== undefined; users = queue.shift()) {
+      const service = users.find(({ pull }) => pull === "always") ?? users[0]!;
+      results.set(
+        service.image,
+        platformProblem(service, architectures) ?? (await inspectImage(api, service, options)),
       );
     }
+  };
+  await Promise.all(Array.from({ length: PARALLEL }, work));
+  const pins = new Map<ServiceImage, Pin>();
+  const problems = new Set<Problem>();
+  for (const service of services) {
+    const result = results.get(service.image);
+    if (result === undefined) continue;
+    if (!("reference" in result)) {
+      problems.add(result);
+      continue;
+    }
+    pins.set(service, result);
+    const problem = platformProblem(service, architectures, result);
+    if (problem !== undefined) problems.add(problem);
+    const lacking = architectures.filter((one) => !result.architectures.includes(one));
+    if (
+      problem === undefined &&
+      service.architecture === undefined &&
+      lacking.length > 0 &&
+      result.reference !== service.image
+    ) {
+      const fix = `add \`platform: linux/${architectures.find((one) => !lacking.includes(one))}\` to ${service.key}`;
+      options.progress.note(`warning: ${service.image} cannot run on the ${lacking.join(" and ")} nodes; ${fix}`);
+    }
   }
+  if (problems.size > 0) throw new CliError([...problems], { outcome: "nothing was changed" });
+  return pins;
+}
+
+async function inspectImage(
+  api: ImageApi,
+  service: ServiceImage,
+  options: InspectOptions,
+): Promise<Pin | Problem | undefined> {
+  const { architecture, image, key } = service;
+  const { isPlan, progress } = options;
+  const known = options.known.get(image);
+  const isUnbuilt = options.isUnbuilt?.(image) ?? false;
+  const pull = isUnbuilt || service.pull === "never" ? "never" : (options.pull ?? service.pull);
+  const place = shownPlace(service.place);
+  let result: Inspection;
+  try {
+    const request = { image, pull, architecture, known: known?.reference, dryRun: isPlan };
+    result = await api.inspect(request, progress);
+  } catch (thrown) {
+    if (!hasCode(thrown, "ServiceUnavailable")) throw thrown;
+    // A built-in image needs no node to be found again.
+    if (known?.reference === image && pull !== "always") return known;
+    const message = `cannot inspect the image ${image} of ${key}: ${errorFrom(thrown).message}`;
+    return {
+      id: "not-ready",
+      message,
+      place,
+      fix: "a node must read its volumes first: see `tri status`, then try again",
+    };
+  }
+  if (result.status === "unchanged") return known;
+  if (result.status === "found") return { ...result.image, image };
+  if (isUnbuilt) return undefined;
+  const id = result.message.includes("no match for platform") ? "wrong-architecture" : "image-not-found";
+  return { id, message: `the image ${image} of ${key} is not available: ${printable(result.message)}`, place };
+}
+
+/** Returns why a service can run on no node, if so. An empty list of architectures means that they are unknown. */
+export function platformProblem(
+  { architecture, image, key, place }: ServiceImage,
+  nodes: readonly string[],
+  found?: Pick<Pin, "architectures">,
+): Problem | undefined {
+  const problem = (message: string): Problem => ({ id: "wrong-architecture", message, place: shownPlace(place) });
+  if (architecture !== undefined && nodes.length > 0 && !nodes.includes(architecture)) {
+    const message = `${key} has the platform ${architecture}, but the nodes are ${nodes.join(", ")}`;
+    return { ...problem(message), fix: 'remove the key "platform", or add such a node' };
+  }
+  const wanted = architecture === undefined ? nodes : [architecture];
+  const offered = found?.architectures ?? [];
+  if (wanted.length === 0 || offered.length === 0 || offered.some((one) => wanted.includes(one))) return undefined;
+  return problem(
+    `the image ${image} of ${key} is for ${printable(offered.join(", "))}, but must run on ${wanted.join(" or ")}`,
+  );
+}
+
+/** Builds as release 0.2.0 did, for a cluster that cannot inspect images. */
+async function resolveOnOlderRelease(
+  client: ApiClient,
+  { name, builds, images, inactive }: Conversion,
+  latest: Application | undefined,
+  options: ImageOptions,
+): Promise<ResolvedImages> {
+  const { build = true, isPlan = false, progress, pull } = options;
+  const reason = "the cluster runs an older release, which cannot inspect images";
+  // Without the images' configuration, a project that was inspected before would lose the claims of its volumes.
+  if (latest?.pins !== undefined || pull === "always") {
+    throw cliError("not-ready", reason, { fix: "finish its upgrade with `tri upgrade`, then try again" });
+  }
+  progress.note(
+    `warning: ${reason}: tags are not pinned, a HEALTHCHECK does not run, and data in an image's VOLUME is lost at a restart unless the file mounts a volume there; run \`tri upgrade\``,
+  );
+  const built = {
+    ...pick([...inactive, ...builds.map(({ service }) => service)], latest?.images),
+    ...(build && !isPlan && (await buildForCluster(client, name, selected(builds, options), progress))),
+  };
   const renamed = new Map(builds.map(({ service, image }) => [image, built[service]]));
-  const images = new Map<string, ImageInfo>();
-  for (const { key, image } of draft.images) {
+  const infos = images.flatMap(({ image, key }): [string, ImageInfo][] => {
     const reference = renamed.get(image);
-    if (reference === undefined) continue;
-    images.set(key, { reference, volumes: [], ports: [], user: "", healthcheck: undefined, architectures: [] });
-  }
-  return { images, built };
+    return reference === undefined ? [] : [[key, imageInfoOf({ reference, architectures: [], config: {} })]];
+  });
+  return { images: new Map(infos), stored: { images: built } };
+}
+
+function selected(builds: readonly Build[], { only }: ImageOptions): Build[] {
+  return builds.filter(({ service }) => only?.includes(service) ?? true);
+}
+
+function pick<T>(services: readonly string[], values: Readonly<Record<string, T>> = {}): Record<string, T> {
+  return Object.fromEntries(Object.entries(values).filter(([service]) => services.includes(service)));
 }

@@ -18,13 +18,13 @@ export async function prepareStack(access: Access, files: Source, options: Prepa
   // The first conversion validates the files and lists their images.
   const draft = source.convert(target);
   if (draft === undefined) return { manifests };
-  const { images, built } = await resolveImages(access.client, draft, options);
+  const { images, stored } = await resolveImages(access.client, draft, options);
   const conversion = source.convert(target, { images })!;
   printReportIfNew(conversion, (await readHistory(access.client, draft.name)).at(-1)?.application.report, options);
   const { name, objects, inactive } = conversion;
   return {
     manifests,
     conversion,
-    application: { name, objects, inactive, images: built, report: reportDigest(conversion) },
+    application: { name, objects, inactive, ...stored, report: reportDigest(conversion) },
   };
 }

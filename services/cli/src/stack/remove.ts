@@ -8,6 +8,7 @@ import { createProgress } from "../progress.ts";
 import { PROJECT_BINDING } from "../users/project-identity.ts";
 import { removeImages } from "./build.ts";
 import { type Application, deleteRevisions, imagesOnlyIn, readHistory } from "./history.ts";
+import { deletePulled, removeUnusedPins } from "./pins.ts";
 import { isAmong, isConverted, isVolume, listMembers } from "./prune.ts";
 
 /**
@@ -32,6 +33,8 @@ export async function removeApplication(
   const history = await readHistory(client, name);
   await removeImages(client, name, imagesOnlyIn(history, []));
   await deleteRevisions(client, name, history);
+  await removeUnusedPins(client, name);
+  await deletePulled(client, name);
   if (kept.length > 0 || name === "default" || name.startsWith("kube-")) return;
   const request = client.resource<KubeObject>(NAMESPACES).get(name);
   const [object, other] = await Promise.all([ignoreNotFound(request), findOtherContent(client, name)]);

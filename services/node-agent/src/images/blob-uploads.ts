@@ -28,10 +28,13 @@ interface OpenUpload {
 export class BlobUploads {
   private readonly store: ContentStore;
   private readonly clock: Clock;
+  private readonly scope: string | undefined;
   private readonly idle = new Map<string, OpenUpload>();
   private active = 0;
 
-  constructor(store: ContentStore, clock: Clock) {
+  /** Uploads of the same blob in different scopes are independent. */
+  constructor(store: ContentStore, clock: Clock, scope?: string) {
+    this.scope = scope;
     this.store = store;
     this.clock = clock;
   }
@@ -41,7 +44,7 @@ export class BlobUploads {
    * the data from garbage collection.
    */
   async received(digest: string, lease: string): Promise<number | undefined> {
-    const writer = this.take(digest) ?? (await this.store.openWriter(digest, lease));
+    const writer = this.take(digest) ?? (await this.store.openWriter(digest, lease, this.scope));
     await writer?.close();
     return writer?.offset;
   }
@@ -59,7 +62,7 @@ export class BlobUploads {
     }
     this.active += 1;
     try {
-      const writer = this.take(digest) ?? (await this.store.openWriter(digest, lease));
+      const writer = this.take(digest) ?? (await this.store.openWriter(digest, lease, this.scope));
       if (writer === undefined) return size;
       if (writer.offset === offset && data.length > 0) await writer.write(data);
       if (writer.offset >= size) await writer.commit();

@@ -2,12 +2,14 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import type { TLSSocket } from "node:tls";
 import { Readable } from "node:stream";
 import { pipeline } from "node:stream/promises";
-import { HTTP_STATUS, MAX_BLOB_PART, type Node, isImageName, statusOf } from "@trireme/api";
+import { HTTP_STATUS, MAX_BLOB_PART, type Node, type NodeInspectRequest, isImageName, statusOf } from "@trireme/api";
 import { TriremeError, errorFrom } from "@trireme/base";
 import type { ContentStore } from "@trireme/cri";
 import { callerOf } from "../node/peer-identity.ts";
 import type { BlobUploads } from "./blob-uploads.ts";
-import { isDigest } from "./manifest.ts";
+import type { ImageInspector } from "./image-inspector.ts";
+import { type Blob, isDigest } from "./manifest.ts";
+import type { ProjectUploads } from "./project-uploads.ts";
 import { type PushedImages, SHARED, isShared } from "./pushed-images.ts";
 
 /** Maximum number of digests per request. Images have at most 128 layers. */
@@ -16,6 +18,8 @@ const MAX_DIGESTS = 1000;
 export interface ImageHandlerOptions {
   readonly store: ContentStore;
   readonly uploads: BlobUploads;
+  readonly projects: ProjectUploads;
+  readonly inspector: ImageInspector;
   readonly images: PushedImages;
   readonly nodes: { get(namespace: string, name: string): Node | undefined };
 }
@@ -38,13 +42,45 @@ export class ImageHandler {
 
   /** Handles a request. `path` is relative to the handler's prefix. */
   async handle(path: string, request: IncomingMessage, response: ServerResponse): Promise<void> {
+    await this.route(path, request, response).catch((thrown: unknown) => sendError(response, thrown));
+  }
+
+  /**
+   * Handles a request that an apiserver makes for the user of a namespace, whose name is the parameter `namespace`.
+   *
+   * - `POST inspect` with a {@link NodeInspectRequest}.
+   * - `POST begin?lease=DIGEST` with a list of digests and sizes: returns the offset of each blob that must be sent.
+   * - `POST upload?digest=DIGEST&offset=N`: uploads a chunk and returns the bytes received so far.
+   * - `POST commit?digest=DIGEST`: verifies that the image with this manifest is complete.
+   */
+  async handleProject(path: string, request: IncomingMessage, response: ServerResponse): Promise<void> {
     try {
-      await this.route(path, request, response);
+      sendJson(response, await this.routeProject(path, request));
     } catch (thrown) {
-      if (response.headersSent) return void response.destroy();
-      // Close the connection, since the client may still be sending the request body.
-      response.setHeader("connection", "close");
-      sendJson(response, statusOf(thrown), HTTP_STATUS[errorFrom(thrown).code]);
+      sendError(response, thrown);
+    }
+  }
+
+  private async routeProject(path: string, request: IncomingMessage): Promise<object> {
+    const { inspector, nodes, projects } = this.options;
+    if (request.method !== "POST" || callerOf(request.socket as TLSSocket, nodes).node !== undefined) {
+      throw new TriremeError("Forbidden", "only apiservers may use this path");
+    }
+    const { searchParams: query } = new URL(request.url ?? "/", "https://node");
+    const namespace = query.get("namespace") ?? "";
+    const body = await readBody(request);
+    switch (path) {
+      case "inspect":
+        return inspector.inspect(namespace, JSON.parse(body.toString()) as NodeInspectRequest);
+      case "begin":
+        return projects.begin(namespace, digestOf(query, "lease"), parseBlobs(body));
+      case "upload":
+        return { offset: await projects.append(namespace, digestOf(query, "digest"), numberOf(query, "offset"), body) };
+      case "commit":
+        await projects.commit(namespace, digestOf(query, "digest"));
+        return {};
+      default:
+        throw new TriremeError("NotFound", `no such path: ${path}`);
     }
   }
 
@@ -122,6 +158,14 @@ async function readBody(request: IncomingMessage): Promise<Buffer> {
   return Buffer.concat(chunks);
 }
 
+function parseBlobs(body: Buffer): Blob[] {
+  const blobs = JSON.parse(body.toString()) as readonly (Partial<Blob> | null)[];
+  const isBlob = (one: Partial<Blob> | null): one is Blob =>
+    typeof one?.digest === "string" && isDigest(one.digest) && Number.isSafeInteger(one.size) && one.size! > 0;
+  if (Array.isArray(blobs) && blobs.length <= MAX_DIGESTS && blobs.every(isBlob)) return blobs;
+  throw new TriremeError("BadRequest", `the body must list the digests and sizes of at most ${MAX_DIGESTS} blobs`);
+}
+
 function digestOf(query: URLSearchParams, name: string): string {
   const digest = query.get(name);
   if (isDigest(digest)) return digest;
@@ -136,4 +180,11 @@ function numberOf(query: URLSearchParams, name: string): number {
 
 function sendJson(response: ServerResponse, body: object, status = 200): void {
   response.writeHead(status, { "content-type": "application/json" }).end(JSON.stringify(body));
+}
+
+function sendError(response: ServerResponse, thrown: unknown): void {
+  if (response.headersSent) return void response.destroy();
+  // Close the connection, since the client may still be sending the request body.
+  response.setHeader("connection", "close");
+  sendJson(response, statusOf(thrown), HTTP_STATUS[errorFrom(thrown).code]);
 }

@@ -33,7 +33,14 @@ describe("ImagePuller", () => {
         imageStatus: async (name) => {
           if (isRuntimeDown) throw new TriremeError("ServiceUnavailable", "no connection");
           const id = local.get(name) ?? [...local.values()].find((one) => one === name);
-          const image = { id: id!, repoTags: [], repoDigests: [], size: 1234n, username: "", pinned: false };
+          const image = {
+            id: id!,
+            repoTags: [...local].flatMap(([tag, one]) => (one === id ? [tag] : [])),
+            repoDigests: [],
+            size: 1234n,
+            username: "",
+            pinned: false,
+          };
           return id === undefined ? undefined : { ...image, uid: undefined, spec: undefined };
         },
         listDownloads: async () => [{ offset: 3n << 20n, total: 10n << 20n }],

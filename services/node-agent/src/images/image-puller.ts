@@ -1,4 +1,4 @@
-import { type Pod, isImageName } from "@trireme/api";
+import { type Pod, type Secret, isImageName, projectImageName, projectOfImage } from "@trireme/api";
 import { type Clock, type TriremeError, errorFrom, hasCode } from "@trireme/base";
 import type { Cri } from "@trireme/cri";
 import type { ContainerFact, ImageFact } from "../pods/facts.ts";
@@ -89,17 +89,35 @@ export class ImagePuller {
     return { ...found, state: "failed", failures: failures + 1, failedAt, retryAt };
   }
 
+  /** Returns the ID of the image that a new pod of a namespace with these pull secrets would get. Emits no events. */
+  resolve(namespace: string, image: string, policy: string, secrets: readonly Secret[]): Promise<string | Failure> {
+    const imagePullSecrets = secrets.map(({ metadata: { name } }) => ({ name }));
+    const pod = { metadata: { name: "", namespace }, spec: { containers: [], imagePullSecrets } };
+    return this.find(pod, { image, policy }, [], {
+      events: { normal: () => undefined, warning: () => undefined },
+      secrets: async (_, name) => secrets.find(({ metadata }) => metadata.name === name),
+    });
+  }
+
   private async find(
     pod: Pod,
-    { image, policy }: StepOf<"pullImage">,
+    { image, policy }: Pick<StepOf<"pullImage">, "image" | "policy">,
     containers: readonly ContainerFact[],
+    { events, secrets }: Pick<ImagePullerOptions, "events" | "secrets"> = this.options,
   ): Promise<string | Failure> {
-    const { clock, cri, events, records, secrets } = this.options;
+    const { clock, cri, pushed, records } = this.options;
     if (!isImageName(image)) {
       const why = `couldn't parse image name "${image}": must be [HOST/]NAME[:TAG] in lower case`;
       return { reason: "InvalidImageName", message: `Failed to apply default image tag "${image}": ${why}` };
     }
-    if (this.options.pushed.includes(image)) return this.findPushed(pod, image, containers);
+    const { namespace = "default" } = pod.metadata;
+    const owner = projectOfImage(image);
+    if (owner !== undefined && owner !== namespace) {
+      return { reason: "ErrImagePull", message: `only pods of the namespace "${owner}" may use its images` };
+    }
+    const own = projectImageName(namespace, image);
+    if (owner !== undefined || pushed.includes(own)) return this.findPushed(pod, own, containers, events);
+    if (pushed.includes(image)) return this.findPushed(pod, image, containers, events);
     let local: LocalImage | undefined;
     try {
       if (policy !== "Always") local = await this.findLocal(image, containers);
@@ -143,8 +161,13 @@ export class ImagePuller {
    * Resolves a pushed image. It is never pulled from a registry, whatever the pull policy, because a third party could
    * own the same name there.
    */
-  private async findPushed(pod: Pod, image: string, containers: readonly ContainerFact[]): Promise<string | Failure> {
-    const { clock, events, pushed } = this.options;
+  private async findPushed(
+    pod: Pod,
+    image: string,
+    containers: readonly ContainerFact[],
+    events: PodEvents,
+  ): Promise<string | Failure> {
+    const { clock, pushed } = this.options;
     const requestedAt = clock.monotonic();
     try {
       const { copied, id } = await pushed.provide(image);
@@ -171,7 +194,10 @@ export class ImagePuller {
     // Skip the credential check for an image that the pod already used, so that its containers can restart during an
     // apiserver outage.
     const isUsed = containers.some(({ imageRef }) => imageRef === id || repoDigests.includes(imageRef));
-    const wasLoaded = this.options.records.wasLoaded(id, image, [...repoTags, ...repoDigests]);
+    const names = [...repoTags, ...repoDigests];
+    // The runtime also finds an image by its ID. That must not expose a namespace's image, even after its removal.
+    if (!isUsed && names.every((name) => projectOfImage(name) !== undefined)) return undefined;
+    const wasLoaded = this.options.records.wasLoaded(id, image, names);
     return { id, isUsed, isAccessible: isUsed || wasLoaded || this.isAccessible(id, image, []) };
   }
 

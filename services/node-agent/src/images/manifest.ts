@@ -1,6 +1,10 @@
 import { TriremeError } from "@trireme/base";
+import type { ContentStore } from "@trireme/cri";
 
-interface Blob {
+/** Maximum size of a manifest or configuration, as in containerd. */
+export const MAX_JSON_BYTES = 8 * 1024 * 1024;
+
+export interface Blob {
   readonly digest: string;
   readonly size: number;
 }
@@ -39,4 +43,28 @@ export function parseManifest(content: Buffer): Manifest {
 export function referenceLabels({ config, layers }: Manifest): Readonly<Record<string, string>> {
   const entries = layers.map(({ digest }, index) => [`containerd.io/gc.ref.content.l.${index}`, digest]);
   return { "containerd.io/gc.ref.content.config": config.digest, ...Object.fromEntries(entries) };
+}
+
+export async function readManifest(
+  store: Pick<ContentStore, "read">,
+  digest: string,
+): Promise<{ readonly manifest: Manifest; readonly size: number }> {
+  const content = await readSmallBlob(store, digest);
+  return { manifest: parseManifest(content), size: content.length };
+}
+
+/** Reads a blob that the runtime has already parsed. */
+export async function readJsonBlob<T>(store: Pick<ContentStore, "read">, digest: string): Promise<T> {
+  return JSON.parse((await readSmallBlob(store, digest)).toString()) as T;
+}
+
+async function readSmallBlob(store: Pick<ContentStore, "read">, digest: string): Promise<Buffer> {
+  const chunks: Buffer[] = [];
+  let size = 0;
+  for await (const chunk of store.read(digest)) {
+    size += chunk.length;
+    if (size > MAX_JSON_BYTES) throw new TriremeError("Invalid", `${digest} exceeds ${MAX_JSON_BYTES} bytes`);
+    chunks.push(chunk);
+  }
+  return Buffer.concat(chunks);
 }

@@ -25,7 +25,7 @@ export function reportProgress(image: string, { cri, clock, isWaiting, report }:
     const after = `after ${Math.round(elapsed / 1000)}s`;
     if (isWaiting()) return report(`Image "${image}" is still waiting for other pulls to finish ${after}`);
     const downloads = await cri.listDownloads().catch(() => []);
-    if (cancel !== undefined) report(`Still pulling image "${image}" ${after}: ${describe(downloads)}`);
+    if (cancel !== undefined) report(`Still pulling image "${image}" ${after}: ${describeDownloads(downloads)}`);
   };
   schedule(FIRST_MS);
   return () => {
@@ -35,7 +35,7 @@ export function reportProgress(image: string, { cri, clock, isWaiting, report }:
 }
 
 /** Summarizes all downloads on the node, since the runtime does not report which image a layer belongs to. */
-function describe(downloads: Awaited<ReturnType<Cri["listDownloads"]>>): string {
+export function describeDownloads(downloads: Awaited<ReturnType<Cri["listDownloads"]>>): string {
   if (downloads.length === 0) return "unpacking its layers, or waiting for the registry";
   const sum = (key: "offset" | "total"): string =>
     (downloads.reduce((all, one) => all + Number(one[key]), 0) / MIB).toFixed(1);

@@ -1,11 +1,11 @@
-import { PUSHED_IMAGES_CONFIGMAP, pushedImages, referenceOf } from "@trireme/api";
+import { PUSHED_IMAGES_CONFIGMAP, projectOfImage, pushedImages, referenceOf } from "@trireme/api";
 import { type Clock, TriremeError, errorFrom, sleep } from "@trireme/base";
 import type { ContentStore, Cri } from "@trireme/cri";
 import type { Logger } from "@trireme/telemetry";
 import { LiveConfig } from "../node/live-config.ts";
 import { Semaphore } from "../semaphore.ts";
 import type { ConfigWatcher } from "../volumes/config-watch.ts";
-import { type Manifest, parseManifest, referenceLabels } from "./manifest.ts";
+import { MAX_JSON_BYTES, readManifest, referenceLabels } from "./manifest.ts";
 import type { Peers } from "./peers.ts";
 
 /**
@@ -15,8 +15,10 @@ import type { Peers } from "./peers.ts";
 const PUSHED = "trireme.io/pushed";
 export const SHARED = { [PUSHED]: "true" };
 
-/** Maximum manifest size, as in `tri image push`. Other blobs are bounded by the sizes that the manifest declares. */
-const MAX_MANIFEST_BYTES = 8 * 1024 * 1024;
+/** Returns the label of the blobs that a namespace may use in its images. */
+export function ownedBy(namespace: string): Record<string, string> {
+  return { [`trireme.io/project.${namespace}`]: "true" };
+}
 
 /** Interval between sweeps for images that are no longer listed. */
 const CLEANUP_MS = 60_000;
@@ -48,7 +50,7 @@ export interface ProvidedImage {
   readonly copied: boolean;
 }
 
-/** Manages images that administrators have pushed to the nodes. Missing images are copied from other nodes. */
+/** Manages images that were pushed to the nodes. Missing images are copied from other nodes. */
 export class PushedImages {
   private readonly options: PushedImagesOptions;
   private readonly record: LiveConfig<ReadonlyMap<string, string>>;
@@ -76,7 +78,7 @@ export class PushedImages {
     this.record.stop();
   }
 
-  /** Whether an administrator has pushed the image. */
+  /** Whether the image is in the list. */
   includes(image: string): boolean {
     return this.record.current.has(referenceOf(image));
   }
@@ -84,6 +86,11 @@ export class PushedImages {
   /** Returns the full names of all pushed images. */
   names(): Iterable<string> {
     return this.record.current.keys();
+  }
+
+  /** Returns the full name and the manifest digest of each pushed image. */
+  entries(): Iterable<[string, string]> {
+    return this.record.current.entries();
   }
 
   /** Waits until the image is listed as pushed with this manifest digest, then ensures it is on this node. */
@@ -136,25 +143,20 @@ export class PushedImages {
   private async copy(name: string, digest: string): Promise<string> {
     const { cri, log, store } = this.options;
     await store.createLease(digest);
-    await this.fetch(digest, MAX_MANIFEST_BYTES, digest);
-    const { manifest, size } = await this.readManifest(digest);
+    await this.fetch(digest, MAX_JSON_BYTES, digest);
+    const { manifest, size } = await readManifest(store, digest);
     const blobs = [manifest.config, ...manifest.layers];
     for (const blob of blobs) await this.fetch(blob.digest, blob.size, digest);
-    for (const blob of blobs) await store.label(blob.digest, SHARED);
-    await store.label(digest, { ...SHARED, ...referenceLabels(manifest) });
+    const project = projectOfImage(name);
+    const labels = { ...SHARED, ...(project !== undefined && ownedBy(project)) };
+    for (const blob of blobs) await store.label(blob.digest, labels);
+    await store.label(digest, { ...labels, ...referenceLabels(manifest) });
     await store.tag(name, { mediaType: manifest.mediaType, digest, size: BigInt(size) }, SHARED);
     const id = manifest.config.digest;
     await this.until(`the runtime lists ${name}`, async () => (await cri.imageStatus(name))?.id === id || undefined);
     await store.deleteLease(digest);
     log.info("installed pushed image", { image: name, digest });
     return id;
-  }
-
-  private async readManifest(digest: string): Promise<{ readonly manifest: Manifest; readonly size: number }> {
-    const chunks: Buffer[] = [];
-    for await (const chunk of this.options.store.read(digest)) chunks.push(chunk);
-    const content = Buffer.concat(chunks);
-    return { manifest: parseManifest(content), size: content.length };
   }
 
   /** Copies a blob from another node, unless this node has it. */

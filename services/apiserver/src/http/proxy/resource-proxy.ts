@@ -12,7 +12,7 @@ import type { Exchange } from "../exchange.ts";
 import { forwardRequest } from "./forward.ts";
 
 /** Port of the agent's HTTPS server, which implements a subset of the kubelet API. */
-const AGENT_HTTPS_PORT = 10_250;
+export const AGENT_HTTPS_PORT = 10_250;
 
 /**
  * Limits on proxied connections from one apiserver to one node, in total and per user. An agent accepts four times the

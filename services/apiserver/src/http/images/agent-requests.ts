@@ -1,0 +1,50 @@
+import { once } from "node:events";
+import { type IncomingMessage, request as httpRequest } from "node:http";
+import type { Duplex } from "node:stream";
+import type { Node } from "@trireme/api";
+import { TriremeError, errorFrom } from "@trireme/base";
+import { errorFromResponse } from "@trireme/client";
+import type { Agents } from "../../pipeline/agents.ts";
+import { type Dialer, secure } from "../../pipeline/dialer.ts";
+import type { Endpoints } from "../../pipeline/endpoints.ts";
+import { readBody } from "../body.ts";
+import { AGENT_HTTPS_PORT } from "../proxy/resource-proxy.ts";
+
+/**
+ * Posts to the HTTPS server of a node's agent and returns the parsed response. Throws the agent's error,
+ * MethodNotAllowed if its release lacks the path, or ServiceUnavailable.
+ */
+export type PostToAgent = <T>(node: Node, path: string, body: Buffer | string, signal: AbortSignal) => Promise<T>;
+
+export interface AgentParts {
+  readonly endpoints: Pick<Endpoints, "ofNode">;
+  readonly dialer: Pick<Dialer, "dial">;
+  readonly agents: Pick<Agents, "tlsOf">;
+}
+
+export function createPostToAgent({ agents, dialer, endpoints }: AgentParts): PostToAgent {
+  return async <T>(node: Node, path: string, body: Buffer | string, signal: AbortSignal): Promise<T> => {
+    const { name } = node.metadata;
+    let connection: Duplex | undefined;
+    let status: number;
+    let content: Buffer;
+    try {
+      const targets = endpoints.ofNode(node, AGENT_HTTPS_PORT);
+      const socket = await secure(await dialer.dial(targets, signal), agents.tlsOf(name, targets[0]!.address));
+      connection = socket;
+      const request = httpRequest({ method: "POST", path, signal, createConnection: () => socket });
+      // An error while reading the response is also emitted on the request, and must not go unhandled.
+      request.on("error", () => undefined).end(body);
+      const [response] = (await once(request, "response")) as [IncomingMessage];
+      status = response.statusCode ?? 0;
+      content = await readBody(response, undefined);
+    } catch (cause) {
+      throw new TriremeError("ServiceUnavailable", `node "${name}": ${errorFrom(cause).message}`, { cause });
+    } finally {
+      connection?.destroy();
+    }
+    if (status === 405) throw new TriremeError("MethodNotAllowed", `node "${name}" runs an older release`);
+    if (status !== 200) throw errorFromResponse(status, content);
+    return JSON.parse(content.toString()) as T;
+  };
+}

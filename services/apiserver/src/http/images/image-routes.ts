@@ -1,0 +1,69 @@
+import { IMAGES_RESOURCE, IMAGE_API_PATH, type InspectRequest, dnsLabelProblems, isImageName } from "@trireme/api";
+import { TriremeError } from "@trireme/base";
+import type { AccessControl } from "../../pipeline/access-control.ts";
+import { parseBody } from "../body.ts";
+import { type Exchange, sendJson } from "../exchange.ts";
+import { type Route, post } from "../routes.ts";
+import type { ProjectImages, ProjectRequest } from "./project-images.ts";
+
+/**
+ * Returns the image API of namespaces. Images are not objects, so each operation is a route, with the verb that RBAC
+ * requires for it. The namespace need not exist: the first apply inspects images before it creates anything.
+ */
+export function imageRoutes(access: Pick<AccessControl, "authorizeAttributes">, images: ProjectImages): Route[] {
+  const route = (
+    operation: string,
+    verb: string,
+    handle: (request: ProjectRequest, exchange: Exchange) => Promise<unknown>,
+  ): Route =>
+    post(
+      `${IMAGE_API_PATH}/${operation}`,
+      (exchange) =>
+        access.authorizeAttributes(exchange.caller.user, {
+          ...IMAGES_RESOURCE,
+          verb,
+          namespace: namespaceOf(exchange),
+        }),
+      async (exchange) => {
+        const result = await handle({ namespace: namespaceOf(exchange), signal: exchange.signal }, exchange);
+        sendJson(exchange.response, 200, result ?? {});
+      },
+    );
+  const parameter = ({ query }: Exchange, name: string): string => query.get(name) ?? "";
+  return [
+    route("list", "list", (request) => images.list(request)),
+    // An inspection pulls images and pins them, so it is a write.
+    route("inspect", "create", async (request, { body }) => images.inspect(request, parseInspectRequest(await body()))),
+    route("begin", "create", async (request, exchange) =>
+      images.begin(request, parameter(exchange, "lease"), await exchange.body()),
+    ),
+    route("upload", "create", async (request, exchange) => {
+      const query = { digest: parameter(exchange, "digest"), offset: parameter(exchange, "offset") };
+      return images.upload(request, query, await exchange.body());
+    }),
+    route("commit", "create", (request, exchange) =>
+      images.commit(request, tagOf(exchange), parameter(exchange, "digest")),
+    ),
+    route("remove", "delete", (request, exchange) => images.remove(request, tagOf(exchange))),
+  ];
+}
+
+function namespaceOf({ query }: Exchange): string {
+  const namespace = query.get("namespace") ?? "";
+  if (dnsLabelProblems(namespace).length === 0) return namespace;
+  throw new TriremeError("BadRequest", `namespace: "${namespace}" is not the name of a namespace`);
+}
+
+function tagOf({ query }: Exchange): string {
+  const name = query.get("name") ?? "";
+  if (isImageName(name) && !name.includes("@")) return name;
+  throw new TriremeError("BadRequest", `invalid image name "${name}": must be NAME[:TAG]`);
+}
+
+function parseInspectRequest(body: Buffer): InspectRequest {
+  const request = (parseBody(body, undefined) ?? {}) as InspectRequest;
+  const { architecture = "", image, known = "", pull } = request;
+  const areTexts = [architecture, image, known].every((one) => typeof one === "string");
+  if (areTexts && isImageName(image) && ["always", "missing", "never"].includes(pull)) return request;
+  throw new TriremeError("BadRequest", "the body must have a valid image name, and pull: always, missing or never");
+}

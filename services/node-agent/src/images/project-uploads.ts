@@ -1,0 +1,180 @@
+import { type Hash, createHash } from "node:crypto";
+import { projectOfImage } from "@trireme/api";
+import { type Clock, TriremeError, hasCode } from "@trireme/base";
+import type { ContentStore } from "@trireme/cri";
+import { BlobUploads } from "./blob-uploads.ts";
+import { type Blob, readManifest } from "./manifest.ts";
+import { type PushedImages, SHARED, ownedBy } from "./pushed-images.ts";
+
+/** Maximum size of the distinct blobs of a namespace's images and unfinished pushes, in GiB. */
+const MAX_GIB = 20;
+/** Maximum number of blobs in a namespace's unfinished pushes. */
+const MAX_PENDING = 2000;
+/** How long an unfinished push counts: the duration of its lease. */
+const PENDING_MS = 24 * 60 * 60 * 1000;
+
+/** An index is not accepted, since it could refer to the manifest of another namespace. */
+const MANIFEST_TYPES = [
+  "application/vnd.oci.image.manifest.v1+json",
+  "application/vnd.docker.distribution.manifest.v2+json",
+];
+
+interface Upload {
+  readonly size: number;
+  readonly expiresAt: number;
+  lease: string;
+  hash: Hash;
+  offset: number;
+  isWriting: boolean;
+}
+
+interface Project {
+  readonly uploads: BlobUploads;
+  readonly pending: Map<string, Upload>;
+}
+
+export interface ProjectUploadsOptions {
+  readonly store: ContentStore;
+  readonly images: Pick<PushedImages, "entries">;
+  readonly clock: Clock;
+}
+
+/**
+ * Receives the images of namespaces. A namespace must send each blob once, even if the node has it: the digest of a
+ * layer must not be enough to obtain it.
+ */
+export class ProjectUploads {
+  private readonly options: ProjectUploadsOptions;
+  private readonly projects = new Map<string, Project>();
+
+  constructor(options: ProjectUploadsOptions) {
+    this.options = options;
+  }
+
+  /** Announces the blobs of an image. Returns the offset of each that must be sent. Throws Forbidden above the limits. */
+  async begin(namespace: string, lease: string, blobs: readonly Blob[]): Promise<Record<string, number>> {
+    const { clock, store } = this.options;
+    const stored = await this.storedBlobs(namespace);
+    const missing: Blob[] = [];
+    for (const blob of blobs) if (!(await this.owns(namespace, blob.digest))) missing.push(blob);
+    const { pending, uploads } = this.projectOf(namespace);
+    for (const digest of stored.keys()) pending.delete(digest);
+    const added = missing.filter(({ digest, size }) => pending.get(digest)?.size !== size);
+    const sizes = [...stored.values(), ...[...pending.values(), ...added].map(({ size }) => size)];
+    if (sizes.reduce((sum, size) => sum + size, 0) > MAX_GIB * 2 ** 30 || pending.size + added.length > MAX_PENDING) {
+      throw new TriremeError(
+        "Forbidden",
+        `exceeded quota: the images of namespace "${namespace}" and its unfinished pushes of the last day are limited to ${MAX_GIB} GiB; remove images with \`tri image rm\``,
+      );
+    }
+    if (added.some(({ digest }) => (pending.get(digest)?.offset ?? 0) > 0)) {
+      throw new TriremeError("BadRequest", "a blob has another size than in an unfinished push");
+    }
+    const expiresAt = clock.monotonic() + PENDING_MS;
+    for (const { digest, size } of added) pending.set(digest, { size, expiresAt, lease, ...unsent() });
+    const offsets: Record<string, number> = {};
+    for (const { digest } of missing) {
+      const upload = pending.get(digest)!;
+      // The blob was received, and then deleted with its image.
+      if (upload.offset >= upload.size) Object.assign(upload, unsent());
+      upload.lease = lease;
+      offsets[digest] = upload.offset;
+    }
+    await store.createLease(lease);
+    // Lease the other blobs, so that they stay if their images are removed during the push.
+    for (const { digest } of blobs) if (!(digest in offsets)) await uploads.received(digest, lease);
+    return offsets;
+  }
+
+  /** Appends a part of an announced blob, and returns the offset at which to continue. */
+  async append(namespace: string, digest: string, offset: number, data: Buffer): Promise<number> {
+    const { store } = this.options;
+    const { pending, uploads } = this.projects.get(namespace) ?? {};
+    const upload = pending?.get(digest);
+    if (upload === undefined || uploads === undefined) throw interrupted(digest);
+    if (upload.isWriting) throw new TriremeError("TooManyRequests", `another part of ${digest} is being written`);
+    if (offset !== upload.offset || offset >= upload.size) return upload.offset;
+    const { lease, size } = upload;
+    if (offset + data.length > size) throw new TriremeError("BadRequest", `${digest} exceeds its announced size`);
+    upload.isWriting = true;
+    try {
+      await uploads.append({ digest, lease, offset, size, data }).catch((thrown: unknown) => {
+        // Another namespace has stored the blob meanwhile, or the digest differs, which is reported below.
+        if (!hasCode(thrown, "AlreadyExists") && !hasCode(thrown, "Conflict")) throw thrown;
+      });
+      upload.hash.update(data);
+      upload.offset += data.length;
+      if (upload.offset < size) return upload.offset;
+      if (`sha256:${upload.hash.digest("hex")}` !== digest) {
+        throw new TriremeError("BadRequest", `the content does not match the digest ${digest}`);
+      }
+      if ((await store.info(digest)) === undefined) throw interrupted(digest);
+      await store.label(digest, ownedBy(namespace));
+      return size;
+    } finally {
+      upload.isWriting = false;
+    }
+  }
+
+  /** Shares an image's blobs with other nodes. Throws unless the namespace has sent all of them. */
+  async commit(namespace: string, digest: string): Promise<void> {
+    const { store } = this.options;
+    if (!(await this.owns(namespace, digest))) throw interrupted(digest);
+    const { manifest } = await readManifest(store, digest);
+    if (!MANIFEST_TYPES.includes(manifest.mediaType) || manifest.layers.length > MAX_PENDING) {
+      throw new TriremeError("Invalid", "the manifest must describe one image for one platform");
+    }
+    const digests = [digest, ...[manifest.config, ...manifest.layers].map((blob) => blob.digest)];
+    for (const one of digests) if (!(await this.owns(namespace, one))) throw interrupted(one);
+    for (const one of digests) await store.label(one, SHARED);
+  }
+
+  stop(): void {
+    for (const { uploads } of this.projects.values()) uploads.stop();
+  }
+
+  private async owns(namespace: string, digest: string): Promise<boolean> {
+    const labels = (await this.options.store.info(digest))?.labels ?? {};
+    return Object.keys(ownedBy(namespace)).every((label) => label in labels);
+  }
+
+  /** Returns the sizes of the blobs of the namespace's images on this node, by digest. */
+  private async storedBlobs(namespace: string): Promise<Map<string, number>> {
+    const { images, store } = this.options;
+    const sizes = new Map<string, number>();
+    for (const [name, digest] of images.entries()) {
+      if (projectOfImage(name) !== namespace || sizes.has(digest) || !(await this.owns(namespace, digest))) continue;
+      const { manifest, size } = await readManifest(store, digest);
+      sizes.set(digest, size);
+      for (const blob of [manifest.config, ...manifest.layers]) {
+        // The size in a manifest is not trusted.
+        if (!sizes.has(blob.digest)) sizes.set(blob.digest, (await store.info(blob.digest))?.size ?? 0);
+      }
+    }
+    return sizes;
+  }
+
+  /** Returns the uploads of a namespace, after removing the expired ones of all. */
+  private projectOf(namespace: string): Project {
+    const { clock, store } = this.options;
+    for (const [name, { pending }] of this.projects) {
+      for (const [digest, { expiresAt }] of pending) if (expiresAt < clock.monotonic()) pending.delete(digest);
+      if (pending.size === 0) this.projects.delete(name);
+    }
+    const project = this.projects.get(namespace) ?? {
+      uploads: new BlobUploads(store, clock, `project-${namespace}`),
+      pending: new Map(),
+    };
+    this.projects.set(namespace, project);
+    return project;
+  }
+}
+
+function unsent(): Pick<Upload, "hash" | "offset" | "isWriting"> {
+  return { hash: createHash("sha256"), offset: 0, isWriting: false };
+}
+
+/** The client responds to Conflict by announcing the blobs again. */
+function interrupted(digest: string): TriremeError {
+  return new TriremeError("Conflict", `the node has not received ${digest}; push the image again`);
+}
