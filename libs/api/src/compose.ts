@@ -22,3 +22,26 @@ export const BUSYBOX_IMAGE = "docker.io/library/busybox:1.35.0-uclibc";
  * could request tokens for them.
  */
 export const USERS_NAMESPACE = "trireme-users";
+
+/** Annotations that record what a claim of a compose project holds. Lists have one item per line. */
+export const VOLUME_ANNOTATIONS = {
+  /** The volume or folder in the file, such as `volume:data`, `folder:./data` or `anonymous:db:/data`. */
+  source: "trireme.dev/volume-source",
+  /** `SERVICE:TARGET` of the mounts whose data it holds. */
+  mounts: "trireme.dev/volume-mounts",
+  /** Set if the claim is a file or folder of a node. */
+  folder: "trireme.dev/volume-folder",
+  /** The node with the folder. Absent if all nodes run on one machine. */
+  node: "trireme.dev/volume-node",
+  /** A checksum of the local files at the last apply. */
+  checksum: "trireme.dev/volume-checksum",
+} as const;
+
+/** The source of an anonymous volume after `down`. As in Docker, no service mounts it again. */
+export const ORPHANED_VOLUME = "orphaned";
+
+/** Pod annotation: the names of the volumes that no second pod of the service may mount, separated by commas. */
+export const ANONYMOUS_VOLUMES = "trireme.dev/anonymous-volumes";
+
+/** Annotation of an immutable ConfigMap or Secret that is named after its content. The value is the name's stem. */
+export const VERSION_OF = "trireme.dev/version-of";

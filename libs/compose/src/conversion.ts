@@ -1,4 +1,4 @@
-import type { KubeObject } from "@trireme/api";
+import type { KubeObject, PersistentVolumeClaim } from "@trireme/api";
 import type { Place } from "./error.ts";
 
 export interface ConvertOptions {
@@ -9,6 +9,8 @@ export interface ConvertOptions {
   readonly target: "kubernetes" | "trireme" | "local";
   /** The images of the services, by their key in the file. Undefined if no cluster has inspected them. */
   readonly images?: ReadonlyMap<string, ImageInfo> | undefined;
+  /** Undefined if no cluster was consulted. */
+  readonly storage?: Storage | undefined;
 }
 
 /** The configuration of an image (OCI image specification, `config.md`). */
@@ -36,13 +38,37 @@ export interface ImageHealthcheck {
   readonly retries?: number | undefined;
 }
 
+/** The data of a project in a cluster, and the caller's decisions about it. */
+export interface Storage {
+  /** All claims in the project's namespace. */
+  readonly claims: readonly PersistentVolumeClaim[];
+  readonly workloads: readonly KubeObject[];
+  /**
+   * Set if the caller's machine is a node. `node` is undefined if all nodes run on it. With `canShare`, new bind mounts
+   * are its folders rather than copies.
+   */
+  readonly machine?: { readonly node: string | undefined; readonly canShare: boolean } | undefined;
+  /** Claims that stay behind their mounts, although the file now names another volume or folder. */
+  readonly reuse?: readonly string[] | undefined;
+  /** Workloads that may start without the data that they have now. */
+  readonly switched?: readonly string[] | undefined;
+}
+
+/** A file or folder of a node. `node` is undefined if all nodes run on one machine. */
+export interface NodeFolder {
+  readonly path: string;
+  readonly node: string | undefined;
+}
+
 /** A claim of the project. */
 export interface ProjectVolume {
   readonly claim: string;
   /** `service` is the name of the workload. */
   readonly mounts: readonly { readonly service: string; readonly target: string }[];
-  /** Where docker compose keeps this data: an absolute path on the caller's machine, or the name of a Docker volume. */
+  /** Where docker compose keeps this data: a folder or file on the caller's machine, or the name of a Docker volume. */
   readonly origin: { readonly folder: string } | { readonly dockerVolume: string } | undefined;
+  /** Set if the claim is a folder of a node, which must not be filled. A new one needs its PersistentVolume. */
+  readonly folder?: NodeFolder & { readonly isNew: boolean };
   readonly place: Place;
 }
 
@@ -55,8 +81,6 @@ export interface Conversion {
   readonly services: readonly ConvertedService[];
   /** Object names of the services whose profiles are not active. Their objects should not be pruned. */
   readonly inactive: readonly string[];
-  /** The paths of the writable bind mounts, keyed by claim name. */
-  readonly writableBinds: ReadonlyMap<string, string>;
   readonly volumes: readonly ProjectVolume[];
   readonly images: readonly ServiceImage[];
   readonly builds: readonly Build[];

@@ -9,7 +9,7 @@ export interface Place {
   readonly isSecret?: boolean;
 }
 
-export type ComposeErrorKind = "syntax" | "tab" | "key" | "value" | "variable" | "reference" | "file";
+export type ComposeErrorKind = "syntax" | "tab" | "key" | "value" | "variable" | "reference" | "file" | "data";
 
 /** An error in a compose project. The location and the fix are separate fields, not part of the message. */
 export class ComposeError extends TriremeError {

@@ -1,7 +1,10 @@
 export interface FileInfo {
   readonly type: "file" | "folder" | "other";
   readonly bytes: number;
-  readonly isExecutable: boolean;
+  /** The permission bits. */
+  readonly mode: number;
+  readonly uid: number;
+  readonly gid: number;
 }
 
 /** Read access to the files of a project. Paths are absolute, and symbolic links are followed. */

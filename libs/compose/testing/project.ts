@@ -1,6 +1,6 @@
 import { type Files, type LoadOptions, type Project, loadProject } from "../src/index.ts";
 
-/** Loads a project in the folder /shop from memory. Files that start with `#!` are executable. */
+/** Loads a project in the folder /shop from memory. Files that start with `#!` are executable, and `*.key` is private. */
 export function projectOf(
   compose: string,
   others: Record<string, string> = {},
@@ -17,8 +17,9 @@ export function projectOf(
     },
     stat(path) {
       const text = texts.get(path);
-      if (text !== undefined) return { type: "file", bytes: text.length, isExecutable: text.startsWith("#!") };
-      return files.list(path).length > 0 ? { type: "folder", bytes: 0, isExecutable: true } : undefined;
+      const mode = path.endsWith(".key") ? 0o600 : text?.startsWith("#!") ? 0o755 : 0o644;
+      if (text !== undefined) return { type: "file", bytes: text.length, mode, uid: 1000, gid: 1000 };
+      return files.list(path).length > 0 ? { type: "folder", bytes: 0, mode: 0o755, uid: 1000, gid: 1000 } : undefined;
     },
   };
   return loadProject({ paths: ["/shop/compose.yaml"], files, environment: new Map(), ...options });

@@ -1,25 +1,34 @@
-/** Bind mounts. The nodes do not have the user's files, so these are copied into the cluster. */
+/** Bind mounts: the folder itself where the project and the node share a machine, and a copy elsewhere. */
 import type { Outcome } from "../conversion.ts";
-import { baseName, isWithin, resolvePath } from "../files.ts";
+import { type FileInfo, baseName, isWithin, parentOf, resolvePath } from "../files.ts";
 import { checksum, dnsLabel } from "../names.ts";
 import type { Value } from "../value.ts";
-import { addClaim } from "./claims.ts";
-import { type Context, type Service, hasHostAccess } from "./context.ts";
-import { buildContext } from "./images.ts";
-import { SEED_FOLDER, type Seed } from "./populate.ts";
 import {
-  MAX_BYTES,
+  checksumOfFiles,
+  isConfiguration,
+  isConfigurationFile,
+  isState,
+  mayHoldConfiguration,
+} from "./bind-content.ts";
+import { claimFor, describeClaim, nameFor } from "./claims.ts";
+import { type Claim, type Context, type MountPoint, type Service, hasHostAccess } from "./context.ts";
+import { isReplicated } from "./dependencies.ts";
+import { type ExistingClaim, isHere, isSameMount, liveMounts } from "./existing.ts";
+import { buildContext } from "./images.ts";
+import { SEED_FOLDER, type Seed, userOf } from "./populate.ts";
+import {
   type StoredFile,
   addFileVolume,
+  addVersion,
   addVolume,
   dataOf,
   needsServerSideApply,
-  readFolder,
+  readFiles,
 } from "./stored-files.ts";
 
-/** The volume of a mount. */
+/** The volume of a mount: a claim, or the name of a volume of the pod. */
 export interface Mounted {
-  readonly volume: string;
+  readonly volume: Claim | string;
   readonly subPath?: string | undefined;
   /** Overrides the key `read_only`. */
   readonly readOnly?: boolean | undefined;
@@ -28,131 +37,382 @@ export interface Mounted {
 
 const SYSTEM_PATH =
   /^\/(?:$|(?:etc|usr|var|tmp|home)$|(?:boot|dev|proc|run|sys|lib\/modules|usr\/src|var\/(?:run|log|lib\/docker))(?:\/|$))/;
-const DATA_PATH = /(?:data|[/_-](?:db|uploads?|storage|media|backups?|logs?|shared))$|^\/var\/lib\/[^/]+$/i;
 const FILE_NAME = /[^/]\.[a-z]{2,6}$|file$|\/\.env$/i;
-const SECRET_FILE = /\.(?:env|key|pem|p12|pfx|jks)\b|secret|passw|credential|token|shadow|\.ssh|\bid_/i;
+const SECRET_FILE = /\.(?:env|key|pem|p12|pfx|jks)\b|secret|passw|credential|token|shadow|\.ssh|\bid_|acme/i;
 
 export const targetOf = (mount: Value): string => resolvePath("/", mount.require("target").text);
 
+/** Returns the path of a bind mount, or of a named volume that binds a folder with `driver_opts`. */
+export function boundPath({ project }: Context, mount: Value): Value | undefined {
+  if (mount.get("type")?.text === "bind") return mount.require("source");
+  const options = project.root
+    .get("volumes")
+    ?.fields.get(mount.get("source")?.text ?? "")
+    ?.get("driver_opts");
+  return /(?:^|,)r?bind(?:,|$)/.test(options?.get("o")?.text ?? "") ? options!.require("device") : undefined;
+}
+
 /** Converts a bind mount, or returns undefined if it is ignored. `hasNested` is set if it contains other mounts. */
 export function bindMount(context: Context, service: Service, mount: Value, hasNested: boolean): Mounted | undefined {
-  return new Bind(context, service, mount).convert(hasNested);
+  const source = boundPath(context, mount)!;
+  const path = source.path();
+  const hasAccess = service.source.isTrue("x-trireme.host_access");
+  if (path.endsWith("/docker.sock") && !hasAccess) {
+    const reason = `${source.text}: the nodes do not run Docker, and its socket would grant root access`;
+    return void service.note("volumes", "ignored", reason, mount);
+  }
+  if (!isNodePath(context, service, source)) return new BindMount(context, service, mount).convert(hasNested);
+  if (!hasHostAccess(service, "volumes", path, mount)) return undefined;
+  service.note("volumes", "adapted", `${path}: hostPath on the pod's node`, mount);
+  return { volume: addVolume(service.pod, `${baseName(path) || "project"}-${checksum(path)}`, { hostPath: { path } }) };
 }
 
-/** Returns the paths of the writable bind mounts, keyed by claim name. */
-export function writableBinds(context: Context): Map<string, string> {
-  const binds = [...context.services.values()].flatMap((service) =>
-    service.source
-      .list("volumes")
-      .filter((mount) => mount.get("type")?.text === "bind" && !mount.isTrue("read_only"))
-      .map((mount) => new Bind(context, service, mount)),
-  );
-  return new Map(binds.map(({ name, label }) => [name, label]));
+function isNodePath({ project }: Context, { source: service }: Service, source: Value): boolean {
+  const path = source.path();
+  if (!source.text.startsWith("/") || isWithin(path, project.directory)) return false;
+  return SYSTEM_PATH.test(path) || service.isTrue("x-trireme.host_access");
 }
 
+interface Use extends MountPoint {
+  readonly mount: Value;
+  readonly source: Value;
+}
+
+/** A file or folder of the caller's machine, with all mounts of it. */
 class Bind {
+  readonly path: string;
+  readonly uses: readonly Use[];
+  readonly writers: readonly Use[];
+  readonly info: FileInfo | undefined;
+  /** The path in a form that depends neither on the location of the project nor on the user. */
+  readonly label: string;
+  /** Undefined if it is missing, unreadable or too large for an object. */
+  readonly content: readonly StoredFile[] | undefined;
+  readonly existing: ExistingClaim | undefined;
+  /** All spellings under which another machine may know the path. */
+  private readonly spellings: readonly string[];
+  private readonly context: Context;
+
+  constructor(context: Context, uses: readonly Use[]) {
+    const { directory, files } = context.project;
+    const { source } = uses[0]!;
+    const path = source.path();
+    const home = source.origin.scope.variables.get("HOME")?.replace(/\/+$/, "");
+    const relative = relativePath(directory, path);
+    const inHome = home && isWithin(path, home) ? [`~${path.slice(home.length)}`] : [];
+    const isRelative = isWithin(path, directory) || source.text.startsWith(".");
+    this.context = context;
+    this.path = path;
+    this.uses = uses;
+    this.writers = uses.filter(({ mount }) => !mount.isTrue("read_only"));
+    this.label = isRelative ? relative : (inHome[0] ?? path);
+    this.spellings = [...new Set([this.label, ...(context.isPortable ? [] : [...inHome, path])])];
+    this.info = files.stat(path);
+    this.content = this.info && readFiles(files, path);
+    this.existing = context.existing.find((claim) => this.isHeldBy(claim) && !this.isLeft(claim));
+  }
+
+  get isFile(): boolean {
+    return this.existing?.sources[0]?.startsWith("file:") ?? this.info?.type === "file";
+  }
+
+  /** Whether a service writes data to it, as opposed to reading it or adjusting its configuration. */
+  get isWritten(): boolean {
+    const { content, existing, writers } = this;
+    if (writers.length === 0) return false;
+    // A folder that was empty at first belongs to the service, whatever it holds now.
+    if (existing !== undefined && (existing.folder === undefined || !this.isWatched)) return true;
+    return content === undefined || !writers.every(({ target }) => isConfiguration(target, content, this.isFile));
+  }
+
+  /** Whether an edit of its configuration files replaces the pods, although a service may write to it. */
+  get isWatched(): boolean {
+    const { existing, isFile, uses } = this;
+    if (existing !== undefined && existing.checksum === undefined)
+      return uses.some(({ target }) => target.endsWith(".d"));
+    return isFile || uses.some(({ target }) => mayHoldConfiguration(target));
+  }
+
+  /** Returns the identities of a claim that holds it. */
+  sources(kind = this.isFile ? "file" : "folder"): string[] {
+    return this.spellings.map((one) => `${kind}:${one}`);
+  }
+
+  /** The name that 0.2.0 gave to its objects. */
+  get objectName(): string {
+    const { directory } = this.context.project;
+    const text = isWithin(this.path, directory) ? this.label : this.uses[0]!.source.text.replace(/(?<=.)\/+$/, "");
+    return dnsLabel(`${baseName(text).replace(/^\.*$/, "project")}-${checksum(text)}`);
+  }
+
+  private isHeldBy({ folder, mounts, name, sources }: ExistingClaim): boolean {
+    if (folder && isHere(this.context, folder)) return folder.path === this.path;
+    if (sources.length > 0)
+      return [...this.sources("file"), ...this.sources("folder")].some((one) => sources.includes(one));
+    if (name === this.objectName) return true;
+    // 0.2.0 named the claim of a volume with `driver_opts` after its key, and that of `${HOME}/x` after the user.
+    if (
+      this.uses.some(
+        ({ mount }) => mount.get("type")?.text === "volume" && name === dnsLabel(mount.require("source").text),
+      )
+    )
+      return true;
+    return (
+      this.label.startsWith("~") &&
+      name.slice(0, -8) === this.objectName.slice(0, -8) &&
+      mounts.some((old) => this.uses.some((use) => isSameMount(old, use)))
+    );
+  }
+
+  /** Whether `--switch-volumes` moves it from the claim to the other mode. */
+  private isLeft({ folder }: ExistingClaim): boolean {
+    const { machine, switched = [] } = this.context.storage ?? {};
+    const hasOtherMode = folder ? !isHere(this.context, folder) : machine?.canShare === true;
+    return hasOtherMode && this.uses.some(({ service }) => switched.includes(service));
+  }
+}
+
+function relativePath(from: string, path: string): string {
+  if (isWithin(path, from)) return `.${path.slice(from.length)}`;
+  if (from === "/") return `.${path}`;
+  return relativePath(parentOf(from), path).replace(/^\.(?=\/|$)|^(?=\.\.)/, (dot) => (dot ? ".." : "../"));
+}
+
+const BINDS = new WeakMap<Context, readonly Bind[]>();
+
+/** Returns the binds of the project, outer paths first. Each is read once. */
+function bindsOf(context: Context): readonly Bind[] {
+  const known = BINDS.get(context);
+  if (known !== undefined) return known;
+  const uses = [...context.services.values()].flatMap((service) =>
+    service.source.list("volumes").flatMap((mount): Use[] => {
+      const source = boundPath(context, mount);
+      if (source === undefined || isNodePath(context, service, source)) return [];
+      return [{ service: service.pod.name, target: targetOf(mount), mount, source }];
+    }),
+  );
+  const binds = [...Map.groupBy(uses, ({ source }) => source.path()).values()].map((all) => new Bind(context, all));
+  binds.sort((a, b) => a.path.length - b.path.length);
+  BINDS.set(context, binds);
+  return binds;
+}
+
+/** One mount of a bind in one service. */
+class BindMount {
   private readonly context: Context;
   private readonly service: Service;
   private readonly mount: Value;
-  private readonly path: string;
-  /** The first mount of the same path in the project, which defines the objects for all of them. */
-  private readonly first: Value;
-  private readonly writers: readonly Value[];
-  /** The path in a form that does not depend on the location of the project. */
-  readonly label: string;
-  readonly name: string;
+  private readonly bind: Bind;
 
   constructor(context: Context, service: Service, mount: Value) {
-    const { directory, services } = context.project;
+    const source = boundPath(context, mount)!;
     this.context = context;
     this.service = service;
     this.mount = mount;
-    this.path = mount.require("source").path();
-    const all = [...services.values()]
-      .flatMap((other) => other.list("volumes"))
-      .filter((other) => other.get("type")?.text === "bind" && other.require("source").path() === this.path);
-    this.first = all[0] ?? mount;
-    this.writers = all.filter((other) => !other.isTrue("read_only"));
-    this.label = isWithin(this.path, directory)
-      ? `.${this.path.slice(directory.length)}`
-      : this.first.require("source").text.replace(/(?<=.)\/+$/, "");
-    this.name = dnsLabel(`${baseName(this.label).replace(/^\.*$/, "project")}-${checksum(this.label)}`);
+    // A service with host access is not among the users of a path that another one reaches through `volumes_from`.
+    this.bind =
+      bindsOf(context).find(({ path }) => path === source.path()) ??
+      new Bind(context, [{ service: service.pod.name, target: targetOf(mount), mount, source }]);
   }
 
   convert(hasNested: boolean): Mounted | undefined {
-    const { context, label, mount, path, service } = this;
-    const { files } = context.project;
-    if (path.endsWith("/docker.sock") && !service.source.isTrue("x-trireme.host_access")) {
-      return this.note("ignored", "the nodes do not run Docker, and its socket would grant root access");
-    }
-    if (label.startsWith("/") && (SYSTEM_PATH.test(path) || service.source.isTrue("x-trireme.host_access"))) {
-      if (!hasHostAccess(service, "volumes", path, mount)) return undefined;
-      this.note("adapted", "hostPath on the pod's node");
-      return { volume: addVolume(service.pod, this.name, { hostPath: { path } }) };
-    }
-    const info = files.stat(path);
-    if (info === undefined && (this.writers.length === 0 || FILE_NAME.test(targetOf(mount))))
+    const { bind, context, mount } = this;
+    const { content, existing, info, isFile, writers } = bind;
+    const mayCreate = mount.given("bind.create_host_path")?.boolean() ?? true;
+    if (context.storage && !mayCreate && info === undefined && existing === undefined)
+      mount.fail(`${bind.label} does not exist`, "create it, or remove create_host_path", "file");
+    const isData = this.isData(bind);
+    const isCopy = existing === undefined && !isData && content !== undefined && !this.prefersImage(content);
+    if (isCopy && isFile && writers.length === 0) return this.readOnlyCopy(content, false);
+    const isShared = context.storage?.machine?.canShare && !(isCopy && this.isCopiedNow);
+    if (existing ? existing.folder : isShared) return this.folder(isData);
+    if (existing === undefined && info === undefined && (!isData || FILE_NAME.test(targetOf(mount))))
       return this.note("ignored", "it does not exist");
-    if (info?.type !== "file") return this.folder(readFolder(files, path), hasNested);
-    if (info.bytes > MAX_BYTES) return this.tooLarge();
-    const file = { path: baseName(path), content: files.read(path), mode: info.isExecutable ? 0o755 : undefined };
-    if (this.prefersImage([file])) return this.tooLarge();
-    return { volume: this.store([file], "a read-only copy"), subPath: file.path, readOnly: true };
+    if (isCopy) return writers.length === 0 ? this.readOnlyCopy(content, hasNested) : this.writableCopy(content);
+    return this.claim();
   }
 
-  private folder(content: readonly StoredFile[] | undefined, hasNested: boolean): Mounted | undefined {
-    const { mount, service, writers } = this;
-    const isData = writers.some((one) => DATA_PATH.test(targetOf(one)) || DATA_PATH.test(this.label));
-    if (isData || (content?.length === 0 && writers.length > 0)) return this.claim(content);
-    if (content === undefined || this.prefersImage(content)) return this.tooLarge();
-    if (content.length > 0 && mount.isTrue("read_only") && !hasNested)
-      return { volume: this.store(content, "a read-only copy") };
-    const volume = addVolume(service.pod, `copy-${this.name}`, { emptyDir: {} });
-    if (content.length === 0) return { volume };
-    const filesVolume = this.store(content, "each pod gets a copy", SEED_FOLDER);
-    if (!mount.isTrue("read_only"))
-      this.note("ignored", "writes are lost with the pod; use a named volume to keep them, or add :ro");
-    // Mount it writable: the runtime cannot create the mount points of nested mounts in a read-only volume.
-    return { volume, readOnly: false, seed: { filesVolume } };
+  /** Whether a service writes data to the path, to a part of it, or to a folder around it other than the project. */
+  private isData(bind: Bind): boolean {
+    const { directory } = this.context.project;
+    const overlaps = ({ path }: Bind): boolean =>
+      isWithin(path, bind.path) || (isWithin(bind.path, path) && !isWithin(directory, path));
+    return bind.writers.length > 0
+      ? bind.isWritten
+      : bindsOf(this.context).some((one) => overlaps(one) && one.isWritten);
   }
 
-  private claim(content: readonly StoredFile[] | undefined): Mounted {
-    const claim = `PersistentVolumeClaim ${this.name} (${addClaim(this.context, this.name, this.first)})`;
-    const volume = addVolume(this.service.pod, this.name, { persistentVolumeClaim: { claimName: this.name } });
-    if (content?.length)
-      return { volume, seed: { filesVolume: this.store(content, `${claim}, filled once`, SEED_FOLDER) } };
-    if (content === undefined)
-      this.note("ignored", `its content is unreadable or too large to copy; ${claim} starts empty`);
-    else this.note("adapted", claim);
-    return { volume, seed: {} };
+  /** The claim with the copies of a writable configuration. */
+  private get versions(): ExistingClaim | undefined {
+    const sources = this.bind.sources("configuration");
+    return this.context.existing.find((one) => one.sources.some((source) => sources.includes(source)));
+  }
+
+  /** Whether the mount is a copy in the cluster. It stays one, so that an apply from another machine can update it. */
+  private get isCopiedNow(): boolean {
+    const { bind, context } = this;
+    const { switched = [], workloads = [] } = context.storage ?? {};
+    if (bind.uses.some(({ service }) => switched.includes(service))) return false;
+    if (bind.writers.length > 0) return this.versions !== undefined;
+    return liveMounts(workloads).some(
+      ({ volume, ...mount }) => (volume.configMap ?? volume.secret) && bind.uses.some((use) => isSameMount(use, mount)),
+    );
+  }
+
+  private request(bind: Bind) {
+    const wanted = bind.writers.length > 0 ? bind.writers : bind.uses;
+    const { mount } = bind.uses[0]!;
+    const key = mount.get("type")?.text === "volume" ? [dnsLabel(mount.require("source").text)] : [];
+    const names = [...key, wanted.map(nameFor).toSorted()[0]!];
+    const definition = this.context.project.root.get("volumes")?.fields.get(mount.get("source")?.text ?? "") ?? mount;
+    return { sources: bind.sources(), existing: bind.existing, definition, wanted: bind.uses, names };
+  }
+
+  /** The path itself, through a PersistentVolume of the node. */
+  private folder(holdsData: boolean): Mounted | undefined {
+    const { bind, context, mount, service } = this;
+    const folder = bind.existing?.folder ?? { path: bind.path, node: context.storage?.machine?.node };
+    const isLocal = isHere(context, folder);
+    const sum = isLocal ? this.configurationChecksum(holdsData) : bind.existing?.checksum;
+    const claim = claimFor(context, { ...this.request(bind), folder, holdsData, checksum: sum });
+    if (claim.folder === undefined) return this.claim();
+    if (sum !== undefined) service.pod.inputs.push(sum);
+    const subject = bind.isFile ? "file" : "folder";
+    if (!isLocal && sum !== undefined && bind.info !== undefined && sum !== this.configurationChecksum(holdsData)) {
+      context.warnings.add(
+        `${bind.label} differs from the ${subject} that ${service.key} mounts on the cluster's machine; edit it and apply there, or copy it with --switch-volumes ${service.pod.name}`,
+      );
+    }
+    if (isLocal) this.note("honoured", `the ${subject} itself`);
+    else
+      this.note("adapted", `stays the ${subject} ${folder.path} of the cluster's machine; nothing is copied from here`);
+    // Docker fills an empty volume from the image, but never a bind mount.
+    const isSeeded = mount.get("type")?.text === "volume" && !mount.isTrue("volume.nocopy");
+    return {
+      volume: claim,
+      subPath: mount.given("volume.subpath")?.text,
+      seed: isSeeded ? { imagePath: targetOf(mount), owner: "" } : undefined,
+    };
+  }
+
+  /** Returns a checksum of the files whose change must replace the pods. */
+  private configurationChecksum(holdsData: boolean): string | undefined {
+    const { bind } = this;
+    const { directory, files } = this.context.project;
+    if (!holdsData) {
+      const isSmall = bind.content !== undefined && (bind.writers.length === 0 || bind.isFile);
+      const { target } = bind.uses[0]!;
+      return checksumOfFiles(files, bind.path, (path) =>
+        isSmall || bind.isFile ? !isState(path) : isConfigurationFile(`${target}/${path}`),
+      );
+    }
+    if (bind.isFile || !bind.isWatched) return undefined;
+    // Files of another owner than the project's were written by a container.
+    const { uid } = files.stat(directory) ?? {};
+    return checksumOfFiles(files, bind.path, (path, info) => isConfigurationFile(path) && info.uid === uid);
+  }
+
+  private readOnlyCopy(content: readonly StoredFile[], hasNested: boolean): Mounted {
+    const { bind, service } = this;
+    const subPath = bind.isFile ? baseName(bind.path) : undefined;
+    const copy = (): string => addVolume(service.pod, `copy-${bind.objectName}`, { emptyDir: {} });
+    if (content.length === 0) return { volume: copy() };
+    // The files of a ConfigMap belong to root. An init container gives private ones to their reader.
+    const hidden = content.find(({ mode = 0o644 }) => (mode & 0o004) === 0);
+    const owner = hidden && this.ownerFor(hidden.owner);
+    if (!hasNested && (owner === undefined || owner === "0:0"))
+      return { volume: this.store(content, "a read-only copy"), subPath };
+    const filesVolume = this.store(content, "a read-only copy", SEED_FOLDER);
+    // The runtime cannot create the mount points of nested mounts in a read-only volume.
+    return { volume: copy(), subPath, readOnly: !hasNested, seed: { filesVolume, owner } };
+  }
+
+  /** Each version of the local files gets a folder in one claim, so that an edit does not reach the old pods. */
+  private writableCopy(content: readonly StoredFile[]): Mounted {
+    const { bind, context, service } = this;
+    const file = bind.isFile ? baseName(bind.path) : undefined;
+    const owner = this.ownerFor(content[0]!.owner);
+    if (isReplicated(service.source) || service.source.get("deploy.mode")?.text === "global") {
+      const filesVolume = this.store(content, "each pod gets a copy", SEED_FOLDER);
+      if (!this.mount.isTrue("read_only"))
+        this.note("ignored", "writes are lost with the pod; use a named volume to keep them, or add :ro");
+      const volume = addVolume(service.pod, `copy-${bind.objectName}`, { emptyDir: {} });
+      return { volume, subPath: file, seed: { filesVolume, owner } };
+    }
+    const request = { ...this.request(bind), sources: bind.sources("configuration"), existing: this.versions };
+    const claim = claimFor(context, { ...request, holdsData: false });
+    const description = `${describeClaim(claim)} on one node, which :ro would avoid; an edit replaces its files`;
+    const filesVolume = this.store(content, description, SEED_FOLDER);
+    const version = `v-${checksum([dataOf("Secret", content), content.map(({ mode }) => mode)])}`;
+    return { volume: claim, subPath: file ? `${version}/${file}` : version, seed: { filesVolume, owner, version } };
+  }
+
+  /** A claim that is filled once. A path inside another claimed folder is a part of that claim. */
+  private claim(): Mounted | undefined {
+    const { bind: own, context, mount } = this;
+    const isAround = (one: Bind): boolean =>
+      isWithin(own.path, one.path) && !one.existing?.folder && this.isData(one) && this.isData(own);
+    const bind = own.existing || context.isPortable ? own : (bindsOf(context).find(isAround) ?? own);
+    const { content, info, isFile, path } = bind;
+    const holdsData = this.isData(bind);
+    const isSeeded = context.isPortable && content !== undefined && !this.prefersImage(content);
+    if (context.isPortable && !isSeeded && info !== undefined && (this.isBuilt || isFile || !holdsData)) {
+      const fix = this.isBuilt ? "the copy in the built image is used" : "`tri apply` copies any size";
+      return this.note("ignored", `it is too large for a manifest, or unreadable; ${fix}`);
+    }
+    const file = isFile ? baseName(path) : undefined;
+    const hasContent = info !== undefined && content?.length !== 0;
+    const origin = hasContent ? { folder: path } : undefined;
+    const claim = claimFor(context, { ...this.request(bind), holdsData, origin });
+    // An apply refreshes a copy that no service writes.
+    if (!holdsData && hasContent) this.service.pod.inputs.push(this.configurationChecksum(false));
+    const inner = [own.path.slice(path.length + 1), mount.given("volume.subpath")?.text].filter(Boolean).join("/");
+    const mounted = { volume: claim, subPath: file ?? (inner || undefined) };
+    const description = describeClaim(claim);
+    if (isSeeded && hasContent) {
+      const filesVolume = this.store(content, `${description}, filled once`, SEED_FOLDER);
+      return { ...mounted, seed: { filesVolume, owner: this.ownerFor(content[0]!.owner) } };
+    }
+    if (!hasContent) this.note("adapted", `${description}; there are no local files to copy`);
+    else if (context.isPortable)
+      this.note("ignored", `it is too large for a manifest, or unreadable; ${description} starts empty`);
+    else
+      this.note(
+        "adapted",
+        holdsData ? `${description}, filled once; nothing is written back` : `a copy in ${description}`,
+      );
+    const isSeededFromImage = mount.get("type")?.text === "volume" && !mount.isTrue("volume.nocopy") && !inner;
+    return { ...mounted, seed: isSeededFromImage ? { imagePath: targetOf(mount) } : {} };
+  }
+
+  /** A container that runs as a known user must be able to read its files, whoever owns them on this machine. */
+  private ownerFor(local: string): string {
+    return userOf(this.service) ?? local;
   }
 
   private get isBuilt(): boolean {
     const build = buildContext(this.service.source);
-    return build !== undefined && isWithin(this.path, build);
+    return build !== undefined && isWithin(this.bind.path, build);
   }
 
   /** Whether to use the built image's copy of the files, because they are too large for client-side apply. */
   private prefersImage(files: readonly StoredFile[]): boolean {
-    return this.isBuilt && needsServerSideApply(dataOf("Secret", files));
-  }
-
-  private tooLarge(): undefined {
-    const fix = this.isBuilt ? "the copy in the built image is used" : "put it into the image, or use a named volume";
-    return this.note("ignored", `it is too large to copy, or unreadable; ${fix}`);
+    return this.context.isPortable && this.isBuilt && needsServerSideApply(dataOf("Secret", files));
   }
 
   /** Adds an object with the files, and returns the name of its volume. */
   private store(files: readonly StoredFile[], description: string, prefix = ""): string {
-    const kind = files.some(({ path }) => SECRET_FILE.test(`${this.label}/${path}`)) ? "Secret" : "ConfigMap";
-    const data = dataOf(kind, files);
-    this.context.add(kind, this.name, { source: this.first }, data);
-    this.service.pod.inputs.push(data);
+    const { bind, context, service } = this;
+    const isSecret = ({ mode = 0o644, path }: StoredFile): boolean =>
+      (mode & 0o044) === 0 || SECRET_FILE.test(`${bind.label}/${path}`);
+    const kind = files.some(isSecret) ? "Secret" : "ConfigMap";
+    const stem = `${baseName(bind.label).replace(/^[.~]*$/, "project")}`;
+    const name = addVersion(context, kind, stem, bind.uses[0]!.mount, dataOf(kind, files));
     this.note("adapted", `${description} from a ${kind}`);
-    return addFileVolume(this.service.pod, kind, this.name, files, prefix);
+    return addFileVolume(service.pod, kind, name, files, prefix);
   }
 
   private note(outcome: Outcome, reason: string): undefined {
-    this.service.note("volumes", outcome, `${this.label}: ${reason}`, this.mount);
+    this.service.note("volumes", outcome, `${this.bind.label}: ${reason}`, this.mount);
   }
 }

@@ -1,23 +1,109 @@
-import { HOSTNAME_LABEL } from "@trireme/api";
+/** The claims of a project. Annotations record what each one holds, so that a later conversion finds it again. */
+import { HOSTNAME_LABEL, type PersistentVolumeClaim, VOLUME_ANNOTATIONS } from "@trireme/api";
+import type { ProjectVolume } from "../conversion.ts";
+import { checksum, dnsLabel } from "../names.ts";
 import type { Value } from "../value.ts";
-import { type Context, type Draft, quantityOf } from "./context.ts";
+import { type Claim, type Context, type Draft, type MountPoint, quantityOf } from "./context.ts";
+import { type ExistingClaim, formatMount, isReplacedBy } from "./existing.ts";
+import { isExternal, objectName } from "./stored-files.ts";
 
 const DEFAULT_SIZE = "10Gi";
 const VOLUME_GROUP_LABEL = "trireme.dev/volume-group";
 
-/** Adds a PersistentVolumeClaim and returns its size. */
-export function addClaim(
-  context: Context,
-  name: string,
-  source: Value,
-  annotations: Record<string, string> = {},
-): string {
-  const size = source.given("x-trireme.size");
-  const storage = size ? quantityOf(size) : DEFAULT_SIZE;
-  const storageClassName = source.given("x-trireme.storage_class")?.text;
-  const spec = { accessModes: ["ReadWriteOnce"], storageClassName, resources: { requests: { storage } } };
-  context.add("PersistentVolumeClaim", name, { source }, { annotations, spec });
-  return storage;
+export interface ClaimRequest extends Omit<Claim, "name" | "mounts" | "existing"> {
+  /** The mounts that name this source in the file. */
+  readonly wanted: readonly MountPoint[];
+  /** Names for a new claim, best first. */
+  readonly names: readonly string[];
+  readonly existing: ExistingClaim | undefined;
+}
+
+/** Returns the claim for a source: one that is in use already, the existing one, or a new one. */
+export function claimFor(context: Context, { existing: own, names, wanted, ...request }: ClaimRequest): Claim {
+  const { claims, storage } = context;
+  const known = [...claims.values()].find(({ sources }) => sources[0] === request.sources[0]);
+  if (known !== undefined) return known;
+  const free = context.existing.filter(({ name }) => !claims.has(name));
+  const reused = free.find(
+    (one) =>
+      storage?.reuse?.includes(one.name) &&
+      one.folder === undefined &&
+      one.mounts.some((old) => wanted.some((mount) => isReplacedBy(context, old, mount))),
+  );
+  // `tri volume import` creates a claim before the first apply.
+  const imported = free.find(({ isImported, name }) => isImported && name === names[0] && request.holdsData);
+  const existing = reused ?? free.find((one) => one === own) ?? imported;
+  const claim: Claim = {
+    ...request,
+    ...(existing && !existing.folder && { folder: undefined, checksum: undefined }),
+    name: existing?.name ?? freeName(context, names, request.definition),
+    existing,
+    mounts: [],
+  };
+  claims.set(claim.name, claim);
+  return claim;
+}
+
+function freeName({ claims, existing, project }: Context, names: readonly string[], definition: Value): string {
+  const others = project.root.entries("volumes").filter(([, one]) => one !== definition);
+  const taken = new Set([
+    ...claims.keys(),
+    ...existing.map(({ name }) => name),
+    ...others.map(([key, one]) => objectName(key, one)),
+  ]);
+  const numbered = Array.from({ length: taken.size + 1 }, (_, i) => dnsLabel(`${names[0]}-${i + 2}`));
+  return [...names, ...numbered].find((name) => !taken.has(name))!;
+}
+
+/** Returns the name of the claim for a mount, such as `db-data`. */
+export function nameFor({ service, target }: MountPoint): string {
+  const last = target.split("/").findLast((part) => part !== "" && dnsLabel(part) !== service);
+  return dnsLabel(`${service}-${last ?? "data"}`);
+}
+
+/** Describes a claim for the report. */
+export function describeClaim(claim: Claim): string {
+  return `PersistentVolumeClaim ${claim.name} (${claimSpec(claim).resources?.requests?.["storage"]})`;
+}
+
+export function claimSpec({ definition, existing, folder, name }: Claim, project = ""): PersistentVolumeClaim["spec"] {
+  const size = definition.given("x-trireme.size");
+  const storageClassName = folder ? "" : definition.given("x-trireme.storage_class")?.text;
+  return {
+    accessModes: ["ReadWriteOnce"],
+    ...(storageClassName !== undefined && { storageClassName }),
+    ...(folder && { volumeName: `${project}.${name}.${checksum([folder.node, folder.path])}` }),
+    resources: { requests: { storage: size ? quantityOf(size) : (existing?.size ?? DEFAULT_SIZE) } },
+  };
+}
+
+/** Adds the objects of all claims, once their mounts are known. */
+export function addClaims(context: Context): ProjectVolume[] {
+  return [...context.claims.values()].map((claim) => {
+    const { definition, existing, folder, holdsData, name, origin, sources } = claim;
+    const mounts = claim.mounts.map(({ service, target }) => ({ service, target }));
+    // Keep the recorded spellings, so that an apply from another machine changes nothing.
+    const isSame = existing?.sources.some((one) => sources.includes(one)) && existing.folder?.path === folder?.path;
+    const annotations = {
+      ...claim.annotations,
+      [VOLUME_ANNOTATIONS.source]: (isSame ? existing!.sources : sources).join("\n"),
+      ...(holdsData && { [VOLUME_ANNOTATIONS.mounts]: [...new Set(mounts.map(formatMount))].toSorted().join("\n") }),
+      ...(folder && { [VOLUME_ANNOTATIONS.folder]: folder.path }),
+      ...(folder?.node !== undefined && { [VOLUME_ANNOTATIONS.node]: folder.node }),
+      ...(claim.checksum !== undefined && { [VOLUME_ANNOTATIONS.checksum]: claim.checksum }),
+    };
+    if (!isExternal(definition)) {
+      const spec = claimSpec(claim, context.project.name);
+      context.add("PersistentVolumeClaim", name, { source: definition }, { annotations, spec });
+    }
+    return {
+      claim: name,
+      mounts,
+      origin: folder ? undefined : origin,
+      ...(folder && { folder: { ...folder, isNew: existing === undefined } }),
+      place: definition.origin.keyPlace,
+    };
+  });
 }
 
 export const claimsOf = ({ spec }: Draft): string[] =>

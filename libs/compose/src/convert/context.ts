@@ -4,6 +4,7 @@ import {
   type KubeObject,
   NAME_LABEL,
   PART_OF_LABEL,
+  type PersistentVolumeClaim,
   type PodSpec,
   RESOURCES,
   apiVersionOf,
@@ -13,9 +14,10 @@ import {
   validateCreate,
 } from "@trireme/api";
 import { assert } from "@trireme/base";
-import type { ConvertOptions, ImageInfo } from "../conversion.ts";
+import type { ConvertOptions, ImageInfo, NodeFolder, ProjectVolume } from "../conversion.ts";
 import type { Project } from "../load/load.ts";
 import type { Value } from "../value.ts";
+import { type ExistingClaim, existingClaims } from "./existing.ts";
 import { type Note, Report } from "./report.ts";
 
 /** A pod template under construction. */
@@ -26,6 +28,8 @@ export interface Draft {
   readonly annotations: Record<string, string>;
   /** Data outside the template, such as Secrets. A change to it must trigger a rollout. */
   readonly inputs: unknown[];
+  /** The anonymous volumes of a service with replicas. Only a StatefulSet gives each replica its own. */
+  readonly claimTemplates: PersistentVolumeClaim[];
 }
 
 /** A compose service. Services with `network_mode: service:NAME` share the pod of that service. */
@@ -41,6 +45,30 @@ export interface Service {
   /** The TCP ports that Ingresses route to. */
   readonly routed: number[];
   readonly note: Note;
+}
+
+/** `service` is the name of the workload. */
+export interface MountPoint {
+  readonly service: string;
+  readonly target: string;
+}
+
+/** A claim under construction. */
+export interface Claim {
+  readonly name: string;
+  /** What it holds, such as `volume:shop_data` or `folder:./data`, in each of its spellings. */
+  readonly sources: readonly string[];
+  /** The value in the file that defines it. */
+  readonly definition: Value;
+  readonly existing: ExistingClaim | undefined;
+  readonly mounts: (MountPoint & { readonly isReadOnly: boolean })[];
+  /** False for configuration and read-only files, which the project's folder can provide again. */
+  readonly holdsData: boolean;
+  readonly origin?: ProjectVolume["origin"];
+  readonly folder?: NodeFolder | undefined;
+  /** Of the local files, to detect an edit. */
+  readonly checksum?: string | undefined;
+  readonly annotations?: Readonly<Record<string, string>>;
 }
 
 /** The kinds that a project consists of, in the order in which they are applied. Workloads follow. */
@@ -66,15 +94,22 @@ export class Context {
   readonly project: Project;
   readonly target: ConvertOptions["target"];
   readonly images: ConvertOptions["images"];
+  readonly storage: ConvertOptions["storage"];
+  readonly existing: readonly ExistingClaim[];
+  /** By name. */
+  readonly claims = new Map<string, Claim>();
+  readonly warnings = new Set<string>();
   readonly report = new Report();
   /** By key, dependencies first. */
   readonly services = new Map<string, Service>();
   private readonly added = new Map<string, { readonly object: KubeObject; readonly source: Value }>();
 
-  constructor(project: Project, { images, target }: ConvertOptions) {
+  constructor(project: Project, { images, storage, target }: ConvertOptions) {
     this.project = project;
     this.target = target;
     this.images = images;
+    this.storage = storage;
+    this.existing = storage ? existingClaims(storage) : [];
   }
 
   get isPortable(): boolean {
@@ -122,6 +157,10 @@ export class Context {
       );
     }
     this.added.set(`${kind}/${name}`, { object: JSON.parse(json) as KubeObject, source });
+  }
+
+  has(kind: string, name: string): boolean {
+    return this.added.has(`${kind}/${name}`);
   }
 
   objects(): KubeObject[] {

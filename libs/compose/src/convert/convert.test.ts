@@ -144,43 +144,25 @@ describe("volumes", () => {
   it("fills a shared volume from the image and keeps its users on one node", () => {
     const { find, pod } = converted({ web: "user: 7, volumes: [data:/a]", job: "volumes: [data:/b]" }, "kubernetes");
     expect(find("PersistentVolumeClaim", "data")).toHaveProperty("spec.resources.requests.storage", "2Gi");
-    expect(pod.initContainers?.[1]).toMatchObject({ image: "app", args: ["7:0", "/a", "/.compose/volumes/data"] });
+    expect(pod.initContainers?.[1]).toMatchObject({ image: "app", args: ["/a", "/.compose/volumes/data", "7:0", ""] });
     expect(pod.affinity).toHaveProperty("podAffinity");
   });
 
   it.each([
-    ["./conf/run:/run.sh", { configMap: { items: [{ path: "run", mode: 0o755 }] } }],
+    ["./conf/run:/run.sh:ro", { configMap: { items: [{ path: "run", mode: 0o755 }] } }],
     ["./conf:/c:ro", { configMap: { items: [{ path: "run" }, { path: "sub/a b" }] } }],
-    ["./conf:/c", { emptyDir: {} }],
     ["./conf:/data", { persistentVolumeClaim: {} }],
     ["./missing:/m", { persistentVolumeClaim: {} }],
-    ["./tls.key:/k", { secret: {} }],
   ])("mounts %s", (mount, expected) => {
     const { container, pod } = converted({ web: `volumes: [${mount}]` }, "trireme", {
       "conf/run": "#!",
       "conf/sub/a b": "\0",
-      "tls.key": "k",
     });
     expect(pod.volumes?.find(({ name }) => name === container.volumeMounts?.[0]?.name)).toMatchObject(expected);
   });
 
-  it.each([
-    ["./conf:/c", ["./conf: writes are lost with the pod; use a named volume to keep them, or add :ro"]],
-    ["/c", ["/c: writes are lost with the pod; name the volume to keep them, or use tmpfs"]],
-    ["./conf:/c:ro, data:/c/nested", []],
-  ])("reports whether writes to %s are lost", (mounts, expected) => {
-    const { report } = converted({ web: `volumes: [${mounts}]` }, "trireme", { "conf/a": "a" });
-    expect(report.flatMap(({ outcome, reason }) => (outcome === "ignored" ? reason : []))).toEqual(expected);
-  });
-
-  it("identifies the claim of a folder that is no longer empty", () => {
-    const services = { web: "volumes: [./site:/s]" };
-    const { name } = converted(services).find("PersistentVolumeClaim", "site")!.metadata;
-    expect(converted(services, "trireme", { "site/a": "a" }).writableBinds.get(name)).toBe("./site");
-  });
-
   it("reports files that are too large for an object or for client-side apply", () => {
-    const { report, warnings } = converted({ web: "volumes: [./a:/a, ./b:/b]" }, "kubernetes", {
+    const { report, warnings } = converted({ web: "volumes: [./a:/a, ./b:/b:ro]" }, "kubernetes", {
       "a/x": "x".repeat(2 ** 20 + 1),
       b: "x".repeat(2 ** 18),
     });

@@ -2,11 +2,11 @@ import type { Conversion, ConvertOptions, PublishedPort, WorkloadKind } from "..
 import type { Project } from "../load/load.ts";
 import { serviceName } from "../names.ts";
 import type { Value } from "../value.ts";
-import { writableBinds } from "./binds.ts";
-import { colocate } from "./claims.ts";
+import { addClaims, colocate } from "./claims.ts";
 import { convertContainer } from "./container.ts";
 import { Context, type Draft, type Service } from "./context.ts";
-import { convertDependencies, networkOwner, startOrder } from "./dependencies.ts";
+import { checkData } from "./data-checks.ts";
+import { convertDependencies, isReplicated, networkOwner, startOrder } from "./dependencies.ts";
 import { addServices, convertResolver } from "./discovery.ts";
 import { convertEnvironment } from "./environment.ts";
 import { buildOf, convertImage, imageOf } from "./images.ts";
@@ -20,7 +20,7 @@ import { convertSecurity } from "./security.ts";
 import { needsServerSideApply } from "./stored-files.ts";
 import { withStoredSecrets } from "./stored-secrets.ts";
 import { convertVolumes } from "./volumes.ts";
-import { addWorkload, convertRestart, isReplicated, kindOf, reportSharedPod, writesAlone } from "./workload.ts";
+import { addWorkload, convertRestart, kindOf, reportSharedPod, writesAlone } from "./workload.ts";
 
 /** Converts a project to valid objects. Equal projects give equal results. Throws a ComposeError. */
 export function convert(whole: Project, options: ConvertOptions): Conversion {
@@ -44,6 +44,8 @@ export function convert(whole: Project, options: ConvertOptions): Conversion {
     if (!owners.includes(service)) reportSharedPod(service);
   }
   addIngresses(context, leaveOut(context, whole, proxies));
+  checkData(context);
+  const volumes = addClaims(context);
   const kinds = new Map(owners.map((service) => [service.pod, kindOf(context, service)]));
   for (const service of services) convertDependencies(context, service, kinds);
   const overlaps = (service: Service): boolean =>
@@ -63,8 +65,7 @@ export function convert(whole: Project, options: ConvertOptions): Conversion {
       kind: kinds.get(pod)!,
       place: source.origin.keyPlace,
     })),
-    writableBinds: writableBinds(context),
-    volumes: [],
+    volumes,
     inactive: project.root.entries("services").flatMap(([key]) => (whole.services.has(key) ? [] : serviceName(key))),
     images: services.map((service) => imageOf(context, service)),
     builds: services.flatMap((service) => buildOf(context, service, imageOf(context, service).image)),
@@ -72,6 +73,7 @@ export function convert(whole: Project, options: ConvertOptions): Conversion {
     report: context.report.entries(project),
     warnings: [
       ...project.warnings,
+      ...context.warnings,
       ...large.map(({ kind, metadata }) => `${kind} ${metadata.name} is large; use kubectl apply --server-side`),
     ],
   };
@@ -87,6 +89,7 @@ function createService(context: Context, key: string, source: Value): Service {
     labels: {},
     annotations: {},
     inputs: [],
+    claimTemplates: [],
   };
   const container = { name };
   pod.spec.containers.push(container);

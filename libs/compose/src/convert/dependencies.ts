@@ -120,6 +120,9 @@ export function convertDependencies(context: Context, service: Service, kinds: R
 export const replicasOf = (source: Value): number =>
   (source.given("deploy.replicas") ?? source.given("scale"))?.integer() ?? 1;
 
+export const isReplicated = (source: Value): boolean =>
+  replicasOf(source) > 1 || source.get("x-trireme.autoscale") !== undefined;
+
 function waitingContainer(
   { container, name, pod }: Service,
   kind: WorkloadKind,

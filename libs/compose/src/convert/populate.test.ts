@@ -8,7 +8,7 @@ import { convert } from "../index.ts";
 
 it("completes an interrupted copy, and then leaves the volume unchanged", () => {
   const { objects } = convert(projectOf("services: {web: {image: app, volumes: [/a]}}"), { target: "trireme" });
-  const { spec } = (objects.find(({ kind }) => kind === "Deployment") as Deployment).spec.template;
+  const { spec } = (objects.find(({ kind }) => kind === "StatefulSet") as Deployment).spec.template;
   const [script = "", name = ""] = spec.initContainers![1]!.command!.slice(-2);
   const cwd = mkdtempSync(`${tmpdir()}/populate-`);
   onTestFinished(() => rmSync(cwd, { recursive: true }));
@@ -16,7 +16,7 @@ it("completes an interrupted copy, and then leaves the volume unchanged", () => 
   writeFileSync(`${cwd}/from/a`, "complete");
   const populate = (fault = ""): string => {
     const busybox = `busybox() { PATH=/usr/bin:/bin; ${fault} "$@"; }`;
-    spawnSync("sh", ["-ec", `${busybox}\n${script}`, name, "", "from", "to"], { cwd });
+    spawnSync("sh", ["-ec", `${busybox}\n${script}`, name, "from", "to", "", ""], { cwd });
     return readFileSync(`${cwd}/to/a`, "utf8");
   };
 

@@ -13,6 +13,10 @@ export interface Seed {
   readonly imagePath?: string;
   /** The volume that provides the files under {@link SEED_FOLDER}. */
   readonly filesVolume?: string;
+  /** `UID:GID`, or "" to keep the owners. Default: the key `user`. */
+  readonly owner?: string | undefined;
+  /** The folder of the volume that receives the files, if it holds several versions. */
+  readonly version?: string;
 }
 
 export const SEED_FOLDER = "files/";
@@ -20,30 +24,56 @@ export const SEED_FOLDER = "files/";
 const TOOLS = "/.compose/bin";
 
 /**
- * Arguments: the owner (may be empty), then pairs of source and destination. A marker file identifies an interrupted
- * copy. The marker is named after the container ($0), because services that share a volume have different sources.
+ * Arguments for each volume: source, destination, owner and version; the last two may be empty.
+ *
+ * A marker file identifies an interrupted copy. It is named after the container ($0), because services that share a
+ * volume have different sources. A new version starts with the files that the service has added to the earlier ones.
  */
-const SCRIPT = `PATH=${TOOLS} owner=$1
-shift
+const SCRIPT = `PATH=${TOOLS}
+fill() {
+  [ ! -d "$from" ] || busybox cp -af "$from/." "$1"
+  case $from in /.compose/*) busybox find "$1" -type d -exec busybox chmod 777 {} + ;; esac
+  if [ -n "$owner" ] && [ -O "$1" ]; then busybox chown -hR "$owner" "$1"; fi
+}
 while [ $# -gt 0 ]; do
-  from=$1 to=$2
-  shift 2
+  from=$1 to=$2 owner=$3 version=$4
+  shift 4
+  if [ -n "$version" ]; then
+    [ ! -d "$to/$version" ] || continue
+    new=$(busybox mktemp -d "$to/.new-XXXXXX")
+    for old in "$to"/v-*/; do
+      [ -d "$old" ] || continue
+      busybox cp -afu "$old." "$new"
+      while read -r file; do busybox rm -f "$new/$file"; done < "\${old%/}.files"
+    done
+    (cd "$from" && busybox find . -type f) > "$to/$version.files"
+    busybox chown 0 "$new"
+    fill "$new"
+    busybox mv -T "$new" "$to/$version" || busybox rm -r "$new"
+    continue
+  fi
   marker="$to/.$0"
   if [ ! -e "$marker" ] && busybox ls -A "$to" | busybox grep -qvxE 'lost[+]found|[.]populate-.*'; then continue; fi
   : > "$marker"
   [ ! -d "$to/lost+found" ] || busybox rmdir "$to/lost+found"
-  [ ! -d "$from" ] || busybox cp -af "$from/." "$to"
-  case $from in /.compose/*) busybox find "$to" -type d -exec busybox chmod 777 {} + ;; esac
-  if [ -n "$owner" ] && [ -O "$to" ]; then busybox chown -hR "$owner" "$to"; fi
+  fill "$to"
   busybox rm -f "$marker"
 done
 `;
 
+/** Returns the `UID:GID` that the file or the image sets, if it is numeric and not root. */
+export function userOf({ container, image, source }: Service): string | undefined {
+  const { runAsUser, runAsGroup } = container.securityContext ?? {};
+  if (source.given("user")) return runAsUser ? `${runAsUser}:${runAsGroup ?? 0}` : undefined;
+  const [, uid, gid = "0"] = /^([1-9]\d*)(?::(\d+))?$/.exec(image?.user ?? "") ?? [];
+  return uid && `${uid}:${gid}`;
+}
+
 /** Adds the init containers that populate the service's empty volumes. */
 export function populateVolumes({ container, name, pod }: Service, all: readonly Seed[]): void {
   const { runAsUser, runAsGroup } = container.securityContext ?? {};
-  const owner = runAsUser ? `${runAsUser}:${runAsGroup ?? 0}` : "";
-  const seeds = all.filter(({ filesVolume, imagePath }) => filesVolume ?? imagePath ?? owner);
+  const user = runAsUser ? `${runAsUser}:${runAsGroup ?? 0}` : "";
+  const seeds = all.filter(({ filesVolume, imagePath }) => filesVolume ?? imagePath ?? user);
   if (seeds.length === 0) return;
   const tools = { name: addVolume(pod, "compose-tools", { emptyDir: {} }), mountPath: TOOLS };
   const initContainers = (pod.spec.initContainers ??= []);
@@ -56,9 +86,11 @@ export function populateVolumes({ container, name, pod }: Service, all: readonly
     });
   }
   const pathOf = (volume: string): string => `/.compose/volumes/${volume}`;
-  const pairs = seeds.flatMap(({ filesVolume, imagePath = "", volume }) => [
+  const args = seeds.flatMap(({ filesVolume, imagePath = "", owner = user, version = "", volume }) => [
     filesVolume ? `${pathOf(filesVolume)}/${SEED_FOLDER}` : literal(imagePath),
     pathOf(volume),
+    owner,
+    version,
   ]);
   const volumes = new Set(seeds.flatMap(({ filesVolume, volume }) => [volume, filesVolume ?? volume]));
   initContainers.push(
@@ -68,7 +100,7 @@ export function populateVolumes({ container, name, pod }: Service, all: readonly
         image: container.image,
         imagePullPolicy: container.imagePullPolicy,
         command: [`${TOOLS}/busybox`, "sh", "-ec", SCRIPT, `populate-${name}`],
-        args: [owner, ...pairs],
+        args,
         securityContext: { runAsUser: 0 },
         volumeMounts: [tools, ...[...volumes].map((volume) => ({ name: volume, mountPath: pathOf(volume) }))],
       },

@@ -1,6 +1,6 @@
 /** Files that are stored in ConfigMaps and Secrets. */
-import { type Volume, type VolumeMount, toBase64 } from "@trireme/api";
-import { type Files, resolvePath } from "../files.ts";
+import { VERSION_OF, type Volume, type VolumeMount, toBase64 } from "@trireme/api";
+import { type Files, baseName, resolvePath } from "../files.ts";
 import { readFile } from "../load/load.ts";
 import { checksum, dnsLabel } from "../names.ts";
 import { type Value, definitionOf } from "../value.ts";
@@ -20,13 +20,16 @@ export interface StoredFile {
   /** Relative to the volume. */
   readonly path: string;
   readonly content: Uint8Array;
+  /** Undefined for 644. */
   readonly mode: number | undefined;
+  /** `UID:GID` on the caller's machine. */
+  readonly owner: string;
 }
 
 type StoreKind = "ConfigMap" | "Secret";
 
-/** Returns the files below a folder in a stable order, or undefined if they cannot all be stored in one object. */
-export function readFolder(files: Files, folder: string): StoredFile[] | undefined {
+/** Returns a file, or the files below a folder in a stable order, or undefined if they cannot all be stored in one object. */
+export function readFiles(files: Files, folder: string): StoredFile[] | undefined {
   const found: StoredFile[] = [];
   const paths = [""];
   let bytes = 0;
@@ -41,7 +44,13 @@ export function readFolder(files: Files, folder: string): StoredFile[] | undefin
     } else if (info !== undefined) {
       bytes += info.bytes;
       if (bytes > MAX_BYTES) return undefined;
-      found.push({ path, content: files.read(absolute), mode: info.isExecutable ? 0o755 : undefined });
+      const mode = info.mode === 0o644 ? undefined : info.mode;
+      found.push({
+        path: path || baseName(folder),
+        content: files.read(absolute),
+        mode,
+        owner: `${info.uid}:${info.gid}`,
+      });
     }
   }
   return found;
@@ -56,7 +65,10 @@ export function needsServerSideApply(object: object): boolean {
 }
 
 /** Returns the data fields of an object that contains the files. */
-export function dataOf(kind: StoreKind, files: readonly StoredFile[]): Record<string, unknown> {
+export function dataOf(
+  kind: StoreKind,
+  files: readonly Pick<StoredFile, "path" | "content">[],
+): Record<string, unknown> {
   const texts: Record<string, string> = {};
   const encoded: Record<string, string> = {};
   for (const { content, path } of files) {
@@ -68,12 +80,30 @@ export function dataOf(kind: StoreKind, files: readonly StoredFile[]): Record<st
   return kind === "Secret" ? { data: encoded } : { data: unlessEmpty(texts), binaryData: unlessEmpty(encoded) };
 }
 
+/**
+ * Adds an immutable object that is named after its content, and returns the name. The pods of the previous release keep
+ * their own version, also if they restart.
+ */
+export function addVersion(
+  context: Context,
+  kind: StoreKind,
+  stem: string,
+  source: Value,
+  data: Record<string, unknown>,
+  annotations: Record<string, string> = {},
+): string {
+  const name = `${dnsLabel(stem)}-${checksum(data)}`;
+  const content = { annotations: { ...annotations, [VERSION_OF]: dnsLabel(stem) }, immutable: true, ...data };
+  if (!context.has(kind, name)) context.add(kind, name, { source }, content);
+  return name;
+}
+
 /** Adds a volume with files of an object to the pod and returns its name. `prefix` is prepended to their paths. */
 export function addFileVolume(
   pod: Draft,
   kind: StoreKind,
   name: string,
-  files: readonly Omit<StoredFile, "content">[],
+  files: readonly Pick<StoredFile, "path" | "mode">[],
   prefix = "",
 ): string {
   const items = files.map(({ mode, path }) => ({
@@ -117,14 +147,18 @@ export function fileMounts(
   const files = source.list(section).map((item) => {
     const key = item.require("source").text;
     const definition = definitionOf(context.project.root, section, item.require("source"));
-    const name = objectName(key, definition);
+    let name = objectName(key, definition);
     const file = { path: key, mode: modeOf(item) };
     if (isExternal(definition)) note(section, "adapted", `needs the ${kind} ${name} with the key ${keyOf(key)}`, item);
     else {
       const data = dataOf(kind, [{ ...file, content: contentOf(context.project.files, definition) }]);
       const owner = { source: definition, note: context.report.noteFor(`${section}.${key}`, definition) };
-      context.add(kind, name, owner, { annotations: annotationsOf(owner, "labels"), ...data });
-      pod.inputs.push(data);
+      const annotations = annotationsOf(owner, "labels");
+      if (kind === "ConfigMap") name = addVersion(context, kind, name, definition, data, annotations);
+      else {
+        context.add(kind, name, owner, { annotations, ...data });
+        pod.inputs.push(data);
+      }
     }
     const mountPath = resolvePath(kind === "Secret" ? SECRETS_FOLDER : "/", item.given("target")?.text ?? key);
     return { name, file, mountPath };

@@ -1,10 +1,21 @@
-import type { VolumeMount } from "@trireme/api";
-import { isWithin } from "../files.ts";
+import { ANONYMOUS_VOLUMES, PART_OF_LABEL, VOLUME_ANNOTATIONS, type VolumeMount, repositoryOf } from "@trireme/api";
+import { ownValue } from "@trireme/base";
+import { baseName, isWithin } from "../files.ts";
 import { checksum, dnsLabel, sortedByKey } from "../names.ts";
 import { type Value, definitionOf } from "../value.ts";
-import { type Mounted, bindMount, targetOf } from "./binds.ts";
-import { addClaim } from "./claims.ts";
-import { type Context, type Service, annotationsOf, assign, hasHostAccess, quantityOf } from "./context.ts";
+import { type Mounted, bindMount, boundPath, targetOf } from "./binds.ts";
+import { claimFor, claimSpec, describeClaim, nameFor } from "./claims.ts";
+import {
+  type Claim,
+  type Context,
+  type MountPoint,
+  type Service,
+  annotationsOf,
+  assign,
+  hasHostAccess,
+  quantityOf,
+} from "./context.ts";
+import { awaitedConditions, isReplicated, replicasOf } from "./dependencies.ts";
 import { type Seed, populateVolumes } from "./populate.ts";
 import { addVolume, fileMounts, isExternal, objectName } from "./stored-files.ts";
 
@@ -12,6 +23,34 @@ import { addVolume, fileMounts, isExternal, objectName } from "./stored-files.ts
 interface Listed {
   readonly mount: Value;
   readonly owner: Service;
+  /** Set for a VOLUME of the image. */
+  readonly isImplicit?: boolean;
+}
+
+/** The VOLUMEs of common images, by the last component of the name. Used only if the image was not inspected. */
+const KNOWN_VOLUMES: Readonly<Record<string, readonly string[]>> = {
+  mysql: ["/var/lib/mysql"],
+  mariadb: ["/var/lib/mysql"],
+  mongo: ["/data/db", "/data/configdb"],
+  redis: ["/data"],
+  valkey: ["/data"],
+  "clickhouse-server": ["/var/lib/clickhouse"],
+  couchdb: ["/opt/couchdb/data"],
+  minio: ["/data"],
+  rabbitmq: ["/var/lib/rabbitmq"],
+  prometheus: ["/prometheus"],
+};
+
+function imageVolumes({ image, source }: Service): readonly string[] {
+  if (image !== undefined) return image.volumes;
+  const name = source.get("build") ? "" : (source.get("image")?.text ?? "");
+  const program = baseName(repositoryOf(name));
+  if (!["postgres", "postgis", "pgvector", "timescaledb"].includes(program))
+    return ownValue(KNOWN_VOLUMES, program) ?? [];
+  // PostgreSQL 18 moved its VOLUME up by one level. A mount at either path shows which one the file expects.
+  if (source.list("volumes").some((mount) => targetOf(mount) === "/var/lib/postgresql/data")) return [];
+  const major = Number(/(?::|pg)(\d+)/.exec(baseName(name))?.[1] ?? Infinity);
+  return [major < 18 ? "/var/lib/postgresql/data" : "/var/lib/postgresql"];
 }
 
 /** Converts all keys that mount something into the container. */
@@ -26,10 +65,12 @@ export function convertVolumes(context: Context, service: Service): void {
   const targets = [...listed.keys(), ...mounts.map(({ mountPath }) => mountPath)];
   const seeds: Seed[] = [];
   for (const [mountPath, item] of sortedByKey(listed)) {
+    if (item.isImplicit && mounts.some((other) => other.mountPath === mountPath)) continue;
     const hasNested = targets.some((other) => other !== mountPath && isWithin(other, mountPath));
     const mounted = volumeOf(context, service, item, hasNested);
     if (mounted === undefined) continue;
-    const { readOnly = item.mount.isTrue("read_only"), seed, subPath, volume } = mounted;
+    const { readOnly = item.mount.isTrue("read_only"), seed, subPath } = mounted;
+    const volume = attach(service, mounted.volume, mountPath, readOnly);
     mounts.push(assign<VolumeMount>({ name: volume, mountPath }, { subPath, readOnly: readOnly || undefined }));
     if (seed !== undefined) seeds.push({ volume, ...seed });
   }
@@ -38,9 +79,23 @@ export function convertVolumes(context: Context, service: Service): void {
   populateVolumes(service, seeds);
 }
 
-/** Returns the items of `volumes` and those that `volumes_from` adds, by target. */
+/** Adds a claim to the pod, and returns the name of its volume. */
+function attach({ pod }: Service, claim: Claim | string, target: string, isReadOnly: boolean): string {
+  if (typeof claim === "string") return claim;
+  claim.mounts.push({ service: pod.name, target, isReadOnly });
+  const volume = addVolume(pod, claim.name, { persistentVolumeClaim: { claimName: claim.name } });
+  if (claim.sources[0]!.startsWith(`anonymous:${pod.name}:`))
+    pod.annotations[ANONYMOUS_VOLUMES] = [pod.annotations[ANONYMOUS_VOLUMES], volume].filter(Boolean).join(",");
+  return volume;
+}
+
+/** Returns the VOLUMEs of the image, the mounts that `volumes_from` adds and the items of `volumes`, by target. */
 function mountsOf(context: Context, owner: Service): Map<string, Listed> {
   const found = new Map<string, Listed>();
+  for (const target of imageVolumes(owner)) {
+    const mount = (owner.source.get("image") ?? owner.source).withFields({ type: "volume", target });
+    found.set(targetOf(mount), { mount, owner, isImplicit: true });
+  }
   for (const item of owner.source.list("volumes_from")) {
     const [key = "", mode] = item.text.split(":");
     const other = context.services.get(key);
@@ -91,17 +146,13 @@ function deviceMounts(service: Service): VolumeMount[] {
   });
 }
 
-function volumeOf(
-  context: Context,
-  service: Service,
-  { mount, owner }: Listed,
-  hasNested: boolean,
-): Mounted | undefined {
+function volumeOf(context: Context, service: Service, item: Listed, hasNested: boolean): Mounted | undefined {
   const { note, pod } = service;
+  const { mount, owner } = item;
   const target = targetOf(mount);
   const type = mount.require("type").oneOf("volume", "bind", "tmpfs", "image", "npipe", "cluster");
   const unnamed = dnsLabel(`${owner.name}${target}-${checksum(target)}`);
-  if (type === "bind") return bindMount(context, service, mount, hasNested);
+  if (boundPath(context, mount)) return bindMount(context, service, mount, hasNested);
   if (type === "tmpfs") {
     const size = mount.given("tmpfs.size");
     return {
@@ -116,34 +167,127 @@ function volumeOf(
   const subPath = mount.given("volume.subpath")?.text;
   const seed = mount.isTrue("volume.nocopy") || subPath ? undefined : { imagePath: target };
   const reference = mount.given("source");
-  const isShared = [...context.project.services.values()].some((other) =>
-    other.list("volumes_from").some(({ text }) => text.split(":")[0] === owner.key),
-  );
-  if (reference === undefined && !isShared) {
-    note(
-      "volumes",
-      "ignored",
-      `${target}: writes are lost with the pod; name the volume to keep them, or use tmpfs`,
-      mount,
-    );
-    return { volume: addVolume(pod, unnamed, { emptyDir: {} }), subPath, seed };
-  }
-  if (reference === undefined) addClaim(context, unnamed, owner.source);
-  const claimName = reference ? namedClaim(context, service, reference) : unnamed;
-  return { volume: addVolume(pod, claimName, { persistentVolumeClaim: { claimName } }), subPath, seed };
+  const volume = reference ? namedClaim(context, service, reference) : anonymousVolume(context, service, item);
+  return { volume: volume ?? addVolume(pod, unnamed, { emptyDir: {} }), subPath, seed };
 }
 
-function namedClaim(context: Context, { note }: Service, reference: Value): string {
-  const source = definitionOf(context.project.root, "volumes", reference);
-  const name = objectName(reference.text, source);
-  if (isExternal(source)) note("volumes", "adapted", `needs the PersistentVolumeClaim ${name}`, reference);
-  else {
-    const annotations = annotationsOf(
-      { source, note: context.report.noteFor(`volumes.${reference.text}`, source) },
-      "labels",
+/** Returns a claim, the name of a claim template, or undefined if each pod can only have a temporary folder. */
+function anonymousVolume(context: Context, service: Service, item: Listed): Claim | string | undefined {
+  const { isImplicit, mount, owner } = item;
+  const { pod, source } = context.owners.find((one) => one.pod === owner.pod)!;
+  const point = { service: pod.name, target: targetOf(mount) };
+  const key = isImplicit ? (service.source.get("image") ? "image" : "build") : "volumes";
+  const subject = `${isImplicit ? `${owner.image ? "" : "not inspected, but known to have "}VOLUME ` : ""}${point.target}`;
+  const identity = `anonymous:${pod.name}:${point.target}${owner.name === pod.name ? "" : ` ${owner.name}`}`;
+  const claimOf = (ordinal: number, name: string, isPerReplica = false): Claim => {
+    const sources = [ordinal === 0 ? identity : `${identity} ${ordinal}`];
+    const existing = context.existing.find(
+      (one) =>
+        (!isPerReplica || one.name === name) &&
+        (one.sources[0] === sources[0] ||
+          // 0.2.0 created a claim only for a volume that `volumes_from` shares.
+          (one.sources.length === 0 &&
+            one.name === dnsLabel(`${owner.name}${point.target}-${checksum(point.target)}`))),
     );
-    const size = addClaim(context, name, source, annotations);
-    note("volumes", "adapted", `${reference.text}: PersistentVolumeClaim ${name} (${size}) on one node`, reference);
+    const wanted = isPerReplica ? [] : [point];
+    return claimFor(context, { sources, definition: mount, existing, holdsData: true, wanted, names: [name] });
+  };
+  const mode = source.given("deploy.mode")?.text ?? "replicated";
+  const kind = source.given("x-trireme.kind")?.text;
+  if (!isReplicated(source) && mode !== "global" && kind !== "DaemonSet") {
+    const claim = claimOf(0, nameFor({ ...point, service: owner.name }));
+    service.note(key, "adapted", `${subject}: ${describeClaim(claim)}, used until down`, mount);
+    return claim;
   }
-  return name;
+  const isJob = awaitedConditions(context, owner).has("completed");
+  if (mode !== "replicated" || (kind ?? "StatefulSet") !== "StatefulSet" || isJob) {
+    service.note(
+      key,
+      "ignored",
+      `${subject}: writes are lost with the pod; only a StatefulSet has a claim per replica`,
+      mount,
+    );
+    return undefined;
+  }
+  const template = templateName(context, point, identity);
+  const claims = Array.from({ length: Math.max(1, replicasOf(source)) }, (_, ordinal) =>
+    claimOf(ordinal, `${template}-${pod.name}-${ordinal}`, true),
+  );
+  service.note(key, "adapted", `${subject}: ${describeClaim(claims[0]!)} and one for each further replica`, mount);
+  // As in Docker, `volumes_from` refers to the first replica.
+  if (service.pod !== pod) return claims[0];
+  for (const claim of claims) claim.mounts.push({ ...point, isReadOnly: false });
+  if (!pod.claimTemplates.some(({ metadata }) => metadata.name === template)) {
+    const labels = { [PART_OF_LABEL]: context.project.name };
+    const annotations = { [VOLUME_ANNOTATIONS.source]: `${identity} replica` };
+    pod.claimTemplates.push({ metadata: { name: template, labels, annotations }, spec: claimSpec(claims[0]!) });
+  }
+  return template;
+}
+
+/** Returns the name of a claim template whose first claim holds this volume already, or is not taken. */
+function templateName({ claims, existing }: Context, { service, target }: MountPoint, identity: string): string {
+  const suffix = `-${service}-0`;
+  const all = [...claims.values(), ...existing].filter(({ name }) => name.endsWith(suffix));
+  const own = all.find(({ sources }) => sources[0] === identity);
+  if (own !== undefined) return own.name.slice(0, -suffix.length);
+  const stem = dnsLabel(baseName(target));
+  const names = Array.from({ length: all.length + 1 }, (_, i) => (i === 0 ? stem : `${stem}-${i + 1}`));
+  return names.find((one) => !all.some(({ name, sources }) => name === one + suffix && sources.length > 0))!;
+}
+
+function namedClaim(context: Context, { note }: Service, reference: Value): Claim {
+  const { composeName, root } = context.project;
+  const key = reference.text;
+  const definition = definitionOf(root, "volumes", reference);
+  const owner = { source: definition, note: context.report.noteFor(`volumes.${key}`, definition) };
+  const name = objectName(key, definition);
+  const given = (definition.given("external.name") ?? definition.given("name"))?.text;
+  const dockerVolume = given ?? (isExternal(definition) ? key : `${composeName}_${key}`);
+  // The project's name is left out, because `my_shop` and `my-shop` are the same namespace.
+  const sources = [
+    dockerVolume.startsWith(`${composeName}_`)
+      ? `volume:${dockerVolume.slice(composeName.length + 1)}`
+      : `docker:${dockerVolume}`,
+  ];
+  const existing =
+    context.existing.find((one) => one.sources[0] === sources[0]) ??
+    context.existing.find((one) => one.name === name && (one.sources.length === 0 || isExternal(definition)));
+  checkDriver(context, owner, existing !== undefined);
+  const wanted = [...context.services.values()].flatMap(({ pod, source }) =>
+    source
+      .list("volumes")
+      .filter((mount) => mount.get("source")?.text === key)
+      .map((mount) => ({ service: pod.name, target: targetOf(mount) })),
+  );
+  const annotations = annotationsOf(owner, "labels");
+  const origin = { dockerVolume };
+  const claim = claimFor(context, {
+    sources,
+    definition,
+    existing,
+    holdsData: true,
+    origin,
+    annotations,
+    wanted,
+    names: [name],
+  });
+  const result = isExternal(definition)
+    ? `needs the PersistentVolumeClaim ${claim.name}`
+    : `${key}: ${describeClaim(claim)} on one node`;
+  note("volumes", "adapted", result, reference);
+  return claim;
+}
+
+/** Nodes mount no network file systems, and an empty claim in place of one would hide its data. */
+function checkDriver({ storage }: Context, { note, source }: Pick<Service, "note" | "source">, exists: boolean): void {
+  const driver = source.given("driver")?.text ?? "local";
+  const type = driver === "local" ? source.given("driver_opts.type")?.text : driver;
+  const key = source.get("driver_opts") ? "driver_opts" : "driver";
+  if (type === undefined && key === "driver") return;
+  if (source.given("x-trireme.storage_class") || exists || type === "tmpfs" || type === undefined)
+    return note(key, "adapted", "the claim's storage class provides the volume");
+  const fix = "mount it on the machine and bind that folder, or set x-trireme.storage_class";
+  if (storage !== undefined) source.get(key)!.fail(`the nodes cannot mount a volume of the type ${type}`, fix, "data");
+  note(key, "ignored", `the nodes cannot mount ${type}, so \`tri apply\` stops; ${fix}`);
 }

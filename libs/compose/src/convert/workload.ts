@@ -3,7 +3,7 @@ import type { WorkloadKind } from "../conversion.ts";
 import { checksum } from "../names.ts";
 import type { Value } from "../value.ts";
 import { type Context, type Service, annotationsOf, unlessEmpty } from "./context.ts";
-import { awaitedConditions, replicasOf } from "./dependencies.ts";
+import { awaitedConditions, isReplicated, replicasOf } from "./dependencies.ts";
 import { ownsData, ownsNode } from "./exclusive.ts";
 import { isDatabase } from "./images.ts";
 import { pinToRelease } from "./old-pods.ts";
@@ -35,9 +35,6 @@ function restartOf(source: Value): Restart {
     written.invalid('one of "no", always, unless-stopped, on-failure[:RETRIES]');
   return { key, policy: always ? "always" : no ? "no" : "on-failure", attempts: count ? Number(count) : attempts };
 }
-
-export const isReplicated = (source: Value): boolean =>
-  replicasOf(source) > 1 || source.get("x-trireme.autoscale") !== undefined;
 
 /** Whether the file shows that the service is meant to keep running. An image's check also applies to its tasks. */
 function isServer(context: Context, service: Service): boolean {
@@ -75,6 +72,7 @@ function declaredKind(context: Context, service: Service): WorkloadKind | undefi
   const mode = source.given("deploy.mode")?.oneOf("replicated", "global", "replicated-job", "global-job");
   if (awaited.has("completed") || mode?.endsWith("-job")) return "Job";
   if (mode === "global") return "DaemonSet";
+  if (service.pod.claimTemplates.length > 0) return "StatefulSet";
   if (isReplicated(source)) return "Deployment";
   // Long-running servers often set `restart: on-failure`. They must not become Jobs, which have no rolling updates.
   const { policy } = restartOf(source);
@@ -167,6 +165,7 @@ function serverSpec(context: Context, service: Service, kind: WorkloadKind): obj
     ...(kind === "DaemonSet" && !isExclusive && { updateStrategy: rollingUpdate(1, false) }),
     // With the default policy, a pod that never becomes ready blocks the update that would repair it.
     ...(kind === "StatefulSet" && { serviceName: name, podManagementPolicy: "Parallel" }),
+    volumeClaimTemplates: unlessEmpty(service.pod.claimTemplates),
     selector: { matchLabels: context.selector(service.pod) },
   };
 }

@@ -28,6 +28,8 @@ export interface LoadOptions {
 export interface Project {
   /** A valid name for a Namespace. */
   readonly name: string;
+  /** The name under docker compose, which may contain `_`. */
+  readonly composeName: string;
   readonly directory: string;
   /** The merged files in the long syntax. */
   readonly root: Value;
@@ -95,7 +97,7 @@ function loadFiles(options: LoadOptions): Project {
     ([variable, { file, line }]) =>
       `${baseName(file)}:${line}: the variable ${variable} is not set; using an empty string`,
   );
-  return { name: dnsLabel(name), directory, root, services, files, warnings };
+  return { name: dnsLabel(name), composeName: name, directory, root, services, files, warnings };
 }
 
 /** Returns the name of a project, even if the variables that its services require are not set. */

@@ -236,7 +236,7 @@ const EXTERNAL = {
 const VOLUME = object({
   ...EXTERNAL,
   driver: adapted("the storage class provides the volume"),
-  driver_opts: ignored("the storage class provides the volume, which starts without data"),
+  driver_opts: adapted("a bound folder is treated like a bind mount", mapOf(text)),
   "x-trireme": object(all("size storage_class", honoured("PersistentVolumeClaim"))),
 });
 

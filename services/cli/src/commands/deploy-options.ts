@@ -10,9 +10,10 @@ import { deployStack } from "../stack/deploy.ts";
 import { prepareStack } from "../stack/prepare.ts";
 import type { Source, SourceOptions } from "../stack/source.ts";
 import { DEFAULT_TIMEOUT_MS } from "../stack/verdict.ts";
+import type { StorageOptions } from "../stack/storage.ts";
 import { collect } from "./cluster-option.ts";
 
-export interface FileOptions extends SourceOptions {
+export interface FileOptions extends SourceOptions, StorageOptions {
   readonly file?: string[];
   readonly volumes?: boolean;
 }
@@ -41,7 +42,17 @@ Several compose files are merged. A folder stands for its compose file or, if it
 export function withFileOptions(command: Command): Command {
   command
     .option("-f, --file <file>", "compose file, manifest or folder, - for stdin; repeatable", collect)
-    .option("--volumes", "delete volumes that have left the compose file, with their data");
+    .option("--volumes", "delete volumes that have left the compose file, with their data")
+    .option(
+      "--reuse-volume <volume>",
+      "keep this volume behind its mount although the file names another; repeatable",
+      collect,
+    )
+    .option(
+      "--switch-volumes <service>",
+      "let this service start without the data that it has now; repeatable",
+      collect,
+    );
   return withComposeOptions(command);
 }
 

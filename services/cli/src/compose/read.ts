@@ -43,6 +43,7 @@ const ERROR_IDS: Readonly<Record<ComposeErrorKind, ErrorId>> = {
   value: "compose-invalid",
   variable: "compose-invalid",
   reference: "compose-invalid",
+  data: "data-at-risk",
 };
 
 export function withComposeOptions(command: Command): Command {
@@ -184,7 +185,7 @@ function nearestProject(folder: string): string {
   return folder === dirname(folder) ? resolve() : nearestProject(dirname(folder));
 }
 
-const SPECIAL: FileInfo = { type: "other", bytes: 0, isExecutable: false };
+const SPECIAL: FileInfo = { type: "other", bytes: 0, mode: 0, uid: 0, gid: 0 };
 
 /** The content of pipes, which can be read only once. A project is loaded again once its secrets are known. */
 const pipes = new Map<string, Uint8Array>();
@@ -209,7 +210,8 @@ function stat(path: string): FileInfo | undefined {
     accessSync(path, constants.R_OK);
     const info = statSync(path);
     if (!info.isFile() && !info.isDirectory()) return SPECIAL;
-    return { type: info.isFile() ? "file" : "folder", bytes: info.size, isExecutable: (info.mode & 0o100) !== 0 };
+    const { gid, mode, size: bytes, uid } = info;
+    return { type: info.isFile() ? "file" : "folder", bytes, mode: mode & 0o777, uid, gid };
   } catch (thrown) {
     const { code } = thrown as NodeJS.ErrnoException;
     if (code === "ENOENT" || code === "ENOTDIR") return undefined;

@@ -105,6 +105,14 @@ export const INPUT_ERRORS = {
       "the template of a Job. `tri get KIND NAME -o yaml` prints the current value. Deleting a workload stops " +
       "its pods; deleting a PersistentVolumeClaim can delete its data.",
   },
+  "data-at-risk": {
+    code: "Conflict",
+    title: "a service would start without its data",
+    fix: "keep the data with --reuse-volume, or proceed on purpose with --switch-volumes",
+    details:
+      "The apply would put another volume or folder behind a mount than the one that holds its data, for example " +
+      "after a volume, a service or a path was renamed. Nothing was changed. See docs/volumes.md.",
+  },
   "compose-invalid": {
     code: "BadRequest",
     title: "a compose file is invalid",

@@ -1,9 +1,11 @@
 import {
+  ANONYMOUS_VOLUMES,
   type Container,
   type CronJob,
   type Pod,
   type Service,
   type StatefulSet,
+  VOLUME_ANNOTATIONS,
   labelSelectorMatches,
   labelSelectorRequirements,
   isPodTerminal,
@@ -46,6 +48,16 @@ export function oneOffPod(target: Target, services: readonly Service[]): Pod {
     name: metadata.name,
     persistentVolumeClaim: { claimName: `${metadata.name}-${name}-${ordinals?.start ?? 0}` },
   }));
+  // As in compose, a one-off container gets anonymous volumes of its own.
+  const anonymous = [
+    ...(template.metadata?.annotations?.[ANONYMOUS_VOLUMES]?.split(",") ?? []),
+    ...volumeClaimTemplates.flatMap(({ metadata }) =>
+      metadata.annotations?.[VOLUME_ANNOTATIONS.source] ? metadata.name : [],
+    ),
+  ];
+  const volumes = [...(spec.volumes ?? []), ...claims].map((one) =>
+    anonymous.includes(one.name) ? { name: one.name, emptyDir: {} } : one,
+  );
   return {
     metadata: {
       name: "",
@@ -57,7 +69,7 @@ export function oneOffPod(target: Target, services: readonly Service[]): Pod {
     spec: {
       ...spec,
       containers: [container],
-      volumes: [...(spec.volumes ?? []), ...claims],
+      volumes,
       readinessGates: [{ conditionType: ONE_OFF }],
     },
   };

@@ -18,10 +18,11 @@ import { resetOverrides } from "./overrides.ts";
 import { isProjectChange, printChanges, printUrls } from "./plan-output.ts";
 import { deletePulled, removeUnusedPins } from "./pins.ts";
 import { checkPorts } from "./ports.ts";
-import { COMPOSE_MANAGER, checkBindsKeepClaims, isVolume, listMembers, orphansOf } from "./prune.ts";
+import { COMPOSE_MANAGER, isVolume, listMembers, orphansOf, pruneVersions } from "./prune.ts";
 import { lastGoodRevision, restartEnded, runRelease } from "./release.ts";
 import { checkHostAccess } from "./revision.ts";
 import { manifestsOf } from "./source.ts";
+import { createFolderVolumes } from "./storage.ts";
 import { waitForServices } from "./wait.ts";
 
 /** The desired state: manifests, a compose application, or both. */
@@ -95,7 +96,6 @@ export async function planStack(
   if (application !== undefined) {
     const desired = resolved.map(({ object }) => object);
     const orphans = orphansOf(await listMembers(client, application.name), desired, application.inactive);
-    if (conversion !== undefined) checkBindsKeepClaims(orphans, conversion.writableBinds);
     for (const orphan of orphans) {
       if (isVolume(orphan) && !options.volumes) {
         options.progress.note(`volume ${orphan.object.metadata.name} is no longer used; apply --volumes deletes it`);
@@ -123,6 +123,7 @@ export async function deployStack(access: Access, stack: Stack, options: DeployO
   const first = changes.filter(({ manifest }) => application !== undefined && manifest.resource.kind === "Namespace");
   await applyChanges(client, first, report);
   const claims = changes.filter((one) => application && one.result === "created" && isVolume(one.manifest));
+  if (stack.conversion !== undefined) await createFolderVolumes(client, stack.conversion);
   await applyChanges(client, claims, report);
   await fillVolumes(fills, changes, progress);
   const good = application && (await lastGoodRevision(client, application.name));
@@ -136,6 +137,7 @@ export async function deployStack(access: Access, stack: Stack, options: DeployO
       await resetOverrides(client, applied);
       await removeImages(client, application.name, expired ?? []);
       if (stack.conversion !== undefined) await deletePulled(client, application.name);
+      await pruneVersions(client, application.name, application.objects);
       await restartEnded(client, application.name, changes);
     }
     if (timeoutMs !== undefined) await awaitStack(access, stack, changes, applied, { ...options, timeoutMs });

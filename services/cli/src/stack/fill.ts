@@ -93,6 +93,7 @@ export async function planFills(
     const live = items.find(({ metadata }) => metadata.name === name);
     const annotations = live?.metadata.annotations ?? {};
     const volume = conversion?.volumes.find((one) => one.claim === name);
+    if (volume?.folder !== undefined) continue;
     const folder = volume?.origin && "folder" in volume.origin ? volume.origin.folder : undefined;
     const pods = live === undefined ? [] : await usersOf(claim);
     const all = [...specs, ...pods.map(({ spec }) => spec)];

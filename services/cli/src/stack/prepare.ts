@@ -7,8 +7,9 @@ import { readHistory } from "./history.ts";
 import { type ImageOptions, resolveImages } from "./images.ts";
 import { readStoredSecrets } from "./secrets.ts";
 import type { Source } from "./source.ts";
+import { type StorageOptions, readStorage } from "./storage.ts";
 
-export interface PrepareOptions extends ComposeOptions, ImageOptions {}
+export interface PrepareOptions extends ComposeOptions, ImageOptions, StorageOptions {}
 
 /** Returns the desired state of the files on this cluster, and prints the report. Changes no running application. */
 export async function prepareStack(access: Access, files: Source, options: PrepareOptions): Promise<Stack> {
@@ -19,7 +20,8 @@ export async function prepareStack(access: Access, files: Source, options: Prepa
   const draft = source.convert(target);
   if (draft === undefined) return { manifests };
   const { images, stored } = await resolveImages(access.client, draft, options);
-  const conversion = source.convert(target, { images })!;
+  const storage = await readStorage(access, draft.name, options);
+  const conversion = source.convert(target, { images, storage })!;
   printReportIfNew(conversion, (await readHistory(access.client, draft.name)).at(-1)?.application.report, options);
   const { name, objects, inactive } = conversion;
   return {

@@ -1,5 +1,6 @@
 import {
   CONFIGMAPS,
+  CONTROLLERREVISIONS,
   DAEMONSETS,
   DEPLOYMENTS,
   HORIZONTALPODAUTOSCALERS,
@@ -10,12 +11,16 @@ import {
   NETWORKPOLICIES,
   PART_OF_LABEL,
   PERSISTENTVOLUMECLAIMS,
+  PODS,
+  REPLICASETS,
   SECRETS,
   SERVICES,
   STATEFULSETS,
+  VERSION_OF,
+  VOLUME_ANNOTATIONS,
 } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
-import { cliError } from "../errors/problem.ts";
+import { ignoreNotFound } from "../access/access.ts";
 import type { ResourceType, Target } from "../objects/resolve.ts";
 import { ignoreForbidden } from "../objects/scope.ts";
 import { SECRET_LABEL } from "./secrets.ts";
@@ -49,7 +54,7 @@ export async function listMembers(client: ApiClient, name: string): Promise<Targ
   return (await Promise.all(lists)).flat();
 }
 
-/** Returns the members that came from the compose file and have since been removed from it. */
+/** Returns the members that came from the compose file and have since been removed from it. See also {@link pruneVersions}. */
 export function orphansOf(
   members: readonly Target[],
   desired: readonly KubeObject[],
@@ -60,23 +65,32 @@ export function orphansOf(
   const references = JSON.stringify(members.filter(isInactive).map(({ object }) => Reflect.get(object, "spec")));
   const isReferenced = ({ object: { metadata } }: Target): boolean =>
     metadata.labels?.[NAME_LABEL] === undefined && references.includes(JSON.stringify(metadata.name));
-  return members.filter((one) => isConverted(one) && !isAmong(one, desired) && !isInactive(one) && !isReferenced(one));
+  return members.filter(
+    (one) => isConverted(one) && !isAmong(one, desired) && !isInactive(one) && !isReferenced(one) && !isVersion(one),
+  );
 }
 
-/** Throws if the claim of a bind mount that is still in use would be pruned. Adding a local file can cause this. */
-export function checkBindsKeepClaims(orphans: readonly Target[], writableBinds: ReadonlyMap<string, string>): void {
-  for (const { object } of orphans.filter(isVolume)) {
-    const { name } = object.metadata;
-    const place = writableBinds.get(name);
-    if (place === undefined) continue;
-    throw cliError("conflict", `the local files in ${place} would replace the data in volume ${name}`, {
-      place,
-      fix: "empty the local folder to keep using the volume, or add :ro to use the local files",
-    });
+const isVersion = ({ object }: Target): boolean => object.metadata.annotations?.[VERSION_OF] !== undefined;
+
+/** Deletes the versions of mounted files that no pod uses, and that no workload can return to. */
+export async function pruneVersions(client: ApiClient, name: string, desired: readonly KubeObject[]): Promise<void> {
+  const members = await listMembers(client, name);
+  const old = members.filter((one) => isVersion(one) && isConverted(one) && !isAmong(one, desired));
+  if (old.length === 0) return;
+  const lists = [PODS, REPLICASETS, CONTROLLERREVISIONS].map((resource) =>
+    ignoreForbidden(client.resource<KubeObject>(resource, name).list()),
+  );
+  const specs = members.map(({ object }): unknown => Reflect.get(object, "spec"));
+  const references = JSON.stringify([specs, await Promise.all(lists)]);
+  for (const { object, resource } of old) {
+    if (references.includes(JSON.stringify(object.metadata.name))) continue;
+    await ignoreNotFound(client.resource<KubeObject>(resource, name).delete(object.metadata.name));
   }
 }
 
 export function isConverted({ object }: Target): boolean {
+  // A StatefulSet creates the claims of the replicas that `scale` adds.
+  if (object.metadata.annotations?.[VOLUME_ANNOTATIONS.source] !== undefined) return true;
   return (object.metadata.managedFields ?? []).some(({ manager }) => manager === COMPOSE_MANAGER);
 }
 

@@ -10,6 +10,7 @@ import { removeImages } from "./build.ts";
 import { type Application, deleteRevisions, imagesOnlyIn, readHistory } from "./history.ts";
 import { deletePulled, removeUnusedPins } from "./pins.ts";
 import { isAmong, isConverted, isVolume, listMembers } from "./prune.ts";
+import { deleteFolderVolumes, keepClaim } from "./storage.ts";
 
 /**
  * Removes an application with its history, as `docker compose down` does. Also deletes its namespace if it is then
@@ -28,8 +29,13 @@ export async function removeApplication(
   // Delete in the foreground, or the next `up` could start a second database on the same volume.
   const propagationPolicy = deletion.propagationPolicy === "Orphan" ? "Orphan" : "Foreground";
   await deleteTargets(client, targets, { ...deletion, propagationPolicy });
-  for (const { object } of kept) progress.note(`volume ${object.metadata.name} is kept; --volumes deletes it`);
+  for (const { object } of kept) progress.note(await keepClaim(client, object, Boolean(deletion.dryRun)));
   if (deletion.dryRun) return;
+  await deleteFolderVolumes(
+    client,
+    name,
+    targets.filter(isVolume).map(({ object }) => object),
+  );
   const history = await readHistory(client, name);
   await removeImages(client, name, imagesOnlyIn(history, []));
   await deleteRevisions(client, name, history);

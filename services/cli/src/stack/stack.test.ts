@@ -4,7 +4,7 @@ import { describe, expect, it } from "vitest";
 import type { Target } from "../objects/resolve.ts";
 import { createProgress } from "../progress.ts";
 import { readHistory, recordRevision } from "./history.ts";
-import { COMPOSE_MANAGER, checkBindsKeepClaims, orphansOf } from "./prune.ts";
+import { COMPOSE_MANAGER, orphansOf } from "./prune.ts";
 import { type Dependents, serviceState } from "./service-state.ts";
 import { type Row, createTree } from "./tree.ts";
 
@@ -92,12 +92,6 @@ it("orphansOf keeps foreign objects, inactive services and their volumes", () =>
     foreign,
   ];
   expect(orphansOf(members, [service("web").object], ["debug"])).toEqual([service("old"), claim("web")]);
-});
-
-it("refuses to detach the claim of a folder that is still mounted", () => {
-  const orphans = [{ resource: PERSISTENTVOLUMECLAIMS, object: { metadata: { name: "site-1" } } }];
-  expect(() => checkBindsKeepClaims(orphans, new Map([["site-1", "./site"]]))).toThrow("data in volume site-1");
-  expect(() => checkBindsKeepClaims(orphans, new Map([["src-2", "./src"]]))).not.toThrow();
 });
 
 describe("the history", () => {

@@ -1,0 +1,89 @@
+/** What the cluster holds from earlier applies. */
+import { type KubeObject, ORPHANED_VOLUME, type StatefulSet, VOLUME_ANNOTATIONS, type Volume } from "@trireme/api";
+import type { NodeFolder, Storage } from "../conversion.ts";
+import { isWithin } from "../files.ts";
+import type { Context, MountPoint } from "./context.ts";
+
+export interface ExistingClaim {
+  readonly name: string;
+  /** Empty if the claim was created by 0.2.0 or by hand. */
+  readonly sources: readonly string[];
+  /** The mounts whose data it holds. */
+  readonly mounts: readonly MountPoint[];
+  readonly folder: NodeFolder | undefined;
+  readonly checksum: string | undefined;
+  readonly size: string | undefined;
+  /** Whether no apply has used it yet. */
+  readonly isImported: boolean;
+}
+
+export interface LiveMount extends MountPoint {
+  readonly volume: Volume;
+  readonly isReadOnly: boolean;
+}
+
+export const formatMount = ({ service, target }: MountPoint): string => `${service}:${target}`;
+
+export const isSameMount = (a: MountPoint, b: MountPoint): boolean => a.service === b.service && a.target === b.target;
+
+export function liveMounts(workloads: readonly KubeObject[]): LiveMount[] {
+  return workloads.flatMap((workload) => {
+    const service = workload.metadata.name;
+    const { template, volumeClaimTemplates = [] } = (workload as StatefulSet).spec;
+    const { containers = [], volumes = [] } = template.spec ?? {};
+    const ofFirstReplica = volumeClaimTemplates.map(({ metadata: { name } }) => ({
+      name,
+      persistentVolumeClaim: { claimName: `${name}-${service}-0` },
+    }));
+    return containers
+      .flatMap(({ volumeMounts = [] }) => volumeMounts)
+      .flatMap(({ mountPath: target, name, readOnly: isReadOnly = false }) => {
+        const volume = [...ofFirstReplica, ...volumes].find((one) => one.name === name);
+        return volume ? { service, target, volume, isReadOnly } : [];
+      });
+  });
+}
+
+/** Returns the claims that are mounted, followed by the others from the newest to the oldest. */
+export function existingClaims({ claims, workloads }: Storage): ExistingClaim[] {
+  const live = liveMounts(workloads);
+  const mountsOf = (name: string): LiveMount[] =>
+    live.filter(({ volume }) => volume.persistentVolumeClaim?.claimName === name);
+  const rank = ({ metadata }: KubeObject): string =>
+    `${Math.sign(mountsOf(metadata.name).length)} ${metadata.creationTimestamp}`;
+  return claims
+    .toSorted((a, b) => (rank(a) > rank(b) ? -1 : Number(rank(a) < rank(b))))
+    .map(({ metadata: { annotations = {}, name }, spec }) => {
+      const linesOf = (key: string): string[] => annotations[key]?.split("\n") ?? [];
+      const sources = linesOf(VOLUME_ANNOTATIONS.source);
+      const recorded = linesOf(VOLUME_ANNOTATIONS.mounts).map((line) => {
+        const [service = "", target = ""] = line.split(/:(.*)/);
+        return { service, target };
+      });
+      // The record counts only for a mount that no workload has, as after `down`.
+      const mounts = [
+        ...(sources.length === 0 || recorded.length > 0 ? mountsOf(name) : []),
+        ...recorded.filter((mount) => !live.some((one) => isSameMount(one, mount))),
+      ];
+      const path = annotations[VOLUME_ANNOTATIONS.folder];
+      return {
+        name,
+        sources,
+        mounts: sources[0] === ORPHANED_VOLUME ? recorded : mounts,
+        folder: path === undefined ? undefined : { path, node: annotations[VOLUME_ANNOTATIONS.node] },
+        checksum: annotations[VOLUME_ANNOTATIONS.checksum],
+        size: spec.resources?.requests?.["storage"],
+        isImported: sources.length === 0 && mounts.length === 0,
+      };
+    });
+}
+
+/** Returns whether `mount` takes the place of `old`: in the same service, or in one that replaces a removed service. */
+export function isReplacedBy({ owners }: Context, old: MountPoint, mount: MountPoint): boolean {
+  if (old.service === mount.service) return isWithin(old.target, mount.target) || isWithin(mount.target, old.target);
+  return old.target === mount.target && !owners.some(({ name }) => name === old.service);
+}
+
+/** Returns whether the caller's machine is the one that has the folder. */
+export const isHere = ({ storage }: Context, { node }: NodeFolder): boolean =>
+  storage?.machine !== undefined && storage.machine.node === node;

@@ -1,0 +1,159 @@
+/** Reads what a cluster holds of a project's data, and offers this machine's folders to its pods. */
+import { existsSync, readFileSync } from "node:fs";
+import { dirname } from "node:path";
+import {
+  DAEMONSETS,
+  DEPLOYMENTS,
+  HOSTNAME_LABEL,
+  JOBS,
+  type KubeObject,
+  LOCAL_PATH_ROOT,
+  NODES,
+  type Node,
+  ORPHANED_VOLUME,
+  PART_OF_LABEL,
+  PERSISTENTVOLUMECLAIMS,
+  PERSISTENTVOLUMES,
+  type PersistentVolume,
+  type PersistentVolumeClaim,
+  SELFSUBJECTACCESSREVIEWS,
+  STATEFULSETS,
+  type SelfSubjectAccessReview,
+  VOLUME_ANNOTATIONS,
+} from "@trireme/api";
+import { hasCode } from "@trireme/base";
+import type { ApiClient } from "@trireme/client";
+import { type Conversion, type NodeFolder, type Storage, serviceName } from "@trireme/compose";
+import { type Access, ignoreNotFound } from "../access/access.ts";
+import { localClusterOf } from "../local/api.ts";
+import { ignoreForbidden } from "../objects/scope.ts";
+
+export interface StorageOptions {
+  readonly reuseVolume?: readonly string[];
+  readonly switchVolumes?: readonly string[];
+}
+
+export async function readStorage(access: Access, namespace: string, options: StorageOptions): Promise<Storage> {
+  const { client } = access;
+  const labelSelector = `${PART_OF_LABEL}=${namespace}`;
+  const [machine, claims, ...workloads] = await Promise.all([
+    findMachine(access),
+    client.resource<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, namespace).list(),
+    ...[DEPLOYMENTS, STATEFULSETS, DAEMONSETS, JOBS].map((resource) =>
+      client.resource<KubeObject>(resource, namespace).list({ labelSelector }),
+    ),
+  ]);
+  return {
+    machine,
+    claims: claims.items,
+    workloads: workloads.flatMap(({ items }) => items),
+    reuse: options.reuseVolume,
+    switched: options.switchVolumes?.map(serviceName),
+  };
+}
+
+async function findMachine(access: Access): Promise<Storage["machine"]> {
+  const { client } = access;
+  if (localClusterOf(access) !== undefined) return { node: undefined, canShare: await mayCreateVolumes(client) };
+  const nodes = (await ignoreForbidden(client.resource<Node>(NODES).list()))?.items ?? [];
+  const own = nodes.find(isThisMachine)?.metadata;
+  if (own === undefined) return undefined;
+  const canShare = nodes.length === 1 && (await mayCreateVolumes(client));
+  return { node: own.labels?.[HOSTNAME_LABEL] ?? own.name, canShare };
+}
+
+/** A container shares the kernel, and so the boot ID, with its host, but sees neither its ID nor the agent's files. */
+function isThisMachine({ metadata, status }: Node): boolean {
+  const textOf = (file: string): string => (existsSync(file) ? readFileSync(file, "utf8").trim() : "");
+  const root = metadata.annotations?.[LOCAL_PATH_ROOT];
+  return (
+    root !== undefined &&
+    status?.nodeInfo?.bootID === textOf("/proc/sys/kernel/random/boot_id") &&
+    (status.nodeInfo.machineID ?? "") === textOf("/etc/machine-id") &&
+    // The agent's folder is private, so a user other than root sees only the folders above it.
+    (existsSync(dirname(root)) || (process.getuid?.() !== 0 && existsSync(dirname(dirname(root)))))
+  );
+}
+
+async function mayCreateVolumes(client: ApiClient): Promise<boolean> {
+  const spec = { resourceAttributes: { verb: "create", resource: PERSISTENTVOLUMES.resource } };
+  const review = await client
+    .resource<SelfSubjectAccessReview>(SELFSUBJECTACCESSREVIEWS)
+    .create({ metadata: { name: "" }, spec });
+  return review.status?.allowed === true;
+}
+
+/**
+ * Creates a PersistentVolume for each new claim that is a folder of this machine. The paths come from the caller's
+ * file, never from the history or from annotations, which the users of the namespace can write.
+ */
+export async function createFolderVolumes(client: ApiClient, { name, objects, volumes }: Conversion): Promise<void> {
+  const persistentVolumes = client.resource<PersistentVolume>(PERSISTENTVOLUMES);
+  for (const { claim, folder } of volumes) {
+    if (!folder?.isNew) continue;
+    const object = objects.find(({ kind, metadata }) => kind === "PersistentVolumeClaim" && metadata.name === claim);
+    const volume = folderVolume(name, object as PersistentVolumeClaim, folder);
+    await persistentVolumes.create(volume).catch((thrown: unknown) => {
+      if (!hasCode(thrown, "AlreadyExists")) throw thrown;
+      // The name contains the path, so this volume was released by an earlier claim for the same folder.
+      const body = { spec: { claimRef: { uid: null, resourceVersion: null } } };
+      return persistentVolumes.patch(volume.metadata.name, { type: "merge", body });
+    });
+  }
+}
+
+/** Nodes neither delete, chown nor limit a hostPath volume. They create a missing folder, as Docker does. */
+function folderVolume(
+  project: string,
+  { metadata, spec }: PersistentVolumeClaim,
+  { node, path }: NodeFolder,
+): PersistentVolume {
+  const matchExpressions = [{ key: HOSTNAME_LABEL, operator: "In", values: [node ?? ""] }];
+  return {
+    metadata: {
+      name: spec.volumeName!,
+      labels: { [PART_OF_LABEL]: project, ...(node !== undefined && { [HOSTNAME_LABEL]: node }) },
+    },
+    spec: {
+      accessModes: spec.accessModes!,
+      capacity: spec.resources!.requests!,
+      claimRef: { apiVersion: "v1", kind: "PersistentVolumeClaim", namespace: project, name: metadata.name },
+      persistentVolumeReclaimPolicy: "Retain",
+      hostPath: { path },
+      ...(node !== undefined && { nodeAffinity: { required: { nodeSelectorTerms: [{ matchExpressions }] } } }),
+    },
+  };
+}
+
+export const folderOf = ({ metadata }: KubeObject): string | undefined =>
+  metadata.annotations?.[VOLUME_ANNOTATIONS.folder];
+
+/** Deletes the PersistentVolumes of a project's folders whose claims are gone, if the caller may. The folders stay. */
+export async function deleteFolderVolumes(
+  client: ApiClient,
+  project: string,
+  claims: readonly KubeObject[],
+): Promise<void> {
+  for (const claim of claims.filter(folderOf)) {
+    const volumes = client.resource<PersistentVolume>(PERSISTENTVOLUMES);
+    const name = (claim as PersistentVolumeClaim).spec.volumeName ?? "";
+    const volume = name === "" ? undefined : await ignoreForbidden(ignoreNotFound(volumes.get(name)));
+    if (volume?.spec.hostPath === undefined || volume.metadata.labels?.[PART_OF_LABEL] !== project) continue;
+    await ignoreForbidden(ignoreNotFound(volumes.delete(name)));
+  }
+}
+
+/** Keeps a claim at `down`, and returns a line that says so. As in Docker, an anonymous volume is not mounted again. */
+export async function keepClaim(client: ApiClient, claim: KubeObject, isDryRun: boolean): Promise<string> {
+  const { annotations = {}, name, namespace } = claim.metadata;
+  const source = annotations[VOLUME_ANNOTATIONS.source] ?? "";
+  if (folderOf(claim) !== undefined) return `volume ${name} is a folder of the machine, which is never deleted`;
+  if (!source.startsWith("anonymous:")) return `volume ${name} is kept; --volumes deletes it`;
+  const body = { metadata: { annotations: { [VOLUME_ANNOTATIONS.source]: ORPHANED_VOLUME } } };
+  if (!isDryRun)
+    await client.resource<KubeObject>(PERSISTENTVOLUMECLAIMS, namespace).patch(name, { type: "merge", body });
+  return (
+    `volume ${name} is kept, but it is anonymous: as in Docker, the next apply starts with an empty one ` +
+    `unless you add --reuse-volume ${name}; --volumes deletes it`
+  );
+}
