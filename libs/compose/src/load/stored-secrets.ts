@@ -1,6 +1,6 @@
 /**
- * Variables whose values are kept in the cluster (`tri secret set`). The values are never read: such a variable expands
- * to a marker, which the conversion replaces with a reference to the Secret.
+ * Variables whose values are kept in the cluster (`tri secret set`). The values are not known here: such a variable
+ * expands to a marker, which the conversion replaces with a reference to the Secret.
  */
 import { ComposeError } from "../error.ts";
 import type { Value, Variables } from "../value.ts";

@@ -50,8 +50,8 @@ export function rollbackCommand(): Command {
     .option("--force", "also return to a revision whose services have more access to their nodes")
     .addHelpText("after", HELP);
   return withScope(withWaitOptions(command)).action(async (words: string[], options: RollbackOptions) => {
-    const name = words[0] ?? options.namespace ?? projectOf(options);
     await withClient(options, async (access) => {
+      const name = words[0] ?? options.namespace ?? projectOf(access, options);
       const mayBeProject = words.length < 2 && !name.includes("/") && name === (options.namespace ?? name);
       const history = (mayBeProject ? await ignoreForbidden(readHistory(access.client, name)) : undefined) ?? [];
       if (history.length > 0) return rollBackApplication(access, name, history, options);
@@ -63,8 +63,8 @@ export function rollbackCommand(): Command {
   });
 }
 
-function projectOf({ file = isCompose(".") ? ["."] : [] }: RollbackOptions): string {
-  const name = readSource(file, {}).convert("trireme")?.name;
+function projectOf({ namespace }: Access, { file = isCompose(".") ? ["."] : [] }: RollbackOptions): string {
+  const name = readSource(file, {}).projectName ?? (namespace === "default" ? undefined : namespace);
   if (name !== undefined) return name;
   throw cliError("usage", "no application is named", { fix: "name a project or workload, or a compose file with -f" });
 }

@@ -12,7 +12,7 @@ export async function listManagedSecrets(client: ApiClient, project: string): Pr
   return (await client.resource<Secret>(SECRETS, project).list({ labelSelector: SECRET_LABEL })).items;
 }
 
-/** Returns the Secrets of a project without their values. Throws if the caller may not deploy the project. */
+/** Returns the names, keys and versions of the Secrets of a project. Throws if the caller may not deploy the project. */
 export async function readStoredSecrets({ client, namespace }: Access, project: string): Promise<StoredSecret[]> {
   const all = await ignoreForbidden(client.metadataOnly().resource<KubeObject>(SECRETS, project).list());
   if (all === undefined) {
