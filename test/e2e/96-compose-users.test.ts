@@ -28,7 +28,7 @@ import { type Finished, eventually, must, run } from "./process.ts";
 
 const [SHOP, OTHER] = ["users-shop", "users-other"];
 const PASSWORD = 'it\'s $(HOME) $$ "secret"';
-const NOBODY = "65534";
+const UID = "65534";
 const COMPOSE = `services:
   web:
     build: .
@@ -55,7 +55,7 @@ function sh(user: string, script: string, { cwd = "checkout", input = "" } = {})
     npm_config_offline: "true",
   };
   const variables = Object.entries(env).map((entry) => entry.join("="));
-  const args = [`--reuid=${NOBODY}`, `--regid=${NOBODY}`, "--clear-groups", "env", "-i", ...variables];
+  const args = [`--reuid=${UID}`, `--regid=${UID}`, "--clear-groups", "env", "-i", ...variables];
   return run("setpriv", [...args, "sh", "-ec", script], { cwd: join(dir, cwd), input, timeoutMs: 170_000 });
 }
 
@@ -111,7 +111,7 @@ beforeAll(async () => {
   writeFileSync(join(dir, "bin/docker"), `#!/bin/sh\n[ "$1" != save ] || cp ${dir}/image.tar "$3"\n`, { mode: 0o755 });
   writeFileSync(join(dir, "checkout/compose.yaml"), COMPOSE);
   writeFileSync(join(dir, "checkout/Dockerfile"), "FROM scratch\n");
-  await must("chown", ["-R", NOBODY, dir]);
+  await must("chown", ["-R", UID, dir]);
 }, 300_000);
 
 afterAll(async () => {
@@ -135,7 +135,7 @@ it("deploys a project with build: as docs/ci.md says", async () => {
   const output = await ok("ci", job);
 
   await runs("1");
-  expect(await ok("ci", "tri exec -T web printenv URL; tri exec -T web cat /run/secrets/token")).toBe(
+  expect(await ok("ci", "tri exec -T web sh -c 'echo \"$URL\"'; tri exec -T web cat /run/secrets/token")).toBe(
     `db://u:${PASSWORD}@db\nabc`,
   );
   const plain = await Promise.all(["deployments", "pods", "configmaps"].map((kind) => getJson(kind, "-n", SHOP)));

@@ -52,7 +52,7 @@ function evaluate(expression: string, place: Place, context: Interpolation): str
   if (operator === "-") return interpolate(word, place, context);
   if (operator === "?") {
     const message = `required variable ${name} is missing a value${word && `: ${interpolate(word, place, context)}`}`;
-    const fix = `set ${name} in the environment or in the file .env, or run \`tri secret set ${name}\``;
+    const fix = `set ${name} in the environment or in the file .env; plan and apply also find it after \`tri secret set ${name}\``;
     throw Object.assign(new MissingVariable("variable", place, message, fix), { variable: name });
   }
   if (!context.unset.has(name)) context.unset.set(name, place);

@@ -90,7 +90,7 @@ function buildCommand(): Command {
 }
 
 async function build(names: string[], options: BuildOptions): Promise<void> {
-  const project = readProject(options.file ?? [], options);
+  const project = readProject(options.file ?? [], { ...options, secrets: "unknown" });
   const draft = convertProject(project, { target: "trireme" });
   if (options.strict || options.report) printReport(draft, options);
   const keys = selectServices(project, names, false);

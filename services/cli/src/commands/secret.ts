@@ -44,7 +44,7 @@ export function secretCommand(): Command {
     .alias("rm")
     .description("delete a secret")
     .argument("<name>", "as listed by `secret list`")
-    .option("--force", "also if a pod uses it")
+    .option("--force", "even if a pod uses it")
     .action((name: string, options: SecretOptions) =>
       inProject(options, (access, project) => removeSecret(access, project, name, options)),
     );

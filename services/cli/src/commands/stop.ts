@@ -40,7 +40,7 @@ function define(name: string, description: string, action: typeof stop): Command
     .argument("[names...]", "services, projects or KIND/NAME... (default: all of the selected project)")
     .option("-f, --file <file>", "compose file or folder of the project; repeatable", collect);
   return withScope(command, { selector: true }).action((words: string[], options: Options) => {
-    const namespace = options.namespace ?? (options.file && readProject(options.file, {}).name);
+    const namespace = options.namespace ?? (options.file && readProject(options.file, { secrets: "unknown" }).name);
     return inScope({ ...options, namespace }, async (scope) =>
       action(scope, await findWorkloads(scope, words), options, words.length > 0),
     );

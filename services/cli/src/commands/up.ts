@@ -2,7 +2,6 @@ import { Command, Option } from "commander";
 import { apiAddressOf, kubeconfigPath } from "../local/cluster-plan.ts";
 import { buildImages, loadEverywhere, permittedFolders } from "../local/folder-images.ts";
 import { requireRoot, withClusterLock } from "../local/guards.ts";
-import { findCluster } from "../local/state.ts";
 import { up } from "../local/up.ts";
 import { createProgress } from "../progress.ts";
 import { defaultDataDir } from "../service-settings.ts";
@@ -39,8 +38,8 @@ export function upCommand(): Command {
 
 async function run(options: ClusterOption & ApplyOptions & { servers?: number; nodes?: number }): Promise<void> {
   const progress = createProgress();
-  // Report invalid files before starting a cluster. A new one has no secrets.
-  const source = readSource(options.file ?? [], { ...options, ...(!findCluster(options.cluster) && { secrets: [] }) });
+  // Report invalid files before starting a cluster.
+  const source = readSource(options.file ?? [], options);
   const conversion = source.convert("local");
   if (options.dryRun) return printDryRun(source, conversion, options);
   requireRoot();

@@ -28,7 +28,11 @@ export function watchCommand(): Command {
   withProject(command).option("--no-up", "do not build and apply the project first");
   return withScope(command).action(async (names: string[], options: Options) => {
     const { namespace, projectName = namespace } = options;
-    const project = readProject(options.file ?? [], { ...options, ...(projectName && { projectName }) });
+    const project = readProject(options.file ?? [], {
+      ...options,
+      secrets: "unknown",
+      ...(projectName && { projectName }),
+    });
     const selected = selectServices(project, names, false).map(serviceName);
     const rules = withCliErrors(() => watchRulesOf(project)).filter(({ service }) => selected.includes(service));
     if (rules.length === 0) {

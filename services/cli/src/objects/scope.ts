@@ -31,7 +31,8 @@ interface Projects {
 
 export function createScope(access: Access, selection: Selection): Scope {
   const { namespace, allNamespaces = false, selector, fieldSelector } = selection;
-  const isSelected = allNamespaces || namespace !== undefined || access.namespace !== "default";
+  const isOfContext = !allNamespaces && namespace === undefined && access.namespace !== "default";
+  const isSelected = allNamespaces || namespace !== undefined || isOfContext;
   let found: Promise<Projects> | undefined;
   const lookUp = async (): Promise<Projects> => (isSelected ? { names: [] } : (found ??= findProjects(access)));
   return {
@@ -40,8 +41,13 @@ export function createScope(access: Access, selection: Selection): Scope {
     isExplicit: namespace !== undefined,
     selectors: { ...(selector ? { labelSelector: selector } : {}), ...(fieldSelector ? { fieldSelector } : {}) },
     projects: async () => (await lookUp()).names,
-    currentProject: async () => (await lookUp()).current,
+    currentProject: async () => (isOfContext ? ownProject(access) : (await lookUp()).current),
   };
+}
+
+/** Returns the project of the working directory if the context selects its namespace. */
+async function ownProject({ namespace }: Access): Promise<string | undefined> {
+  return (await import("../compose/read.ts")).currentProject() === namespace ? namespace : undefined;
 }
 
 /** Returns the compose projects of the cluster, or undefined if the caller may not list namespaces. */

@@ -1,4 +1,4 @@
-/** The stored form of a revision. Every user who may write the project's Secrets can forge one. */
+/** The stored form of a revision. The permission to write the project's Secrets suffices to forge one. */
 import { gunzipSync } from "node:zlib";
 import {
   type Deployment,

@@ -37,7 +37,7 @@ export function readSource(paths: readonly string[], options: SourceOptions): So
       ? undefined
       : readProject(composePaths, { ...options, secrets, ...(projectName && { projectName }) });
   // A dry run consults no cluster, so it cannot postpone the error for a missing variable.
-  const project = load(options.secrets ?? (options.dryRun ? undefined : "unknown"));
+  const project = load(options.dryRun ? undefined : "unknown");
   const others = paths.filter((path) => !composePaths.includes(path));
   const manifests = readManifests(others);
   if (project !== undefined && namespace !== undefined && projectName !== namespace) {
@@ -52,11 +52,12 @@ export function readSource(paths: readonly string[], options: SourceOptions): So
       fix: "omit -n, or remove the namespace from the file",
     });
   }
+  const own = manifests.flatMap(({ object }) => (object.kind === "Secret" ? { name: object.metadata.name } : []));
   const sourceOf = (loaded: typeof project): Source => ({
     manifests,
     convert: (target, known) => loaded && convertProject(loaded, { ...known, target }),
     projectName: project?.name,
-    withSecrets: (secrets) => sourceOf(load(secrets)),
+    withSecrets: (secrets) => sourceOf(load([...secrets, ...own])),
     imageFolders: imageFolders(project === undefined ? others : [project.directory, ...others]),
   });
   return sourceOf(project);

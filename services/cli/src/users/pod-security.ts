@@ -1,4 +1,4 @@
-/** A user who may create pods is root on the nodes, unless the namespace enforces a Pod Security level. */
+/** The permission to create pods amounts to root on the nodes, unless the namespace enforces a Pod Security level. */
 import {
   CONFIGMAPS,
   type ConfigMap,

@@ -14,7 +14,7 @@ export function isProjectBinding({ metadata: { namespace = "" }, subjects = [] }
 }
 
 /**
- * Returns the user as whom an administrator applies objects that the project's users could have written. Undefined if
+ * Returns the identity with which an administrator applies objects that the project's users could have written. Undefined if
  * the caller may not impersonate.
  */
 export async function projectIdentity(client: ApiClient, project: string): Promise<string | undefined> {

@@ -78,7 +78,7 @@ export async function findVolume(
   const objects: KubeObject[] = live.map(({ object }) => object);
   let name = claimNamed(word, existing, objects);
   if (options.mayBeNew && namespace === project && !existing.includes(name ?? "")) {
-    objects.push(...convertProject(readProject([], {}), { target: "trireme" }).objects);
+    objects.push(...convertProject(readProject([], { secrets: "unknown" }), { target: "trireme" }).objects);
     name = claimNamed(word, existing, objects);
   }
   if (options.mayBeNew && !word.includes(":")) name ??= /^[a-z0-9.-]+$/.test(word) ? word : dnsLabel(word);
