@@ -27,11 +27,6 @@ const CLAIM = "data-db-0";
 const repository = mkdtempSync(join(tmpdir(), "trireme-backups-"));
 
 const DATABASE = `
-apiVersion: v1
-kind: Secret
-metadata: { name: trireme-backup, namespace: kube-system }
-stringData: { RESTIC_PASSWORD: only-for-tests }
----
 apiVersion: apps/v1
 kind: StatefulSet
 metadata: { name: db, namespace: ${NS} }
@@ -52,10 +47,6 @@ spec:
       spec: { accessModes: [ReadWriteOnce], resources: { requests: { storage: 64Mi } } }
 `;
 
-const configure = (value: string | null): Promise<string> => {
-  const patch = JSON.stringify({ data: { "backup.repository": value } });
-  return kubectl("patch", "configmap", "trireme-settings", "-n", "kube-system", "--type=merge", "-p", patch);
-};
 const sh = (script: string): Promise<string> => kubectl("exec", "-n", NS, "db-0", "--", "sh", "-ec", script);
 const volume = (verb: string, ...args: string[]): Promise<string> => triOk("volume", verb, CLAIM, "-n", NS, ...args);
 
@@ -71,15 +62,32 @@ function nodeOfDatabase(): Promise<string> {
 beforeAll(async () => {
   await ensureCluster();
   await freshNamespace(NS);
-  await configure(repository);
   await applyText(DATABASE);
 });
 
 afterAll(async () => {
-  await configure(null);
+  await triOk("backup", "disable");
   await tryKubectl(["delete", "secret", "trireme-backup", "-n", "kube-system"]);
   await leaveNamespace(NS);
   rmSync(repository, { recursive: true });
+});
+
+it("one command enables the backups of volumes and of the cluster's state", async () => {
+  await nodeOfDatabase();
+  await sh("touch /dev/shm/rows");
+  expect((await tri(["volume", "backup", "db", "-n", NS])).stderr).toMatch(/not enabled[^]*tri backup enable/);
+  expect((await tri(["backup", "enable", join(repository, "missing")])).stderr).toContain("error[backup-failed]");
+  expect(await triOk("backup", "status")).toContain("Backups are disabled");
+
+  const enabled = await triOk("backup", "enable", repository);
+  expect(enabled).toMatch(/password of the repository.*\n\n {2}[0-9a-f]{40}\n/);
+  expect(enabled).toContain(`backup of volume ${NS}/${CLAIM}`);
+  expect(readdirSync(join(repository, "cluster/snapshots"))).toHaveLength(1);
+  expect(await triOk("backup", "status")).toMatch(/^Cluster state: saved \w+ ago/m);
+
+  // The next test shows that the stored password still works.
+  const wrong = await tri(["backup", "enable", repository], { env: { RESTIC_PASSWORD: "wrong" } });
+  expect(wrong.stderr).toContain("wrong password");
 });
 
 it("a volume moves to another node, and is restored on a third one after the second one is destroyed", async () => {
@@ -103,6 +111,9 @@ it("a volume moves to another node, and is restored on a third one after the sec
   rmSync(`/var/lib/trireme/${CLUSTER}/hosts/${second}/local-path`, { recursive: true });
   await triOk("node", "remove", second, "--force");
   expect((await tri(["volume", "restore", CLAIM, "-n", NS])).stderr).toContain(`node "${second}" is not available`);
+  expect(await triOk("why", `pvc/${CLAIM}`, "-n", NS)).toMatch(
+    new RegExp(`is stuck on ${second}.*\\n.*last backup is \\w+ old[^]*tri volume restore ${CLAIM} --node node`),
+  );
   await volume("restore", "--node", third);
   expect(await nodeOfDatabase()).toBe(third);
   expect(await sh("cat /data/rows")).toBe("first\nsecond\n");

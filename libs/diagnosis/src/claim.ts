@@ -2,6 +2,7 @@ import type { PersistentVolumeClaim } from "@trireme/api";
 import { type Diagnosis, type Fix, healthy, problem } from "./diagnosis.ts";
 import { type Facts, lastWarning, named } from "./facts.ts";
 import { fixIn, sh } from "./fixes.ts";
+import { diagnoseLostVolume } from "./lost-volume.ts";
 
 /** The class that every cluster is created with. */
 const LOCAL_CLASS = "local-path";
@@ -9,7 +10,8 @@ const LOCAL_CLASS = "local-path";
 /** Diagnoses a claim. Returns undefined if it is only waiting for its first consumer to be scheduled. */
 export function diagnoseClaim(facts: Facts, claim: PersistentVolumeClaim): Diagnosis | undefined {
   const { storageClassName: className, volumeName, accessModes = [] } = claim.spec;
-  if (claim.status?.phase === "Bound") return healthy(claim, `is bound to volume ${volumeName}`);
+  if (claim.status?.phase === "Bound")
+    return diagnoseLostVolume(facts, claim) ?? healthy(claim, `is bound to volume ${volumeName}`);
   if (claim.status?.phase === "Lost") {
     const fixes = [fixIn(claim, "Restore it from a backup", sh`tri volume restore ${claim.metadata.name}`)];
     return problem(claim, `has lost its volume ${volumeName}`, { fixes });

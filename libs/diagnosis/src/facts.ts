@@ -60,7 +60,11 @@ export async function gatherFacts(
   const local: Facts = { now, ...(await listEach(list, LOCAL, namespace)) };
   const facts = local.ingresses?.some(api.usesAcme) ? { ...local, ...(await acmeFacts(list, namespace)) } : local;
   const isUnscheduled = facts.pods?.some((pod) => !pod.spec.nodeName) === true;
-  if (!isUnscheduled) return facts;
+  if (!isUnscheduled) {
+    // A volume names its node and its backups.
+    const hasVolumes = facts.claims?.some(({ spec }) => spec.volumeName) === true;
+    return hasVolumes ? { ...facts, ...(await listEach(list, { volumes: GLOBAL.volumes }, undefined)) } : facts;
+  }
   const all: Facts = { ...facts, ...(await listEach(list, GLOBAL, undefined)) };
   // Derive `pods` from `allPods` so that they agree: a pod may have been bound between the two requests.
   const pods = all.allPods?.filter(({ metadata }) => metadata.namespace === namespace);

@@ -7,6 +7,10 @@ export function uncordon(node: string): Fix {
   return { description: `Allow new pods on ${node}`, command: sh`tri uncordon ${node}` };
 }
 
+export function removeNode(node: string): Fix {
+  return { description: "Or, if the machine is lost, remove it", command: sh`tri node remove ${node} --force` };
+}
+
 export function diagnoseNode(node: Node): Diagnosis {
   const { name } = node.metadata;
   const ready = conditionIn(node.status, "Ready");
@@ -15,7 +19,7 @@ export function diagnoseNode(node: Node): Diagnosis {
     const fixes = [
       { description: `Check ${name}, on the machine itself`, command: "tri doctor" },
       { description: "Or, in a local cluster, start it", command: sh`tri host start ${name}` },
-      { description: "Or, if the machine is lost, remove it", command: sh`tri node remove ${name} --force` },
+      removeNode(name),
     ];
     return problem(node, message, { fixes });
   }

@@ -8,10 +8,12 @@ import {
   isPodReady,
   parseDependencies,
 } from "@trireme/api";
+import { claimNamesOf } from "@trireme/scheduling";
 import { type Subject, diagnoseContainer, diagnoseExit } from "./container.ts";
 import { type Diagnosis, healthy, problem } from "./diagnosis.ts";
 import { type Facts, conditionIn, named } from "./facts.ts";
 import { changePod, fixIn, sh } from "./fixes.ts";
+import { lostVolumesOf } from "./lost-volume.ts";
 import { diagnoseNode } from "./node.ts";
 import { diagnoseUnscheduled } from "./unscheduled.ts";
 
@@ -43,12 +45,19 @@ export function diagnosePod(facts: Facts, pod: Pod, visited = new Set([pod])): D
   }
   if (!spec.nodeName) return diagnoseUnbound(facts, pod, visited);
   const node = named(facts.nodes, spec.nodeName);
+  const lost = lostVolumesOf(facts, pod);
   if (facts.nodes !== undefined && node === undefined) {
+    if (lost.length > 0) return problem(pod, "is on a node that has been removed", { causes: lost });
     const fixes = [changePod(facts, pod, { description: "Let the scheduler choose", patch: { nodeName: null } })];
     return problem(pod, `is assigned to node ${spec.nodeName}, which does not exist`, { fixes });
   }
   if (node !== undefined && !isNodeReady(node)) {
-    return problem(pod, "is on a node that is not ready", { causes: [diagnoseNode(node)] });
+    return problem(pod, "is on a node that is not ready", { causes: lost.length > 0 ? lost : [diagnoseNode(node)] });
+  }
+  const claims = claimNamesOf(pod).join(", ");
+  if (node === undefined && claims !== "" && facts.now > Date.parse(metadata.deletionTimestamp ?? "")) {
+    const fixes = [fixIn(pod, "For their backups, run this as an administrator", sh`tri why pod/${metadata.name}`)];
+    return problem(pod, `does not terminate: ${spec.nodeName} may be down, with the volumes ${claims}`, { fixes });
   }
   if (metadata.deletionTimestamp !== undefined) {
     return problem(pod, `is terminating; its grace period ends at ${metadata.deletionTimestamp}`);

@@ -35,7 +35,13 @@ export function diagnoseDeployment(facts: Facts, deployment: Deployment): Diagno
 export function diagnoseStatefulSet(facts: Facts, set: StatefulSet): Diagnosis {
   const { readyReplicas: ready = 0, replicas: total = 0, updatedReplicas = 0 } = set.status ?? {};
   const { type, rollingUpdate } = set.spec.updateStrategy ?? {};
-  const updated = type === "RollingUpdate" ? Math.min(total, updatedReplicas + (rollingUpdate?.partition ?? 0)) : total;
+  // The status does not count terminating pods as updated.
+  const leaving = ownedBy(facts.pods, set).filter(
+    ({ metadata }) =>
+      metadata.deletionTimestamp && metadata.labels?.["controller-revision-hash"] === set.status?.updateRevision,
+  );
+  const current = updatedReplicas + leaving.length + (rollingUpdate?.partition ?? 0);
+  const updated = type === "RollingUpdate" ? Math.min(total, current) : total;
   return diagnoseReplicas(facts, set, set, { wanted: set.spec.replicas ?? 1, ready, updated, total });
 }
 

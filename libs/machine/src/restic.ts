@@ -6,6 +6,7 @@ import { TriremeError } from "@trireme/base";
 const TIMEOUT_MS = 12 * 3600_000;
 const MAX_OUTPUT_BYTES = 16 * 1024 * 1024;
 const MAX_ERROR_BYTES = 4096;
+const MISSING = "Is there a repository at";
 /** Allowlist of variables passed to restic. Variables such as RESTIC_PASSWORD_COMMAND would run arbitrary commands. */
 const CREDENTIALS = [
   "RESTIC_PASSWORD",
@@ -59,12 +60,23 @@ export class Repository {
     };
   }
 
+  /** Throws if the repository exists and cannot be opened, for example with a wrong password. */
+  async exists(): Promise<boolean> {
+    const { code, errors } = await this.start(["cat", "config"]);
+    if (code === 0 || errors.includes(MISSING)) return code === 0;
+    throw new TriremeError("InternalError", `restic cannot open the repository: ${errors.trim()}`);
+  }
+
+  async create(): Promise<void> {
+    await this.run(["init", "--quiet"]);
+  }
+
   /** Backs up the file or directory `parent/name`. Creates the repository if it does not exist. */
   async save(parent: string, name: string): Promise<void> {
     const args = ["backup", "--quiet", "--host", "trireme", `./${name}`];
     const { code, errors } = await this.start(args, parent);
     if (code === 0) return;
-    if (errors.includes("Is there a repository at")) await this.run(["init", "--quiet"]);
+    if (errors.includes(MISSING)) await this.create();
     await this.run(args, parent);
   }
 

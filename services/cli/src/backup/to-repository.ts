@@ -1,46 +1,55 @@
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import {
-  BACKUP_SECRET,
-  CONFIGMAPS,
-  type ConfigMap,
-  SECRETS,
-  SETTINGS_CONFIGMAP,
-  type Secret,
-  clusterSettings,
-} from "@trireme/api";
+import { TriremeError } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import { Repository } from "@trireme/machine";
-import { ignoreNotFound } from "../access/access.ts";
+import { CliError, cliError } from "../errors/problem.ts";
+import {
+  CLUSTER_SAVED,
+  type Credentials,
+  PASSWORD,
+  backupsDisabled,
+  patchSettings,
+  readBackupSettings,
+  readCredentials,
+} from "./settings.ts";
 
 /** File name of the cluster backup within each repository snapshot. */
 const FILE = "cluster.backup";
 
-/**
- * Saves a cluster backup under the path `cluster` in the volume backup repository, and prunes expired backups. `create`
- * must write the backup to `file`; `place` describes the final destination for use in messages.
- */
-export async function backUpToRepository(
-  client: ApiClient,
-  create: (file: string, place: string) => Promise<void>,
-): Promise<void> {
-  const settings = await client
-    .resource<ConfigMap>(CONFIGMAPS, SETTINGS_CONFIGMAP.namespace)
-    .get(SETTINGS_CONFIGMAP.name);
-  const secret = await ignoreNotFound(
-    client.resource<Secret>(SECRETS, BACKUP_SECRET.namespace).get(BACKUP_SECRET.name),
-  );
-  const { "backup.repository": root, "backup.keep-days": days } = clusterSettings(settings.data);
-  const entries = Object.entries(secret?.data ?? {});
-  const credentials = new Map(entries.map(([key, value]) => [key, Buffer.from(value, "base64")]));
-  const work = await mkdtemp(join(tmpdir(), "trireme-backup-"));
+/** Writes a backup to `file`. `place` describes the final destination for use in messages. */
+export type WriteBackup = (file: string, place: string) => Promise<void>;
+
+/** Runs `work` with the part of a repository that holds the cluster's state, and with a temporary folder. */
+export async function withRepository<T>(
+  root: string,
+  credentials: Credentials,
+  work: (repository: Repository, folder: string) => Promise<T>,
+): Promise<T> {
+  const folder = await mkdtemp(join(tmpdir(), "trireme-backup-"));
   try {
-    const repository = new Repository({ root, path: "cluster", credentials, cacheDir: join(work, "cache") });
-    await create(join(work, FILE), `${root}/cluster`);
-    await repository.save(work, FILE);
-    await repository.prune(days);
+    return await work(new Repository({ root, path: "cluster", credentials, cacheDir: join(folder, "cache") }), folder);
+  } catch (cause) {
+    if (cause instanceof CliError || !(cause instanceof TriremeError) || !/restic|repository/i.test(cause.message))
+      throw cause;
+    const fix = /wrong password/.test(cause.message)
+      ? `the repository has other backups; run \`tri backup enable ${root}\` with their password in ${PASSWORD}`
+      : undefined;
+    throw cliError("backup-failed", cause.message, { place: root, fix, cause });
   } finally {
-    await rm(work, { recursive: true });
+    await rm(folder, { recursive: true });
   }
+}
+
+/** Saves a cluster backup in the repository, and prunes expired ones. */
+export async function backUpToRepository(client: ApiClient, write: WriteBackup): Promise<void> {
+  const { repository: root, keepDays } = await readBackupSettings(client);
+  if (root === "") throw backupsDisabled();
+  await withRepository(root, await readCredentials(client), async (repository, folder) => {
+    await write(join(folder, FILE), `${root}/cluster`);
+    await repository.save(folder, FILE);
+    await patchSettings(client, { metadata: { annotations: { [CLUSTER_SAVED]: new Date().toISOString() } } });
+    await repository.prune(keepDays);
+  });
 }

@@ -1,16 +1,22 @@
 import { existsSync, rmSync, writeFileSync } from "node:fs";
+import { resolve } from "node:path";
 import { TriremeError } from "@trireme/base";
+import type { ApiClient } from "@trireme/client";
 import { DEFAULT_RANGES, type Machine, PORTS, knownServers, readHostFile } from "@trireme/machine";
 import { sharedFolderOf } from "@trireme/pki";
 import { Command, Option } from "commander";
 import { createBackup } from "../backup/create.ts";
+import { type Schedule, backUpVolumes, configureRepository, setTimer } from "../backup/enable.ts";
 import { readRecoveryPublic, replaceRecoveryKey } from "../backup/recovery-files.ts";
 import { RECOVERY_FILE, type RecoveryPublic } from "../backup/recovery-key.ts";
-import { backUpToRepository } from "../backup/to-repository.ts";
+import { describeSettings, patchSettings, readBackupSettings } from "../backup/settings.ts";
+import { type WriteBackup, backUpToRepository } from "../backup/to-repository.ts";
 import { withPlace } from "../errors/classify.ts";
 import { cliError } from "../errors/problem.ts";
 import { findCluster, readCluster } from "../local/state.ts";
-import { asAdministrator } from "./access-options.ts";
+import { createProgress } from "../progress.ts";
+import { describeVolumes, listVolumes } from "../volumes/list.ts";
+import { type AccessOptions, asAdministrator, withAccess } from "./access-options.ts";
 import { dataDirOption } from "./cluster-option.ts";
 
 const BACKUP_HELP = `
@@ -19,7 +25,12 @@ key. The first backup creates that key and prints its private half once; the ser
 public half. Write it down and keep it separate from the backups: both together give full access to
 the cluster, and a backup cannot be restored without it.
 
-Without FILE, the backup is saved with restic in the cluster setting backup.repository.`;
+Without FILE, the backup is saved in the repository that \`tri backup enable\` has selected.`;
+
+const ENABLE_HELP = `
+Run it on a server, or for a local cluster. It saves the cluster's state and all volumes now, and
+then every night. Each machine needs restic. The password is that of RESTIC_PASSWORD, or the stored
+one, or a new one that is printed once. S3 needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.`;
 
 interface ServersOptions {
   readonly cluster?: string;
@@ -31,6 +42,8 @@ interface Servers {
   readonly cluster: string;
   readonly hosts: readonly Pick<Machine, "dir" | "address">[];
   readonly facts: Readonly<Record<string, unknown>>;
+  /** Undefined for a local cluster. */
+  readonly dataDir?: string;
 }
 
 /** Adds the options that select a local cluster or a server's data directory. */
@@ -40,7 +53,7 @@ export function withServers(command: Command): Command {
     .addOption(new Option("--cluster <name>", "name of a local cluster on this machine").env("TRIREME_CLUSTER"));
 }
 
-/** `backup FILE` and `backup recovery-key`. */
+/** `backup FILE`, `enable`, `disable`, `status` and `recovery-key`. */
 export function backupCommand(): Command {
   const command = withServers(
     new Command("backup")
@@ -52,14 +65,16 @@ export function backupCommand(): Command {
     const pkiDirs = servers.hosts.map((host) => `${host.dir}/pki`);
     const known = readRecoveryPublic(pkiDirs);
     if (known !== undefined) {
-      const write = async (file: string, place = file): Promise<void> => {
-        process.stdout.write(await writeBackup(servers, known, { file, place }));
-      };
-      return to === undefined ? asAdministrator(options, ({ client }) => backUpToRepository(client, write)) : write(to);
+      const write = writer(servers, known);
+      return to === undefined
+        ? inCluster(servers, options, (client) => backUpToRepository(client, write))
+        : write(to, to);
     }
     if (to === undefined) {
       // Do not generate a key here: a scheduled backup would leak the private key into its log.
-      throw cliError("not-found", "there is no recovery key yet", { fix: "run tri backup recovery-key --new" });
+      throw cliError("not-found", "there is no recovery key yet", {
+        fix: "run `tri backup enable REPOSITORY`, which creates one",
+      });
     }
     await replaceRecoveryKey(pkiDirs, async (key) => {
       const pending = { [RECOVERY_FILE]: Buffer.from(key.file).toString("base64") };
@@ -93,7 +108,72 @@ export function backupCommand(): Command {
       );
     }),
   );
-  return command;
+  return command.addCommand(enableCommand()).addCommand(disableCommand()).addCommand(statusCommand());
+}
+
+function enableCommand(): Command {
+  const command = new Command("enable")
+    .description("back up the volumes and the cluster's state, now and every night")
+    .argument("<repository>", "a directory that all machines mount, or s3:https://HOST/BUCKET")
+    .option("--schedule <cron>", 'when volumes are saved, in UTC, or "none" (default: "0 2 * * *")')
+    .option("--keep-days <days>", "days after which backups are deleted, or -1 (default: 30)")
+    .addHelpText("after", ENABLE_HELP);
+  return withServers(command).action(async (given: string) => {
+    const options = command.optsWithGlobals<ServersOptions & Schedule>();
+    const repository = given.includes(":") ? given.replace(/\/+$/, "") : resolve(given);
+    const servers = serversOf(options, `run it on a server: ssh root@SERVER tri backup enable ${given}`);
+    const pkiDirs = servers.hosts.map((host) => `${host.dir}/pki`);
+    const progress = createProgress();
+    await inCluster(servers, options, async (client) => {
+      await configureRepository(client, repository, options);
+      if (readRecoveryPublic(pkiDirs) === undefined) await replaceRecoveryKey(pkiDirs, showKey);
+      await backUpToRepository(client, writer(servers, readRecoveryPublic(pkiDirs)!));
+      if (!(await setTimer(servers.dataDir, "enable"))) {
+        const selection = servers.dataDir ? `--data-dir ${servers.dataDir}` : `--cluster ${servers.cluster}`;
+        progress.note(`warning: no systemd timer saves this cluster's state; run \`tri backup ${selection}\` daily`);
+      }
+      await backUpVolumes(client, progress);
+      process.stdout.write(describeSettings(await readBackupSettings(client), Date.now()));
+    });
+  });
+}
+
+function disableCommand(): Command {
+  const command = new Command("disable").description("stop the nightly backups; the repository is kept");
+  return withServers(command).action(async () => {
+    const options = command.optsWithGlobals<ServersOptions>();
+    const servers = serversOf(
+      options,
+      "run it on the server that has enabled them: ssh root@SERVER tri backup disable",
+    );
+    await inCluster(servers, options, (client) => patchSettings(client, { data: { "backup.repository": null } }));
+    await setTimer(servers.dataDir, "disable");
+    process.stdout.write("Backups are disabled. The repository and its stored password are kept.\n");
+  });
+}
+
+function statusCommand(): Command {
+  const command = new Command("status").description("show the repository and the age of each backup");
+  return withAccess(command).action(() =>
+    asAdministrator(command.optsWithGlobals<AccessOptions>(), async ({ client }) => {
+      process.stdout.write(describeSettings(await readBackupSettings(client), Date.now()));
+      process.stdout.write(`\n${describeVolumes(await listVolumes(client), Date.now())}`);
+    }),
+  );
+}
+
+/** Runs `work` in the cluster of these servers, whatever the current context is. */
+function inCluster(
+  servers: Servers,
+  options: ServersOptions,
+  work: (client: ApiClient) => Promise<void>,
+): Promise<void> {
+  const cluster = servers.dataDir === undefined ? servers.cluster : undefined;
+  return asAdministrator({ ...options, cluster }, ({ client }) => work(client));
+}
+
+function writer(servers: Servers, key: RecoveryPublic): WriteBackup {
+  return async (file, place) => void process.stdout.write(await writeBackup(servers, key, { file, place }));
 }
 
 /** Writes a backup and returns the line that reports it. */
@@ -120,13 +200,14 @@ function showKey(key: { readonly typed: string; readonly public: RecoveryPublic 
   return withPlace("stdout", () => writeFileSync(process.stdout.fd, text));
 }
 
-function serversOf({ cluster, dataDir }: ServersOptions): Servers {
+function serversOf({ cluster, dataDir }: ServersOptions, fix?: string): Servers {
   const isServer = existsSync(sharedFolderOf(`${dataDir}/pki`));
   if (cluster === undefined && isServer) return serverAt(dataDir);
   if (cluster === undefined && findCluster("local") === undefined) {
     throw cliError(
       "no-cluster",
       `no server to back up: ${dataDir} is not a server's data directory (--data-dir), and there is no local cluster (--cluster)`,
+      { fix },
     );
   }
   const plan = readCluster(cluster ?? "local");
@@ -140,6 +221,7 @@ function serverAt(dir: string): Servers {
   const { cluster, address, serviceCidr, podCidr, nodePortRange, withNode } = file;
   return {
     cluster,
+    dataDir: dir,
     hosts: [{ dir, address }],
     facts: { servers: knownServers(dir, file), serviceCidr, podCidr, nodePortRange, withNode },
   };

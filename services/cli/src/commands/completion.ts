@@ -46,7 +46,7 @@ const RESOURCE_OF: Readonly<Record<string, string>> = {
   project: "namespaces",
   "--node": "nodes",
   node: "nodes",
-  claim: "persistentvolumeclaims",
+  volume: "persistentvolumeclaims",
 };
 /** Commands whose first argument is a kind rather than an application. */
 const KIND_FIRST = ["tri get", "tri delete"];
@@ -72,7 +72,7 @@ async function lookUp(slot: Slot): Promise<readonly string[]> {
   if (name.startsWith("-") || name === "command") return [];
   if (name === "host") return readCluster(options.cluster ?? "local").hosts.map((host) => host.name);
   if (path === "tri explain") return Object.entries(CATALOGUE).map(([id, { title }]) => `${id}\t${title}`);
-  if (path === "tri cp" || path === "tri image push") return [FILES];
+  if (path === "tri cp" || path.startsWith("tri volume") || path === "tri image push") return [FILES];
   const isScoped = command.options.some(({ long }) => long === "--namespace") && !CREATING.includes(path);
   return isScoped && /^(?:object|name)s?$/.test(name) ? objectsOf(slot, options) : [];
 }

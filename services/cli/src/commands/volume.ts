@@ -1,14 +1,15 @@
 import { BACKUP_REQUEST, MOVE_REQUEST, RESTORE_REQUEST } from "@trireme/api";
 import { Command } from "commander";
 import { printLine, printNote } from "../objects/output.ts";
+import { ignoreForbidden } from "../objects/scope.ts";
 import { createProgress } from "../progress.ts";
 import { openDestination, openSource } from "../volumes/endpoints.ts";
 import { describeVolumes, listVolumes } from "../volumes/list.ts";
 import { formatBytes } from "../volumes/progress-bar.ts";
 import { requestVolumeTask } from "../volumes/request.ts";
-import { createClaim, findVolume } from "../volumes/resolve.ts";
+import { createClaim, defaultNamespace, findVolume } from "../volumes/resolve.ts";
 import { exportVolume, importVolume } from "../volumes/transfer.ts";
-import { type AccessOptions, withAccess, withClient } from "./access-options.ts";
+import { withClient } from "./access-options.ts";
 import { type ScopeOptions, withScope } from "./scope-options.ts";
 
 const HELP = `
@@ -32,11 +33,15 @@ export function volumeCommand(): Command {
   const command = new Command("volume")
     .description("import, export, back up, restore and move volumes")
     .addHelpText("after", HELP);
-  const list = withAccess(new Command("ls").description("show the claims of all namespaces with their backups"));
+  const list = withScope(new Command("ls").description("show the claims of all namespaces with their backups"));
   command.addCommand(
-    list.action((options: AccessOptions) =>
-      withClient(options, async ({ client }) => {
-        process.stdout.write(describeVolumes(await listVolumes(client), Date.now()));
+    list.action((options: ScopeOptions) =>
+      withClient(options, async (access) => {
+        const { client } = access;
+        const volumes =
+          (await ignoreForbidden(listVolumes(client, options.namespace))) ??
+          (await listVolumes(client, options.namespace ?? defaultNamespace(access)));
+        process.stdout.write(describeVolumes(volumes, Date.now()));
       }),
     ),
   );

@@ -140,7 +140,16 @@ export const CLUSTER_ERRORS = {
     fix: "check the path and its permissions with `tri exec NAME ls -l PATH`",
     details:
       "`tri cp` runs tar in the container, as the container's user. From a container it accepts only regular " +
-      "files and folders below the requested path. Files that were copied before the error remain.",
+      "files and folders below the requested path. Files that were copied before the error remain. " +
+      "`tri volume import` keeps the data of a volume until all of its source has arrived.",
+  },
+  "backup-failed": {
+    code: "InternalError",
+    title: "a backup could not be written or read",
+    fix: "install restic on each machine, and make the repository reachable from it; see `tri backup status`",
+    details:
+      "Each node saves its own volumes with restic, and a server saves the cluster's state. A repository is a " +
+      "directory that all machines mount under the same path, or an S3 bucket. `tri backup enable` selects it.",
   },
   "watch-failed": {
     code: "BadRequest",

@@ -6,6 +6,7 @@ import { ignoreNotFound } from "../access/access.ts";
 import { CliError, type Problem, cliError } from "../errors/problem.ts";
 import { parseResponse } from "../local/api.ts";
 import { clientFor, nameOf } from "../objects/resolve.ts";
+import { removeCopyPods } from "../volumes/copy-pod.ts";
 import { problemsIn } from "./parse.ts";
 import { type ResolvedManifest, namespaceOf, pathOf, resourcesDefinedBy } from "./resolve.ts";
 
@@ -132,7 +133,8 @@ async function remove(client: ApiClient, { manifest, before }: Change): Promise<
   const propagationPolicy = hasPods ? "Foreground" : "Background";
   await ignoreNotFound(clientFor(client, manifest).delete(name, { preconditions: { uid }, propagationPolicy }));
   // Do not wait for a claim: it exists as long as pods use it, and a later change may be what stops them.
-  if (manifest.resource.kind === "PersistentVolumeClaim") return;
+  if (manifest.resource.kind === "PersistentVolumeClaim")
+    return removeCopyPods(client, namespaceOf(manifest.object), name);
   const deadline = performance.now() + DELETE_TIMEOUT_MS;
   while ((await readLive(client, manifest))?.metadata.uid === uid) {
     if (performance.now() > deadline) {

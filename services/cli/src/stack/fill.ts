@@ -1,5 +1,5 @@
 /** Copies the data that a project has on this machine into its claims, before their pods start. */
-import { relative } from "node:path";
+import { join, relative } from "node:path";
 import { type KubeObject, PERSISTENTVOLUMECLAIMS, type PersistentVolumeClaim } from "@trireme/api";
 import { type Conversion, type ProjectVolume, dnsLabel, serviceName } from "@trireme/compose";
 import type { Access } from "../access/access.ts";
@@ -9,7 +9,7 @@ import { printLine } from "../objects/output.ts";
 import type { Progress } from "../progress.ts";
 import type { ClaimRef } from "../volumes/copy-pod.ts";
 import { type DockerState, abandonedVolume, readDocker, runningUsers } from "../volumes/docker.ts";
-import { type Source, checkStopped, dockerSource, folderSource } from "../volumes/endpoints.ts";
+import { type Source, checkFolderUnused, checkStopped, dockerSource, folderSource } from "../volumes/endpoints.ts";
 import { isMissing, surveyFolder } from "../volumes/folder.ts";
 import { claimsOf, mountsOf, podSpecOf } from "../volumes/mounts.ts";
 import { formatBytes } from "../volumes/progress-bar.ts";
@@ -94,7 +94,7 @@ export async function planFills(
     const annotations = live?.metadata.annotations ?? {};
     const volume = conversion?.volumes.find((one) => one.claim === name);
     if (volume?.folder !== undefined) continue;
-    const folder = volume?.origin && "folder" in volume.origin ? volume.origin.folder : undefined;
+    const folder = volume?.origin && "folder" in volume.origin ? pathOf(volume.origin) : undefined;
     const pods = live === undefined ? [] : await usersOf(claim);
     const all = [...specs, ...pods.map(({ spec }) => spec)];
     const hasWriters = all.some((spec) => mountsOf(spec, name).some(({ isWritable }) => isWritable));
@@ -170,9 +170,8 @@ async function findData(
 ): Promise<Found | undefined> {
   const { origin } = volume;
   if (origin && "folder" in origin) {
-    const found = folderData(origin.folder);
-    // A user without access to Docker can still copy a folder.
-    if (found) checkStopped(runningUsers(await docker().catch(() => undefined), origin), found.source.name);
+    const found = folderData(pathOf(origin));
+    if (found) await checkFolderUnused(pathOf(origin), docker);
     return found;
   }
   const state = await docker();
@@ -190,6 +189,10 @@ async function findData(
     return { source };
   }
   return undefined;
+}
+
+function pathOf({ folder, only = "" }: { readonly folder: string; readonly only?: string }): string {
+  return join(folder, only);
 }
 
 function folderData(folder: string): Found | undefined {

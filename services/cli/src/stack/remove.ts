@@ -5,6 +5,7 @@ import { type Deletion, deleteTargets } from "../objects/delete.ts";
 import { type Target, nameOf } from "../objects/resolve.ts";
 import { ignoreForbidden } from "../objects/scope.ts";
 import { createProgress } from "../progress.ts";
+import { removeCopyPods } from "../volumes/copy-pod.ts";
 import { PROJECT_BINDING } from "../users/project-identity.ts";
 import { removeImages } from "./build.ts";
 import { type Application, deleteRevisions, imagesOnlyIn, readHistory } from "./history.ts";
@@ -28,6 +29,8 @@ export async function removeApplication(
   const targets = members.filter((one) => !kept.includes(one));
   // Delete in the foreground, or the next `up` could start a second database on the same volume.
   const propagationPolicy = deletion.propagationPolicy === "Orphan" ? "Orphan" : "Foreground";
+  for (const { object } of deletion.dryRun ? [] : targets.filter(isVolume))
+    await removeCopyPods(client, name, object.metadata.name);
   await deleteTargets(client, targets, { ...deletion, propagationPolicy });
   for (const { object } of kept) progress.note(await keepClaim(client, object, Boolean(deletion.dryRun)));
   if (deletion.dryRun) return;

@@ -1,12 +1,14 @@
 /** A pod that mounts a claim for the duration of a copy. It needs the role `edit`, and passes Pod Security `baseline`. */
 import { BUSYBOX_IMAGE, PODS, type Pod, isPodTerminal } from "@trireme/api";
 import { hasCode } from "@trireme/base";
+import type { ApiClient } from "@trireme/client";
 import { type Access, ignoreNotFound } from "../access/access.ts";
 import { cliError } from "../errors/problem.ts";
 import { waitFor } from "../objects/follow.ts";
 import { printable } from "../objects/output.ts";
+import { ignoreForbidden } from "../objects/scope.ts";
 import { type Streams, exec } from "../pods/exec.ts";
-import type { Placement } from "./mounts.ts";
+import { type Placement, claimsOf } from "./mounts.ts";
 
 export interface ClaimRef {
   readonly client: Access["client"];
@@ -119,6 +121,14 @@ export async function withCopyPod<T>(claim: ClaimRef, wanted: Pod, work: (run: R
     // The pod exits by itself if this fails, and the failure must not replace the result of the copy.
     await Promise.allSettled([remove(pod)]);
     process.off("SIGINT", interrupt).off("SIGTERM", interrupt);
+  }
+}
+
+/** Deletes the pods that killed commands have left on a claim. They would block its deletion. */
+export async function removeCopyPods(client: ApiClient, namespace: string, claim: string): Promise<void> {
+  const pods = client.resource<Pod>(PODS, namespace);
+  for (const { metadata, spec } of (await ignoreForbidden(pods.list({ labelSelector: COPY_LABEL })))?.items ?? []) {
+    if (claimsOf(spec).includes(claim)) await ignoreNotFound(pods.delete(metadata.name));
   }
 }
 

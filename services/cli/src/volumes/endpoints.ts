@@ -35,10 +35,15 @@ export function dockerSource(volume: string): Source {
 /** Throws unless the list of running Docker containers that use some data is empty. */
 export function checkStopped(containers: readonly string[], data: string): void {
   if (containers.length === 0) return;
-  throw cliError("conflict", `${data} is in use by Docker (${containers.join(", ")}), so it cannot be copied safely`, {
+  throw cliError("conflict", `${data} is in use by a running Docker container: ${containers.join(", ")}`, {
     place: data,
     fix: `run \`docker stop ${containers.join(" ")}\`, then this command again`,
   });
+}
+
+/** Throws if a running Docker container writes to a folder. A user without access to Docker cannot check this. */
+export async function checkFolderUnused(folder: string, docker: typeof readDocker): Promise<void> {
+  checkStopped(runningUsers(await docker().catch(() => undefined), { folder }), folder);
 }
 
 /** Checks that a source exists and can be copied. */
@@ -64,9 +69,7 @@ export async function openSource(name: string): Promise<Source> {
   const stats = statSync(name);
   if (stats.isDirectory()) {
     const { bytes } = surveyFolder(name);
-    // A user without access to Docker can still copy a folder.
-    const state = await readDocker().catch(() => undefined);
-    checkStopped(runningUsers(state, { folder: resolve(name) }), name);
+    await checkFolderUnused(resolve(name), readDocker);
     return folderSource(name, bytes);
   }
   const fd = openSync(name, "r");

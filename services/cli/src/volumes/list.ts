@@ -8,6 +8,7 @@ import {
   snapshotsOf,
 } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
+import { ignoreForbidden } from "../objects/scope.ts";
 import { formatTable } from "../table.ts";
 
 export interface ListedVolume {
@@ -15,13 +16,13 @@ export interface ListedVolume {
   readonly volume: PersistentVolume | undefined;
 }
 
-/** Returns all claims with their volumes. */
-export async function listVolumes(client: ApiClient): Promise<readonly ListedVolume[]> {
+/** Returns the claims of one namespace or of all, with their volumes if the user may read them. */
+export async function listVolumes(client: ApiClient, namespace?: string): Promise<readonly ListedVolume[]> {
   const [claims, volumes] = await Promise.all([
-    client.resource<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS).list(),
-    client.resource<PersistentVolume>(PERSISTENTVOLUMES).list(),
+    client.resource<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, namespace).list(),
+    ignoreForbidden(client.resource<PersistentVolume>(PERSISTENTVOLUMES).list()),
   ]);
-  const byName = new Map(volumes.items.map((volume) => [volume.metadata.name, volume]));
+  const byName = new Map(volumes?.items.map((volume) => [volume.metadata.name, volume]));
   return claims.items.map((claim) => ({ claim, volume: byName.get(claim.spec.volumeName ?? "") }));
 }
 
@@ -35,8 +36,12 @@ export function describeVolumes(volumes: readonly ListedVolume[], now: number): 
       claim.metadata.name,
       claim.status?.phase ?? "Pending",
       volume?.metadata.labels?.[HOSTNAME_LABEL] ?? "",
-      volume?.spec.capacity?.["storage"] ?? "",
-      last === undefined ? "never" : `${humanDuration(now - last.at)} ago`,
+      volume?.spec.capacity?.["storage"] ?? claim.status?.capacity?.["storage"] ?? "",
+      last === undefined
+        ? volume === undefined && claim.spec.volumeName
+          ? "unknown"
+          : "never"
+        : `${humanDuration(now - last.at)} ago`,
       last?.id ?? "",
     ];
   });

@@ -17,6 +17,10 @@ import {
 } from "@trireme/api";
 import { TriremeError, hasCode, sleep } from "@trireme/base";
 import type { ApiClient, ResourceClient } from "@trireme/client";
+import { backupsDisabled, readBackupSettings } from "../backup/settings.ts";
+import { cliError } from "../errors/problem.ts";
+import { printable } from "../objects/output.ts";
+import { ignoreForbidden } from "../objects/scope.ts";
 
 const REQUESTS = [BACKUP_REQUEST, RESTORE_REQUEST, MOVE_REQUEST];
 /** Event reasons that indicate failure and cancel the request. */
@@ -55,9 +59,11 @@ export async function requestVolumeTask(
       before.add(line);
       const message = `${event.reason}: ${event.message}`;
       if (FAILURES.includes(event.reason ?? "") && (await withdraw(claims, now))) {
-        throw new TriremeError("InternalError", message);
+        // A user who cannot read the settings gets the reason from the node.
+        if (message.includes("backup.repository is not set")) throw backupsDisabled();
+        throw cliError("backup-failed", printable(message), { place: `persistentvolumeclaim/${name}` });
       }
-      print(message);
+      print(printable(message));
       isReported ||= event.reason === last;
     }
     if (!isCompleted && !REQUESTS.some((key) => now.metadata.annotations?.[key] !== undefined)) {
@@ -88,6 +94,18 @@ async function withdraw(claims: ResourceClient<PersistentVolumeClaim>, claim: Pe
 /** Rejects a request that could never complete. */
 async function checkRequest(client: ApiClient, claim: PersistentVolumeClaim, annotations: object): Promise<void> {
   const { name, namespace = "" } = claim.metadata;
+  if ((await ignoreForbidden(readBackupSettings(client)))?.repository === "") throw backupsDisabled();
+  if (!claim.spec.volumeName && !(RESTORE_REQUEST in annotations && MOVE_REQUEST in annotations))
+    throw cliError("conflict", `volume ${name} has no data, because no pod has used it yet`, {
+      fix: `to restore an earlier claim of this name: tri volume restore ${name} -n ${namespace} --node NAME`,
+    });
+  // For a user who cannot read nodes, the request waits until the node returns.
+  await ignoreForbidden(checkNodes(client, claim, annotations));
+  if (!(BACKUP_REQUEST in annotations)) await checkControllers(client, claim);
+}
+
+async function checkNodes(client: ApiClient, claim: PersistentVolumeClaim, annotations: object): Promise<void> {
+  const { name, namespace = "" } = claim.metadata;
   const target = (annotations as Record<string, string>)[MOVE_REQUEST];
   // Restoring to a different node does not require the source node.
   const needsSource = target === undefined || !(RESTORE_REQUEST in annotations);
@@ -103,7 +121,10 @@ async function checkRequest(client: ApiClient, claim: PersistentVolumeClaim, ann
         `tri volume restore ${name} -n ${namespace} --node NAME (${ready.join(", ")})`,
     );
   }
-  if (BACKUP_REQUEST in annotations) return;
+}
+
+async function checkControllers(client: ApiClient, claim: PersistentVolumeClaim): Promise<void> {
+  const { name, namespace = "" } = claim.metadata;
   const { items } = await client.resource<Pod>(PODS, namespace).list();
   const alone = items.filter(({ metadata, spec }) => {
     const isUser = (spec.volumes ?? []).some((volume) => volume.persistentVolumeClaim?.claimName === name);

@@ -60,8 +60,13 @@ export function claimNamed(
   });
 }
 
+/** Returns the namespace that the context selects, or else the project of the working directory. */
+export function defaultNamespace({ namespace }: Access): string {
+  return namespace === "default" ? (currentProject() ?? namespace) : namespace;
+}
+
 /**
- * Finds a claim in the namespace of the options, the context or the working directory's project. With `mayBeNew` it
+ * Finds a claim in the given namespace or the default one. With `mayBeNew` it
  * need not exist, and the compose file also counts if it has not been applied yet.
  */
 export async function findVolume(
@@ -70,14 +75,13 @@ export async function findVolume(
   options: { readonly namespace?: string | undefined; readonly mayBeNew?: boolean },
 ): Promise<FoundVolume> {
   const { client } = access;
-  const project = currentProject();
-  const namespace = options.namespace ?? (access.namespace === "default" ? project : undefined) ?? access.namespace;
+  const namespace = options.namespace ?? defaultNamespace(access);
   const { items } = await client.resource<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, namespace).list();
   const existing = items.map(({ metadata }) => metadata.name);
   const live = await listApplications(createScope(access, { namespace }));
   const objects: KubeObject[] = live.map(({ object }) => object);
   let name = claimNamed(word, existing, objects);
-  if (options.mayBeNew && namespace === project && !existing.includes(name ?? "")) {
+  if (options.mayBeNew && !existing.includes(name ?? "") && namespace === currentProject()) {
     objects.push(...convertProject(readProject([], { secrets: "unknown" }), { target: "trireme" }).objects);
     name = claimNamed(word, existing, objects);
   }

@@ -1,0 +1,77 @@
+/** The steps of `backup enable` and `backup disable`. */
+import { existsSync, writeFileSync } from "node:fs";
+import { BACKUP_REQUEST, LOCAL_PATH_PROVISIONER, SETTINGS_CONFIGMAP } from "@trireme/api";
+import { errorFrom } from "@trireme/base";
+import type { ApiClient } from "@trireme/client";
+import { withPlace } from "../errors/classify.ts";
+import { CliError, type Problem } from "../errors/problem.ts";
+import { parseResponse } from "../local/api.ts";
+import { SYSTEMD_RUNNING, UNITS_DIR } from "../machine/install.ts";
+import { printLine } from "../objects/output.ts";
+import type { Progress } from "../progress.ts";
+import { readServiceEnvironment } from "../service-settings.ts";
+import { runOk } from "../shell.ts";
+import { listVolumes } from "../volumes/list.ts";
+import { requestVolumeTask } from "../volumes/request.ts";
+import { PASSWORD, chooseCredentials, patchSettings, readCredentials, writeCredentials } from "./settings.ts";
+import { withRepository } from "./to-repository.ts";
+
+const TIMER = "trireme-backup.timer";
+
+export interface Schedule {
+  readonly schedule?: string | undefined;
+  readonly keepDays?: string | undefined;
+}
+
+/** Stores a repository and its credentials in the cluster, after it has opened or created the repository with them. */
+export async function configureRepository(client: ApiClient, root: string, options: Schedule): Promise<void> {
+  const data = { "backup.repository": root, "backup.schedule": options.schedule, "backup.keep-days": options.keepDays };
+  const { namespace, name } = SETTINGS_CONFIGMAP;
+  const dryRun = { body: { data }, headers: { "content-type": "application/merge-patch+json" } };
+  parseResponse(await client.raw("PATCH", `/api/v1/namespaces/${namespace}/configmaps/${name}?dryRun=All`, dryRun));
+  const { credentials, isGenerated } = chooseCredentials(root, await readCredentials(client), process.env);
+  await withRepository(root, credentials, async (repository) => {
+    if (await repository.exists()) return;
+    if (isGenerated) {
+      // Show and store the password first: a repository without its password is of no use.
+      const text = `password of the repository. Write it down and keep it separate from backups:\n\n  ${credentials.get(PASSWORD)}\n\n`;
+      await withPlace("stdout", () => writeFileSync(process.stdout.fd, text));
+      await writeCredentials(client, credentials);
+    }
+    await repository.create();
+  });
+  await writeCredentials(client, credentials);
+  await patchSettings(client, { data });
+}
+
+/** Starts or stops the nightly backup of the cluster's state. Returns false if this server is not a systemd service. */
+export async function setTimer(dataDir: string | undefined, action: "enable" | "disable"): Promise<boolean> {
+  if (dataDir === undefined || !existsSync(SYSTEMD_RUNNING) || !existsSync(`${UNITS_DIR}/${TIMER}`)) return false;
+  if (readServiceEnvironment("server")?.["TRIREME_DATA_DIR"] !== dataDir) return false;
+  await runOk(["systemctl", action, "--now", TIMER]);
+  return true;
+}
+
+/** Backs up each volume once. This also shows whether its node has restic and reaches the repository. */
+export async function backUpVolumes(client: ApiClient, progress: Progress): Promise<void> {
+  const problems: Problem[] = [];
+  for (const { claim, volume } of await listVolumes(client)) {
+    const { namespace = "", name } = claim.metadata;
+    if (volume === undefined) continue;
+    if (volume.metadata.annotations?.["pv.kubernetes.io/provisioned-by"] !== LOCAL_PATH_PROVISIONER) {
+      progress.note(`warning: volume ${namespace}/${name} is not of the class local-path, and is not backed up`);
+      continue;
+    }
+    const backUp = (): Promise<void> =>
+      requestVolumeTask(client, namespace, name, { [BACKUP_REQUEST]: new Date().toISOString() }, () => {});
+    try {
+      // The first attempt may reach the node before the new settings do.
+      await progress.step(`back up ${namespace}/${name}`, () => backUp().catch(backUp));
+      printLine(`backup of volume ${namespace}/${name}`);
+    } catch (thrown) {
+      problems.push({ id: "backup-failed", place: `${namespace}/${name}`, message: errorFrom(thrown).message });
+    }
+  }
+  if (problems.length > 0)
+    throw new CliError(problems, { outcome: "backups are enabled, but these volumes are not saved" });
+}
