@@ -27,7 +27,7 @@ const entriesOf = (archive: Buffer): Entries => decode(Readable.from([archive]),
 it("keeps large ids, the mode 0, long names and links, also through gzip", async () => {
   const name = "é".repeat(100);
   const archive = await archiveOf(file(name, { mode: 0, uid: 1_234_567_890 }), link("link", "b", name));
-  expect(await Array.fromAsync(entriesOf(gzipSync(archive)))).toMatchObject([
+  expect(await Readable.from(entriesOf(gzipSync(archive))).toArray()).toMatchObject([
     { path: name, mode: 0, uid: 1_234_567_890, gid: 2, mtime: BASE.mtime },
     { path: "b", type: "link", target: name },
   ]);
