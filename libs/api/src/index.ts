@@ -145,6 +145,7 @@ export {
   pinnedImageName,
   projectImageName,
   projectOfImage,
+  shownImageName,
 } from "./images/project-images.ts";
 export { IMAGES_PATH, MAX_BLOB_PART, PUSHED_IMAGES_CONFIGMAP, pushedImages } from "./images/pushed-images.ts";
 export { type FirewallChain, NETWORK_CHECK_PATH, type NetworkCheck, type PathResult } from "./network-check.ts";

@@ -96,3 +96,8 @@ export function isPinnedImageName(image: string): boolean {
 export function isBuiltInImage(image: string): boolean {
   return /^trireme\.local\/(?:pause:1|hello:[12])$/.test(image) || referenceOf(image) === BUSYBOX_IMAGE;
 }
+
+/** Returns a pinned name in the form `web:1@sha256:3fa4c2d81b09`, for messages. Other names stay unchanged. */
+export function shownImageName(image: string): string {
+  return isPinnedImageName(image) ? image.replace(/^[^/]*\/(.*)-sha256\./, "$1@sha256:") : image;
+}

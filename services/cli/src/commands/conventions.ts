@@ -11,6 +11,7 @@ const GROUPS: Readonly<Record<string, readonly string[]>> = {
     "down",
     "config",
     "build",
+    "pull",
     "watch",
     "create",
     "plan",

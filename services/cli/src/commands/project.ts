@@ -107,7 +107,7 @@ async function build(names: string[], options: BuildOptions): Promise<void> {
     .filter(({ service }) => images.some((one) => one.service === service))
     .map((one) => ({ ...one, flags: [...one.flags, ...flags] }));
   await withClient(options, ({ client }) =>
-    resolveImages(client, { ...draft, builds, images }, { progress: createProgress() }),
+    resolveImages(client, { ...draft, builds, images: [] }, { progress: createProgress() }),
   );
   for (const { key } of images) printLine(`${key}: built`);
 }

@@ -1,3 +1,4 @@
+import { isBuiltInImage } from "@trireme/api";
 import { Command } from "commander";
 import { withComposeOptions } from "../compose/read.ts";
 import { cliError } from "../errors/problem.ts";
@@ -62,7 +63,8 @@ export function pullCommand(): Command {
 const isFromRegistry = ({ reference }: Pin): boolean => reference.includes("@");
 
 function describe(pin: Pin | undefined, running: Pin | undefined): string {
-  if (pin === undefined || !isFromRegistry(pin)) return "is not pulled from a registry";
+  if (pin === undefined || isBuiltInImage(pin.reference)) return "is not pulled from a registry";
+  if (!isFromRegistry(pin)) return "was pushed, so it is not pulled; `tri image rm` makes it refer to its registry";
   if (pin.reference === running?.reference) return "is up to date";
   return `is now ${pin.reference.split("@")[1]!.slice(0, 19)}; \`tri apply\` rolls it out`;
 }

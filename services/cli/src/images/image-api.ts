@@ -19,7 +19,7 @@ const INSPECT_MS = 3_600_000;
 /** Attempts per request, and per push. An apiserver or an agent may restart meanwhile. */
 const ATTEMPTS = 10;
 const RETRY_MS = 500;
-const TRANSIENT: readonly ErrorCode[] = ["Unknown", "ServiceUnavailable", "TooManyRequests"];
+const TRANSIENT: readonly ErrorCode[] = ["Unknown", "ServiceUnavailable", "Timeout", "TooManyRequests"];
 /** Interval between progress reports of an upload. */
 const REPORT_MS = 3_000;
 
@@ -109,7 +109,12 @@ export class ImageApi {
         const error = errorFromResponse(response.status, response.body);
         const isUnknownPath =
           response.status === 404 && error.message.includes("could not find the requested resource");
-        throw isUnknownPath ? new TriremeError("MethodNotAllowed", "the cluster runs an older release") : error;
+        throw isUnknownPath
+          ? new TriremeError(
+              "MethodNotAllowed",
+              "the cluster runs an older release, in which projects have no images of their own: upgrade it first",
+            )
+          : error;
       } catch (thrown) {
         if (!TRANSIENT.includes(errorFrom(thrown).code) || attempt === ATTEMPTS) throw thrown;
       }

@@ -56,6 +56,7 @@ export async function withArchivedImages<T>(
   architectures: readonly string[],
   work: (images: readonly ArchivedImage[]) => Promise<T>,
 ): Promise<T> {
+  if (architectures.length === 0) throw new TriremeError("ServiceUnavailable", "cannot push: the cluster has no nodes");
   const archive = await ImageArchive.open(path);
   try {
     return await work(await archive.images(architectures));

@@ -162,7 +162,7 @@ async function inspectImage(
 }
 
 /** Returns why a service can run on no node, if so. An empty list of architectures means that they are unknown. */
-export function platformProblem(
+function platformProblem(
   { architecture, image, key, place }: ServiceImage,
   nodes: readonly string[],
   found?: Pick<Pin, "architectures">,

@@ -10,6 +10,7 @@ import {
   NAME_LABEL,
   type PodSpec,
   type Service,
+  shownImageName,
 } from "@trireme/api";
 import { structuredPatch } from "diff";
 import { type Paint, plainLine } from "../colour.ts";
@@ -123,7 +124,7 @@ function stateOf(name: string, all: readonly KubeObject[]) {
 function compareService(old: State | undefined, next: State | undefined, changes: readonly Change[]): Line[] {
   if (next === undefined) return [{ text: "removed" }];
   if (old === undefined) {
-    const image = next.pod.containers[0]?.image?.split("@")[0];
+    const image = shownImageName(next.pod.containers[0]?.image ?? "").split("@")[0];
     return [{ text: `new, image ${image}${next.ports.length > 0 ? `, ports ${next.ports.join(", ")}` : ""}` }];
   }
   const wasStopped = isStopped(old.workload);
@@ -171,7 +172,7 @@ function restartOf({ kind, spec: { replicas = 1, strategy } }: Deployment, isRep
 /** Shows only the part of an image's name that differs. */
 function imageChange(before: string, after: string): string[] {
   if (before === after) return [];
-  const [old, next] = [before, after].map((reference) => {
+  const [old, next] = [before, after].map(shownImageName).map((reference) => {
     const [, repository = "", tag = "latest", digest = ""] =
       /^(.*?)(?::([\w.-]+))?(?:@\w+:(\w{1,12})\w*)?$/.exec(reference) ?? [];
     return { repository, tag, digest, name: reference.split("@")[0] };

@@ -1,5 +1,5 @@
 import { type NodeInspectRequest, type NodeInspection, referenceOf, repositoryOf } from "@trireme/api";
-import { type Clock, TriremeError, errorFrom } from "@trireme/base";
+import { type Clock, TriremeError, errorFrom, hasCode } from "@trireme/base";
 import type { ContentStore, Cri } from "@trireme/cri";
 import type { ImagePuller } from "./image-puller.ts";
 import { isDigest, readJsonBlob } from "./manifest.ts";
@@ -71,14 +71,19 @@ export class ImageInspector {
   private async find(namespace: string, request: NodeInspectRequest): Promise<NodeInspection> {
     const { images, resolve } = this.options;
     const { image, policy, pushed, secrets } = request;
-    const found =
-      pushed === undefined
-        ? await resolve(namespace, image, policy, secrets)
-        : await images.expect(image, pushed).then(
-            ({ id }) => id,
-            (thrown: unknown) => ({ message: `${errorFrom(thrown).message}: push it again with \`tri image push\`` }),
-          );
-    return typeof found === "string" ? this.describe(image, found) : { status: "missing", message: found.message };
+    if (pushed !== undefined) {
+      try {
+        return await this.describe(image, (await images.expect(image, pushed)).id);
+      } catch (thrown) {
+        if (!hasCode(thrown, "NotFound")) throw thrown;
+        return { status: "missing", message: `${errorFrom(thrown).message}: push it again with \`tri image push\`` };
+      }
+    }
+    const found = await resolve(namespace, image, policy, secrets);
+    if (typeof found === "string") return this.describe(image, found);
+    // The runtime is restarting, which says nothing about the image.
+    if (found.reason === "ImageInspectError") throw new TriremeError("ServiceUnavailable", found.message);
+    return { status: "missing", message: found.message };
   }
 
   private async describe(image: string, id: string): Promise<NodeInspection> {

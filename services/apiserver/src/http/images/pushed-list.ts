@@ -87,7 +87,8 @@ export class PushedList {
   }
 }
 
-function checkRoomFor(name: string, list: ReadonlyMap<string, string>): void {
+/** Throws Forbidden if a new name would exceed a limit. */
+export function checkRoomFor(name: string, list: ReadonlyMap<string, string>): void {
   if (name.length > MAX_NAME_LENGTH) {
     throw new TriremeError("BadRequest", `the image name "${name}" exceeds ${MAX_NAME_LENGTH} characters`);
   }

@@ -1,0 +1,120 @@
+import { gzipSync } from "node:zlib";
+import { type InspectRequest, type Inspection, statusOf } from "@trireme/api";
+import { TriremeError } from "@trireme/base";
+import type { ApiClient } from "@trireme/client";
+import type { Conversion, ServiceImage } from "@trireme/compose";
+import { describe, expect, it } from "vitest";
+import { createProgress } from "../progress.ts";
+import type { Pin } from "./history.ts";
+import { imageInfoOf } from "./image-info.ts";
+import { resolveImages } from "./images.ts";
+
+const PIN: Pin = {
+  image: "postgres:15",
+  reference: `postgres:15@sha256:${"a".repeat(64)}`,
+  architectures: ["amd64"],
+  config: { Volumes: { "/data": {} } },
+};
+
+interface Cluster {
+  /** Undefined for a release without the image API. */
+  readonly inspect?: (request: InspectRequest) => Inspection;
+  readonly architectures?: readonly string[];
+  /** The pins of the latest revision. */
+  readonly pins?: unknown;
+}
+
+function clientOf({ architectures = ["amd64"], inspect, pins }: Cluster): ApiClient {
+  const application = { name: "shop", objects: [], inactive: [], images: {}, pins };
+  const secret = {
+    metadata: { name: "tri.revision.1", labels: { "trireme.dev/revision": "1" } },
+    type: "trireme.dev/revision.v1",
+    data: { revision: gzipSync(JSON.stringify({ revision: 1, time: "", cause: "", application })).toString("base64") },
+  };
+  const raw = async (_: string, path: string, { body }: { body: string }) => {
+    const notFound = new TriremeError("NotFound", "the server could not find the requested resource");
+    if (inspect === undefined) return { status: 404, body: JSON.stringify(statusOf(notFound)) };
+    const result = path.includes("/list?") ? { images: [], architectures } : inspect(JSON.parse(body));
+    return { status: 200, body: JSON.stringify(result) };
+  };
+  const resource = () => ({ list: async () => ({ items: [secret] }), get: async () => undefined });
+  return { raw, resource } as unknown as ApiClient;
+}
+
+async function resolve(cluster: Cluster, service: Partial<ServiceImage> = {}) {
+  const notes: string[] = [];
+  const place = { file: "compose.yaml", line: 1, column: 1 };
+  const images = [{ key: "db", service: "db", image: PIN.image, pull: "missing", place, ...service }];
+  const draft = { name: "shop", builds: [], inactive: [], images } as unknown as Conversion;
+  const progress = createProgress((line) => void notes.push(line));
+  const resolved = await resolveImages(clientOf(cluster), draft, { progress });
+  return { db: resolved.images.get("db"), notes: notes.join("") };
+}
+
+describe("resolveImages", () => {
+  it("reports the progress of a pull until the image is found", async () => {
+    const responses: Inspection[] = [
+      { status: "pending", message: "downloaded 1 of 2 MiB" },
+      { status: "found", image: PIN },
+    ];
+    const { db, notes } = await resolve({ inspect: () => responses.shift()! });
+    expect(db).toMatchObject({ reference: PIN.reference, volumes: ["/data"] });
+    expect(notes).toContain("postgres:15: downloaded 1 of 2 MiB");
+  });
+
+  it("takes the configuration of an unchanged image from the history, unless it is malformed", async () => {
+    const inspect = ({ known }: InspectRequest): Inspection =>
+      known === PIN.reference ? { status: "unchanged" } : { status: "missing", message: "inspected" };
+    expect((await resolve({ inspect, pins: { db: PIN } })).db?.volumes).toEqual(["/data"]);
+    await expect(resolve({ inspect, pins: { db: { ...PIN, architectures: 1 }, web: null } })).rejects.toThrow(
+      "inspected",
+    );
+  });
+
+  it("stops for an image that no node can run, and warns if only some can", async () => {
+    const inspect = (): Inspection => ({ status: "found", image: PIN });
+    await expect(resolve({ inspect, architectures: ["arm64"] })).rejects.toThrow("is for amd64, but must run on arm64");
+    const mixed = { inspect, architectures: ["arm64", "amd64"] };
+    expect((await resolve(mixed)).notes).toContain("add `platform: linux/amd64` to db");
+    expect((await resolve(mixed, { architecture: "amd64" })).notes).toBe("");
+    await expect(resolve(mixed, { architecture: "arm64" })).rejects.toThrow("must run on arm64");
+  });
+
+  it("warns of lost volumes on an older release, and stops if the project has relied on inspection", async () => {
+    expect(await resolve({})).toEqual({ db: undefined, notes: expect.stringContaining("VOLUME is lost") });
+    await expect(resolve({ pins: { db: PIN } })).rejects.toThrow("older release");
+  });
+});
+
+describe("imageInfoOf", () => {
+  const infoOf = (config: unknown) => imageInfoOf({ ...PIN, config });
+
+  it("reads Docker's fields", () => {
+    const Healthcheck = { Test: ["CMD-SHELL", "pg_isready"], Interval: 5e9, Timeout: 0, Retries: 3 };
+    const ExposedPorts = { "5432/tcp": {}, "53/udp": {}, 80: {} };
+    expect(
+      infoOf({ Volumes: { "/b/": {}, a: {}, "/b": {} }, ExposedPorts, User: "postgres", Healthcheck }),
+    ).toMatchObject({
+      volumes: ["/a", "/b"],
+      ports: [
+        { port: 80, protocol: "TCP" },
+        { port: 5432, protocol: "TCP" },
+        { port: 53, protocol: "UDP" },
+      ],
+      user: "postgres",
+      healthcheck: { test: Healthcheck.Test, intervalMs: 5000, timeoutMs: undefined, retries: 3 },
+    });
+  });
+
+  it.each([
+    null,
+    { Volumes: null, ExposedPorts: ["80"], User: 1, Healthcheck: { Test: ["NONE"] } },
+    { Volumes: { "/": {} }, ExposedPorts: { "70000/tcp": {}, x: {} }, Healthcheck: { Test: ["CMD", 1] } },
+  ])("skips the malformed fields of %j", (config) => {
+    expect(infoOf(config)).toMatchObject({ volumes: [], ports: [], user: "", healthcheck: undefined });
+  });
+
+  it("replaces control characters", () => {
+    expect(JSON.stringify(infoOf({ Volumes: { "/\u001B[2J": {} }, User: "\u001B" }))).not.toContain("u001b");
+  });
+});

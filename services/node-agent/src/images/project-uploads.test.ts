@@ -1,0 +1,78 @@
+import { createHash } from "node:crypto";
+import { ManualClock } from "@trireme/base";
+import { beforeEach, expect, it } from "vitest";
+import { ProjectUploads, type ProjectUploadsOptions } from "./project-uploads.ts";
+
+const digestOf = (content: Buffer): string => `sha256:${createHash("sha256").update(content).digest("hex")}`;
+const blobOf = (content: Buffer) => ({ digest: digestOf(content), size: content.length });
+const [config, layer] = [Buffer.from("{}"), Buffer.from("private")];
+const manifestOf = (fields = {}): Buffer =>
+  Buffer.from(JSON.stringify({ config: blobOf(config), layers: [blobOf(layer)], ...fields }));
+
+let clock: ManualClock;
+let uploads: ProjectUploads;
+
+beforeEach(() => {
+  const blobs = new Map<string, { content: Buffer; size: number; labels: object }>();
+  const openWriter = async (digest: string) => {
+    const parts: Buffer[] = [];
+    const writer = {
+      offset: 0,
+      write: (data: Buffer) => void (writer.offset += parts[parts.push(data) - 1]!.length),
+      commit: () => void blobs.set(digest, { content: Buffer.concat(parts), size: writer.offset, labels: {} }),
+      close: () => undefined,
+    };
+    return blobs.has(digest) ? undefined : writer;
+  };
+  const store = {
+    openWriter,
+    createLease: () => undefined,
+    info: (digest: string) => blobs.get(digest),
+    label: (digest: string, labels: object) => Object.assign(blobs.get(digest)!.labels, labels),
+    read: (digest: string) => [blobs.get(digest)!.content],
+  };
+  clock = new ManualClock();
+  uploads = new ProjectUploads({ store, images: { entries: () => [] }, clock } as unknown as ProjectUploadsOptions);
+});
+
+async function send(namespace: string, ...contents: Buffer[]): Promise<void> {
+  await uploads.begin(namespace, "lease", contents.map(blobOf));
+  for (const content of contents) await uploads.append(namespace, digestOf(content), 0, content);
+}
+
+it("accepts a manifest only once the namespace has sent each of its blobs", async () => {
+  const manifest = manifestOf();
+  await send("owner", config, layer, manifest);
+  await uploads.commit("owner", digestOf(manifest));
+  await send("other", config, manifest);
+  await expect(uploads.commit("other", digestOf(manifest))).rejects.toThrow(`has not received ${digestOf(layer)}`);
+  await send("other", layer);
+  await uploads.commit("other", digestOf(manifest));
+});
+
+it("rejects an index, which could refer to any image", async () => {
+  const index = manifestOf({ mediaType: "application/vnd.oci.image.index.v1+json" });
+  await send("shop", config, layer, index);
+  await expect(uploads.commit("shop", digestOf(index))).rejects.toThrow("one image for one platform");
+});
+
+it("resumes an upload, and accepts only announced bytes", async () => {
+  const digest = digestOf(layer);
+  await expect(uploads.append("shop", digest, 0, layer)).rejects.toThrow("has not received");
+  await uploads.begin("shop", "lease", [blobOf(layer)]);
+  await uploads.append("shop", digest, 0, layer.subarray(0, 3));
+  expect(await uploads.begin("shop", "lease", [blobOf(layer)])).toEqual({ [digest]: 3 });
+  await expect(uploads.append("shop", digest, 3, layer)).rejects.toThrow("exceeds its announced size");
+  await uploads.append("shop", digest, 3, layer.subarray(3));
+  expect(await uploads.begin("shop", "lease", [blobOf(layer)])).toEqual({});
+});
+
+it("counts unfinished pushes against the quota of their namespace for a day", async () => {
+  const begin = (namespace: string, content: Buffer) =>
+    uploads.begin(namespace, "lease", [{ digest: digestOf(content), size: 15 * 2 ** 30 }]);
+  await begin("shop", config);
+  await expect(begin("shop", layer)).rejects.toThrow("exceeded quota");
+  await begin("other", layer);
+  clock.advance(25 * 60 * 60 * 1000);
+  await begin("shop", layer);
+});
