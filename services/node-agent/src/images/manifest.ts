@@ -5,6 +5,7 @@ import type { ContentStore } from "@trireme/cri";
 export const MAX_JSON_BYTES = 8 * 1024 * 1024;
 
 export interface Blob {
+  readonly mediaType?: string;
   readonly digest: string;
   readonly size: number;
 }
@@ -53,9 +54,14 @@ export async function readManifest(
   return { manifest: parseManifest(content), size: content.length };
 }
 
-/** Reads a blob that the runtime has already parsed. */
+/** Throws Invalid if the blob is not JSON. */
 export async function readJsonBlob<T>(store: Pick<ContentStore, "read">, digest: string): Promise<T> {
-  return JSON.parse((await readSmallBlob(store, digest)).toString()) as T;
+  const content = await readSmallBlob(store, digest);
+  try {
+    return JSON.parse(content.toString()) as T;
+  } catch (cause) {
+    throw new TriremeError("Invalid", `${digest} is not valid JSON`, { cause });
+  }
 }
 
 async function readSmallBlob(store: Pick<ContentStore, "read">, digest: string): Promise<Buffer> {

@@ -1,11 +1,14 @@
 import { createHash } from "node:crypto";
+import { gzipSync, zstdCompressSync } from "node:zlib";
 import { ManualClock } from "@trireme/base";
 import { beforeEach, expect, it } from "vitest";
 import { ProjectUploads, type ProjectUploadsOptions } from "./project-uploads.ts";
 
 const digestOf = (content: Buffer): string => `sha256:${createHash("sha256").update(content).digest("hex")}`;
 const blobOf = (content: Buffer) => ({ digest: digestOf(content), size: content.length });
-const [config, layer] = [Buffer.from("{}"), Buffer.from("private")];
+const layer = Buffer.from("private");
+const rootfs = { diff_ids: [digestOf(layer)] };
+const config = Buffer.from(JSON.stringify({ rootfs }));
 const manifestOf = (fields = {}): Buffer =>
   Buffer.from(JSON.stringify({ config: blobOf(config), layers: [blobOf(layer)], ...fields }));
 
@@ -54,6 +57,31 @@ it("rejects an index, which could refer to any image", async () => {
   const index = manifestOf({ mediaType: "application/vnd.oci.image.index.v1+json" });
   await send("shop", config, layer, index);
   await expect(uploads.commit("shop", digestOf(index))).rejects.toThrow("one image for one platform");
+});
+
+it.each([
+  ["gzip", gzipSync],
+  ["zstd", zstdCompressSync],
+])("accepts a %s layer only if it has the content that the configuration names", async (type, compress) => {
+  const commit = async (content: Buffer): Promise<void> => {
+    const blob = compress(content);
+    const manifest = manifestOf({ layers: [{ ...blobOf(blob), mediaType: `tar+${type}` }] });
+    await send("shop", config, blob, manifest);
+    await uploads.commit("shop", digestOf(manifest));
+  };
+  await commit(layer);
+  await expect(commit(Buffer.from("anything"))).rejects.toThrow("does not match its configuration");
+});
+
+it.each([
+  [{ rootfs }, { layers: [] }, "must list each layer"],
+  [{ rootfs: { diff_ids: [] }, "rootf\u017F": rootfs }, { layers: [] }, "ambiguous"],
+  [{ rootfs }, { Config: { digest: "another" } }, "ambiguous"],
+])("rejects the configuration %j with the manifest %j", async (fields, others, message) => {
+  const own = Buffer.from(JSON.stringify(fields));
+  const manifest = manifestOf({ config: blobOf(own), ...others });
+  await send("shop", own, layer, manifest);
+  await expect(uploads.commit("shop", digestOf(manifest))).rejects.toThrow(message);
 });
 
 it("resumes an upload, and accepts only announced bytes", async () => {

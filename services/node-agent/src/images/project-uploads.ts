@@ -5,6 +5,7 @@ import type { ContentStore } from "@trireme/cri";
 import { BlobUploads } from "./blob-uploads.ts";
 import { type Blob, readManifest } from "./manifest.ts";
 import { type PushedImages, SHARED, ownedBy } from "./pushed-images.ts";
+import { verifyImage } from "./verify-image.ts";
 
 /** Maximum size of the distinct blobs of a namespace's images and unfinished pushes, in GiB. */
 const MAX_GIB = 20;
@@ -12,12 +13,6 @@ const MAX_GIB = 20;
 const MAX_PENDING = 2000;
 /** How long an unfinished push counts: the duration of its lease. */
 const PENDING_MS = 24 * 60 * 60 * 1000;
-
-/** An index is not accepted, since it could refer to the manifest of another namespace. */
-const MANIFEST_TYPES = [
-  "application/vnd.oci.image.manifest.v1+json",
-  "application/vnd.docker.distribution.manifest.v2+json",
-];
 
 interface Upload {
   readonly size: number;
@@ -46,6 +41,8 @@ export interface ProjectUploadsOptions {
 export class ProjectUploads {
   private readonly options: ProjectUploadsOptions;
   private readonly projects = new Map<string, Project>();
+  /** The running commit of each namespace. */
+  private readonly commits = new Map<string, { readonly digest: string; readonly done: Promise<void> }>();
 
   constructor(options: ProjectUploadsOptions) {
     this.options = options;
@@ -116,21 +113,33 @@ export class ProjectUploads {
     }
   }
 
-  /** Shares an image's blobs with other nodes. Throws unless the namespace has sent all of them. */
+  /**
+   * Shares an image's blobs with other nodes. Throws unless the namespace has sent all of them. Reading large layers may
+   * outlast the request, so a repeated request joins the running one.
+   */
   async commit(namespace: string, digest: string): Promise<void> {
-    const { store } = this.options;
-    if (!(await this.owns(namespace, digest))) throw interrupted(digest);
-    const { manifest } = await readManifest(store, digest);
-    if (!MANIFEST_TYPES.includes(manifest.mediaType) || manifest.layers.length > MAX_PENDING) {
-      throw new TriremeError("Invalid", "the manifest must describe one image for one platform");
-    }
-    const digests = [digest, ...[manifest.config, ...manifest.layers].map((blob) => blob.digest)];
-    for (const one of digests) if (!(await this.owns(namespace, one))) throw interrupted(one);
-    for (const one of digests) await store.label(one, SHARED);
+    const running = this.commits.get(namespace) ?? {
+      digest,
+      done: this.verify(namespace, digest).finally(() => this.commits.delete(namespace)),
+    };
+    if (running.digest !== digest) throw new TriremeError("TooManyRequests", "another image is being verified");
+    this.commits.set(namespace, running);
+    await running.done;
   }
 
   stop(): void {
     for (const { uploads } of this.projects.values()) uploads.stop();
+  }
+
+  private async verify(namespace: string, digest: string): Promise<void> {
+    const { store } = this.options;
+    if (!(await this.owns(namespace, digest))) throw interrupted(digest);
+    const { manifest } = await readManifest(store, digest);
+    if (manifest.layers.length > MAX_PENDING) throw new TriremeError("Invalid", "the image has too many layers");
+    const digests = [digest, ...[manifest.config, ...manifest.layers].map((blob) => blob.digest)];
+    for (const one of digests) if (!(await this.owns(namespace, one))) throw interrupted(one);
+    await verifyImage(store, digest, manifest);
+    for (const one of digests) await store.label(one, SHARED);
   }
 
   private async owns(namespace: string, digest: string): Promise<boolean> {

@@ -1,0 +1,76 @@
+import { createHash } from "node:crypto";
+import { Readable } from "node:stream";
+import { pipeline } from "node:stream/promises";
+import { createGunzip, createZstdDecompress } from "node:zlib";
+import { TriremeError, errorFrom } from "@trireme/base";
+import type { ContentStore } from "@trireme/cri";
+import { type Manifest, readJsonBlob } from "./manifest.ts";
+
+/** An index is not accepted, since it could refer to the manifest of another namespace. */
+const MANIFEST_TYPES = [
+  "application/vnd.oci.image.manifest.v1+json",
+  "application/vnd.docker.distribution.manifest.v2+json",
+];
+
+/** Caches the digest of a layer's uncompressed content. */
+const DIFF_ID = "trireme.io/diff-id";
+
+/** Maximum size of an uncompressed layer. Bounds the work for a small blob that inflates without end. */
+const MAX_LAYER_BYTES = 64 * 2 ** 30;
+
+type Store = Pick<ContentStore, "info" | "label" | "read">;
+
+/**
+ * Throws Invalid unless an image consists of the blobs in its manifest. containerd finds unpacked layers by the digests
+ * in the configuration, and reads the blobs only if it has none. A configuration could thus name another image's layers.
+ */
+export async function verifyImage(store: Store, digest: string, manifest: Manifest): Promise<void> {
+  const { config, layers, mediaType } = manifest;
+  if (!MANIFEST_TYPES.includes(mediaType)) throw invalid("the manifest must describe one image for one platform");
+  checkKeys(await readJsonBlob(store, digest), ["config", "layers"]);
+  for (const descriptor of [config, ...layers]) checkKeys(descriptor, ["digest"]);
+  const content = await readJsonBlob<{ rootfs?: { diff_ids?: unknown } } | null>(store, config.digest);
+  checkKeys(content, ["rootfs"]);
+  checkKeys(content?.rootfs, ["diff_ids"]);
+  const ids = content?.rootfs?.diff_ids;
+  if (!Array.isArray(ids) || ids.length !== layers.length) throw invalid("its configuration must list each layer");
+  for (const [i, layer] of layers.entries()) {
+    if (ids[i] === layer.digest || ids[i] === (await diffIdOf(store, layer))) continue;
+    throw invalid(`the layer ${layer.digest} does not match its configuration`);
+  }
+}
+
+/** Go matches JSON keys regardless of case, so containerd could read another value than the verified one. */
+function checkKeys(value: unknown, names: readonly string[]): void {
+  const folded = names.map((name) => name.toUpperCase());
+  const other = Object.keys(value ?? {}).find((key) => !names.includes(key) && folded.includes(key.toUpperCase()));
+  if (other !== undefined) throw invalid(`the key "${other}" is ambiguous`);
+}
+
+async function diffIdOf(store: Store, layer: Manifest["layers"][number]): Promise<string> {
+  const { digest, mediaType } = layer;
+  const cached = (await store.info(digest))?.labels[DIFF_ID];
+  if (cached !== undefined) return cached;
+  const hash = createHash("sha256");
+  const decompress = String(mediaType).endsWith("zstd") ? createZstdDecompress() : createGunzip();
+  try {
+    await pipeline(Readable.from(store.read(digest)), decompress, async (chunks: AsyncIterable<Buffer>) => {
+      let size = 0;
+      for await (const chunk of chunks) {
+        size += chunk.length;
+        if (size > MAX_LAYER_BYTES) throw invalid(`the layer ${digest} exceeds ${MAX_LAYER_BYTES} bytes`);
+        hash.update(chunk);
+      }
+    });
+  } catch (thrown) {
+    if (thrown instanceof TriremeError) throw thrown;
+    throw invalid(`the layer ${digest} does not match its configuration (${errorFrom(thrown).message})`);
+  }
+  const id = `sha256:${hash.digest("hex")}`;
+  await store.label(digest, { [DIFF_ID]: id });
+  return id;
+}
+
+function invalid(reason: string): TriremeError {
+  return new TriremeError("Invalid", `the image is invalid: ${reason}`);
+}
