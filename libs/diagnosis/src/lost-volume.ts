@@ -24,7 +24,9 @@ export function diagnoseLostVolume(facts: Facts, claim: PersistentVolumeClaim): 
   const down = node && diagnoseNode(node);
   const [last] = snapshotsOf(volume);
   if (last === undefined) {
-    const details = [`it has no backup, so its only copy is on the disk of ${home}: ${volume.spec.local?.path}`];
+    const details = [
+      `it has no backup, so its only copy is on the disk of ${home}: ${(volume.spec.local ?? volume.spec.hostPath)?.path}`,
+    ];
     const rejoin = { description: `Join ${home} again, with its name and its disk`, command: "tri token create" };
     const later = { description: "Afterwards, back up all volumes nightly", command: "tri backup enable REPOSITORY" };
     // Removing the node does not bring the volume back.

@@ -59,7 +59,8 @@ export async function backUpVolumes(client: ApiClient, progress: Progress): Prom
     const { namespace = "", name } = claim.metadata;
     if (volume === undefined) continue;
     if (volume.metadata.annotations?.["pv.kubernetes.io/provisioned-by"] !== LOCAL_PATH_PROVISIONER) {
-      progress.note(`warning: volume ${namespace}/${name} is not of the class local-path, and is not backed up`);
+      const reason = volume.spec.hostPath ? `the folder ${volume.spec.hostPath.path}` : "not of the class local-path";
+      progress.note(`warning: volume ${namespace}/${name} is ${reason}, and is not backed up`);
       continue;
     }
     const backUp = (): Promise<void> =>

@@ -5,6 +5,7 @@ import { buildImages, permittedFolders } from "../local/folder-images.ts";
 import type { Change } from "../manifests/apply.ts";
 import { createProgress } from "../progress.ts";
 import { planStack, pushArchives } from "../stack/deploy.ts";
+import { describeFills, planFills } from "../stack/fill.ts";
 import { prepareStack } from "../stack/prepare.ts";
 import { type Source, readSource } from "../stack/source.ts";
 import { printPlan } from "../stack/plan-output.ts";
@@ -42,6 +43,7 @@ export async function applyFiles(options: ApplyOptions & ScopeOptions): Promise<
 function planCommand(): Command {
   const command = new Command("plan").description("show what apply would create, change and delete");
   withFileOptions(command).option("--diff", "show the changes to a compose project as differences of its manifests");
+  command.option("--no-import", "plan to start new volumes empty");
   return withScope(command).action(async (options: FileOptions & ScopeOptions & { diff?: boolean }) => {
     const source = readFiles(options);
     await withClient(options, async (access) => {
@@ -58,7 +60,11 @@ export async function planFiles(
 ): Promise<Change[]> {
   const progress = createProgress();
   const stack = await prepareStack(access, source, { ...options, progress, isPlan: true });
-  return planStack(access, stack, { ...options, progress });
+  const changes = await planStack(access, stack, { ...options, progress });
+  const { name } = stack.application ?? {};
+  const fills = name ? await planFills(access.client, name, { ...stack, changes }, { ...options, progress }) : [];
+  for (const line of describeFills(fills)) progress.note(line);
+  return changes;
 }
 
 export function readFiles(options: FileOptions): Source {

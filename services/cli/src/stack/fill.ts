@@ -1,5 +1,6 @@
 /** Copies the data that a project has on this machine into its claims, before their pods start. */
-import { join, relative } from "node:path";
+import { statSync } from "node:fs";
+import { basename, dirname, relative } from "node:path";
 import { type KubeObject, PERSISTENTVOLUMECLAIMS, type PersistentVolumeClaim } from "@trireme/api";
 import { type Conversion, type ProjectVolume, dnsLabel, serviceName } from "@trireme/compose";
 import type { Access } from "../access/access.ts";
@@ -8,10 +9,16 @@ import type { Change } from "../manifests/apply.ts";
 import { printLine } from "../objects/output.ts";
 import type { Progress } from "../progress.ts";
 import type { ClaimRef } from "../volumes/copy-pod.ts";
-import { type DockerState, abandonedVolume, readDocker, runningUsers } from "../volumes/docker.ts";
+import {
+  type DockerContainer,
+  type DockerState,
+  abandonedVolume,
+  readDocker,
+  runningUsers,
+} from "../volumes/docker.ts";
 import { type Source, checkFolderUnused, checkStopped, dockerSource, folderSource } from "../volumes/endpoints.ts";
 import { isMissing, surveyFolder } from "../volumes/folder.ts";
-import { claimsOf, mountsOf, podSpecOf } from "../volumes/mounts.ts";
+import { claimsOf, mountsOf, podSpecOf, serviceOf } from "../volumes/mounts.ts";
 import { formatBytes } from "../volumes/progress-bar.ts";
 import {
   IMPORT_FINGERPRINT,
@@ -59,10 +66,8 @@ export function treatmentOf(
 export function dockerVolumeOf(project: string, volume: ProjectVolume, docker: DockerState): string | undefined {
   const { origin, mounts } = volume;
   if (origin && "dockerVolume" in origin && docker.volumes.includes(origin.dockerVolume)) return origin.dockerVolume;
-  const labelOf = ({ labels }: DockerState["containers"][number], key: string): string =>
-    labels[`com.docker.compose.${key}`] ?? "";
-  return docker.containers
-    .filter((one) => dnsLabel(labelOf(one, "project")) === project && labelOf(one, "oneoff") !== "True")
+  return ofProject(project, docker)
+    .containers.filter((one) => labelOf(one, "oneoff") !== "True")
     .toSorted((a, b) => Number(labelOf(a, "container-number")) - Number(labelOf(b, "container-number")))
     .flatMap((container) => {
       const targets = mounts.filter(({ service }) => service === serviceName(labelOf(container, "service")));
@@ -73,6 +78,16 @@ export function dockerVolumeOf(project: string, volume: ProjectVolume, docker: D
           targets.some((one) => one.target === target.replace(/(?<=.)\/$/, "")),
       );
     })[0]?.source;
+}
+
+function labelOf({ labels }: DockerContainer, key: string): string {
+  return labels[`com.docker.compose.${key}`] ?? "";
+}
+
+/** Leaves out the containers of other projects, which may share a folder on purpose. */
+function ofProject(project: string, docker: DockerState | undefined): DockerState {
+  const { volumes = [], containers = [] } = docker ?? {};
+  return { volumes, containers: containers.filter((one) => dnsLabel(labelOf(one, "project")) === project) };
 }
 
 /** Returns the copies that a deployment needs. Throws if one is not possible or not safe. Changes nothing. */
@@ -87,14 +102,20 @@ export async function planFills(
   if (names.size === 0) return [];
   const { items } = await client.resource<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, namespace).list();
   let docker: Promise<DockerState | undefined> | undefined;
+  const dockerOnce: typeof readDocker = () => (docker ??= readDocker());
   const fills: Fill[] = [];
   for (const name of names) {
     const claim = { client, namespace, name };
     const live = items.find(({ metadata }) => metadata.name === name);
     const annotations = live?.metadata.annotations ?? {};
     const volume = conversion?.volumes.find((one) => one.claim === name);
-    if (volume?.folder !== undefined) continue;
-    const folder = volume?.origin && "folder" in volume.origin ? pathOf(volume.origin) : undefined;
+    if (volume?.folder !== undefined) {
+      const isWritten = specs.some((spec) => mountsOf(spec, name).some(({ isWritable }) => isWritable));
+      if (volume.folder.isNew && isWritten)
+        await checkFolderUnused(volume.folder.path, async () => ofProject(namespace, await dockerOnce()));
+      continue;
+    }
+    const folder = volume?.origin && "folder" in volume.origin ? volume.origin.folder : undefined;
     const pods = live === undefined ? [] : await usersOf(claim);
     const all = [...specs, ...pods.map(({ spec }) => spec)];
     const hasWriters = all.some((spec) => mountsOf(spec, name).some(({ isWritable }) => isWritable));
@@ -113,7 +134,7 @@ export async function planFills(
     if (treatment === "fill" && options.import === false)
       fill = isInterrupted ? copyOf({ source: NOTHING }) : undefined;
     else if (treatment === "fill" && volume !== undefined) {
-      const found = await findData(namespace, volume, () => (docker ??= readDocker())).catch(withAlternative);
+      const found = await findData(namespace, volume, dockerOnce).catch(withAlternative);
       fill = found && copyOf(found);
     } else if (treatment === "refresh" && folder !== undefined && options.import !== false) {
       const found = folderData(folder);
@@ -134,6 +155,10 @@ export async function planFills(
   return fills;
 }
 
+export function describeFills(fills: readonly Fill[]): string[] {
+  return fills.flatMap(({ claim, source }) => (source ? `volume ${claim.name}: copy from ${source.name}` : []));
+}
+
 /** Makes the planned copies. Their claims must exist. */
 export async function fillVolumes(
   fills: readonly Fill[],
@@ -150,6 +175,12 @@ export async function fillVolumes(
     const replace = isRefresh ? "data-in-use" : "interrupted";
     const bytes = await importVolume(claim, source, { replace, workloads, annotations, progress });
     printLine(`volume ${claim.name}: copied ${formatBytes(bytes)} from ${source.name}`);
+    // A mount of a single file keeps the inode that it started with.
+    const stale = workloads.filter(
+      (one) => isRefresh && mountsOf(podSpecOf(one), claim.name).some(({ subPath }) => subPath),
+    );
+    if (stale.length > 0)
+      progress.note(`running pods may keep the old file until \`tri restart ${stale.map(serviceOf).join(" ")}\``);
   }
 }
 
@@ -170,8 +201,8 @@ async function findData(
 ): Promise<Found | undefined> {
   const { origin } = volume;
   if (origin && "folder" in origin) {
-    const found = folderData(pathOf(origin));
-    if (found) await checkFolderUnused(pathOf(origin), docker);
+    const found = folderData(origin.folder);
+    if (found) await checkFolderUnused(origin.folder, docker);
     return found;
   }
   const state = await docker();
@@ -189,10 +220,6 @@ async function findData(
     return { source };
   }
   return undefined;
-}
-
-function pathOf({ folder, only = "" }: { readonly folder: string; readonly only?: string }): string {
-  return join(folder, only);
 }
 
 function folderData(folder: string): Found | undefined {
@@ -214,9 +241,12 @@ function noteChange(
     if (thrown instanceof CliError) return;
     throw thrown;
   }
+  const command = statSync(folder).isDirectory()
+    ? `tri volume import ${name} ${shown(folder)}`
+    : `tar -c -C ${shown(dirname(folder))} ${basename(folder)} | tri volume import ${name} -`;
   progress.note(
     `${shown(folder)} has changed since it was copied; volume ${name} keeps its own data. ` +
-      `To overwrite that: tri volume import ${name} ${shown(folder)} -n ${namespace} --replace`,
+      `To overwrite that, stop its services and run: ${command} -n ${namespace} --replace`,
   );
 }
 

@@ -11,13 +11,19 @@ export function claimsOf(spec: PodSpec | undefined): string[] {
   return (spec?.volumes ?? []).flatMap((volume) => volume.persistentVolumeClaim?.claimName ?? []);
 }
 
+interface Mount {
+  readonly path: string;
+  readonly subPath: string | undefined;
+  readonly isWritable: boolean;
+}
+
 /** Returns where the containers mount a claim. Init containers do not count. */
-export function mountsOf(spec: PodSpec | undefined, claim: string): { path: string; isWritable: boolean }[] {
+export function mountsOf(spec: PodSpec | undefined, claim: string): Mount[] {
   const volumes = (spec?.volumes ?? []).filter((one) => one.persistentVolumeClaim?.claimName === claim);
   return (spec?.containers ?? [])
     .flatMap(({ volumeMounts = [] }) => volumeMounts)
     .filter((mount) => volumes.some(({ name }) => name === mount.name))
-    .map(({ mountPath, readOnly }) => ({ path: mountPath, isWritable: readOnly !== true }));
+    .map(({ mountPath, readOnly, subPath }) => ({ path: mountPath, subPath, isWritable: readOnly !== true }));
 }
 
 export function serviceOf({ metadata }: KubeObject): string {
