@@ -13,6 +13,7 @@ import {
   type PersistentVolumeClaim,
   type Pod,
   RESTORE_REQUEST,
+  VOLUME_ANNOTATIONS,
   isNodeReady,
 } from "@trireme/api";
 import { TriremeError, hasCode, sleep } from "@trireme/base";
@@ -94,6 +95,12 @@ async function withdraw(claims: ResourceClient<PersistentVolumeClaim>, claim: Pe
 /** Rejects a request that could never complete. */
 async function checkRequest(client: ApiClient, claim: PersistentVolumeClaim, annotations: object): Promise<void> {
   const { name, namespace = "" } = claim.metadata;
+  const folder = claim.metadata.annotations?.[VOLUME_ANNOTATIONS.folder];
+  if (folder !== undefined) {
+    throw cliError("invalid-request", printable(`volume ${name} is the folder ${folder}, which nodes do not back up`), {
+      fix: `back it up with the machine's other files, or run \`tri volume export ${name} FILE.tar.gz -n ${namespace}\``,
+    });
+  }
   if ((await ignoreForbidden(readBackupSettings(client)))?.repository === "") throw backupsDisabled();
   if (!claim.spec.volumeName && !(RESTORE_REQUEST in annotations && MOVE_REQUEST in annotations))
     throw cliError("conflict", `volume ${name} has no data, because no pod has used it yet`, {
