@@ -154,3 +154,4 @@ export type { RegistrySetting } from "./settings/registries.ts";
 export type { StubDomain } from "./settings/stub-domains.ts";
 export { YAML_OPTIONS, repeatedKeys } from "./yaml.ts";
 export { closest } from "./suggest.ts";
+export * from "./converted.ts";

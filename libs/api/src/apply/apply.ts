@@ -1,5 +1,6 @@
 import { TriremeError } from "@trireme/base";
 import type { ManagedFieldsEntry } from "../kinds.ts";
+import { COMPOSE_MANAGER, isConvertedOver } from "../converted.ts";
 import { type KubeObject, type Resource, apiVersionOf } from "../resources.ts";
 import { compare } from "./compare.ts";
 import { type Shape, checkDistinct, fieldElement, fieldsWithin, formatPath, objectShape } from "./field-set.ts";
@@ -69,7 +70,9 @@ export function serverSideApply<T extends KubeObject>(request: ApplyRequest<T>):
     merged = prune(shape, merged, previous.fields, kept) as T;
   }
   const { changed, removed } = compare(shape, live === undefined ? undefined : ownable(live), ownable(merged));
+  // `tri apply` and converted output are two forms of one compose file, so the latter may take over its fields.
   const conflicts = others
+    .filter((other) => other.manager !== COMPOSE_MANAGER || !isConvertedOver(applied as T, live))
     .map((other) => ({ other, fields: intersection(other.fields, changed) }))
     .filter((conflict) => !isEmpty(conflict.fields));
   if (conflicts.length > 0 && !request.force) throw conflictError(conflicts);

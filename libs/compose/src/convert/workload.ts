@@ -1,9 +1,10 @@
-import { CONFIG_CHECKSUM, ON_SUCCESS, WARM_UP_SECONDS } from "@trireme/api";
+import { CONFIG_CHECKSUM, ON_SUCCESS, WARM_UP_SECONDS, JOB_DEFINITION } from "@trireme/api";
 import type { WorkloadKind } from "../conversion.ts";
 import { checksum } from "../names.ts";
 import type { Value } from "../value.ts";
 import { type Context, type Service, annotationsOf, unlessEmpty } from "./context.ts";
 import { awaitedConditions, isReplicated, replicasOf } from "./dependencies.ts";
+import { variablesOf } from "./environment.ts";
 import { ownsData, ownsNode } from "./exclusive.ts";
 import { isDatabase } from "./images.ts";
 import { pinToRelease } from "./old-pods.ts";
@@ -129,10 +130,15 @@ export function addWorkload(context: Context, service: Service, kind: WorkloadKi
     pod.annotations["kubectl.kubernetes.io/default-container"] = name;
   const metadata = { labels: { ...context.selector(pod), ...pod.labels }, annotations: unlessEmpty(pod.annotations) };
   context.add(kind, name, service, {
-    annotations: annotationsOf(service, "deploy.labels"),
+    annotations: { ...annotationsOf(service, "deploy.labels"), ...(kind === "Job" && jobDefinition(service)) },
     spec: { ...spec, template: { metadata, spec: pod.spec } },
   });
   if (autoscaler) context.add("HorizontalPodAutoscaler", name, service, { spec: autoscaler });
+}
+
+function jobDefinition({ container, source }: Service): Record<string, string> {
+  const parts = [source.get("image")?.text, container.command, container.args, variablesOf(source, "environment")];
+  return { [JOB_DEFINITION]: checksum(parts) };
 }
 
 function jobSpec({ container, note, pod, source }: Service): object {

@@ -3,6 +3,7 @@ import { appArmorAnnotations } from "./app-armor.ts";
 import { customResources, schemaFields } from "./custom-resources.ts";
 import { certificateApproval, certificateSigning } from "./certificates.ts";
 import { defaultTolerationSeconds } from "./default-tolerations.ts";
+import { convertedProjects } from "./converted.ts";
 import { dependsOn } from "./depends-on.ts";
 import { limitRanger } from "./limit-ranger.ts";
 import { defaultIngressClass } from "./ingress-class.ts";
@@ -44,6 +45,7 @@ export function createAdmission(parts: AdmissionParts): Admission {
     serviceAccount,
     defaultTolerationSeconds,
     dependsOn,
+    convertedProjects,
     storageObjectInUseProtection,
     defaultStorageClass,
     defaultIngressClass,

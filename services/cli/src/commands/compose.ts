@@ -1,3 +1,4 @@
+import { CONVERTED, type KubeObject } from "@trireme/api";
 import { Command, Option } from "commander";
 import { formatManifests } from "../compose/manifests.ts";
 import { type ComposeOptions, convertProject, readProject, withComposeOptions } from "../compose/read.ts";
@@ -19,9 +20,14 @@ export function composeCommand(): Command {
     const project = readProject([...(options.file ?? []), ...files], options);
     const conversion = convertProject(project, { target: "kubernetes" });
     printReport(conversion, options);
-    process.stdout.write(formatManifests(conversion.objects, options.output));
+    process.stdout.write(formatManifests(conversion.objects.map(marked), options.output));
   });
   return new Command("compose")
     .description("convert a compose project; `tri compose up` and the like are the commands of the same name")
     .addCommand(convert);
+}
+
+function marked(object: KubeObject): KubeObject {
+  const annotations = { ...object.metadata.annotations, [CONVERTED]: "true" };
+  return { ...object, metadata: { ...object.metadata, annotations } };
 }

@@ -1,4 +1,5 @@
 import {
+  COMPOSE_MANAGER,
   CONFIGMAPS,
   CONTROLLERREVISIONS,
   DAEMONSETS,
@@ -25,8 +26,7 @@ import type { ResourceType, Target } from "../objects/resolve.ts";
 import { ignoreForbidden } from "../objects/scope.ts";
 import { SECRET_LABEL } from "./secrets.ts";
 
-/** The field manager of converted objects. It distinguishes them from others with the labels of the application. */
-export const COMPOSE_MANAGER = "tri-compose";
+export { COMPOSE_MANAGER };
 
 /** The namespaced kinds that a conversion produces, in the order of deletion. */
 export const MEMBER_KINDS: readonly ResourceType[] = [

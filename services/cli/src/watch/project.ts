@@ -1,6 +1,6 @@
 import { existsSync } from "node:fs";
 import { relative } from "node:path";
-import { PODS, type Pod } from "@trireme/api";
+import { type KubeObject, PERSISTENTVOLUMECLAIMS, PODS, type Pod } from "@trireme/api";
 import type { WatchRule } from "@trireme/compose";
 import { shownPlace } from "../compose/read.ts";
 import { cliError } from "../errors/problem.ts";
@@ -9,7 +9,7 @@ import { printLine } from "../objects/output.ts";
 import { watchFiles } from "./files.ts";
 import { ServiceWatch, type WatchContext } from "./service.ts";
 
-export interface WatchOptions extends Omit<WatchContext, "pods"> {
+export interface WatchOptions extends Omit<WatchContext, "pods" | "isMounted"> {
   readonly namespace: string;
   /** Runs once the files are watched, so that a change during the first build is not lost. */
   readonly prepare: () => Promise<void>;
@@ -19,7 +19,10 @@ export interface WatchOptions extends Omit<WatchContext, "pods"> {
 export async function watchProject(rules: readonly WatchRule[], options: WatchOptions): Promise<void> {
   const { client, namespace, signal } = options;
   const pods = new Map<string | undefined, Pod>();
-  const context = { ...options, pods: () => [...pods.values()] };
+  const folders: string[] = [];
+  const isMounted = ({ isBound, path }: WatchRule): boolean =>
+    isBound && folders.some((folder) => `${path}/`.startsWith(`${folder}/`));
+  const context = { ...options, isMounted, pods: () => [...pods.values()] };
   const services = new Map(
     [...Map.groupBy(rules, ({ service }) => service)].map(([name, own]) => [
       name,
@@ -41,6 +44,8 @@ export async function watchProject(rules: readonly WatchRule[], options: WatchOp
     for (const path of rule.initialSync && rule.target !== undefined ? found : []) service.record(rule, path);
   }
   await Promise.race([options.prepare(), failure.promise]);
+  const claims = await client.resource<KubeObject>(PERSISTENTVOLUMECLAIMS, namespace).list();
+  folders.push(...claims.items.flatMap(({ metadata }) => metadata.annotations?.["trireme.dev/volume-folder"] ?? []));
   const wakeAll = () => Promise.all([...services.values()].map((service) => service.wake()));
   const following = follow(client.resource<Pod>(PODS, namespace), { signal }, (changed, deleted) => {
     for (const pod of changed) pods.set(pod.metadata.uid, pod);

@@ -21,6 +21,8 @@ export interface WatchContext {
   /** The current pods of the project. */
   readonly pods: () => readonly Pod[];
   readonly workload: (name: string) => Promise<Target>;
+  /** Whether the container mounts the very files of a rule. A sync would overwrite them with themselves. */
+  readonly isMounted: (rule: WatchRule) => boolean;
   /** Builds the image of a service and applies the project. */
   readonly rebuild: (service: string) => Promise<void>;
   /** Prints an error that does not end the command. */
@@ -41,7 +43,6 @@ interface Instance extends Destination {
 }
 
 const restarts = ({ action }: WatchRule): boolean => action.endsWith("restart");
-const copies = ({ target }: WatchRule): boolean => target !== undefined;
 
 /** Reconciles the containers of one service with the changed files. Performs one action at a time. */
 export class ServiceWatch {
@@ -110,7 +111,7 @@ export class ServiceWatch {
     // A pod that did not pass the gate, as after an apply, has started without the files.
     const isStale = ({ pod, isGate }: Instance): boolean =>
       !isGate && !this.outgoing.has(pod.metadata.uid) && !this.received.has(this.gateId(pod));
-    const needsGate = this.journal.since(0, (rule) => restarts(rule) && copies(rule)).length > 0;
+    const needsGate = this.journal.since(0, (rule) => restarts(rule) && this.copies(rule)).length > 0;
     if (changes.length === 0 && !(needsGate && this.instances().some(isStale) && this.repeats++ < MAX_REPEATS)) return;
     this.handled.restart = revision;
     this.outgoing = new Set(this.context.pods().map(({ metadata }) => metadata.uid));
@@ -118,7 +119,7 @@ export class ServiceWatch {
     if (!hasRollouts(target)) {
       throw cliError("watch-failed", `${this.name} is a task and cannot restart`, { fix: "use the action rebuild" });
     }
-    const paths = this.rules.filter(copies).map(keptPath);
+    const paths = this.rules.filter(this.copies).map(keptPath);
     if (paths.includes("/")) {
       throw cliError("watch-failed", `${this.name} cannot restart with the target /`, { fix: "sync a folder below /" });
     }
@@ -163,10 +164,13 @@ export class ServiceWatch {
     this.received.set(to.id, state);
     if (state.tried === revision) return undefined;
     state.tried = revision;
-    const changes = this.journal.since(state.revision, (rule) => copies(rule) && (to.isGate || !restarts(rule)));
+    const changes = this.journal.since(
+      state.revision,
+      (rule) => (this.copies(rule) || rule.command !== undefined) && (to.isGate || !restarts(rule)),
+    );
     if (to.isGate) await runTool(to, ["touch", GATE_ENTERED]);
     try {
-      for (const [rule, paths] of changes) await syncPaths(to, rule, paths);
+      for (const [rule, paths] of changes) if (this.copies(rule)) await syncPaths(to, rule, paths);
     } finally {
       if (to.isGate) await runTool(to, ["touch", GATE_OPEN]);
     }
@@ -185,6 +189,8 @@ export class ServiceWatch {
       fix: "correct the file or the command, and save again",
     });
   }
+
+  private readonly copies = (rule: WatchRule): boolean => rule.target !== undefined && !this.context.isMounted(rule);
 
   private gateId({ metadata }: Pod): string {
     return `${metadata.uid}/gate`;
