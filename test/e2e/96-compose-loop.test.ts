@@ -9,7 +9,7 @@ import { dirname, join } from "node:path";
 import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
 import { helloImages } from "../../deploy/images/hello.ts";
 import { layerOf, packImages } from "../../deploy/images/image.ts";
-import { CLUSTER, ROOT, ensureCluster, getJson, leaveNamespace, livePods, tri, tryKubectl } from "./cluster.ts";
+import { CLUSTER, ROOT, ensureCluster, getJson, kubectl, leaveNamespace, livePods, tri, tryKubectl } from "./cluster.ts";
 import { eventually, run } from "./process.ts";
 
 const NS = "loop";
@@ -98,7 +98,9 @@ afterAll(async () => {
 });
 
 it("starts the folder's project, and prints the report only when it is new", async () => {
-  const first = await ok("up");
+  expect((await ok("config --services web")).stdout).toBe("web\ndb\n");
+  expect((await ok("build web")).stdout).toBe("web: built\n");
+  const first = await ok("up --no-build");
   expect(first.stdout).toMatch(/^db: new, image .*hello:1$/m);
   expect(first.stderr).toContain("logging");
   await prints("db", "echo kept | tee /data/file /files/file", "kept", 1);
@@ -163,12 +165,10 @@ it.each([[[]], [["--server-side"]]])(
     const claimsOf = async (): Promise<unknown> =>
       (await getJson("pvc", "-n", NS)).items.map(({ metadata }) => metadata.uid);
     const claims = await claimsOf();
-    const { stdout: input } = await tri(["config", "--format", "json"], { cwd: dir });
-    expect(JSON.parse(input).services.web.build.context).toBe(join(dir, "web"));
     const converted = await run(join(ROOT, "tri"), ["compose", "convert"], { cwd: dir });
     const applied = await tryKubectl(["apply", ...flags, "-f", "-"], { input: converted.stdout });
     expect(applied.code, applied.stderr).toBe(0);
-    await tryKubectl(["rollout", "status", "-n", NS, "deploy/db", "--timeout=90s"]);
+    await kubectl("rollout", "status", "-n", NS, "statefulset/db", "--timeout=90s");
     await prints("db", "cat /data/file /files/file", "kept\nkept", 1);
     await ok("apply");
     await prints("db", "cat /data/file /files/file", "kept\nkept", 1);

@@ -29,6 +29,9 @@ export interface UpdateRequest<T extends KubeObject> {
   readonly subresource?: string;
 }
 
+/** The managers whose fields converted output takes over without a conflict. */
+const YIELDING = [COMPOSE_MANAGER, "kubectl-client-side-apply"];
+
 /** Metadata fields that managedFields does not track, because they identify the object or are set by the server. */
 const UNOWNED_METADATA: ReadonlySet<string> = new Set([
   "name",
@@ -72,7 +75,7 @@ export function serverSideApply<T extends KubeObject>(request: ApplyRequest<T>):
   const { changed, removed } = compare(shape, live === undefined ? undefined : ownable(live), ownable(merged));
   // `tri apply` and converted output are two forms of one compose file, so the latter may take over its fields.
   const conflicts = others
-    .filter((other) => other.manager !== COMPOSE_MANAGER || !isConvertedOver(applied as T, live))
+    .filter((other) => !YIELDING.includes(other.manager) || !isConvertedOver(applied as T, live))
     .map((other) => ({ other, fields: intersection(other.fields, changed) }))
     .filter((conflict) => !isEmpty(conflict.fields));
   if (conflicts.length > 0 && !request.force) throw conflictError(conflicts);

@@ -1,13 +1,19 @@
 import {
   ALL_PORTS,
   CONVERTED,
+  DEPLOYMENTS,
   type Deployment,
   JOB_DEFINITION,
   type KubeObject,
   type PodSpec,
+  type Resource,
+  STATEFULSETS,
   type Service,
   isConvertedOver,
 } from "@trireme/api";
+import type { AdmissionRequest } from "../registry/admission.ts";
+import { forbidden } from "../registry/errors.ts";
+import type { Location } from "../registry/object-store.ts";
 import type { AdmissionPlugin } from "./plugin.ts";
 
 /**
@@ -16,9 +22,25 @@ import type { AdmissionPlugin } from "./plugin.ts";
  */
 export const convertedProjects: AdmissionPlugin = {
   name: "ConvertedProjects",
-  appliesTo: ({ object, old, subresource }) => subresource === undefined && isConvertedOver(object, old),
-  mutate: ({ resource, object, old }) => keepDeployed(resource.kind, object, old!),
+  appliesTo: ({ object, subresource }) => subresource === undefined && CONVERTED in (object.metadata.annotations ?? {}),
+  reads: namesakesOf,
+  mutate(request) {
+    const { cluster, object, old, resource } = request;
+    for (const { resource: other, namespace, name } of namesakesOf(request)) {
+      if (!isConvertedOver(object, cluster.get(other, namespace, name))) continue;
+      const fix = `add "x-trireme: { kind: ${other.kind} }" to the service and convert again`;
+      throw forbidden(resource, name, `the service runs as a ${other.kind}, and would run twice; ${fix}`);
+    }
+    return isConvertedOver(object, old) ? keepDeployed(resource.kind, object, old!) : object;
+  },
 };
+
+/** Returns where a new workload's service may run as another kind. The volumes of an image can decide the kind. */
+function namesakesOf({ resource, object: { metadata }, old }: AdmissionRequest): Location[] {
+  const kinds = [DEPLOYMENTS, STATEFULSETS] as Resource[];
+  const others = old === undefined && kinds.includes(resource) ? kinds.filter((one) => one !== resource) : [];
+  return others.map((other) => ({ resource: other, namespace: metadata.namespace, name: metadata.name }));
+}
 
 /** Returns the object with the parts of `old` that cannot change, or whose change would detach data. */
 export function keepDeployed(kind: string, object: KubeObject, old: KubeObject): KubeObject {

@@ -56,7 +56,7 @@ const GROUPS: Readonly<Record<string, readonly string[]>> = {
 
 const FOOTER = `
 Get started:
-  tri up -f compose.yaml   start a local cluster and an application on it
+  tri up                   start a local cluster, and the compose project of this folder
   tri create app           write a manifest for an image
   tri help COMMAND         show the arguments and options of a command
 

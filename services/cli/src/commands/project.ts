@@ -1,7 +1,8 @@
+import { YAML_OPTIONS } from "@trireme/api";
 import { type Project, configOf } from "@trireme/compose";
 import { Command, Option } from "commander";
 import { stringify } from "yaml";
-import { YAML_OPTIONS } from "@trireme/api";
+import type { Access } from "../access/access.ts";
 import {
   type ComposeOptions,
   convertProject,
@@ -14,6 +15,7 @@ import { cliError } from "../errors/problem.ts";
 import { printLine, printNote } from "../objects/output.ts";
 import { createProgress } from "../progress.ts";
 import { resolveImages } from "../stack/images.ts";
+import { readStoredSecrets } from "../stack/secrets.ts";
 import { type AccessOptions, withAccess, withClient } from "./access-options.ts";
 import { collect } from "./cluster-option.ts";
 
@@ -90,7 +92,12 @@ function buildCommand(): Command {
 }
 
 async function build(names: string[], options: BuildOptions): Promise<void> {
-  const project = readProject(options.file ?? [], { ...options, secrets: "unknown" });
+  const read = (secrets: ComposeOptions["secrets"]): Project => readProject(options.file ?? [], { ...options, secrets });
+  const { name } = read("unknown");
+  await withClient(options, async (access) => buildImages(access, read(await readStoredSecrets(access, name)), names, options));
+}
+
+async function buildImages({ client }: Access, project: Project, names: string[], options: BuildOptions): Promise<void> {
   const draft = convertProject(project, { target: "trireme" });
   if (options.strict || options.report) printReport(draft, options);
   const keys = selectServices(project, names, false);
@@ -106,8 +113,6 @@ async function build(names: string[], options: BuildOptions): Promise<void> {
   const builds = draft.builds
     .filter(({ service }) => images.some((one) => one.service === service))
     .map((one) => ({ ...one, flags: [...one.flags, ...flags] }));
-  await withClient(options, ({ client }) =>
-    resolveImages(client, { ...draft, builds, images: [] }, { progress: createProgress() }),
-  );
+  await resolveImages(client, { ...draft, builds, images: [] }, { progress: createProgress() });
   for (const { key } of images) printLine(`${key}: built`);
 }

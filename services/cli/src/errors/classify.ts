@@ -14,7 +14,7 @@ const BY_TEXT: readonly (readonly [ErrorId, RegExp])[] = [
   ["needs-root", /listen EACCES|\bEACCES\b.* '\/(?:var\/lib\/trireme|sys)\b/],
   ["permission-denied", /\b(?:EACCES|EPERM):/],
   ["missing-program", /spawn(?:Sync)? (?<place>\S+) ENOENT/],
-  ["file-not-found", /\b(?:ENOENT|ENOTDIR|EISDIR):|^no such file: (?<place>\S+)/],
+  ["file-not-found", /\b(?:ENOENT|ENOTDIR|EISDIR|ELOOP|ENAMETOOLONG):|^no such file: (?<place>\S+)/],
   ["file-exists", /\bEEXIST:/],
   ["certificate-expired", /certificate (?:has expired|expired|is not yet valid)/],
   ["certificate-untrusted", /self-signed cert|unable to (?:verify|get) .*certificate|certificate signature|altnames/],
@@ -38,6 +38,10 @@ const BY_CODE: Partial<Record<ErrorCode, ErrorId>> = {
   NotFound: "not-found",
   AlreadyExists: "conflict",
   Conflict: "conflict",
+  NotAcceptable: "invalid-request",
+  UnsupportedMediaType: "invalid-request",
+  Gone: "unavailable",
+  Expired: "unavailable",
   BadGateway: "unavailable",
   NotLeader: "unavailable",
   ServiceUnavailable: "unavailable",
@@ -50,6 +54,8 @@ const BY_CODE: Partial<Record<ErrorCode, ErrorId>> = {
 const INSTRUCTION = /^(.+?); ((?:check|choose|copy|create|delete|empty|remove|run|see|set|start|try|use|\.\/tri) .+)$/;
 const ADDRESS = /(?<=^|\s)(?:[\w.-]+|\[[\da-f:]+\]):\d{1,5}\b/g;
 const LOOPBACK = /^(?:127\.0\.0\.1|localhost|\[::1\]):/;
+const CONNECTION_LOST = /\bE(?:CONNRESET|TIMEDOUT|PIPE|PROTO|HOSTUNREACH|NETUNREACH)\b|socket hang up|socket disconnected|handshake has timed out|^aborted$/;
+const PROGRAM_FAILED = /^[\w./-]+ (?:\S+ )*failed(?::|$)|^failed to (?:run|build) |^containerd exited/;
 /** Maximum number of nested causes to inspect. */
 const MAX_CAUSES = 8;
 
@@ -79,12 +85,20 @@ function classify(error: TriremeError): Problem {
     }
     return { id, message, fix, place: match.groups?.place ?? pathOf(error) ?? addresses };
   }
-  const id = BY_CODE[error.code] ?? "unexpected";
+  const id = BY_CODE[error.code] ?? internalId(error);
   const { kind, name } = error.details;
   if (kind === undefined || name === undefined) return { id, message, fix, place: pathOf(error) };
   if (kind === "Config" && error.code === "BadRequest") return { id: "invalid-kubeconfig", message, fix, place: name };
   const list = `check the name and the namespace (-n); \`tri get ${kind} -A\` lists all`;
   return { id, message, fix: id === "not-found" ? list : fix, place: `${kind.toLowerCase()}/${name}` };
+}
+
+/** Classifies an error without a specific code by its origin. Only a fault of this program is unexpected. */
+function internalId({ cause, message }: TriremeError): ErrorId {
+  if (typeof cause === "object" && cause !== null && "httpStatus" in cause) return "server-failed";
+  if (CONNECTION_LOST.test(message)) return "unavailable";
+  if (PROGRAM_FAILED.test(message)) return "program-failed";
+  return cause instanceof Error && "syscall" in cause ? "system-call-failed" : "unexpected";
 }
 
 function pathOf(error: unknown, depth = 0): string | undefined {

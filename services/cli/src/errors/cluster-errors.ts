@@ -190,6 +190,26 @@ export const CLUSTER_ERRORS = {
     fix: "correct the value; `tri help COMMAND` describes the arguments",
     details: "The command or the server rejected a value. Repeating the same request gives the same result.",
   },
+  "server-failed": {
+    code: "InternalError",
+    title: "the cluster could not complete the request",
+    fix: "run the command again; `tri status` and `tri why` show what is not ready",
+    details:
+      "The server accepted the request, but a part of the cluster failed to carry it out. A container that ends " +
+      "during the request and an admission webhook that does not respond are the usual causes.",
+  },
+  "program-failed": {
+    code: "InternalError",
+    title: "another program failed",
+    fix: "correct what its output reports; `tri doctor` checks this machine",
+    details: "The cause names the program and quotes its output, unless the output was already printed.",
+  },
+  "system-call-failed": {
+    code: "InternalError",
+    title: "the operating system rejected an operation",
+    fix: "check the named path; `tri doctor` checks this machine",
+    details: "The cause starts with the name of the error, which `man 3 errno` explains.",
+  },
   unexpected: {
     code: "InternalError",
     title: "the command failed",

@@ -1,5 +1,6 @@
 import { readFileSync } from "node:fs";
 import { TriremeError } from "@trireme/base";
+import { errorFromStatus } from "@trireme/client";
 import { expect, it } from "vitest";
 import { painter } from "../colour.ts";
 import { CATALOGUE, type ErrorId } from "./catalogue.ts";
@@ -14,9 +15,17 @@ it.each([
   ["failed to run nft: spawn nft ENOENT", "missing-program", "nft"],
   ["GET /: no apiserver is reachable: a:6443: certificate has expired", "certificate-expired", "a:6443"],
   ["GET /: no apiserver is reachable: a:6443: timeout; b:6443: timeout", "server-unreachable", "a:6443, b:6443"],
+  ["socket hang up", "unavailable", undefined],
+  ["docker save -o failed: no such image", "program-failed", undefined],
   ["x is not a function", "unexpected", undefined],
 ])("classifies %j", (message, id, place) => {
   expect(problemsOf(new Error(message))).toEqual([{ id, message, place }]);
+});
+
+it("distinguishes failures of the server and of system calls from its own", () => {
+  expect(problemsOf(errorFromStatus({ message: "container is not running" }, 500))[0]?.id).toBe("server-failed");
+  const busy = Object.assign(new Error("EBUSY: resource busy"), { syscall: "rmdir", path: "/a" });
+  expect(problemsOf(busy)).toMatchObject([{ id: "system-call-failed", place: "/a" }]);
 });
 
 it("advises `tri up` if a server on loopback is unreachable", () => {

@@ -15,6 +15,7 @@ import {
 import { structuredPatch } from "diff";
 import { type Paint, plainLine } from "../colour.ts";
 import { type Change, desiredState } from "../manifests/apply.ts";
+import { startsFirst } from "./deletions.ts";
 import { watchManagersOf } from "./overrides.ts";
 import { isStopped } from "./stop.ts";
 
@@ -161,12 +162,13 @@ function compareService(old: State | undefined, next: State | undefined, changes
   return restarts ? [...lines, { text: restartOf(next.workload, isReplaced) }] : lines;
 }
 
-function restartOf({ kind, spec: { replicas = 1, strategy } }: Deployment, isReplaced: boolean): string {
+function restartOf(workload: Deployment, isReplaced: boolean): string {
+  const { kind, spec: { replicas = 1, strategy } } = workload;
+  if (replicas === 0) return "has no pods";
   if (kind === "Job") return "runs again";
   if (isReplaced || strategy?.type === "Recreate") return "restarts, with downtime";
   if (kind === "DaemonSet") return "restarts, one node after the other";
-  const startsFirst = kind === "Deployment" && strategy?.rollingUpdate?.maxSurge !== 0;
-  return startsFirst || replicas > 1 ? "restarts, without downtime" : "restarts, with downtime";
+  return startsFirst(workload) || replicas > 1 ? "restarts, without downtime" : "restarts, with downtime";
 }
 
 /** Shows only the part of an image's name that differs. */

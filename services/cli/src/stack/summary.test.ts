@@ -1,0 +1,95 @@
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { isDeepStrictEqual } from "node:util";
+import { type KubeObject, resourceForKind } from "@trireme/api";
+import { expect, it, onTestFinished } from "vitest";
+import { convertProject, readProject } from "../compose/read.ts";
+import type { Change } from "../manifests/apply.ts";
+import { describeHealth } from "./health.ts";
+import { resumePatch, startPatch, stopPatch } from "./stop.ts";
+import { formatSummary, summarize } from "./summary.ts";
+
+function objectsOf(compose: string, files: Record<string, string> = {}): readonly KubeObject[] {
+  const dir = mkdtempSync(join(tmpdir(), "tri-summary-"));
+  onTestFinished(() => rmSync(dir, { recursive: true }));
+  for (const [name, text] of Object.entries({ "compose.yaml": compose, ...files })) writeFileSync(join(dir, name), text);
+  return convertProject(readProject([dir], { projectName: "shop" }), { target: "trireme" }).objects;
+}
+
+function linesOf(old: readonly KubeObject[], next: readonly KubeObject[]): string[] {
+  const byName = Map.groupBy([...old, ...next], ({ kind, metadata }) => `${kind}/${metadata.name}`);
+  const changes = [...byName.values()].map((versions): Change => {
+    const [before, after] = [old, next].map((all) => versions.find((one) => all.includes(one)));
+    const object = versions.at(-1)!;
+    const manifest = { resource: resourceForKind(object.apiVersion!, object.kind!), object, place: "" };
+    const update = isDeepStrictEqual(before, after) ? "unchanged" : "configured";
+    return { manifest, before, after, result: !before ? "created" : after ? update : "deleted" };
+  });
+  return formatSummary(summarize(changes), (_, text) => text);
+}
+
+it("describes changes in the terms of the compose file, without the values of variables", () => {
+  const before = `services:
+  web: { image: "shop:1", ports: ["80:80"], environment: { A: one, B: b, PASSWORD: old } }
+  old: { image: old }`;
+  const after = `services:
+  web: { image: "shop:2", ports: ["81:80"], environment: { A: two, C: c, PASSWORD: new }, scale: 2, command: run }
+  db: { image: db, volumes: [data:/data] }
+volumes: { data: {} }`;
+  expect(linesOf(objectsOf(before), objectsOf(after)).toSorted()).toEqual([
+    "db: new, image db",
+    "old: removed",
+    "volume data: new",
+    "web: command changed",
+    "web: environment A changed",
+    "web: environment B removed",
+    "web: environment C added",
+    "web: environment PASSWORD changed",
+    "web: image 1 -> 2",
+    "web: ports 80:80 -> 81:80",
+    "web: replicas 1 -> 2",
+    "web: restarts, without downtime",
+  ]);
+  expect(linesOf(objectsOf(after), objectsOf(after))).toEqual([]);
+});
+
+it("shows the changed lines of configuration files, but not of secrets", () => {
+  const compose = `services: { web: { image: nginx, volumes: ["./nginx.conf:/etc/nginx.conf:ro"], secrets: [key] } }
+secrets: { key: { file: key } }`;
+  const version = (text: string) => objectsOf(compose, { "nginx.conf": `a\n${text}\n`, key: `hidden ${text}` });
+  const lines = linesOf(version("b"), version("c")).join("\n");
+  expect(lines).toContain("web: file /etc/nginx.conf changed\n     a\n    -b\n    +c\n");
+  expect(lines).toContain("web: secret /run/secrets/key changed\n");
+  expect(lines).not.toContain("hidden");
+});
+
+const workload = (name: string, replicas: number, availableReplicas: number, annotations = {}) =>
+  ({
+    kind: "Deployment",
+    metadata: { name, namespace: "shop", annotations },
+    spec: { replicas },
+    status: { availableReplicas },
+  }) as KubeObject;
+const stopped = workload("db", 0, 0, { "trireme.dev/stopped": "3" });
+
+it("keeps the number of replicas of a stopped service, unless the file or a later scale sets it", () => {
+  expect(stopPatch(workload("db", 3, 3))).toEqual({
+    metadata: { annotations: stopped.metadata.annotations },
+    spec: { replicas: 0 },
+  });
+  expect(stopPatch(stopped)).toBeUndefined();
+  expect(startPatch(stopped)).toMatchObject({ spec: { replicas: 3 } });
+  expect(startPatch(workload("db", 2, 2, stopped.metadata.annotations))).toHaveProperty("spec", { replicas: undefined });
+  expect(resumePatch(stopped, workload("db", 0, 0))).toHaveProperty("spec", { replicas: undefined });
+});
+
+it("describes health in one sentence", () => {
+  const [up, down] = [true, false].map((ready) => [{ name: "a", ready }]);
+  expect(describeHealth({ servers: up!, nodes: up!, workloads: [workload("web", 2, 2), stopped] })).toBe(
+    "Healthy: 1 server, 1 node and 1 service are ready; db (shop) is stopped.",
+  );
+  expect(describeHealth({ servers: down!, nodes: down!, workloads: [workload("web", 2, 1)] })).toBe(
+    "Not healthy: a is not ready and web (shop) has 1 of 2 pods ready; `tri why` shows the causes.",
+  );
+});
