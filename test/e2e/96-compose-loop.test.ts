@@ -9,7 +9,18 @@ import { dirname, join } from "node:path";
 import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
 import { helloImages } from "../../deploy/images/hello.ts";
 import { layerOf, packImages } from "../../deploy/images/image.ts";
-import { CLUSTER, ROOT, ensureCluster, getJson, kubectl, leaveNamespace, livePods, tri, tryKubectl } from "./cluster.ts";
+import {
+  type Any,
+  CLUSTER,
+  ROOT,
+  ensureCluster,
+  getJson,
+  kubectl,
+  leaveNamespace,
+  livePods,
+  tri,
+  tryKubectl,
+} from "./cluster.ts";
 import { eventually, run } from "./process.ts";
 
 const NS = "loop";
@@ -163,7 +174,7 @@ it.each([[[]], [["--server-side"]]])(
   "accepts its converted output from kubectl apply %s",
   async (flags) => {
     const claimsOf = async (): Promise<unknown> =>
-      (await getJson("pvc", "-n", NS)).items.map(({ metadata }) => metadata.uid);
+      (await getJson("pvc", "-n", NS)).items.map(({ metadata }: Any) => metadata.uid);
     const claims = await claimsOf();
     const converted = await run(join(ROOT, "tri"), ["compose", "convert"], { cwd: dir });
     const applied = await tryKubectl(["apply", ...flags, "-f", "-"], { input: converted.stdout });

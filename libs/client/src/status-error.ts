@@ -90,7 +90,10 @@ export function errorFromStatus(value: unknown, httpStatus: number): TriremeErro
     text(status["message"]) ?? `the server returned status ${code}${reason === undefined ? "" : ` ${reason}`}`;
   const isInternal = known === undefined || known === "InternalError";
   // The cause distinguishes a failure of the server from one of the caller.
-  return new TriremeError(known ?? "InternalError", message, { details, ...(isInternal && { cause: { httpStatus: code } }) });
+  return new TriremeError(known ?? "InternalError", message, {
+    details,
+    ...(isInternal && { cause: { httpStatus: code } }),
+  });
 }
 
 /** Converts a 4xx or 5xx response to an error. If the body is not a Status, the message quotes it. */

@@ -10,7 +10,16 @@ it("applies ignore, .dockerignore and the temporary files of editors", () => {
     ".dockerignore": "# comment\nsrc/*.md\n!src/README.md\n**/cache\n",
   });
   const kept = ["a.js", ".env", "README.md", "lib/a.md", "lib/node_modules/a.js", "a.logs"];
-  const dropped = ["node_modules/a.js", "a.log", "lib/.b.log", "a.md", "lib/cache/x", ".a.js.swp", "a.js~", ".git/HEAD"];
+  const dropped = [
+    "node_modules/a.js",
+    "a.log",
+    "lib/.b.log",
+    "a.md",
+    "lib/cache/x",
+    ".a.js.swp",
+    "a.js~",
+    ".git/HEAD",
+  ];
   expect([...kept, ...dropped].filter((path) => rule.matches(`/shop/src/${path}`))).toEqual(kept);
   expect(["lib", "node_modules", "lib/cache"].filter((path) => rule.enters(`/shop/src/${path}`))).toEqual(["lib"]);
   expect(rule.matches("/shop/src2/a.js")).toBe(false);

@@ -8,7 +8,10 @@ const objectOf = (spec: object, annotations = {}, manager = "tri-compose") =>
 
 const podOf = (image: string, name: string, volume: object) => ({
   template: {
-    spec: { containers: [{ name: "a", image, volumeMounts: [{ name, mountPath: "/data" }] }], volumes: [{ name, ...volume }] },
+    spec: {
+      containers: [{ name: "a", image, volumeMounts: [{ name, mountPath: "/data" }] }],
+      volumes: [{ name, ...volume }],
+    },
   },
 });
 const applied = podOf("db:1@sha256:1", "data", { persistentVolumeClaim: { claimName: "data" } });
@@ -44,7 +47,11 @@ it("keeps the template of a Job unless its service has changed", () => {
 it("rejects a second workload for a service that runs as another kind", () => {
   const object = objectOf(converted, { [CONVERTED]: "true" });
   const create = (found: KubeObject | undefined) =>
-    convertedProjects.mutate!({ resource: DEPLOYMENTS, object, cluster: { get: () => found } } as unknown as AdmissionRequest);
+    convertedProjects.mutate!({
+      resource: DEPLOYMENTS,
+      object,
+      cluster: { get: () => found },
+    } as unknown as AdmissionRequest);
   expect(create(undefined)).toBe(object);
   expect(() => create(objectOf(applied))).toThrow("runs as a StatefulSet");
 });

@@ -47,7 +47,7 @@ function planCommand(): Command {
   return withScope(command).action(async (options: FileOptions & ScopeOptions & { diff?: boolean }) => {
     const source = readFiles(options);
     await withClient(options, async (access) => {
-      printPlan(await planFiles(access, source, options), options.diff);
+      await printPlan(access.client, await planFiles(access, source, options), options.diff);
     });
   });
 }

@@ -25,10 +25,12 @@ it("neither deploys to a remote context nor starts a second cluster unless told 
 });
 
 it("maps the command lines of compose", () => {
-  const canonical = (line: string) => canonicalArguments(line.split(" "), ["compose", "up", "logs", "create"]).join(" ");
+  const canonical = (line: string) =>
+    canonicalArguments(line.split(" "), ["compose", "up", "logs", "create"]).join(" ");
   expect(canonical("compose -f a -f b up -d")).toBe("up --as-compose --file a --file b -d");
   expect(canonical("compose -p shop logs -f web")).toBe("logs -f web --project-name shop");
   expect(canonical("compose -f a convert")).toBe("compose convert --file a");
   expect(canonical("compose --help")).toBe("compose --help");
-  for (const line of ["compose create", "compose kill", "kill"]) expect(() => canonical(line)).toThrow("docker compose");
+  for (const line of ["compose create", "compose kill", "kill"])
+    expect(() => canonical(line)).toThrow("docker compose");
 });

@@ -92,12 +92,20 @@ function buildCommand(): Command {
 }
 
 async function build(names: string[], options: BuildOptions): Promise<void> {
-  const read = (secrets: ComposeOptions["secrets"]): Project => readProject(options.file ?? [], { ...options, secrets });
+  const read = (secrets: ComposeOptions["secrets"]): Project =>
+    readProject(options.file ?? [], { ...options, secrets });
   const { name } = read("unknown");
-  await withClient(options, async (access) => buildImages(access, read(await readStoredSecrets(access, name)), names, options));
+  await withClient(options, async (access) =>
+    buildImages(access, read(await readStoredSecrets(access, name)), names, options),
+  );
 }
 
-async function buildImages({ client }: Access, project: Project, names: string[], options: BuildOptions): Promise<void> {
+async function buildImages(
+  { client }: Access,
+  project: Project,
+  names: string[],
+  options: BuildOptions,
+): Promise<void> {
   const draft = convertProject(project, { target: "trireme" });
   if (options.strict || options.report) printReport(draft, options);
   const keys = selectServices(project, names, false);

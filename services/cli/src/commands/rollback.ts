@@ -87,7 +87,7 @@ async function rollBackApplication(
   const stack = { manifests: [], application: target.application };
   const progress = createProgress();
   if (options.dryRun) {
-    printPlan(await planStack(access, stack, { progress, dryRun: true }));
+    await printPlan(access.client, await planStack(access, stack, { progress, dryRun: true }));
     return;
   }
   const current = (await listMembers(access.client, name)).map(({ object }) => object);

@@ -54,7 +54,8 @@ const BY_CODE: Partial<Record<ErrorCode, ErrorId>> = {
 const INSTRUCTION = /^(.+?); ((?:check|choose|copy|create|delete|empty|remove|run|see|set|start|try|use|\.\/tri) .+)$/;
 const ADDRESS = /(?<=^|\s)(?:[\w.-]+|\[[\da-f:]+\]):\d{1,5}\b/g;
 const LOOPBACK = /^(?:127\.0\.0\.1|localhost|\[::1\]):/;
-const CONNECTION_LOST = /\bE(?:CONNRESET|TIMEDOUT|PIPE|PROTO|HOSTUNREACH|NETUNREACH)\b|socket hang up|socket disconnected|handshake has timed out|^aborted$/;
+const CONNECTION_LOST =
+  /\bE(?:CONNRESET|TIMEDOUT|PIPE|PROTO|HOSTUNREACH|NETUNREACH)\b|socket hang up|socket disconnected|handshake has timed out|^aborted$/;
 const PROGRAM_FAILED = /^[\w./-]+ (?:\S+ )*failed(?::|$)|^failed to (?:run|build) |^containerd exited/;
 /** Maximum number of nested causes to inspect. */
 const MAX_CAUSES = 8;

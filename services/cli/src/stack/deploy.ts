@@ -118,7 +118,7 @@ export async function deployStack(access: Access, stack: Stack, options: DeployO
   const report = (change: Change): void => {
     if (!isProjectChange(change)) printLine(describeChange(change));
   };
-  if (application !== undefined) printChanges(application.name, changes);
+  if (application !== undefined) await printChanges(client, application.name, changes);
   // The revision is stored as soon as its Namespace exists, so that an interrupted update can be rolled back.
   const first = changes.filter(({ manifest }) => application !== undefined && manifest.resource.kind === "Namespace");
   await applyChanges(client, first, report);

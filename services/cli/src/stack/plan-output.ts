@@ -1,3 +1,6 @@
+import { CONFIGMAPS, type KubeObject, SECRETS } from "@trireme/api";
+import type { ApiClient } from "@trireme/client";
+import { ignoreNotFound } from "../access/access.ts";
 import { isTerminal, painter } from "../colour.ts";
 import type { Change } from "../manifests/apply.ts";
 import { formatPlan } from "../manifests/diff.ts";
@@ -5,8 +8,9 @@ import type { PublishedUrls } from "../manifests/urls.ts";
 import { printLine } from "../objects/output.ts";
 import type { Target } from "../objects/resolve.ts";
 import { hasRollouts } from "../objects/rollout.ts";
+import { ignoreForbidden } from "../objects/scope.ts";
 import { COMPOSE_MANAGER } from "./prune.ts";
-import { formatSummary, summarize } from "./summary.ts";
+import { type Difference, formatSummary, replacedSources, summarize } from "./summary.ts";
 
 /** Whether a change belongs to a compose project. Only projects delete objects. */
 export function isProjectChange({ manifest, result }: Change): boolean {
@@ -14,20 +18,32 @@ export function isProjectChange({ manifest, result }: Change): boolean {
 }
 
 /** Prints the changes to a compose project in its own terms, and others as differences of manifests. */
-export function printPlan(changes: readonly Change[], asManifests = false): void {
+export async function printPlan(client: ApiClient, changes: readonly Change[], asManifests = false): Promise<void> {
   const paint = painter(process.stdout);
   const own = asManifests ? [] : changes.filter(isProjectChange);
   const others = changes.filter((one) => !own.includes(one));
-  const lines = formatSummary(summarize(own), paint);
+  const lines = formatSummary(await differencesOf(client, own), paint);
   process.stdout.write(lines.map((line) => `${line}\n`).join(""));
   if (lines.length === 0 || others.some(({ result }) => result !== "unchanged"))
     process.stdout.write(formatPlan(others, paint));
 }
 
 /** Prints what an apply is about to change in a compose project. */
-export function printChanges(project: string, changes: readonly Change[]): void {
-  const lines = formatSummary(summarize(changes.filter(isProjectChange)));
+export async function printChanges(client: ApiClient, project: string, changes: readonly Change[]): Promise<void> {
+  const lines = formatSummary(await differencesOf(client, changes.filter(isProjectChange)));
   for (const line of lines.length > 0 ? lines : [`application ${project} unchanged`]) printLine(line);
+}
+
+async function differencesOf(client: ApiClient, changes: readonly Change[]): Promise<Difference[]> {
+  const requests = replacedSources(changes).map(({ kind, name, namespace }) =>
+    ignoreForbidden(
+      ignoreNotFound(client.resource<KubeObject>(kind === "Secret" ? SECRETS : CONFIGMAPS, namespace).get(name)),
+    ),
+  );
+  return summarize(
+    changes,
+    (await Promise.all(requests)).flatMap((one) => one ?? []),
+  );
 }
 
 /** Prints one line for each URL. On a terminal, several URLs are followed by their services. */

@@ -13,7 +13,8 @@ import { formatSummary, summarize } from "./summary.ts";
 function objectsOf(compose: string, files: Record<string, string> = {}): readonly KubeObject[] {
   const dir = mkdtempSync(join(tmpdir(), "tri-summary-"));
   onTestFinished(() => rmSync(dir, { recursive: true }));
-  for (const [name, text] of Object.entries({ "compose.yaml": compose, ...files })) writeFileSync(join(dir, name), text);
+  for (const [name, text] of Object.entries({ "compose.yaml": compose, ...files }))
+    writeFileSync(join(dir, name), text);
   return convertProject(readProject([dir], { projectName: "shop" }), { target: "trireme" }).objects;
 }
 
@@ -22,7 +23,7 @@ function linesOf(old: readonly KubeObject[], next: readonly KubeObject[]): strin
   const changes = [...byName.values()].map((versions): Change => {
     const [before, after] = [old, next].map((all) => versions.find((one) => all.includes(one)));
     const object = versions.at(-1)!;
-    const manifest = { resource: resourceForKind(object.apiVersion!, object.kind!), object, place: "" };
+    const manifest = { resource: resourceForKind(object.apiVersion!, object.kind!)!, object, place: "" };
     const update = isDeepStrictEqual(before, after) ? "unchanged" : "configured";
     return { manifest, before, after, result: !before ? "created" : after ? update : "deleted" };
   });
@@ -80,7 +81,9 @@ it("keeps the number of replicas of a stopped service, unless the file or a late
   });
   expect(stopPatch(stopped)).toBeUndefined();
   expect(startPatch(stopped)).toMatchObject({ spec: { replicas: 3 } });
-  expect(startPatch(workload("db", 2, 2, stopped.metadata.annotations))).toHaveProperty("spec", { replicas: undefined });
+  expect(startPatch(workload("db", 2, 2, stopped.metadata.annotations))).toHaveProperty("spec", {
+    replicas: undefined,
+  });
   expect(resumePatch(stopped, workload("db", 0, 0))).toHaveProperty("spec", { replicas: undefined });
 });
 

@@ -58,11 +58,24 @@ const KEYS: Readonly<Record<string, string>> = {
   "trireme.dev/depends-on": "depends_on",
 };
 /** Fields that have a line of their own, or follow from such fields. */
-const DESCRIBED = /^(?:name|image|env|volumeMounts|volumes|containers|initContainers|trireme\.dev\/config-checksum)$/;
+const DESCRIBED =
+  /^(?:name|image|env|volumeMounts|volumes|containers|initContainers)$|trireme\.dev\/(?!depends-on)|^kubectl\./;
 
-/** Returns the differences, those of services first. */
-export function summarize(changes: readonly Change[]): Difference[] {
-  const [before, after] = [changes.flatMap((it) => it.before ?? []), changes.flatMap((it) => it.after ?? [])];
+/** Returns the ConfigMaps and Secrets that changed workloads mount now, but that the changes do not include. */
+export function replacedSources(changes: readonly Change[]) {
+  const isIncluded = (kind: string, name: string): boolean =>
+    changes.some(({ manifest }) => manifest.resource.kind === kind && manifest.object.metadata.name === name);
+  return changes.flatMap(({ before, result }) =>
+    (before === undefined || result === "unchanged" ? [] : podsOf(before).flatMap(sourcesOf))
+      .filter(({ kind, name }) => !isIncluded(kind, name))
+      .map(({ kind, name }) => ({ kind, name, namespace: before?.metadata.namespace })),
+  );
+}
+
+/** Returns the differences, those of services first. `replaced` are the objects of {@link replacedSources}. */
+export function summarize(changes: readonly Change[], replaced: readonly KubeObject[] = []): Difference[] {
+  const before = [...changes.flatMap((it) => it.before ?? []), ...replaced];
+  const after = [...changes.flatMap((it) => it.after ?? []), ...replaced];
   const serviceOf = ({ manifest }: Change): string => manifest.object.metadata.labels?.[NAME_LABEL] ?? "";
   const mounted = [before, after].flatMap((objects) => objects.flatMap(podsOf).flatMap(sourcesOf));
   const groups = Map.groupBy(changes, serviceOf);
@@ -163,7 +176,10 @@ function compareService(old: State | undefined, next: State | undefined, changes
 }
 
 function restartOf(workload: Deployment, isReplaced: boolean): string {
-  const { kind, spec: { replicas = 1, strategy } } = workload;
+  const {
+    kind,
+    spec: { replicas = 1, strategy },
+  } = workload;
   if (replicas === 0) return "has no pods";
   if (kind === "Job") return "runs again";
   if (isReplaced || strategy?.type === "Recreate") return "restarts, with downtime";

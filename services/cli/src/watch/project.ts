@@ -1,6 +1,6 @@
 import { existsSync } from "node:fs";
 import { relative } from "node:path";
-import { type KubeObject, PERSISTENTVOLUMECLAIMS, PODS, type Pod } from "@trireme/api";
+import { type KubeObject, PERSISTENTVOLUMECLAIMS, PODS, type Pod, VOLUME_ANNOTATIONS } from "@trireme/api";
 import type { WatchRule } from "@trireme/compose";
 import { shownPlace } from "../compose/read.ts";
 import { cliError } from "../errors/problem.ts";
@@ -45,7 +45,7 @@ export async function watchProject(rules: readonly WatchRule[], options: WatchOp
   }
   await Promise.race([options.prepare(), failure.promise]);
   const claims = await client.resource<KubeObject>(PERSISTENTVOLUMECLAIMS, namespace).list();
-  folders.push(...claims.items.flatMap(({ metadata }) => metadata.annotations?.["trireme.dev/volume-folder"] ?? []));
+  folders.push(...claims.items.flatMap(({ metadata }) => metadata.annotations?.[VOLUME_ANNOTATIONS.folder] ?? []));
   const wakeAll = () => Promise.all([...services.values()].map((service) => service.wake()));
   const following = follow(client.resource<Pod>(PODS, namespace), { signal }, (changed, deleted) => {
     for (const pod of changed) pods.set(pod.metadata.uid, pod);
