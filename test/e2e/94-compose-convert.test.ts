@@ -38,10 +38,10 @@ it("prints no manifests if --strict finds an ignored key", async () => {
 
 it("reaches undeclared ports, fills volumes from the image and keeps variables literal", async () => {
   await applyText((await convert()).stdout);
-  await kubectl("-n", PROJECT, "rollout", "status", "deploy/client");
+  await kubectl("-n", PROJECT, "rollout", "status", "statefulset/client");
   const script = "timeout 5 wget -qO- web_server:8080/healthz && stat -c %u /www/cgi-bin/env && echo $B";
   const output = await eventually("a response", () =>
-    kubectl("-n", PROJECT, "exec", "deploy/client", "--", "sh", "-c", script),
+    kubectl("-n", PROJECT, "exec", "statefulset/client", "--", "sh", "-c", script),
   );
   expect(output.trim().split("\n")).toEqual(["ok", "1000", "$(A)"]);
 });

@@ -1,0 +1,287 @@
+import {
+  type KubeObject,
+  ORPHANED_VOLUME,
+  type PersistentVolumeClaim,
+  type StatefulSet,
+  VOLUME_ANNOTATIONS,
+} from "@trireme/api";
+import { describe, expect, it } from "vitest";
+import { projectOf } from "../../testing/project.ts";
+import { type ComposeError, type Conversion, type ImageInfo, type Storage, convert } from "../index.ts";
+import { checksum } from "../names.ts";
+
+const HERE = { node: "one", canShare: true };
+const ROWS = { "data/rows": "1" };
+
+interface Options extends Partial<Storage> {
+  readonly files?: Record<string, string>;
+  readonly volumes?: string;
+  /** The VOLUMEs of all images. */
+  readonly declared?: string[];
+  readonly home?: string;
+  /** The previous apply. */
+  readonly after?: Conversion;
+}
+
+const claimsIn = ({ objects }: Conversion) =>
+  objects.filter(({ kind }) => kind === "PersistentVolumeClaim") as PersistentVolumeClaim[];
+const workloadsIn = ({ objects }: Conversion) =>
+  objects.filter(({ kind }) => /Deployment|Set$|Job/.test(kind ?? "")) as StatefulSet[];
+const namesIn = (conversion: Conversion): string[] => conversion.volumes.map(({ claim }) => claim);
+const templateOf = (conversion: Conversion) => workloadsIn(conversion)[0]!.spec.template;
+
+/** Converts services, each given as the content of a flow mapping, for a cluster. */
+function applied(services: Record<string, string>, options: Options = {}): Conversion {
+  const { after, declared = [], files, home = "/home/ada", volumes = "a: {}, b: {}", ...rest } = options;
+  const lines = Object.entries(services).map(([name, keys]) => `  ${name}: {image: app, ${keys}}`);
+  const text = ["services:", ...lines, `volumes: {${volumes}}`].join("\n");
+  const project = projectOf(text, files, { environment: new Map([["HOME", home]]) });
+  const image: ImageInfo = { reference: "app@1", volumes: declared, ports: [], user: "", healthcheck: undefined, architectures: [] };
+  const storage = { claims: after ? claimsIn(after) : [], workloads: after ? workloadsIn(after) : [], ...rest };
+  return convert(project, { target: "trireme", images: new Map(Object.keys(services).map((key) => [key, image])), storage });
+}
+
+function refusal(work: () => unknown): string {
+  try {
+    work();
+  } catch (thrown) {
+    const { fix, kind, message } = thrown as ComposeError;
+    if (kind === "data") return `${message}\n${fix}`;
+    throw thrown;
+  }
+  return "applied";
+}
+
+describe("anonymous volumes", () => {
+  const declared = ["/var/lib/pg/data/"];
+
+  it.each([
+    ["", ["db-data"]],
+    ["volumes: [a:/var/lib/pg]", ["a", "db-data"]],
+    ["volumes: [a:/var/lib/pg/data]", ["a"]],
+    ["tmpfs: [/var/lib/pg/data]", []],
+    ["volumes: [/data]", ["db-data", "db-data-2"]],
+    ["restart: no", ["db-data"]],
+    ["scale: 2", ["data-db-0", "data-db-1"]],
+    ["deploy: {mode: global}", []],
+  ])("{%s} has the claims %j", (db, names) => expect(namesIn(applied({ db }, { declared }))).toEqual(names));
+
+  it("gives replicas claims of their own, and keeps the first when one replica is left", () => {
+    const after = applied({ db: "scale: 2" }, { declared });
+    expect(workloadsIn(after)).toMatchObject([
+      { kind: "StatefulSet", spec: { volumeClaimTemplates: [{ metadata: { name: "data" } }] } },
+    ]);
+    expect(JSON.stringify(templateOf(after))).not.toContain("claimName");
+    expect(applied({ db: "scale: 2" }, { declared, after }).objects).toEqual(after.objects);
+    expect(namesIn(applied({ db: "" }, { declared, after }))).toEqual(["data-db-0"]);
+  });
+
+  it("shares them through volumes_from", () => {
+    expect(applied({ db: "", dump: "volumes_from: [db]" }, { declared }).volumes).toMatchObject([
+      { claim: "db-data", mounts: [{ service: "db" }, { service: "dump" }] },
+    ]);
+  });
+
+  it("starts empty after down, unless the old one is reused", () => {
+    const claims = claimsIn(applied({ db: "" }, { declared }));
+    claims[0]!.metadata.annotations![VOLUME_ANNOTATIONS.source] = ORPHANED_VOLUME;
+    expect(namesIn(applied({ db: "" }, { declared, claims }))).toEqual(["db-data-2"]);
+    expect(namesIn(applied({ db: "" }, { declared, claims, reuse: ["db-data"] }))).toEqual(["db-data"]);
+  });
+
+  it.each([
+    ["postgres:15", "/var/lib/postgresql/data"],
+    ["postgres:18", "/var/lib/postgresql"],
+    ["redis", "/data"],
+  ])("assumes the VOLUME of %s without a cluster", (image, target) => {
+    const { report, volumes } = convert(projectOf(`services: {db: {image: "${image}"}}`), { target: "kubernetes" });
+    expect(volumes).toMatchObject([{ mounts: [{ target }] }]);
+    expect(report.map(({ reason }) => reason).join()).toContain("not inspected");
+  });
+});
+
+describe("named volumes", () => {
+  it.each([
+    ["a: {}", "shop_a"],
+    ["a: {name: other}", "other"],
+  ])("{%s} comes from the Docker volume %s", (volumes, dockerVolume) => {
+    expect(applied({ db: "volumes: [a:/d]" }, { volumes }).volumes).toMatchObject([{ claim: "a", origin: { dockerVolume } }]);
+  });
+
+  it.each([
+    ["a: {external: true}", "tri volume import a docker:a -n shop"],
+    ["a: {driver_opts: {type: nfs, device: ':/x'}}", "cannot mount a volume of the type nfs"],
+    ["a: {driver: rclone}", "cannot mount a volume of the type rclone"],
+  ])("refuses {%s}", (volumes, text) => {
+    expect(refusal(() => applied({ db: "volumes: [a:/d]" }, { volumes }))).toContain(text);
+  });
+
+  it("binds the folder that driver_opts names", () => {
+    const volumes = "a: {driver_opts: {type: none, o: bind, device: /mnt/a}}";
+    expect(applied({ db: "volumes: [a:/d]" }, { volumes, machine: HERE }).volumes).toMatchObject([
+      { claim: "a", folder: { path: "/mnt/a" } },
+    ]);
+  });
+});
+
+describe("bind mounts", () => {
+  const db = "user: 7, volumes: [./data:/var/lib/db]";
+
+  it("are the folder itself on a shared machine, which no init container touches", () => {
+    const conversion = applied({ db }, { files: ROWS, machine: HERE });
+    expect(conversion.volumes).toMatchObject([{ origin: undefined, folder: { path: "/shop/data", node: "one", isNew: true } }]);
+    expect(templateOf(conversion).spec.initContainers).toBeUndefined();
+  });
+
+  it("keep their mode when the next apply comes from another machine", () => {
+    for (const [first, second] of [[HERE, undefined], [undefined, HERE]]) {
+      const services = { db, web: "volumes: [./conf:/etc/conf.d:ro, ./conf/a.conf:/a.conf]" };
+      const files = { ...ROWS, "conf/a.conf": "a" };
+      const after = applied(services, { files, machine: first });
+      expect(applied(services, { files, machine: second, after }).objects).toEqual(after.objects);
+    }
+  });
+
+  it.each([
+    ["./data:/d", { "data/big": "x".repeat(2 ** 20 + 1) }, "/shop/data"],
+    ["./data:/d:ro", { "data/big": "x".repeat(2 ** 20 + 1) }, "/shop/data"],
+    ["./config:/config", { "config/app.yml": "a" }, "/shop/config"],
+    ["./acme.json:/etc/acme.json", { "acme.json": "{}" }, "/shop/acme.json"],
+  ])("%s is copied into a claim elsewhere", (mount, files, folder) => {
+    expect(applied({ db: `volumes: [${mount}]` }, { files }).volumes).toMatchObject([{ origin: { folder } }]);
+  });
+
+  it("share one claim if one folder is inside the other", () => {
+    const conversion = applied({ db: "volumes: [./data/pg:/d]", dump: "volumes: [./data:/all:ro]" }, { files: { "data/pg/a": "" } });
+    expect(conversion.volumes).toMatchObject([{ origin: { folder: "/shop/data" } }]);
+    expect(templateOf(conversion).spec.containers[0]!.volumeMounts).toMatchObject([{ subPath: "pg" }]);
+  });
+
+  it.each([
+    ["./data/", "/shop/x/../data", "/home/ada"],
+    ["${HOME}/pg", "${HOME}/pg", "/home/runner"],
+    ["/home/ada/pg", "~/pg", "/home/ada"],
+  ])("keep their claim when %s becomes %s with the home %s", (before, now, home) => {
+    const after = applied({ db: `volumes: ["${before}:/data"]` });
+    expect(applied({ db: `volumes: ["${now}:/data"]` }, { after, home }).objects).toEqual(after.objects);
+  });
+
+  it("give a private file to its reader, with its mode", () => {
+    const { spec } = templateOf(applied({ web: "user: 7, volumes: [./a.key:/k:ro]" }, { files: { "a.key": "k" } }));
+    expect(spec.volumes).toContainEqual(expect.objectContaining({ secret: expect.objectContaining({ items: [expect.objectContaining({ mode: 0o600 })] }) }));
+    expect(spec.initContainers![1]!.args).toContain("7:0");
+  });
+});
+
+describe.each([
+  ["a shared machine", HERE],
+  ["other machines", undefined],
+])("configuration on %s", (_, machine) => {
+  const edited = (mount: string, file: string): [Conversion, Conversion] => {
+    const services = { web: `volumes: [${mount}]` };
+    const files = { "etc/app.yml": "a", [file]: "1" };
+    const after = applied(services, { machine, files });
+    return [after, applied(services, { machine, after, files: { ...files, [file]: "2" } })];
+  };
+
+  it.each([
+    ["./nginx.conf:/etc/nginx/nginx.conf", "nginx.conf"],
+    ["./nginx.conf:/etc/nginx/nginx.conf:ro", "nginx.conf"],
+    ["./conf.d:/etc/nginx/conf.d", "conf.d/a.conf"],
+    ["./conf.d:/etc/nginx/conf.d:ro", "conf.d/a.conf"],
+  ])("an edit of %s starts a new pod beside the old one", (mount, file) => {
+    const [before, now] = edited(mount, file);
+    expect(templateOf(now)).not.toEqual(templateOf(before));
+    expect(workloadsIn(now)).toMatchObject([{ kind: "Deployment", spec: { strategy: { type: "RollingUpdate" } } }]);
+    const stored = (conversion: Conversion): string[] =>
+      conversion.objects.flatMap(({ kind, metadata }) => (kind === "ConfigMap" ? metadata.name : []));
+    expect(stored(now).filter((name) => stored(before).includes(name))).toEqual([]);
+  });
+
+  it.each([
+    ["./acme.json:/acme.json", "acme.json"],
+    ["./app.db:/app/app.db", "app.db"],
+    ["./etc:/etc/traefik", "etc/acme.json"],
+    ["./data:/var/lib/pg/data", "data/postgresql.conf"],
+  ])("a write to %s restarts nothing", (mount, file) => {
+    const [before, now] = edited(mount, file);
+    expect(now.objects).toEqual(before.objects);
+  });
+});
+
+describe("an apply that would hide data", () => {
+  const files = { ...ROWS, "other/a": "" };
+  const declared = ["/d"];
+
+  it.each([
+    ["a renamed volume", { db: "volumes: [a:/d]" }, { db: "volumes: [b:/d]" }, "a"],
+    ["a renamed service", { db: "" }, { pg: "" }, "db-d"],
+    ["a changed path", { db: "volumes: [./data:/d]" }, { db: "volumes: [./other:/d]" }, "db-d"],
+    ["a folder that became a volume", { db: "volumes: [./data:/d]" }, { db: "volumes: [a:/d]" }, "db-d"],
+    ["a volume that got a name", { db: "" }, { db: "volumes: [a:/d]" }, "db-d"],
+    ["a removed mount", { db: "volumes: [a:/d]" }, { db: "" }, "a"],
+  ])("stops for %s, also after down, and has two ways to proceed", (_, before, now, claim) => {
+    const options = { declared, files, after: applied(before, { declared, files }) };
+    const service = Object.keys(now)[0]!;
+    const text = new RegExp(`--reuse-volume ${claim}\`[^]*--switch-volumes ${service}\``);
+    expect(refusal(() => applied(now, options))).toMatch(text);
+    if (before.db !== "") expect(refusal(() => applied(now, { ...options, workloads: [] }))).toMatch(text);
+
+    const reused = applied(now, { ...options, reuse: [claim] });
+    expect(namesIn(reused)).toEqual([claim]);
+    expect(applied(now, { ...options, after: reused }).objects).toEqual(reused.objects);
+
+    const switched = applied(now, { ...options, switched: [service] });
+    expect(namesIn(switched)).not.toContain(claim);
+    const claims = [...claimsIn(options.after), ...claimsIn(switched)];
+    expect(applied(now, { ...options, after: switched, claims }).objects).toEqual(switched.objects);
+  });
+
+  it("stops for another folder of the machine, unless the old one was moved", () => {
+    const after = applied({ db: "volumes: [./data:/d]" }, { files, machine: HERE });
+    const now = { db: "volumes: [./other:/d]" };
+    expect(refusal(() => applied(now, { files, machine: HERE, after }))).toContain("its data in the folder /shop/data");
+    expect(refusal(() => applied(now, { after }))).toContain("its data in the folder /shop/data");
+    expect(refusal(() => applied(now, { files: { "other/rows": "1" }, machine: HERE, after }))).toBe("applied");
+  });
+
+  it("stops when a new image moves its VOLUME, and when replicas would start empty", () => {
+    const after = applied({ db: "" }, { declared: ["/pg/data"] });
+    expect(refusal(() => applied({ db: "" }, { declared: ["/pg"], after }))).toContain("volume db-data");
+    expect(refusal(() => applied({ db: "scale: 2" }, { declared: ["/pg/data"], after }))).toContain("tri volume export");
+  });
+
+  it("lets a renamed service keep its named volume and its folder", () => {
+    const keys = "volumes: [a:/a, ./data:/d]";
+    const after = applied({ db: keys }, { files });
+    expect(namesIn(applied({ pg: keys }, { files, after }))).toEqual(namesIn(after));
+  });
+});
+
+describe("a project of release 0.2.0", () => {
+  function deployed(mounts: Record<string, string>): Pick<Storage, "claims" | "workloads"> {
+    const names = Object.values(mounts);
+    const volumeMounts = Object.entries(mounts).map(([mountPath, name]) => ({ name, mountPath }));
+    const volumes = names.map((name) => ({ name, persistentVolumeClaim: { claimName: name } }));
+    const spec = { template: { spec: { containers: [{ image: "app", volumeMounts }], volumes } } };
+    return {
+      claims: names.map((name) => ({ metadata: { name }, spec: {} })),
+      workloads: [{ metadata: { name: "db" }, spec } as KubeObject],
+    };
+  }
+
+  it("keeps its claims, also on a shared machine and for another user", () => {
+    const mounts = { "/a": "a", "/d": `data-${checksum("./data")}`, "/h": `pg-${checksum("/home/bob/pg")}` };
+    const services = { db: 'volumes: [a:/a, ./data:/d, "${HOME}/pg:/h"]' };
+    const conversion = applied(services, { ...deployed(mounts), files: ROWS, machine: HERE });
+    expect(namesIn(conversion)).toEqual(Object.values(mounts));
+    expect(conversion.volumes.filter(({ folder }) => folder)).toEqual([]);
+  });
+
+  it("does not replace a pod whose VOLUME has no claim, until its data is imported", () => {
+    const options = { ...deployed({}), declared: ["/data"] };
+    expect(refusal(() => applied({ db: "" }, options))).toMatch(/tri cp db:\/data[^]*tri volume import db-data/);
+    const claims = [{ metadata: { name: "db-data" }, spec: {} }];
+    expect(namesIn(applied({ db: "" }, { ...options, claims }))).toEqual(["db-data"]);
+  });
+});
