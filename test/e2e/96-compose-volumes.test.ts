@@ -8,8 +8,8 @@ import { dirname, join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { helloImages } from "../../deploy/images/hello.ts";
 import { layerOf, packImages } from "../../deploy/images/image.ts";
-import { ensureCluster, getJson, kubectl, leaveNamespace, livePods, tri, triOk } from "./cluster.ts";
-import { type Finished, eventually } from "./process.ts";
+import { ROOT, ensureCluster, getJson, kubectl, leaveNamespace, livePods, tri, triOk } from "./cluster.ts";
+import { type Finished, eventually, run } from "./process.ts";
 
 const HOME = mkdtempSync(join(tmpdir(), "trireme-volumes-"));
 const IMAGE = "trireme.local/with-volume:1";
@@ -23,11 +23,17 @@ function write(path: string, text: string, mode = 0o644): string {
   return file;
 }
 
-const service = (keys: object): object => ({ image: IMAGE, entrypoint: "sleep 3600", stop_grace_period: "0s", ...keys });
+const service = (keys: object): object => ({
+  image: IMAGE,
+  entrypoint: "sleep 3600",
+  stop_grace_period: "0s",
+  ...keys,
+});
 
 function apply(name: string, services: object, ...flags: string[]): Promise<Finished> {
   const file = write(`${name}/compose.yaml`, JSON.stringify({ services, volumes: { named: {} } }));
-  return tri(["apply", "-f", file, ...flags], { timeoutMs: TIMEOUT_MS });
+  const [args, options] = [["apply", "-f", file, ...flags], { timeoutMs: TIMEOUT_MS }];
+  return flags.includes("--kubeconfig") ? run(join(ROOT, "tri"), args, options) : tri(args, options);
 }
 
 async function outputOf(code: number, running: Promise<Finished>): Promise<string> {
@@ -55,7 +61,7 @@ beforeAll(async () => {
   const layers = [...hello!.layers, layerOf([{ type: "file", path: "data/seed", content: Buffer.from("seed") }])];
   const config = { ...hello!.config, user: "0:0", volumes: ["/data"] };
   writeFileSync(join(HOME, "image.tar"), packImages([{ name: IMAGE, layers, config }], process.arch));
-  await triOk(["image", "load", join(HOME, "image.tar")]);
+  await triOk("image", "load", join(HOME, "image.tar"));
 }, TIMEOUT_MS);
 
 afterAll(async () => {
@@ -89,7 +95,11 @@ describe.concurrent("volumes", { timeout: TIMEOUT_MS }, () => {
     expect(await outputOf(0, apply(name, services))).toContain("unchanged");
 
     await down(name, "--volumes");
-    expect([outside, join(HOME, name, "missing/a"), state].map((file) => readFileSync(file, "utf8"))).toEqual(["old", "1\n", "2\n"]);
+    expect([outside, join(HOME, name, "missing/a"), state].map((file) => readFileSync(file, "utf8"))).toEqual([
+      "old",
+      "1\n",
+      "2\n",
+    ]);
     expect(statSync(state).mode & 0o777).toBe(0o600);
     expect(existsSync(join(HOME, "outside/seed"))).toBe(false);
     await eventually("no PersistentVolume is left", async () => {
@@ -99,7 +109,7 @@ describe.concurrent("volumes", { timeout: TIMEOUT_MS }, () => {
 
   it("copies the files of a limited user, and carries the service's own over an edit", async () => {
     const name = PROJECTS[2];
-    const kubeconfig = write("kubeconfig", await triOk(["user", "add", "volumes-dev", "--project", name]), 0o600);
+    const kubeconfig = write("kubeconfig", await triOk("user", "add", "volumes-dev", "--project", name), 0o600);
     write(`${name}/conf.d/a.conf`, "1");
     write(`${name}/conf.d/gone.conf`, "");
     write(`${name}/tls.key`, "key", 0o600);
@@ -113,6 +123,6 @@ describe.concurrent("volumes", { timeout: TIMEOUT_MS }, () => {
     await outputOf(0, apply(name, services, "--kubeconfig", kubeconfig));
     expect(await shell(name, "cd /etc/conf.d; echo *; cat a.conf own")).toBe("a.conf own\n2own");
     expect(existsSync(join(HOME, name, "conf.d/own"))).toBe(false);
-    await triOk(["user", "remove", "volumes-dev", "--project", name]);
+    await triOk("user", "remove", "volumes-dev");
   });
 });

@@ -27,8 +27,12 @@ export const mayHoldConfiguration = (target: string): boolean =>
 export function isConfiguration(target: string, content: readonly StoredFile[], isFile: boolean): boolean {
   const paths = content.map(({ path }) => path);
   if (isState(target) || paths.some(isState)) return false;
-  if (!isFile)
-    return CONFIGURATION_FOLDER.test(target) && paths.some((path) => isConfigurationFile(`${target}/${path}`));
+  if (!isFile) {
+    const matches = paths.filter((path) => isConfigurationFile(`${target}/${path}`)).length;
+    // Many images keep their database in /config.
+    const isPure = MIXED_FOLDER.test(target) && target !== "/config" && matches === paths.length;
+    return matches > 0 && (isPure || CONFIGURATION_FOLDER.test(target));
+  }
   return content[0]!.content.length > 0 && ([target, ...paths].some(isConfigurationFile) || target.includes("/etc/"));
 }
 

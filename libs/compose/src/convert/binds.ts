@@ -223,11 +223,15 @@ class BindMount {
       mount.fail(`${bind.label} does not exist`, "create it, or remove create_host_path", "file");
     const isData = this.isData(bind);
     const isCopy = existing === undefined && !isData && content !== undefined && !this.prefersImage(content);
-    if (isCopy && isFile && writers.length === 0) return this.readOnlyCopy(content, false);
+    if (isCopy && isFile && writers.length === 0 && !isState(baseName(bind.path)))
+      return this.readOnlyCopy(content, false);
     const isShared = context.storage?.machine?.canShare && !(isCopy && this.isCopiedNow);
     if (existing ? existing.folder : isShared) return this.folder(isData);
     if (existing === undefined && info === undefined && (!isData || FILE_NAME.test(targetOf(mount))))
-      return this.note("ignored", "it does not exist");
+      return this.note(
+        "ignored",
+        `it does not exist${bind.label.startsWith("/") ? "; x-trireme.host_access mounts that of the node" : ""}`,
+      );
     if (isCopy) return writers.length === 0 ? this.readOnlyCopy(content, hasNested) : this.writableCopy(content);
     return this.claim();
   }
@@ -406,7 +410,7 @@ class BindMount {
     const isSecret = ({ mode = 0o644, path }: StoredFile): boolean =>
       (mode & 0o044) === 0 || SECRET_FILE.test(`${bind.label}/${path}`);
     const kind = files.some(isSecret) ? "Secret" : "ConfigMap";
-    const stem = `${baseName(bind.label).replace(/^[.~]*$/, "project")}`;
+    const stem = baseName(bind.label).replace(/^[.~]*$/, "project");
     const name = addVersion(context, kind, stem, bind.uses[0]!.mount, dataOf(kind, files));
     this.note("adapted", `${description} from a ${kind}`);
     return addFileVolume(service.pod, kind, name, files, prefix);

@@ -106,14 +106,16 @@ export function addClaims(context: Context): ProjectVolume[] {
   });
 }
 
-export const claimsOf = ({ spec }: Draft): string[] =>
-  (spec.volumes ?? []).flatMap((one) => one.persistentVolumeClaim?.claimName ?? []);
-
 /**
  * Adds pod affinity between pods that share claims, because a claim attaches to one node. On Trireme, a single shared
  * claim needs none: its volume has a node affinity.
  */
 export function colocate(context: Context, isReplicated: (pod: Draft) => boolean): void {
+  const isEverywhere = (folder: Claim["folder"]): boolean => folder !== undefined && folder.node === undefined;
+  const claimsOf = ({ spec }: Draft): string[] =>
+    (spec.volumes ?? [])
+      .flatMap((one) => one.persistentVolumeClaim?.claimName ?? [])
+      .filter((name) => !isEverywhere(context.claims.get(name)?.folder));
   const left = new Set(context.owners.map(({ pod }) => pod).filter((pod) => claimsOf(pod).length > 0));
   for (const first of left) {
     const group = new Set([first]);

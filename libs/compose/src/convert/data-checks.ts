@@ -110,10 +110,10 @@ function checkUnclaimedData(context: Context, service: Service): void {
     const isDeclared = service.source.list("volumes").some((one) => one.get("target")?.text === mount.target);
     const onNode = volume?.hostPath && volume.hostPath.path !== claim.folder?.path;
     if (!onNode && !(isInPod && claim.sources[0]!.startsWith("anonymous:") && (volume || !isDeclared))) continue;
-    const copy = `tri cp ${service.name}:${mount.target} ./${claim.name} -n ${context.project.name}`;
+    const copy = `tri exec -T -n ${context.project.name} ${service.name} -- tar -c -C ${mount.target} .`;
     placeOf(service, mount).fail(
       `${mount.target} has its data in ${onNode ? `${volume.hostPath!.path} of its node` : "the running pod"}, but would get the new volume ${claim.name}`,
-      `to keep the data, run \`${copy}\` while nothing writes to it,\nthen \`${importCommand(context, claim.name, `./${claim.name}`)}\`;\n` +
+      `to keep the data, stop its clients and run\n  ${copy} | ${importCommand(context, claim.name, "-")}\n` +
         `to start without it, add \`--switch-volumes ${service.name}\``,
       "data",
     );

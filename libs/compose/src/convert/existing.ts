@@ -65,7 +65,7 @@ export function existingClaims({ claims, workloads }: Storage): ExistingClaim[] 
         ...(sources.length === 0 || recorded.length > 0 ? mountsOf(name) : []),
         ...recorded.filter((mount) => !live.some((one) => isSameMount(one, mount))),
       ];
-      const path = annotations[VOLUME_ANNOTATIONS.folder];
+      const path = annotations[VOLUME_ANNOTATIONS.folder]?.replaceAll(/\p{Cc}/gu, "");
       return {
         name,
         sources,

@@ -36,9 +36,20 @@ function applied(services: Record<string, string>, options: Options = {}): Conve
   const lines = Object.entries(services).map(([name, keys]) => `  ${name}: {image: app, ${keys}}`);
   const text = ["services:", ...lines, `volumes: {${volumes}}`].join("\n");
   const project = projectOf(text, files, { environment: new Map([["HOME", home]]) });
-  const image: ImageInfo = { reference: "app@1", volumes: declared, ports: [], user: "", healthcheck: undefined, architectures: [] };
+  const image: ImageInfo = {
+    reference: "app@1",
+    volumes: declared,
+    ports: [],
+    user: "",
+    healthcheck: undefined,
+    architectures: [],
+  };
   const storage = { claims: after ? claimsIn(after) : [], workloads: after ? workloadsIn(after) : [], ...rest };
-  return convert(project, { target: "trireme", images: new Map(Object.keys(services).map((key) => [key, image])), storage });
+  return convert(project, {
+    target: "trireme",
+    images: new Map(Object.keys(services).map((key) => [key, image])),
+    storage,
+  });
 }
 
 function refusal(work: () => unknown): string {
@@ -105,7 +116,9 @@ describe("named volumes", () => {
     ["a: {}", "shop_a"],
     ["a: {name: other}", "other"],
   ])("{%s} comes from the Docker volume %s", (volumes, dockerVolume) => {
-    expect(applied({ db: "volumes: [a:/d]" }, { volumes }).volumes).toMatchObject([{ claim: "a", origin: { dockerVolume } }]);
+    expect(applied({ db: "volumes: [a:/d]" }, { volumes }).volumes).toMatchObject([
+      { claim: "a", origin: { dockerVolume } },
+    ]);
   });
 
   it.each([
@@ -129,12 +142,17 @@ describe("bind mounts", () => {
 
   it("are the folder itself on a shared machine, which no init container touches", () => {
     const conversion = applied({ db }, { files: ROWS, machine: HERE });
-    expect(conversion.volumes).toMatchObject([{ origin: undefined, folder: { path: "/shop/data", node: "one", isNew: true } }]);
+    expect(conversion.volumes).toMatchObject([
+      { origin: undefined, folder: { path: "/shop/data", node: "one", isNew: true } },
+    ]);
     expect(templateOf(conversion).spec.initContainers).toBeUndefined();
   });
 
   it("keep their mode when the next apply comes from another machine", () => {
-    for (const [first, second] of [[HERE, undefined], [undefined, HERE]]) {
+    for (const [first, second] of [
+      [HERE, undefined],
+      [undefined, HERE],
+    ]) {
       const services = { db, web: "volumes: [./conf:/etc/conf.d:ro, ./conf/a.conf:/a.conf]" };
       const files = { ...ROWS, "conf/a.conf": "a" };
       const after = applied(services, { files, machine: first });
@@ -152,7 +170,10 @@ describe("bind mounts", () => {
   });
 
   it("share one claim if one folder is inside the other", () => {
-    const conversion = applied({ db: "volumes: [./data/pg:/d]", dump: "volumes: [./data:/all:ro]" }, { files: { "data/pg/a": "" } });
+    const conversion = applied(
+      { db: "volumes: [./data/pg:/d]", dump: "volumes: [./data:/all:ro]" },
+      { files: { "data/pg/a": "" } },
+    );
     expect(conversion.volumes).toMatchObject([{ origin: { folder: "/shop/data" } }]);
     expect(templateOf(conversion).spec.containers[0]!.volumeMounts).toMatchObject([{ subPath: "pg" }]);
   });
@@ -168,7 +189,11 @@ describe("bind mounts", () => {
 
   it("give a private file to its reader, with its mode", () => {
     const { spec } = templateOf(applied({ web: "user: 7, volumes: [./a.key:/k:ro]" }, { files: { "a.key": "k" } }));
-    expect(spec.volumes).toContainEqual(expect.objectContaining({ secret: expect.objectContaining({ items: [expect.objectContaining({ mode: 0o600 })] }) }));
+    expect(spec.volumes).toContainEqual(
+      expect.objectContaining({
+        secret: expect.objectContaining({ items: [expect.objectContaining({ mode: 0o600 })] }),
+      }),
+    );
     expect(spec.initContainers![1]!.args).toContain("7:0");
   });
 });
@@ -248,7 +273,9 @@ describe("an apply that would hide data", () => {
   it("stops when a new image moves its VOLUME, and when replicas would start empty", () => {
     const after = applied({ db: "" }, { declared: ["/pg/data"] });
     expect(refusal(() => applied({ db: "" }, { declared: ["/pg"], after }))).toContain("volume db-data");
-    expect(refusal(() => applied({ db: "scale: 2" }, { declared: ["/pg/data"], after }))).toContain("tri volume export");
+    expect(refusal(() => applied({ db: "scale: 2" }, { declared: ["/pg/data"], after }))).toContain(
+      "tri volume export",
+    );
   });
 
   it("lets a renamed service keep its named volume and its folder", () => {
@@ -280,7 +307,7 @@ describe("a project of release 0.2.0", () => {
 
   it("does not replace a pod whose VOLUME has no claim, until its data is imported", () => {
     const options = { ...deployed({}), declared: ["/data"] };
-    expect(refusal(() => applied({ db: "" }, options))).toMatch(/tri cp db:\/data[^]*tri volume import db-data/);
+    expect(refusal(() => applied({ db: "" }, options))).toMatch(/tar -c -C \/data \. \| tri volume import db-data/);
     const claims = [{ metadata: { name: "db-data" }, spec: {} }];
     expect(namesIn(applied({ db: "" }, { ...options, claims }))).toEqual(["db-data"]);
   });
