@@ -45,3 +45,16 @@ export const ANONYMOUS_VOLUMES = "trireme.dev/anonymous-volumes";
 
 /** Annotation of an immutable ConfigMap or Secret that is named after its content. The value is the name's stem. */
 export const VERSION_OF = "trireme.dev/version-of";
+
+/**
+ * Service annotation with the comma-separated names of the networks that its pods share with other projects. Namespaces
+ * on the same network resolve each other's Services by their short names.
+ */
+export const NETWORKS = "trireme.dev/networks";
+
+/**
+ * Prefix of a pod annotation key that ends in a container's name. The value lists mounts of hostPath volumes that are
+ * devices, with their permissions, such as `/dev/dri:rwm,/dev/fuse:rw`. The container may then open them without being
+ * privileged. It has no effect on other volumes, so Pod Security restricts it through its check of hostPath.
+ */
+export const DEVICES = "devices.trireme.dev/";

@@ -108,7 +108,9 @@ export * from "./volume-task.ts";
 export { formatMicroTime, formatTime, parseTime } from "./time.ts";
 export { fromBase64, toBase64 } from "./base64.ts";
 export * from "./compose.ts";
+export * from "./ulimits.ts";
 export * from "./compose-releases.ts";
+export * from "./published-ports.ts";
 export { dnsLabelProblems, envNameProblems, qualifiedNameProblems } from "./validate/names.ts";
 export {
   type LevelVersion,

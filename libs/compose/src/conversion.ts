@@ -85,6 +85,8 @@ export interface Conversion {
   readonly images: readonly ServiceImage[];
   readonly builds: readonly Build[];
   readonly ports: readonly PublishedPort[];
+  /** To announce before anything is built or changed. */
+  readonly access: readonly HostAccess[];
   readonly report: readonly ReportEntry[];
   /** Problems that do not belong to a key, such as unset variables. */
   readonly warnings: readonly string[];
@@ -136,6 +138,14 @@ export interface PublishedPort {
   readonly target: number;
   readonly protocol: string;
   readonly place: Place;
+}
+
+/** A path outside the project's folder that it uses, or a privilege on the node. Contains text from the files. */
+export interface HostAccess {
+  /** The key of a service, or `the project`. */
+  readonly subject: string;
+  /** For example `reads /etc/passwd`. */
+  readonly action: string;
 }
 
 export type Outcome = "honoured" | "adapted" | "ignored";

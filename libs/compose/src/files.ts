@@ -14,6 +14,8 @@ export interface Files {
   read(path: string): Uint8Array;
   /** Returns the names in a folder, in any order. */
   list(path: string): readonly string[];
+  /** Resolves the symbolic links in a path, which need not exist. Omitted if there are none. */
+  realPath?(path: string): string;
 }
 
 /** Resolves `path` against the absolute path `directory`. */

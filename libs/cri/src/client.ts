@@ -1,4 +1,5 @@
 import { credentials } from "@grpc/grpc-js";
+import { ContainersClient } from "@trireme/proto/containerd/services/containers/v1/containers";
 import { ContentClient, type Status } from "@trireme/proto/containerd/services/content/v1/content";
 import {
   AttachRequest,
@@ -29,7 +30,11 @@ export type Download = Pick<Status, "offset" | "total">;
 /** Container runtime client, with one method per CRI call. All methods reject with a TriremeError. */
 export type Cri = ReturnType<typeof sandboxOperations> &
   ReturnType<typeof containerOperations> &
-  ReturnType<typeof imageOperations> & { listDownloads(): Promise<readonly Download[]>; close(): void };
+  ReturnType<typeof imageOperations> & {
+    listDownloads(): Promise<readonly Download[]>;
+    editSpec(id: string, edit: (json: string) => string): Promise<void>;
+    close(): void;
+  };
 
 /** Timeout for sandbox and container operations. They run CNI plugins and runc, which can be slow under load. */
 const OPERATION_TIMEOUT_MS = 120_000;
@@ -52,6 +57,7 @@ export function createCri(options: { readonly socket: string; readonly observe?:
   const runtime = new RuntimeServiceClient(address, credentials.createInsecure(), channel);
   const images = new ImageServiceClient(address, credentials.createInsecure(), channel);
   const content = new ContentClient(address, credentials.createInsecure(), channel);
+  const containers = new ContainersClient(address, credentials.createInsecure(), channel);
   const call = createCall(options.observe);
   return {
     ...sandboxOperations(call, methodsOf(runtime)),
@@ -60,7 +66,16 @@ export function createCri(options: { readonly socket: string; readonly observe?:
     /** Returns the progress, in bytes, of each layer that is being downloaded. */
     listDownloads: async () =>
       (await call("list_downloads", READ_TIMEOUT_MS, methodsOf(content)("listStatuses"), { filters: [] })).statuses,
+    /** Changes the OCI specification of a container that has not started. It also applies to `exec`. */
+    editSpec: async (id, edit) => {
+      const { container } = await call("get_spec", READ_TIMEOUT_MS, methodsOf(containers)("get"), { id });
+      const { typeUrl, value } = container!.spec!;
+      const spec = { typeUrl, value: Buffer.from(edit(value.toString())) };
+      const request = { container: { id, spec }, updateMask: ["spec"] };
+      await call("update_spec", OPERATION_TIMEOUT_MS, methodsOf(containers)("update"), request);
+    },
     close: () => {
+      containers.close();
       runtime.close();
       images.close();
       content.close();

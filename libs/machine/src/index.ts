@@ -90,3 +90,5 @@ export {
 export { Repository, type Snapshot } from "./restic.ts";
 export { waitReady } from "./readiness.ts";
 export { runTool, tryTool } from "./tool.ts";
+export { listenersFingerprint, readListeners } from "./listeners.ts";
+export { UdpRelay } from "./udp-relay.ts";

@@ -40,8 +40,8 @@ export function decideHealth(
   }
 }
 
-/** Returns the TCP ports to forward: NodePorts, and ports of LoadBalancer Services with an ingress address. */
-export function nodePortsOf(services: readonly Service[]): ReadonlySet<number> {
+/** Returns the ports of a protocol to forward: NodePorts, and ports of LoadBalancer Services with an ingress address. */
+export function nodePortsOf(services: readonly Service[], wanted = "TCP"): ReadonlySet<number> {
   const ports = new Set<number>();
   for (const service of services) {
     const type = service.spec?.type;
@@ -49,7 +49,7 @@ export function nodePortsOf(services: readonly Service[]): ReadonlySet<number> {
     const isBalanced =
       type === "LoadBalancer" && !service.spec.loadBalancerClass && service.status?.loadBalancer?.ingress?.length;
     for (const { nodePort, port, protocol = "TCP" } of service.spec?.ports ?? []) {
-      if (protocol !== "TCP") continue;
+      if (protocol !== wanted) continue;
       if (nodePort !== undefined && nodePort > 0) ports.add(nodePort);
       if (isBalanced && port !== undefined) ports.add(port);
     }

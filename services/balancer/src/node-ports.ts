@@ -1,5 +1,6 @@
 import { renameSync, writeFileSync } from "node:fs";
 import type { Node, Service } from "@trireme/api";
+import { UdpRelay } from "@trireme/machine";
 import type { Logger } from "@trireme/telemetry";
 import { type NodeTarget, nodePortsOf, orderNodes, readyNodesOf } from "./decide.ts";
 import { Forwarder, type Target } from "./forwarder.ts";
@@ -23,6 +24,7 @@ interface Listener {
  */
 export class NodePorts {
   private readonly listeners = new Map<number, Listener>();
+  private readonly relays = new Map<number, UdpRelay>();
   private nodes: readonly NodeTarget[] = [];
   private readonly failedAt = new Map<string, number>();
   private turn = 0;
@@ -51,6 +53,7 @@ export class NodePorts {
       this.log.info("node port closed", { port });
     }
     for (const port of wanted) if (!this.listeners.has(port)) this.open(port);
+    this.relayUdp(nodePortsOf(services, "UDP"));
     this.publish();
   }
 
@@ -60,6 +63,24 @@ export class NodePorts {
       listener.forwarder.close();
     }
     this.listeners.clear();
+    this.relayUdp(new Set());
+  }
+
+  /** A UDP port that is taken is tried again at the next change of a Service. */
+  private relayUdp(wanted: ReadonlySet<number>): void {
+    const close = (port: number): void => {
+      this.relays.get(port)?.close();
+      this.relays.delete(port);
+    };
+    for (const port of this.relays.keys()) if (!wanted.has(port)) close(port);
+    for (const port of wanted) {
+      if (this.relays.has(port)) continue;
+      const relay = new UdpRelay(LOCALHOST, () => this.targets(port)[0]).listen(port, (err) => {
+        this.log.warn("failed to listen on node port", { port, protocol: "UDP", err });
+        close(port);
+      });
+      this.relays.set(port, relay);
+    }
   }
 
   private open(port: number): void {

@@ -1,15 +1,18 @@
 import { existsSync, readFileSync, unwatchFile, watchFile } from "node:fs";
 import { join } from "node:path";
-import type { ConfigMap, EndpointSlice, Service } from "@trireme/api";
+import type { ConfigMap, EndpointSlice, KubeObject, Service } from "@trireme/api";
 import {
   CONFIGMAPS,
   DNS_NAMESPACE,
   DNS_SERVICE,
   DNS_SLICE,
   ENDPOINTSLICES,
+  NAMESPACES,
   SERVICES,
   SETTINGS_CONFIGMAP,
   clusterSettings,
+  defaultPodSecurity,
+  podSecurityPolicy,
 } from "@trireme/api";
 import { VERSION, errorFrom, systemClock as clock } from "@trireme/base";
 import { type Bus, type NatsCredentials, createNatsBus } from "@trireme/bus";
@@ -37,6 +40,8 @@ export class ClusterDns {
   private readonly factory: InformerFactory;
   private readonly services: Informer<Service>;
   private readonly slices: Informer<EndpointSlice>;
+  /** Whether the users of a namespace may run privileged pods, and could therefore intercept any traffic anyway. */
+  private readonly isTrusted: (namespace: string) => boolean;
   private readonly metricsServer: MetricsServer;
   private readonly server: DnsServer;
   private readonly reloadNameservers: () => void;
@@ -90,7 +95,19 @@ export class ClusterDns {
       (server) => server === address || this.isClusterDns(server),
     );
     this.reloadNameservers = () => forwarder.setServers(nameserversOf(readResolvConf(), [address]));
+    const namespaces = this.factory.informer<KubeObject>(NAMESPACES);
+    namespaces.onChange(() => (this.zone = undefined));
+    let defaults = defaultPodSecurity(clusterSettings(undefined));
+    this.isTrusted = (one) => {
+      const found = settings.hasSynced ? namespaces.get("", one) : undefined;
+      return (
+        found !== undefined && podSecurityPolicy(found.metadata.labels, defaults).policy.enforce.level === "privileged"
+      );
+    };
+    void settings.synced.then(() => (this.zone = undefined));
     settings.onChange(() => {
+      defaults = defaultPodSecurity(clusterSettings(settings.get(namespace, name)?.data));
+      this.zone = undefined;
       forwarder.setStubDomains(clusterSettings(settings.get(namespace, name)?.data)["dns.stub-domains"]);
     });
     this.metricsServer = new MetricsServer({
@@ -148,7 +165,7 @@ export class ClusterDns {
     if (!this.hasSynced) return undefined;
     const { services, slices } = this;
     const serial = Math.max(services.revision, slices.revision);
-    this.zone ??= buildZone(this.config.clusterDnsDomain, services.list(), slices.list(), serial);
+    this.zone ??= buildZone(this.config.clusterDnsDomain, services.list(), slices.list(), serial, this.isTrusted);
     return this.zone;
   }
 }

@@ -1,4 +1,5 @@
-import { DNS_ALIASES, type Endpoint, type EndpointSlice, type Ipv4, type Service, parseIpv4 } from "@trireme/api";
+import { type Endpoint, type EndpointSlice, type Ipv4, type Service, keyOf, parseIpv4 } from "@trireme/api";
+import { type PeerLookup, aliasesOf, peerLookup } from "./networks.ts";
 
 /** A DNS record in dns-packet's format. */
 export type ZoneRecord =
@@ -56,22 +57,21 @@ export interface Zone {
   /** SOA serial number, taken from the revision of the Services and EndpointSlices. */
   readonly serial: number;
   readonly entries: ReadonlyMap<string, Entry>;
-  /** Entries by namespace and alias (see {@link DNS_ALIASES}). Service names take precedence. */
+  /** Entries by namespace and alias. Service names take precedence. */
   readonly aliases: ReadonlyMap<string, Entry>;
+  readonly peerOf: PeerLookup;
   readonly namespaces: ReadonlySet<string>;
   /** PTR names by IP address. */
   readonly reverse: ReadonlyMap<string, readonly string[]>;
 }
 
-/** Maximum number of aliases of one Service. */
-const MAX_ALIASES = 16;
-
-/** Builds the zone. Skips invalid addresses and names. Pure. */
+/** Builds the zone. Skips invalid addresses and names. Only trusted namespaces add names to shared networks. Pure. */
 export function buildZone(
   domain: string,
   services: readonly Service[],
   slices: readonly EndpointSlice[],
   serial: number,
+  isTrusted: (namespace: string) => boolean = () => false,
 ): Zone {
   const backends = new Map<string, Map<string, Backend>>();
   for (const slice of slices) {
@@ -101,7 +101,7 @@ export function buildZone(
     const key = `${namespace}/${service.metadata.name}`;
     const found = [...(backends.get(key)?.values() ?? [])].toSorted((a, b) => (a.ip < b.ip ? -1 : 1));
     entries.set(key, { service, backends: found });
-    for (const alias of service.metadata.annotations?.[DNS_ALIASES]?.toLowerCase().split(",", MAX_ALIASES) ?? []) {
+    for (const alias of aliasesOf(service)) {
       aliases.set(`${namespace}/${alias}`, { service, backends: found });
     }
     namespaces.add(namespace);
@@ -110,7 +110,7 @@ export function buildZone(
     if (isIPv4(ip)) addReverse(ip, base);
     else for (const backend of found) addReverse(backend.ip, `${backend.label}.${base}`);
   }
-  return { domain, serial, entries, aliases, namespaces, reverse };
+  return { domain, serial, entries, aliases, peerOf: peerLookup(services, isTrusted), namespaces, reverse };
 }
 
 /** Whether a name is valid in DNS (RFC 1035, 2.3.4). Kubernetes allows longer labels in an ExternalName. */
@@ -185,7 +185,9 @@ function lookup(zone: Zone, name: string, qname: string, type: string): Found | 
   const serviceName = labels.at(-3);
   if (serviceName === undefined) return found([]);
   const entry = zone.entries.get(`${namespace}/${serviceName}`);
-  const alias = zone.aliases.get(`${namespace}/${labels.slice(0, -2).join(".")}`);
+  const host = labels.slice(0, -2).join(".");
+  const peer = entry === undefined ? zone.peerOf(namespace, host) : undefined;
+  const alias = zone.aliases.get(`${namespace}/${host}`) ?? (peer && zone.entries.get(keyOf(peer)));
   const own = entry && resolveService(zone, entry, labels.slice(0, -3), qname, type);
   return own ?? (alias && resolveService(zone, alias, [], qname, type));
 }

@@ -32,7 +32,7 @@ import { Registration } from "./node/registration.ts";
 import { GrpcServer } from "./server/grpc-server.ts";
 import { StatusWriter } from "./status/status-writer.ts";
 import { PolicyEnforcer } from "./policy/enforcer.ts";
-import { Ipv6Services } from "./proxy/ipv6-services.ts";
+import { RelayedServices } from "./proxy/relayed-services.ts";
 import { PodStreams } from "./streams/pod-streams.ts";
 import { UsageSampler } from "./usage/sampler.ts";
 import { runtimeHandlers } from "./runner/runtime-handlers.ts";
@@ -97,7 +97,7 @@ export class Agent {
     this.kubelet = new Kubelet({ ...shared, config, api, cri, drainer, images, policies, actors, events });
     const proxyEvents = events.withComponent("kube-proxy");
     const { settings } = this.kubelet;
-    const own = { config, informers, servers, settings, drainer, watcher, events: proxyEvents };
+    const own = { client, config, informers, servers, settings, drainer, watcher, events: proxyEvents };
     this.network = new Network({ ...shared, ...own });
     this.networkChecker = new NetworkChecker({ ...informers, config, tls, log });
     this.metricsServer = this.createMetricsServer(registry, proxyRegistry);
@@ -145,7 +145,7 @@ export class Agent {
     this.run(backups);
     this.run(network).catch((err: unknown) => log.error("failed to start network", { err }));
     this.run(policies);
-    void this.run(new Ipv6Services({ address, informers, clock, log }));
+    void this.run(new RelayedServices({ address, informers, clock, log }));
     this.networkChecker.start();
     this.run(kubelet).catch((err: unknown) => log.error("failed to start kubelet", { err }));
     const logs = new PodLogs({ host, index, pods: informers.pods, clock });

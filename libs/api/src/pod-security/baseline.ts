@@ -1,6 +1,7 @@
 /** Baseline level of the Pod Security Standards: blocks known privilege escalations. */
 import { ownValue } from "@trireme/base";
 import type { LifecycleHandler, Probe, SELinuxOptions } from "../kinds.ts";
+import { ULIMITS, formatUlimits, parseUlimits, raisesHardLimit } from "../ulimits.ts";
 import {
   type Check,
   type PodLike,
@@ -220,6 +221,14 @@ function sysctls(minor: number): (pod: PodLike) => Violation | undefined {
   };
 }
 
+/** Trireme's own check, for its own extension. */
+function ulimits({ annotations }: PodLike): Violation | undefined {
+  const raised = Object.entries(annotations).flatMap(([key, value]) =>
+    key.startsWith(ULIMITS) ? parseUlimits(value).filter(raisesHardLimit) : [],
+  );
+  return raised.length === 0 ? undefined : { reason: "raised ulimits", detail: formatUlimits(raised) };
+}
+
 function windowsHostProcess(pod: PodLike): Violation | undefined {
   const bad = containersThat(pod, (one) => one.securityContext?.windowsOptions?.hostProcess === true);
   const by = setters(pod.spec.securityContext?.windowsOptions?.hostProcess === true, bad);
@@ -258,5 +267,6 @@ export const BASELINE: readonly Check[] = [
     ],
   },
   { id: "sysctls", versions: SAFE_SYSCTLS.map(([since]) => ({ since, check: sysctls(since) })) },
+  { id: "ulimits", versions: [{ since: 0, check: ulimits }] },
   { id: "windowsHostProcess", versions: [{ since: 0, check: windowsHostProcess }] },
 ];

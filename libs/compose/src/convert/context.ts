@@ -180,10 +180,13 @@ export function assign<T extends object>(target: T, fields: { [K in keyof T]?: T
   return Object.assign(target, Object.fromEntries(Object.entries(fields).filter(([, value]) => isSet(value))));
 }
 
-/** Returns whether the service may use the node's files or namespaces. If not, reports the key as ignored. */
+/**
+ * Returns whether the service may use the node's files or namespaces, which it may unless the file forbids it. Whether
+ * the caller may is up to Pod Security.
+ */
 export function hasHostAccess({ note, source }: Service, key: string, subject: string, at?: Value): boolean {
-  if (source.isTrue("x-trireme.host_access")) return true;
-  note(key, "ignored", `${subject} belongs to the node; permit it with x-trireme.host_access: true`, at);
+  if (source.given("x-trireme.host_access")?.boolean() ?? true) return true;
+  note(key, "ignored", `${subject} belongs to the node, and x-trireme.host_access is false`, at);
   return false;
 }
 

@@ -2,6 +2,7 @@ import type { Conversion, ConvertOptions, PublishedPort, WorkloadKind } from "..
 import type { Project } from "../load/load.ts";
 import { serviceName } from "../names.ts";
 import type { Value } from "../value.ts";
+import { accessOf } from "./access.ts";
 import { addClaims, colocate } from "./claims.ts";
 import { convertContainer } from "./container.ts";
 import { Context, type Draft, type Service } from "./context.ts";
@@ -9,11 +10,13 @@ import { checkData } from "./data-checks.ts";
 import { convertDependencies, isReplicated, networkOwner, startOrder } from "./dependencies.ts";
 import { addServices, convertResolver } from "./discovery.ts";
 import { convertEnvironment } from "./environment.ts";
+import { convertKernelSettings } from "./host.ts";
 import { buildOf, convertImage, imageOf } from "./images.ts";
 import { addIngresses } from "./ingress.ts";
+import { checkFixedAddresses } from "./networks.ts";
 import { convertPlacement } from "./placement.ts";
 import { addPolicy } from "./policies.ts";
-import { type Port, publishPorts, targetOf, tcp } from "./ports.ts";
+import { type Binding, type Port, checkIngressPorts, publishPorts, targetOf, tcp } from "./ports.ts";
 import { findProxies, leaveOut, withoutServices } from "./proxies/detect.ts";
 import { convertHealthcheck, probePorts } from "./readiness.ts";
 import { convertSecurity } from "./security.ts";
@@ -38,7 +41,8 @@ export function convert(whole: Project, options: ConvertOptions): Conversion {
     convertContainer(service);
     convertHealthcheck(context, service);
     convertEnvironment(context, service);
-    convertResolver(service);
+    convertResolver(context, service);
+    checkFixedAddresses(context, service);
     convertVolumes(context, service);
     convertPlacement(context, service);
     if (!owners.includes(service)) reportSharedPod(service);
@@ -50,6 +54,7 @@ export function convert(whole: Project, options: ConvertOptions): Conversion {
   for (const service of services) convertDependencies(context, service, kinds);
   const overlaps = (service: Service): boolean =>
     isReplicated(service.source) || (kinds.get(service.pod) === "Deployment" && !writesAlone(context, service));
+  for (const service of services) convertKernelSettings(context, service);
   colocate(context, (pod) => owners.some((service) => service.pod === pod && overlaps(service)));
   const ports = convertNetworking(context, kinds);
   for (const service of owners) addWorkload(context, service, kinds.get(service.pod)!);
@@ -70,6 +75,7 @@ export function convert(whole: Project, options: ConvertOptions): Conversion {
     images: services.map((service) => imageOf(context, service)),
     builds: services.flatMap((service) => buildOf(context, service, imageOf(context, service).image)),
     ports,
+    access: accessOf(project, read),
     report: context.report.entries(project),
     warnings: [
       ...project.warnings,
@@ -107,7 +113,7 @@ function createService(context: Context, key: string, source: Value): Service {
 }
 
 function convertNetworking(context: Context, kinds: ReadonlyMap<Draft, WorkloadKind>): PublishedPort[] {
-  const published: PublishedPort[] = [];
+  const published: Binding[] = [];
   const open = new Map<Draft, Port[]>(context.owners.map(({ pod }) => [pod, []]));
   for (const service of context.services.values()) {
     const routed = service.routed.map(tcp);
@@ -120,5 +126,6 @@ function convertNetworking(context: Context, kinds: ReadonlyMap<Draft, WorkloadK
     convertRestart(context, service, routed);
   }
   for (const service of context.owners) addPolicy(context, service, open.get(service.pod)!);
-  return published;
+  checkIngressPorts(context, published);
+  return published.map(({ bound: _bound, item: _item, ...port }) => port);
 }

@@ -3,6 +3,7 @@ import { dnsLabel, serviceName } from "../names.ts";
 import type { Value } from "../value.ts";
 import { type Context, type Service, assign, hasHostAccess } from "./context.ts";
 import { hostNamesOf } from "./host-names.ts";
+import { networkAnnotation } from "./networks.ts";
 import { MAX_PORTS, type Port, containerPorts, distinctPorts, portName, tcp } from "./ports.ts";
 
 /** A Service with a cluster IP must list a port, even if it forwards all ports. */
@@ -48,6 +49,7 @@ export function addServices(context: Context, service: Service, routed: readonly
       );
     }
     const annotations = {
+      ...networkAnnotation(context, service),
       ...(!isHeadless && { [ALL_PORTS]: "true" }),
       ...(invalid.length > 0 && { [DNS_ALIASES]: invalid.map(([host]) => host).join(",") }),
     };
@@ -92,12 +94,15 @@ function mentionedPorts({ project }: Context, names: ReadonlyMap<string, string>
 }
 
 /** Converts the keys that configure the pod's own network and resolver. */
-export function convertResolver(service: Service): void {
+export function convertResolver({ target }: Context, service: Service): void {
   const { note, pod, source } = service;
   const mode = source.given("network_mode")?.text ?? "bridge";
   if (mode === "host") {
-    if (hasHostAccess(service, "network_mode", "the host network"))
+    if (hasHostAccess(service, "network_mode", "the host network")) {
       assign(pod.spec, { hostNetwork: true, dnsPolicy: "ClusterFirstWithHostNet" });
+      const where = "its ports are at the address of its node, which `tri get pods -o wide` shows, not at localhost";
+      if (target === "local") note("network_mode", "adapted", where);
+    }
   } else if (!/^(?:bridge|default|none|service:.+)$/.test(mode)) {
     note("network_mode", "ignored", "only a service of this project can share its network: use service:NAME");
   }

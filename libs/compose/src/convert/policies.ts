@@ -1,15 +1,23 @@
 import { DEPENDS_ON, NAME_LABEL } from "@trireme/api";
-import { type Value, definitionOf } from "../value.ts";
 import type { Context, Service } from "./context.ts";
+import { networkLabel, networksOf, sharedNetworks } from "./networks.ts";
 import { type Port, distinctPorts, tcp } from "./ports.ts";
 import { isExternal } from "./stored-files.ts";
 
 const DNS_PORTS = [tcp(53), { port: 53, protocol: "UDP" }];
 const API_PORTS = [tcp(443), tcp(6443)];
+/** The namespaces that may join another project's network. A tenant could otherwise do so with a label. */
+const TRUSTED = {
+  matchExpressions: [
+    { key: "pod-security.kubernetes.io/enforce", operator: "NotIn", values: ["baseline", "restricted"] },
+  ],
+};
 
 /** Adds a NetworkPolicy if the service's networks separate it from other services or from the outside. */
 export function addPolicy(context: Context, service: Service, publicPorts: readonly Port[]): void {
   const networks = networksOf(context, service);
+  const joined = sharedNetworks(context, service).map((name) => ({ [networkLabel(name)]: "true" }));
+  Object.assign(service.pod.labels, ...joined);
   const peers = context.owners.filter((other) =>
     [...networksOf(context, other).keys()].some((name) => networks.has(name)),
   );
@@ -21,8 +29,9 @@ export function addPolicy(context: Context, service: Service, publicPorts: reado
   const pods = [
     { podSelector: { matchExpressions: [{ key: NAME_LABEL, operator: "In", values: peers.map(({ name }) => name) }] } },
   ];
-  const ingress: object[] = peers.length > 0 ? [{ from: pods }] : [];
-  const egress: object[] = peers.length > 0 ? [{ to: pods }, { ports: DNS_PORTS }] : [];
+  const others = joined.map((matchLabels) => ({ namespaceSelector: TRUSTED, podSelector: { matchLabels } }));
+  const ingress: object[] = peers.length > 0 ? [{ from: [...pods, ...others] }] : [];
+  const egress: object[] = peers.length > 0 ? [{ to: [...pods, ...others] }, { ports: DNS_PORTS }] : [];
   if (publicPorts.length > 0) ingress.push({ ports: distinctPorts(publicPorts) });
   if (limitsEgress && context.isPortable && DEPENDS_ON in service.pod.annotations) {
     egress.push({ ports: API_PORTS });
@@ -36,17 +45,4 @@ export function addPolicy(context: Context, service: Service, publicPorts: reado
       ...(limitsEgress && { egress }),
     },
   });
-}
-
-/** Returns the networks of a service. The default network needs no definition. */
-function networksOf({ project: { root } }: Context, { source }: Service): Map<string, Value | undefined> {
-  if (source.get("network_mode")?.text === "none") return new Map();
-  const listed = source.entries("networks");
-  if (listed.length === 0) listed.push(["default", source]);
-  return new Map(
-    listed.map(([name, at]) => [
-      name,
-      name === "default" ? root.get("networks.default") : definitionOf(root, "networks", at, name),
-    ]),
-  );
 }

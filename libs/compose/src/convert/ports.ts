@@ -1,6 +1,20 @@
-import { type ServicePort, isClusterPort } from "@trireme/api";
+import {
+  ANY_ADDRESS,
+  type BoundPort,
+  HOST_IP,
+  INGRESS_BINDINGS,
+  LOOPBACK,
+  type ServicePort,
+  formatBoundPort,
+  isLoopback,
+  isUnavailable,
+  isUnicastIpv4,
+  overlaps,
+  parseIpv4,
+} from "@trireme/api";
 import type { PublishedPort } from "../conversion.ts";
 import { portRange } from "../load/short-syntax.ts";
+import { checksum, dnsLabel } from "../names.ts";
 import type { Value } from "../value.ts";
 import { type Context, type Service, assign } from "./context.ts";
 import { wellKnownPorts } from "./images.ts";
@@ -38,78 +52,135 @@ export function containerPorts(source: Value): Port[] {
   return distinctPorts([...source.list("ports").map(targetOf), ...exposed, ...wellKnownPorts(source).map(tcp)]);
 }
 
+/** A published port, and the item of `ports` that requests it. */
+export interface Binding extends PublishedPort {
+  readonly bound: BoundPort | undefined;
+  readonly item: Value;
+}
+
 /** Adds the Services for the key `ports`. `taken` contains the ports that other services publish. */
-export function publishPorts(context: Context, service: Service, taken: readonly PublishedPort[]): PublishedPort[] {
-  const { name, note, pod, source } = service;
-  const result: PublishedPort[] = [];
-  const byType = { LoadBalancer: new Map<string, ServicePort>(), NodePort: new Map<string, ServicePort>() };
-  const objects = { LoadBalancer: `${name}-published`, NodePort: `${name}-nodeport` };
+export function publishPorts(context: Context, service: Service, taken: readonly Binding[]): Binding[] {
+  const { note, pod, source } = service;
+  if (pod.spec.hostNetwork) {
+    if (source.get("ports")) note("ports", "honoured", "no effect on the host network, as in compose");
+    return [];
+  }
+  const result: Binding[] = [];
+  const objects = new Map<string, { address: string; spec: object; ports: Map<string, ServicePort> }>();
   for (const item of source.list("ports")) {
     const { port: target, protocol } = targetOf(item);
     if (result.length === MAX_PORTS) {
-      note(
-        "ports",
-        "ignored",
-        `a service publishes at most ${MAX_PORTS} ports; ${target} and later ones are omitted`,
-        item,
-      );
+      const reason = `a service publishes at most ${MAX_PORTS} ports; ${target} and later ones are omitted`;
+      note("ports", "ignored", reason, item);
       break;
     }
-    if (!isPublic(context, service, item)) continue;
-    const published = publishedPort(context, service, item);
-    const holder =
-      published && [...taken, ...result].find((one) => one.published === published && one.protocol === protocol);
-    if (holder && (holder.service !== pod.name || holder.target !== target)) {
-      item.fail(`the service ${holder.service} already publishes port ${published}`, "publish another port");
-    }
-    const type = published === undefined || isNodePort(published) ? "NodePort" : "LoadBalancer";
+    const address = addressOf(context, service, item);
+    const published = publishedPort(context, service, item, address);
+    const bound = published === undefined ? undefined : { protocol: protocol.toLowerCase(), address, port: published };
+    if (bound) checkAvailable(context, service, item, bound);
+    const holder = bound && [...taken, ...result].find((one) => one.bound && overlaps(one.bound, bound));
+    if (holder?.service === pod.name && holder.target === target && holder.bound?.address === address) continue;
+    if (holder) item.fail(`the service ${holder.service} already publishes port ${published}`, "publish another port");
+
+    const { name, spec } = serviceFor(context, service, address, published);
+    const { ports } = objects.get(name) ?? objects.set(name, { address, spec, ports: new Map() }).get(name)!;
     const port = { port: published ?? target, protocol };
-    if (byType[type].has(portName(port))) continue;
+    if (ports.has(portName(port))) continue;
     const optional = {
-      nodePort: type === "NodePort" ? published : undefined,
+      nodePort: spec.type === "NodePort" ? published : undefined,
       appProtocol: item.given("app_protocol")?.text,
     };
-    byType[type].set(
-      portName(port),
-      assign<ServicePort>({ name: portName(port), ...port, targetPort: target }, optional),
-    );
-    result.push({ service: pod.name, object: objects[type], published, target, protocol, place: item.origin.place });
+    ports.set(portName(port), assign<ServicePort>({ name: portName(port), ...port, targetPort: target }, optional));
+    result.push({
+      service: pod.name,
+      object: name,
+      published,
+      target,
+      protocol,
+      place: item.origin.place,
+      bound,
+      item,
+    });
   }
-  for (const type of ["LoadBalancer", "NodePort"] as const) {
-    if (byType[type].size === 0) continue;
-    // Most cloud load balancers need node ports. Trireme's does not.
-    const allocateLoadBalancerNodePorts = type === "LoadBalancer" && !context.isPortable ? false : undefined;
-    const spec = {
-      type,
-      allocateLoadBalancerNodePorts,
-      selector: context.selector(pod),
-      ports: [...byType[type].values()],
-    };
-    context.add("Service", objects[type], service, { spec });
+  for (const [name, { address, ports, spec }] of objects) {
+    context.add("Service", name, service, {
+      annotations: { [HOST_IP]: address },
+      spec: { ...spec, selector: context.selector(pod), ports: [...ports.values()] },
+    });
   }
   return result;
 }
 
-/**
- * Returns whether the port may be published. A port that is bound to one address must not be exposed on all addresses.
- */
-function isPublic({ target }: Context, { note, pod }: Service, item: Value): boolean {
-  const address = item.given("host_ip")?.text ?? "0.0.0.0";
-  if (address === "0.0.0.0" || address === "::") return true;
-  const isLoopback = address.startsWith("127.") || address === "::1";
-  if (isLoopback && target === "local") return true;
-  const reason = `${targetOf(item).port} is bound to ${address}, so it is not published; use port-forward to reach ${pod.name}`;
-  note("ports", isLoopback ? "adapted" : "ignored", reason, item);
-  return false;
+/** Returns the Service that publishes a port. Clusters that ignore {@link HOST_IP} do not expose a loopback port. */
+function serviceFor({ isPortable }: Context, { name }: Service, address: string, published: number | undefined) {
+  if (address !== ANY_ADDRESS) {
+    const suffix = address === LOOPBACK ? "loopback" : address.replace("::", "ipv6-");
+    const externalIPs = isLoopback(address) ? undefined : [address];
+    return { name: dnsLabel(`${name}-${suffix}`), spec: { type: "ClusterIP", externalIPs } };
+  }
+  if (published === undefined || isNodePort(published)) return { name: `${name}-nodeport`, spec: { type: "NodePort" } };
+  // Most cloud load balancers need node ports. Trireme's does not.
+  const allocateLoadBalancerNodePorts = isPortable ? undefined : false;
+  return { name: `${name}-published`, spec: { type: "LoadBalancer", allocateLoadBalancerNodePorts } };
 }
 
-function publishedPort({ isPortable }: Context, { note }: Service, item: Value): number | undefined {
+/** Returns the address of the nodes on which a port is published. */
+function addressOf({ isPortable, target }: Context, { note }: Service, item: Value): string {
+  const written = item.given("host_ip");
+  if (written === undefined || written.text === ANY_ADDRESS || written.text === "::") return ANY_ADDRESS;
+  const address = written.text;
+  if (isLoopback(address)) {
+    // Only this machine reaches a local cluster, whose balancer listens on 127.0.0.1.
+    if (target === "local") return ANY_ADDRESS;
+    const reason = `published on ${address} of each node${isPortable ? " of Trireme; elsewhere, use port-forward" : ""}`;
+    note("ports", "honoured", reason, item);
+    return address;
+  }
+  const ip = parseIpv4(address);
+  if (ip === undefined || !isUnicastIpv4(ip)) written.invalid("an IPv4 address of a node, or omit the address");
+  note("ports", "honoured", `published only on ${address}, which a node must have`, item);
+  return address;
+}
+
+/** Ports for items that name an address but no port: below the node ports, and above those of common servers. */
+const CHOSEN_PORTS = { first: 20_000, count: 7000 };
+
+function publishedPort(
+  { project }: Context,
+  { name, note }: Service,
+  item: Value,
+  address: string,
+): number | undefined {
   const written = item.given("published");
   const [port = 0, ...more] = written ? portRange(written, 0) : [];
   if (more.length > 0) note("ports", "adapted", `${written?.text}: port ${port} serves all replicas`, item);
-  if (port === 0) note("ports", "honoured", `${targetOf(item).port}: the cluster allocates a node port`, item);
-  if (!isClusterPort(targetOf(item).protocol, port)) return port || undefined;
-  const effect = isPortable ? "it is published only on other clusters" : "the cluster allocates a node port instead";
-  note("ports", "adapted", `Trireme's nodes reserve port ${port}; ${effect}`, item);
-  return isPortable ? port : undefined;
+  if (port !== 0) return port;
+  const { port: target } = targetOf(item);
+  if (address === ANY_ADDRESS)
+    return void note("ports", "honoured", `${target}: the cluster allocates a node port`, item);
+  const chosen =
+    CHOSEN_PORTS.first + (Number.parseInt(checksum([project.name, name, target]), 16) % CHOSEN_PORTS.count);
+  note("ports", "adapted", `${target} is published as ${address}:${chosen}`, item);
+  return chosen;
+}
+
+function checkAvailable({ isPortable }: Context, { note }: Service, item: Value, bound: BoundPort): void {
+  const { address, port } = bound;
+  const isOnOneAddress = address !== ANY_ADDRESS && !isLoopback(address);
+  if (!isUnavailable(bound) && !(isOnOneAddress && isNodePort(port))) return;
+  const reason = `Trireme's nodes reserve port ${formatBoundPort(bound)}`;
+  if (isPortable) return note("ports", "adapted", `${reason}; it is published only on other clusters`, item);
+  const other = port === 22 ? 2222 : 10_000 + (port % 10_000) + (port >= 10_000 ? 1000 : 0);
+  item.fail(reason, `publish another port, such as "${other}:${targetOf(item).port}"`);
+}
+
+/** Fails if the project has an Ingress, and also publishes one of the ports on which the nodes serve it. */
+export function checkIngressPorts(context: Context, bindings: readonly Binding[]): void {
+  const ingress = context.objects().find(({ kind }) => kind === "Ingress");
+  if (ingress === undefined || context.isPortable) return;
+  const taken = bindings.find(({ bound }) => bound && INGRESS_BINDINGS.some((one) => overlaps(one, bound)));
+  taken?.item.fail(
+    `port ${taken.published} is needed for the host names of ${ingress.metadata.name}`,
+    `publish another port, or give ${taken.service} a host name with x-trireme.host instead`,
+  );
 }

@@ -1,10 +1,7 @@
-import { type Container, RUN_AS_USERNAME, safeSysctls } from "@trireme/api";
+import { type Container, RUN_AS_USERNAME } from "@trireme/api";
 import { type Context, type Service, assign, hasHostAccess } from "./context.ts";
 
 type SecurityContext = NonNullable<Container["securityContext"]>;
-
-/** The sysctls that nodes permit by default since Kubernetes 1.29. */
-const SAFE_SYSCTLS = safeSysctls(29);
 
 /** User and group names that have the same ID in all common images. */
 const IDS = new Map([
@@ -41,13 +38,6 @@ export function convertSecurity(context: Context, service: Service): void {
     const id = idOf(item.text);
     if (id === undefined) note("group_add", "ignored", `${item.text}: groups must be numeric`, item);
     else ((pod.spec.securityContext ??= {}).supplementalGroups ??= []).push(id);
-  }
-  for (const [name, value] of source.entries("sysctls")) {
-    if (!SAFE_SYSCTLS.has(name)) {
-      if (!hasHostAccess(service, "sysctls", `the unsafe sysctl ${name}`, value)) continue;
-      note("sysctls", "adapted", `the nodes must allow the unsafe sysctl ${name}`, value);
-    }
-    ((pod.spec.securityContext ??= {}).sysctls ??= []).push({ name, value: value.text });
   }
   convertNamespaces(context, service);
 }

@@ -12,10 +12,10 @@ import {
   type Service,
   annotationsOf,
   assign,
-  hasHostAccess,
   quantityOf,
 } from "./context.ts";
 import { awaitedConditions, isReplicated, replicasOf } from "./dependencies.ts";
+import { deviceMounts } from "./host.ts";
 import { type Seed, populateVolumes } from "./populate.ts";
 import { addVolume, fileMounts, isExternal, objectName } from "./stored-files.ts";
 
@@ -58,7 +58,7 @@ export function convertVolumes(context: Context, service: Service): void {
   const mounts = [
     ...fileMounts(context, service, "configs"),
     ...fileMounts(context, service, "secrets"),
-    ...deviceMounts(service),
+    ...deviceMounts(context, service),
   ];
   const listed = mountsOf(context, service);
   for (const mount of memoryMounts(service)) listed.set(targetOf(mount), { mount, owner: service });
@@ -124,26 +124,6 @@ function memoryMounts({ note, source }: Service): Value[] {
   });
   const shared = source.given("shm_size");
   return shared ? [...mounts, mountOf(shared, "/dev/shm", shared.text)] : mounts;
-}
-
-function deviceMounts(service: Service): VolumeMount[] {
-  return service.source.list("devices").flatMap((item) => {
-    const [path = "", target = item.get("target")?.text] = item.require("source").text.split(":");
-    if (!path.startsWith("/") || !service.source.isTrue("privileged")) {
-      service.note(
-        "devices",
-        "ignored",
-        `${path} needs a device plugin, or privileged and x-trireme.host_access`,
-        item,
-      );
-      return [];
-    }
-    if (!hasHostAccess(service, "devices", path, item)) return [];
-    return {
-      name: addVolume(service.pod, path, { hostPath: { path } }),
-      mountPath: target?.startsWith("/") ? target : path,
-    };
-  });
 }
 
 function volumeOf(context: Context, service: Service, item: Listed, hasNested: boolean): Mounted | undefined {

@@ -36,6 +36,8 @@ export interface Project {
   /** The services of the active profiles, with the content of `env_file` and `label_file` merged in. */
   readonly services: ReadonlyMap<string, Value>;
   readonly files: Files;
+  /** The files that were loaded without the caller naming them. */
+  readonly reads: readonly string[];
   readonly warnings: readonly string[];
   /** Undefined if no cluster was consulted. */
   readonly secrets?: readonly StoredSecret[] | undefined;
@@ -97,7 +99,8 @@ function loadFiles(options: LoadOptions): Project {
     ([variable, { file, line }]) =>
       `${baseName(file)}:${line}: the variable ${variable} is not set; using an empty string`,
   );
-  return { name: dnsLabel(name), composeName: name, directory, root, services, files, warnings };
+  const reads = [...loader.paths].filter((path) => !paths.includes(path) && !options.envFiles?.includes(path));
+  return { name: dnsLabel(name), composeName: name, directory, root, services, files, reads, warnings };
 }
 
 /** Returns the name of a project, even if the variables that its services require are not set. */
@@ -138,6 +141,7 @@ const pathOf = (source: Source): string => (typeof source === "string" ? source 
 
 class Loader {
   readonly unset = new Map<string, Place>();
+  readonly paths = new Set<string>();
   private readonly files: Files;
   private reads = 0;
 
@@ -252,6 +256,7 @@ class Loader {
     if (++this.reads > MAX_READS) {
       throw new ComposeError("value", undefined, `the project reads more than ${MAX_READS} files`, "split the project");
     }
+    this.paths.add(pathOf(source));
     return new TextDecoder().decode(readFile(this.files, source));
   }
 }

@@ -127,6 +127,8 @@ const ATTACHMENT = object({
   ),
 });
 
+const asLimit: Expand = (value) => (value.type === "scalar" ? value.withFields({ soft: value, hard: value }) : value);
+
 const DEPENDENCY = object({
   ...all("condition required", text),
   restart: adapted("the pods are replaced when the definition of the dependency changes"),
@@ -188,7 +190,10 @@ export const SERVICE = object({
   sysctls: honoured("securityContext", pairs),
   init: adapted("the pod's pause process is PID 1 and reaps orphans"),
   ...all("pid ipc", honoured("namespaces of the pod")),
-  devices: adapted("hostPath mounts", listOf(short(asField("source"), object(all("source target permissions", text))))),
+  devices: honoured(
+    "devices of the node",
+    listOf(short(asField("source"), object(all("source target permissions", text)))),
+  ),
   runtime: adapted("runtimeClassName"),
   ...all("stdin_open tty", honoured("stdin and tty")),
   stop_grace_period: honoured("terminationGracePeriodSeconds"),
@@ -202,12 +207,12 @@ export const SERVICE = object({
     host: honoured("Ingress", texts),
     ...all("port https", honoured("Ingress")),
     ready_port: honoured("the port that shows readiness"),
-    host_access: honoured("permits access to the node"),
+    host_access: honoured("false forbids access to the node"),
   }),
   logging: ignored("the nodes store and rotate logs"),
   attach: ignored("logs are only shown on request"),
   develop: honoured("tri watch follows these rules", object({ watch: listOf(WATCH_RULE) })),
-  ulimits: ignored("containers inherit the limits of the node's runtime"),
+  ulimits: honoured("limits of the processes", mapOf(short(asLimit, object(all("soft hard", text))))),
   pids_limit: ignored("the nodes set one limit for all pods"),
   cpu_shares: ignored("shares are derived from deploy.resources.reservations.cpus"),
   external_links: ignored("services of other projects have the name SERVICE.PROJECT"),
@@ -242,7 +247,10 @@ const VOLUME = object({
 
 const NETWORK = object({
   internal: honoured("a NetworkPolicy blocks connections to the outside"),
-  external: adapted("open to other projects, whose services have the name SERVICE.PROJECT", EXTERNAL.external),
+  external: adapted(
+    "shared with the other projects that use it; a project under Pod Security is reached as SERVICE.PROJECT",
+    EXTERNAL.external,
+  ),
   ...all("name driver attachable", adapted("all pods share the pod network")),
   ...all("driver_opts ipam enable_ipv4 enable_ipv6", POD_NETWORK),
   labels: ignored("a network is not an object"),

@@ -15,6 +15,7 @@ import { paramPermissions } from "./policies/param-permissions.ts";
 import { type PolicyParts, validatingPolicies } from "./policies/validating-policies.ts";
 import { podSecurityLabels } from "./pod-security-labels.ts";
 import { type AuditedViolation, podSecurity } from "./pod-security.ts";
+import { portConflicts } from "./port-conflicts.ts";
 import { priority } from "./priority.ts";
 import { rbacEscalation } from "./rbac-escalation.ts";
 import { resourceQuota } from "./resource-quota.ts";
@@ -50,6 +51,7 @@ export function createAdmission(parts: AdmissionParts): Admission {
     defaultStorageClass,
     defaultIngressClass,
     ingressHosts(authorizer),
+    portConflicts,
     priority,
     appArmorAnnotations,
     settings,

@@ -6,8 +6,8 @@ import {
   type Pod,
   type PodLike,
   type PodSecurityPolicy,
-  type PodSpec,
   type Resource,
+  ULIMITS,
   defaultPodSecurity,
   describeViolations,
   formatLevel,
@@ -103,7 +103,7 @@ export function podSecurity(audit: (violation: AuditedViolation) => void): Admis
 function subjectOf({ resource, object, old }: AdmissionRequest): PodLike | undefined {
   if (isCore(resource, "pods")) {
     const { metadata, spec } = object as Pod;
-    const isSame = old !== undefined && deepEqual(checkedFieldsOf(spec), checkedFieldsOf((old as Pod).spec));
+    const isSame = old !== undefined && deepEqual(checkedFieldsOf(object as Pod), checkedFieldsOf(old as Pod));
     return isSame ? undefined : { annotations: metadata.annotations ?? {}, spec };
   }
   const template = templateOf(resource, object);
@@ -113,7 +113,9 @@ function subjectOf({ resource, object, old }: AdmissionRequest): PodLike | undef
 }
 
 /** Omits mutable fields that no check reads, so that pods created before a level was enforced remain updatable. */
-function checkedFieldsOf(spec: PodSpec): Partial<PodSpec> {
+function checkedFieldsOf({ metadata, spec }: Pod): object {
   const { tolerations: _t, activeDeadlineSeconds: _a, terminationGracePeriodSeconds: _g, ...checked } = spec;
-  return checked;
+  // A container that restarts gets the ulimits of the current annotation.
+  const ulimits = Object.entries(metadata.annotations ?? {}).filter(([key]) => key.startsWith(ULIMITS));
+  return { ...checked, ulimits: Object.fromEntries(ulimits) };
 }

@@ -216,6 +216,7 @@ const COMPONENT_ROLES: readonly ClusterRole[] = [
   ]),
   ...CONTROLLER_RULES.map(([account, rules]) => clusterRole(controllerRole(account), rules)),
   clusterRole("system:trireme-dns", [
+    ruleFor("list watch", CORE, "namespaces"),
     ruleFor(READ_VERBS, CORE, "services"),
     ruleFor(READ_VERBS, "discovery.k8s.io", "endpointslices"),
     { ...ruleFor(READ_VERBS, CORE, "configmaps"), resourceNames: [SETTINGS_CONFIGMAP.name] },

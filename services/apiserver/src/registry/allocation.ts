@@ -317,7 +317,7 @@ function externalErrors(
   for (const port of externalPorts(service)) {
     const wanted: Claim = { kind: "externalports", value: externalPortKey(port) };
     if (before.some((one) => sameClaim(one, wanted))) continue;
-    const error = reservedError(port, ranges);
+    const error = reservedError(port, service, ranges);
     const keys = machinePortKeys(port, current, ranges);
     if (error !== undefined) errors.push(error);
     else if (keys.some(isHostPort)) {

@@ -2,6 +2,7 @@ import {
   ENDPOINTSLICES,
   type EndpointSlice,
   type FieldError,
+  HOST_IP,
   type Ipv4,
   NODES,
   type Node,
@@ -13,6 +14,7 @@ import {
   internalIpv4,
   ipv4Number,
   isClusterPort,
+  isShareablePort,
   parseIpv4,
   parsePort,
   publishedIpv4,
@@ -131,7 +133,11 @@ export function machinePortKeys(
 }
 
 /** Returns an error if the address or port is reserved for the cluster's own use. */
-export function reservedError(wanted: ExternalPort, cluster: ClusterAddresses): FieldError | undefined {
+export function reservedError(
+  wanted: ExternalPort,
+  service: Service,
+  cluster: ClusterAddresses,
+): FieldError | undefined {
   const { address, protocol, port } = wanted;
   for (const [name, block] of [
     ["Services", cluster.services],
@@ -142,6 +148,8 @@ export function reservedError(wanted: ExternalPort, cluster: ClusterAddresses): 
       return invalidAddress(wanted, `may not be in the range of ${name} (${formatBlock(block)})`);
     }
   }
+  // Each node decides whether such a port is free.
+  if (service.metadata.annotations?.[HOST_IP] !== undefined && isShareablePort(protocol, port)) return undefined;
   const { from, to } = cluster.nodePorts;
   if (!isClusterPort(protocol, port) && !(port >= from && port <= to)) return undefined;
   if (!cluster.machines().has(address)) return undefined;

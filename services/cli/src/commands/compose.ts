@@ -1,5 +1,6 @@
 import { CONVERTED, type KubeObject } from "@trireme/api";
 import { Command, Option } from "commander";
+import { announceAccess } from "../compose/announce.ts";
 import { formatManifests } from "../compose/manifests.ts";
 import { type ComposeOptions, convertProject, readProject, withComposeOptions } from "../compose/read.ts";
 import { printReport } from "../compose/report.ts";
@@ -19,6 +20,7 @@ export function composeCommand(): Command {
   withComposeOptions(convert).action((files: string[], options: ConvertOptions) => {
     const project = readProject([...(options.file ?? []), ...files], options);
     const conversion = convertProject(project, { target: "kubernetes" });
+    announceAccess(conversion);
     printReport(conversion, options);
     process.stdout.write(formatManifests(conversion.objects.map(marked), options.output));
   });

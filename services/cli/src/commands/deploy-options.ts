@@ -2,6 +2,7 @@ import { type Command, Option } from "commander";
 import type { Conversion } from "@trireme/compose";
 import type { Access } from "../access/access.ts";
 import { parseDuration } from "../access/duration.ts";
+import { announceAccess } from "../compose/announce.ts";
 import { withComposeOptions } from "../compose/read.ts";
 import { printReport } from "../compose/report.ts";
 import { printLine } from "../objects/output.ts";
@@ -85,7 +86,10 @@ export function withApplyOptions(command: Command): Command {
 }
 
 export function printDryRun({ manifests }: Source, conversion: Conversion | undefined, options: FileOptions): void {
-  if (conversion !== undefined) printReport(conversion, options);
+  if (conversion !== undefined) {
+    announceAccess(conversion);
+    printReport(conversion, options);
+  }
   for (const { kind = "", metadata } of [...(conversion?.objects ?? []), ...manifests.map(({ object }) => object)]) {
     printLine(`${kind.toLowerCase()}/${metadata.name} (dry run)`);
   }

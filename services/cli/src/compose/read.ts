@@ -1,4 +1,4 @@
-import { accessSync, constants, existsSync, readdirSync, statSync } from "node:fs";
+import { accessSync, constants, existsSync, readdirSync, readlinkSync, realpathSync, statSync } from "node:fs";
 import { basename, delimiter, dirname, join, relative, resolve } from "node:path";
 import { USERS_NAMESPACE } from "@trireme/api";
 import {
@@ -196,6 +196,7 @@ function createFiles(): Files {
   return {
     stat: (path) => (path === stdin ? SPECIAL : stat(path)),
     list: (path) => readdirSync(path),
+    realPath,
     read(path) {
       const cache = stat(path)?.type === "file" ? files : pipes;
       const content = cache.get(path) ?? readInput(path === stdin ? "-" : path);
@@ -203,6 +204,25 @@ function createFiles(): Files {
       return content;
     },
   };
+}
+
+/** The kernel's limit for the links in one path. */
+const MAX_LINKS = 40;
+
+function realPath(path: string, links = 0): string {
+  try {
+    return realpathSync.native(path);
+  } catch {
+    // The path is missing or unreadable. A link to a missing path still leads there once it is created.
+    if (path === dirname(path)) return path;
+    const parent = realPath(dirname(path), links);
+    const own = join(parent, basename(path));
+    try {
+      return links < MAX_LINKS ? realPath(resolve(parent, readlinkSync(own)), links + 1) : own;
+    } catch {
+      return own;
+    }
+  }
 }
 
 function stat(path: string): FileInfo | undefined {

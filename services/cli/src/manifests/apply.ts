@@ -16,6 +16,8 @@ export interface Change {
   readonly result: "created" | "configured" | "replaced" | "unchanged" | "deleted";
   readonly before?: KubeObject | undefined;
   readonly after?: KubeObject | undefined;
+  /** The warnings of the dry run. */
+  readonly warnings?: readonly string[];
 }
 
 /** Field manager name used for server-side apply. */
@@ -55,11 +57,12 @@ async function planChange(
 ): Promise<Change> {
   if (manifest.isCreateOnly && before !== undefined) return { manifest, result: "unchanged", before, after: before };
   try {
-    const after = parseResponse<KubeObject>(await send(client, manifest, true));
-    if (before === undefined) return { manifest, result: "created", after };
+    const dryRun = await send(client, manifest, true);
+    const [after, warnings] = [parseResponse<KubeObject>(dryRun), warningsOf(dryRun)];
+    if (before === undefined) return { manifest, result: "created", after, warnings };
     if (manifest.isReplaceable && isFailedJob(before)) return { manifest, result: "replaced", before, after };
     const isSame = isDeepStrictEqual(desiredState(before), desiredState(after));
-    return { manifest, result: isSame ? "unchanged" : "configured", before, after };
+    return { manifest, result: isSame ? "unchanged" : "configured", before, after, warnings };
   } catch (thrown) {
     if (before === undefined || !manifest.isReplaceable || !hasCode(thrown, "Invalid")) throw thrown;
     // Retry under a new name. If that succeeds, the update was rejected because of an immutable field.
@@ -75,6 +78,12 @@ async function planChange(
       .replaceAll(uid, before.metadata.uid ?? "");
     return { manifest, result: "replaced", before, after: JSON.parse(text) as KubeObject };
   }
+}
+
+/** Returns the texts of the `Warning` headers (RFC 7234, 5.5). */
+function warningsOf({ headers }: RawResponse): string[] {
+  const all = [headers.warning ?? []].flat().join();
+  return [...all.matchAll(/299 \S+ "((?:[^"\\]|\\.)*)"/g)].map(([, text = ""]) => text.replaceAll(/\\(.)/g, "$1"));
 }
 
 const UNUSED_NAME = "tri-dry-run-replacement";

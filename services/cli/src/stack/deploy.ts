@@ -16,6 +16,7 @@ import { lateDeletions } from "./deletions.ts";
 import { type Application, type Revision, recordRevision } from "./history.ts";
 import { resetOverrides } from "./overrides.ts";
 import { isProjectChange, printChanges, printUrls } from "./plan-output.ts";
+import { checkPodSecurity } from "./host-access.ts";
 import { deletePulled, removeUnusedPins } from "./pins.ts";
 import { checkPorts } from "./ports.ts";
 import { COMPOSE_MANAGER, isVolume, listMembers, orphansOf, pruneVersions } from "./prune.ts";
@@ -104,7 +105,8 @@ export async function planStack(
     }
   }
   const changes = [...deletions, ...(await planChanges(client, resolved))];
-  await checkPorts(client, changes);
+  if (application !== undefined) await checkPodSecurity(client, changes, application.name);
+  await checkPorts(access, changes, application !== undefined);
   return changes;
 }
 

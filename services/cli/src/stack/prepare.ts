@@ -1,4 +1,5 @@
 import type { Access } from "../access/access.ts";
+import { announceAccess } from "../compose/announce.ts";
 import type { ComposeOptions } from "../compose/read.ts";
 import { printReportIfNew, reportDigest } from "../compose/report.ts";
 import { localClusterOf } from "../local/api.ts";
@@ -19,6 +20,7 @@ export async function prepareStack(access: Access, files: Source, options: Prepa
   // The first conversion validates the files and lists their images.
   const draft = source.convert(target);
   if (draft === undefined) return { manifests };
+  announceAccess(draft);
   const { images, stored } = await resolveImages(access.client, draft, options);
   const storage = await readStorage(access, draft.name, options);
   const conversion = source.convert(target, { images, storage })!;

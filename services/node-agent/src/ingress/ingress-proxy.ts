@@ -22,7 +22,7 @@ import type { Logger } from "@trireme/telemetry";
 import { searchAccepted } from "../network/search-accepted.ts";
 import { endpointsOf } from "../proxy/endpoints.ts";
 import { ingressIpv6Ports } from "../proxy/ipv6-ports.ts";
-import { ipv6ListenError, reportListenError } from "../proxy/ipv6-relay.ts";
+import { ipv6ListenError, reportListenError } from "../proxy/relay.ts";
 import type { NodeNetwork } from "../proxy/node-network.ts";
 import { slicesByService } from "../proxy/service-rules.ts";
 import type { ConfigWatcher } from "../volumes/config-watch.ts";

@@ -11,6 +11,7 @@ import type {
 } from "@trireme/api";
 import { internalIpv4, parseIpv4, parseIpv4Cidr } from "@trireme/api";
 import type { Clock } from "@trireme/base";
+import type { ApiClient } from "@trireme/client";
 import type { EventRecorder, Informer } from "@trireme/controller";
 import type { Logger } from "@trireme/telemetry";
 import { isHeartbeat } from "../node/node-object.ts";
@@ -22,6 +23,7 @@ import type { NodeNetwork } from "../proxy/node-network.ts";
 import { ServiceProxy } from "../proxy/proxy.ts";
 import type { ConfigWatcher } from "../volumes/config-watch.ts";
 import { Announcer } from "./announcer.ts";
+import { HostSocketsWatcher, freePorts } from "./host-sockets.ts";
 import { conflist, writeConflist } from "./pod-network.ts";
 import { Routes, readLinks } from "./routes.ts";
 import { Tunnels } from "./tunnels.ts";
@@ -30,6 +32,7 @@ import { wireguardKey } from "./wireguard.ts";
 const RETRY_MS = 1000;
 
 export interface NetworkOptions {
+  readonly client: ApiClient;
   readonly config: {
     readonly name: string;
     readonly address: string;
@@ -61,6 +64,7 @@ export class Network {
   private readonly routes: Routes;
   private readonly proxy: ServiceProxy;
   private readonly announcer: Announcer;
+  private readonly sockets: HostSocketsWatcher;
   /** Public key of the node's WireGuard device. */
   readonly publicKey: WireguardKey;
   private readonly ingress: IngressProxy;
@@ -91,6 +95,16 @@ export class Network {
       node: config.name,
       address: config.address,
       services: informers.services,
+      clock,
+      log,
+    });
+    this.sockets = new HostSocketsWatcher({
+      node: config.name,
+      address: config.address,
+      isServer: () => options.servers.servers.some(({ address }) => address === config.address),
+      nodes: informers.nodes,
+      client: options.client,
+      onChange: () => this.hasStarted && this.proxy.requestUpdate(),
       clock,
       log,
     });
@@ -128,7 +142,7 @@ export class Network {
   async start(): Promise<void> {
     const { config, informers, settings } = this.options;
     const { nodes, services, slices } = informers;
-    await Promise.all([nodes.synced, services.synced, slices.synced, settings.synced]);
+    await Promise.all([nodes.synced, services.synced, slices.synced, settings.synced, this.sockets.start()]);
     if (this.stopped) return;
     this.hasStarted = true;
     nodes.onChange(({ object, old, type }) => {
@@ -156,6 +170,7 @@ export class Network {
     this.routes.stop();
     this.proxy.stop();
     this.announcer.stop();
+    this.sockets.stop();
     this.ingress.stop();
   }
 
@@ -225,6 +240,7 @@ export class Network {
       ...(podCidr === undefined ? {} : { podCidr }),
       ...(address === undefined ? {} : { address }),
       ...(externalAddress === undefined ? {} : { externalAddress }),
+      ...(this.sockets.current === undefined ? {} : { freePorts: freePorts(this.sockets.current) }),
       ...(zone === undefined ? {} : { zone }),
     };
   }

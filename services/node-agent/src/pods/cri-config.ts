@@ -3,6 +3,7 @@ import { TriremeError } from "@trireme/base";
 import type { ContainerConfig, Mount, DeepPartial, PodSandboxConfig } from "@trireme/cri";
 import { MountPropagation, NamespaceMode, SecurityProfile_ProfileType as ProfileType } from "@trireme/cri";
 import { containersOf } from "./containers.ts";
+import { mountsAndDevices } from "./devices.ts";
 import { ProgramSize, expand } from "./expand.ts";
 import { CONTAINER_NAME, CRASH_STEP, IMAGE, POD_NAME, POD_NAMESPACE, POD_UID, RESTART_COUNT } from "./labels.ts";
 import { TERMINATION_POLICY } from "./labels.ts";
@@ -185,7 +186,7 @@ export function containerConfig(
     args: (container.args ?? []).map(expanded),
     workingDir: container.workingDir ?? "",
     envs: [...settings.env].map(([key, value]) => ({ key, value })),
-    mounts: settings.mounts,
+    ...mountsAndDevices(pod, container, settings.mounts),
     labels: { ...podLabels(pod), [CONTAINER_NAME]: container.name },
     annotations: {
       [RESTART_COUNT]: String(settings.attempt),

@@ -14,7 +14,7 @@ const isIngress = ({ metadata }: Service): boolean =>
   metadata.namespace === INGRESS_SERVICE.namespace && metadata.name === INGRESS_SERVICE.name;
 
 /** Whether a load balancer has the nodes' own addresses, and accepts all clients. */
-function isOnNodes(service: Service): boolean {
+export function isOnNodes(service: Service): boolean {
   const { spec, status } = service;
   if (spec.type !== "LoadBalancer" || spec.loadBalancerClass || sourceRangesOf(service) !== undefined) return false;
   return (

@@ -5,7 +5,7 @@ import { INGRESS_SERVICE, type NetworkPolicy, type Pod, type Service } from "@tr
 import { silentLogger } from "@trireme/telemetry";
 import { expect, it, onTestFinished, vi } from "vitest";
 import { ingressIpv6Ports, relayedPorts } from "./ipv6-ports.ts";
-import { Ipv6Relay, ipv6ListenError } from "./ipv6-relay.ts";
+import { Relay, ipv6ListenError } from "./relay.ts";
 
 const service = (spec: Partial<Service["spec"]> = {}): Service => ({
   metadata: { namespace: "ns", name: "web" },
@@ -52,12 +52,12 @@ it("relays a half-closed connection completely, and frees the port", async () =>
   const echo = createServer({ allowHalfOpen: true }, (socket) => socket.pipe(socket));
   await once(echo.listen(0, "127.0.0.1"), "listening");
   const { port } = echo.address() as AddressInfo;
-  const relay = new Ipv6Relay("127.0.0.1", silentLogger);
+  const relay = new Relay(silentLogger);
   onTestFinished(() => void (relay.stop(), echo.close()));
-  relay.update(new Set([port]));
+  relay.update([{ protocol: "tcp", address: "::", port, target: { host: "127.0.0.1", port } }]);
   await vi.waitFor(async () => expect(await ipv6ListenError(port)).toMatchObject({ code: "EADDRINUSE" }), 10_000);
   const sent = "x".repeat(4_000_000);
   expect((await text(connect({ host: "::1", port }).end(sent))).length).toBe(sent.length);
-  relay.update(new Set());
+  relay.update([]);
   expect(await ipv6ListenError(port)).toBeUndefined();
 });

@@ -15,6 +15,8 @@ export interface NodeNetwork {
   readonly podCidrs: readonly Ipv4Cidr[];
   readonly servers: readonly Ipv4[];
   readonly nodes: readonly Ipv4[];
+  /** The cluster ports of this machine that a Service may share, as `address . protocol . port`. */
+  readonly freePorts?: readonly string[];
 }
 
 export const NO_NETWORK: NodeNetwork = { podCidrs: [], servers: [], nodes: [] };

@@ -6,6 +6,7 @@ import {
   PRIVATE_NODE_PORTS,
   PRIVATE_SERVER_PORTS,
   type ProtocolPort,
+  isShareablePort,
 } from "@trireme/api";
 import { BRIDGE, TUNNELS } from "../network/interfaces.ts";
 import { type NftChain, type NftSet, type NftTable, mergeTables } from "../network/nft-table.ts";
@@ -139,6 +140,9 @@ function serviceChains(rule: PortRule): [string, NftChain][] {
   return chains;
 }
 
+/** Whether the port may also be that of the cluster's DNS, which must stay reachable while the Service has no pods. */
+const isShared = ({ port, protocol }: PortRule): boolean => isShareablePort(protocol, port);
+
 /** Returns the verdict maps that dispatch to Service port chains or reject ports without targets. */
 function servicePorts(rules: readonly PortRule[]): [string, NftSet][] {
   const addresses: string[] = [];
@@ -157,7 +161,9 @@ function servicePorts(rules: readonly PortRule[]): [string, NftSet][] {
     if (isOpen) {
       addresses.push(...externalIPs.map((ip) => `${keyOf(ip)} : goto ${external}`));
       addresses.push(...loadBalancerIPs.map((ip) => `${keyOf(ip)} : goto ${balanced}`));
-    } else refused.push(...[...externalIPs, ...loadBalancerIPs].map((ip) => `${keyOf(ip)} : goto refuse`));
+    } else if (!isShared(rule)) {
+      refused.push(...[...externalIPs, ...loadBalancerIPs].map((ip) => `${keyOf(ip)} : goto refuse`));
+    }
     if (nodePort === undefined) continue;
     if (isOpen) nodePorts.push(`${protocol} . ${nodePort} : goto ${external}`);
     if (!isOpen || rule.localTargets?.length === 0) refusedPorts.push(`${protocol} . ${nodePort} : goto refuse`);
@@ -190,7 +196,15 @@ function filters(): [string, NftChain][] {
   const input = [...closed, `${fromPod} ${toOwn}`, `${fromPod} ip daddr 127.0.0.0/8 drop`, rejectedLocal];
   return [
     chain(
+      "shared-ports",
+      // Within the cluster, ports 53 and 8443 of a machine remain those of the cluster's DNS and metrics.
+      "th dport != 22 ip daddr @machines ip saddr @pod-cidrs return",
+      "th dport != 22 ip daddr @machines ip saddr @machines return",
+      `${ADDRESS_KEY} vmap @service-addresses`,
+    ),
+    chain(
       "services",
+      `${ADDRESS_KEY} @free-ports jump shared-ports`,
       // A Service must not take over ports of the node's own processes, on any of its addresses.
       "fib daddr type local meta l4proto . th dport @cluster-ports return",
       `${ADDRESS_KEY} vmap @service-addresses`,
@@ -235,7 +249,7 @@ function translations({ podCidr }: NodeNetwork): [string, NftChain][] {
 }
 
 /** Returns the sets of ports that Services cannot take over, and that are closed to pods. */
-function closedPorts({ address, servers, nodes }: NodeNetwork): [string, NftSet][] {
+function closedPorts({ address, freePorts = [], servers, nodes }: NodeNetwork): [string, NftSet][] {
   const each = (machines: readonly Ipv4[], ports: readonly string[]): string[] =>
     machines.flatMap((ip) => ports.map((port) => `${ip} . ${port}`));
   const isServer = address !== undefined && servers.includes(address);
@@ -243,6 +257,8 @@ function closedPorts({ address, servers, nodes }: NodeNetwork): [string, NftSet]
   const [serverPorts, nodePorts] = [PRIVATE_SERVER_PORTS.map(textOf), PRIVATE_NODE_PORTS.map(textOf)];
   return [
     set("cluster-ports", BY_PORT, CLUSTER_PORTS.map(textOf)),
+    set("free-ports", BY_ADDRESS, freePorts),
+    set("machines", "ipv4_addr", [...servers, ...nodes]),
     set("private-ports", BY_ADDRESS, [...each(servers, serverPorts), ...each(nodes, nodePorts)]),
     set("own-private-ports", BY_PORT, [...nodePorts, ...(isServer ? serverPorts : [])]),
   ];

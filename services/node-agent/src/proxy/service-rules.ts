@@ -1,5 +1,14 @@
 import type { EndpointSlice, Ipv4, Ipv4Cidr, Port, Service } from "@trireme/api";
-import { ALL_PORTS, isClusterPort, ipv4RangeOf, isUnicastIpv4, parseIpv4, parsePort } from "@trireme/api";
+import {
+  ALL_PORTS,
+  HOST_IP,
+  isClusterPort,
+  isShareablePort,
+  ipv4RangeOf,
+  isUnicastIpv4,
+  parseIpv4,
+  parsePort,
+} from "@trireme/api";
 import type { Target } from "./endpoints.ts";
 import { endpointsOf, podAddressesOf, preferredEndpoints } from "./endpoints.ts";
 import type { Report } from "./fault.ts";
@@ -24,7 +33,7 @@ export interface PortRule {
   /** ClientIP session affinity timeout, or 0 if affinity is disabled. */
   readonly affinitySeconds: number;
   readonly targets: readonly Target[];
-  /** Node-local targets for external traffic. Set if `externalTrafficPolicy` is Local. */
+  /** Node-local targets for external traffic. Set if `externalTrafficPolicy` is Local, or for {@link HOST_IP}. */
   readonly localTargets?: readonly Target[];
   /** Cluster-wide targets. Set if `internalTrafficPolicy: Local` restricts `targets` to this node. */
   readonly clusterTargets?: readonly Target[];
@@ -80,6 +89,9 @@ export function portRules(
       const targets = found.map(({ target }) => target);
       const local = (): Target[] =>
         endpointsOf(own, port, network, () => undefined, nodeName).map(({ target }) => target);
+      // A terminating local pod does not take precedence over a ready one on another node.
+      const isTarget = ({ ip }: Target): boolean => targets.some((one) => one.ip === ip);
+      const preferred = hasHostIp(service) ? local().filter(isTarget) : [];
       const nodePort = claims.takeNodePort(service, protocol, port.nodePort);
       out.push({
         key: `${key}:${port.name ?? ""}`,
@@ -94,6 +106,7 @@ export function portRules(
         ...(service.spec.internalTrafficPolicy === "Local"
           ? { targets: local(), clusterTargets: targets }
           : { targets }),
+        ...(preferred.length > 0 ? { localTargets: preferred } : {}),
         ...(service.spec.externalTrafficPolicy === "Local" ? { localTargets: local() } : {}),
         ...(port === fallbackPort ? { fallback: podAddressesOf(own, network) } : {}),
       });
@@ -170,10 +183,12 @@ export function slicesByService(slices: readonly EndpointSlice[]): ReadonlyMap<s
   return out;
 }
 
+const hasHostIp = ({ metadata }: Service): boolean => metadata.annotations?.[HOST_IP] !== undefined;
+
 const keyOf = ({ metadata }: Service): string => `${metadata.namespace}/${metadata.name}`;
 
 /** Returns the Services sorted by age, then by key. */
-function byAge(services: readonly Service[]): Service[] {
+export function byAge(services: readonly Service[]): Service[] {
   return services
     .map((service) => ({ service, order: `${service.metadata.creationTimestamp ?? ""} ${keyOf(service)}` }))
     .toSorted((a, b) => (a.order < b.order ? -1 : a.order > b.order ? 1 : 0))
@@ -217,8 +232,16 @@ class Claims {
   }
 
   takeExternalPort(service: Service, ip: Ipv4, protocol: Protocol, port: Port): boolean {
-    const { servers, nodes } = this.network;
-    if (isClusterPort(protocol, port) && (servers.includes(ip) || nodes.includes(ip))) {
+    const { address, freePorts = [], servers, nodes } = this.network;
+    const isFree = freePorts.includes(`${ip} . ${protocol} . ${port}`);
+    if (hasHostIp(service) && isShareablePort(protocol, port)) {
+      // Only the machine that has the address can tell whether sshd listens there, so no other node translates it.
+      if (!isFree && ip === address) {
+        this.report(service, "PortConflict", `${protocol} port ${port} of ${ip} is in use by a program on the node`);
+      }
+      return isFree && this.take(service, `${protocol} port ${port} of ${ip}`);
+    }
+    if (isClusterPort(protocol, port) && (isFree || servers.includes(ip) || nodes.includes(ip))) {
       const name = `${protocol} port ${port} of ${ip}`;
       this.report(service, "ExternalAddressIgnored", `${name} is ignored: it is reserved for the cluster itself`);
       return false;

@@ -1,5 +1,14 @@
+import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import type { ClusterSettings, Container, EphemeralContainer, Pod } from "@trireme/api";
+import {
+  type ClusterSettings,
+  type Container,
+  type EphemeralContainer,
+  type Pod,
+  ULIMITS,
+  formatUlimits,
+  parseUlimits,
+} from "@trireme/api";
 import { type Clock, TriremeError } from "@trireme/base";
 import type { Cri } from "@trireme/cri";
 import { findContainer } from "../pods/containers.ts";
@@ -13,6 +22,7 @@ import { type ImageUser, nonRootError, userSettings } from "../pods/run-as.ts";
 import type { PolicyGate } from "../policy/enforcer.ts";
 import type { RuntimeIndex } from "../pods/runtime-index.ts";
 import type { StepOf } from "../pods/step.ts";
+import { grantedLimit, parseNodeLimits, withUlimits } from "../pods/ulimits.ts";
 import { Semaphore } from "../semaphore.ts";
 import type { ConfigSource } from "../volumes/config-source.ts";
 import type { LifecycleHooks } from "./hooks.ts";
@@ -54,6 +64,7 @@ export class ContainerRunner {
     const id = step.createdId ?? (await this.create(pod, facts, step));
     // Index the container before it starts, since it may exit before the runtime first lists it.
     index.add(id, { uid: pod.metadata.uid ?? "", sandboxId });
+    await this.setUlimits(pod, step.name, id);
     await policies.enforced(pod, facts.runtime.sandboxes[0]!.ip);
     await this.starts.run(() => cri.startContainer(id));
     events.normal(pod, "Started", `Started container ${step.name}`);
@@ -121,6 +132,21 @@ export class ContainerRunner {
     const id = await this.starts.run(() => cri.createContainer(sandboxId, created, sandbox));
     events.normal(pod, "Created", `Created container: ${container.name}`);
     return id;
+  }
+
+  /** CRI has no field for ulimits, so they are added to the specification of the created container. Idempotent. */
+  private async setUlimits(pod: Pod, name: string, id: string): Promise<void> {
+    const wanted = parseUlimits(pod.metadata.annotations?.[ULIMITS + name]);
+    if (wanted.length === 0) return;
+    const read = (path: string): string => readFileSync(`/proc/${path}`, "utf8");
+    const node = parseNodeLimits(read("self/limits"), read("self/status"), read("sys/fs/nr_open"));
+    const granted = wanted.map((limit) => grantedLimit(limit, node));
+    const lowered = granted.filter(({ hard }, i) => hard < wanted[i]!.hard);
+    if (lowered.length > 0) {
+      const message = `Container ${name} gets the highest limits that the node grants: ${formatUlimits(lowered)}`;
+      this.options.events.warning(pod, "UlimitsLowered", message);
+    }
+    await this.options.cri.editSpec(id, (json) => withUlimits(json, granted));
   }
 
   /** Reads the ConfigMaps and Secrets that the container's environment references. */

@@ -3,14 +3,15 @@ import type { Clock } from "@trireme/base";
 import type { Informer } from "@trireme/controller";
 import type { Logger } from "@trireme/telemetry";
 import { relayedPorts } from "./ipv6-ports.ts";
-import { Ipv6Relay } from "./ipv6-relay.ts";
+import { loopbackRoutes } from "./loopback-ports.ts";
+import { Relay } from "./relay.ts";
 
 /** Delay that batches bursts of changes. */
 const GAP_MS = 200;
 /** Interval for retrying ports that another process uses. */
 const REFRESH_MS = 30_000;
 
-export interface Ipv6ServicesOptions {
+export interface RelayedServicesOptions {
   readonly address: string;
   readonly informers: {
     readonly services: Informer<Service>;
@@ -22,17 +23,17 @@ export interface Ipv6ServicesOptions {
   readonly log: Logger;
 }
 
-/** Keeps the ports of the IPv6 relay in sync with the published Services. */
-export class Ipv6Services {
-  private readonly options: Ipv6ServicesOptions;
-  private readonly relay: Ipv6Relay;
+/** Keeps the ports of the relay for IPv6 and loopback in sync with the published Services. */
+export class RelayedServices {
+  private readonly options: RelayedServicesOptions;
+  private readonly relay: Relay;
   private isStale = false;
   private stopped = false;
   private cancel: (() => void) | undefined;
 
-  constructor(options: Ipv6ServicesOptions) {
+  constructor(options: RelayedServicesOptions) {
     this.options = options;
-    this.relay = new Ipv6Relay(options.address, options.log);
+    this.relay = new Relay(options.log);
   }
 
   async start(): Promise<void> {
@@ -63,7 +64,12 @@ export class Ipv6Services {
     if (this.stopped) return;
     const { pods, policies, services } = this.options.informers;
     this.isStale = false;
-    this.relay.update(relayedPorts(services.list(), policies.list(), pods.list()));
+    const host = this.options.address;
+    const ipv6 = [...relayedPorts(services.list(), policies.list(), pods.list())];
+    this.relay.update([
+      ...ipv6.map((port) => ({ protocol: "tcp", address: "::", port, target: { host, port } })),
+      ...loopbackRoutes(services.list()),
+    ]);
     this.schedule(REFRESH_MS);
   }
 }

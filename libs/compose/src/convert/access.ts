@@ -1,0 +1,95 @@
+/** Lists what a project takes from outside its folder and its containers, so that a caller can announce it. */
+import { formatUlimits, raisesHardLimit } from "@trireme/api";
+import type { HostAccess } from "../conversion.ts";
+import { isWithin, resolvePath } from "../files.ts";
+import type { Project } from "../load/load.ts";
+import type { Value } from "../value.ts";
+import { SAFE_SYSCTLS, ulimitsOf } from "./host.ts";
+import { buildContext } from "./images.ts";
+
+/** `read` are the files that the conversion has read, which includes the targets of links within mounted folders. */
+export function accessOf(project: Project, read: Iterable<string>): HostAccess[] {
+  const { directory, files, root, services } = project;
+  const real = (path: string): string => files.realPath?.(path) ?? path;
+  const folder = real(directory);
+  const found: HostAccess[] = [];
+  const listed: string[] = [];
+  const addPath = (subject: string, verb: string, path: string): void => {
+    const target = real(path);
+    if (isWithin(target, folder)) return;
+    const link = isWithin(path, directory) ? ` (through the link .${path.slice(directory.length)})` : "";
+    found.push({ subject, action: `${verb} ${target}${link}` });
+    listed.push(target);
+  };
+  for (const [key, source] of services) {
+    for (const action of privilegesOf(source)) found.push({ subject: key, action });
+    for (const mount of source.list("volumes")) {
+      const verb = mount.isTrue("read_only") ? "reads" : "reads and writes";
+      const type = mount.get("type")?.text;
+      const volume = root.get("volumes")?.fields.get(mount.get("source")?.text ?? "");
+      const device = type === "volume" ? volume?.given("driver_opts.device") : undefined;
+      if (type === "bind") addPath(key, verb, mount.require("source").path());
+      else if (device && !device.text.includes(":") && device.text.includes("/")) addPath(key, verb, device.path());
+    }
+    for (const path of buildPaths(source)) addPath(key, "builds from", path);
+    const uses = (section: string): Value[] => [...source.list(section), ...source.list(`build.${section}`)];
+    for (const section of ["configs", "secrets"]) {
+      for (const item of uses(section)) {
+        const file = root
+          .get(section)
+          ?.fields.get(item.get("source")?.text ?? "")
+          ?.given("file");
+        if (file) addPath(key, "reads", file.path());
+      }
+    }
+  }
+  for (const path of [...project.reads, ...read]) {
+    if (!listed.some((one) => isWithin(real(path), one))) addPath("the project", "reads", path);
+  }
+  return [...new Map(found.map((one) => [`${one.subject} ${one.action}`, one])).values()];
+}
+
+function buildPaths(source: Value): string[] {
+  const context = buildContext(source);
+  const isLocal = ({ text }: Value): boolean => !/^[\w+.-]+[:@]/.test(text);
+  const others = [...source.entries("build.additional_contexts"), ...source.entries("build.ssh")]
+    .map(([, value]) => value)
+    .filter((value) => value.text !== "" && isLocal(value))
+    .map((value) => value.path());
+  if (!context?.startsWith("/")) return others;
+  const dockerfile = source.given("build.dockerfile")?.text;
+  return [context, ...(dockerfile === undefined ? [] : [resolvePath(context, dockerfile)]), ...others];
+}
+
+function privilegesOf(source: Value): string[] {
+  const each = (verb: string, names: readonly string[]): string[] =>
+    names.length === 0 ? [] : [`${verb} ${names.join(", ")}`];
+  const texts = (key: string): string[] => source.list(key).map(({ text }) => text);
+  const namespaces = Object.entries({ network_mode: "network", pid: "processes", ipc: "IPC" });
+  return [
+    ...(source.isTrue("privileged") ? ["is privileged, which equals root on its node"] : []),
+    ...each("adds the capabilities", texts("cap_add")),
+    ...each(
+      "shares the node's",
+      namespaces.flatMap(([key, name]) => (source.get(key)?.text === "host" ? name : [])),
+    ),
+    ...each(
+      "uses the devices",
+      source.list("devices").map((item) => item.require("source").text.split(":")[0]!),
+    ),
+    ...each(
+      "runs with",
+      texts("security_opt").filter((text) => text.endsWith("unconfined")),
+    ),
+    ...each(
+      "sets the sysctls",
+      source.entries("sysctls").flatMap(([name]) => (SAFE_SYSCTLS.has(name) ? [] : name)),
+    ),
+    ...each(
+      "raises the limits",
+      ulimitsOf(source).flatMap((limit) => (raisesHardLimit(limit) ? formatUlimits([limit]) : [])),
+    ),
+    ...(source.get("build.network")?.text === "host" ? ["builds on the network of this machine"] : []),
+    ...(source.entries("build.ssh").length > 0 ? ["builds with your SSH keys"] : []),
+  ];
+}

@@ -1,0 +1,89 @@
+import { DEVICES, type Deployment, HOST_IP, NETWORKS, type Service, ULIMITS } from "@trireme/api";
+import { describe, expect, it } from "vitest";
+import { projectOf } from "../../testing/project.ts";
+import { convert } from "../index.ts";
+
+function converted(web: string, rest = "") {
+  const result = convert(projectOf(`services:\n  web: {image: app, ${web}}\n${rest}`), { target: "trireme" });
+  const find = (kind: string, name = "web") =>
+    result.objects.find((one) => one.kind === kind && one.metadata.name === name);
+  return { ...result, find, template: (find("Deployment") as Deployment).spec.template };
+}
+
+describe("ports", () => {
+  it("have one Service for each address", () => {
+    const { objects } = converted("ports: [22:22, 53:53/udp, 8443:1, 127.0.0.1:81:2, 10.0.0.1:81:3]");
+    const published = (objects as Service[]).filter(({ metadata }) => metadata.annotations?.[HOST_IP]);
+    expect(
+      published.map(({ metadata, spec }) => [
+        metadata.annotations![HOST_IP],
+        spec.type,
+        spec.externalIPs,
+        spec.ports!.map(({ port }) => port),
+      ]),
+    ).toEqual([
+      ["0.0.0.0", "LoadBalancer", undefined, [22, 53, 8443]],
+      ["127.0.0.1", "ClusterIP", undefined, [81]],
+      ["10.0.0.1", "ClusterIP", ["10.0.0.1"], [81]],
+    ]);
+  });
+
+  it.each([
+    ["ports: [6443:1]", "", "reserve port 6443/TCP"],
+    ["ports: [127.0.0.1:22:1]", "", "reserve port 127.0.0.1:22/TCP"],
+    ["ports: [81:1]", "  db: {image: db, ports: [127.0.0.1:81:1]}", "web already publishes port 81"],
+    ["ports: [443:1]", "  db: {image: db, expose: [1], x-trireme: {host: a.example}}", "port 443 is needed"],
+  ])("reject %s %s", (web, rest, message) => expect(() => converted(web, rest)).toThrow(message));
+
+  it("are not published on the host network", () => {
+    const { ports, template } = converted("network_mode: host, ports: [81:81]");
+    expect([ports, template.spec?.hostNetwork]).toEqual([[], true]);
+  });
+});
+
+describe("host access", () => {
+  it("needs no extension key", () => {
+    const keys = "devices: [/dev/dri, /dev/a:/dev/b:r], ulimits: {memlock: -1, nofile: {soft: 1, hard: 2}}";
+    expect(converted(`${keys}, pid: host, sysctls: [net.ipv4.ip_forward=1]`).template).toMatchObject({
+      metadata: {
+        annotations: { [`${DEVICES}web`]: "/dev/dri:rwm,/dev/b:r", [`${ULIMITS}web`]: "memlock=-1:-1,nofile=1:2" },
+      },
+      spec: { hostPID: true, initContainers: [{ command: ["/bin/busybox", "sysctl", "-w", "net.ipv4.ip_forward=1"] }] },
+    });
+  });
+
+  it("does not include the sysctls of the whole machine", () => {
+    expect(() => converted("sysctls: [vm.max_map_count=1]")).toThrow("would change the whole machine");
+  });
+
+  it("is listed with the paths outside the folder, also behind links", () => {
+    const web = "image: app, privileged: true, cap_add: [NET_ADMIN], env_file: env, secrets: [key], build: ../src";
+    const text = `services:\n  web: {${web}, volumes: [./own:/o, ./link:/l, /sys:/s:ro]}\nsecrets: {key: {file: key}}`;
+    const project = projectOf(text, { env: "A=b", key: "k" });
+    const realPath = (path: string): string => path.replace(/^\/shop\/(link|env|key)$/, "/root/$1");
+    const { access } = convert({ ...project, files: { ...project.files, realPath } }, { target: "trireme" });
+    expect(access.map(({ action, subject }) => `${subject} ${action}`)).toEqual([
+      "web is privileged, which equals root on its node",
+      "web adds the capabilities NET_ADMIN",
+      "web reads and writes /root/link (through the link ./link)",
+      "web reads /sys",
+      "web builds from /src",
+      "web reads /root/key (through the link ./key)",
+      "the project reads /root/env (through the link ./env)",
+    ]);
+    expect(converted("volumes: [./own:/o], ulimits: {nofile: 65536}").access).toEqual([]);
+  });
+});
+
+describe("networks", () => {
+  it("that are external or named are shared", () => {
+    const { find } = converted("networks: [a, b, c]", "networks: {a: {external: true}, b: {name: Named}, c: {}}");
+    expect(find("Service")?.metadata.annotations?.[NETWORKS]).toBe("a,named");
+  });
+
+  it("cannot give a service an address that another uses", () => {
+    const fixed = "networks: {default: {ipv4_address: 172.22.1.25}}";
+    expect(() => converted(fixed, "  db: {image: db, dns: [172.22.1.25]}")).toThrow("fixed address of web");
+    expect(() => converted(fixed, "  db: {image: db, dns: [172.22.1.254]}")).not.toThrow();
+  });
+});

@@ -1,0 +1,63 @@
+/** The sockets on which the programs of this network namespace listen. */
+import { closeSync, openSync, readSync } from "node:fs";
+import { ANY_ADDRESS, type Listener } from "@trireme/api";
+import { runTool } from "./tool.ts";
+
+/** The start of Linux's default range for the sockets of clients. */
+const FIRST_EPHEMERAL_PORT = 32_768;
+
+/** Returns the sockets that accept IPv4 clients, except those of this process. Programs are named only for root. */
+export async function readListeners(): Promise<Listener[]> {
+  return parseListeners(await runTool("ss", ["-Hlntup"]), process.pid);
+}
+
+/** Parses the output of `ss -Hlntup`, which shows a dual-stack socket as `*` and an IPv6-only one as `[::]`. Pure. */
+export function parseListeners(text: string, ownPid: number): Listener[] {
+  const found = text.split("\n").flatMap((line): Listener[] => {
+    const [protocol = "", , , , local = ""] = line.split(/\s+/);
+    const [, host, number] = /^(?:\[::ffff:)?(\*|[\d.]+)\]?(?:%\S+)?:(\d+)$/.exec(local) ?? [];
+    const [, program = "", pid] = /users:\(\("(.*?)",pid=(\d+)/.exec(line) ?? [];
+    if (host === undefined || Number(pid) === ownPid) return [];
+    const port = Number(number);
+    // The UDP socket of a client looks like that of a server.
+    if (protocol === "udp" && port >= FIRST_EPHEMERAL_PORT && pid !== undefined && !program.startsWith("docker")) {
+      return [];
+    }
+    return [{ protocol, address: host === "*" ? ANY_ADDRESS : host, port, program }];
+  });
+  const distinct = new Map(found.map((one) => [`${String(one.port).padStart(5)} ${one.protocol} ${one.address}`, one]));
+  return [...distinct].toSorted(([a], [b]) => (a < b ? -1 : 1)).map(([, one]) => one);
+}
+
+/** The tables list listening TCP sockets first, so their start suffices even on a machine with many connections. */
+const TABLE_BYTES = 64 * 1024;
+
+/** Returns a text that changes with the listening sockets. Much cheaper than {@link readListeners}. */
+export function listenersFingerprint(): string {
+  const sockets = ["tcp", "tcp6", "udp", "udp6"].flatMap((table) => {
+    const pattern = table.startsWith("tcp") ? /\w+:\w{4}(?= 0+:0000 0A )/g : /\w+:[0-7]\w{3}(?= 0+:0000 07 )/g;
+    return readStart(`/proc/net/${table}`).match(pattern)?.toSorted().join() ?? "";
+  });
+  return sockets.join(";");
+}
+
+function readStart(path: string): string {
+  let file: number;
+  try {
+    file = openSync(path, "r");
+  } catch (thrown) {
+    // A kernel without IPv6 lacks two of the tables.
+    if ((thrown as NodeJS.ErrnoException).code === "ENOENT") return "";
+    throw thrown;
+  }
+  try {
+    const buffer = Buffer.allocUnsafe(TABLE_BYTES);
+    let length = 0;
+    for (let read = 1; read > 0 && length < TABLE_BYTES; length += read) {
+      read = readSync(file, buffer, length, TABLE_BYTES - length, null);
+    }
+    return buffer.toString("latin1", 0, length);
+  } finally {
+    closeSync(file);
+  }
+}

@@ -1,0 +1,79 @@
+import {
+  CONFIGMAPS,
+  type ClusterSettings,
+  type ConfigMap,
+  type Deployment,
+  type PodLike,
+  SETTINGS_CONFIGMAP,
+  clusterSettings,
+  defaultPodSecurity,
+  describeViolations,
+  formatLevel,
+  podSecurityViolations,
+} from "@trireme/api";
+import { errorFrom } from "@trireme/base";
+import type { ApiClient } from "@trireme/client";
+import { ignoreNotFound } from "../access/access.ts";
+import { printable } from "../colour.ts";
+import { CliError, type Problem } from "../errors/problem.ts";
+import { parseResponse } from "../local/api.ts";
+import type { Change } from "../manifests/apply.ts";
+import { ignoreForbidden } from "../objects/scope.ts";
+
+/** Returns undefined if the cluster has none, or the caller may not read them. */
+export async function readSettings(client: ApiClient): Promise<ClusterSettings | undefined> {
+  const { name, namespace } = SETTINGS_CONFIGMAP;
+  const found = await ignoreForbidden(ignoreNotFound(client.resource<ConfigMap>(CONFIGMAPS, namespace).get(name)));
+  return found && clusterSettings(found.data);
+}
+
+/** Rejects workloads whose pods Pod Security would reject. The API accepts the workload, which then has no pods. */
+export async function checkPodSecurity(client: ApiClient, changes: readonly Change[], project: string): Promise<void> {
+  const isNew = changes.some(({ manifest, result }) => manifest.resource.kind === "Namespace" && result === "created");
+  const settings = isNew ? await readSettings(client) : undefined;
+  const problems: Problem[] = [];
+  for (const { manifest, result } of changes) {
+    const { metadata, spec } = (manifest.object as Partial<Deployment>).spec?.template ?? {};
+    if (spec === undefined || result === "unchanged" || result === "deleted") continue;
+    const pod = { annotations: metadata?.annotations ?? {}, spec };
+    const violation = isNew ? defaultViolation(settings, project, pod) : await rejection(client, project, pod);
+    if (violation === undefined) continue;
+    problems.push({
+      id: "policy-denied",
+      message: printable(`the project ${project} may not run ${manifest.object.metadata.name}: it ${violation}`),
+      place: manifest.locate?.("spec") ?? manifest.place,
+      fix: isNew
+        ? `remove these keys, or add ${project} to the setting pod-security.exempt-namespaces`
+        : "remove these keys, or have an administrator give the project's users root on the nodes: " +
+          `\`kubectl label --overwrite namespace ${project} pod-security.kubernetes.io/enforce=privileged\``,
+    });
+  }
+  if (problems.length > 0) throw new CliError(problems, { outcome: "nothing was applied" });
+}
+
+function defaultViolation(settings: ClusterSettings | undefined, namespace: string, pod: PodLike): string | undefined {
+  if (settings === undefined || settings["pod-security.exempt-namespaces"].includes(namespace)) return undefined;
+  if (settings["pod-security.exempt-runtime-classes"].includes(pod.spec.runtimeClassName ?? "")) return undefined;
+  const { enforce } = defaultPodSecurity(settings);
+  const found = podSecurityViolations(enforce, pod);
+  return found.length === 0
+    ? undefined
+    : `violates PodSecurity "${formatLevel(enforce)}": ${describeViolations(found)}`;
+}
+
+async function rejection(
+  client: ApiClient,
+  namespace: string,
+  { annotations, spec }: PodLike,
+): Promise<string | undefined> {
+  const pod = { apiVersion: "v1", kind: "Pod", metadata: { name: "tri-dry-run", annotations }, spec };
+  try {
+    parseResponse(await client.raw("POST", `/api/v1/namespaces/${namespace}/pods?dryRun=All`, { body: pod }));
+    return undefined;
+  } catch (thrown) {
+    const { code, message } = errorFrom(thrown);
+    // Other rejections, such as that of a full quota, may end when the old pods do.
+    if (!["Forbidden", "Invalid", "AlreadyExists", "NotFound"].includes(code)) throw thrown;
+    return /violates PodSecurity .*/s.exec(message)?.[0];
+  }
+}

@@ -1,0 +1,49 @@
+import { HOST_IP, type KubeObject, type Listener, boundPortsOf } from "@trireme/api";
+import { expect, it } from "vitest";
+import { accessLines } from "../compose/announce.ts";
+import { type PortState, portConflicts } from "./port-conflicts.ts";
+
+const service = (port: number, address = "0.0.0.0", namespace = "shop") => ({
+  kind: "Service",
+  metadata: { name: "web", namespace, annotations: { [HOST_IP]: address } },
+  spec: {
+    type: address === "0.0.0.0" ? "LoadBalancer" : "ClusterIP",
+    externalIPs: address.startsWith("10.") ? [address] : [],
+    ports: [{ port }],
+  },
+});
+const ingress = (namespace: string): KubeObject => ({ kind: "Ingress", metadata: { name: "web", namespace } });
+const listener = (address: string, port: number, program: string): Listener => ({ protocol: "tcp", address, port, program });
+const node = {
+  name: "node a",
+  published: ["10.0.0.1"],
+  addresses: ["10.0.0.1", "10.0.0.2"],
+  listeners: [
+    listener("0.0.0.0", 22, "sshd"),
+    listener("127.0.0.53", 53, "systemd-resolve"),
+    listener("127.0.0.1", 5432, "docker-proxy"),
+  ],
+};
+
+it.each<[KubeObject, Partial<PortState>, string | undefined]>([
+  [service(22), {}, "port 22/TCP is in use by sshd on node a"],
+  [service(53), {}, undefined],
+  [service(5432), {}, "port 127.0.0.1:5432/TCP is in use by a Docker container on node a"],
+  [service(5432), { current: boundPortsOf(service(5432)) }, undefined],
+  [service(5432, "10.0.0.2"), {}, undefined],
+  [service(81, "10.0.0.3"), {}, "no node has the address 10.0.0.3"],
+  [service(81, "127.0.0.1"), { others: [service(81, "0.0.0.0", "blog")] }, "already published by Service blog/web"],
+  [service(81, "127.0.0.1"), { others: [service(81, "10.0.0.1", "blog")] }, undefined],
+  [service(81, "127.0.0.1"), { machines: [{ ...node, addresses: undefined }] }, "runs a release that cannot publish"],
+  [service(443), { others: [ingress("blog")] }, "already published by Ingress blog/web"],
+  [ingress("shop"), { others: [service(80, "0.0.0.0", "blog")] }, "an Ingress needs ports 80 and 443"],
+  [ingress("shop"), { others: [ingress("blog")] }, undefined],
+  [ingress("shop"), { machines: [{ ...node, listeners: [listener("0.0.0.0", 80, "nginx")] }] }, "in use by nginx"],
+])("checks ports, case %#", (object, state, message) => {
+  const found = portConflicts({ wanted: [object], others: [], current: [], machines: [node], ...state });
+  expect(found.map((one) => one.message)).toEqual(message === undefined ? [] : [expect.stringContaining(message)]);
+});
+
+it("announces host access without control characters", () => {
+  expect(accessLines([{ subject: "web", action: "reads /a\n\u001B[2K" }])).toEqual(["  web reads /a \uFFFD[2K"]);
+});

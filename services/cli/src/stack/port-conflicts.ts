@@ -1,0 +1,122 @@
+/** Finds the ports that an apply cannot have. Pure. */
+import {
+  ANY_ADDRESS,
+  type BoundPort,
+  HOST_IP,
+  INGRESS_BINDINGS,
+  type KubeObject,
+  type Listener,
+  type Service,
+  boundPortsOf,
+  formatBoundPort,
+  isLoopback,
+  isShareablePort,
+  keyOf,
+  listenerOn,
+  overlaps,
+} from "@trireme/api";
+
+/** A machine on which ports are published. */
+export interface Machine {
+  /** For example `node alpha` or `this machine`. */
+  readonly name: string;
+  /** The addresses that a port on 0.0.0.0 occupies besides 127.0.0.1. */
+  readonly published: readonly string[];
+  /** All its addresses. Undefined for a node whose agent does not report its sockets. */
+  readonly addresses: readonly string[] | undefined;
+  readonly listeners: readonly Listener[];
+}
+
+export interface PortState {
+  /** The Services and managed Ingresses to apply. */
+  readonly wanted: readonly KubeObject[];
+  /** Those that remain in the cluster beside them. */
+  readonly others: readonly KubeObject[];
+  /** The ports that are published now, and therefore take nothing more from a program. */
+  readonly current: readonly BoundPort[];
+  /** Empty if the caller cannot see them. */
+  readonly machines: readonly Machine[];
+}
+
+export interface PortConflict {
+  readonly object: KubeObject;
+  /** The index in `spec.ports` of a Service. */
+  readonly index: number | undefined;
+  readonly message: string;
+  readonly fix: string;
+  /** Whether the conflict rests on a report of sockets, which may be some seconds old. */
+  readonly isReported?: true;
+}
+
+type Finding = Omit<PortConflict, "object" | "index">;
+
+const portsOf = (object: KubeObject): readonly (BoundPort & { readonly index?: number })[] =>
+  object.kind === "Service" ? boundPortsOf(object as Service) : INGRESS_BINDINGS;
+
+export function portConflicts(state: PortState): PortConflict[] {
+  const ingress = state.wanted.find(({ kind }) => kind === "Ingress");
+  const wanted = state.wanted.filter((one) => one.kind === "Service" || one === ingress);
+  return wanted.flatMap((object, i) =>
+    portsOf(object).flatMap((port) => {
+      const isNew = !state.current.some((one) => overlaps(one, port));
+      const found =
+        objectConflict(object, port, [...state.others, ...wanted.slice(0, i)]) ??
+        (object.metadata.annotations?.[HOST_IP] ? unsupported(port, state.machines) : undefined) ??
+        (isNew ? programConflict(object, port, state.machines) : undefined);
+      return found === undefined ? [] : { object, index: port.index, ...found };
+    }),
+  );
+}
+
+function objectConflict(object: KubeObject, port: BoundPort, others: readonly KubeObject[]): Finding | undefined {
+  const isIngress = object.kind === "Ingress";
+  const holderOf = (wanted: BoundPort): KubeObject | undefined =>
+    others.find((one) => !(isIngress && one.kind === "Ingress") && portsOf(one).some((own) => overlaps(own, wanted)));
+  const holder = holderOf(port);
+  if (holder === undefined) return undefined;
+  const message = `port ${formatBoundPort(port)} is already published by ${holder.kind} ${keyOf(holder)}`;
+  if (isIngress) {
+    return { message: `an Ingress needs ports 80 and 443, but ${message}`, fix: "move that Service to another port" };
+  }
+  if (holder.kind === "Ingress") {
+    return { message, fix: "publish another port, or share this one by host name: set x-trireme.host instead" };
+  }
+  let free = port.port + 1;
+  while (holderOf({ ...port, port: free })) free += 1;
+  return { message, fix: `publish another port, such as ${free}, or remove that Service` };
+}
+
+function programConflict({ kind }: KubeObject, port: BoundPort, machines: readonly Machine[]): Finding | undefined {
+  for (const { listeners, name, published } of machines) {
+    const listener = listenerOn(port, listeners, published);
+    if (listener === undefined) continue;
+    const isDocker = listener.program.startsWith("docker");
+    const program = isDocker ? "a Docker container" : listener.program || "another program";
+    const message = `port ${formatBoundPort(listener)} is in use by ${program} on ${name}`;
+    const stop = isDocker
+      ? `stop the container there: \`docker stop $(docker ps -q --filter publish=${port.port}/${port.protocol})\``
+      : `move or stop that program, which \`sudo ss -lntup 'sport = :${port.port}'\` shows there`;
+    const fix = kind === "Ingress" ? `an Ingress needs ports 80 and 443; ${stop}` : `publish another port, or ${stop}`;
+    const isSsh = port.port === 22 && !isDocker;
+    return { message, fix: isSsh ? "publish another port, such as 2222" : fix, isReported: true };
+  }
+  return undefined;
+}
+
+function unsupported(port: BoundPort, machines: readonly Machine[]): Finding | undefined {
+  const { address, protocol } = port;
+  const outdated = machines.find(({ addresses }) => addresses === undefined);
+  if (outdated && (isLoopback(address) || isShareablePort(protocol, port.port))) {
+    return {
+      message: `${outdated.name} runs a release that cannot publish port ${formatBoundPort(port)}`,
+      fix: "upgrade the cluster, or remove this port",
+      isReported: true,
+    };
+  }
+  const known = machines.flatMap(({ addresses = [], published }) => [...published, ...addresses]);
+  if (address === ANY_ADDRESS || isLoopback(address) || known.length === 0 || known.includes(address)) return undefined;
+  return {
+    message: `port ${formatBoundPort(port)} cannot be published: no node has the address ${address}`,
+    fix: `omit the address, or use 127.0.0.1 or the address of a node, such as ${known[0]}`,
+  };
+}

@@ -1,0 +1,51 @@
+/** Networks that compose projects share; see {@link NETWORKS}. Pure. */
+import { DNS_ALIASES, NETWORKS, type Service } from "@trireme/api";
+
+/** Maximum number of aliases, and of networks, of one Service. */
+const MAX_NAMES = 16;
+
+const listOf = ({ metadata }: Service, annotation: string): string[] =>
+  metadata.annotations?.[annotation]?.toLowerCase().split(",", MAX_NAMES) ?? [];
+
+export const aliasesOf = (service: Service): string[] => listOf(service, DNS_ALIASES);
+
+/** Returns the namespaces that may own a network: compose names the networks of a project `PROJECT_NAME`. */
+const ownersOf = (network: string): string[] =>
+  [...network.slice(0, 64).matchAll(/_/g)].map(({ index }) => network.slice(0, index).replaceAll("_", "-"));
+
+/** Returns the Service of another namespace that a short name refers to within `namespace`. */
+export type PeerLookup = (namespace: string, name: string) => Service | undefined;
+
+/**
+ * Indexes the shared networks. Every namespace can resolve the names on its networks, but only a trusted one adds
+ * names: otherwise a tenant could receive the connections of other projects. The older of two Services keeps a name.
+ */
+export function peerLookup(services: readonly Service[], isTrusted: (namespace: string) => boolean): PeerLookup {
+  const owned = new Map<string, Set<string>>();
+  const joined = new Map<string, Set<string>>();
+  const add = (map: typeof owned, key: string, network: string): void =>
+    void map.set(key, (map.get(key) ?? new Set<string>()).add(network));
+  const namespaceOf = ({ metadata }: Service): string => metadata.namespace ?? "";
+  for (const service of services) {
+    for (const network of listOf(service, NETWORKS)) {
+      add(joined, namespaceOf(service), network);
+      for (const owner of ownersOf(network)) add(owned, owner, network);
+    }
+  }
+  const byName = new Map<string, Service[]>();
+  for (const service of joined.size === 0 ? [] : services) {
+    if (!isTrusted(namespaceOf(service))) continue;
+    for (const name of [service.metadata.name, ...aliasesOf(service)]) {
+      if (!byName.get(name)?.push(service)) byName.set(name, [service]);
+    }
+  }
+  const ageOf = (one: Service): string => `${one.metadata.creationTimestamp} ${namespaceOf(one)}`;
+  return (namespace, name) => {
+    const isShared = (network: string): boolean =>
+      Boolean(joined.get(namespace)?.has(network) || owned.get(namespace)?.has(network));
+    const isOwnedByPeer = (peer: Service): boolean =>
+      [...(joined.get(namespace) ?? [])].some((network) => owned.get(namespaceOf(peer))?.has(network));
+    const peers = byName.get(name)?.filter((peer) => listOf(peer, NETWORKS).some(isShared) || isOwnedByPeer(peer));
+    return peers?.toSorted((a, b) => (ageOf(a) < ageOf(b) ? -1 : 1))[0];
+  };
+}

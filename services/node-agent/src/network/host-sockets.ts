@@ -1,0 +1,117 @@
+import { networkInterfaces } from "node:os";
+import {
+  HOST_SOCKETS,
+  type HostSockets,
+  type Listener,
+  NODES,
+  type Node,
+  SHAREABLE_PORTS,
+  isClusterPort,
+  isShareablePort,
+  overlaps,
+} from "@trireme/api";
+import { type Clock, untilNextPeriod } from "@trireme/base";
+import type { ApiClient } from "@trireme/client";
+import type { Informer } from "@trireme/controller";
+import { listenersFingerprint, readListeners } from "@trireme/machine";
+import type { Logger } from "@trireme/telemetry";
+import { BRIDGE, TUNNELS } from "./interfaces.ts";
+
+/** For at most this long, a Service keeps port 22 after sshd has started. */
+const POLL_MS = 2000;
+/** Bounds the size of the Node object. The lowest ports are reported. */
+const MAX_LISTENERS = 256;
+const MAX_ADDRESSES = 32;
+
+/** Omits the cluster's own sockets, which are on the node's address. Only servers listen on port 8443. Pure. */
+export function foreignListeners(all: readonly Listener[], address: string, isServer: boolean): Listener[] {
+  return all.filter(({ address: bound, port, protocol }) => {
+    if (!isShareablePort(protocol, port)) return !isClusterPort(protocol, port);
+    return bound !== address || port === 22 || (port === 8443 && !isServer);
+  });
+}
+
+/** Returns the shareable ports on which no other program listens, as `address . protocol . port`. Pure. */
+export function freePorts({ addresses, listeners }: HostSockets): string[] {
+  return addresses
+    .flatMap((address) => SHAREABLE_PORTS.map((one) => ({ ...one, address })))
+    .filter((wanted) => !listeners.some((one) => overlaps(one, wanted)))
+    .map(({ address, port, protocol }) => `${address} . ${protocol} . ${port}`);
+}
+
+export interface HostSocketsOptions {
+  readonly node: string;
+  readonly address: string;
+  readonly isServer: () => boolean;
+  readonly nodes: Pick<Informer<Node>, "get">;
+  readonly client: ApiClient;
+  readonly onChange: () => void;
+  readonly clock: Clock;
+  readonly log: Logger;
+}
+
+/** Follows the addresses and listening sockets of the machine, and reports them in an annotation of the Node. */
+export class HostSocketsWatcher {
+  /** Undefined while the sockets cannot be read. */
+  current: HostSockets | undefined;
+  private readonly options: HostSocketsOptions;
+  private fingerprint = "";
+  private isFailing = false;
+  private isReporting = false;
+  private stopped = false;
+  private cancel: (() => void) | undefined;
+
+  constructor(options: HostSocketsOptions) {
+    this.options = options;
+  }
+
+  /** Resolves after the first reading. */
+  async start(): Promise<void> {
+    const { clock, log, onChange } = this.options;
+    const before = JSON.stringify(this.current);
+    try {
+      await this.read();
+      this.isFailing = false;
+    } catch (err) {
+      if (!this.isFailing) log.warn("failed to read listening sockets", { err });
+      [this.current, this.fingerprint, this.isFailing] = [undefined, "", true];
+    }
+    if (this.stopped) return;
+    if (JSON.stringify(this.current) !== before) onChange();
+    // Not awaited: a slow API must not delay the next reading.
+    this.report().catch((err: unknown) => log.debug("failed to report listening sockets", { err }));
+    this.cancel = clock.after(untilNextPeriod(clock, POLL_MS), () => void this.start());
+  }
+
+  stop(): void {
+    this.stopped = true;
+    this.cancel?.();
+  }
+
+  private async read(): Promise<void> {
+    const { address, isServer } = this.options;
+    const others = Object.entries(networkInterfaces())
+      .filter(([name]) => ![BRIDGE, ...TUNNELS].includes(name))
+      .flatMap(([, all = []]) => all.flatMap((one) => (one.family === "IPv4" && !one.internal ? one.address : [])));
+    const addresses = [...new Set([address, ...others.toSorted()])].slice(0, MAX_ADDRESSES);
+    const fingerprint = `${addresses.join()} ${isServer()} ${listenersFingerprint()}`;
+    if (fingerprint === this.fingerprint) return;
+    this.current = { addresses, listeners: foreignListeners(await readListeners(), address, isServer()) };
+    this.fingerprint = fingerprint;
+  }
+
+  private async report(): Promise<void> {
+    const { client, node, nodes } = this.options;
+    const stored = nodes.get("", node);
+    if (this.current === undefined || stored === undefined || this.isReporting) return;
+    const text = JSON.stringify({ ...this.current, listeners: this.current.listeners.slice(0, MAX_LISTENERS) });
+    if (stored.metadata.annotations?.[HOST_SOCKETS] === text) return;
+    this.isReporting = true;
+    try {
+      const body = { metadata: { annotations: { [HOST_SOCKETS]: text } } };
+      await client.resource<Node>(NODES).patch(node, { type: "merge", body });
+    } finally {
+      this.isReporting = false;
+    }
+  }
+}

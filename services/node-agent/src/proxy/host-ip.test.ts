@@ -1,0 +1,52 @@
+import { type EndpointSlice, HOST_IP, type Ipv4, type Ipv4Cidr, type Service } from "@trireme/api";
+import { expect, it } from "vitest";
+import { foreignListeners, freePorts } from "../network/host-sockets.ts";
+import { loopbackRoutes } from "./loopback-ports.ts";
+import { serviceTable } from "./render.ts";
+import { portRules } from "./service-rules.ts";
+
+const [OWN, OTHER] = ["172.30.0.21", "172.30.0.22"] as [Ipv4, Ipv4];
+const service = (port: number, hostIp = "0.0.0.0"): Service => ({
+  metadata: { name: "web", namespace: "default", annotations: hostIp === "" ? {} : { [HOST_IP]: hostIp } },
+  spec: { type: hostIp.startsWith("127.") ? "ClusterIP" : "LoadBalancer", clusterIP: "10.96.0.10", ports: [{ port }] },
+  status: { loadBalancer: { ingress: [{ ip: OWN }, { ip: OTHER }] } },
+});
+const listeners = [22, 53].map((port) => ({ protocol: "tcp", address: OWN, port, program: "" }));
+const network = {
+  address: OWN,
+  podCidrs: ["10.244.0.0/16" as Ipv4Cidr],
+  servers: [],
+  nodes: [OWN, OTHER],
+  freePorts: freePorts({ addresses: [OWN], listeners: foreignListeners(listeners, OWN, false) }),
+};
+
+it("shares a cluster port only on request, on the node's own address, and not with sshd", () => {
+  const addressesOf = (one: Service) => portRules([one], [], "n1", network)[0]!.loadBalancerIPs;
+  expect([service(53), service(53, ""), service(22), service(6443)].map(addressesOf)).toEqual([[OWN], [], [], []]);
+});
+
+it("keeps the cluster's DNS reachable while a Service on port 53 has no pods", () => {
+  const refused = serviceTable(portRules([service(53)], [], "n1", network)).sets.get("refused-addresses")!;
+  expect([...refused.elements].join()).not.toContain(OWN);
+});
+
+it.each([
+  [{ ready: true }, ["10.244.1.2"]],
+  [{ ready: false, serving: true, terminating: true }, undefined],
+])("prefers a local pod that is %j only if it is ready", (conditions, expected) => {
+  const slice: EndpointSlice = {
+    metadata: { name: "web", namespace: "default", labels: { "kubernetes.io/service-name": "web" } },
+    addressType: "IPv4",
+    ports: [{ port: 80 }],
+    endpoints: [
+      { addresses: ["10.244.1.2"], nodeName: "n1", conditions },
+      { addresses: ["10.244.2.2"], nodeName: "n2" },
+    ],
+  };
+  expect(portRules([service(80)], [slice], "n1", network)[0]!.localTargets?.map(({ ip }) => ip)).toEqual(expected);
+});
+
+it("listens on loopback, but never on the ports of sshd and the cluster", () => {
+  const services = [service(80), service(81, "127.0.0.2"), service(82, ""), service(22), service(6443, "127.0.0.1")];
+  expect(loopbackRoutes(services).map(({ address, port }) => `${address}:${port}`)).toEqual(["127.0.0.1:80", "127.0.0.2:81"]);
+});
