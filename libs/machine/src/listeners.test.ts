@@ -22,7 +22,9 @@ it("relays datagrams and their replies", async () => {
   const echo = createSocket("udp4", (data, from) => echo.send(data, from.port, from.address));
   await once(echo.bind(0, "127.0.0.1"), "listening");
   const { port } = echo.address();
-  const relay = new UdpRelay("127.0.0.2", () => ({ host: "127.0.0.1", port })).listen(port, (error) => expect.unreachable(error.message));
+  const relay = new UdpRelay("127.0.0.2", () => ({ host: "127.0.0.1", port })).listen(port, (error) =>
+    expect.unreachable(error.message),
+  );
   const replies: string[] = [];
   const client = createSocket("udp4", (data, from) => replies.push(`${String(data)} ${from.address}`));
   onTestFinished(() => [echo, relay, client].forEach((one) => one.close()));

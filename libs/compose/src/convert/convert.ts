@@ -29,7 +29,9 @@ import { addWorkload, convertRestart, kindOf, reportSharedPod, writesAlone } fro
 export function convert(whole: Project, options: ConvertOptions): Conversion {
   const proxies = findProxies(whole);
   const project = withoutServices(whole, proxies);
-  const context = new Context(project, options);
+  const read = new Set<string>();
+  const files = { ...project.files, read: (path: string) => (read.add(path), project.files.read(path)) };
+  const context = new Context({ ...project, files }, options);
   context.add("Namespace", project.name, { source: project.root }, {});
   for (const [key, source] of startOrder(project)) context.services.set(key, createService(context, key, source));
   const { owners } = context;

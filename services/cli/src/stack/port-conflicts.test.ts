@@ -13,7 +13,12 @@ const service = (port: number, address = "0.0.0.0", namespace = "shop") => ({
   },
 });
 const ingress = (namespace: string): KubeObject => ({ kind: "Ingress", metadata: { name: "web", namespace } });
-const listener = (address: string, port: number, program: string): Listener => ({ protocol: "tcp", address, port, program });
+const listener = (address: string, port: number, program: string): Listener => ({
+  protocol: "tcp",
+  address,
+  port,
+  program,
+});
 const node = {
   name: "node a",
   published: ["10.0.0.1"],

@@ -48,5 +48,8 @@ it.each([
 
 it("listens on loopback, but never on the ports of sshd and the cluster", () => {
   const services = [service(80), service(81, "127.0.0.2"), service(82, ""), service(22), service(6443, "127.0.0.1")];
-  expect(loopbackRoutes(services).map(({ address, port }) => `${address}:${port}`)).toEqual(["127.0.0.1:80", "127.0.0.2:81"]);
+  expect(loopbackRoutes(services).map(({ address, port }) => `${address}:${port}`)).toEqual([
+    "127.0.0.1:80",
+    "127.0.0.2:81",
+  ]);
 });
