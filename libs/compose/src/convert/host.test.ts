@@ -4,7 +4,9 @@ import { projectOf } from "../../testing/project.ts";
 import { convert } from "../index.ts";
 
 function converted(web: string, rest = "") {
-  const result = convert(projectOf(`services:\n  web: {image: app, ${web}}\n${rest}`), { target: "trireme" });
+  const result = convert(projectOf(`services:\n  web: {image: app, restart: always, ${web}}\n${rest}`), {
+    target: "trireme",
+  });
   const find = (kind: string, name = "web") =>
     result.objects.find((one) => one.kind === kind && one.metadata.name === name);
   return { ...result, find, template: (find("Deployment") as Deployment).spec.template };
@@ -31,7 +33,7 @@ describe("ports", () => {
   it.each([
     ["ports: [6443:1]", "", "reserve port 6443/TCP"],
     ["ports: [127.0.0.1:22:1]", "", "reserve port 127.0.0.1:22/TCP"],
-    ["ports: [81:1]", "  db: {image: db, ports: [127.0.0.1:81:1]}", "web already publishes port 81"],
+    ["ports: [81:1]", "  db: {image: db, ports: [127.0.0.1:81:1]}", "db already publishes port 81"],
     ["ports: [443:1]", "  db: {image: db, expose: [1], x-trireme: {host: a.example}}", "port 443 is needed"],
   ])("reject %s %s", (web, rest, message) => expect(() => converted(web, rest)).toThrow(message));
 
