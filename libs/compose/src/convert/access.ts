@@ -2,13 +2,15 @@
 import { formatUlimits, raisesHardLimit } from "@trireme/api";
 import type { HostAccess } from "../conversion.ts";
 import { isWithin, resolvePath } from "../files.ts";
-import type { Project } from "../load/load.ts";
 import type { Value } from "../value.ts";
+import { boundPath } from "./binds.ts";
+import type { Context } from "./context.ts";
 import { SAFE_SYSCTLS, ulimitsOf } from "./host.ts";
 import { buildContext } from "./images.ts";
 
 /** `read` are the files that the conversion has read, which includes the targets of links within mounted folders. */
-export function accessOf(project: Project, read: Iterable<string>): HostAccess[] {
+export function accessOf(context: Context, read: Iterable<string>): HostAccess[] {
+  const { project } = context;
   const { directory, files, root, services } = project;
   const real = (path: string): string => files.realPath?.(path) ?? path;
   const folder = real(directory);
@@ -24,12 +26,8 @@ export function accessOf(project: Project, read: Iterable<string>): HostAccess[]
   for (const [key, source] of services) {
     for (const action of privilegesOf(source)) found.push({ subject: key, action });
     for (const mount of source.list("volumes")) {
-      const verb = mount.isTrue("read_only") ? "reads" : "reads and writes";
-      const type = mount.get("type")?.text;
-      const volume = root.get("volumes")?.fields.get(mount.get("source")?.text ?? "");
-      const device = type === "volume" ? volume?.given("driver_opts.device") : undefined;
-      if (type === "bind") addPath(key, verb, mount.require("source").path());
-      else if (device && !device.text.includes(":") && device.text.includes("/")) addPath(key, verb, device.path());
+      const path = boundPath(context, mount)?.path();
+      if (path !== undefined) addPath(key, mount.isTrue("read_only") ? "reads" : "reads and writes", path);
     }
     for (const path of buildPaths(source)) addPath(key, "builds from", path);
     const uses = (section: string): Value[] => [...source.list(section), ...source.list(`build.${section}`)];

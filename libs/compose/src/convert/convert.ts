@@ -77,7 +77,7 @@ export function convert(whole: Project, options: ConvertOptions): Conversion {
     images: services.map((service) => imageOf(context, service)),
     builds: services.flatMap((service) => buildOf(context, service, imageOf(context, service).image)),
     ports,
-    access: accessOf(project, read),
+    access: accessOf(context, read),
     report: context.report.entries(project),
     warnings: [
       ...project.warnings,

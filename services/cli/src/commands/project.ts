@@ -3,6 +3,7 @@ import { type Project, configOf } from "@trireme/compose";
 import { Command, Option } from "commander";
 import { stringify } from "yaml";
 import type { Access } from "../access/access.ts";
+import { announceAccess } from "../compose/announce.ts";
 import {
   type ComposeOptions,
   convertProject,
@@ -107,6 +108,7 @@ async function buildImages(
   options: BuildOptions,
 ): Promise<void> {
   const draft = convertProject(project, { target: "trireme" });
+  announceAccess(draft);
   if (options.strict || options.report) printReport(draft, options);
   const keys = selectServices(project, names, false);
   const images = draft.images.filter((one) => keys.includes(one.key) && project.services.get(one.key)?.get("build"));
