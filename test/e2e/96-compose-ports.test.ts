@@ -30,7 +30,9 @@ const [MAIN, PEER, TENANT] = ["ports-main", "ports-peer", "ports-tenant"];
 const folder = mkdtempSync(join(tmpdir(), "trireme-ports-"));
 const IMAGE = "image: trireme.local/hello:1, stop_grace_period: 1s";
 /** Responds with the address of its client. */
-const SERVER = `${IMAGE}, entrypoint: [sh, -c, 'mkdir -p /tmp/cgi-bin && cd /tmp && printf "#!/bin/sh\\necho\\necho \\$$REMOTE_ADDR\\n" > cgi-bin/ip && chmod +x cgi-bin/ip && exec httpd -f -p 0.0.0.0:8080']`;
+const CGI = btoa('#!/bin/sh\nprintf "Content-Type: text/plain\\r\\n\\r\\n$REMOTE_ADDR"');
+const START = `mkdir -p /tmp/cgi-bin; cd /tmp; echo ${CGI} | base64 -d > cgi-bin/ip; chmod +x cgi-bin/ip`;
+const SERVER = `${IMAGE}, entrypoint: [sh, -c, "${START}; exec httpd -f -p 0.0.0.0:8080"]`;
 const EXTERNAL = "networks: {default: {name: ports-shared, external: true}}";
 let nodes: readonly NodeStatus[];
 
@@ -62,9 +64,10 @@ it("announces and grants devices, ulimits and sysctls", async () => {
   const web = `${SERVER}, user: root, ports: ["8496:8080"], ${host}, sysctls: {net.core.somaxconn: 777}`;
   const done = await apply(MAIN, `services:\n  web: {${web}, container_name: main_web}\n${EXTERNAL}`);
   expect(done).toMatchObject({ code: 0, stderr: expect.stringMatching(/reaches outside.*\n {2}web uses the devices/) });
-  const limits = "awk '/open files/ { print $4, $5 }' /proc/1/limits /proc/self/limits";
+  // Older versions of runc raise the soft limit of a command that they add to a container.
+  const limits = "awk '/open files/ { print $4, $5 }' /proc/1/limits; ulimit -Hn";
   const script = `${limits}; cat /proc/sys/net/core/somaxconn; : > /dev/log0 && test -c /dev/log0 && echo opened`;
-  expect((await exec(MAIN, script)).trim().split("\n")).toEqual(["1000 2000", "1000 2000", "777", "opened"]);
+  expect((await exec(MAIN, script)).trim().split("\n")).toEqual(["1000 2000", "2000", "777", "opened"]);
 });
 
 it("shows a pod the address of its client, and serves at all nodes", async () => {
