@@ -44,8 +44,7 @@ function fileOf(project: string, text: string): string {
 }
 
 const apply = (project: string, text: string) => tri(["apply", "-f", fileOf(project, text)]);
-const exec = (project: string, script: string) =>
-  kubectl("-n", project, "exec", "svc/web", "--", "sh", "-c", script);
+const exec = (project: string, script: string) => kubectl("-n", project, "exec", "svc/web", "--", "sh", "-c", script);
 const clientOf = async (address: string) => (await fetchText(`http://${address}/cgi-bin/ip`)).trim();
 const clientFrom = async ({ netns }: NodeStatus, address: string) =>
   (await inHost(netns, "curl", ["-sm3", `http://${address}/cgi-bin/ip`])).stdout.trim();

@@ -44,7 +44,7 @@ export interface PortConflict {
   readonly index: number | undefined;
   readonly message: string;
   readonly fix: string;
-  /** Whether the conflict rests on a report of sockets, which may be some seconds old. */
+  /** Whether the conflict rests on a report of sockets, which may be a few seconds old. */
   readonly isReported?: true;
 }
 
