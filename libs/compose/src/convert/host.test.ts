@@ -9,7 +9,7 @@ function converted(web: string, rest = "") {
   });
   const find = (kind: string, name = "web") =>
     result.objects.find((one) => one.kind === kind && one.metadata.name === name);
-  return { ...result, find, template: (find("Deployment") as Deployment).spec.template };
+  return { ...result, find, template: ((find("Deployment") ?? find("StatefulSet")) as Deployment).spec.template };
 }
 
 describe("ports", () => {
