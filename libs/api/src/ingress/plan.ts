@@ -1,5 +1,5 @@
 import type { HTTPIngressPath, Ingress, IngressBackend, Service, ServicePort } from "../kinds.ts";
-import { type IngressOptions, isCanary, parseIngressOptions } from "./options.ts";
+import { type IngressOptions, NGINX_PREFIX, PROXY_PREFIX, isCanary, parseIngressOptions } from "./options.ts";
 import { parseIngressPath } from "./paths.ts";
 import {
   ANY_HOST,
@@ -92,6 +92,16 @@ export function planIngresses(
     `${Number(isCanary(metadata.annotations))} ${metadata.creationTimestamp ?? ""} ${metadata.namespace ?? ""}/${metadata.name}`;
   for (const ingress of ingresses.toSorted((a, b) => (order(a) < order(b) ? -1 : 1))) planner.add(ingress);
   return planner.plan();
+}
+
+/**
+ * Returns an Ingress that rejects the requests of one with basic authentication, or undefined for any other. Without it,
+ * these requests would follow the open rules of their host.
+ */
+export function closedIngress({ metadata, spec }: Ingress): Ingress | undefined {
+  if (parseIngressOptions(metadata.annotations).options.authSecret === undefined) return undefined;
+  const annotations = { [`${NGINX_PREFIX}auth-type`]: "basic", [`${PROXY_PREFIX}partial-paths`]: "true" };
+  return { metadata: { ...metadata, annotations }, spec: { rules: spec?.rules ?? [] } };
 }
 
 class Planner {

@@ -35,6 +35,12 @@ export function addIngresses(context: Context, proxies: readonly Proxy[]): void 
     const urls = group.map(({ host, path, scheme }) => `${scheme}://${host || "*"}${path}`);
     note("adapted", `an Ingress for ${[...new Set(urls)].join(", ")}`);
   }
+  // A cluster that inspects no images may be of release 0.2.0.
+  for (const { annotations, origin, users } of context.isPortable || context.images ? [] : routes) {
+    if (users) origin.note("adapted", "nodes of release 0.2.0 lack basic authentication, and respond with status 503");
+    if (Object.keys(annotations).some((key) => key.startsWith(PROXY_PREFIX)))
+      origin.note("adapted", "nodes of release 0.2.0 omit its headers and compression");
+  }
   addObjects(context, routes);
 }
 

@@ -65,7 +65,9 @@ function serviceUrls({ spec }: Service): PublishedUrl[] {
 
 function ingressUrls({ spec }: Ingress): PublishedUrl[] {
   const secured = new Set((spec?.tls ?? []).flatMap(({ hosts = [] }) => hosts));
-  const rules = (spec?.rules ?? []).filter(({ host = "" }) => host !== "" && !host.startsWith("*"));
+  const rules = (spec?.rules ?? []).filter(({ host = "", http }) =>
+    host === "" ? http !== undefined : !host.startsWith("*"),
+  );
   return [...Map.groupBy(rules, ({ host = "" }) => host)].map(([host, own]) => {
     const paths = own
       .flatMap(({ http }) => http?.paths ?? [])
@@ -73,7 +75,7 @@ function ingressUrls({ spec }: Ingress): PublishedUrl[] {
     const [path = "/"] = paths.toSorted((a, b) => a.length - b.length);
     return {
       ...(secured.has(host) ? { scheme: "https", port: 443 } : { scheme: "http", port: 80 }),
-      host,
+      ...(host !== "" && { host }),
       ...(path !== "/" && { path }),
     };
   });
@@ -164,10 +166,11 @@ export async function publishedUrls(
 
 /** Omits the URLs that repeat or extend another, since several Ingresses may share a host. */
 function withoutSubpaths<T extends { readonly url: PublishedUrl }>(all: readonly T[]): T[] {
-  const textOf = ({ url }: T): string => `${url.scheme}://${url.host}${url.path?.replace(/\/$/, "") ?? ""}/`;
+  const textOf = ({ url }: T): string =>
+    `${url.scheme}://${url.host ?? url.port}${url.path?.replace(/\/$/, "") ?? ""}/`;
   const hides = (a: T, b: T): boolean =>
     textOf(a) === textOf(b) ? all.indexOf(a) < all.indexOf(b) : textOf(b).startsWith(textOf(a));
-  return all.filter((one) => one.url.host === undefined || !all.some((other) => hides(other, one)));
+  return all.filter((one) => !all.some((other) => hides(other, one)));
 }
 
 /** Returns a Service or Ingress without the ports and rules that route to other workloads. */

@@ -12,6 +12,7 @@ import {
   type IngressPlan,
   type Service,
   apiVersionOf,
+  closedIngress,
   managedIngresses,
   planIngresses,
 } from "@trireme/api";
@@ -170,7 +171,9 @@ export class IngressProxy {
     const all = managedIngresses(ingresses.list(), ingressClasses.list());
     const versions = new Map(all.map(({ metadata }) => [metadata.uid ?? "", metadata.resourceVersion]));
     for (const [uid, version] of this.rejected) if (versions.get(uid) !== version) this.rejected.delete(uid);
-    const managed = all.filter(({ metadata }) => !this.rejected.has(metadata.uid ?? ""));
+    const managed = all.flatMap((one) =>
+      this.rejected.has(one.metadata.uid ?? "") ? (closedIngress(one) ?? []) : one,
+    );
     if (managed.length === 0) return this.end();
     this.plan = this.planOf(managed);
     await this.readSecrets(this.plan);
@@ -227,8 +230,8 @@ export class IngressProxy {
   }
 
   /**
-   * Finds the Ingresses that make haproxy reject its files. The next update omits them. This is defensive: no known
-   * input triggers it.
+   * Finds the Ingresses that make haproxy reject its files. The next update omits or closes them. The only known cause
+   * is an apr1 hash with a haproxy that lacks Lua.
    */
   private async findRejected(managed: readonly Ingress[], present: ServerState): Promise<void> {
     const found = await searchAccepted(managed, (some) =>

@@ -28,11 +28,14 @@ const socketOf = (source: Value): string | undefined =>
     ?.get("target")?.text;
 const namesOf = (key: string, source: Value): string[] => [key, source.get("container_name")?.text ?? key];
 const wordsOf = (text: string): string[] => text.split(/[^\w.-]+/);
+const isSocketProxy = (source: Value | undefined): boolean =>
+  source !== undefined && programOf(source).endsWith("socket-proxy");
 
 function kindOf(project: Project, source: Value): Kind | undefined {
   const [program, socket] = [programOf(source), socketOf(source)];
   const has = (variable: string): boolean => source.get("environment")?.fields.has(variable) ?? false;
-  const hasDocker = socket !== undefined || has("DOCKER_HOST") || source.isTrue("use_api_socket");
+  const awaitsSocket = source.entries("depends_on").some(([key]) => isSocketProxy(project.services.get(key)));
+  const hasDocker = socket !== undefined || awaitsSocket || has("DOCKER_HOST") || source.isTrue("use_api_socket");
   if (
     program === "traefik" ||
     /--providers\.(?:docker|swarm)/.test(textOf(source.get("command"))) ||
@@ -51,7 +54,7 @@ function kindOf(project: Project, source: Value): Kind | undefined {
   if (!hasDocker) return undefined;
   if (/^(?:acme-companion|(?:docker-)?letsencrypt-nginx-proxy-companion)$/.test(program)) return "helper";
   if (program === "docker-gen") return /nginx/.test(textOf(source)) ? "helper" : undefined;
-  // An image that is built from nginx-proxy has no telling name.
+  // An image that is built from nginx-proxy may have any name.
   const servesWeb = source.list("ports").some((port) => /^(?:80|443)$/.test(port.get("target")?.text ?? ""));
   return program === "nginx-proxy" || (socket === "/tmp/docker.sock" && servesWeb) ? "nginx-proxy" : undefined;
 }
@@ -74,7 +77,7 @@ export function findProxies(project: Project): Map<string, Kind> {
     if (isLabelled || namesOf(key, source).some((name) => notified.includes(name))) found.set(key, "nginx-proxy");
   }
   for (const [key, source] of all) {
-    if (!/socket-proxy$/.test(programOf(source)) || ![...found.values()].some((kind) => kind !== "helper")) continue;
+    if (!isSocketProxy(source) || ![...found.values()].some((kind) => kind !== "helper")) continue;
     const uses = ([other, value]: [string, Value]): boolean =>
       other !== key &&
       !found.has(other) &&
@@ -122,6 +125,19 @@ export function leaveOut(context: Context, project: Project, kinds: ReadonlyMap<
         ? "it only serves a proxy that needs the Docker socket"
         : "it needs the Docker socket; the cluster's ingress proxy serves its routes on ports 80 and 443";
     note(source.get("image") ? "image" : "build", "adapted", `left out: ${reason}`);
+    const isAddress = (word: string): boolean =>
+      namesOf(key, source).some((name) => word.includes(`://${name}/`) || word.includes(`://${name}:`));
+    for (const client of context.services.values()) {
+      for (const field of ["environment", "command"]) {
+        const words = textOf(client.source.get(field)).split(" ");
+        if (words.some((word) => isAddress(`${word}/`)))
+          client.note(
+            field,
+            "ignored",
+            `${key} is left out, so its name does not resolve; use the name of the service behind it`,
+          );
+      }
+    }
     const ports = kind === "helper" ? undefined : publicPorts(context, source, note);
     return { key, kind, source, ports, note };
   });

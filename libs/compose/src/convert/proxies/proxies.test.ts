@@ -154,6 +154,16 @@ describe("Traefik's routers", () => {
     });
   });
 
+  it("does not serve the router of an entry point that redirects", () => {
+    const proxy = traefik("--entrypoints.web.http.redirections.entrypoint.to=websecure");
+    const plain = ["r.b.rule=Host(`a.test`) && PathPrefix(`/x`)", "r.b.entrypoints=web"];
+    const web = labelled(HOST_RULE, "r.a.tls=true", "r.a.middlewares=x", `m.x.basicauth.users=${USER}`, ...plain);
+    expect(converted({ proxy, web }).routes).toEqual(["https://a.test/ web:80 auth"]);
+    expect(converted({ proxy, web: labelled(...plain) }).ignored).toEqual([
+      "router b: it redirects to HTTPS, for which there is no route",
+    ]);
+  });
+
   it("follows the proxy's options in its command, variables and files", () => {
     const options = [
       "entryPoints.web.address=:80",
@@ -354,6 +364,23 @@ describe("the proxy's service", () => {
     expect(converted({ proxy, socket, web: { environment: ["DOCKER_HOST=tcp://socket:2375"] } }).kept).toEqual([
       "socket",
       "web",
+    ]);
+  });
+
+  it("is not left out together with routes that only it can serve", () => {
+    expect(() => converted({ proxy: traefik(), db: labelled("traefik.tcp.routers.a.rule=HostSNI(`*`)") })).toThrow(
+      "tcp router a would be lost",
+    );
+    const proxy = { ...traefik("--providers.file.filename=/a.yml"), volumes: [SOCKET, "./a.yml:/a.yml"] };
+    expect(() => converted({ proxy }, { "a.yml": "http: {routers: {nas: {service: nas}}}" })).toThrow(
+      "router nas@file would be lost",
+    );
+  });
+
+  it("is reported for the services that connect to it", () => {
+    const tunnel = { command: "tunnel --url http://proxy" };
+    expect(converted({ proxy: traefik(), tunnel }).ignored).toEqual([
+      expect.stringContaining("its name does not resolve"),
     ]);
   });
 

@@ -29,15 +29,21 @@ export function resolveRoutes(routes: readonly Route[]): Route[] {
         protectionOf(inner) === ""));
   const visible = ranked.filter((route, rank) => !ranked.slice(0, rank).some((other) => hides(other, route)));
   const merged = [...Map.groupBy(visible, keyOf).values()].flatMap(mergeSchemes);
-  for (const { backend, host, origin, path, redirectsToHttps, scheme } of routes) {
-    if (backend === undefined || merged.some((one) => one.origin === origin)) continue;
-    const winner = merged.find((one) => one.host === host && coversPath(one, { host, path, type: "exact" }));
-    if (winner === undefined) origin.note("ignored", "it redirects to HTTPS, for which there is no route");
-    else if (winner.backend?.service !== backend.service && !(redirectsToHttps && scheme === "http"))
-      origin.note("ignored", `${winner.origin.name} receives its requests`);
+  for (const { backend, host, origin, path, redirectsToHttps } of routes) {
+    if (merged.some((one) => one.origin === origin)) continue;
+    const winners = merged.filter((one) => one.host === host && coversPath(one, { host, path, type: "exact" }));
+    if (backend === undefined && redirectsToHttps) {
+      if (host !== "" && !merged.some((one) => one.host === host))
+        origin.note("ignored", "it redirects to HTTPS, for which there is no route");
+    } else if (winners[0] && !winners.some((one) => isSameBackend(one.backend, backend))) {
+      origin.note("ignored", `${winners[0].origin.name} receives its requests`);
+    }
   }
   return merged;
 }
+
+const isSameBackend = (a: Route["backend"], b: Route["backend"]): boolean =>
+  a?.service === b?.service && a?.port === b?.port;
 
 function mergeSchemes(pair: readonly Route[]): Route[] {
   const secure = pair.find(({ scheme }) => scheme === "https");
@@ -45,10 +51,7 @@ function mergeSchemes(pair: readonly Route[]): Route[] {
   const route = secure ?? plain;
   if (route === undefined) return [];
   const servesHttp =
-    plain !== undefined &&
-    plain.backend?.service === route.backend?.service &&
-    plain.backend?.port === route.backend?.port &&
-    protectionOf(plain) === protectionOf(route);
+    plain !== undefined && isSameBackend(plain.backend, route.backend) && protectionOf(plain) === protectionOf(route);
   if (plain !== undefined && !servesHttp)
     plain.origin.note("adapted", `redirects to HTTPS, where ${route.origin.name} has other settings`);
   // By default, the hosts of `spec.tls` redirect.

@@ -68,8 +68,14 @@ class Traefik {
   }
 
   routes(): Route[] {
-    for (const name of ["http", "tcp", "udp"].flatMap((kind) => this.file.below(`${kind}.routers`).names))
-      this.proxy?.note("volumes", "ignored", `router ${name}@file: only the routers in labels are converted`);
+    for (const [key, at] of this.file.entries) {
+      const name = /^(?:http|tcp|udp)\.routers\.([^.]+)\.service$/.exec(key)?.[1];
+      if (name === undefined || at.text.endsWith("@internal")) continue;
+      this.proxy?.source.fail(
+        `router ${name}@file would be lost: only the routers in labels become Ingresses`,
+        "move it to the labels of a service, or remove it",
+      );
+    }
     const routers = this.labelled.flatMap((owner) => this.routersOf(owner));
     const excluded: [Match, Origin][] = [];
     // An HTTP router can redirect to its HTTPS twin, whatever its own middlewares are.
@@ -125,7 +131,9 @@ class Traefik {
     for (const kind of ["tcp", "udp"]) {
       for (const name of labels.below(`${kind}.routers`).names) {
         const origin = originOf(`${kind} router ${name}`, first(labels.below(`${kind}.routers.${name}`)));
-        origin.note("ignored", "an Ingress serves only HTTP; publish the port with the key ports");
+        const fix = "publish the service's port with the key ports, and remove the router";
+        if (this.proxy) origin.at.fail(`${origin.name} would be lost: an Ingress serves only HTTP`, fix);
+        origin.note("ignored", `an Ingress serves only HTTP; ${fix}`);
       }
     }
     const [, legacy] = [...labels.entries].find(([name]) => name.endsWith("frontend.rule")) ?? [];
@@ -147,13 +155,16 @@ class Traefik {
     });
   }
 
+  private redirects(entryPoint: string): boolean {
+    return this.options.has(`entrypoints.${entryPoint}.http.redirections`);
+  }
+
   /** Returns the scheme and the name of each entry point at which clients reach a router. */
   private entryPointsOf({ options }: Router): [Route["scheme"], string][] {
     const defined = this.options.below("entrypoints");
     const given = options.list("entrypoints").map((name) => name.toLowerCase());
     const defaults = defined.names.filter((name) => defined.isTrue(`${name}.asdefault`));
     const names = [given, defaults, defined.names].find(({ length }) => length > 0) ?? [""];
-    const redirects = (name: string): boolean => defined.has(`${name}.http.redirections`);
     const hasTls = options.has("tls");
     return names.flatMap((name): [Route["scheme"], string][] => {
       const port = /:(\d+)(?:\/tcp)?$/.exec(defined.text(`${name}.address`) ?? "")?.[1];
@@ -161,9 +172,10 @@ class Traefik {
       // An entry point such as `internal:8443` is usually closed by a firewall.
       if (!isPublic || (PRIVATE_NAME.test(name) && port !== "80" && port !== "443")) return [];
       if (hasTls || defined.has(`${name}.http.tls`)) return [["https", name]];
-      if (redirects(name)) return given.length === 1 ? [["https", name]] : [];
       if (port !== "443" && !SECURE_NAME.test(name.replace("insecure", ""))) return [["http", name]];
-      return given.length > 0 || defined.names.some(redirects) || names.length === 1 ? [["https", name]] : [];
+      return given.length > 0 || defined.names.some((one) => this.redirects(one)) || names.length === 1
+        ? [["https", name]]
+        : [];
     });
   }
 
@@ -204,7 +216,8 @@ class Traefik {
       return matches.flatMap(({ clients, except, ...match }) => {
         const priority = Number(options.text("priority")) || rule.length;
         const base: Route = { ...match, except, scheme, priority, origin, backend: undefined, annotations: NO_TIMEOUT };
-        if (isUnknown && hasTwin) return { ...base, redirectsToHttps: true };
+        if ((isUnknown && hasTwin) || (scheme === "http" && this.redirects(entryPoint)))
+          return { ...base, redirectsToHttps: true };
         const convert = (route: Route): Route[] =>
           applyMiddlewares(clients ? withAllowlist(route, clients) : route, names, this.middlewares);
         let found = convert(base);
