@@ -9,6 +9,7 @@ import {
   type ClusterRole,
   type KubeObject,
   NAMESPACES,
+  NGINX_PREFIX,
   PODS,
   type Resource,
   SECRETS,
@@ -62,7 +63,10 @@ beforeAll(async () => {
     await fixture.create({
       apiVersion: "networking.k8s.io/v1",
       kind: "Ingress",
-      metadata: { name: ingressClassName },
+      metadata: {
+        name: ingressClassName,
+        annotations: { [`${NGINX_PREFIX}auth-secret`]: `users-${ingressClassName}` },
+      },
       spec: {
         ingressClassName,
         tls: [{ secretName: `tls-${ingressClassName}` }],
@@ -110,6 +114,8 @@ describe("the default policy", () => {
     ["a node watches a Secret of its pod", node, want("watch secrets mine"), true],
     ["a node cannot read other Secrets", node, want("get secrets other"), false],
     ["a node reads the certificate of an Ingress that it serves", node, want("watch secrets tls-own"), true],
+    ["a node reads the users of an Ingress that it serves", node, want("watch secrets users-own"), true],
+    ["a node cannot read the users of other classes", node, want("get secrets users-other"), false],
     ["a node cannot read certificates of other classes", node, want("get secrets tls-other"), false],
     [
       "a node cannot read a Secret of the same name in another namespace",
