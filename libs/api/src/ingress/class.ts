@@ -17,6 +17,9 @@ export const INGRESS_SERVICE = { namespace: "kube-system", name: "ingress" } as 
  */
 export const ACME_THUMBPRINT = "trireme.dev/acme-thumbprint";
 
+/** The body of the ingress proxy's own response with the status 404. */
+export const NO_INGRESS_TEXT = "no Ingress has this host and path";
+
 /** Returns the default IngressClass. If several are marked as the default, the newest wins. */
 export function defaultIngressClassOf(classes: readonly IngressClass[]): IngressClass | undefined {
   return newestOf(classes.filter(({ metadata }) => metadata.annotations?.[IS_DEFAULT_INGRESS_CLASS] === "true"));

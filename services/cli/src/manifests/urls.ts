@@ -6,6 +6,7 @@ import {
   type Ingress,
   type KubeObject,
   NODES,
+  NO_INGRESS_TEXT,
   type Node,
   type Service,
   externalIpv4,
@@ -220,13 +221,17 @@ function localPorts(plan: ClusterPlan): Readonly<Record<string, number>> {
   }
 }
 
-/** Returns the URL scheme that a server responds to, or undefined if it does not respond. Any status code counts. */
-async function probe({ scheme, host }: PublishedUrl, { address, port }: Endpoint): Promise<string | undefined> {
+/**
+ * Returns the URL scheme that a server responds to, or undefined if it does not respond. Any status code counts, except
+ * from an ingress proxy that has not loaded the route yet.
+ */
+async function probe({ scheme, host, path = "/" }: PublishedUrl, { address, port }: Endpoint): Promise<string | undefined> {
   if (!scheme.startsWith("http")) return scheme;
   return new Promise((resolve) => {
     const options = {
       host: address,
       port,
+      path: encodeURI(path),
       headers: { host: host ?? address },
       timeout: REQUEST_TIMEOUT_MS,
       agent: false,
@@ -235,8 +240,9 @@ async function probe({ scheme, host }: PublishedUrl, { address, port }: Endpoint
     const tls = { ...options, servername: host ?? "", rejectUnauthorized: false };
     const request = scheme === "https" ? getHttps(tls) : getHttp(options);
     request.on("response", (response) => {
-      response.resume();
-      resolve(scheme);
+      if (response.statusCode !== 404) resolve(scheme);
+      response.once("data", (part: Buffer) => resolve(String(part) === NO_INGRESS_TEXT ? undefined : scheme));
+      response.on("close", () => resolve(scheme));
     });
     request.on("timeout", () => request.destroy());
     // A parse error means that the server has responded in another protocol.

@@ -119,7 +119,7 @@ describe("Traefik's routers", () => {
             reference: "app",
             volumes: [],
             user: "",
-            architectures: [],
+            architectures: ["amd64"],
             healthcheck: undefined,
             ports: ports.map((port) => ({ port, protocol: "TCP" })),
           } satisfies ImageInfo,
