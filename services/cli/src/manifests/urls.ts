@@ -225,7 +225,10 @@ function localPorts(plan: ClusterPlan): Readonly<Record<string, number>> {
  * Returns the URL scheme that a server responds to, or undefined if it does not respond. Any status code counts, except
  * from an ingress proxy that has not loaded the route yet.
  */
-async function probe({ scheme, host, path = "/" }: PublishedUrl, { address, port }: Endpoint): Promise<string | undefined> {
+async function probe(
+  { scheme, host, path = "/" }: PublishedUrl,
+  { address, port }: Endpoint,
+): Promise<string | undefined> {
   if (!scheme.startsWith("http")) return scheme;
   return new Promise((resolve) => {
     const options = {

@@ -35,6 +35,14 @@ const PROTOCOLS: Readonly<Record<string, string>> = { https: "HTTPS", h2c: "GRPC
 
 /** Returns the routes of the labels of caddy-docker-proxy. */
 export function caddyRoutes(context: Context, proxies: readonly Proxy[]): Route[] {
+  for (const { kind, source } of proxies) {
+    const words = [...source.list("command"), ...(source.get("command") ? [source.require("command")] : [])];
+    const file =
+      source.given("environment.CADDY_DOCKER_CADDYFILE_PATH") ??
+      words.find(({ text }) => text.includes("-caddyfile-path"));
+    if (kind === "caddy")
+      file?.fail("the sites and snippets of this Caddyfile would be lost with the proxy", "move them to labels");
+  }
   const owners = [...context.services.values(), ...proxies].filter(
     ({ source }) => source.list("x-trireme.host").length === 0,
   );
@@ -136,7 +144,12 @@ function handlersOf(parent: Route, block: readonly Directive[], service: Service
     }
     if (name !== "reverse_proxy") {
       const [inner = route] = name === "handle_path" ? stripPrefixes(route, [route.path]) : [];
-      const routes = applyDirectives(handlersOf(inner, directive.block, service), directive.block, route.origin);
+      const routes = applyDirectives(
+        handlersOf(inner, directive.block, service),
+        directive.block,
+        route.origin,
+        inner.rewrite !== undefined,
+      );
       if (routes.length === 0)
         refuse(route.origin, `${name} has no reverse_proxy of its own`, "move its directives to the site");
       return routes;
@@ -157,7 +170,12 @@ function handlersOf(parent: Route, block: readonly Directive[], service: Service
 }
 
 /** Applies the directives that change requests and responses. */
-function applyDirectives(initial: readonly Route[], block: readonly Directive[], origin: Origin): Route[] {
+function applyDirectives(
+  initial: readonly Route[],
+  block: readonly Directive[],
+  origin: Origin,
+  isStripped = false,
+): Route[] {
   return block.reduce<Route[]>(
     (routes, directive) => {
       const { name } = directive;
@@ -168,6 +186,12 @@ function applyDirectives(initial: readonly Route[], block: readonly Directive[],
         return routes;
       }
       const [match, words] = matcherOf(directive);
+      if (match && name !== "uri" && (isStripped || block.some((one) => one.name === "uri")))
+        refuse(
+          origin,
+          `the path of ${name} refers to a rewritten path`,
+          "remove that path, and give it a handle block of its own",
+        );
       const change = changeOf(directive, words, origin);
       if (match === undefined) return routes.flatMap(change);
       if (

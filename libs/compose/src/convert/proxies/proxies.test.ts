@@ -310,6 +310,13 @@ describe("Traefik's middlewares", () => {
     ]);
   });
 
+  it("refuses paths that differ only in a slash if that would remove a restriction", () => {
+    const rules = ["r.a.rule=PathPrefix(`/a`)", "r.b.rule=PathPrefix(`/a/`)"];
+    expect(() => converted({ web: labelled(...rules, "r.a.middlewares=x", `m.x.basicauth.users=${USER}`) })).toThrow(
+      "cannot distinguish",
+    );
+  });
+
   it("does not let an HTTP router or a specific host bypass a restriction", () => {
     const auth = [`m.auth.basicauth.users=${USER}`, "r.b.middlewares=auth"];
     const redirect = [
@@ -478,6 +485,21 @@ describe("caddy-docker-proxy", () => {
   ])("converts %j", (labels, routes) =>
     expect(withLabels(labels)).toMatchObject({ routes, kept: ["web"], ignored: [] }),
   );
+
+  it("refuses users for a rewritten path, and a Caddyfile", () => {
+    const block = [
+      "=/api/*",
+      ".reverse_proxy={{upstreams}}",
+      ".basic_auth=/admin/*",
+      `.basic_auth.${USER.replace(":", "=")}`,
+    ];
+    expect(() => withLabels(["caddy=a.test", ...block.map((line) => `caddy.handle_path${line}`)])).toThrow(
+      "rewritten path",
+    );
+    expect(() => converted({ proxy: { ...proxy, environment: ["CADDY_DOCKER_CADDYFILE_PATH=/a"] } })).toThrow(
+      "would be lost",
+    );
+  });
 
   it("converts headers and compression", () => {
     const { options } = withLabels([

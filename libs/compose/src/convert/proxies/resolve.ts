@@ -1,5 +1,5 @@
 import { NGINX_PREFIX, wildcardOf } from "@trireme/api";
-import { type Match, type Route, coversPath, protectionOf, withoutSlash } from "./route.ts";
+import { type Match, type Route, coversPath, protectionOf, refuse, withoutSlash } from "./route.ts";
 
 /** Identifies the routes that conflict in an Ingress. */
 export const keyOf = ({ host, path, type }: Match): string =>
@@ -27,7 +27,16 @@ export function resolveRoutes(routes: readonly Route[]): Route[] {
         coversPath(outer, inner) &&
         !outer.except?.some((one) => coversPath(one, inner)) &&
         protectionOf(inner) === ""));
-  const visible = ranked.filter((route, rank) => !ranked.slice(0, rank).some((other) => hides(other, route)));
+  const visible = ranked.filter((route, rank) => {
+    const winner = ranked.slice(0, rank).find((other) => hides(other, route));
+    if (winner && protectionOf(route) !== "" && !coversPath(winner, route))
+      refuse(
+        route.origin,
+        `an Ingress cannot distinguish its path from that of ${winner.origin.name}`,
+        "use one path for both",
+      );
+    return winner === undefined;
+  });
   const merged = [...Map.groupBy(visible, keyOf).values()].flatMap(mergeSchemes);
   for (const { backend, host, origin, path, redirectsToHttps } of routes) {
     if (merged.some((one) => one.origin === origin)) continue;

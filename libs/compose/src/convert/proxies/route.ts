@@ -57,7 +57,8 @@ export const isRedirect = ({ annotations }: Route): boolean =>
 /** Returns whether `outer` matches all paths of `inner`. */
 export function coversPath(outer: Match, inner: Match): boolean {
   if (outer.type === "exact") return inner.type === "exact" && inner.path === outer.path;
-  return `${inner.path}/`.startsWith(outer.type === "partial" ? outer.path : `${withoutSlash(outer.path)}/`);
+  const shortest = inner.type === "partial" ? inner.path : `${inner.path}/`;
+  return shortest.startsWith(outer.type === "partial" ? outer.path : `${withoutSlash(outer.path)}/`);
 }
 
 /** Fails for a restriction that the ingress proxy cannot enforce. */

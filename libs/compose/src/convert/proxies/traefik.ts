@@ -268,7 +268,8 @@ class Traefik {
     const given = options.text("server.port") ? options.entries.get("server.port")?.integer(1, 65_535) : undefined;
     const port = given ?? exposedPorts(service)[0];
     const label = `traefik.http.services.${service.name}.loadbalancer.server.port`;
-    if (port === undefined && isInspected(service)) at.fail(`${name}: the image exposes no port`, `add the label ${label}`);
+    if (port === undefined && isInspected(service))
+      at.fail(`${name}: the image exposes no port`, `add the label ${label}`);
     if (port === undefined)
       note("adapted", `the image is not inspected, so port 80 is assumed; the label ${label} sets it`);
     const isSticky = options.has("sticky");
