@@ -5,6 +5,7 @@
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { BUSYBOX_IMAGE } from "@trireme/api";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { type Any, ensureCluster, getJson, leaveNamespace, livePods, tri, triOk } from "./cluster.ts";
@@ -14,29 +15,32 @@ import { type Finished, eventually } from "./process.ts";
 
 const HOME = mkdtempSync(join(tmpdir(), "trireme-releases-"));
 const TIMEOUT_MS = 400_000;
-const GOOD_CONFIG = { "app.conf": "PORT=8080\n", "index.html": "good\n" };
+const GOOD_CONFIG = { "app.conf": "PORT=8080\n", "index.html": "good" };
 const projects = new Set<string>();
 let address = "";
 
 const shell = (script: string): string[] => ["sh", "-c", script];
 const busybox = (keys: object): object => ({ image: BUSYBOX_IMAGE, stop_grace_period: "1s", ...keys });
 
-/** A web server that reads its port and its page from a mounted folder. */
+/** A web server that reads its port from a mounted file. Its page is a secret, which a node could update in place. */
 const site = (port: number, change: object = {}): object =>
   busybox({
-    command: shell("set -e; . /site/app.conf; exec httpd -f -p $$PORT -h /site"),
+    command: shell("set -e; . /etc/app.conf; exec httpd -f -p $$PORT -h /run/secrets"),
     ports: [`${port}:8080`],
-    volumes: ["./site:/site:ro"],
+    volumes: ["./app.conf:/etc/app.conf:ro"],
+    secrets: ["index.html"],
     ...change,
   });
 
 function apply(name: string, project: object, files: object = GOOD_CONFIG): Promise<Finished> {
   const folder = join(HOME, name);
   projects.add(name);
-  rmSync(folder, { recursive: true, force: true });
-  mkdirSync(join(folder, "site"), { recursive: true });
-  for (const [file, text] of Object.entries(files)) writeFileSync(join(folder, "site", file), text);
-  writeFileSync(join(folder, "compose.yaml"), JSON.stringify(project));
+  mkdirSync(folder, { recursive: true });
+  for (const [file, text] of Object.entries(files)) writeFileSync(join(folder, file), text);
+  writeFileSync(
+    join(folder, "compose.yaml"),
+    JSON.stringify({ ...project, secrets: { "index.html": { file: "index.html" } } }),
+  );
   return tri(["apply", "-f", folder], { timeoutMs: TIMEOUT_MS });
 }
 
@@ -83,9 +87,11 @@ describe.concurrent("releases", { timeout: TIMEOUT_MS }, () => {
       );
       expect(await fails({ command: "true" })).toContain("Exited with code 0");
       expect(await fails({ image: "trireme.local/missing:1" })).toContain("trireme.local/missing:1");
-      expect(await fails({}, { "app.conf": "PORT 8080\n" })).toContain("PORT: not found");
-      const { items } = await getJson("configmaps", "-n", "releases-crash");
-      expect(items.map(({ data }: Any) => data)).toContainEqual(GOOD_CONFIG);
+      const typo = fails({}, { "app.conf": "PORT 8080\n", "index.html": "bad" });
+      while (!(await Promise.race([typo, sleep(100)]))) expect(await fetchText(`http://${address}:8611/`)).toBe("good");
+      expect(await typo).toContain("PORT: not found");
+      const { data } = await getJson("secret", "index-html", "-n", "releases-crash");
+      expect(Object.values<string>(data).map(atob)).toEqual(["good"]);
     }));
 
   it("loses no request to a release that never listens", () =>

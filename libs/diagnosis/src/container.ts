@@ -1,4 +1,4 @@
-import { type Container, type ContainerStatus, type Pod, registryOf } from "@trireme/api";
+import { type Container, type ContainerStatus, type Pod, registryOf, onSuccessOf } from "@trireme/api";
 import { amountsOf } from "@trireme/scheduling";
 import { type Diagnosis, type Fix, formatAmount, problem } from "./diagnosis.ts";
 import { type Facts, lastWarning } from "./facts.ts";
@@ -94,6 +94,17 @@ export function diagnoseExit(subject: Subject, { reason, exitCode, message }: Te
   }
   if (reason === "StartError")
     return explain("cannot run its command", [setCommand("Set a command that exists in the image")]);
+  if (exitCode === 0 && status?.state?.terminated !== undefined && onSuccessOf(pod, container.name) === "stop") {
+    const fixes = [
+      fixIn(pod, "Start it again", sh`tri delete pod ${pod.metadata.name}`),
+      {
+        description: "To restart it automatically, set restart: unless-stopped in the compose file",
+        command: "tri apply",
+      },
+    ];
+    const log = { pod: pod.metadata.name, container: container.name, previous: false };
+    return problem(pod, `has ended: ${name} exited with code 0, and is not restarted`, { fixes, log });
+  }
   const killedBy = diagnoseProbe(subject, "livenessProbe", outcome) ?? diagnoseProbe(subject, "startupProbe", outcome);
   if (killedBy !== undefined && STOPPED_CODES.includes(exitCode)) return killedBy;
   const previous = status?.state?.terminated === undefined;

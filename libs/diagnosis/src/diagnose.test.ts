@@ -1,4 +1,4 @@
-import { CONFIGMAPS, DEPENDS_ON, type KubeObject, NAME_LABEL, NODES, PODS, type Pod } from "@trireme/api";
+import { CONFIGMAPS, DEPENDS_ON, type KubeObject, NAME_LABEL, NODES, ON_SUCCESS, PODS, type Pod } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
 import { expect, it } from "vitest";
 import { diagnose } from "./diagnose.ts";
@@ -65,6 +65,16 @@ it("reports a container that is ready between two crashes", () => {
   );
   expect(diagnose({ now: 5000 }, PODS, crashing).message).toBe('keeps restarting: container "app" exited with code 3');
   expect(diagnose({ now: 600_000 }, PODS, crashing).healthy).toBe(true);
+});
+
+it.each([
+  ["complete", "has completed"],
+  ["stop", 'has ended: container "app" exited with code 0, and is not restarted'],
+])("reports a container that stays ended: %s", (onSuccess, message) => {
+  const containerStatuses = [{ name: "app", ready: onSuccess === "complete", state: { terminated: { exitCode: 0 } } }];
+  const spec = { nodeName: "n", restartPolicy: "Always" };
+  const ended = pod("api", spec, { containerStatuses }, { [`${ON_SUCCESS}app`]: onSuccess });
+  expect(diagnose({ now: 0 }, PODS, ended).message).toBe(message);
 });
 
 it("rejects other resources", () => {

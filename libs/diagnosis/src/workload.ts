@@ -1,4 +1,11 @@
-import type { DaemonSet, Deployment, Job, KubeObject, StatefulSet } from "@trireme/api";
+import {
+  type DaemonSet,
+  type Deployment,
+  type Job,
+  type KubeObject,
+  type StatefulSet,
+  isPodCompleted,
+} from "@trireme/api";
 import { type Diagnosis, healthy, problem, referenceTo } from "./diagnosis.ts";
 import { type Facts, conditionIn, lastWarning, ownedBy } from "./facts.ts";
 import { fixIn, fixesForMessage, sh } from "./fixes.ts";
@@ -72,6 +79,8 @@ function diagnoseReplicas(facts: Facts, workload: KubeObject, owner: KubeObject,
   if (updated < total) {
     return problem(workload, `has not finished its rollout: ${total - updated} of ${total} pods are old`, { causes });
   }
+  if (wanted > 0 && ownedBy(facts.pods, owner).filter(isPodCompleted).length === wanted)
+    return healthy(workload, "has completed");
   const message = `has ${ready} of ${wanted} pods ready`;
   if (ready < wanted) return problem(workload, message, { causes });
   return causes.length === 0

@@ -20,7 +20,7 @@ export function decideTraffic(pods: readonly Pod[], now: number): Traffic {
   let changesInMs: number | undefined;
   for (const pod of ready) {
     const seconds = Number(pod.metadata.annotations?.[WARM_UP_SECONDS]);
-    if (!(seconds > 0) || controllerOf(pod)?.uid === controllerOf(oldest)?.uid) continue;
+    if (!(seconds > 0) || releaseOf(pod) === releaseOf(oldest)) continue;
     const leftMs = msUntilAvailable(pod, Math.min(seconds, MAX_WARM_UP_SECONDS), now) ?? 0;
     if (leftMs === 0) continue;
     serving.delete(pod);
@@ -31,6 +31,10 @@ export function decideTraffic(pods: readonly Pod[], now: number): Traffic {
 
 /** Keeps the delay of a requeue within the range of a timer. */
 const MAX_WARM_UP_SECONDS = 86_400;
+
+/** A Deployment has one ReplicaSet for each release, whereas the other workloads label their pods. */
+const releaseOf = (pod: Pod): string =>
+  `${controllerOf(pod)?.uid} ${pod.metadata.labels?.["controller-revision-hash"]}`;
 
 const createdAt = ({ metadata }: Pod): string => metadata.creationTimestamp ?? "";
 

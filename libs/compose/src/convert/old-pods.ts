@@ -10,7 +10,7 @@ export function pinToRelease(context: Context, pod: Draft): void {
   const checksums: string[] = [];
   for (const object of context.objects()) {
     const { kind, metadata } = object;
-    if (sources.includes(`${kind}/${metadata.name}`)) {
+    if (sources.includes(`${kind}/${metadata.name}`) && !("immutable" in object)) {
       const sum = checksum([Reflect.get(object, "data"), Reflect.get(object, "binaryData")]);
       metadata.annotations = { ...metadata.annotations, [FILES_CHECKSUM]: sum };
       checksums.push(sum);

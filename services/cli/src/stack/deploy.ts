@@ -132,7 +132,7 @@ export async function deployStack(access: Access, stack: Stack, options: DeployO
   const expired = application && (await recordRevision(client, application, cause, progress));
   // Removed services keep running until the release is good, so that a failure leaves them untouched.
   const last = timeoutMs === undefined ? [] : lateDeletions(changes);
-  const rollOut = async (): Promise<void> => {
+  const rollOut = async (isUndone = false): Promise<void> => {
     const rest = changes.filter((one) => ![...first, ...claims, ...last].includes(one));
     const applied = await applyChanges(client, rest, report);
     if (application !== undefined) {
@@ -142,7 +142,7 @@ export async function deployStack(access: Access, stack: Stack, options: DeployO
       await pruneVersions(client, application.name, application.objects);
       await restartEnded(client, application.name, changes);
     }
-    if (timeoutMs !== undefined) await awaitStack(access, stack, changes, applied, { ...options, timeoutMs });
+    if (timeoutMs !== undefined) await awaitStack(access, stack, changes, applied, { ...options, timeoutMs, isUndone });
     if (application !== undefined) await removeUnusedPins(client, application.name, application);
   };
   if (application === undefined || timeoutMs === undefined) return rollOut();
@@ -173,7 +173,12 @@ async function awaitStack(
   { application }: Stack,
   planned: readonly Change[],
   applied: readonly Change[],
-  { progress, timeoutMs, isRecovery }: DeployOptions & { readonly timeoutMs: number },
+  {
+    progress,
+    timeoutMs,
+    isRecovery,
+    isUndone,
+  }: DeployOptions & { readonly timeoutMs: number; readonly isUndone: boolean },
 ): Promise<void> {
   const { client } = access;
   const live = applied.flatMap(({ manifest, after }) => (after === undefined ? [] : [{ ...manifest, object: after }]));
@@ -184,6 +189,7 @@ async function awaitStack(
     updated: planned.flatMap(({ before, manifest }) =>
       application && before && manifest.resource.group === "apps" ? before.metadata.name : [],
     ),
+    isUndone,
     urlsOf: urls.of,
     outcome: "the objects are applied",
   });

@@ -37,8 +37,15 @@ export interface Release {
   readonly returnTo: ((revision: Revision) => Promise<void>) | undefined;
 }
 
-/** Runs `rollOut`, which applies the latest revision and waits for it, and records the outcome. */
-export async function runRelease(client: ApiClient, release: Release, rollOut: () => Promise<void>): Promise<void> {
+/**
+ * Runs `rollOut`, which applies the latest revision and waits for it, and records the outcome. `isUndone` is set if a
+ * failure will be rolled back.
+ */
+export async function runRelease(
+  client: ApiClient,
+  release: Release,
+  rollOut: (isUndone: boolean) => Promise<void>,
+): Promise<void> {
   const { application, good, returnTo } = release;
   const { name } = application;
   const latest = (await readHistory(client, name)).at(-1);
@@ -47,7 +54,9 @@ export async function runRelease(client: ApiClient, release: Release, rollOut: (
     ? `; \`tri rollback ${name} --to-revision ${target.revision}\` restores the last good version`
     : "";
   try {
-    await reportingInterrupt(`the update of ${name} continues in the cluster, and is not rolled back${undo}`, rollOut);
+    await reportingInterrupt(`the update of ${name} continues in the cluster, and is not rolled back${undo}`, () =>
+      rollOut(Boolean(target && returnTo)),
+    );
   } catch (cause) {
     if (!(cause instanceof CliError)) throw cause;
     const failure = (outcome: string): CliError => new CliError(cause.problems, { outcome, cause });
@@ -69,7 +78,7 @@ export async function runRelease(client: ApiClient, release: Release, rollOut: (
       throw new CliError([...cause.problems, ...added], { outcome, cause });
     }
     throw failure(
-      `${name} was rolled back to revision ${target.revision}, which is running; data in volumes is not rolled back`,
+      `${name} was rolled back to revision ${target.revision}, which is running; volumes and mounted folders keep their content`,
     );
   }
   if (latest !== undefined) await markRevision(client, latest, "good");

@@ -99,9 +99,10 @@ export function serviceState(workload: KubeObject, dependents: Dependents): Serv
 function traitsOf(workload: KubeObject): Pick<ServiceState, "startMs" | "writesAlone"> {
   const { metadata, spec } = (workload as Deployment).spec.template ?? {};
   const annotations = metadata?.annotations ?? {};
+  const hasOwnClaims = ((workload as StatefulSet).spec.volumeClaimTemplates ?? []).length > 0;
   return {
     startMs: WARM_UP_SECONDS in annotations ? (Number(annotations[START_SECONDS]) || 0) * 1000 : undefined,
-    writesAlone: spec !== undefined && !startsFirst(workload) && writtenBy(spec).length > 0,
+    writesAlone: spec !== undefined && !startsFirst(workload) && (hasOwnClaims || writtenBy(spec).length > 0),
   };
 }
 

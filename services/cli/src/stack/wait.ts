@@ -28,6 +28,8 @@ export interface WaitOptions {
   readonly settleMs: number;
   /** The names of the workloads that ran another version before. */
   readonly updated?: readonly string[];
+  /** Whether a failure is followed by a rollback, which deletes the failed pods. */
+  readonly isUndone?: boolean;
   readonly urlsOf: (workload: KubeObject) => readonly string[];
   /** Describes the state after a failure. */
   readonly outcome: string;
@@ -75,7 +77,7 @@ export async function waitForServices(
     await Promise.all(services.map((one) => updateLog(client, one, failed.includes(one))));
     if (failed.length > 0) {
       tree.finish(rows());
-      const problems = failed.map((one) => problemOf(one, isLate));
+      const problems = failed.map((one) => problemOf(one, isLate, busy === undefined && options.isUndone === true));
       if (busy !== undefined)
         throw new StillStartingError(busy.manifest.object.metadata.name, problems, options.outcome);
       throw new CliError(problems, { outcome: options.outcome });
@@ -140,7 +142,7 @@ function rowOf({ manifest: { object }, state, log }: Tracked, { urlsOf }: WaitOp
   return { ...identity, phase, ready, desired, status, urls: urlsOf(object), log: state.container && log?.at(-1) };
 }
 
-function problemOf({ manifest, state, log = [] }: Tracked, isLate: boolean): Problem {
+function problemOf({ manifest, state, log = [] }: Tracked, isLate: boolean, isUndone: boolean): Problem {
   const { container, failure, status } = state;
   const { object, resource, locate } = manifest;
   const id = log.at(-1)?.includes("exec format error") ? "wrong-architecture" : (failure?.id ?? "not-ready");
@@ -151,7 +153,9 @@ function problemOf({ manifest, state, log = [] }: Tracked, isLate: boolean): Pro
   const message = [`${nameOf(manifest)} did not start: ${plainLine(status)}`, ...tail].join("\n");
   if (id === "not-ready") {
     const command = `tri ${container?.hasLog ? "logs" : "describe"} ${resource.singular}/${object.metadata.name}`;
-    const usual = `inspect it with \`${command} -n ${namespaceOf(object)}\`, correct the file and apply it again`;
+    const usual = isUndone
+      ? "correct the file and apply it again; with --no-rollback the failed pods stay for `tri logs` and `tri why`"
+      : `inspect it with \`${command} -n ${namespaceOf(object)}\`, correct the file and apply it again`;
     const fix = failure?.fix ?? (state.isProbing && state.startMs !== undefined ? slowStartFix(isLate) : usual);
     return { id, message, place: locate?.("metadata.name") ?? manifest.place, fix };
   }

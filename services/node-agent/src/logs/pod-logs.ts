@@ -111,6 +111,8 @@ export function chooseInstance(
     throw new TriremeError("BadRequest", `previous terminated container "${name}" in ${named} not found`);
   }
   if (newest !== undefined) return newest;
+  if (status?.state?.terminated !== undefined)
+    throw new TriremeError("BadRequest", `container "${name}" in ${named} is terminated, and its log is gone`);
   const reason = status?.state?.waiting?.reason ?? "ContainerCreating";
   const why = WAITING[reason] ?? reason;
   throw new TriremeError("BadRequest", `container "${name}" in ${named} is waiting to start: ${why}`);
