@@ -38,7 +38,7 @@ it.each([0, 100, 600, 1024, 2048])("rejects an archive that is cut after %i byte
   await expect(buffer(encode(entriesOf(archive.subarray(0, bytes))))).rejects.toThrow("cannot read the archive");
 });
 
-it("stops reading entries while nobody reads the archive", async () => {
+it("stops reading entries while the archive is not read", async () => {
   let count = 0;
   async function* folders(): Entries {
     while (count < 100_000) yield { ...BASE, type: "directory", path: `${count++}` };
