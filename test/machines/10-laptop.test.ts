@@ -149,20 +149,20 @@ it("reconnects after the uplink's process or a host was killed", async () => {
 });
 
 it("sends nothing after --offline, until --online", async () => {
-  await laptop.ok("tri up --offline");
-  expect((await laptop.run("tri up")).stderr).toContain("the cluster stays offline");
+  await laptop.ok("cd /usr; tri up --offline");
+  expect((await laptop.run("cd /usr; tri up")).stderr).toContain("the cluster stays offline");
   const received = await laptop.packets("received");
   await eventually("the pod runs commands", () => inPod("true"));
   expect(await reachable(`${WEB_ADDRESS} 80`, "other.example 80", `${GATEWAY} ${PROXY_PORT}`)).toEqual([]);
   expect(await laptop.packets("received")).toBe(received);
   expect(await laptop.ok(FIND_CREDENTIALS)).toBe("");
-  await laptop.ok("tri up --online");
+  await laptop.ok("cd /usr; tri up --online");
   expect(await get("www.example")).toBe(`hello ${LAPTOP_ADDRESS}`);
 });
 
 it("deletes the credentials at down", async () => {
   expect(await laptop.ok(FIND_CREDENTIALS)).not.toBe("");
-  await laptop.ok("tri down");
+  await laptop.ok("tri down --all");
   expect(await laptop.ok(FIND_CREDENTIALS)).toBe("");
 });
 
