@@ -40,7 +40,7 @@ it("describes changes in the terms of the compose file, without the values of va
 volumes: { data: {} }`;
   expect(linesOf(objectsOf(before), objectsOf(after)).toSorted()).toEqual([
     "db: new, image db",
-    "old: removed",
+    "old: to be removed",
     "volume data: new",
     "web: command changed",
     "web: environment A changed",

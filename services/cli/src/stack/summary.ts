@@ -136,7 +136,7 @@ function stateOf(name: string, all: readonly KubeObject[]) {
 }
 
 function compareService(old: State | undefined, next: State | undefined, changes: readonly Change[]): Line[] {
-  if (next === undefined) return [{ text: "removed" }];
+  if (next === undefined) return [{ text: "to be removed" }];
   if (old === undefined) {
     const image = shownImageName(next.pod.containers[0]?.image ?? "").split("@")[0];
     return [{ text: `new, image ${image}${next.ports.length > 0 ? `, ports ${next.ports.join(", ")}` : ""}` }];
