@@ -10,7 +10,7 @@ import { isExternal, objectName } from "./stored-files.ts";
 const DEFAULT_SIZE = "10Gi";
 const VOLUME_GROUP_LABEL = "trireme.dev/volume-group";
 
-export interface ClaimRequest extends Omit<Claim, "name" | "mounts" | "existing"> {
+interface ClaimRequest extends Omit<Claim, "name" | "mounts" | "existing"> {
   /** The mounts that name this source in the file. */
   readonly wanted: readonly MountPoint[];
   /** Names for a new claim, best first. */

@@ -17,7 +17,7 @@ export interface ExistingClaim {
   readonly isImported: boolean;
 }
 
-export interface LiveMount extends MountPoint {
+interface LiveMount extends MountPoint {
   readonly volume: Volume;
   readonly isReadOnly: boolean;
 }

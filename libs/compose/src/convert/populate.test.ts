@@ -26,3 +26,23 @@ it("completes an interrupted copy, and then leaves the volume unchanged", () => 
   writeFileSync(`${cwd}/to/a`, "changed");
   expect(populate()).toBe("changed");
 });
+
+it("gives each version its own folder, with the files that the service has added", () => {
+  const { objects } = convert(projectOf("services: {web: {image: app, volumes: [/a]}}"), { target: "trireme" });
+  const { spec } = (objects.find(({ kind }) => kind === "StatefulSet") as Deployment).spec.template;
+  const script = `busybox() { PATH=/usr/bin:/bin; [ $1 = chown ] || "$@"; }\n${spec.initContainers![1]!.command!.at(-2)}`;
+  const cwd = mkdtempSync(`${tmpdir()}/populate-`);
+  onTestFinished(() => rmSync(cwd, { recursive: true }));
+  mkdirSync(`${cwd}/to`);
+  const populate = (version: string, file: string): void => {
+    mkdirSync(`${cwd}/${version}`);
+    writeFileSync(`${cwd}/${version}/${file}`, "");
+    expect(spawnSync("sh", ["-ec", script, "populate", version, "to", "", version], { cwd }).status).toBe(0);
+  };
+
+  populate("v-1", "old.conf");
+  writeFileSync(`${cwd}/to/v-1/own`, "");
+  populate("v-2", "new.conf");
+  expect(readdirSync(`${cwd}/to/v-1`)).toEqual(["old.conf", "own"]);
+  expect(readdirSync(`${cwd}/to/v-2`)).toEqual(["new.conf", "own"]);
+});

@@ -3,7 +3,8 @@ import { ownValue } from "@trireme/base";
 import { baseName, isWithin } from "../files.ts";
 import { checksum, dnsLabel, sortedByKey } from "../names.ts";
 import { type Value, definitionOf } from "../value.ts";
-import { type Mounted, bindMount, boundPath, targetOf } from "./binds.ts";
+import { boundPath, targetOf } from "./bind-sources.ts";
+import { type Mounted, bindMount } from "./binds.ts";
 import { claimFor, claimSpec, describeClaim, nameFor } from "./claims.ts";
 import {
   type Claim,
