@@ -32,7 +32,8 @@ export function bindMount(context: Context, service: Service, mount: Value, hasN
   const hasAccess = service.source.isTrue("x-trireme.host_access");
   if (path.endsWith("/docker.sock") && !hasAccess) {
     const reason = `${source.text}: the nodes do not run Docker, and its socket would grant root access`;
-    return void service.note("volumes", "ignored", reason, mount);
+    service.note("volumes", "ignored", reason, mount);
+    return undefined;
   }
   if (!isNodePath(context, service, source)) return new BindMount(context, service, mount).convert(hasNested);
   if (!hasHostAccess(service, "volumes", path, mount)) return undefined;

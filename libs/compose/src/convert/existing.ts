@@ -30,7 +30,7 @@ export function liveMounts(workloads: readonly KubeObject[]): LiveMount[] {
   return workloads.flatMap((workload) => {
     const service = workload.metadata.name;
     const { template, volumeClaimTemplates = [] } = (workload as StatefulSet).spec;
-    const { containers = [], volumes = [] } = template.spec ?? {};
+    const { containers, volumes = [] } = template.spec;
     const ofFirstReplica = volumeClaimTemplates.map(({ metadata: { name } }) => ({
       name,
       persistentVolumeClaim: { claimName: `${name}-${service}-0` },
