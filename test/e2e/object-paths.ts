@@ -1,6 +1,6 @@
 /** Plural names of the resources that tests read, by API path prefix. */
 const GROUPS: Readonly<Record<string, readonly string[]>> = {
-  "/api/v1": ["configmaps", "events", "pods", "secrets", "services", "persistentvolumeclaims"],
+  "/api/v1": ["configmaps", "events", "pods", "secrets", "serviceaccounts", "services", "persistentvolumeclaims"],
   "/apis/apps/v1": ["deployments", "replicasets", "statefulsets"],
   "/apis/autoscaling/v2": ["horizontalpodautoscalers"],
   "/apis/batch/v1": ["cronjobs", "jobs"],
@@ -8,7 +8,7 @@ const GROUPS: Readonly<Record<string, readonly string[]>> = {
   "/apis/networking.k8s.io/v1": ["ingresses"],
   "/apis/policy/v1": ["poddisruptionbudgets"],
 };
-const OF_NO_NAMESPACE: readonly string[] = ["nodes", "persistentvolumes"];
+const OF_NO_NAMESPACE: readonly string[] = ["namespaces", "nodes", "persistentvolumes"];
 const SHORT: Readonly<Record<string, string>> = {
   hpa: "horizontalpodautoscalers",
   pdb: "poddisruptionbudgets",

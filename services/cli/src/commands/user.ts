@@ -58,7 +58,7 @@ export function userCommand(): Command {
     .addOption(new Option("--role <role>", "what the user may do").choices(ROLES).default("edit"))
     .addOption(expires.default(parseDuration("365d"), "365d"))
     .option("--server <host>", "HOST[:PORT] at which the user reaches the API (default: all servers)")
-    .option("--force", "add the user although pods of the project have access to their nodes")
+    .option("--force", "add the user although the project has access to nodes or other namespaces")
     .addHelpText("after", ADD_HELP)
     .action((name: string, options: AddOptions) =>
       asAdministrator(options, (access) => addUser(access, name, options)),
@@ -88,7 +88,9 @@ function userName(text: string): string {
 
 function projectName(text: string): string {
   if (!/[a-z\d]/i.test(text)) throw new InvalidArgumentError("must be the name of a project");
-  if (isReservedName(dnsLabel(text))) throw new InvalidArgumentError("this namespace belongs to the cluster");
+  // `default` contains the Service of the API.
+  if (isReservedName(dnsLabel(text)) || dnsLabel(text) === "default")
+    throw new InvalidArgumentError("this namespace belongs to the cluster");
   return dnsLabel(text);
 }
 

@@ -1,12 +1,17 @@
 /** The permission to create pods amounts to root on the nodes, unless the namespace enforces a Pod Security level. */
 import {
+  CLUSTERROLEBINDINGS,
   CONFIGMAPS,
   type ConfigMap,
   type KubeObject,
   NAMESPACES,
+  PART_OF_LABEL,
+  PERSISTENTVOLUMES,
   PODS,
+  type PersistentVolume,
   type Pod,
   type PodLike,
+  type RoleBinding,
   SETTINGS_CONFIGMAP,
   clusterSettings,
   defaultPodSecurity,
@@ -17,6 +22,7 @@ import type { ApiClient } from "@trireme/client";
 import { ignoreNotFound } from "../access/access.ts";
 import { cliError } from "../errors/problem.ts";
 import { printNote } from "../objects/output.ts";
+import { listBindings } from "./accounts.ts";
 
 const ENFORCE_LABEL = "pod-security.kubernetes.io/enforce";
 
@@ -27,7 +33,7 @@ export function hostAccessOf(pod: PodLike): string[] {
 
 /**
  * Makes a namespace enforce at least the level `baseline`. Without `force`, throws if a user could still reach the
- * nodes, or if running pods could not be replaced.
+ * nodes or other namespaces, or if running pods could not be replaced.
  */
 export async function enforceBaseline(client: ApiClient, project: string, force: boolean): Promise<void> {
   const namespaces = client.resource<KubeObject>(NAMESPACES);
@@ -46,11 +52,18 @@ export async function enforceBaseline(client: ApiClient, project: string, force:
   if (settings["pod-security.exempt-namespaces"].includes(project)) {
     risks.push(`${project} is exempt from Pod Security, so the user can become root on the nodes`);
   }
+  const global = await client.resource<RoleBinding>(CLUSTERROLEBINDINGS).list();
+  risks.push(...outsideGrants(project, [...global.items, ...(await listBindings(client))]));
   if (risks.length > 0 && !force) {
     throw cliError("conflict", risks.join("\n"), {
       place: `project ${project}`,
-      fix: "apply the project without host access first, or use --role view; --force adds the user anyway",
+      fix: "remove this access first, or use --role view; --force adds the user anyway",
     });
+  }
+  const volumes = client.resource<PersistentVolume>(PERSISTENTVOLUMES);
+  for (const { spec } of (await volumes.list({ labelSelector: `${PART_OF_LABEL}=${project}` })).items) {
+    if (spec.hostPath)
+      risks.push(`the project mounts ${spec.hostPath.path} of a node, which the user can change as root`);
   }
   for (const risk of risks) printNote(`warning: ${risk}`);
   const { level: current } = podSecurityPolicy(metadata.labels, defaultPodSecurity(settings)).policy.enforce;
@@ -59,4 +72,18 @@ export async function enforceBaseline(client: ApiClient, project: string, force:
   if (metadata.labels?.[ENFORCE_LABEL] === level) return;
   await namespaces.patch(project, { type: "merge", body: { metadata: { labels: { [ENFORCE_LABEL]: level } } } });
   printNote(`Project ${project} now enforces Pod Security "${level}": no privileged pods, host paths or host network.`);
+}
+
+/** Describes the permissions of a project's ServiceAccounts outside of it. Its users can request their tokens. Pure. */
+export function outsideGrants(project: string, bindings: readonly RoleBinding[]): string[] {
+  return bindings.flatMap(({ metadata: { name, namespace }, subjects = [] }) => {
+    const subject = subjects.find((one) =>
+      one.kind === "ServiceAccount"
+        ? one.namespace === project
+        : `${one.name}:`.startsWith(`system:serviceaccount${one.kind === "Group" ? "s" : ""}:${project}:`),
+    );
+    if (subject === undefined || namespace === project) return [];
+    const binding = namespace === undefined ? `ClusterRoleBinding ${name}` : `RoleBinding ${namespace}/${name}`;
+    return `the user can act as ${subject.name}, which has access outside of ${project} (${binding})`;
+  });
 }
