@@ -26,7 +26,7 @@ import {
 } from "./cluster.ts";
 import { type Finished, eventually, must, run } from "./process.ts";
 
-const [SHOP, OTHER] = ["users-shop", "users-other"];
+const [SHOP, OTHER, USERS] = ["users-shop", "users-other", "trireme-users"];
 const PASSWORD = 'it\'s $(HOME) $$ "secret"';
 const UID = "65534";
 const COMPOSE = `services:
@@ -34,7 +34,7 @@ const COMPOSE = `services:
     build: .
     image: shop-web
     environment: { URL: "db://u:\${DB_PASSWORD:?}@db" }
-    command: [sh, -c, 'cat /version; trap exit TERM; sleep 1000 & wait']
+    entrypoint: [sh, -c, 'cat /version; trap exit TERM; sleep 1000 & wait']
     healthcheck: { test: [CMD, test, -n, "\${DB_PASSWORD}"], interval: 1s }
     secrets: [token]
 secrets: { token: { external: true } }
@@ -93,17 +93,11 @@ const runs = (version: string): Promise<void> =>
     expect((await ok("ci", "tri logs web --no-log-prefix")).trim()).toBe(`version ${version}`);
   });
 
-async function cleanUp(): Promise<void> {
-  for (const name of ["ci", "viewer", "rival", "brief"]) await tri(["user", "remove", name]);
-  await Promise.all([SHOP, OTHER].map(leaveNamespace));
-}
-
 beforeAll(async () => {
   cluster = await ensureCluster();
-  await freshNamespace(SHOP);
-  await freshNamespace(OTHER);
+  await Promise.all([SHOP, OTHER, USERS].map(freshNamespace));
   dir = mkdtempSync("/tmp/trireme-users-");
-  for (const folder of ["bin", "checkout", "rival", "release"]) mkdirSync(join(dir, folder));
+  for (const folder of ["bin", "checkout", "release"]) mkdirSync(join(dir, folder));
   await must(process.execPath, [join(ROOT, "deploy/release/build.ts"), join(dir, "release"), "0.0.1"]);
   copyFileSync(join(dir, "release/trireme-0.0.1.tgz"), join(dir, "checkout/trireme-0.0.1.tgz"));
   // The checkout may be in a folder that only root can read.
@@ -115,7 +109,7 @@ beforeAll(async () => {
 }, 300_000);
 
 afterAll(async () => {
-  await cleanUp();
+  await Promise.all([SHOP, OTHER, USERS].map(leaveNamespace));
   rmSync(dir, { recursive: true, force: true });
 }, 120_000);
 
@@ -189,7 +183,7 @@ it("rejects every attempt on another project or its images", async () => {
     const { code, stderr } = await sh("rival", `tri ${line}`);
     expect([line, code > 0, stderr]).toEqual([line, true, expect.stringContaining("error[forbidden]")]);
   }
-  const account = (await getJson("serviceaccounts", "-n", "trireme-users")).items.find(
+  const account = (await getJson("serviceaccounts", "-n", USERS)).items.find(
     (one: Any) => one.metadata.labels?.["trireme.dev/user"] === "ci",
   );
   const privileged = { containers: [{ name: "c", image: "x", securityContext: { privileged: true } }] };
@@ -197,7 +191,7 @@ it("rejects every attempt on another project or its images", async () => {
     ["GET", `/api/v1/namespaces/${SHOP}/secrets`],
     ["GET", "/api/v1/namespaces/kube-system/configmaps"],
     ["GET", `/api/v1/nodes/${cluster.nodes[0]!.name}/proxy/healthz`],
-    ["POST", `/api/v1/namespaces/trireme-users/serviceaccounts/${account.metadata.name}/token`, {}],
+    ["POST", `/api/v1/namespaces/${USERS}/serviceaccounts/${account.metadata.name}/token`, {}],
     ["PUT", `/api/v1/namespaces/${OTHER}`, { metadata: { name: OTHER } }],
     ["POST", `/api/v1/namespaces/${OTHER}/pods`, { metadata: { name: "root" }, spec: privileged }],
   ];
