@@ -47,16 +47,17 @@ export function rollbackCommand(): Command {
     .option("--to-revision <n>", "revision to return to", count(0))
     .option("--history", "only list the revisions of an application")
     .option("--dry-run", "only show the changes to an application")
-    .option("--force", "also return to a revision whose services have more access to their nodes")
+    .option("--force", "also return to a revision whose services have more access to nodes or addresses")
     .addHelpText("after", HELP);
   return withScope(withWaitOptions(command)).action(async (words: string[], options: RollbackOptions) => {
     await withClient(options, async (access) => {
       const name = words[0] ?? options.namespace ?? projectOf(access, options);
       const mayBeProject = words.length < 2 && !name.includes("/") && name === (options.namespace ?? name);
-      const history = (mayBeProject ? await ignoreForbidden(readHistory(access.client, name)) : undefined) ?? [];
+      const mayBeWorkload = words.length > 0 && !options.history && !options.dryRun;
+      const request = mayBeProject ? readHistory(access.client, name) : Promise.resolve([]);
+      const history = (await (mayBeWorkload ? ignoreForbidden(request) : request)) ?? [];
       if (history.length > 0) return rollBackApplication(access, name, history, options);
-      if (words.length > 0 && !options.history && !options.dryRun)
-        return rollBackWorkload(createScope(access, options), words, options);
+      if (mayBeWorkload) return rollBackWorkload(createScope(access, options), words, options);
       const fix = "name a compose project that `tri` has applied; for one workload see `tri rollout history`";
       throw cliError("not-found", `there is no application "${name}" with a history`, { fix });
     });

@@ -20,7 +20,6 @@ test.each([
   ["is not part of app", { kind: "Secret", metadata: { name: "../../other/secrets/x", namespace: "app" } }],
   ["is not part of app", { kind: "Pod" }],
   ["has a special type", { kind: "Secret", type: "kubernetes.io/service-account-token" }],
-  ["has externalIPs", { kind: "Service", spec: { externalIPs: ["192.0.2.1"] } }],
   ["is malformed", { kind: "Service", spec: { ports: 7 } }],
   ["is malformed", { kind: "Service", metadata: null }],
 ])("rejects an object that %s: %j", (problem, object) => {
@@ -48,5 +47,12 @@ test("a revision may keep a service's access to its node, but not add any", () =
   });
   const revision = { revision: 3, application: { name: "app", objects: [deployment(true)] } };
   expect(() => checkHostAccess([deployment(true)], revision)).not.toThrow();
-  expect(() => checkHostAccess([deployment(false)], revision)).toThrow("adds access to the nodes: x: host namespaces");
+  expect(() => checkHostAccess([deployment(false)], revision)).toThrow("x: host namespaces");
+});
+
+test("a revision may keep an external address, but not claim another", () => {
+  const service = (address: string) => ({ metadata, spec: { externalIPs: [address] } });
+  const revision = { revision: 3, application: { name: "app", objects: [service("192.0.2.1")] } };
+  expect(() => checkHostAccess([service("192.0.2.1")], revision)).not.toThrow();
+  expect(() => checkHostAccess([service("192.0.2.2")], revision)).toThrow("x: address 192.0.2.1");
 });

@@ -46,11 +46,10 @@ function problemOf(project: string, object: KubeObject): string | undefined {
   }
   decodeStrict(schema, object, "Ignore");
   if (kind === "Secret" && ((object as Secret).type ?? "Opaque") !== "Opaque") return `${subject} has a special type`;
-  if (kind === "Service" && (object as Service).spec?.externalIPs !== undefined) return `${subject} has externalIPs`;
   return undefined;
 }
 
-/** Throws if a revision would give a service access to its node that it lacks in the `current` objects. Pure. */
+/** Throws if a revision would give a service access to its node or an address that it lacks in the `current` objects. Pure. */
 export function checkHostAccess(
   current: readonly KubeObject[],
   { revision, application }: { revision: number; application: { name: string; objects: readonly KubeObject[] } },
@@ -59,7 +58,7 @@ export function checkHostAccess(
   const added = application.objects.flatMap(privilegesOf).filter((one) => !held.includes(one));
   if (added.length === 0) return;
   const command = `tri rollback ${application.name} --to-revision ${revision}`;
-  throw cliError("conflict", `revision ${revision} adds access to the nodes: ${added.join("; ")}`, {
+  throw cliError("conflict", `revision ${revision} adds access to nodes or addresses: ${added.join("; ")}`, {
     place: `project ${application.name}`,
     fix: `the project's users can edit its history: review \`${command} --dry-run\`, then run it with --force instead`,
   });
@@ -68,5 +67,6 @@ export function checkHostAccess(
 function privilegesOf(object: KubeObject): string[] {
   const { metadata, spec } = (object as Partial<Deployment>).spec?.template ?? {};
   const reasons = spec === undefined ? [] : hostAccessOf({ annotations: metadata?.annotations ?? {}, spec });
+  reasons.push(...((object as Partial<Service>).spec?.externalIPs ?? []).map((address) => `address ${address}`));
   return reasons.map((reason) => `${object.metadata.labels?.[NAME_LABEL] ?? object.metadata.name}: ${reason}`);
 }
