@@ -48,7 +48,10 @@ export function downCommand(): Command {
     }
     if (file !== undefined) {
       return inScope(deletion, (scope) => {
-        if (!selectsOther && options.cluster === undefined) checkUnambiguous(scope.client.currentServer);
+        // A user of one project has a context with its namespace, and no access to a local cluster.
+        const isProjectUser = scope.namespace !== "default" && process.getuid?.() !== 0;
+        const isSelected = selectsOther || isProjectUser || options.cluster !== undefined;
+        if (!isSelected) checkUnambiguous(scope.client.currentServer);
         return deleteFiles(scope, file, deletion);
       });
     }
