@@ -6,7 +6,7 @@ import { expect, it, onTestFinished, vi } from "vitest";
 import { canonicalArguments } from "./conventions.ts";
 import { implicitProject } from "./implicit-project.ts";
 
-it("neither deploys to a remote context nor starts a second cluster unless told to", () => {
+it("neither deploys to a remote context nor starts a second cluster without an option", () => {
   const dir = mkdtempSync(join(tmpdir(), "tri-up-"));
   onTestFinished(() => rmSync(dir, { recursive: true }));
   const kubeconfig = {

@@ -15,7 +15,7 @@ const LOCAL_OPTIONS = ["small", "servers", "nodes", "offline", "online"];
 /**
  * Returns the project of the working directory, if there is one. Parent folders count only for `tri compose`, so that a
  * compose file in a home folder does not change what `tri up` and `tri down` do below it. Throws if other commands would
- * use a remote cluster: `up` must neither deploy there nor start a second cluster unless it is told to.
+ * use a remote cluster: `up` must neither deploy there nor start a second cluster without an option.
  */
 export function implicitProject(command: Command): ImplicitProject | undefined {
   const { cluster = "local", asCompose } = command.opts<{ cluster?: string; asCompose?: boolean }>();

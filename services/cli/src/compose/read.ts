@@ -52,7 +52,7 @@ export function withComposeOptions(command: Command): Command {
     .option("-p, --project-name <name>", "name of the compose project and its namespace (default: its folder's name)")
     .option("--profile <name>", "also run the services of this compose profile; repeatable", append)
     .option("--env-file <file>", "read variables from this file instead of .env; repeatable", append)
-    .option("--report", "print what becomes of each key, also if that has not changed")
+    .option("--report", "print what becomes of each key, even if that has not changed")
     .option("--strict", "fail if a key of the compose file would be ignored");
 }
 

@@ -30,7 +30,7 @@ export function watchFiles(
         onError(thrown);
       }
     }).on("error", onError);
-  const forget = (path: string): void => {
+  const unwatch = (path: string): void => {
     for (const [folder, watcher] of watchers.has(path) ? watchers : []) {
       if (!`${folder}/`.startsWith(`${path}/`)) continue;
       watcher.close();
@@ -39,7 +39,7 @@ export function watchFiles(
   };
   const visit = (path: string, report: (path: string) => void): void => {
     // A folder of this name may be another one now.
-    forget(path);
+    unwatch(path);
     if (matches(path)) report(path);
     try {
       if (!(path === root ? statSync : lstatSync)(path).isDirectory() || !enters(path)) return;
@@ -56,7 +56,7 @@ export function watchFiles(
   const parent = listen(dirname(root), (path) => path === root);
   signal.addEventListener("abort", () => {
     parent.close();
-    forget(root);
+    unwatch(root);
   });
   const found: string[] = [];
   visit(root, (path) => found.push(path));

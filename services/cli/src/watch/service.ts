@@ -34,7 +34,7 @@ export interface WatchContext {
 const QUIET_MS = 50;
 const MAX_QUIET_PERIODS = 20;
 const RETRY_MS = 1_000;
-/** Attempts after a transient failure, and restarts for pods that missed the gate. Counted anew after each change. */
+/** Attempts after a transient failure, and restarts for pods that missed the gate. Each change resets the count. */
 const MAX_REPEATS = 5;
 
 /** A running container. A restart changes the id. */
