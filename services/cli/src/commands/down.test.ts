@@ -11,7 +11,7 @@ vi.mock("../local/guards.ts", () => ({}));
 vi.mock("../local/api.ts", () => ({ localClusterAt: (name: string) => ({ name }) }));
 vi.mock("./scope-options.ts", () => ({
   inScope: ({ cluster, context }: Record<string, string>, work: (scope: object) => unknown) =>
-    work({ client: { currentServer: cluster ?? context ?? machine.current } }),
+    work({ namespace: "default", client: { currentServer: cluster ?? context ?? machine.current } }),
 }));
 vi.mock("./delete.ts", () => ({
   deleteFiles: ({ client }: { client: { currentServer: string } }) => (machine.deletedIn = client.currentServer),

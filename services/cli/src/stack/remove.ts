@@ -24,6 +24,8 @@ export async function removeApplication(
 ): Promise<void> {
   const progress = createProgress();
   const members = (await listMembers(client, name)).filter((one) => isConverted(one) || isAmong(one, objects));
+  // Throws if the caller has no access to the project, in which case it only appears to be empty.
+  const history = await readHistory(client, name);
   if (members.length === 0) return progress.note(`there is no application "${name}"`);
   const kept = volumes ? [] : members.filter(isVolume);
   const targets = members.filter((one) => !kept.includes(one));
