@@ -47,9 +47,9 @@ export function failedServices<T extends Watched>(services: readonly T[], now: n
 function startDeadline({ state, isUpdate, probingSince, loggedAt = 0 }: Watched, lastReadyAt: number): number {
   if (probingSince === undefined || state.startMs === undefined) return Infinity;
   const since = Math.max(probingSince, lastReadyAt);
-  const patience = isUpdate ? UPDATE_START_MS : FIRST_START_MS;
+  const timeoutMs = isUpdate ? UPDATE_START_MS : FIRST_START_MS;
   const progressAt = state.writesAlone || !isUpdate ? Math.max(since, loggedAt) : since;
-  return Math.max(since + state.startMs, progressAt + patience);
+  return Math.max(since + state.startMs, progressAt + timeoutMs);
 }
 
 /** Whether a rollback might interrupt the initialization or the migration of a volume. */

@@ -65,7 +65,7 @@ export async function waitForServices(
   for (;;) {
     await observe(client, services);
     const now = performance.now();
-    const doomed = failedServices(services, now);
+    const failing = failedServices(services, now);
     const unready = services.filter(({ state }) => state.phase !== "ready");
     // The controller has already watched the pods of a compose service for its `minReadySeconds`.
     const isSettled = ({ state, unreadyAt = -Infinity }: Tracked): boolean =>
@@ -73,7 +73,7 @@ export async function waitForServices(
     if (unready.length === 0 && services.every(isSettled)) return tree.finish(rows());
     const isLate = now - start > timeoutOf(services, options.timeoutMs);
     const busy = services.find((one) => isBusy(one, now));
-    const failed = isLate ? unready : busy === undefined ? doomed : [];
+    const failed = isLate ? unready : busy === undefined ? failing : [];
     await Promise.all(services.map((one) => updateLog(client, one, failed.includes(one))));
     if (failed.length > 0) {
       tree.finish(rows());
