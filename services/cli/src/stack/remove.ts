@@ -41,7 +41,6 @@ export async function removeApplication(
     name,
     targets.filter(isVolume).map(({ object }) => object),
   );
-  const history = await readHistory(client, name);
   await removeImages(client, name, imagesOnlyIn(history, []));
   await deleteRevisions(client, name, history);
   await removeUnusedPins(client, name);
