@@ -3,8 +3,8 @@ import { type FileInfo, baseName, isWithin, parentOf, resolvePath } from "../fil
 import { checksum, dnsLabel } from "../names.ts";
 import type { Value } from "../value.ts";
 import { isConfiguration, mayHoldConfiguration } from "./bind-content.ts";
-import type { Context, MountPoint, Service } from "./context.ts";
-import { type ExistingClaim, isHere, isSameMount } from "./existing.ts";
+import type { Context, Service } from "./context.ts";
+import { type ExistingClaim, type MountPoint, isHere, isSameMount } from "./existing.ts";
 import { type StoredFile, readFiles } from "./stored-files.ts";
 
 const SYSTEM_PATH =

@@ -3,8 +3,8 @@ import { HOSTNAME_LABEL, type PersistentVolumeClaim, VOLUME_ANNOTATIONS } from "
 import type { ProjectVolume } from "../conversion.ts";
 import { checksum, dnsLabel } from "../names.ts";
 import type { Value } from "../value.ts";
-import { type Claim, type Context, type Draft, type MountPoint, quantityOf } from "./context.ts";
-import { type ExistingClaim, formatMount, isReplacedBy } from "./existing.ts";
+import { type Claim, type Context, type Draft, quantityOf } from "./context.ts";
+import { type ExistingClaim, type MountPoint, formatMount, isReplacedBy } from "./existing.ts";
 import { isExternal, objectName } from "./stored-files.ts";
 
 const DEFAULT_SIZE = "10Gi";

@@ -17,7 +17,7 @@ import { assert } from "@trireme/base";
 import type { ConvertOptions, ImageInfo, NodeFolder, ProjectVolume } from "../conversion.ts";
 import type { Project } from "../load/load.ts";
 import type { Value } from "../value.ts";
-import { type ExistingClaim, existingClaims } from "./existing.ts";
+import { type ExistingClaim, type MountPoint, existingClaims } from "./existing.ts";
 import { type Note, Report } from "./report.ts";
 
 /** A pod template under construction. */
@@ -45,12 +45,6 @@ export interface Service {
   /** The TCP ports that Ingresses route to. */
   readonly routed: number[];
   readonly note: Note;
-}
-
-/** `service` is the name of the workload. */
-export interface MountPoint {
-  readonly service: string;
-  readonly target: string;
 }
 
 /** A claim under construction. */

@@ -2,8 +2,8 @@
 import { type Deployment, ORPHANED_VOLUME } from "@trireme/api";
 import { serviceName } from "../names.ts";
 import type { Value } from "../value.ts";
-import type { Claim, Context, MountPoint, Service } from "./context.ts";
-import { type ExistingClaim, isHere, isReplacedBy, isSameMount, liveMounts } from "./existing.ts";
+import type { Claim, Context, Service } from "./context.ts";
+import { type ExistingClaim, type MountPoint, isHere, isReplacedBy, isSameMount, liveMounts } from "./existing.ts";
 import { isExternal } from "./stored-files.ts";
 
 /** Throws a ComposeError of the kind `data`. Does nothing if no cluster was consulted. */

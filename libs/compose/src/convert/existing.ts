@@ -1,8 +1,13 @@
 /** What the cluster holds from earlier applies. */
 import { type KubeObject, ORPHANED_VOLUME, type StatefulSet, VOLUME_ANNOTATIONS, type Volume } from "@trireme/api";
-import type { NodeFolder, Storage } from "../conversion.ts";
+import type { ConvertOptions, NodeFolder, Storage } from "../conversion.ts";
 import { isWithin } from "../files.ts";
-import type { Context, MountPoint } from "./context.ts";
+
+/** `service` is the name of the workload. */
+export interface MountPoint {
+  readonly service: string;
+  readonly target: string;
+}
 
 export interface ExistingClaim {
   readonly name: string;
@@ -79,11 +84,15 @@ export function existingClaims({ claims, workloads }: Storage): ExistingClaim[] 
 }
 
 /** Returns whether `mount` takes the place of `old`: in the same service, or in one that replaces a removed service. */
-export function isReplacedBy({ owners }: Context, old: MountPoint, mount: MountPoint): boolean {
+export function isReplacedBy(
+  { owners }: { readonly owners: readonly { readonly name: string }[] },
+  old: MountPoint,
+  mount: MountPoint,
+): boolean {
   if (old.service === mount.service) return isWithin(old.target, mount.target) || isWithin(mount.target, old.target);
   return old.target === mount.target && !owners.some(({ name }) => name === old.service);
 }
 
 /** Returns whether the caller's machine is the one that has the folder. */
-export const isHere = ({ storage }: Context, { node }: NodeFolder): boolean =>
+export const isHere = ({ storage }: Pick<ConvertOptions, "storage">, { node }: NodeFolder): boolean =>
   storage?.machine !== undefined && storage.machine.node === node;

@@ -6,16 +6,9 @@ import { type Value, definitionOf } from "../value.ts";
 import { boundPath, targetOf } from "./bind-sources.ts";
 import { type Mounted, bindMount } from "./binds.ts";
 import { claimFor, claimSpec, describeClaim, nameFor } from "./claims.ts";
-import {
-  type Claim,
-  type Context,
-  type MountPoint,
-  type Service,
-  annotationsOf,
-  assign,
-  quantityOf,
-} from "./context.ts";
+import { type Claim, type Context, type Service, annotationsOf, assign, quantityOf } from "./context.ts";
 import { awaitedConditions, isReplicated, replicasOf } from "./dependencies.ts";
+import type { MountPoint } from "./existing.ts";
 import { deviceMounts } from "./host.ts";
 import { type Seed, populateVolumes } from "./populate.ts";
 import { addVolume, fileMounts, isExternal, objectName } from "./stored-files.ts";
