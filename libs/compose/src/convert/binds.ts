@@ -236,7 +236,7 @@ class BindMount {
     return { ...mounted, seed: isSeededFromImage ? { imagePath: targetOf(mount) } : {} };
   }
 
-  /** A container that runs as a known user must be able to read its files, whoever owns them on this machine. */
+  /** A container that runs as a known user must be able to read its files, regardless of their owner on this machine. */
   private ownerFor(local: string): string {
     return userOf(this.service) ?? local;
   }

@@ -82,7 +82,7 @@ export function dataOf(
 
 /**
  * Adds an immutable object that is named after its content, and returns the name. The pods of the previous release keep
- * their own version, also if they restart.
+ * their own version, even if they restart.
  */
 export function addVersion(
   context: Context,
