@@ -207,8 +207,8 @@ describe.runIf(hasRegistry)("images in a private registry", () => {
     await triOk("apply", "-d", ...project(image));
     expect(await deployed()).toBe(`${image}@${digestOfVersion("1")}`);
     await runs("1");
-    const stranger = await tri(["plan", ...project(image).with(1, OTHER)]);
-    expect(stranger).toMatchObject({ code: 1, stderr: expect.stringContaining("requires credentials") });
+    const unauthorized = await tri(["plan", ...project(image).with(1, OTHER)]);
+    expect(unauthorized).toMatchObject({ code: 1, stderr: expect.stringContaining("requires credentials") });
 
     await publish("2");
     expect(await triOk("apply", "-d", ...project(image))).toContain("unchanged");

@@ -153,8 +153,12 @@ function expectKept(reference: Map<string, string[]>, actual: Map<string, string
   for (const [step, lines] of reference) {
     const found = actual.get(step)!;
     // A new volume is writable for all users, unless the image has a folder in its place.
-    const isKept = (line: string): boolean => [line, line.replace(/ 0:0 755$/, " 0:0 777")].some((one) => found.includes(one));
-    expect(lines.filter((line) => !isKept(line)), `after ${step}:\n${found.join("\n")}\n`).toEqual([]);
+    const isKept = (line: string): boolean =>
+      [line, line.replace(/ 0:0 755$/, " 0:0 777")].some((one) => found.includes(one));
+    expect(
+      lines.filter((line) => !isKept(line)),
+      `after ${step}:\n${found.join("\n")}\n`,
+    ).toEqual([]);
   }
 }
 

@@ -87,7 +87,7 @@ function pushCommand(): Command {
   });
 }
 
-/** Returns the project of a user who is not an administrator. */
+/** Returns the project of a user without administrator rights. */
 function projectOf({ namespace }: Access): string {
   return namespace === "default" ? (currentProject() ?? namespace) : namespace;
 }

@@ -15,7 +15,7 @@ import type { FileOptions } from "./deploy-options.ts";
 import { type ScopeOptions, withScope } from "./scope-options.ts";
 
 const HELP = `
-A project keeps the version that each tag had when it was first applied. This command asks the
+A project keeps the version that each tag had when it was first applied. This command queries the
 registries for the current versions, and the next \`tri apply\` rolls them out. \`tri apply --pull\`
 does both. Images that are built, pushed or part of Trireme have no registry, and are skipped.`;
 

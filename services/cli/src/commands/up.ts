@@ -1,4 +1,5 @@
 import { Command, Option } from "commander";
+import { printReport } from "../compose/report.ts";
 import { apiAddressOf, kubeconfigPath } from "../local/cluster-plan.ts";
 import { buildImages, loadEverywhere, permittedFolders } from "../local/folder-images.ts";
 import { requireRoot, withClusterLock } from "../local/guards.ts";
@@ -42,6 +43,8 @@ async function run(options: ClusterOption & ApplyOptions & { servers?: number; n
   const source = readSource(options.file ?? [], options);
   const conversion = source.convert("local");
   if (options.dryRun) return printDryRun(source, conversion, options);
+  if (options.strict && conversion?.report.some(({ outcome }) => outcome === "ignored"))
+    printReport(conversion, options);
   requireRoot();
   const archives = await withClusterLock(options.cluster, async () => {
     const folders = permittedFolders(source.imageFolders, options, progress);

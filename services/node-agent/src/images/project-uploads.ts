@@ -65,7 +65,7 @@ export class ProjectUploads {
       );
     }
     if (added.some(({ digest }) => (pending.get(digest)?.offset ?? 0) > 0)) {
-      throw new TriremeError("BadRequest", "a blob has another size than in an unfinished push");
+      throw new TriremeError("BadRequest", "the size of a blob differs from that in an unfinished push");
     }
     const expiresAt = clock.monotonic() + PENDING_MS;
     for (const { digest, size } of added) pending.set(digest, { size, expiresAt, lease, ...unsent() });

@@ -140,7 +140,7 @@ export class ProjectImages {
     const inspect = (node: Node, body: Omit<NodeInspectRequest, "image">, signal = request.signal) =>
       this.send<NodeInspection>(node, { ...request, signal }, "inspect", JSON.stringify({ image, ...body }));
     if (pull !== "always") {
-      // Prefer the version that the namespace runs: a pull could return a newer one, which nobody has asked for.
+      // Prefer the version that the namespace runs: a pull could return a newer one, which the caller did not request.
       const running = this.nodesRunning(request.namespace, image);
       const isRunning = (node: Node): number => Number(running.has(node.metadata.name));
       for (const node of nodes.toSorted((a, b) => isRunning(b) - isRunning(a)).slice(0, MAX_NODES)) {
