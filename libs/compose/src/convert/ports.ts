@@ -156,8 +156,10 @@ function publishedPort(
   if (more.length > 0) note("ports", "adapted", `${written?.text}: port ${port} serves all replicas`, item);
   if (port !== 0) return port;
   const { port: target } = targetOf(item);
-  if (address === ANY_ADDRESS)
-    return void note("ports", "honoured", `${target}: the cluster allocates a node port`, item);
+  if (address === ANY_ADDRESS) {
+    note("ports", "honoured", `${target}: the cluster allocates a node port`, item);
+    return undefined;
+  }
   const chosen =
     CHOSEN_PORTS.first + (Number.parseInt(checksum([project.name, name, target]), 16) % CHOSEN_PORTS.count);
   note("ports", "adapted", `${target} is published as ${address}:${chosen}`, item);
