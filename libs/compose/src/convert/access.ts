@@ -3,7 +3,7 @@ import { formatUlimits, raisesHardLimit } from "@trireme/api";
 import type { HostAccess } from "../conversion.ts";
 import { isWithin, resolvePath } from "../files.ts";
 import type { Value } from "../value.ts";
-import { boundPath } from "./bind-sources.ts";
+import { boundPath, isIgnoredSocket } from "./bind-sources.ts";
 import type { Context } from "./context.ts";
 import { SAFE_SYSCTLS, ulimitsOf } from "./host.ts";
 import { buildContext } from "./images.ts";
@@ -27,7 +27,8 @@ export function accessOf(context: Context, read: Iterable<string>): HostAccess[]
     for (const action of privilegesOf(source)) found.push({ subject: key, action });
     for (const mount of source.list("volumes")) {
       const path = boundPath(context, mount)?.path();
-      if (path !== undefined) addPath(key, mount.isTrue("read_only") ? "reads" : "reads and writes", path);
+      if (path === undefined || isIgnoredSocket(source, path)) continue;
+      addPath(key, mount.isTrue("read_only") ? "reads" : "reads and writes", path);
     }
     for (const path of buildPaths(source)) addPath(key, "builds from", path);
     const uses = (section: string): Value[] => [...source.list(section), ...source.list(`build.${section}`)];

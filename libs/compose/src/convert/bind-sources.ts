@@ -22,6 +22,11 @@ export function boundPath({ project }: Context, mount: Value): Value | undefined
   return /(?:^|,)r?bind(?:,|$)/.test(options?.get("o")?.text ?? "") ? options!.require("device") : undefined;
 }
 
+/** Whether the path is Docker's socket, which is mounted only with `x-trireme.host_access`. */
+export function isIgnoredSocket(service: Value, path: string): boolean {
+  return path.endsWith("/docker.sock") && !service.isTrue("x-trireme.host_access");
+}
+
 /** Returns whether a path refers to the node of the pod rather than to the caller's machine. */
 export function isNodePath({ project }: Context, { source: service }: Service, source: Value): boolean {
   const path = source.path();

@@ -4,7 +4,7 @@ import { baseName, isWithin } from "../files.ts";
 import { checksum, dnsLabel } from "../names.ts";
 import type { Value } from "../value.ts";
 import { checksumOfFiles, isConfigurationFile, isState } from "./bind-content.ts";
-import { Bind, bindsOf, boundPath, isNodePath, targetOf } from "./bind-sources.ts";
+import { Bind, bindsOf, boundPath, isIgnoredSocket, isNodePath, targetOf } from "./bind-sources.ts";
 import { claimFor, describeClaim, nameFor } from "./claims.ts";
 import { type Claim, type Context, type Service, hasHostAccess } from "./context.ts";
 import { isReplicated } from "./dependencies.ts";
@@ -29,8 +29,7 @@ const SECRET_FILE = /\.(?:env|key|pem|p12|pfx|jks)\b|secret|passw|credential|tok
 export function bindMount(context: Context, service: Service, mount: Value, hasNested: boolean): Mounted | undefined {
   const source = boundPath(context, mount)!;
   const path = source.path();
-  const hasAccess = service.source.isTrue("x-trireme.host_access");
-  if (path.endsWith("/docker.sock") && !hasAccess) {
+  if (isIgnoredSocket(service.source, path)) {
     const reason = `${source.text}: the nodes do not run Docker, and its socket would grant root access`;
     service.note("volumes", "ignored", reason, mount);
     return undefined;
