@@ -58,7 +58,7 @@ function freeName({ claims, existing, project }: Context, names: readonly string
 /** Returns the name of the claim for a mount, such as `db-data`. */
 export function nameFor({ service, target }: MountPoint): string {
   const last = target.split("/").findLast((part) => part !== "" && dnsLabel(part) !== service);
-  return dnsLabel(`${service}-${last ?? "data"}`);
+  return dnsLabel(`${service}-${last?.replace(/^\.+/, "") ?? "data"}`);
 }
 
 /** Describes a claim for the report. */
