@@ -84,7 +84,8 @@ async function runningServices(): Promise<unknown[]> {
   return items.map(({ kind, spec: { template } }: Any) => [
     kind,
     template.metadata.annotations?.["trireme.dev/depends-on"],
-    template.spec.containers,
+    // Only `tri apply` pins images, under a name in the project's domain.
+    template.spec.containers.map((one: Any) => ({ ...one, image: one.image.replace(/^.*\/|-sha256\.\w+$/g, "") })),
   ]);
 }
 
