@@ -136,7 +136,9 @@ class Deployment {
 
   async #inContainer(script: string): Promise<string> {
     const url = `${this.#engine.server().address}:${this.#port}/cgi-bin/sh`;
-    const output = await lab.ok(`curl -fsS -m 60 --noproxy '*' --data-binary @- ${url}`, { input: script });
+    // After a crash the new process can respond before its endpoint is removed and added again.
+    const curl = "curl -fsS -m 60 --noproxy '*' --retry-connrefused --retry 60 --retry-delay 1";
+    const output = await lab.ok(`${curl} --data-binary @- ${url}`, { input: script });
     expect(output).toMatch(/exit 0\n$/);
     return output.trim();
   }
