@@ -212,7 +212,8 @@ class BindMount {
     }
     const file = isFile ? baseName(path) : undefined;
     const hasContent = info !== undefined && content?.length !== 0;
-    const origin = hasContent ? { folder: path } : undefined;
+    // Even an empty folder has an owner and a mode.
+    const origin = info === undefined ? undefined : { folder: path };
     const claim = claimFor(context, { ...this.request(bind), holdsData, origin });
     // An apply refreshes a copy that no service writes.
     if (!holdsData && hasContent) this.service.pod.inputs.push(this.configurationChecksum(false));

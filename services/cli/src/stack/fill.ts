@@ -1,7 +1,7 @@
 /** Copies the data that a project has on this machine into its claims, before their pods start. */
 import { statSync } from "node:fs";
 import { basename, dirname, relative } from "node:path";
-import { type KubeObject, PERSISTENTVOLUMECLAIMS, type PersistentVolumeClaim } from "@trireme/api";
+import { type KubeObject, PERSISTENTVOLUMECLAIMS, type PersistentVolumeClaim, type PodSpec } from "@trireme/api";
 import { type Conversion, type ProjectVolume, dnsLabel, serviceName } from "@trireme/compose";
 import type { Access } from "../access/access.ts";
 import { CliError, cliError } from "../errors/problem.ts";
@@ -101,49 +101,25 @@ export async function planFills(
   const names = new Set(specs.flatMap(claimsOf));
   if (names.size === 0) return [];
   const { items } = await client.resource<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, namespace).list();
-  let docker: Promise<DockerState | undefined> | undefined;
-  const dockerOnce: typeof readDocker = () => (docker ??= readDocker());
+  let state: Promise<DockerState | undefined> | undefined;
+  const docker: typeof readDocker = () => (state ??= readDocker());
   const fills: Fill[] = [];
   for (const name of names) {
     const claim = { client, namespace, name };
-    const live = items.find(({ metadata }) => metadata.name === name);
-    const annotations = live?.metadata.annotations ?? {};
     const volume = conversion?.volumes.find((one) => one.claim === name);
     if (volume?.folder !== undefined) {
-      const isWritten = specs.some((spec) => mountsOf(spec, name).some(({ isWritable }) => isWritable));
-      if (volume.folder.isNew && isWritten)
-        await checkFolderUnused(volume.folder.path, async () => ofProject(namespace, await dockerOnce()));
+      if (volume.folder.isNew && isWritten(specs, name))
+        await checkFolderUnused(volume.folder.path, async () => ofProject(namespace, await docker()));
       continue;
     }
-    const folder = volume?.origin && "folder" in volume.origin ? volume.origin.folder : undefined;
+    const live = items.find(({ metadata }) => metadata.name === name);
     const pods = live === undefined ? [] : await usersOf(claim);
-    const all = [...specs, ...pods.map(({ spec }) => spec)];
-    const hasWriters = all.some((spec) => mountsOf(spec, name).some(({ isWritable }) => isWritable));
+    const hasWriters = isWritten([...specs, ...pods.map(({ spec }) => spec)], name);
     const treatment = treatmentOf(live, { hasPods: pods.length > 0, hasWriters });
-    const isInterrupted = ["pending", "switching"].includes(annotations[IMPORT_STATE] ?? "");
-    const copyOf = ({ source, fingerprint }: Found): Fill => ({
-      claim,
-      source,
-      isRefresh: treatment === "refresh",
-      annotations: {
-        [IMPORT_FINGERPRINT]: fingerprint ?? null,
-        [IMPORT_READ_ONLY]: fingerprint && !hasWriters ? "true" : null,
-      },
-    });
-    let fill: Fill | undefined;
-    if (treatment === "fill" && options.import === false)
-      fill = isInterrupted ? copyOf({ source: NOTHING }) : undefined;
-    else if (treatment === "fill" && volume !== undefined) {
-      const found = await findData(namespace, volume, dockerOnce).catch(withAlternative);
-      fill = found && copyOf(found);
-    } else if (treatment === "refresh" && folder !== undefined && options.import !== false) {
-      const found = folderData(folder);
-      if (found && (isInterrupted || found.fingerprint !== annotations[IMPORT_FINGERPRINT])) fill = copyOf(found);
-    } else if (treatment === "keep") {
-      if (annotations[IMPORT_READ_ONLY] !== undefined) fill = { claim, annotations: { [IMPORT_READ_ONLY]: null } };
-      if (folder !== undefined) noteChange(claim, folder, annotations[IMPORT_FINGERPRINT], options.progress);
-    }
-    if (isInterrupted && fill === undefined) {
+    const annotations = live?.metadata.annotations ?? {};
+    const target = { claim, volume, treatment, hasWriters, annotations };
+    const fill = treatment === "keep" ? keep(target, options) : await copy(target, docker, options);
+    if (fill === undefined && isInterrupted(target)) {
       throw cliError("conflict", `the import into volume ${name} was interrupted, so its data is incomplete`, {
         place: `persistentvolumeclaim/${name}`,
         fix: `repeat it: \`tri volume import ${name} SOURCE -n ${namespace} --replace\`${treatment === "fill" && conversion ? NO_IMPORT : ""}`,
@@ -153,6 +129,59 @@ export async function planFills(
     if (fill !== undefined) fills.push(fill);
   }
   return fills;
+}
+
+/** A claim that a deployment mounts, as it is before the deployment. */
+interface Target {
+  readonly claim: ClaimRef;
+  readonly volume: ProjectVolume | undefined;
+  readonly treatment: ReturnType<typeof treatmentOf>;
+  readonly hasWriters: boolean;
+  readonly annotations: Readonly<Record<string, string | undefined>>;
+}
+
+function isWritten(specs: readonly (PodSpec | undefined)[], claim: string): boolean {
+  return specs.some((spec) => mountsOf(spec, claim).some(({ isWritable }) => isWritable));
+}
+
+function isInterrupted({ annotations }: Target): boolean {
+  return ["pending", "switching"].includes(annotations[IMPORT_STATE] ?? "");
+}
+
+function folderOf({ volume }: Target): string | undefined {
+  return volume?.origin && "folder" in volume.origin ? volume.origin.folder : undefined;
+}
+
+/** A claim that keeps its data only loses the mark of a read-only copy. */
+function keep(target: Target, { progress }: FillOptions): Fill | undefined {
+  const { claim, annotations } = target;
+  const folder = folderOf(target);
+  if (folder !== undefined) noteChange(claim, folder, annotations[IMPORT_FINGERPRINT], progress);
+  return annotations[IMPORT_READ_ONLY] === undefined ? undefined : { claim, annotations: { [IMPORT_READ_ONLY]: null } };
+}
+
+async function copy(target: Target, docker: typeof readDocker, options: FillOptions): Promise<Fill | undefined> {
+  const { claim, volume, treatment, hasWriters } = target;
+  let found: Found | undefined;
+  if (options.import === false) found = treatment === "fill" && isInterrupted(target) ? { source: NOTHING } : undefined;
+  else if (treatment === "refresh") found = changedData(target);
+  else if (treatment === "fill" && volume)
+    found = await findData(claim.namespace, volume, docker).catch(withAlternative);
+  if (found === undefined) return undefined;
+  const { source, fingerprint } = found;
+  const annotations = {
+    [IMPORT_FINGERPRINT]: fingerprint ?? null,
+    [IMPORT_READ_ONLY]: fingerprint && !hasWriters ? "true" : null,
+  };
+  return { claim, source, isRefresh: treatment === "refresh", annotations };
+}
+
+/** An empty folder never replaces a copy: it is more likely an unmounted disk than a deletion. */
+function changedData(target: Target): Found | undefined {
+  const folder = folderOf(target);
+  const found = folder === undefined ? undefined : folderData(folder);
+  if (found === undefined || found.isEmpty) return undefined;
+  return isInterrupted(target) || found.fingerprint !== target.annotations[IMPORT_FINGERPRINT] ? found : undefined;
 }
 
 export function describeFills(fills: readonly Fill[]): string[] {
@@ -191,6 +220,8 @@ function desiredObjects(changes: readonly Change[]): KubeObject[] {
 interface Found {
   readonly source: Source;
   readonly fingerprint?: string;
+  /** Only the owner and the mode of the root folder are copied. */
+  readonly isEmpty?: boolean;
 }
 
 /** Returns the data that compose would mount, or undefined if there is none. Throws if a container still uses it. */
@@ -209,7 +240,7 @@ async function findData(
   if (state === undefined) {
     const folder = origin && abandonedVolume(origin.dockerVolume);
     const found = folder === undefined ? undefined : folderData(folder);
-    return found && { source: found.source };
+    return found && !found.isEmpty ? { source: found.source } : undefined;
   }
   const dockerVolume = dockerVolumeOf(project, volume, state);
   if (dockerVolume === undefined) return undefined;
@@ -223,8 +254,9 @@ async function findData(
 }
 
 function folderData(folder: string): Found | undefined {
-  const { count = 0, bytes = 0, fingerprint = "" } = isMissing(folder) ? {} : surveyFolder(folder);
-  return count === 0 ? undefined : { source: folderSource(folder, bytes, shown(folder)), fingerprint };
+  if (isMissing(folder)) return undefined;
+  const { count, bytes, fingerprint } = surveyFolder(folder);
+  return { source: folderSource(folder, bytes, shown(folder)), fingerprint, isEmpty: count === 0 };
 }
 
 function noteChange(
@@ -235,7 +267,8 @@ function noteChange(
 ): void {
   if (copied === undefined) return;
   try {
-    if ((folderData(folder)?.fingerprint ?? copied) === copied) return;
+    const found = folderData(folder);
+    if (found === undefined || found.isEmpty || found.fingerprint === copied) return;
   } catch (thrown) {
     // Nothing is copied in any case, so a folder that only root can read must not stop later applies.
     if (thrown instanceof CliError) return;
