@@ -20,7 +20,7 @@ export const { values: flags } = parseArgs({
     jobs: { type: "string", default: String(availableParallelism()) },
     /** Time limit in seconds, after which no new seed is started. */
     within: { type: "string" },
-    /** Uses the CI seed count and time limit. */
+    /** Searches for the quick bugs, and uses the CI time limit and, without --seeds, its seed count. */
     ci: { type: "boolean", default: false },
     /** Searches for all planted bugs, each within 500 seeds. */
     bugs: { type: "boolean", default: false },
@@ -48,7 +48,7 @@ export async function dispatch(simulation: Simulation): Promise<void> {
 async function runAll(simulation: Simulation): Promise<boolean> {
   const jobs = Number(flags.jobs);
   if (flags.bugs) return huntBugs(simulation, false, jobs);
-  const areFound = flags.seeds !== undefined || (await huntBugs(simulation, true, jobs));
+  const areFound = (flags.seeds !== undefined && !flags.ci) || (await huntBugs(simulation, true, jobs));
   const isFine = await runCampaign(simulation, {
     first: Number(flags.first),
     seeds: Number(flags.seeds ?? (flags.ci ? simulation.ciSeeds : simulation.seeds)),

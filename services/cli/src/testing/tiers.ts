@@ -21,6 +21,8 @@ export const SHORT: Tier = {
   ),
   chaos: [],
   ...SIMULATIONS,
+  // As many seeds as fit into the idle time of the other suites. The full tier runs all.
+  sim: ["--ci", "--seeds=400"],
 };
 
 /** `tri test full`: every test. Only `soak`, which runs for an hour, is in no tier. */
