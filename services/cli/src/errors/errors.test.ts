@@ -44,7 +44,7 @@ it("marks a token in a long line, and prints no escape sequences of the file", (
   const [, , source = "", marker = ""] = renderProblem({ id: "yaml-syntax", message: "m", place }, painter({})).split(
     "\n",
   );
-  expect(source.slice(marker.indexOf("^") - 2, marker.length)).toBe("? wrong");
+  expect(source.slice(marker.indexOf("^") - 2, marker.length)).toBe("\uFFFD wrong");
   expect(source.length).toBeLessThan(120);
 });
 

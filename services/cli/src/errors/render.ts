@@ -1,4 +1,4 @@
-import type { Paint } from "../colour.ts";
+import { type Paint, printable } from "../colour.ts";
 import { CATALOGUE } from "./catalogue.ts";
 import { type Problem, type SourcePlace, formatPlace } from "./problem.ts";
 
@@ -11,7 +11,7 @@ const INDENT = " ".repeat("  cause: ".length);
 /** Formats a problem as human-readable text. The script `tri` prints the same format. */
 export function renderProblem({ id, message, place, fix }: Problem, paint: Paint): string {
   const row = (label: string, text: string): string =>
-    `  ${paint("cyan", `${label}:`.padEnd(6))} ${text.split("\n").map(printable).join(`\n${INDENT}`)}`;
+    `  ${paint("cyan", `${label}:`.padEnd(6))} ${text.split("\n").map(withVisibleTabs).join(`\n${INDENT}`)}`;
   return [
     `${paint(["bold", "red"], `error[${id}]`)}: ${paint("bold", CATALOGUE[id].title)}`,
     ...(place === undefined ? [] : [row("place", formatPlace(place))]),
@@ -39,7 +39,7 @@ function excerpt({ text = "", line, column, length }: SourcePlace, paint: Paint)
   const gutter = (label: string): string => paint("dim", `${label.padStart(INDENT.length - 1)} |`);
   return lines.slice(first - 1, line + CONTEXT_LINES).flatMap((whole, i) => {
     const shown = whole.slice(skipped, skipped + MAX_WIDTH);
-    const row = `${gutter(String(first + i))} ${printable(shown)}`.trimEnd();
+    const row = `${gutter(String(first + i))} ${withVisibleTabs(shown)}`.trimEnd();
     if (first + i !== line) return [row];
     const offset = Math.max(0, column - 1 - skipped);
     const rest = shown.slice(offset);
@@ -48,7 +48,7 @@ function excerpt({ text = "", line, column, length }: SourcePlace, paint: Paint)
   });
 }
 
-/** Makes tabs visible, and prevents files and servers from sending escape sequences to the terminal. */
-function printable(text: string): string {
-  return text.replaceAll("\t", "→").replaceAll(/\p{Cc}/gu, "?");
+/** Also prevents files and servers from sending escape sequences to the terminal. */
+function withVisibleTabs(text: string): string {
+  return printable(text).replaceAll("\t", "→");
 }

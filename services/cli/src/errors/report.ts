@@ -1,5 +1,5 @@
 import { readFileSync, statSync } from "node:fs";
-import { painter } from "../colour.ts";
+import { painter, printable } from "../colour.ts";
 import { progressMode } from "../progress.ts";
 import { CATALOGUE } from "./catalogue.ts";
 import { problemsOf } from "./classify.ts";
@@ -20,7 +20,7 @@ export function reportFailure(thrown: unknown, command: string): ExitCode {
     const paint = painter(process.stderr);
     const blocks = problems.slice(0, MAX_SHOWN).map((problem) => renderProblem(withSource(problem), paint));
     if (problems.length > MAX_SHOWN) blocks.push(`and ${problems.length - MAX_SHOWN} more\n`);
-    if (outcome !== undefined) blocks.push(`${outcome}\n`);
+    if (outcome !== undefined) blocks.push(`${printable(outcome)}\n`);
     if (process.env.TRIREME_DEBUG !== undefined && thrown instanceof Error) {
       for (const error of [thrown, thrown.cause]) if (error instanceof Error) blocks.push(`${error.stack}\n`);
     }

@@ -124,7 +124,7 @@ function stateOf(name: string, all: readonly KubeObject[]) {
       : workload.spec.replicas,
     ports: ofKind<Service>("Service").flatMap(publishedPorts),
     hosts: ofKind<Ingress>("Ingress").flatMap(({ spec }) => (spec?.rules ?? []).flatMap(({ host }) => host ?? [])),
-    volumes: pod.containers.flatMap((container) => claimsOf(pod, container)),
+    volumes: pod.containers.flatMap((container) => describeMounts(pod, container)),
     files: new Map(pod.containers.flatMap((container) => filesOf(pod, container, all))),
     environment: new Map(
       variables.map(({ name: variable, value = "", valueFrom: { secretKeyRef: from } = {} }) => [
@@ -282,7 +282,7 @@ function filesOf(pod: PodSpec, { volumeMounts = [] }: Container, all: readonly K
   });
 }
 
-function claimsOf({ volumes = [] }: PodSpec, { volumeMounts = [] }: Container): string[] {
+function describeMounts({ volumes = [] }: PodSpec, { volumeMounts = [] }: Container): string[] {
   return volumeMounts.flatMap(({ name, mountPath, readOnly }) => {
     const { persistentVolumeClaim, hostPath } = volumes.find((one) => one.name === name) ?? {};
     const source = persistentVolumeClaim?.claimName ?? hostPath?.path;
