@@ -24,6 +24,7 @@ import type { ApiClient } from "@trireme/client";
 import { ignoreNotFound } from "../access/access.ts";
 import type { ResourceType, Target } from "../objects/resolve.ts";
 import { ignoreForbidden } from "../objects/scope.ts";
+import { claimsOf, podSpecOf } from "../volumes/mounts.ts";
 import { SECRET_LABEL } from "./secrets.ts";
 
 export { COMPOSE_MANAGER };
@@ -65,9 +66,16 @@ export function orphansOf(
   const references = JSON.stringify(members.filter(isInactive).map(({ object }) => Reflect.get(object, "spec")));
   const isReferenced = ({ object: { metadata } }: Target): boolean =>
     metadata.labels?.[NAME_LABEL] === undefined && references.includes(JSON.stringify(metadata.name));
+  const isWanted = (one: Target): boolean => isAmong(one, desired) || isExternalVolume(one, desired);
   return members.filter(
-    (one) => isConverted(one) && !isAmong(one, desired) && !isInactive(one) && !isReferenced(one) && !isVersion(one),
+    (one) => isConverted(one) && !isWanted(one) && !isInactive(one) && !isReferenced(one) && !isVersion(one),
   );
+}
+
+/** Whether the objects mount a claim without defining it. The project may have created it before it became external. */
+export function isExternalVolume(one: Target, objects: readonly KubeObject[]): boolean {
+  const mounted = objects.flatMap((object) => claimsOf(podSpecOf(object)));
+  return isVolume(one) && mounted.includes(one.object.metadata.name) && !isAmong(one, objects);
 }
 
 const isVersion = ({ object }: Target): boolean => object.metadata.annotations?.[VERSION_OF] !== undefined;

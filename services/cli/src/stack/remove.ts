@@ -10,7 +10,7 @@ import { PROJECT_BINDING } from "../users/project-identity.ts";
 import { removeImages } from "./build.ts";
 import { type Application, deleteRevisions, imagesOnlyIn, readHistory } from "./history.ts";
 import { deletePulled, removeUnusedPins } from "./pins.ts";
-import { isAmong, isConverted, isVolume, listMembers } from "./prune.ts";
+import { isAmong, isConverted, isExternalVolume, isVolume, listMembers } from "./prune.ts";
 import { deleteFolderVolumes, keepClaim } from "./storage.ts";
 
 /**
@@ -23,7 +23,9 @@ export async function removeApplication(
   { volumes = false, ...deletion }: Deletion & { readonly volumes?: boolean | undefined },
 ): Promise<void> {
   const progress = createProgress();
-  const members = (await listMembers(client, name)).filter((one) => isConverted(one) || isAmong(one, objects));
+  const members = (await listMembers(client, name)).filter(
+    (one) => (isConverted(one) || isAmong(one, objects)) && !isExternalVolume(one, objects),
+  );
   // Throws if the caller has no access to the project, in which case it only appears to be empty.
   const history = await readHistory(client, name);
   if (members.length === 0) return progress.note(`there is no application "${name}"`);
