@@ -8,6 +8,7 @@ export type * from "./conversion.ts";
 export { convert } from "./convert/convert.ts";
 export { secretNamesOf } from "./convert/stored-secrets.ts";
 export { edgesOf } from "./convert/dependencies.ts";
+export { type MountPoint, isSameMount, liveMounts } from "./convert/existing.ts";
 export { ComposeError, type ComposeErrorKind, type Place } from "./error.ts";
 export type { FileInfo, Files } from "./files.ts";
 export { configOf } from "./load/config.ts";

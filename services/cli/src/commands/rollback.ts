@@ -12,6 +12,7 @@ import { type Revision, changedNames, previousRevision, readHistory } from "../s
 import { printPlan } from "../stack/plan-output.ts";
 import { listMembers } from "../stack/prune.ts";
 import { checkHostAccess } from "../stack/revision.ts";
+import { checkRollbackData } from "../stack/rollback-data.ts";
 import { readSource } from "../stack/source.ts";
 import { waitForServices } from "../stack/wait.ts";
 import { formatTable } from "../table.ts";
@@ -47,7 +48,10 @@ export function rollbackCommand(): Command {
     .option("--to-revision <n>", "revision to return to", count(0))
     .option("--history", "only list the revisions of an application")
     .option("--dry-run", "only show the changes to an application")
-    .option("--force", "also return to a revision whose services have more access to nodes or addresses")
+    .option(
+      "--force",
+      "also return to a revision whose services have more access to nodes or addresses, or other volumes",
+    )
     .addHelpText("after", HELP);
   return withScope(withWaitOptions(command)).action(async (words: string[], options: RollbackOptions) => {
     await withClient(options, async (access) => {
@@ -92,7 +96,10 @@ async function rollBackApplication(
     return;
   }
   const current = (await listMembers(access.client, name)).map(({ object }) => object);
-  if (!options.force) checkHostAccess(current, target);
+  if (!options.force) {
+    checkHostAccess(current, target);
+    checkRollbackData(current, target);
+  }
   printLine(`rolling back ${name} to revision ${target.revision}`);
   await deployStack(access, stack, {
     progress,

@@ -110,7 +110,7 @@ export const INPUT_ERRORS = {
     title: "a service would start without its data",
     fix: "keep the data with --reuse-volume, or proceed on purpose with --switch-volumes",
     details:
-      "The apply would put another volume or folder behind a mount than the one that holds its data, for example " +
+      "The apply or rollback would put another volume or folder behind a mount than the one that holds its data, for example " +
       "after a volume, a service or a path was renamed. Nothing was changed. See docs/volumes.md.",
   },
   "compose-invalid": {

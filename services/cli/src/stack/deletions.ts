@@ -1,8 +1,29 @@
 import type { Deployment, KubeObject, PodSpec, Service } from "@trireme/api";
 import type { Change } from "../manifests/apply.ts";
+import { podSpecOf } from "../volumes/mounts.ts";
+
+/** The changes of a release, in the order in which they are applied. */
+export interface Stages {
+  readonly namespaces: readonly Change[];
+  /** The new claims, which are filled before their pods start. */
+  readonly claims: readonly Change[];
+  readonly rollout: readonly Change[];
+  /** Removed services keep running until the release is good, so that a failure leaves them untouched. */
+  readonly cleanup: readonly Change[];
+}
+
+/** Splits the changes of a release. Without a wait for the services, nothing is postponed. Pure. */
+export function stagesOf(changes: readonly Change[], waits: boolean): Stages {
+  const ofKind = (kind: string): Change[] => changes.filter(({ manifest }) => manifest.resource.kind === kind);
+  const namespaces = ofKind("Namespace");
+  const claims = ofKind("PersistentVolumeClaim").filter(({ result }) => result === "created");
+  const cleanup = waits ? lateDeletions(changes) : [];
+  const others = new Set([...namespaces, ...claims, ...cleanup]);
+  return { namespaces, claims, rollout: changes.filter((one) => !others.has(one)), cleanup };
+}
 
 /** Returns the deletions that can wait until a release has succeeded. The others make room for its objects. Pure. */
-export function lateDeletions(changes: readonly Change[]): Change[] {
+function lateDeletions(changes: readonly Change[]): Change[] {
   const arriving = changes.flatMap(({ manifest, result }) =>
     result === "deleted" || result === "unchanged" ? [] : manifest.object,
   );
@@ -13,8 +34,8 @@ export function lateDeletions(changes: readonly Change[]): Change[] {
 
 function conflicts(leaving: KubeObject, arriving: KubeObject): boolean {
   if (leaving.kind === "NetworkPolicy" || leaving.kind === "HorizontalPodAutoscaler") return true;
-  if (isEntrance(leaving)) return isEntrance(arriving) || usesNode(podOf(arriving));
-  const [old, next] = [podOf(leaving), podOf(arriving)];
+  if (isEntrance(leaving)) return isEntrance(arriving) || usesNode(podSpecOf(arriving));
+  const [old, next] = [podSpecOf(leaving), podSpecOf(arriving)];
   if (old === undefined) return false;
   if (usesNode(old) && (usesNode(next) || isEntrance(arriving))) return true;
   if (next === undefined) return false;
@@ -30,8 +51,6 @@ function isEntrance(object: KubeObject): boolean {
   const { type = "ClusterIP", externalIPs = [] } = (object as Service).spec;
   return type !== "ClusterIP" || externalIPs.length > 0;
 }
-
-const podOf = (object: KubeObject): PodSpec | undefined => (object as Partial<Deployment>).spec?.template?.spec;
 
 function usesNode(pod: PodSpec | undefined): boolean {
   const ports = (pod?.containers ?? []).flatMap((container) => container.ports ?? []);

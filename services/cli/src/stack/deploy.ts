@@ -12,7 +12,8 @@ import type { Progress } from "../progress.ts";
 import { projectIdentity } from "../users/project-identity.ts";
 import { removeImages } from "./build.ts";
 import { type FillOptions, fillVolumes, planFills } from "./fill.ts";
-import { lateDeletions } from "./deletions.ts";
+import { stagesOf } from "./deletions.ts";
+import { type Expectations, expectationsOf } from "./expectations.ts";
 import { type Application, type Revision, recordRevision } from "./history.ts";
 import { resetOverrides } from "./overrides.ts";
 import { isProjectChange, printChanges, printUrls } from "./plan-output.ts";
@@ -22,9 +23,10 @@ import { checkPorts } from "./ports.ts";
 import { COMPOSE_MANAGER, isVolume, listMembers, orphansOf, pruneVersions } from "./prune.ts";
 import { lastGoodRevision, restartEnded, runRelease } from "./release.ts";
 import { checkHostAccess } from "./revision.ts";
+import { checkRecoveryData } from "./rollback-data.ts";
 import { manifestsOf } from "./source.ts";
 import { createFolderVolumes } from "./storage.ts";
-import { waitForServices } from "./wait.ts";
+import { readStates, waitForServices } from "./wait.ts";
 
 /** The desired state: manifests, a compose application, or both. */
 export interface Stack {
@@ -112,84 +114,98 @@ export async function planStack(
 
 /** Applies the desired state and waits for its services. If they fail, returns to the last good revision and throws. */
 export async function deployStack(access: Access, stack: Stack, options: DeployOptions): Promise<void> {
-  const { client } = access;
   const { application } = stack;
-  const { progress, timeoutMs, cause } = options;
   const changes = await planStack(access, stack, options);
-  const fills = application ? await planFills(client, application.name, { ...stack, changes }, options) : [];
-  const report = (change: Change): void => {
-    if (!isProjectChange(change)) printLine(describeChange(change));
-  };
-  if (application !== undefined) await printChanges(client, application.name, changes);
-  // The revision is stored as soon as its Namespace exists, so that an interrupted update can be rolled back.
-  const first = changes.filter(({ manifest }) => application !== undefined && manifest.resource.kind === "Namespace");
-  await applyChanges(client, first, report);
-  const claims = changes.filter((one) => application && one.result === "created" && isVolume(one.manifest));
-  if (stack.conversion !== undefined) await createFolderVolumes(client, stack.conversion);
-  await applyChanges(client, claims, report);
-  await fillVolumes(fills, changes, progress);
-  const good = application && (await lastGoodRevision(client, application.name));
-  const expired = application && (await recordRevision(client, application, cause, progress));
-  // Removed services keep running until the release is good, so that a failure leaves them untouched.
-  const last = timeoutMs === undefined ? [] : lateDeletions(changes);
-  const rollOut = async (isUndone = false): Promise<void> => {
-    const rest = changes.filter((one) => ![...first, ...claims, ...last].includes(one));
-    const applied = await applyChanges(client, rest, report);
-    if (application !== undefined) {
-      await resetOverrides(client, applied);
-      await removeImages(client, application.name, expired ?? []);
-      if (stack.conversion !== undefined) await deletePulled(client, application.name);
-      await pruneVersions(client, application.name, application.objects);
-      await restartEnded(client, application.name, changes);
-    }
-    if (timeoutMs !== undefined) await awaitStack(access, stack, changes, applied, { ...options, timeoutMs, isUndone });
-    if (application !== undefined) await removeUnusedPins(client, application.name, application);
-  };
-  if (application === undefined || timeoutMs === undefined) return rollOut();
-  const returnTo = async (revision: Revision): Promise<void> => {
-    checkHostAccess(
-      changes.flatMap(({ before }) => before ?? []),
-      revision,
-    );
-    await deployStack(
-      access,
-      { manifests: [], application: revision.application },
-      {
-        progress,
-        timeoutMs: Math.max(timeoutMs, MIN_ROLLBACK_MS),
-        cause: `rollback to ${revision.revision}`,
-        rollback: false,
-        isRecovery: true,
-      },
-    );
-  };
-  await runRelease(client, { application, good, returnTo: options.rollback === false ? undefined : returnTo }, rollOut);
-  await applyChanges(client, last, report);
+  if (application !== undefined) return deployApplication(access, { ...stack, application, changes }, options);
+  await awaitStack(access, await apply(access.client, changes), options, { settleMs: 0 });
 }
 
-/** Waits for the services among the applied objects, and prints their URLs. */
+/** A stack with a compose application, and the changes that it needs. */
+interface Plan extends Stack {
+  readonly application: Application;
+  readonly changes: readonly Change[];
+}
+
+async function deployApplication(access: Access, plan: Plan, options: DeployOptions): Promise<void> {
+  const { client } = access;
+  const { application, changes, conversion } = plan;
+  const { cause, progress, timeoutMs } = options;
+  const { name } = application;
+  const { namespaces, claims, rollout, cleanup } = stagesOf(changes, timeoutMs !== undefined);
+  const fills = await planFills(client, name, plan, options);
+  await printChanges(client, name, changes);
+
+  await apply(client, namespaces);
+  if (conversion !== undefined) await createFolderVolumes(client, conversion);
+  await apply(client, claims);
+  await fillVolumes(fills, changes, progress);
+
+  const good = await lastGoodRevision(client, name);
+  const existing = changes.flatMap(({ before, manifest }) => (before === undefined ? [] : manifest));
+  const previous = await readStates(client, existing);
+  // The revision is stored before the rollout, so that an interrupted one can be rolled back.
+  const expired = await recordRevision(client, application, cause, progress);
+  const rollOut = async (fallback?: Revision): Promise<void> => {
+    const applied = await apply(client, rollout);
+    await resetOverrides(client, applied);
+    await restartEnded(client, name, changes);
+    await awaitStack(access, applied, options, { settleMs: SETTLE_MS, ...expectationsOf(plan, previous, fallback) });
+  };
+  await removeImages(client, name, expired);
+  if (conversion !== undefined) await deletePulled(client, name);
+  if (timeoutMs === undefined) await rollOut();
+  else {
+    const check = (revision: Revision): void => checkRecovery(changes, revision);
+    const returnTo = (revision: Revision): Promise<void> => recover(access, revision, timeoutMs, progress);
+    const recovery = options.rollback === false ? undefined : { check, returnTo };
+    await runRelease(client, { application, good, recovery }, rollOut);
+  }
+
+  // A failure from here on does not undo the release.
+  await apply(client, cleanup);
+  await pruneVersions(client, name, application.objects);
+  await removeUnusedPins(client, name, application);
+}
+
+/** Applies changes, and prints those that the summary of the project does not cover. */
+function apply(client: Access["client"], changes: readonly Change[]): Promise<Change[]> {
+  return applyChanges(client, changes, (change) => {
+    if (!isProjectChange(change)) printLine(describeChange(change));
+  });
+}
+
+/** Throws if the return from the failed `changes` to a revision needs a person's decision. */
+function checkRecovery(changes: readonly Change[], revision: Revision): void {
+  const previous = changes.flatMap(({ before }) => before ?? []);
+  checkHostAccess(previous, revision);
+  checkRecoveryData(changes, revision);
+}
+
+function recover(access: Access, target: Revision, timeoutMs: number, progress: Progress): Promise<void> {
+  const stack = { manifests: [], application: target.application };
+  return deployStack(access, stack, {
+    progress,
+    timeoutMs: Math.max(timeoutMs, MIN_ROLLBACK_MS),
+    cause: `rollback to ${target.revision}`,
+    rollback: false,
+    isRecovery: true,
+  });
+}
+
+/** Waits for the services among the applied objects, and prints their URLs. Returns at once without a timeout. */
 async function awaitStack(
   access: Access,
-  { application }: Stack,
-  planned: readonly Change[],
   applied: readonly Change[],
-  {
-    progress,
-    timeoutMs,
-    isRecovery,
-    isUndone,
-  }: DeployOptions & { readonly timeoutMs: number; readonly isUndone: boolean },
+  { progress, timeoutMs, isRecovery }: DeployOptions,
+  expectations: Expectations & { readonly settleMs: number },
 ): Promise<void> {
+  if (timeoutMs === undefined) return;
   const { client } = access;
   const live = applied.flatMap(({ manifest, after }) => (after === undefined ? [] : [{ ...manifest, object: after }]));
   const urls = await publishedUrls(access, live, progress);
   await waitForServices(client, live, {
+    ...expectations,
     timeoutMs,
-    settleMs: application === undefined ? 0 : SETTLE_MS,
-    updated: planned.flatMap(({ before, manifest }) =>
-      application && before && manifest.resource.group === "apps" ? before.metadata.name : [],
-    ),
-    isUndone,
     urlsOf: urls.of,
     outcome: "the objects are applied",
   });

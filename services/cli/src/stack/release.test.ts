@@ -1,12 +1,13 @@
 import { type KubeObject, resourceForKind } from "@trireme/api";
 import { describe, expect, it } from "vitest";
 import type { Change } from "../manifests/apply.ts";
-import { lateDeletions } from "./deletions.ts";
+import { stagesOf } from "./deletions.ts";
+import { expectationsOf } from "./expectations.ts";
 import { type Revision, previousRevision } from "./history.ts";
 import type { ServiceState } from "./service-state.ts";
 import { type Watched, failedServices, isBusy, timeoutOf } from "./verdict.ts";
 
-describe("lateDeletions", () => {
+describe("the deletions that follow a release", () => {
   const workload = (kind: string, name: string, mount?: "ro" | "rw"): KubeObject => {
     const volumes = [{ name: "v", persistentVolumeClaim: { claimName: "data" } }];
     const containers = [{ volumeMounts: mount && [{ name: "v", readOnly: mount === "ro" }] }];
@@ -33,7 +34,10 @@ describe("lateDeletions", () => {
     ["a name", service("a", "ClusterIP"), service("b", "LoadBalancer"), true],
     ["a published port", service("a", "LoadBalancer"), service("b", "LoadBalancer"), false],
   ])("%s", (_, leaving, arriving, isLate) => {
-    expect(lateDeletions([change(leaving, "deleted"), change(arriving, "created")])).toHaveLength(Number(isLate));
+    const changes = [change(leaving, "deleted"), change(arriving, "created")];
+    const { cleanup, rollout } = stagesOf(changes, true);
+    expect([cleanup.length, rollout.length]).toEqual(isLate ? [1, 1] : [0, 2]);
+    expect(stagesOf(changes, false).rollout).toHaveLength(2);
   });
 });
 
@@ -75,9 +79,47 @@ describe("the verdict", () => {
     expect(failsAt({ state: probing, isUpdate: true }, [database], migrate)).toBe(259);
   });
 
+  it("waits for the other services before it reports one that was broken before", () => {
+    const web: Watched = { state: probing, isUpdate: true };
+    const start = (second: number): void => void (web.state = second < 50 ? probing : ready);
+    const broken = (): Watched => ({ state: crashing, isUpdate: true, wasBroken: true });
+    expect(failsAt(broken(), [web], start)).toBe(74);
+    expect(failsAt(broken(), [{ state: { ...ready, phase: "waiting" }, isUpdate: true }])).toBe(25);
+    expect(failsAt(broken(), [{ state: crashing, isUpdate: true }])).toBe(Infinity);
+  });
+
   it("extends the default timeout for a long start period, but not a shorter one", () => {
     const services = [{ state: { ...probing, startMs: 600_000 }, isUpdate: true }];
     expect([300_000, 30_000].map((ms) => timeoutOf(services, ms))).toEqual([660_000, 30_000]);
+  });
+});
+
+describe("expectationsOf", () => {
+  const workload = (name: string, replicas = 1) => ({ kind: "Deployment", metadata: { name }, spec: { replicas } });
+  const resource = resourceForKind("apps/v1", "Deployment");
+  const objects = ["worker", "seed", "crashed", "retried"].map((name) => workload(name));
+  const changes = objects.map((object, i) => ({
+    manifest: { object, resource },
+    before: object,
+    result: i < 2 ? "configured" : "unchanged",
+  })) as unknown as Change[];
+  const application = { name: "app", objects, inactive: [], images: {} };
+  const state = (phase: string, status: string) => ({ phase, status }) as ServiceState;
+  const previous = new Map([
+    ["worker", state("ready", "Running")],
+    ["seed", state("ready", "Completed")],
+    ["crashed", state("failing", "")],
+    ["retried", state("failing", "")],
+  ]);
+  const good = { application: { ...application, objects: [workload("crashed"), workload("retried", 2)] } };
+
+  it("requires a running service to keep running, except in a rollback", () => {
+    expect(expectationsOf({ application, changes, conversion: {} }, previous, undefined).servers).toEqual(["worker"]);
+    expect(expectationsOf({ application, changes }, previous, undefined).servers).toEqual([]);
+  });
+
+  it("excuses a failing service only if a rollback would not change it", () => {
+    expect(expectationsOf({ application, changes }, previous, good as unknown as Revision).broken).toEqual(["crashed"]);
   });
 });
 

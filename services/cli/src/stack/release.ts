@@ -10,17 +10,18 @@ import { resolveManifests } from "../manifests/resolve.ts";
 import { printLine, printNote } from "../objects/output.ts";
 import { type Application, type Revision, isSameVersion, markRevision, readHistory } from "./history.ts";
 import { manifestsOf } from "./source.ts";
-import { StillStartingError, readStates } from "./wait.ts";
+import { InconclusiveError, readStates } from "./wait.ts";
 
 /**
- * Returns the last good revision. If nothing waited for the latest one, as with `--detach`, it is judged by the present
- * state of its services.
+ * Returns the last good revision. If nothing waited for the latest one, as with `--detach`, its outcome follows from
+ * the present state of its services.
  */
 export async function lastGoodRevision(client: ApiClient, name: string): Promise<Revision | undefined> {
   const history = await readHistory(client, name);
   const latest = history.at(-1);
   if (latest !== undefined && latest.outcome === undefined) {
-    const states = await readStates(client, await resolveManifests(client, manifestsOf(latest.application), name));
+    const manifests = await resolveManifests(client, manifestsOf(latest.application), name);
+    const states = [...(await readStates(client, manifests)).values()];
     if (states.every(({ phase }) => phase === "ready")) {
       await markRevision(client, latest, "good");
       return latest;
@@ -33,20 +34,26 @@ export async function lastGoodRevision(client: ApiClient, name: string): Promise
 export interface Release {
   readonly application: Application;
   readonly good: Revision | undefined;
-  /** Applies an earlier revision and waits for it. Undefined if a failed release stays in place. */
-  readonly returnTo: ((revision: Revision) => Promise<void>) | undefined;
+  /** Undefined if a failed release stays in place. */
+  readonly recovery: Recovery | undefined;
+}
+
+interface Recovery {
+  /** Throws if the return to a revision is not safe. */
+  readonly check: (revision: Revision) => void;
+  /** Applies an earlier revision and waits for it. */
+  readonly returnTo: (revision: Revision) => Promise<void>;
 }
 
 /**
- * Runs `rollOut`, which applies the latest revision and waits for it, and records the outcome. `isUndone` is set if a
- * failure will be rolled back.
+ * Runs `rollOut`, which applies the latest revision and waits for it, and records the outcome. `fallback` is the
+ * revision to which a failure returns.
  */
 export async function runRelease(
   client: ApiClient,
-  release: Release,
-  rollOut: (isUndone: boolean) => Promise<void>,
+  { application, good, recovery }: Release,
+  rollOut: (fallback: Revision | undefined) => Promise<void>,
 ): Promise<void> {
-  const { application, good, returnTo } = release;
   const { name } = application;
   const latest = (await readHistory(client, name)).at(-1);
   const target = good && !isSameVersion(good.application, application) ? good : undefined;
@@ -55,33 +62,44 @@ export async function runRelease(
     : "";
   try {
     await reportingInterrupt(`the update of ${name} continues in the cluster, and is not rolled back${undo}`, () =>
-      rollOut(Boolean(target && returnTo)),
+      rollOut(recovery && target),
     );
   } catch (cause) {
     if (!(cause instanceof CliError)) throw cause;
-    const failure = (outcome: string): CliError => new CliError(cause.problems, { outcome, cause });
-    if (cause instanceof StillStartingError) {
-      throw failure(`nothing was rolled back, because ${cause.service} is still working on its volume${undo}`);
-    }
+    if (cause instanceof InconclusiveError)
+      throw withOutcome(cause, `nothing was rolled back, because ${cause.reason}${undo}`);
     // A revision that has been good is not the cause of a later failure.
     if (latest !== undefined && latest.outcome !== "good") await markRevision(client, latest, "failed");
-    if (target === undefined || returnTo === undefined)
-      throw failure(`${cause.outcome ?? "the release has failed"}${undo}`);
-    printLine(`the release failed; rolling back ${name} to revision ${target.revision}`);
-    try {
-      await returnTo(target);
-    } catch (second) {
-      const outcome = `the rollback to revision ${target.revision} failed as well; see \`tri why -n ${name}\``;
-      const added = problemsOf(second, "tri rollback").filter(
-        (a) => !cause.problems.some((b) => isDeepStrictEqual(a, b)),
-      );
-      throw new CliError([...cause.problems, ...added], { outcome, cause });
-    }
-    throw failure(
-      `${name} was rolled back to revision ${target.revision}, which is running; volumes and mounted folders keep their content`,
-    );
+    if (target === undefined || recovery === undefined)
+      throw withOutcome(cause, `${cause.outcome ?? "the release has failed"}${undo}`);
+    throw await rollBack(cause, target, recovery);
   }
   if (latest !== undefined) await markRevision(client, latest, "good");
+}
+
+/** Returns to a revision after a failure. Returns the failure with the resulting state. */
+async function rollBack(cause: CliError, target: Revision, { check, returnTo }: Recovery): Promise<CliError> {
+  const { name } = target.application;
+  const revision = `revision ${target.revision}`;
+  try {
+    check(target);
+  } catch (obstacle) {
+    return withOutcome(cause, `nothing was rolled back, because the return to ${revision} is not safe`, obstacle);
+  }
+  printLine(`the release failed; rolling back ${name} to ${revision}`);
+  try {
+    await returnTo(target);
+  } catch (second) {
+    return withOutcome(cause, `the rollback to ${revision} failed as well; see \`tri why -n ${name}\``, second);
+  }
+  const outcome = `${name} was rolled back to ${revision}, which is running; volumes and mounted folders keep their content`;
+  return withOutcome(cause, outcome);
+}
+
+function withOutcome(cause: CliError, outcome: string, second?: unknown): CliError {
+  const later = second === undefined ? [] : problemsOf(second, "tri rollback");
+  const added = later.filter((a) => !cause.problems.some((b) => isDeepStrictEqual(a, b)));
+  return new CliError([...cause.problems, ...added], { outcome, cause });
 }
 
 /** Prints `state` if the process is interrupted during `work`. The signal then has its usual effect. */

@@ -57,6 +57,12 @@ const ENDED = {
   graceMs: 2_000,
   fix: "a service with ports or a healthcheck must keep running: start its program in the foreground,\nor declare it as a task with `x-trireme: {kind: Job}`",
 } as const;
+const ENDED_AT_ONCE = {
+  ...FINAL,
+  fix: "its previous version kept running: start its program in the foreground,\nor declare it as a task with `x-trireme: {kind: Job}`",
+} as const;
+/** A container that ends within this time has not replaced a server. The default of `minReadySeconds`. */
+const AT_ONCE_MS = 6_000;
 const RESTARTED = {
   ...CRASHING,
   fix: 'its node runs an older release, which restarts a service that has ended: upgrade the cluster, or add `restart: "no"`',
@@ -71,8 +77,13 @@ const IMAGE_REASONS = /^(?:ErrImage|ImagePullBackOff|InvalidImageName)/;
 const WRONG_ARCHITECTURE = /no match for platform|exec format error/;
 const PHASES: readonly Phase[] = ["failing", "starting", "waiting"];
 
-/** Summarizes a Deployment, StatefulSet, DaemonSet or Job. Pure. */
-export function serviceState(workload: KubeObject, dependents: Dependents): ServiceState {
+const RUNNING = "Running";
+
+/** Whether a service is ready, and has neither completed nor been stopped. */
+export const isRunning = ({ status }: ServiceState): boolean => status === RUNNING;
+
+/** Summarizes a Deployment, StatefulSet, DaemonSet or Job. `isServer` is set if its previous version was running. Pure. */
+export function serviceState(workload: KubeObject, dependents: Dependents, isServer = false): ServiceState {
   const pods = currentPods(workload, dependents);
   const [worst] = pods
     .flatMap((pod) => diagnose(pod) ?? [])
@@ -81,12 +92,17 @@ export function serviceState(workload: KubeObject, dependents: Dependents): Serv
   const { kind = "" } = workload;
   const { wanted, available = 0 } = countsOf(kind, workload);
   const counts = { ready: available, desired: wanted, ...traitsOf(workload) };
+  const ended = isServer ? pods.find(hasEndedAtOnce) : undefined;
+  if (ended !== undefined) {
+    const container = { pod: ended.metadata.name, name: ended.status!.containerStatuses![0]!.name, hasLog: true };
+    return { ...counts, container, phase: "failing", status: "Exited with code 0", failure: ENDED_AT_ONCE };
+  }
   if (wanted > 0 && pods.length === wanted && pods.every(isPodCompleted))
     return { ...counts, ready: wanted, phase: "ready", status: "Completed" };
   if ((workload as Deployment).spec.paused === true) return { ...counts, phase: "ready", status: "Paused" };
   const isDone = rolloutState(kind, workload) === undefined;
   if (isDone && worst === undefined)
-    return { ...counts, phase: "ready", status: counts.desired === 0 ? "Stopped" : "Running" };
+    return { ...counts, phase: "ready", status: counts.desired === 0 ? "Stopped" : RUNNING };
   const rejected = trueCondition(workload, "ReplicaFailure");
   if (rejected !== undefined)
     return { ...counts, phase: "failing", status: rejected.message ?? "", failure: PERSISTENT };
@@ -94,6 +110,12 @@ export function serviceState(workload: KubeObject, dependents: Dependents): Serv
   const started = replaces ? "Replacing old pods" : "Started";
   const status = counts.startMs === undefined ? started : "Started, checking that it stays up";
   return { ...counts, ...(worst ?? { phase: "starting", status: pods.length === 0 ? "Starting" : status }) };
+}
+
+function hasEndedAtOnce(pod: Pod): boolean {
+  const isShort = ({ state }: ContainerStatus): boolean =>
+    Date.parse(state?.terminated?.finishedAt ?? "") - Date.parse(state?.terminated?.startedAt ?? "") < AT_ONCE_MS;
+  return isPodCompleted(pod) && pod.status!.containerStatuses!.every(isShort);
 }
 
 function traitsOf(workload: KubeObject): Pick<ServiceState, "startMs" | "writesAlone"> {

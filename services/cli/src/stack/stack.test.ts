@@ -54,6 +54,17 @@ describe("serviceState", () => {
     ["failing / Unschedulable: untolerated taint", unscheduled("Unschedulable", "untolerated taint")],
   ])("%s", (expected, pod) => expect(summary(pod)).toBe(expected));
 
+  it.each([
+    ["a server that ends at once", true, "00:01", "failing"],
+    ["a task that replaces one that was still running", true, "00:30", "ready"],
+    ["a task", false, "00:01", "ready"],
+  ])("after exit code 0 of %s", (_, isServer, end, phase) => {
+    const terminated = { exitCode: 0, startedAt: "2026-01-01T00:00:00Z", finishedAt: `2026-01-01T00:${end}Z` };
+    const metadata = { name: "p", ownerReferences: [{ uid: "10" }] };
+    const pods = [{ metadata, spec: {}, ...container({ ready: true, state: { terminated } }) }];
+    expect(serviceState(deployment, { pods, replicaSets } as unknown as Dependents, isServer).phase).toBe(phase);
+  });
+
   it("ignores the pods of the version that is being replaced", () => {
     expect(summary(crashing, "9")).toBe("starting / Starting");
   });
@@ -159,4 +170,12 @@ describe("the tree", () => {
       [failing, running].map((row) => ({ type: "service", ...row })),
     );
   });
+});
+
+it("keeps a volume that the file now declares as external", () => {
+  const object = { metadata: { name: "data", managedFields: [{ manager: COMPOSE_MANAGER }] } };
+  const members = [{ resource: PERSISTENTVOLUMECLAIMS, object }];
+  const volumes = [{ persistentVolumeClaim: { claimName: "data" } }];
+  const db = { kind: "StatefulSet", metadata: { name: "db" }, spec: { template: { spec: { volumes } } } };
+  expect([orphansOf(members, [db], []), orphansOf(members, [], [])]).toEqual([[], members]);
 });

@@ -13,6 +13,8 @@ export interface Watched {
   state: ServiceState;
   /** Whether the workload ran another version before. */
   readonly isUpdate: boolean;
+  /** Whether it was not ready before the release, which does not change it. */
+  readonly wasBroken?: boolean;
   /** When the service was last seen unready. */
   unreadyAt?: number;
   failingSince?: number;
@@ -33,7 +35,7 @@ export function failedServices<T extends Watched>(services: readonly T[], now: n
   const othersAreStarting = services.some(
     (one) => one.state.phase === "starting" && one.failingSince === undefined && !overdue.includes(one),
   );
-  return services.filter((service) => {
+  const failed = services.filter((service) => {
     const { failure } = service.state;
     if (failure === undefined) return overdue.includes(service) && !othersAreStarting;
     if (service.failingSince === undefined || (othersAreStarting && failure.id === "not-ready"))
@@ -41,6 +43,9 @@ export function failedServices<T extends Watched>(services: readonly T[], now: n
     const isAlone = services.every((other) => other === service || other.unreadyAt === undefined);
     return (failure.isCrash && service.isUpdate && isAlone) || now - service.failingSince >= failure.graceMs;
   });
+  // A service that was broken before does not end the wait while others can still start or fail.
+  const isDecided = services.every(({ state, wasBroken }) => wasBroken || ["ready", "waiting"].includes(state.phase));
+  return failed.filter(({ wasBroken }) => !wasBroken || isDecided);
 }
 
 /** A service that may be initializing or migrating its data has time for as long as it logs. */

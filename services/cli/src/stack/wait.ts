@@ -6,6 +6,7 @@ import { CliError, type Problem } from "../errors/problem.ts";
 import { tryGet, tryGetText } from "../local/api.ts";
 import { type ResolvedManifest, namespaceOf, pathOf } from "../manifests/resolve.ts";
 import { nameOf } from "../objects/resolve.ts";
+import type { Expectations } from "./expectations.ts";
 import { type Dependents, type ServiceState, serviceState } from "./service-state.ts";
 import { plainLine } from "../colour.ts";
 import { type Row, createTree } from "./tree.ts";
@@ -22,14 +23,10 @@ const LOG_LINES = 10;
 
 const UNKNOWN: ServiceState = { phase: "starting", status: "Status unavailable", ready: 0, desired: 0 };
 
-export interface WaitOptions {
+export interface WaitOptions extends Expectations {
   readonly timeoutMs: number;
   /** How long all services must stay ready. A container without a probe is ready until it crashes. */
   readonly settleMs: number;
-  /** The names of the workloads that ran another version before. */
-  readonly updated?: readonly string[];
-  /** Whether a failure is followed by a rollback, which deletes the failed pods. */
-  readonly isUndone?: boolean;
   readonly urlsOf: (workload: KubeObject) => readonly string[];
   /** Describes the state after a failure. */
   readonly outcome: string;
@@ -37,18 +34,19 @@ export interface WaitOptions {
 
 interface Tracked extends Watched {
   readonly manifest: ResolvedManifest;
+  readonly isServer: boolean;
   /** The last lines. They are read during the wait, because a rollback deletes the pod. */
   log?: readonly string[];
   logDueAt?: number;
 }
 
-/** The wait has timed out while a service was initializing or migrating a volume. */
-export class StillStartingError extends CliError {
-  readonly service: string;
+/** The wait has failed in a way that a rollback would not repair, or might make worse. */
+export class InconclusiveError extends CliError {
+  readonly reason: string;
 
-  constructor(service: string, problems: readonly Problem[], outcome: string) {
+  constructor(reason: string, problems: readonly Problem[], outcome: string) {
     super(problems, { outcome });
-    this.service = service;
+    this.reason = reason;
   }
 }
 
@@ -58,7 +56,7 @@ export async function waitForServices(
   manifests: readonly ResolvedManifest[],
   options: WaitOptions,
 ): Promise<void> {
-  const services = track(manifests, options.updated);
+  const services = track(manifests, options);
   const tree = createTree();
   const rows = (): Row[] => services.map((one) => rowOf(one, options));
   const start = performance.now();
@@ -77,27 +75,47 @@ export async function waitForServices(
     await Promise.all(services.map((one) => updateLog(client, one, failed.includes(one))));
     if (failed.length > 0) {
       tree.finish(rows());
-      const problems = failed.map((one) => problemOf(one, isLate, busy === undefined && options.isUndone === true));
-      if (busy !== undefined)
-        throw new StillStartingError(busy.manifest.object.metadata.name, problems, options.outcome);
-      throw new CliError(problems, { outcome: options.outcome });
+      throw failureOf(failed, busy, isLate, options);
     }
     tree.update(rows());
     await sleep(Math.min(MAX_POLL_MS, MIN_POLL_MS + (now - start) / 20));
   }
 }
 
-/** Returns the present states of the workloads among `manifests`. */
-export async function readStates(client: ApiClient, manifests: readonly ResolvedManifest[]): Promise<ServiceState[]> {
-  const services = track(manifests);
-  await observe(client, services);
-  return services.map(({ state }) => state);
+function failureOf(
+  failed: readonly Tracked[],
+  busy: Tracked | undefined,
+  isLate: boolean,
+  options: WaitOptions,
+): CliError {
+  const { isUndone = false, outcome } = options;
+  const problems = (arePodsDeleted: boolean): Problem[] => failed.map((one) => problemOf(one, isLate, arePodsDeleted));
+  if (busy !== undefined)
+    return new InconclusiveError(`${workloadName(busy)} is still working on its volume`, problems(false), outcome);
+  if (!failed.every(({ wasBroken }) => wasBroken)) return new CliError(problems(isUndone), { outcome });
+  const reason = `${failed.map(workloadName).join(", ")} did not work before this release either`;
+  return new InconclusiveError(reason, problems(false), outcome);
 }
 
-function track(manifests: readonly ResolvedManifest[], updated: readonly string[] = []): Tracked[] {
+const workloadName = ({ manifest }: Tracked): string => manifest.object.metadata.name;
+
+/** Returns the present states of the workloads among `manifests`, by name. */
+export async function readStates(
+  client: ApiClient,
+  manifests: readonly ResolvedManifest[],
+): Promise<Map<string, ServiceState>> {
+  const services = track(manifests, {});
+  await observe(client, services);
+  return new Map(services.map((one) => [workloadName(one), one.state]));
+}
+
+function track(manifests: readonly ResolvedManifest[], { broken, servers, updated }: Expectations): Tracked[] {
   return manifests
     .filter(({ resource }) => WORKLOAD_KINDS.has(resource.kind) && ["apps", "batch"].includes(resource.group))
-    .map((manifest) => ({ manifest, state: UNKNOWN, isUpdate: updated.includes(manifest.object.metadata.name) }));
+    .map((manifest) => {
+      const isIn = (names: readonly string[] = []): boolean => names.includes(manifest.object.metadata.name);
+      return { manifest, state: UNKNOWN, isUpdate: isIn(updated), isServer: isIn(servers), wasBroken: isIn(broken) };
+    });
 }
 
 async function observe(client: ApiClient, services: readonly Tracked[]): Promise<void> {
@@ -112,7 +130,7 @@ async function observe(client: ApiClient, services: readonly Tracked[]): Promise
     for (const [i, service] of group.entries()) {
       const workload = workloads[i];
       // A ready service keeps its state, because a Job may be deleted when it completes.
-      if (workload !== undefined) service.state = serviceState(workload, dependents);
+      if (workload !== undefined) service.state = serviceState(workload, dependents, service.isServer);
       else if (service.state.phase !== "ready") service.state = UNKNOWN;
     }
   }
