@@ -162,6 +162,7 @@ it("restarts a service whose secret has changed", async () => {
 it("lets the role view read, and says why it cannot plan", async () => {
   await addUser("viewer", "--project", SHOP, "--role", "view");
   expect(await ok("viewer", "tri ps; tri logs web; tri why web")).toContain("version 1");
+  expect(await ok("viewer", "tri status")).toContain(`This covers project ${SHOP}`);
   expect((await sh("viewer", `tri plan -p ${SHOP}`)).stderr).toMatch(/error\[forbidden\].*role edit/s);
   expect(await triOk("user", "list", "-p", SHOP)).toMatch(
     /^ci +users-shop +edit +\S+Z +active\nviewer +users-shop +view /m,

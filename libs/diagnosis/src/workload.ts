@@ -81,6 +81,7 @@ function diagnoseReplicas(facts: Facts, workload: KubeObject, owner: KubeObject,
   }
   if (wanted > 0 && ownedBy(facts.pods, owner).filter(isPodCompleted).length === wanted)
     return healthy(workload, "has completed");
+  if (wanted === 0 && total === 0) return healthy(workload, "is stopped: it has 0 replicas");
   const message = `has ${ready} of ${wanted} pods ready`;
   if (ready < wanted) return problem(workload, message, { causes });
   return causes.length === 0

@@ -15,8 +15,10 @@ import {
   setPaused,
   undoRollout,
 } from "../objects/rollout.ts";
+import { isStopped } from "../stack/stop.ts";
 import { count } from "./cluster-option.ts";
 import { type ScopeOptions, inScope, withScope } from "./scope-options.ts";
+import { startStopped } from "./stop.ts";
 
 interface RolloutOptions extends ScopeOptions {
   readonly revision?: number;
@@ -40,7 +42,7 @@ const RESTART = "replace the pods of applications with a rolling update";
 export function rolloutCommands(): Command[] {
   const rollout = new Command("rollout").description("watch, pause and undo the updates of an application");
   const add = (name: string, description: string, action: Action): Command =>
-    withAction(rollout.command(name).description(description).argument("<names...>", NAMES), action, true);
+    withAction(rollout.command(name).description(description).argument("<names...>", NAMES), action, false);
   add("status", "wait until a rollout is complete", status)
     .addOption(new Option("-w, --watch [boolean]", "false prints the current state only").choices(["true", "false"]))
     .option("--timeout <duration>", "maximum time to wait, e.g. 2m");
@@ -58,14 +60,16 @@ export function rolloutCommands(): Command[] {
   const restart = new Command("restart")
     .description(RESTART)
     .argument("[names...]", "applications or KIND/NAME... (default: all of the selected project)");
-  return [rollout, withAction(restart, restartRollout, false)];
+  return [rollout, withAction(restart, restartRollout, true)];
 }
 
-function withAction(command: Command, action: Action, wholeKinds: boolean): Command {
+/** With `isCompose`, a word never names a whole kind, and stopped services are started afterwards. */
+function withAction(command: Command, action: Action, isCompose: boolean): Command {
   return withScope(command, { selector: true }).action((words: string[], options: RolloutOptions) =>
     inScope(options, async (scope) => {
       const deadline = deadlineAfter(options.timeout);
-      const found = words.length === 0 ? await wholeProject(scope) : await resolveAll(scope, words, { wholeKinds });
+      const found =
+        words.length === 0 ? await wholeProject(scope) : await resolveAll(scope, words, { wholeKinds: !isCompose });
       if (found.length === 0) throw cliError("not-found", "no applications found");
       // A project may contain Jobs. They are skipped unless they are named.
       const isNamed = ({ object }: Target): boolean =>
@@ -73,13 +77,18 @@ function withAction(command: Command, action: Action, wholeKinds: boolean): Comm
       const unsupported = found.find((target) => !hasRollouts(target) && (isNamed(target) || !found.some(hasRollouts)));
       if (unsupported !== undefined) {
         throw cliError("invalid-request", `${nameOf(unsupported)} has no rollouts`, {
-          fix: "name a Deployment, StatefulSet or DaemonSet",
+          fix:
+            unsupported.resource.kind === "Job"
+              ? `\`tri run ${unsupported.object.metadata.name}\` runs a task once more`
+              : "name a Deployment, StatefulSet or DaemonSet",
         });
       }
       for (const target of found.filter(hasRollouts)) {
         const outcome = await action(scope.client, target, options, deadline);
         if (outcome !== undefined) printLine(`${nameOf(target)} ${outcome}`);
       }
+      const stopped = isCompose ? found.filter(({ object }) => isStopped(object)) : [];
+      if (stopped.length > 0) await startStopped(scope, stopped);
     }),
   );
 }

@@ -1,3 +1,4 @@
+import { DEPLOYMENTS } from "@trireme/api";
 import { errorFrom } from "@trireme/base";
 import { Command } from "commander";
 import type { Access } from "../access/access.ts";
@@ -11,7 +12,8 @@ import { observe } from "../local/observe.ts";
 import { findCluster, readCluster } from "../local/state.ts";
 import { type ClusterStatus, statusOf } from "../local/status.ts";
 import { listApplications } from "../objects/resolve.ts";
-import { createScope } from "../objects/scope.ts";
+import { printLine } from "../objects/output.ts";
+import { createScope, ignoreForbidden } from "../objects/scope.ts";
 import { type HealthFacts, describeHealth } from "../stack/health.ts";
 import { type AccessOptions, withAccess, withClient } from "./access-options.ts";
 
@@ -24,7 +26,11 @@ export function statusCommand(): Command {
     const plan = selectedLocalCluster(options, command.getOptionValueSource("dataDir") === "cli");
     if (plan === undefined) {
       await withClient(options, async (access) => {
-        const status = await readApiStatus(access.client);
+        // The user of one project may not list the machines.
+        const isLimited = !isJson && access.namespace !== "default";
+        const request = readApiStatus(access.client);
+        const status = await (isLimited ? ignoreForbidden(request) : request);
+        if (status === undefined) return printLine(await projectHealth(access));
         const text = isJson ? undefined : `${await healthOf(access, status)}\n\n${describeApiStatus(status)}`;
         process.stdout.write(text ?? `${JSON.stringify(status, null, 2)}\n`);
       });
@@ -42,8 +48,14 @@ export function statusCommand(): Command {
   });
 }
 
+async function projectHealth(access: Access): Promise<string> {
+  // Throws for a user without access to the namespace, whose lists of applications would be empty.
+  await access.client.resource(DEPLOYMENTS, access.namespace).list();
+  return `${await healthOf(access, {})}\nThis covers project ${access.namespace}; only an administrator can see the servers and nodes.`;
+}
+
 async function healthOf(access: Access, machines: Omit<HealthFacts, "workloads">): Promise<string> {
-  const found = await listApplications(createScope(access, { allNamespaces: true }));
+  const found = await listApplications(createScope(access, { allNamespaces: machines.nodes !== undefined }));
   return plainLine(
     describeHealth({ ...machines, workloads: found.map(({ object, resource: { kind } }) => ({ ...object, kind })) }),
   );

@@ -70,14 +70,24 @@ async function stop({ client }: Scope, targets: Target[], { timeout }: Options, 
   }
 }
 
-async function start(scope: Scope, named: Target[], options: Options, isNamed: boolean): Promise<void> {
+/** Starts the stopped ones among workloads and their dependencies. Returns all of them, dependencies first. */
+export async function startStopped(scope: Scope, named: readonly Target[]): Promise<Target[]> {
   const targets = withStoppedDependencies(named, await listApplications({ ...scope, selectors: {} }));
   const started = [];
   for (const target of stopOrder(targets).flat().toReversed()) {
     const { name } = target.object.metadata;
     const object = await patchWorkload(scope.client, target, startPatch(target.object));
     if (isStopped(target.object)) printLine(`${name}: started`);
-    if (!isFinished(object)) started.push({ ...target, object, place: nameOf(target) });
+    started.push({ ...target, object });
+  }
+  return started;
+}
+
+async function start(scope: Scope, named: Target[], options: Options, isNamed: boolean): Promise<void> {
+  const started = [];
+  for (const target of await startStopped(scope, named)) {
+    const { name } = target.object.metadata;
+    if (!isFinished(target.object)) started.push({ ...target, place: nameOf(target) });
     else if (isNamed) printNote(`${name} has ended and is not started again; \`tri run ${name}\` runs it once more`);
   }
   const timeoutMs = waitTimeout(options);

@@ -8,8 +8,9 @@ interface Machine {
 }
 
 export interface HealthFacts {
-  readonly servers: readonly Machine[];
-  readonly nodes: readonly Machine[];
+  /** Undefined if the caller may not list the machines. */
+  readonly servers?: readonly Machine[];
+  readonly nodes?: readonly Machine[];
   readonly workloads: readonly KubeObject[];
 }
 
@@ -20,16 +21,19 @@ const MAX_NAMES = 3;
 export function describeHealth({ servers, nodes, workloads }: HealthFacts): string {
   const stopped = workloads.filter(isStopped);
   const active = workloads.filter((one) => !isStopped(one));
-  const machines = new Set([...servers, ...nodes].flatMap(({ name, ready }) => (ready ? [] : name)));
+  const machines = new Set([...(servers ?? []), ...(nodes ?? [])].flatMap(({ name, ready }) => (ready ? [] : name)));
   const problems = [
     ...(machines.size > 0 ? [`${listOf([...machines])} ${machines.size === 1 ? "is" : "are"} not ready`] : []),
     ...active.flatMap(problemOf),
   ];
   if (problems.length > 0) return `Not healthy: ${listOf(problems)}; \`tri why\` shows the causes.`;
-  const parts = [counted(servers.length, "server"), counted(nodes.length, "node"), counted(active.length, "service")];
+  const parts = Object.entries({ server: servers, node: nodes, service: active }).flatMap(([noun, all]) =>
+    all === undefined ? [] : counted(all.length, noun),
+  );
+  const verb = parts.length === 1 && active.length === 1 ? "is" : "are";
   const names = listOf(stopped.map(shownName));
   const rest = stopped.length === 0 ? "" : `; ${names} ${stopped.length === 1 ? "is" : "are"} stopped`;
-  return `Healthy: ${listOf(parts)} are ready${rest}.`;
+  return `Healthy: ${listOf(parts)} ${verb} ready${rest}.`;
 }
 
 function problemOf(workload: KubeObject): string[] {

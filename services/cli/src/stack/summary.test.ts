@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { isDeepStrictEqual } from "node:util";
-import { type KubeObject, resourceForKind } from "@trireme/api";
+import { CONFIG_CHECKSUM, type Deployment, type KubeObject, VOLUME_ANNOTATIONS, resourceForKind } from "@trireme/api";
 import { expect, it, onTestFinished } from "vitest";
 import { convertProject, readProject } from "../compose/read.ts";
 import type { Change } from "../manifests/apply.ts";
@@ -65,6 +65,30 @@ secrets: { key: { file: key } }`;
   expect(lines).not.toContain("hidden");
 });
 
+it.each([
+  [CONFIG_CHECKSUM, "web: a mounted file changed"],
+  ["trireme.dev/secret-versions", "web: secrets of `tri secret set` changed"],
+])("names the cause of a restart that only the annotation %s shows", (key, line) => {
+  const version = (value: string) => {
+    const objects = structuredClone(objectsOf("services: { web: { image: nginx } }"));
+    const { template } = (objects.find(({ kind }) => kind === "Deployment") as Deployment).spec;
+    template.metadata!.annotations![key] = value;
+    return objects;
+  };
+  expect(linesOf(version("1"), version("2"))).toEqual([line, "web: restarts, without downtime"]);
+});
+
+it("does not describe a folder of the machine as empty, changed or deleted", () => {
+  const metadata = { name: "db-data", annotations: { [VOLUME_ANNOTATIONS.folder]: "/shop/data" } };
+  const claim = { apiVersion: "v1", kind: "PersistentVolumeClaim", metadata };
+  expect([...linesOf([], [claim]), ...linesOf([claim], [])]).toEqual([
+    "volume db-data: new, mounts /shop/data",
+    "volume db-data: removed; /shop/data stays as it is",
+  ]);
+  const annotations = { ...metadata.annotations, [VOLUME_ANNOTATIONS.checksum]: "2" };
+  expect(linesOf([claim], [{ ...claim, metadata: { ...metadata, annotations } }])).toEqual([]);
+});
+
 const workload = (name: string, replicas: number, availableReplicas: number, annotations = {}) =>
   ({
     kind: "Deployment",
@@ -92,6 +116,7 @@ it("describes health in one sentence", () => {
   expect(describeHealth({ servers: up!, nodes: up!, workloads: [workload("web", 2, 2), stopped] })).toBe(
     "Healthy: 1 server, 1 node and 1 service are ready; db (shop) is stopped.",
   );
+  expect(describeHealth({ workloads: [workload("web", 2, 2)] })).toBe("Healthy: 1 service is ready.");
   expect(describeHealth({ servers: down!, nodes: down!, workloads: [workload("web", 2, 1)] })).toBe(
     "Not healthy: a is not ready and web (shop) has 1 of 2 pods ready; `tri why` shows the causes.",
   );

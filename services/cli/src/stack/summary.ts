@@ -1,15 +1,19 @@
 /** Describes planned changes in the terms of a compose file. Pure. Never shows a variable's value or a secret. */
 import { isDeepStrictEqual } from "node:util";
 import {
+  CONFIG_CHECKSUM,
   type ConfigMap,
   type Container,
+  DEPENDS_ON,
   type Deployment,
   type HorizontalPodAutoscaler,
   type Ingress,
   type KubeObject,
   NAME_LABEL,
+  type PersistentVolumeClaim,
   type PodSpec,
   type Service,
+  VOLUME_ANNOTATIONS,
   shownImageName,
 } from "@trireme/api";
 import { structuredPatch } from "diff";
@@ -18,6 +22,7 @@ import { type Change, desiredState } from "../manifests/apply.ts";
 import { startsFirst } from "./deletions.ts";
 import { watchManagersOf } from "./overrides.ts";
 import { isStopped } from "./stop.ts";
+import { folderOf } from "./storage.ts";
 
 /** One line of a summary. */
 export interface Difference {
@@ -56,10 +61,11 @@ const KEYS: Readonly<Record<string, string>> = {
   imagePullPolicy: "pull_policy",
   annotations: "labels",
   "trireme.dev/depends-on": "depends_on",
+  "trireme.dev/secret-versions": "secrets of `tri secret set`",
 };
 /** Fields that have a line of their own, or follow from such fields. */
 const DESCRIBED =
-  /^(?:name|image|env|volumeMounts|volumes|containers|initContainers)$|trireme\.dev\/(?!depends-on)|^kubectl\./;
+  /^(?:name|image|env|volumeMounts|volumes|containers|initContainers)$|trireme\.dev\/(?!depends-on|secret-versions)|^kubectl\./;
 
 /** Returns the ConfigMaps and Secrets that changed workloads mount now, but that the changes do not include. */
 export function replacedSources(changes: readonly Change[]) {
@@ -85,14 +91,35 @@ export function summarize(changes: readonly Change[], replaced: readonly KubeObj
     groups.delete(name);
     return compareService(old, next, own).map((one) => ({ subject: name, ...one }));
   });
-  const others = [...groups.values()].flat().flatMap(({ manifest: { resource, object }, result }) => {
+  const others = [...groups.values()].flat().flatMap((change) => {
+    const {
+      manifest: { resource, object },
+      result,
+    } = change;
     const { name } = object.metadata;
     if (result === "unchanged" || mounted.some((it) => it.kind === resource.kind && it.name === name)) return [];
-    if (resource.kind === "Namespace") return [];
-    const loss = result === "deleted" && resource.kind === "PersistentVolumeClaim" ? ", with its data" : "";
-    return [{ subject: `${NOUNS[resource.kind] ?? resource.singular} ${name}`, text: RESULTS[result] + loss }];
+    if (resource.kind === "Namespace" || isBookkeeping(change)) return [];
+    const detail = resource.kind === "PersistentVolumeClaim" ? volumeDetail(object, result) : "";
+    return [{ subject: `${NOUNS[resource.kind] ?? resource.singular} ${name}`, text: RESULTS[result] + detail }];
   });
   return [...services, ...others];
+}
+
+/** Whether a claim changes only in its records of mounts and folders, which the lines of its services describe. */
+function isBookkeeping({ before, after, manifest }: Change): boolean {
+  if (manifest.resource.kind !== "PersistentVolumeClaim" || before === undefined || after === undefined) return false;
+  const visible = (claim: KubeObject): unknown[] => [
+    (claim as PersistentVolumeClaim).spec,
+    claim.metadata.labels,
+    folderOf(claim) ?? claim.metadata.annotations?.[VOLUME_ANNOTATIONS.checksum],
+  ];
+  return isDeepStrictEqual(visible(before), visible(after));
+}
+
+function volumeDetail(claim: KubeObject, result: Change["result"]): string {
+  const path = folderOf(claim);
+  if (result === "deleted") return path === undefined ? ", with its data" : `; ${path} stays as it is`;
+  return result === "created" && path !== undefined ? `, mounts ${path}` : "";
 }
 
 /** Formats differences as lines. Without `paint`, the changed lines of files are omitted. */
@@ -166,6 +193,10 @@ function compareService(old: State | undefined, next: State | undefined, changes
   if (isWatched) lines.push({ text: "returns from the files of `tri watch` to those of its image" });
   const restarts =
     isReplaced || isWatched || !isDeepStrictEqual(old.workload.spec.template, next.workload.spec.template);
+  if (lines.length === 0 && annotationsOf(old)[CONFIG_CHECKSUM] !== annotationsOf(next)[CONFIG_CHECKSUM]) {
+    // A checksum is all that the cluster has of the machine's files, and of a dependency with `restart: true`.
+    lines.push({ text: `a mounted file${DEPENDS_ON in annotationsOf(next) ? " or a dependency" : ""} changed` });
+  }
   if (lines.length === 0 && changed.length > 0 && !isReplaced) {
     const fields = changed.flatMap((change) =>
       changedFields(change).map((it) => `${change.manifest.resource.kind}${it}`),
@@ -208,8 +239,9 @@ function changedKeys<T>(old: ReadonlyMap<string, T>, next: ReadonlyMap<string, T
 
 const fieldsOf = (value: object = {}): Map<string, unknown> => new Map(Object.entries(value));
 
+const annotationsOf = ({ workload }: State) => workload.spec.template.metadata?.annotations ?? {};
+
 function changedSettings(old: State, next: State): string[] {
-  const annotationsOf = ({ workload }: State) => workload.spec.template.metadata?.annotations;
   const differing = (a?: object, b?: object): string[] =>
     changedKeys(fieldsOf(a), fieldsOf(b)).flatMap(([key]) => (DESCRIBED.test(key) ? [] : key));
   const fields = [
