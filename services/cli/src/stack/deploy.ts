@@ -26,6 +26,7 @@ import { checkHostAccess } from "./revision.ts";
 import { checkRecoveryData } from "./rollback-data.ts";
 import { manifestsOf } from "./source.ts";
 import { createFolderVolumes } from "./storage.ts";
+import { withRepeatedTasks } from "./tasks.ts";
 import { readStates, waitForServices } from "./wait.ts";
 
 /** The desired state: manifests, a compose application, or both. */
@@ -106,7 +107,8 @@ export async function planStack(
         deletions.push({ manifest: { ...orphan, place: application.name }, result: "deleted", before: orphan.object });
     }
   }
-  const changes = [...deletions, ...(await planChanges(client, resolved))];
+  const planned = await planChanges(client, resolved);
+  const changes = [...deletions, ...(conversion === undefined ? planned : withRepeatedTasks(planned))];
   if (application !== undefined) await checkPodSecurity(client, changes, application.name);
   await checkPorts(access, changes, application !== undefined);
   return changes;

@@ -38,6 +38,8 @@ export interface ServiceState extends Diagnosis {
   readonly startMs?: number | undefined;
   /** Whether it writes a volume, and stops before its replacement starts. */
   readonly writesAlone?: boolean;
+  /** Whether it is a Job that runs, and so has no result yet. */
+  readonly isRunningJob?: boolean;
 }
 
 /** The objects in the namespace of a workload. */
@@ -75,6 +77,8 @@ const NO_NODES = {
 } as const;
 const IMAGE_REASONS = /^(?:ErrImage|ImagePullBackOff|InvalidImageName)/;
 const WRONG_ARCHITECTURE = /no match for platform|exec format error/;
+/** The layers of the runtime, which precede the cause in its messages. */
+const RUNTIME_PREFIX = /^failed to create containerd task: .*unable to start container process: /;
 const PHASES: readonly Phase[] = ["failing", "starting", "waiting"];
 
 const RUNNING = "Running";
@@ -82,13 +86,24 @@ const RUNNING = "Running";
 /** Whether a service is ready, and has neither completed nor been stopped. */
 export const isRunning = ({ status }: ServiceState): boolean => status === RUNNING;
 
-/** Summarizes a Deployment, StatefulSet, DaemonSet or Job. `isServer` is set if its previous version was running. Pure. */
-export function serviceState(workload: KubeObject, dependents: Dependents, isServer = false): ServiceState {
+export interface Role {
+  /** Whether its previous version was running. */
+  readonly isServer?: boolean;
+  /** Whether another service waits for its completion. */
+  readonly isAwaited?: boolean;
+}
+
+/** Summarizes a Deployment, StatefulSet, DaemonSet or Job. Pure. */
+export function serviceState(
+  workload: KubeObject,
+  dependents: Dependents,
+  { isServer, isAwaited = false }: Role = {},
+): ServiceState {
   const pods = currentPods(workload, dependents);
   const [worst] = pods
     .flatMap((pod) => diagnose(pod) ?? [])
     .toSorted((a, b) => PHASES.indexOf(a.phase) - PHASES.indexOf(b.phase));
-  if (workload.kind === "Job") return jobState(workload as Job, pods, worst);
+  if (workload.kind === "Job") return jobState(workload as Job, pods, worst, isAwaited);
   const { kind = "" } = workload;
   const { wanted, available = 0 } = countsOf(kind, workload);
   const counts = { ready: available, desired: wanted, ...traitsOf(workload) };
@@ -128,16 +143,23 @@ function traitsOf(workload: KubeObject): Pick<ServiceState, "startMs" | "writesA
   };
 }
 
-/** A running Job counts as ready, because it may run forever. Services that need its result wait for it. */
-function jobState(job: Job, pods: readonly Pod[], worst: Diagnosis | undefined): ServiceState {
+/** A running Job counts as ready, because it may run forever, unless another service awaits its completion. */
+function jobState(job: Job, pods: readonly Pod[], worst: Diagnosis | undefined, isAwaited: boolean): ServiceState {
   const counts = { ready: job.status?.succeeded ?? 0, desired: job.spec.completions ?? 1 };
   if (trueCondition(job, "Complete")) return { ...counts, phase: "ready", status: "Completed" };
   if (job.spec.suspend === true) return { ...counts, phase: "ready", status: "Suspended" };
   const failed = trueCondition(job, "Failed");
   if (failed) return { ...counts, status: failed.message ?? "Failed", ...worst, phase: "failing", failure: FINAL };
-  const ready = pods.filter((pod) => trueCondition(pod, "Ready")).length;
-  if (ready > 0)
-    return { ...counts, ready, phase: "ready", status: "Still running, and may yet fail; check with `tri ps`" };
+  const running = pods.filter((pod) => trueCondition(pod, "Ready"));
+  const [pod] = running;
+  if (pod !== undefined && isAwaited) {
+    const container = { pod: pod.metadata.name, name: pod.spec.containers[0]?.name ?? "", hasLog: true };
+    return { ...counts, phase: "waiting", status: "Still running", isRunningJob: true, container };
+  }
+  if (pod !== undefined) {
+    const status = "Still running, and may yet fail; check with `tri ps`";
+    return { ...counts, ready: running.length, phase: "ready", status, isRunningJob: true };
+  }
   return { ...counts, ...(worst ?? { phase: "starting", status: pods.length > 0 ? "Completing" : "Starting" }) };
 }
 
@@ -195,14 +217,16 @@ function diagnoseContainer(pod: Pod, { name, state, lastState, restartCount }: C
   if (state?.terminated?.exitCode === 0 && onSuccessOf(pod, name) === "stop")
     return { phase: "failing", status: "Exited with code 0", failure: ENDED };
   const { reason = "", message = "" } = state?.waiting ?? {};
-  const status = `${reason}: ${message}`;
+  const status = `${reason}: ${message.replace(RUNTIME_PREFIX, "")}`;
+  if (message.endsWith(": no users found"))
+    return { phase: "failing", status: "Its user is not in /etc/passwd of the image", failure: FINAL };
   if (WRONG_ARCHITECTURE.test(message))
     return { phase: "failing", status, failure: { ...FINAL, id: "wrong-architecture" } };
   if (IMAGE_REASONS.test(reason)) return { phase: "failing", status, failure: NO_IMAGE };
   if (reason.endsWith("Error")) return { phase: "failing", status, failure: PERSISTENT };
   const exit = state?.terminated ?? (reason === "CrashLoopBackOff" ? lastState?.terminated : undefined);
   if (exit === undefined) return { phase: "starting", status: message === "" ? "Starting" : `Starting: ${message}` };
-  const cause = exit.reason === "OOMKilled" ? "out of memory" : exit.message;
+  const cause = exit.reason === "OOMKilled" ? "out of memory" : exit.message?.replace(RUNTIME_PREFIX, "");
   // Containers that were lost with their node have an unknown reason and do not indicate a crash loop.
   const isTask = onSuccessOf(pod, name) === "complete";
   const isLoop = restartCount > 0 && !exit.reason?.endsWith("Unknown");

@@ -48,6 +48,17 @@ describe("serviceState", () => {
     ],
     ["starting / Started, not healthy yet", container({ state: { running: {} } })],
     ["failing / ErrImagePull: gone / image-not-found", waiting("ErrImagePull", "gone")],
+    [
+      "failing / Its user is not in /etc/passwd of the image / not-ready",
+      waiting("CreateContainerError", "mount callback failed on /tmp/containerd-mount1: no users found"),
+    ],
+    [
+      "failing / CreateContainerError: no such file / not-ready",
+      waiting(
+        "CreateContainerError",
+        "failed to create containerd task: runc create failed: unable to start container process: no such file",
+      ),
+    ],
     ["failing / Exited with code 1", container({ state: { terminated: { exitCode: 1 } } })],
     ["failing / Exited with code 137: out of memory / not-ready", crashing],
     ["failing / Unschedulable: Insufficient cpu / not-ready", unscheduled("Unschedulable", "Insufficient cpu")],
@@ -62,7 +73,7 @@ describe("serviceState", () => {
     const terminated = { exitCode: 0, startedAt: "2026-01-01T00:00:00Z", finishedAt: `2026-01-01T00:${end}Z` };
     const metadata = { name: "p", ownerReferences: [{ uid: "10" }] };
     const pods = [{ metadata, spec: {}, ...container({ ready: true, state: { terminated } }) }];
-    expect(serviceState(deployment, { pods, replicaSets } as unknown as Dependents, isServer).phase).toBe(phase);
+    expect(serviceState(deployment, { pods, replicaSets } as unknown as Dependents, { isServer }).phase).toBe(phase);
   });
 
   it("ignores the pods of the version that is being replaced", () => {

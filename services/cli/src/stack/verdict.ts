@@ -8,6 +8,8 @@ const UPDATE_START_MS = 60_000;
 const FIRST_START_MS = 120_000;
 /** A service with a volume counts as busy for this long after its last new log line. */
 const BUSY_MS = 15_000;
+/** No controller watches the pod of a Job for `minReadySeconds`, so it gets the default of compose services here. */
+const JOB_SETTLE_MS = 6_000;
 
 export interface Watched {
   state: ServiceState;
@@ -55,6 +57,21 @@ function startDeadline({ state, isUpdate, probingSince, loggedAt = 0 }: Watched,
   const timeoutMs = isUpdate ? UPDATE_START_MS : FIRST_START_MS;
   const progressAt = state.writesAlone || !isUpdate ? Math.max(since, loggedAt) : since;
   return Math.max(since + state.startMs, progressAt + timeoutMs);
+}
+
+/** Whether a ready service has stayed so for long enough. A `settleMs` of 0 waits for none. */
+export function isSettled({ state, unreadyAt = -Infinity }: Watched, now: number, settleMs: number): boolean {
+  // The controller has already watched the pods of a compose service for its `minReadySeconds`.
+  if (state.startMs !== undefined || settleMs === 0) return true;
+  return now - unreadyAt >= (state.isRunningJob ? JOB_SETTLE_MS : settleMs);
+}
+
+/** Returns the task that a rollback would interrupt, if the release waits only for it and for its dependents. */
+export function unfinishedTask<T extends Watched>(services: readonly T[]): T | undefined {
+  const unready = services.filter(({ state }) => state.phase !== "ready");
+  if (unready.some(({ state, failingSince }) => state.phase !== "waiting" || failingSince !== undefined))
+    return undefined;
+  return unready.find(({ state }) => state.isRunningJob);
 }
 
 /** Whether a rollback might interrupt the initialization or the migration of a volume. */

@@ -7,10 +7,11 @@ import { tryGet, tryGetText } from "../local/api.ts";
 import { type ResolvedManifest, namespaceOf, pathOf } from "../manifests/resolve.ts";
 import { nameOf } from "../objects/resolve.ts";
 import type { Expectations } from "./expectations.ts";
-import { type Dependents, type ServiceState, serviceState } from "./service-state.ts";
+import { type Dependents, type Role, type ServiceState, serviceState } from "./service-state.ts";
 import { plainLine } from "../colour.ts";
+import { isAwaited } from "./tasks.ts";
 import { type Row, createTree } from "./tree.ts";
-import { type Watched, failedServices, isBusy, timeoutOf } from "./verdict.ts";
+import { type Watched, failedServices, isBusy, isSettled, timeoutOf, unfinishedTask } from "./verdict.ts";
 
 const WORKLOAD_KINDS = new Set(["Deployment", "StatefulSet", "DaemonSet", "Job"]);
 /** The interval between polls grows with the time waited. */
@@ -32,9 +33,8 @@ export interface WaitOptions extends Expectations {
   readonly outcome: string;
 }
 
-interface Tracked extends Watched {
+interface Tracked extends Watched, Role {
   readonly manifest: ResolvedManifest;
-  readonly isServer: boolean;
   /** The last lines. They are read during the wait, because a rollback deletes the pod. */
   log?: readonly string[];
   logDueAt?: number;
@@ -65,12 +65,10 @@ export async function waitForServices(
     const now = performance.now();
     const failing = failedServices(services, now);
     const unready = services.filter(({ state }) => state.phase !== "ready");
-    // The controller has already watched the pods of a compose service for its `minReadySeconds`.
-    const isSettled = ({ state, unreadyAt = -Infinity }: Tracked): boolean =>
-      state.startMs !== undefined || now - unreadyAt >= options.settleMs;
-    if (unready.length === 0 && services.every(isSettled)) return tree.finish(rows());
+    if (unready.length === 0 && services.every((one) => isSettled(one, now, options.settleMs)))
+      return tree.finish(rows());
     const isLate = now - start > timeoutOf(services, options.timeoutMs);
-    const busy = services.find((one) => isBusy(one, now));
+    const busy = services.find((one) => isBusy(one, now)) ?? unfinishedTask(services);
     const failed = isLate ? unready : busy === undefined ? failing : [];
     await Promise.all(services.map((one) => updateLog(client, one, failed.includes(one))));
     if (failed.length > 0) {
@@ -91,7 +89,7 @@ function failureOf(
   const { isUndone = false, outcome } = options;
   const problems = (arePodsDeleted: boolean): Problem[] => failed.map((one) => problemOf(one, isLate, arePodsDeleted));
   if (busy !== undefined)
-    return new InconclusiveError(`${workloadName(busy)} is still working on its volume`, problems(false), outcome);
+    return new InconclusiveError(`${workloadName(busy)} may still be migrating its data`, problems(false), outcome);
   if (!failed.every(({ wasBroken }) => wasBroken)) return new CliError(problems(isUndone), { outcome });
   const reason = `${failed.map(workloadName).join(", ")} did not work before this release either`;
   return new InconclusiveError(reason, problems(false), outcome);
@@ -110,11 +108,13 @@ export async function readStates(
 }
 
 function track(manifests: readonly ResolvedManifest[], { broken, servers, updated }: Expectations): Tracked[] {
+  const all = manifests.map(({ object }) => object);
   return manifests
     .filter(({ resource }) => WORKLOAD_KINDS.has(resource.kind) && ["apps", "batch"].includes(resource.group))
     .map((manifest) => {
       const isIn = (names: readonly string[] = []): boolean => names.includes(manifest.object.metadata.name);
-      return { manifest, state: UNKNOWN, isUpdate: isIn(updated), isServer: isIn(servers), wasBroken: isIn(broken) };
+      const role = { isServer: isIn(servers), isAwaited: isAwaited(manifest.object, all) };
+      return { manifest, ...role, state: UNKNOWN, isUpdate: isIn(updated), wasBroken: isIn(broken) };
     });
 }
 
@@ -130,7 +130,7 @@ async function observe(client: ApiClient, services: readonly Tracked[]): Promise
     for (const [i, service] of group.entries()) {
       const workload = workloads[i];
       // A ready service keeps its state, because a Job may be deleted when it completes.
-      if (workload !== undefined) service.state = serviceState(workload, dependents, service.isServer);
+      if (workload !== undefined) service.state = serviceState(workload, dependents, service);
       else if (service.state.phase !== "ready") service.state = UNKNOWN;
     }
   }
@@ -168,13 +168,17 @@ function problemOf({ manifest, state, log = [] }: Tracked, isLate: boolean, isUn
     log.length > 1
       ? ["last log lines:", ...log.map((line) => `  ${line}`)]
       : log.map((line) => `last log line: ${line}`);
-  const message = [`${nameOf(manifest)} did not start: ${plainLine(status)}`, ...tail].join("\n");
+  const goal = resource.kind === "Job" ? "complete" : "start";
+  const message = [`${nameOf(manifest)} did not ${goal}: ${plainLine(status)}`, ...tail].join("\n");
   if (id === "not-ready") {
     const command = `tri ${container?.hasLog ? "logs" : "describe"} ${resource.singular}/${object.metadata.name}`;
     const usual = isUndone
       ? "correct the file and apply it again; with --no-rollback the failed pods stay for `tri logs` and `tri why`"
       : `inspect it with \`${command} -n ${namespaceOf(object)}\`, correct the file and apply it again`;
-    const fix = failure?.fix ?? (state.isProbing && state.startMs !== undefined ? slowStartFix(isLate) : usual);
+    const slow = state.isRunningJob
+      ? `follow it with \`${command} -f -n ${namespaceOf(object)}\`, or apply again with a longer --timeout`
+      : undefined;
+    const fix = failure?.fix ?? slow ?? (state.isProbing && state.startMs !== undefined ? slowStartFix(isLate) : usual);
     return { id, message, place: locate?.("metadata.name") ?? manifest.place, fix };
   }
   const { spec } = (object as Deployment).spec.template;

@@ -1,0 +1,62 @@
+import { DEPENDS_ON, type KubeObject, VOLUME_ANNOTATIONS } from "@trireme/api";
+import { describe, expect, it } from "vitest";
+import type { Change } from "../manifests/apply.ts";
+import { type Dependents, type ServiceState, serviceState } from "./service-state.ts";
+import { isAwaited, withRepeatedTasks } from "./tasks.ts";
+import { type Watched, isSettled, unfinishedTask } from "./verdict.ts";
+
+const job = (claimName: string, type?: string) => ({
+  kind: "Job",
+  metadata: { name: "migrate", uid: "migrate" },
+  spec: { template: { spec: { volumes: [{ persistentVolumeClaim: { claimName } }] } } },
+  status: { conditions: [{ type, status: "True" }] },
+});
+const web = (dependsOn: string) => ({
+  kind: "Deployment",
+  metadata: { name: "web" },
+  spec: { template: { metadata: { annotations: { [DEPENDS_ON]: dependsOn } } } },
+});
+
+describe("a running Job", () => {
+  const pod = {
+    metadata: { name: "p", ownerReferences: [{ uid: "migrate" }] },
+    spec: { containers: [{ name: "migrate" }] },
+    status: { conditions: [{ type: "Ready", status: "True" }] },
+  };
+  const running = (dependsOn: string): Watched => {
+    const dependents = { pods: [pod], replicaSets: [] } as unknown as Dependents;
+    const state = serviceState(job("data"), dependents, { isAwaited: isAwaited(job("data"), [web(dependsOn)]) });
+    return { state, isUpdate: false, unreadyAt: 0 };
+  };
+
+  it("holds up the release only if a service awaits its completion", () => {
+    const phases = ["migrate=completed", "migrate=started", "other=completed"].map((one) => running(one).state.phase);
+    expect(phases).toEqual(["waiting", "ready", "ready"]);
+  });
+
+  it("must otherwise stay up as long as other services", () => {
+    expect([3_000, 6_000].map((now) => isSettled(running(""), now, 2_000))).toEqual([false, true]);
+  });
+
+  it("is not interrupted by a rollback, unless a service has failed", () => {
+    const task = running("migrate=completed");
+    const beside = (phase: ServiceState["phase"]) =>
+      unfinishedTask([{ state: { phase, status: "", ready: 0, desired: 1 }, isUpdate: true }, task]);
+    expect([beside("ready"), beside("waiting"), beside("failing")]).toEqual([task, task, undefined]);
+    expect(unfinishedTask([{ ...task, failingSince: 0 }])).toBeUndefined();
+  });
+});
+
+it.each([
+  ["an awaited task with a folder of the machine", job("sql", "Complete"), "migrate=completed", "replaced"],
+  ["one that still runs", job("sql"), "migrate=completed", "unchanged"],
+  ["one with a volume", job("data", "Complete"), "migrate=completed", "unchanged"],
+  ["a task that nothing awaits", job("sql", "Complete"), "", "unchanged"],
+])("withRepeatedTasks: %s", (_, task, dependsOn, result) => {
+  const folder = { metadata: { name: "sql", annotations: { [VOLUME_ANNOTATIONS.folder]: "/shop/sql" } } };
+  const changes = [task, web(dependsOn), folder, { metadata: { name: "data" } }].map(
+    (object: KubeObject) =>
+      ({ manifest: { object, isReplaceable: true }, before: object, after: object, result: "unchanged" }) as Change,
+  );
+  expect(withRepeatedTasks(changes).map((one) => one.result)).toEqual([result, "unchanged", "unchanged", "unchanged"]);
+});
