@@ -33,6 +33,11 @@ export function claimFor(context: Context, { existing: own, names, wanted, ...re
   // `tri volume import` creates a claim before the first apply.
   const imported = free.find(({ isImported, name }) => isImported && name === names[0] && request.holdsData);
   const existing = reused ?? free.find((one) => one === own) ?? imported;
+  // The users of the namespace can write the annotation with the folder, so its path must never reach a new claim.
+  if (existing === undefined && own?.folder !== undefined) {
+    const fix = `delete the claim, which keeps the folder: \`tri delete pvc ${own.name} -n ${context.project.name}\``;
+    request.definition.fail(`the claim ${own.name} is recorded for two different volumes`, fix, "data");
+  }
   const claim: Claim = {
     ...request,
     ...(existing && !existing.folder && { folder: undefined, checksum: undefined }),

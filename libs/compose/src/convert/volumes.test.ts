@@ -312,3 +312,10 @@ describe("a project of release 0.2.0", () => {
     expect(namesIn(applied({ db: "" }, { ...options, claims }))).toEqual(["db-data"]);
   });
 });
+
+it("never takes the folder of a new claim from the annotations of another", () => {
+  const annotations = { [VOLUME_ANNOTATIONS.source]: "folder:./one\nfolder:./two", [VOLUME_ANNOTATIONS.folder]: "/" };
+  const claims = [{ metadata: { name: "forged", annotations }, spec: {} }];
+  const apply = () => applied({ db: "volumes: [./one:/one, ./two:/two]" }, { claims, machine: HERE });
+  expect(refusal(apply)).toContain("the claim forged is recorded for two different volumes");
+});
