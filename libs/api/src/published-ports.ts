@@ -1,4 +1,5 @@
 /** The ports that Services and Ingresses occupy on the nodes, and their conflicts. Pure. */
+import { parseIpv4 } from "./address.ts";
 import { includesPort, isClusterPort } from "./cluster-ports.ts";
 import type { Node, Service } from "./kinds.ts";
 
@@ -33,7 +34,9 @@ export interface HostSockets {
   readonly listeners: readonly Listener[];
 }
 
-export const isLoopback = (address: string): boolean => /^127(?:\.\d{1,3}){3}$/.test(address) || address === "::1";
+/** Only the canonical form, so that equal addresses have equal texts. */
+export const isLoopback = (address: string): boolean =>
+  (address.startsWith("127.") && parseIpv4(address) === address) || address === "::1";
 
 /** The cluster ports that a Service with {@link HOST_IP} may have on a node where no other program listens on them. */
 export const SHAREABLE_PORTS = [
@@ -71,6 +74,14 @@ export function boundPortsOf({ metadata, spec }: Service): (BoundPort & { readon
     const own = addresses.map((address) => ({ ...common, address, port }));
     return nodePort ? [...own, { ...common, address: ANY_ADDRESS, port: nodePort }] : own;
   });
+}
+
+/** Returns the ports that a Service with {@link HOST_IP} requests on loopback. As in Docker, 0.0.0.0 includes 127.0.0.1. */
+export function loopbackPortsOf(service: Service): ReturnType<typeof boundPortsOf> {
+  if (!service.metadata.annotations?.[HOST_IP]) return [];
+  return boundPortsOf(service)
+    .map((port) => (service.spec.type === "ClusterIP" ? port : { ...port, address: LOOPBACK }))
+    .filter((port) => isLoopback(port.address) && port.protocol !== "sctp" && !isUnavailable(port));
 }
 
 export function overlaps(a: BoundPort, b: BoundPort): boolean {

@@ -5,6 +5,7 @@ import { certificateApproval, certificateSigning } from "./certificates.ts";
 import { defaultTolerationSeconds } from "./default-tolerations.ts";
 import { convertedProjects } from "./converted.ts";
 import { dependsOn } from "./depends-on.ts";
+import { hostPorts } from "./host-ports.ts";
 import { limitRanger } from "./limit-ranger.ts";
 import { defaultIngressClass } from "./ingress-class.ts";
 import { ingressHosts } from "./ingress-hosts.ts";
@@ -51,6 +52,7 @@ export function createAdmission(parts: AdmissionParts): Admission {
     defaultStorageClass,
     defaultIngressClass,
     ingressHosts(authorizer),
+    hostPorts,
     portConflicts,
     priority,
     appArmorAnnotations,
