@@ -124,6 +124,7 @@ const INGRESSES = [
   },
   ingress("tls-users", "tls.users.test", ["/"], { "auth-secret": "users" }),
   ingress("partial", "partial.example", ["/api(/|$)(.*)"], { "+partial-paths": "true", "rewrite-target": "/$2" }),
+  ingress("nested", "partial.example", ["/app(/|$)(.*)"], { "+partial-paths": "true", "rewrite-target": "/v1/app/$2" }),
   ingress("headers", "headers.example", ["/"], {
     "+request-headers": "X-Added: it's 100%\nX-Removed:",
     "+response-headers": `Content-Security-Policy: ${POLICY}\nReceived:`,
@@ -246,6 +247,10 @@ it.each([
   ["partial.example", "/api", 200, "/"],
   ["partial.example", "/api/a?b", 200, "/a?b"],
   ["partial.example", "/apiv2", 200, "/v2"],
+  ["partial.example", "/app", 200, "/v1/app/"],
+  ["partial.example", "/app/admin", 200, "/v1/app/admin"],
+  ["partial.example", "/appadmin", 200, "/v1/appadmin"],
+  ["partial.example", "/app../secret", 200, "/v1/app../secret"],
   ["partial.example", "/ap", 404, undefined],
   ["plain.example", "/", 503, undefined],
   ["missing.example", "/", 503, undefined],

@@ -353,10 +353,14 @@ function cookie({ cookieName, cookieSeconds, isSticky = false }: IngressOptions)
   ];
 }
 
-function rewrite({ rewrite: target }: IngressOptions, prefix: string | undefined): string[] {
+function rewrite({ hasPartialPaths, rewrite: target }: IngressOptions, prefix: string | undefined): string[] {
   if (target === undefined) return [];
   if (target.group === undefined || prefix === undefined) return [`  http-request set-path ${target.path}`];
   // The captured remainder of the path starts after the prefix and the slash that follows it, if any.
   const start = prefix.replace(/\/$/, "").length;
-  return [`  http-request set-path ${target.path}%[var(txn.path),bytes(${start}),regsub(^/,)]`];
+  const rest = `var(txn.path),bytes(${start})`;
+  const rule = `  http-request set-path ${target.path}%[${rest},regsub(^/,)]`;
+  if (!hasPartialPaths || target.path === "/") return [rule];
+  // A remainder that continues the prefix's last segment gets no slash, or `/apiadmin` would bypass the rules of `/api/admin`.
+  return [rule, `  http-request set-path ${target.path.replace(/\/$/, "")}%[${rest}] if { ${rest} -m reg ^[^/] }`];
 }
