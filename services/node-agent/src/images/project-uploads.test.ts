@@ -104,3 +104,11 @@ it("counts unfinished pushes against the quota of their namespace for a day", as
   clock.advance(25 * 60 * 60 * 1000);
   await begin("shop", layer);
 });
+
+it("limits the leases of a namespace", async () => {
+  for (let i = 0; i < 1000; i++) await uploads.begin("shop", `lease-${i}`, []);
+  await expect(uploads.begin("shop", "another", [])).rejects.toThrow("1000 pushes unfinished");
+  await uploads.begin("shop", "lease-0", []);
+  clock.advance(25 * 60 * 60 * 1000);
+  await uploads.begin("shop", "another", []);
+});

@@ -11,6 +11,8 @@ import { verifyImage } from "./verify-image.ts";
 const MAX_GIB = 20;
 /** Maximum number of blobs in a namespace's unfinished pushes. */
 const MAX_PENDING = 2000;
+/** Maximum number of a namespace's unfinished pushes. Each has a lease in containerd, even if it has no blobs. */
+const MAX_LEASES = 1000;
 /** How long an unfinished push counts: the duration of its lease. */
 const PENDING_MS = 24 * 60 * 60 * 1000;
 
@@ -26,6 +28,8 @@ interface Upload {
 interface Project {
   readonly uploads: BlobUploads;
   readonly pending: Map<string, Upload>;
+  /** The expiry of each unfinished push, by lease. */
+  readonly leases: Map<string, number>;
 }
 
 export interface ProjectUploadsOptions {
@@ -54,7 +58,11 @@ export class ProjectUploads {
     const stored = await this.storedBlobs(namespace);
     const missing: Blob[] = [];
     for (const blob of blobs) if (!(await this.owns(namespace, blob.digest))) missing.push(blob);
-    const { pending, uploads } = this.projectOf(namespace);
+    const { leases, pending, uploads } = this.projectOf(namespace);
+    if (!leases.has(lease) && leases.size >= MAX_LEASES) {
+      const reason = `namespace "${namespace}" has left ${MAX_LEASES} pushes unfinished within a day; try again later`;
+      throw new TriremeError("Forbidden", `exceeded quota: ${reason}`);
+    }
     for (const digest of stored.keys()) pending.delete(digest);
     const added = missing.filter(({ digest, size }) => pending.get(digest)?.size !== size);
     const sizes = [...stored.values(), ...[...pending.values(), ...added].map(({ size }) => size)];
@@ -68,6 +76,7 @@ export class ProjectUploads {
       throw new TriremeError("BadRequest", "the size of a blob differs from that in an unfinished push");
     }
     const expiresAt = clock.monotonic() + PENDING_MS;
+    leases.set(lease, expiresAt);
     for (const { digest, size } of added) pending.set(digest, { size, expiresAt, lease, ...unsent() });
     const offsets: Record<string, number> = {};
     for (const { digest } of missing) {
@@ -125,6 +134,7 @@ export class ProjectUploads {
     if (running.digest !== digest) throw new TriremeError("TooManyRequests", "another image is being verified");
     this.commits.set(namespace, running);
     await running.done;
+    this.projects.get(namespace)?.leases.delete(digest);
   }
 
   stop(): void {
@@ -166,13 +176,15 @@ export class ProjectUploads {
   /** Returns the uploads of a namespace, after removing the expired ones of all. */
   private projectOf(namespace: string): Project {
     const { clock, store } = this.options;
-    for (const [name, { pending }] of this.projects) {
+    for (const [name, { leases, pending }] of this.projects) {
       for (const [digest, { expiresAt }] of pending) if (expiresAt < clock.monotonic()) pending.delete(digest);
-      if (pending.size === 0) this.projects.delete(name);
+      for (const [lease, expiresAt] of leases) if (expiresAt < clock.monotonic()) leases.delete(lease);
+      if (pending.size + leases.size === 0) this.projects.delete(name);
     }
     const project = this.projects.get(namespace) ?? {
       uploads: new BlobUploads(store, clock, `project-${namespace}`),
       pending: new Map(),
+      leases: new Map(),
     };
     this.projects.set(namespace, project);
     return project;
