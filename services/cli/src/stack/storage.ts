@@ -27,6 +27,7 @@ import { type Conversion, type NodeFolder, type Storage, serviceName } from "@tr
 import { type Access, ignoreNotFound } from "../access/access.ts";
 import { localClusterOf } from "../local/api.ts";
 import { ignoreForbidden } from "../objects/scope.ts";
+import { warnOfNestedFolders } from "../users/pod-security.ts";
 
 export interface StorageOptions {
   readonly reuseVolume?: readonly string[];
@@ -100,6 +101,7 @@ export async function createFolderVolumes(client: ApiClient, { name, objects, vo
       return persistentVolumes.patch(volume.metadata.name, { type: "merge", body });
     });
   }
+  if (volumes.some(({ folder }) => folder?.isNew)) await warnOfNestedFolders(client, name);
 }
 
 /** Nodes neither delete, chown nor limit a hostPath volume. They create a missing folder, as Docker does. */

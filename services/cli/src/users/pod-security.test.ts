@@ -1,6 +1,6 @@
 import type { RoleBinding } from "@trireme/api";
 import { expect, test } from "vitest";
-import { outsideGrants } from "./pod-security.ts";
+import { nestedFolders, outsideGrants } from "./pod-security.ts";
 
 test.each([
   [undefined, { kind: "ServiceAccount", namespace: "shop", name: "operator" }, 1],
@@ -12,4 +12,10 @@ test.each([
 ])("a binding in %s for %j gives the project %i outside permissions", (namespace, subject, count) => {
   const binding = { metadata: { name: "b", namespace }, subjects: [subject] } as RoleBinding;
   expect(outsideGrants("shop", [binding])).toHaveLength(count);
+});
+
+test("names a mounted folder within another, which a user could replace by a link", () => {
+  expect(nestedFolders(["/srv/data", "/srv/data2", "/srv/data/uploads"])).toEqual([
+    expect.stringContaining("/srv/data and /srv/data/uploads"),
+  ]);
 });

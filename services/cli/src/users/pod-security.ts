@@ -54,17 +54,15 @@ export async function enforceBaseline(client: ApiClient, project: string, force:
   }
   const global = await client.resource<RoleBinding>(CLUSTERROLEBINDINGS).list();
   risks.push(...outsideGrants(project, [...global.items, ...(await listBindings(client))]));
+  const folders = await foldersOf(client, project);
+  risks.push(...nestedFolders(folders));
   if (risks.length > 0 && !force) {
     throw cliError("conflict", risks.join("\n"), {
       place: `project ${project}`,
       fix: "remove this access first, or use --role view; --force adds the user anyway",
     });
   }
-  const volumes = client.resource<PersistentVolume>(PERSISTENTVOLUMES);
-  for (const { spec } of (await volumes.list({ labelSelector: `${PART_OF_LABEL}=${project}` })).items) {
-    if (spec.hostPath)
-      risks.push(`the project mounts ${spec.hostPath.path} of a node, which the user can change as root`);
-  }
+  for (const path of folders) risks.push(`the project mounts ${path} of a node, which the user can change as root`);
   for (const risk of risks) printNote(`warning: ${risk}`);
   const { level: current } = podSecurityPolicy(metadata.labels, defaultPodSecurity(settings)).policy.enforce;
   const level = current === "privileged" ? "baseline" : current;
@@ -86,4 +84,26 @@ export function outsideGrants(project: string, bindings: readonly RoleBinding[])
     const binding = namespace === undefined ? `ClusterRoleBinding ${name}` : `RoleBinding ${namespace}/${name}`;
     return `the user can act as ${subject.name}, which has access outside of ${project} (${binding})`;
   });
+}
+
+async function foldersOf(client: ApiClient, project: string): Promise<string[]> {
+  const labelSelector = `${PART_OF_LABEL}=${project}`;
+  const { items } = await client.resource<PersistentVolume>(PERSISTENTVOLUMES).list({ labelSelector });
+  return items.flatMap(({ spec }) => spec.hostPath?.path ?? []);
+}
+
+/** Describes the mounted paths within another one. Nodes follow links, and a user may write to any claim. Pure. */
+export function nestedFolders(paths: readonly string[]): string[] {
+  return paths.flatMap((inner) => {
+    const outer = paths.find((one) => inner.startsWith(`${one}/`));
+    if (outer === undefined) return [];
+    return `the project mounts ${outer} and ${inner}: a user can replace the latter by a link, and so mount any path of the node`;
+  });
+}
+
+/** Warns if a namespace that enforces Pod Security has folders that give its users the node. */
+export async function warnOfNestedFolders(client: ApiClient, project: string): Promise<void> {
+  const namespace = await ignoreNotFound(client.resource<KubeObject>(NAMESPACES).get(project));
+  if ((namespace?.metadata.labels?.[ENFORCE_LABEL] ?? "privileged") === "privileged") return;
+  for (const risk of nestedFolders(await foldersOf(client, project))) printNote(`warning: ${risk}`);
 }
