@@ -23,13 +23,18 @@ export type PeerLookup = (namespace: string, name: string) => Service | undefine
 export function peerLookup(services: readonly Service[], isTrusted: (namespace: string) => boolean): PeerLookup {
   const owned = new Map<string, Set<string>>();
   const joined = new Map<string, Set<string>>();
-  const add = (map: typeof owned, key: string, network: string): void =>
-    void map.set(key, (map.get(key) ?? new Set<string>()).add(network));
+  /** The namespaces that may own one of a namespace's networks. */
+  const owners = new Map<string, Set<string>>();
+  const add = (map: typeof owned, key: string, item: string): void =>
+    void map.set(key, (map.get(key) ?? new Set<string>()).add(item));
   const namespaceOf = ({ metadata }: Service): string => metadata.namespace ?? "";
   for (const service of services) {
     for (const network of listOf(service, NETWORKS)) {
       add(joined, namespaceOf(service), network);
-      for (const owner of ownersOf(network)) add(owned, owner, network);
+      for (const owner of ownersOf(network)) {
+        add(owned, owner, network);
+        add(owners, namespaceOf(service), owner);
+      }
     }
   }
   const byName = new Map<string, Service[]>();
@@ -43,8 +48,7 @@ export function peerLookup(services: readonly Service[], isTrusted: (namespace: 
   return (namespace, name) => {
     const isShared = (network: string): boolean =>
       Boolean(joined.get(namespace)?.has(network) || owned.get(namespace)?.has(network));
-    const isOwnedByPeer = (peer: Service): boolean =>
-      [...(joined.get(namespace) ?? [])].some((network) => owned.get(namespaceOf(peer))?.has(network));
+    const isOwnedByPeer = (peer: Service): boolean => owners.get(namespace)?.has(namespaceOf(peer)) ?? false;
     const peers = byName.get(name)?.filter((peer) => listOf(peer, NETWORKS).some(isShared) || isOwnedByPeer(peer));
     return peers?.toSorted((a, b) => (ageOf(a) < ageOf(b) ? -1 : 1))[0];
   };
