@@ -194,6 +194,10 @@ function applyDirectives(
         );
       const change = changeOf(directive, words, origin);
       if (match === undefined) return routes.flatMap(change);
+      if (/^basic_?auth$/.test(name) && /[a-z]/i.test(match.path)) {
+        const reason = `unlike in Caddy, ${match.path} is protected only in this spelling, not as ${match.path.toUpperCase()}`;
+        origin.note("adapted", `${reason}; if the service ignores the case of paths, protect the whole site`);
+      }
       if (
         name !== "uri" &&
         routes.some(

@@ -486,6 +486,11 @@ describe("caddy-docker-proxy", () => {
     expect(withLabels(labels)).toMatchObject({ routes, kept: ["web"], ignored: [] }),
   );
 
+  it("reports that a protected path is case-sensitive", () => {
+    const { report } = withLabels([...SITE, "caddy.basic_auth=/admin/*", `caddy.basic_auth.${USER.replace(":", "=")}`]);
+    expect(report.map(({ reason }) => reason).join()).toContain("not as /ADMIN/");
+  });
+
   it("refuses users for a rewritten path, and a Caddyfile", () => {
     const block = [
       "=/api/*",
