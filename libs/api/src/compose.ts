@@ -58,3 +58,9 @@ export const NETWORKS = "trireme.dev/networks";
  * privileged. It has no effect on other volumes, so Pod Security restricts it through its check of hostPath.
  */
 export const DEVICES = "devices.trireme.dev/";
+
+/**
+ * Node annotation with the level of its agent, which rises when agents start to act on further annotations. Absent in
+ * release 0.2.0.
+ */
+export const AGENT_LEVEL = "trireme.dev/agent-level";

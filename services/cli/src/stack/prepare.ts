@@ -6,6 +6,7 @@ import { localClusterOf } from "../local/api.ts";
 import type { Stack } from "./deploy.ts";
 import { readHistory } from "./history.ts";
 import { type ImageOptions, resolveImages } from "./images.ts";
+import { warnOfOldNodes } from "./old-nodes.ts";
 import { readStoredSecrets } from "./secrets.ts";
 import type { Source } from "./source.ts";
 import { type StorageOptions, readStorage } from "./storage.ts";
@@ -26,6 +27,7 @@ export async function prepareStack(access: Access, files: Source, options: Prepa
   const conversion = source.convert(target, { images, storage })!;
   printReportIfNew(conversion, (await readHistory(access.client, draft.name)).at(-1)?.application.report, options);
   const { name, objects, inactive } = conversion;
+  await warnOfOldNodes(access.client, objects, stored.pins === undefined, options.progress);
   return {
     manifests,
     conversion,

@@ -1,5 +1,5 @@
 import type { Node, NodeCondition, NodeStatus, WireguardKey } from "@trireme/api";
-import { LOCAL_PATH_ROOT, NODE_SHUTTING_DOWN, Quantity, WIREGUARD_KEY } from "@trireme/api";
+import { AGENT_LEVEL, LOCAL_PATH_ROOT, NODE_SHUTTING_DOWN, Quantity, WIREGUARD_KEY } from "@trireme/api";
 import type { Pressure } from "../eviction/pressure.ts";
 import { timeOf } from "../status/pod-status.ts";
 import type { Compute } from "./allocatable.ts";
@@ -69,7 +69,7 @@ export function labelsOf(machine: MachineFacts): Record<string, string> {
 }
 
 export function annotationsOf({ localPathRoot, wireguardKey }: MachineFacts): Record<string, string> {
-  return { [LOCAL_PATH_ROOT]: localPathRoot, [WIREGUARD_KEY]: wireguardKey };
+  return { [LOCAL_PATH_ROOT]: localPathRoot, [WIREGUARD_KEY]: wireguardKey, [AGENT_LEVEL]: "1" };
 }
 
 /** Builds the node status, preserving transition times and fields set by other writers in `last`. Pure. */
