@@ -1,5 +1,5 @@
 /** The checks that stop an apply before a service would start without its data. */
-import { type Deployment, ORPHANED_VOLUME } from "@trireme/api";
+import { type Deployment, ORPHANED_VOLUME, WARM_UP_SECONDS } from "@trireme/api";
 import { serviceName } from "../names.ts";
 import type { Value } from "../value.ts";
 import type { Claim, Context, Service } from "./context.ts";
@@ -58,7 +58,7 @@ function checkClaimsStay(context: Context, service: Service): void {
 }
 
 /** A folder that was moved or emptied has nothing to lose. */
-function isEmptyFolder(context: Context, { folder }: ExistingClaim): boolean {
+function isEmptyFolder(context: Context, { folder }: Pick<Claim, "folder">): boolean {
   if (folder === undefined || !isHere(context, folder)) return false;
   const { files } = context.project;
   const type = files.stat(folder.path)?.type;
@@ -99,21 +99,31 @@ function checkUnclaimedData(context: Context, service: Service): void {
   const workload = context.storage!.workloads.find(({ metadata }) => metadata.name === service.name);
   if (workload === undefined || workload.kind === "Job") return;
   const live = liveMounts([workload]);
-  const images = (workload as Deployment).spec.template.spec?.containers.map(({ image }) => image) ?? [];
-  // Release 0.2.0 created no claim for a VOLUME. With another image, the VOLUME itself may be new.
+  const { metadata, spec } = (workload as Deployment).spec.template;
+  const images = spec?.containers.map(({ image }) => image) ?? [];
+  // Release 0.2.0 set no warm-up time, and created no claim for a VOLUME. Otherwise the VOLUME of another image is new.
+  const isOld = metadata?.annotations?.[WARM_UP_SECONDS] === undefined;
   const hasSameImage = [service.container.image, service.source.get("image")?.text].some((one) => images.includes(one));
   for (const claim of context.claims.values()) {
     const mount = claim.mounts.find((one) => one.service === service.name && !one.isReadOnly);
     if (mount === undefined || claim.existing !== undefined || !claim.holdsData) continue;
     const { volume } = live.find((one) => isSameMount(one, mount)) ?? {};
-    const isInPod = volume ? volume.emptyDir && !volume.emptyDir.medium : hasSameImage;
+    const isInPod = volume ? volume.emptyDir && !volume.emptyDir.medium : isOld || hasSameImage;
     const isDeclared = service.source.list("volumes").some((one) => one.get("target")?.text === mount.target);
     const onNode = volume?.hostPath && volume.hostPath.path !== claim.folder?.path;
-    if (!onNode && !(isInPod && claim.sources[0]!.startsWith("anonymous:") && (volume || !isDeclared))) continue;
+    const isAnonymous = claim.sources[0]!.startsWith("anonymous:") && (volume || !isDeclared);
+    const isCovered =
+      isOld &&
+      !volume &&
+      service.image?.volumes.includes(mount.target) &&
+      (!claim.folder || isEmptyFolder(context, claim));
+    if (!onNode && !(isInPod && (isAnonymous || isCovered))) continue;
+    const path = claim.folder && `'${claim.folder.path.replaceAll("'", String.raw`'\''`)}'`;
+    const into = path && !onNode ? `(mkdir -p ${path} && tar -x -C ${path})` : importCommand(context, claim.name, "-");
     const copy = `tri exec -T -n ${context.project.name} ${service.name} -- tar -c -C ${mount.target} .`;
     placeOf(service, mount).fail(
       `${mount.target} has its data in ${onNode ? `${volume.hostPath!.path} of its node` : "the running pod"}, but would get the new volume ${claim.name}`,
-      `to keep the data, stop its clients and run\n  ${copy} | ${importCommand(context, claim.name, "-")}\n` +
+      `to keep the data, stop its clients and run\n  ${copy} | ${into}\n` +
         `to start without it, add \`--switch-volumes ${service.name}\``,
       "data",
     );

@@ -305,6 +305,16 @@ describe("a project of release 0.2.0", () => {
     expect(conversion.volumes.filter(({ folder }) => folder)).toEqual([]);
   });
 
+  it("does not discard the data in a VOLUME when the image changes, or when a mount is added", () => {
+    const options = { ...deployed({}), declared: ["/data"], machine: HERE };
+    expect(refusal(() => applied({ db: "volumes: [a:/data]" }, options))).toContain("| tri volume import a -");
+    const folder = { db: "volumes: [./data:/data]" };
+    expect(refusal(() => applied(folder, options))).toMatch(/\| \(mkdir -p '\S*\/data' && tar -x/);
+    expect(namesIn(applied(folder, { ...options, files: ROWS }))).toEqual(["db-data"]);
+    (options.workloads[0] as StatefulSet).spec.template.spec.containers[0]!.image = "older";
+    expect(refusal(() => applied({ db: "" }, options))).toContain("the running pod");
+  });
+
   it("does not replace a pod whose VOLUME has no claim, until its data is imported", () => {
     const options = { ...deployed({}), declared: ["/data"] };
     expect(refusal(() => applied({ db: "" }, options))).toMatch(/tar -c -C \/data \. \| tri volume import db-data/);
