@@ -23,6 +23,7 @@ import { CLUSTER, type ClusterStatus, HELLO, ROOT } from "./cluster.ts";
 import { type FollowingClient, followingClient } from "./following-client.ts";
 import { fetchText } from "./http.ts";
 import { type Load, startLoad, startSteadyWriter, sumOf } from "./load.ts";
+import { adoptOldProject } from "./old-project.ts";
 import { eventually, must } from "./process.ts";
 
 /** The oldest release whose data must survive an upgrade. */
@@ -155,6 +156,12 @@ it("writes a new format only while all servers report that they read it", async 
   expect(await formatOfNew("olds")).toBe(1);
   await report("2");
 });
+
+it(
+  "keeps the data of a project of release 0.2.0 through an apply and a rollback",
+  () => adoptOldProject(NAME),
+  600_000,
+);
 
 it("restarts nothing if all programs are up to date", async () => {
   const before = pidsOf(await status());

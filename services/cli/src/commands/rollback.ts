@@ -9,6 +9,7 @@ import { type Scope, createScope, ignoreForbidden } from "../objects/scope.ts";
 import { createProgress } from "../progress.ts";
 import { deployStack, planStack } from "../stack/deploy.ts";
 import { type Revision, changedNames, previousRevision, readHistory } from "../stack/history.ts";
+import { withCurrentVolumes } from "../stack/old-revisions.ts";
 import { printPlan } from "../stack/plan-output.ts";
 import { listMembers } from "../stack/prune.ts";
 import { checkHostAccess } from "../stack/revision.ts";
@@ -82,13 +83,14 @@ async function rollBackApplication(
 ): Promise<void> {
   if (options.history) return void process.stdout.write(formatHistory(history));
   const { toRevision = 0 } = options;
-  const target = toRevision === 0 ? previousRevision(history) : history.find(({ revision }) => revision === toRevision);
-  if (target === undefined) {
+  const found = toRevision === 0 ? previousRevision(history) : history.find(({ revision }) => revision === toRevision);
+  if (found === undefined) {
     const wanted = toRevision === 0 ? "previous revision" : `revision ${toRevision}`;
     throw cliError("not-found", `application ${name} has no ${wanted}`, {
       fix: `see \`tri rollback ${name} --history\``,
     });
   }
+  const target = withCurrentVolumes(found, history.at(-1)!.application);
   const stack = { manifests: [], application: target.application };
   const progress = createProgress();
   if (options.dryRun) {
