@@ -2,7 +2,7 @@
  * Goal: a database survives the loss of its node and disk. Method: a StatefulSet whose rows are in memory until the
  * pre-backup hook flushes them; its volume moves to another node, is backed up there, and that node is destroyed.
  */
-import { mkdtempSync, readdirSync, rmSync } from "node:fs";
+import { mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
@@ -20,11 +20,22 @@ import {
   triOk,
   tryKubectl,
 } from "./cluster.ts";
-import { eventually } from "./process.ts";
+import { eventually, must } from "./process.ts";
 
 const NS = "backups";
 const CLAIM = "data-db-0";
 const repository = mkdtempSync(join(tmpdir(), "trireme-backups-"));
+const PROJECT = "backups-folders";
+const home = mkdtempSync(join(tmpdir(), "trireme-folders-"));
+
+const COMPOSE = `
+name: ${PROJECT}
+services:
+  app:
+    image: trireme.local/hello:1
+    stop_grace_period: 0s
+    volumes: [./data:/data, ./media:/media:ro]
+`;
 
 const DATABASE = `
 apiVersion: apps/v1
@@ -69,7 +80,9 @@ afterAll(async () => {
   await triOk("backup", "disable");
   await tryKubectl(["delete", "secret", "trireme-backup", "-n", "kube-system"]);
   await leaveNamespace(NS);
+  await leaveNamespace(PROJECT);
   rmSync(repository, { recursive: true });
+  rmSync(home, { recursive: true });
 });
 
 it("one command enables the backups of volumes and of the cluster's state", async () => {
@@ -89,6 +102,37 @@ it("one command enables the backups of volumes and of the cluster's state", asyn
   const wrong = await tri(["backup", "enable", repository], { env: { RESTIC_PASSWORD: "wrong" } });
   expect(wrong.stderr).toContain("wrong password");
 });
+
+it("a folder that a service can write is saved, and is overwritten only on request and never through a link", async () => {
+  const inHome = (script: string): Promise<string> => must("sh", ["-ec", script], { cwd: home });
+  const failure = async (...args: string[]): Promise<string> => {
+    const { code, stderr } = await tri(["volume", ...args, "-n", PROJECT]);
+    expect(code, stderr).toBe(1);
+    return stderr;
+  };
+  writeFileSync(join(home, "compose.yaml"), COMPOSE);
+  await inHome("mkdir -p disk/tables media outside; ln -s disk data; echo saved >data/tables/rows; touch media/film");
+  await inHome("echo mine >outside/rows; ln -s ../outside data/link");
+  await triOk("apply", "-f", home);
+
+  const { stdout, stderr } = await tri(["backup", "enable", repository]);
+  expect(stdout, stderr).toContain(`backup of volume ${PROJECT}/app-data\n`);
+  expect(stderr).toMatch(/read-only .*media, and is not backed up/);
+  expect(await failure("backup", "app:/media")).toContain("read-only");
+  expect(await failure("restore", "app:/data", "--snapshot", "00000000")).toContain("error[backup-failed]");
+
+  await inHome(`rm -r data/tables; ln -s ${home}/outside data/tables; touch data/later`);
+  expect(await failure("restore", "app:/data")).toMatch(/not overwritten[^]*--replace/);
+  expect(await failure("restore", "app:/data", "--replace")).toContain("tri stop app");
+  expect(await inHome("ls data/")).toBe("later\nlink\ntables\n");
+
+  await triOk("stop", "app", "-n", PROJECT);
+  await triOk("volume", "restore", "app:/data", "-n", PROJECT, "--replace");
+  expect(await inHome("ls -A disk; cat disk/tables/rows outside/rows; readlink data disk/link")).toBe(
+    "link\ntables\nsaved\nmine\ndisk\n../outside\n",
+  );
+  await triOk("delete", "-f", home, "--volumes");
+}, 400_000);
 
 it("a volume moves to another node, and is restored on a third one after the second one is destroyed", async () => {
   const first = await nodeOfDatabase();

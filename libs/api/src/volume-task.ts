@@ -21,6 +21,8 @@ export const VOLUME_TASK_DONE = "trireme.dev/volume-task-done";
 export const SNAPSHOTS = "backup.trireme.dev/snapshots";
 /** Admin-only annotation that allows a volume to be restored from snapshots of the claim `NAMESPACE/NAME`. */
 export const RESTORE_SOURCE = "backup.trireme.dev/restore-source";
+/** Annotation of a hostPath volume. If it is "true", the node that the volume's label names backs up the path. */
+export const BACKUP_FOLDER = "backup.trireme.dev/folder";
 
 /** Volume annotations that are written by the node agent. */
 export const AGENT_VOLUME_ANNOTATIONS: readonly string[] = [VOLUME_TASK_DONE, SNAPSHOTS];
@@ -30,13 +32,25 @@ export type VolumeTask =
   | { readonly type: "backup"; readonly request: string }
   /** Takes a final backup before the volume is moved. Pods cannot use the volume once this task is assigned. */
   | { readonly type: "archive"; readonly request: string }
-  | { readonly type: "restore"; readonly snapshot: string };
+  | { readonly type: "restore"; readonly snapshot: string }
+  /** Writes a snapshot to {@link extractedPath}. Leaves the volume and its pods untouched. */
+  | { readonly type: "extract"; readonly snapshot: string };
+
+/** Returns the path of a hostPath volume that is backed up, or undefined for all other volumes. */
+export function savedFolderOf({ metadata, spec }: PersistentVolume): string | undefined {
+  return metadata.annotations?.[BACKUP_FOLDER] === "true" ? spec.hostPath?.path : undefined;
+}
+
+/** Returns the place of a volume's extracted snapshot. No pod can reach it, so none can redirect the writes by a link. */
+export function extractedPath({ metadata }: PersistentVolume, localPathRoot: string): string {
+  return `${localPathRoot}/${metadata.name}.snapshot`;
+}
 
 /** Returns the task in the volume's annotation, even if it has already been completed. */
 export function volumeTaskOf({ metadata }: PersistentVolume): VolumeTask | undefined {
   const [type, ...rest] = (metadata.annotations?.[VOLUME_TASK] ?? "").split(" ");
   const argument = rest.join(" ");
-  if (type === "restore") return { type, snapshot: argument };
+  if (type === "restore" || type === "extract") return { type, snapshot: argument };
   return type === "backup" || type === "archive" ? { type, request: argument } : undefined;
 }
 

@@ -1,6 +1,6 @@
 /** The steps of `backup enable` and `backup disable`. */
 import { existsSync, writeFileSync } from "node:fs";
-import { BACKUP_REQUEST, LOCAL_PATH_PROVISIONER, SETTINGS_CONFIGMAP } from "@trireme/api";
+import { BACKUP_REQUEST, LOCAL_PATH_PROVISIONER, SETTINGS_CONFIGMAP, savedFolderOf } from "@trireme/api";
 import { errorFrom } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import { withPlace } from "../errors/classify.ts";
@@ -58,8 +58,10 @@ export async function backUpVolumes(client: ApiClient, progress: Progress): Prom
   for (const { claim, volume } of await listVolumes(client)) {
     const { namespace = "", name } = claim.metadata;
     if (volume === undefined) continue;
-    if (volume.metadata.annotations?.["pv.kubernetes.io/provisioned-by"] !== LOCAL_PATH_PROVISIONER) {
-      const reason = volume.spec.hostPath ? `the folder ${volume.spec.hostPath.path}` : "not of the class local-path";
+    const isLocalPath = volume.metadata.annotations?.["pv.kubernetes.io/provisioned-by"] === LOCAL_PATH_PROVISIONER;
+    if (!isLocalPath && savedFolderOf(volume) === undefined) {
+      const { hostPath } = volume.spec;
+      const reason = hostPath ? `the read-only or excluded path ${hostPath.path}` : "not of the class local-path";
       progress.note(`warning: volume ${namespace}/${name} is ${reason}, and is not backed up`);
       continue;
     }

@@ -1,4 +1,4 @@
-import { BACKUP_REQUEST, MOVE_REQUEST, RESTORE_REQUEST } from "@trireme/api";
+import { BACKUP_REQUEST, MOVE_REQUEST } from "@trireme/api";
 import { Command } from "commander";
 import { printLine, printNote } from "../objects/output.ts";
 import { ignoreForbidden } from "../objects/scope.ts";
@@ -8,6 +8,7 @@ import { describeVolumes, listVolumes } from "../volumes/list.ts";
 import { formatBytes } from "../volumes/progress-bar.ts";
 import { requestVolumeTask } from "../volumes/request.ts";
 import { createClaim, defaultNamespace, findVolume } from "../volumes/resolve.ts";
+import { type RestoreOptions, restoreVolume } from "../volumes/restore.ts";
 import { exportVolume, importVolume } from "../volumes/transfer.ts";
 import { withClient } from "./access-options.ts";
 import { type ScopeOptions, withScope } from "./scope-options.ts";
@@ -59,13 +60,7 @@ export function volumeCommand(): Command {
   add(new Command("backup").description("back up a volume now"), () => ({
     [BACKUP_REQUEST]: new Date().toISOString(),
   }));
-  add(
-    new Command("restore")
-      .description("restore the contents of a volume from a backup")
-      .option("--snapshot <id>", "id of the snapshot", "latest")
-      .option("--node <name>", "the node to restore to (default: the volume's current node)"),
-    ({ snapshot, node }) => ({ [RESTORE_REQUEST]: snapshot, ...(node === undefined ? {} : { [MOVE_REQUEST]: node }) }),
-  );
+  command.addCommand(restoreCommand());
   add(
     new Command("move")
       .description("back up a volume and restore it on another node")
@@ -73,6 +68,18 @@ export function volumeCommand(): Command {
     ({ to }) => ({ [MOVE_REQUEST]: to }),
   );
   return command;
+}
+
+function restoreCommand(): Command {
+  const command = new Command("restore")
+    .description("restore the contents of a volume from a backup")
+    .argument(...VOLUME)
+    .option("--snapshot <id>", "id of the snapshot", "latest")
+    .option("--node <name>", "the node to restore to (default: the volume's current node)")
+    .option("--replace", "overwrite a volume that is a folder of the machine");
+  return withScope(command).action((word: string, options: ScopeOptions & RestoreOptions) =>
+    withClient(options, async (access) => restoreVolume(await findVolume(access, word, options), options)),
+  );
 }
 
 function importCommand(): Command {

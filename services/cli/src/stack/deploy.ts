@@ -14,7 +14,9 @@ import { removeImages } from "./build.ts";
 import { type FillOptions, fillVolumes, planFills } from "./fill.ts";
 import { stagesOf } from "./deletions.ts";
 import { type Expectations, expectationsOf } from "./expectations.ts";
+import { markSavedFolders } from "./folder-backups.ts";
 import { type Application, type Revision, recordRevision } from "./history.ts";
+import { withCurrentVolumes } from "./old-revisions.ts";
 import { resetOverrides } from "./overrides.ts";
 import { isProjectChange, printChanges, printUrls } from "./plan-output.ts";
 import { checkPodSecurity } from "./host-access.ts";
@@ -140,9 +142,11 @@ async function deployApplication(access: Access, plan: Plan, options: DeployOpti
   await apply(client, namespaces);
   if (conversion !== undefined) await createFolderVolumes(client, conversion);
   await apply(client, claims);
+  if (conversion !== undefined) await markSavedFolders(client, conversion);
   await fillVolumes(fills, changes, progress);
 
-  const good = await lastGoodRevision(client, name);
+  const lastGood = await lastGoodRevision(client, name);
+  const good = lastGood && withCurrentVolumes(lastGood, application);
   const existing = changes.flatMap(({ before, manifest }) => (before === undefined ? [] : manifest));
   const previous = await readStates(client, existing);
   // The revision is stored before the rollout, so that an interrupted one can be rolled back.

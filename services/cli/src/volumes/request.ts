@@ -15,6 +15,7 @@ import {
   RESTORE_REQUEST,
   VOLUME_ANNOTATIONS,
   isNodeReady,
+  savedFolderOf,
 } from "@trireme/api";
 import { TriremeError, hasCode, sleep } from "@trireme/base";
 import type { ApiClient, ResourceClient } from "@trireme/client";
@@ -25,7 +26,7 @@ import { ignoreForbidden } from "../objects/scope.ts";
 
 const REQUESTS = [BACKUP_REQUEST, RESTORE_REQUEST, MOVE_REQUEST];
 /** Event reasons that indicate failure and cancel the request. */
-const FAILURES = ["VolumeRequestFailed", "VolumeBackupFailed"];
+const FAILURES = ["VolumeRequestFailed", "VolumeBackupFailed", "SnapshotExtractFailed"];
 const POLL_MS = 500;
 /** How long the command waits. Timing out does not cancel the request. */
 const TIMEOUT_MS = 6 * 3600_000;
@@ -49,7 +50,7 @@ export async function requestVolumeTask(
   const before = new Set((await eventsOf(client, claim)).map(describe));
   await claims.patch(name, { type: "merge", body: { metadata: { uid: claim.metadata.uid, annotations } } });
   let deadline = performance.now() + TIMEOUT_MS;
-  const last = BACKUP_REQUEST in annotations ? "VolumeBackedUp" : "VolumeRestored";
+  const last = BACKUP_REQUEST in annotations ? ["VolumeBackedUp"] : ["VolumeRestored", "SnapshotExtracted"];
   let isReported = false;
   let isCompleted = false;
   for (;;) {
@@ -65,7 +66,7 @@ export async function requestVolumeTask(
         throw cliError("backup-failed", printable(message), { place: `persistentvolumeclaim/${name}` });
       }
       print(printable(message));
-      isReported ||= event.reason === last;
+      isReported ||= last.includes(event.reason ?? "");
     }
     if (!isCompleted && !REQUESTS.some((key) => now.metadata.annotations?.[key] !== undefined)) {
       isCompleted = true;
@@ -78,10 +79,11 @@ export async function requestVolumeTask(
   }
 }
 
-/** Removes a PVC's request annotations. Returns false on a conflict or if a restore is pending. */
+/** Removes a PVC's request annotations. Returns false on a conflict or if a restore may have emptied the volume. */
 async function withdraw(claims: ResourceClient<PersistentVolumeClaim>, claim: PersistentVolumeClaim): Promise<boolean> {
   const { name, resourceVersion, annotations } = claim.metadata;
-  if (annotations?.[RESTORE_REQUEST] !== undefined) return false;
+  if (annotations?.[RESTORE_REQUEST] !== undefined && annotations[VOLUME_ANNOTATIONS.folder] === undefined)
+    return false;
   const none = Object.fromEntries(REQUESTS.map((key) => [key, null]));
   try {
     await claims.patch(name, { type: "merge", body: { metadata: { resourceVersion, annotations: none } } });
@@ -96,11 +98,7 @@ async function withdraw(claims: ResourceClient<PersistentVolumeClaim>, claim: Pe
 async function checkRequest(client: ApiClient, claim: PersistentVolumeClaim, annotations: object): Promise<void> {
   const { name, namespace = "" } = claim.metadata;
   const folder = claim.metadata.annotations?.[VOLUME_ANNOTATIONS.folder];
-  if (folder !== undefined) {
-    throw cliError("invalid-request", printable(`volume ${name} is the folder ${folder}, which nodes do not back up`), {
-      fix: `back it up with the machine's other files, or run \`tri volume export ${name} FILE.tar.gz -n ${namespace}\``,
-    });
-  }
+  if (folder !== undefined) await checkFolderRequest(client, claim, annotations);
   if ((await ignoreForbidden(readBackupSettings(client)))?.repository === "") throw backupsDisabled();
   if (!claim.spec.volumeName && !(RESTORE_REQUEST in annotations && MOVE_REQUEST in annotations))
     throw cliError("conflict", `volume ${name} has no data, because no pod has used it yet`, {
@@ -108,7 +106,20 @@ async function checkRequest(client: ApiClient, claim: PersistentVolumeClaim, ann
     });
   // For a user who cannot read nodes, the request waits until the node returns.
   await ignoreForbidden(checkNodes(client, claim, annotations));
-  if (!(BACKUP_REQUEST in annotations)) await checkControllers(client, claim);
+  if (!(BACKUP_REQUEST in annotations) && folder === undefined) await checkControllers(client, claim);
+}
+
+async function checkFolderRequest(
+  client: ApiClient,
+  { metadata, spec }: PersistentVolumeClaim,
+  annotations: object,
+): Promise<void> {
+  const subject = printable(`volume ${metadata.name} is the path ${metadata.annotations?.[VOLUME_ANNOTATIONS.folder]}`);
+  const fix = `to copy it, run \`tri volume export ${metadata.name} FILE.tar.gz -n ${metadata.namespace}\``;
+  if (MOVE_REQUEST in annotations) throw cliError("invalid-request", `${subject}, which stays on its machine`, { fix });
+  const volume = await ignoreForbidden(client.resource<PersistentVolume>(PERSISTENTVOLUMES).get(spec.volumeName ?? ""));
+  if (volume !== undefined && savedFolderOf(volume) === undefined)
+    throw cliError("invalid-request", `${subject}, which is read-only or excluded from backups`, { fix });
 }
 
 async function checkNodes(client: ApiClient, claim: PersistentVolumeClaim, annotations: object): Promise<void> {

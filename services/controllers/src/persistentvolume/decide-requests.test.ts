@@ -109,6 +109,22 @@ describe("a request to", () => {
     expect(decide({ restore: "s" }, volume("n1", { task: "restore s", done: "restore s" }))).toEqual(["writeClaim"]);
   });
 
+  it("restore a folder of a node only extracts the snapshot, and a request to move it does nothing", () => {
+    const folder = (annotations: Short, mark = "true"): PersistentVolume => {
+      const { metadata, spec } = volume("n1");
+      return {
+        metadata: { ...metadata, annotations: { "backup.trireme.dev/folder": mark, ...long(annotations) } },
+        spec: { claimRef: spec.claimRef!, hostPath: { path: "/home/ada/data" } },
+      };
+    };
+    expect(decide({ backup: "x" }, folder({}))).toEqual(["writeVolume n1 task=backup x"]);
+    expect(decide({ backup: "x" }, folder({}, "false"))).toEqual([]);
+    expect(decide({ restore: "s" }, folder({}))).toEqual(["writeVolume n1 task=extract s"]);
+    expect(decide({ restore: "s" }, folder({ task: "extract s" }), [pod("uses", "n1", { running: {} })])).toEqual([]);
+    expect(decide({}, folder({ task: "extract s" }))).toEqual(["writeVolume n1"]);
+    expect(decide({ restore: "s", move: "n2" }, folder({}))).toEqual([]);
+  });
+
   it("move a volume archives it first, then restores it on the other node", () => {
     const archive = { task: "archive n2", snapshots: "b@2026-12-02T00:00:00Z,a@2026-12-01T00:00:00Z" };
     const steps = [

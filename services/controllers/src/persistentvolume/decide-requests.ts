@@ -11,6 +11,7 @@ import {
   VOLUME_TASK,
   VOLUME_TASK_DONE,
   isVolumeTaskDone,
+  savedFolderOf,
   snapshotsOf,
   volumeTaskOf,
 } from "@trireme/api";
@@ -24,6 +25,8 @@ import { type ClaimAction, type ClaimDecision, type ClaimObserved, PROVISIONED_B
  *
  * A move is an archive (a final backup with the pods stopped) followed by a restore on the target node. A volume's node
  * is immutable, so the volume is recreated under the same name. The old directory is deleted after the restore.
+ *
+ * A folder of a node belongs to its user and is never replaced. Its snapshot is extracted to another place.
  */
 export function decideRequests({ claim, node, pods }: ClaimObserved, volume: PersistentVolume): Partial<ClaimDecision> {
   const annotations = claim.metadata.annotations ?? {};
@@ -36,7 +39,9 @@ export function decideRequests({ claim, node, pods }: ClaimObserved, volume: Per
     const isKept = task === undefined || (task.type === "restore" && !isVolumeTaskDone(volume));
     return isKept ? {} : setTask(volume, undefined);
   }
-  if (volume.metadata.annotations?.[PROVISIONED_BY] !== LOCAL_PATH_PROVISIONER) {
+  const isFolder = savedFolderOf(volume) !== undefined;
+  if (isFolder && target !== undefined) return failed("a folder of a node cannot be moved");
+  if (!isFolder && volume.metadata.annotations?.[PROVISIONED_BY] !== LOCAL_PATH_PROVISIONER) {
     return failed("only local-path volumes can be backed up, restored and moved");
   }
   const stops = pods.filter((pod) => mustStop(pod, here)).map((pod) => ({ type: "stopPod", pod }) as const);
@@ -61,7 +66,8 @@ export function decideRequests({ claim, node, pods }: ClaimObserved, volume: Per
     });
   }
   const completed = { [RESTORE_REQUEST]: undefined, [MOVE_REQUEST]: undefined, [MOVED_FROM]: undefined };
-  if (snapshot !== undefined) return run(`restore ${snapshot}`, () => annotate(claim, completed));
+  if (snapshot !== undefined)
+    return run(`${isFolder ? "extract" : "restore"} ${snapshot}`, () => annotate(claim, completed), !isFolder);
   if (target !== undefined) return annotate(claim, completed);
   return run(`backup ${backup}`, () => annotate(claim, { [BACKUP_REQUEST]: undefined }), false);
 }

@@ -6,6 +6,7 @@ import {
   isVolumeTaskDone,
   nextStart,
   parseTime,
+  savedFolderOf,
   snapshotsOf,
   volumeTaskOf,
 } from "@trireme/api";
@@ -24,6 +25,7 @@ export function dueTask(
   if (task !== undefined && !isVolumeTaskDone(volume)) return task;
   // Skip scheduled backups of an archived volume, since the controller is about to replace it.
   if (schedule === undefined || task?.type === "archive") return undefined;
+  if (volume.spec.hostPath !== undefined && savedFolderOf(volume) === undefined) return undefined;
   const last = snapshotsOf(volume)[0]?.at ?? parseTime(creationTimestamp);
   const next = last === undefined ? undefined : nextStart(schedule, () => 0, last);
   return next !== undefined && next <= now ? { type: "backup", request: "" } : undefined;

@@ -1,5 +1,5 @@
-import { lstat, readdir, rename } from "node:fs/promises";
-import { join } from "node:path";
+import { lstat, readdir, realpath, rename } from "node:fs/promises";
+import { basename, dirname, join } from "node:path";
 import {
   BACKUP_SECRET,
   type ClusterSettings,
@@ -13,9 +13,11 @@ import {
   VOLUME_TASK,
   VOLUME_TASK_DONE,
   type VolumeTask,
+  extractedPath,
   formatTime,
   parseCronSchedule,
   parseTime,
+  savedFolderOf,
 } from "@trireme/api";
 import { type Clock, TriremeError, errorFrom, hasCode } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
@@ -70,7 +72,15 @@ interface Retry {
   readonly notBefore: number;
 }
 
-/** Backs up and restores a node's local-path volumes, one at a time. */
+/** The reasons of the events for the success and the failure of each task. */
+const REASONS = {
+  backup: ["VolumeBackedUp", "VolumeBackupFailed"],
+  archive: ["VolumeBackedUp", "VolumeBackupFailed"],
+  restore: ["VolumeRestored", "VolumeRestoreFailed"],
+  extract: ["SnapshotExtracted", "SnapshotExtractFailed"],
+} as const;
+
+/** Backs up and restores a node's local-path volumes and folders, one at a time. */
 export class VolumeBackups {
   private readonly options: VolumeBackupsOptions;
   private readonly retries = new Map<string, Retry>();
@@ -156,7 +166,7 @@ export class VolumeBackups {
       const message = await this.execute(volume, task);
       this.retries.delete(name);
       log.info("volume task completed", { volume: name, task: task.type });
-      events.normal(claim, task.type === "restore" ? "VolumeRestored" : "VolumeBackedUp", message);
+      events.normal(claim, REASONS[task.type][0], message);
     } catch (thrown) {
       const error = errorFrom(thrown);
       const failures = (this.retries.get(name)?.failures ?? 0) + 1;
@@ -167,23 +177,28 @@ export class VolumeBackups {
       this.retries.set(name, { failures, notBefore: clock.monotonic() + (isEarly ? START_CHECK_MS : backoff) });
       if (isEarly && failures !== CHECKS_BEFORE_EVENT) return;
       log.warn("volume task failed", { volume: name, task: task.type, err: error });
-      events.warning(claim, task.type === "restore" ? "VolumeRestoreFailed" : "VolumeBackupFailed", error.message);
+      events.warning(claim, REASONS[task.type][1], error.message);
     }
   }
 
   /** Runs a task and returns the message for its success event. */
   private async execute(volume: PersistentVolume, task: VolumeTask): Promise<string> {
     const { events, localPathRoot, node, settings } = this.options;
-    const path = localPathOf(volume, localPathRoot, node);
+    const folder = task.type === "backup" || task.type === "extract" ? savedFolderOf(volume) : undefined;
+    const path = folder ?? localPathOf(volume, localPathRoot, node);
     if (path === undefined) throw new TriremeError("Invalid", "only local-path volumes can be backed up");
     const repository = await this.open(claimNameOf(volume));
     let message: string;
-    if (task.type === "restore") {
+    if ("snapshot" in task) {
       const source = sourceOf(volume);
-      await this.restore(path, task.snapshot, await this.open(source));
-      message = `restored snapshot "${task.snapshot}" of claim ${source.namespace}/${source.name} on node ${node}`;
+      const target = task.type === "extract" ? extractedPath(volume, localPathRoot) : path;
+      await this.restore(target, task, await this.open(source));
+      const subject = `snapshot "${task.snapshot}" of claim ${source.namespace}/${source.name}`;
+      message = `${task.type === "extract" ? `extracted ${subject} to ${target}` : `restored ${subject}`} on node ${node}`;
     } else {
-      await this.save(volume, path, task, repository);
+      if (folder === undefined) await makeLocalPath(path);
+      const saved = folder === undefined ? path : await resolveFolder(folder, settings()["backup.repository"]);
+      await this.save(volume, saved, task, repository);
       await repository.prune(settings()["backup.keep-days"]).catch((error: unknown) => {
         events.warning(claimOf(volume), "BackupPruneFailed", errorFrom(error).message);
       });
@@ -191,11 +206,11 @@ export class VolumeBackups {
     }
     const snapshots = await repository.list().catch((error: unknown) => {
       // A claim restored from a different claim's backup has no snapshots of its own yet.
-      if (task.type === "restore") return [];
+      if ("snapshot" in task) return [];
       throw error;
     });
     await this.report(volume, snapshots);
-    return task.type === "restore" ? message : `${message}: snapshot ${snapshots[0]?.id}`;
+    return "snapshot" in task ? message : `${message}: snapshot ${snapshots[0]?.id}`;
   }
 
   private async open(claim: ClaimName): Promise<Repository> {
@@ -206,10 +221,9 @@ export class VolumeBackups {
   }
 
   private async save(volume: PersistentVolume, path: string, task: VolumeTask, repository: Repository): Promise<void> {
-    const { events, localPathRoot, pods } = this.options;
+    const { events, pods } = this.options;
     const { namespace, name } = claimNameOf(volume);
-    await makeLocalPath(path);
-    const save = (): Promise<void> => repository.save(localPathRoot, volume.metadata.name);
+    const save = (): Promise<void> => repository.save(dirname(path), basename(path));
     if (task.type === "archive") {
       await this.checkUnused(path);
       await save();
@@ -224,15 +238,20 @@ export class VolumeBackups {
     });
   }
 
-  /** Replaces a volume's contents with a snapshot. Its pods cannot start meanwhile; see `volumeBlockedReason`. */
-  private async restore(path: string, snapshot: string, repository: Repository): Promise<void> {
+  /** Replaces a path with a snapshot. If it is a volume, its pods cannot start meanwhile; see `volumeBlockedReason`. */
+  private async restore(
+    path: string,
+    { snapshot, type }: Extract<VolumeTask, { snapshot: string }>,
+    repository: Repository,
+  ): Promise<void> {
     const [fresh, old] = [`${path}.restored`, `${path}.replaced`];
     await this.checkUnused(path);
     await removeTree(fresh);
     await repository.restore(snapshot, fresh);
     const [content, ...others] = await readdir(fresh);
     // Snapshots are untrusted, since other nodes can write them. A symlink could expose any host directory to pods.
-    if (content === undefined || others.length > 0 || !(await lstat(join(fresh, content))).isDirectory()) {
+    const found = content === undefined || others.length > 0 ? undefined : await lstat(join(fresh, content));
+    if (content === undefined || !(found?.isDirectory() || (type === "extract" && found?.isFile()))) {
       throw new TriremeError("Invalid", `snapshot "${snapshot}" is not a volume backup`);
     }
     await this.checkUnused(path);
@@ -264,6 +283,17 @@ export class VolumeBackups {
       if (!hasCode(error, "NotFound")) throw error;
     }
   }
+}
+
+/** Returns the path that pods see. restic follows no link, so it would save only the link to a folder on another disk. */
+async function resolveFolder(folder: string, repository: string): Promise<string> {
+  const path = await realpath(folder).catch((cause: NodeJS.ErrnoException) => {
+    throw cause.code === "ENOENT" ? new TriremeError("NotFound", `${folder} does not exist`, { cause }) : cause;
+  });
+  if (repository.startsWith("/") && `${await realpath(repository)}/`.startsWith(join(path, "/"))) {
+    throw new TriremeError("Invalid", `${folder} contains the backup repository; mount it with :ro`);
+  }
+  return path;
 }
 
 function claimNameOf({ spec: { claimRef } }: PersistentVolume): ClaimName {

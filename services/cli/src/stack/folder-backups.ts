@@ -1,0 +1,38 @@
+import {
+  BACKUP_FOLDER,
+  type Deployment,
+  HOSTNAME_LABEL,
+  NODES,
+  type Node,
+  PART_OF_LABEL,
+  PERSISTENTVOLUMES,
+  type PersistentVolume,
+  isNodeReady,
+} from "@trireme/api";
+import type { ApiClient } from "@trireme/client";
+import type { Conversion } from "@trireme/compose";
+import { ignoreForbidden } from "../objects/scope.ts";
+import { writtenBy } from "./deletions.ts";
+
+/** Includes the folders that a service can write in the backups, and no others. Needs an administrator's rights. */
+export async function markSavedFolders(client: ApiClient, { name, objects, volumes }: Conversion): Promise<void> {
+  const folders = volumes.flatMap(({ claim, folder }) => (folder ? claim : []));
+  if (folders.length === 0) return;
+  const api = client.resource<PersistentVolume>(PERSISTENTVOLUMES);
+  const own = await ignoreForbidden(api.list({ labelSelector: `${PART_OF_LABEL}=${name}` }));
+  const nodes = (await ignoreForbidden(client.resource<Node>(NODES).list()))?.items ?? [];
+  const ready = nodes.filter(isNodeReady).map(({ metadata }) => metadata.name);
+  const written = objects.flatMap((one) => (one as Partial<Deployment>).spec?.template?.spec ?? []).flatMap(writtenBy);
+  for (const { metadata, spec } of own?.items ?? []) {
+    const { name: claim = "", namespace } = spec.claimRef ?? {};
+    const [mark, node] = [metadata.annotations?.[BACKUP_FOLDER], metadata.labels?.[HOSTNAME_LABEL]];
+    // An administrator excludes a folder with "false".
+    if (spec.hostPath === undefined || namespace !== name || !folders.includes(claim) || mark === "false") continue;
+    const wanted = written.includes(claim) ? "true" : undefined;
+    // The nodes of a local cluster all see the folder, so any of them can save it.
+    const saver = !wanted || spec.nodeAffinity || ready.includes(node ?? "") ? node : (ready[0] ?? node);
+    if (wanted === mark && saver === node) continue;
+    const changes = { annotations: { [BACKUP_FOLDER]: wanted ?? null }, labels: { [HOSTNAME_LABEL]: saver } };
+    await ignoreForbidden(api.patch(metadata.name, { type: "merge", body: { metadata: changes } }));
+  }
+}
