@@ -55,7 +55,7 @@ async function findWorkloads(scope: Scope, words: readonly string[]): Promise<Ta
   );
   if (other === undefined) return found;
   throw cliError("invalid-request", `${nameOf(other)} cannot be stopped or started`, {
-    fix: "name a service of a project, or a workload",
+    fix: "name a service of a project, or a workload; a service with `network_mode: service:NAME` stops and starts with NAME",
   });
 }
 

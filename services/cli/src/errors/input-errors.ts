@@ -150,11 +150,11 @@ export const INPUT_ERRORS = {
   },
   "invalid-archive": {
     code: "Invalid",
-    title: "the file is not a complete image archive",
+    title: "the file is not a complete archive",
     fix: "write the archive again: `docker save IMAGE -o FILE`",
     details:
-      "Supported formats are the OCI image layout and the output of `docker save` or `podman save`. `docker " +
-      "export` writes the files of a container, which are not an image.",
+      "An image is an OCI image layout, or the output of `docker save` or `podman save`. `docker export` writes " +
+      "the files of a container, which are not an image. A volume is imported from any tar archive.",
   },
   "build-failed": {
     code: "InternalError",
