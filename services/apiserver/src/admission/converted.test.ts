@@ -37,6 +37,11 @@ it("keeps the claim behind a mount", () => {
   });
 });
 
+it("leaves an incomplete template to validation", () => {
+  const incomplete = objectOf({ template: { spec: {} } });
+  expect(keepDeployed("Deployment", incomplete, objectOf(applied))).toEqual(incomplete);
+});
+
 it("keeps the template of a Job unless its service has changed", () => {
   const job = (sum: string) =>
     keepDeployed("Job", objectOf(converted, { [JOB_DEFINITION]: sum }), objectOf(applied, { [JOB_DEFINITION]: "1" }));

@@ -53,7 +53,8 @@ export function keepDeployed(kind: string, object: KubeObject, old: KubeObject):
   Object.assign(next.metadata, { annotations });
   if (kind === "Service") keepClusterIp(next as Service, old as Service);
   const [spec, before] = [next, old].map((one) => (one as Partial<Deployment>).spec);
-  if (spec?.template?.spec === undefined || before?.template.spec === undefined) return next;
+  // Validation follows, and rejects a template without containers.
+  if (spec?.template?.spec?.containers === undefined || before?.template.spec === undefined) return next;
   const isSameJob = kind === "Job" && annotations[JOB_DEFINITION] === old.metadata.annotations?.[JOB_DEFINITION];
   if (isSameJob) spec.template = before.template;
   else keepClaims(spec.template.spec, before.template.spec);

@@ -164,6 +164,18 @@ describe("Traefik's routers", () => {
     ]);
   });
 
+  it("gives no route to a service that the constraints may exclude", () => {
+    const routesWith = (constraints: string): string[] =>
+      converted({
+        proxy: traefik(`--providers.docker.constraints=${constraints}`),
+        a: labelled("r.a.rule=Host(`a.test`)", "tier=public"),
+        b: labelled("r.b.rule=Host(`b.test`)"),
+      }).routes;
+    expect(routesWith("Label(`tier`, `public`)")).toEqual(["http://a.test/ a:80"]);
+    for (const other of ["!Label(`tier`,`a`)", "Label(`a`,`b`) || Label(`c`,`d`)", "LabelRegex(`tier`,`p.*`)"])
+      expect(() => routesWith(other)).toThrow("cannot be evaluated");
+  });
+
   it("follows the proxy's options in its command, variables and files", () => {
     const options = [
       "entryPoints.web.address=:80",

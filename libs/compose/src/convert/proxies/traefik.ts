@@ -101,7 +101,14 @@ class Traefik {
 
   private isEnabled({ labels, source }: Labelled): boolean {
     const constraints = this.provider("constraints") ?? "";
-    const required = /[|!]/.test(constraints) ? [] : [...constraints.matchAll(/Label\(`([^`]+)`,\s*`([^`]*)`\)/g)];
+    const label = /\bLabel\([`"]([^`"]+)[`"],\s*[`"]([^`"]*)[`"]\)/g;
+    if (/[^\s&()]/.test(constraints.replaceAll(label, ""))) {
+      this.proxy?.source.fail(
+        `the constraints ${constraints} cannot be evaluated, so excluded services would get routes`,
+        "use only Label() and &&, or set traefik.enable=false on these services and remove the constraints",
+      );
+    }
+    const required = [...constraints.matchAll(label)];
     const all = new Map(labelsOf(source));
     return (
       (labels.text("enable") ?? this.provider("exposedbydefault"))?.toLowerCase() !== "false" &&
