@@ -32,7 +32,7 @@ type Lists<R> = { readonly [K in keyof R]?: R[K] extends Resource<infer T> ? rea
 export interface Facts extends Lists<typeof LOCAL & typeof GLOBAL> {
   /** Milliseconds since the epoch. */
   readonly now: number;
-  /** The metadata of the Secrets. Only read if an Ingress uses ACME. */
+  /** The metadata of the Secrets with ACME certificates. */
   readonly secrets?: readonly KubeObject[] | undefined;
   /** The directory URL of the ACME issuer, or "" if the cluster has none. Only read if an Ingress uses ACME. */
   readonly issuer?: string | undefined;
@@ -40,8 +40,12 @@ export interface Facts extends Lists<typeof LOCAL & typeof GLOBAL> {
   readonly cluster?: ClusterState | undefined;
 }
 
-/** Lists a resource in one namespace, or in all. */
-export type List = (resource: Resource, namespace: string | undefined) => Promise<readonly KubeObject[]>;
+/** Lists a resource in one namespace, or in all. Only the metadata of Secrets is used. */
+export type List = (
+  resource: Resource,
+  namespace: string | undefined,
+  options?: { readonly fieldSelector: string },
+) => Promise<readonly KubeObject[]>;
 
 /** Yields to other work if necessary. */
 type Pause = () => Promise<void> | undefined;
@@ -58,7 +62,8 @@ export async function gatherFacts(
 ): Promise<Facts> {
   if (namespace === undefined) return { now };
   const local: Facts = { now, ...(await listEach(list, LOCAL, namespace)) };
-  const facts = local.ingresses?.some(api.usesAcme) ? { ...local, ...(await acmeFacts(list, namespace)) } : local;
+  const acme = local.ingresses?.filter(api.usesAcme) ?? [];
+  const facts = acme.length > 0 ? { ...local, ...(await acmeFacts(list, namespace, acme)) } : local;
   const isUnscheduled = facts.pods?.some((pod) => !pod.spec.nodeName) === true;
   if (!isUnscheduled) {
     // A volume names its node and its backups.
@@ -71,10 +76,27 @@ export async function gatherFacts(
   return pods === undefined ? all : { ...all, pods, cluster: await buildCluster(all, pause) };
 }
 
-async function acmeFacts(list: List, namespace: string): Promise<Pick<Facts, "secrets" | "issuer">> {
-  const { secrets } = await listEach(list, { secrets: api.SECRETS }, namespace);
-  const { configMaps } = await listEach(list, { configMaps: api.CONFIGMAPS }, api.SETTINGS_CONFIGMAP.namespace);
-  const settings = api.clusterSettings(named(configMaps, api.SETTINGS_CONFIGMAP.name)?.data);
+async function acmeFacts(
+  list: List,
+  namespace: string,
+  ingresses: readonly api.Ingress[],
+): Promise<Pick<Facts, "secrets" | "issuer">> {
+  const byName =
+    (names: readonly string[]): List =>
+    async (resource, within) => {
+      const found: KubeObject[] = [];
+      for (const name of new Set(names))
+        found.push(...(await list(resource, within, { fieldSelector: `metadata.name=${name}` })));
+      return found;
+    };
+  // No Secret has an invalid name, and it would break the selector.
+  const certificates = ingresses
+    .flatMap(({ spec }) => spec?.tls ?? [])
+    .flatMap(({ secretName = "" }) => (/^[a-z\d.-]+$/.test(secretName) ? secretName : []));
+  const { secrets } = await listEach(byName(certificates), { secrets: api.SECRETS }, namespace);
+  const { name, namespace: system } = api.SETTINGS_CONFIGMAP;
+  const { configMaps } = await listEach(byName([name]), { configMaps: api.CONFIGMAPS }, system);
+  const settings = api.clusterSettings(named(configMaps, name)?.data);
   return {
     secrets: secrets?.map(({ metadata }) => ({ metadata })),
     issuer: configMaps && settings["ingress.acme-directory"],

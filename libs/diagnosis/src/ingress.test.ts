@@ -39,7 +39,8 @@ async function why({ issuer = ISSUER, events = [] as object[], secrets = [] as o
     [api.SECRETS, secrets],
     [api.CONFIGMAPS, [{ metadata: api.SETTINGS_CONFIGMAP, data: { "ingress.acme-directory": issuer } }]],
   ]);
-  const list = async (resource: unknown): Promise<api.KubeObject[]> => {
+  const list = async (resource: unknown, _?: string, options?: object): Promise<api.KubeObject[]> => {
+    if (resource === api.SECRETS) expect(options).toEqual({ fieldSelector: "metadata.name=web-tls" });
     if (isTenant && (resource === api.SECRETS || resource === api.CONFIGMAPS))
       throw new TriremeError("Forbidden", "no");
     return (lists.get(resource) ?? []) as api.KubeObject[];

@@ -13,10 +13,10 @@ export function whyMethod(pipeline: RequestPipeline, calls: CallHandler): Manife
     const { object } = await pipeline.get(caller, target);
     const slice = new TimeSlice(systemClock, caller.user);
     const facts = await gatherFacts(
-      async (resource, namespace) => {
+      async (resource, namespace, options) => {
         await turn();
         // The read above has brought the cache up to date.
-        const { items } = await pipeline.list(caller, { resource, namespace }, { resourceVersion: "0" });
+        const { items } = await pipeline.list(caller, { resource, namespace }, { ...options, resourceVersion: "0" });
         return items.map((item) => item.object);
       },
       target.namespace,

@@ -1,4 +1,4 @@
-import type { KubeObject, NetworkCheck } from "@trireme/api";
+import { type KubeObject, type NetworkCheck, SECRETS } from "@trireme/api";
 import { errorFrom } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import { type Diagnosis, type Fix, diagnose, gatherFacts, nodesToCheck, withNetwork } from "@trireme/diagnosis";
@@ -51,7 +51,10 @@ async function diagnoseAll(client: ApiClient, targets: readonly Target[]): Promi
   const found: { readonly diagnosis: Diagnosis; readonly nodes: readonly string[] }[] = [];
   for (const [namespace, group] of Map.groupBy(targets, ({ object }) => object.metadata.namespace)) {
     const facts = await gatherFacts(
-      async (resource, within) => (await client.resource<KubeObject>(resource, within).list()).items,
+      async (resource, within, options) => {
+        const reader = resource === SECRETS ? client.metadataOnly() : client;
+        return (await reader.resource<KubeObject>(resource, within).list(options)).items;
+      },
       namespace,
       Date.now(),
     );
