@@ -6,6 +6,7 @@ import { down, purge } from "../local/down.ts";
 import { requireRoot, withClusterLock } from "../local/guards.ts";
 import { findCluster, requireReadable } from "../local/state.ts";
 import { installedRelease } from "../machine/release.ts";
+import { printLine } from "../objects/output.ts";
 import { createProgress } from "../progress.ts";
 import { type AccessOptions, withAccess } from "./access-options.ts";
 import { collect } from "./cluster-option.ts";
@@ -33,51 +34,54 @@ export function downCommand(): Command {
     .addOption(new Option("--remove-orphans").hideHelp())
     .addOption(new Option("--as-compose").hideHelp())
     .option("--purge", "delete the cluster with all its data", false);
-  return withAccess(withComposeOptions(command)).action(async (options: DownOptions) => {
-    const { file, cluster = "local" } = options;
+  return withAccess(withComposeOptions(command)).action((options: DownOptions) => {
     const selectsOther = ["context", "kubeconfig", "dataDir"].some(
       (key) => command.getOptionValueSource(key) === "cli",
     );
-    const deletion = { ...options, cascade: "background", ignoreNotFound: true } as const;
-    const project = file === undefined && !options.purge && !options.all ? implicitProject(command) : undefined;
-    if (project !== undefined) {
-      const local = selectsOther ? undefined : project.cluster;
-      await inScope({ ...deletion, cluster: local }, (scope) => deleteFiles(scope, project.file, deletion));
-      if (local !== undefined) createProgress().note(`cluster ${local} keeps running; \`tri down --all\` stops it`);
-      return;
-    }
-    if (file !== undefined) {
-      return inScope(deletion, (scope) => {
-        // A user of one project has a context with its namespace, and no access to a local cluster.
-        const isProjectUser = scope.namespace !== "default" && process.getuid?.() !== 0;
-        const isSelected = selectsOther || isProjectUser || options.cluster !== undefined;
-        if (!isSelected) checkUnambiguous(scope.client.currentServer);
-        return deleteFiles(scope, file, deletion);
-      });
-    }
+    if (options.file !== undefined) return removeFiles(options.file, options, selectsOther);
+    const project = options.purge || options.all ? undefined : implicitProject(command);
+    if (project !== undefined)
+      return removeProject(project.file, { ...options, cluster: selectsOther ? undefined : project.cluster });
     if (options.volumes || options.projectName !== undefined) {
       throw cliError("usage", "--volumes and -p require -f", { fix: "add -f compose.yaml to remove an application" });
     }
     if (selectsOther) throw cliError("usage", "--context, --kubeconfig and --data-dir require -f");
-    requireRoot();
-    await withClusterLock(cluster, async () => {
-      const plan = findCluster(cluster);
-      if (plan === undefined) {
-        process.stdout.write(`there is no local cluster "${cluster}"\n`);
-        return;
-      }
-      const progress = createProgress();
-      if (options.purge) {
-        await purge(plan, progress);
-        const caches = "and the caches of this checkout (.tools, .build, node_modules) ";
-        process.stdout.write(
-          `cluster ${plan.name} is deleted, including its data. Installed packages ${installedRelease() === undefined ? caches : ""}stay\n`,
-        );
-      } else {
-        await down(plan, progress);
-        process.stdout.write(`cluster ${plan.name} is stopped. Its data stays in ${plan.dir}; ./tri up restarts it\n`);
-      }
-    });
+    return stopCluster(options);
+  });
+}
+
+const DELETION = { cascade: "background", ignoreNotFound: true } as const;
+
+/** Removes the project of the working directory. */
+async function removeProject(files: readonly string[], options: DownOptions): Promise<void> {
+  await inScope(options, (scope) => deleteFiles(scope, files, { ...options, ...DELETION }));
+  const { cluster } = options;
+  if (cluster !== undefined) createProgress().note(`cluster ${cluster} keeps running; \`tri down --all\` stops it`);
+}
+
+function removeFiles(files: readonly string[], options: DownOptions, selectsOther: boolean): Promise<void> {
+  return inScope(options, (scope) => {
+    // A user of one project has a context with its namespace, and no access to a local cluster.
+    const isProjectUser = scope.namespace !== "default" && process.getuid?.() !== 0;
+    const isSelected = selectsOther || isProjectUser || options.cluster !== undefined;
+    if (!isSelected) checkUnambiguous(scope.client.currentServer);
+    return deleteFiles(scope, files, { ...options, ...DELETION });
+  });
+}
+
+async function stopCluster({ cluster = "local", purge: isPurged }: DownOptions): Promise<void> {
+  requireRoot();
+  await withClusterLock(cluster, async () => {
+    const plan = findCluster(cluster);
+    if (plan === undefined) return printLine(`there is no local cluster "${cluster}"`);
+    if (!isPurged) {
+      await down(plan, createProgress());
+      return printLine(`cluster ${plan.name} is stopped. Its data stays in ${plan.dir}; ./tri up restarts it`);
+    }
+    await purge(plan, createProgress());
+    const caches =
+      installedRelease() === undefined ? "and the caches of this checkout (.tools, .build, node_modules) " : "";
+    printLine(`cluster ${plan.name} is deleted, including its data. Installed packages ${caches}stay`);
   });
 }
 
