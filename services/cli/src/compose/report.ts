@@ -19,7 +19,7 @@ export function printReportIfNew(conversion: Conversion, previous: string | unde
   const isWanted = options.report || (options.strict && ignored > 0) || progressMode() === "json";
   if (isWanted || reportDigest(conversion) !== previous) return printReport(conversion, options);
   const paint = painter(process.stderr);
-  for (const text of conversion.warnings) process.stderr.write(`${paint("yellow", "warning")}: ${text}\n`);
+  for (const text of conversion.warnings) process.stderr.write(`${warningLine(text, paint)}\n`);
   if (ignored === 0) return;
   process.stderr.write(`  ${ignored} ${ignored === 1 ? "key is" : "keys are"} still ignored; --report shows why\n`);
 }
@@ -61,12 +61,16 @@ function reportLines({ name, report, services, warnings }: Conversion, paint: Pa
     const { honoured = [], adapted = [], ignored = [] } = Object.groupBy(entries, ({ outcome }) => outcome);
     const textOf = ({ key, reason }: ReportEntry): string => printable(`${key}: ${reason}`);
     if (honoured.length > 0)
-      lines.push(`  ${paint("green", "honoured")}  ${[...new Set(honoured.map(({ key }) => key))].join(", ")}`);
+      lines.push(
+        `  ${paint("green", "honoured")}  ${printable([...new Set(honoured.map(({ key }) => key))].join(", "))}`,
+      );
     for (const entry of adapted) lines.push(`  ${paint("cyan", "adapted")}   ${textOf(entry)}`);
     for (const entry of ignored)
       lines.push(
         `  ${paint("yellow", "ignored")}   ${textOf(entry)} (${printable(formatPlace(shownPlace(entry.place)))})`,
       );
   }
-  return [...lines, ...warnings.map((text) => `${paint("yellow", "warning")}: ${printable(text)}`)];
+  return [...lines, ...warnings.map((text) => warningLine(text, paint))];
 }
+
+const warningLine = (text: string, paint: Paint): string => `${paint("yellow", "warning")}: ${printable(text)}`;
