@@ -32,7 +32,7 @@ const site = (port: number, change: object = {}): object =>
     ...change,
   });
 
-function apply(name: string, project: object, files: object = GOOD_CONFIG): Promise<Finished> {
+function apply(name: string, project: object, files: object = GOOD_CONFIG, ...services: string[]): Promise<Finished> {
   const folder = join(HOME, name);
   projects.add(name);
   mkdirSync(folder, { recursive: true });
@@ -41,7 +41,7 @@ function apply(name: string, project: object, files: object = GOOD_CONFIG): Prom
     join(folder, "compose.yaml"),
     JSON.stringify({ ...project, secrets: { "index.html": { file: "index.html" } } }),
   );
-  return tri(["apply", "-f", folder], { timeoutMs: TIMEOUT_MS });
+  return tri(["apply", "-f", folder, ...services], { timeoutMs: TIMEOUT_MS });
 }
 
 async function expectExit(code: number, applying: Promise<Finished>): Promise<string> {
@@ -132,5 +132,19 @@ describe.concurrent("releases", { timeout: TIMEOUT_MS }, () => {
     await expectExit(0, tri(["why", "-n", name]));
     expect(await triOk("rollback", name, "--history")).toMatch(/apply +good[^]*apply +failed[^]*rollback to 1 +good/);
     expect(await expectExit(1, apply(name, project(good, "exit 3")))).toContain("Exited with code 3");
+  });
+
+  it("applies only the named services, and does not replace a worker by one that ends at once", async () => {
+    const name = "releases-named";
+    const project = (worker: string, other: string): object => ({
+      services: { worker: busybox({ command: worker }), other: busybox({ command: other }) },
+    });
+    await expectExit(0, apply(name, project("sleep 1000", "sleep 1000")));
+    const [before] = await podsOf(name, "other");
+    await expectExit(0, apply(name, project("sleep 1001", "false"), GOOD_CONFIG, "worker"));
+    expect(await expectExit(1, apply(name, project("true", "sleep 1000")))).toMatch(
+      /Exited with code 0[^]*rolled back to revision 2/,
+    );
+    expect((await podsOf(name, "other")).map(({ metadata }) => metadata.uid)).toEqual([before.metadata.uid]);
   });
 });

@@ -26,7 +26,9 @@ export function applyCommands(): Command[] {
 
 function applyCommand(): Command {
   const command = new Command("apply").description("create or update an application from compose files or manifests");
-  return withScope(withApplyOptions(command)).action(applyFiles);
+  return withScope(withApplyOptions(command)).action((services: string[], options: ApplyOptions & ScopeOptions) =>
+    applyFiles({ ...options, services }),
+  );
 }
 
 export async function applyFiles(options: ApplyOptions & ScopeOptions): Promise<void> {
@@ -44,12 +46,14 @@ function planCommand(): Command {
   const command = new Command("plan").description("show what apply would create, change and delete");
   withFileOptions(command).option("--diff", "show the changes to a compose project as differences of its manifests");
   command.option("--no-import", "plan to start new volumes empty");
-  return withScope(command).action(async (options: FileOptions & ScopeOptions & { diff?: boolean }) => {
-    const source = readFiles(options);
-    await withClient(options, async (access) => {
-      await printPlan(access.client, await planFiles(access, source, options), options.diff);
-    });
-  });
+  return withScope(command).action(
+    async (services: string[], options: FileOptions & ScopeOptions & { diff?: boolean }) => {
+      const source = readFiles({ ...options, services });
+      await withClient(options, async (access) => {
+        await printPlan(access.client, await planFiles(access, source, options), options.diff);
+      });
+    },
+  );
 }
 
 /** Returns the changes that applying the files would make. */

@@ -9,6 +9,7 @@ import { printLine } from "../objects/output.ts";
 import type { Progress } from "../progress.ts";
 import { deployStack } from "../stack/deploy.ts";
 import { prepareStack } from "../stack/prepare.ts";
+import { skippedServices, withoutSkipped } from "../stack/selection.ts";
 import type { Source, SourceOptions } from "../stack/source.ts";
 import { DEFAULT_TIMEOUT_MS } from "../stack/verdict.ts";
 import type { StorageOptions } from "../stack/storage.ts";
@@ -42,6 +43,8 @@ Several compose files are merged. A folder stands for its compose file or, if it
 
 export function withFileOptions(command: Command): Command {
   command
+    .argument("[services...]", "services of the compose file, with their dependencies (default: all)")
+    .option("--no-deps", "leave the dependencies of the named services as they are")
     .option("-f, --file <file>", "compose file, manifest or folder, - for stdin; repeatable", collect)
     .option("--volumes", "delete volumes that have left the compose file, with their data")
     .option(
@@ -85,12 +88,17 @@ export function withApplyOptions(command: Command): Command {
     .addHelpText("after", FILE_HELP);
 }
 
-export function printDryRun({ manifests }: Source, conversion: Conversion | undefined, options: FileOptions): void {
+export function printDryRun(
+  { manifests, selected }: Source,
+  conversion: Conversion | undefined,
+  options: FileOptions,
+): void {
   if (conversion !== undefined) {
     announceAccess(conversion);
     printReport(conversion, options);
   }
-  for (const { kind = "", metadata } of [...(conversion?.objects ?? []), ...manifests.map(({ object }) => object)]) {
+  const converted = conversion && withoutSkipped(conversion, skippedServices(conversion, selected)).objects;
+  for (const { kind = "", metadata } of [...(converted ?? []), ...manifests.map(({ object }) => object)]) {
     printLine(`${kind.toLowerCase()}/${metadata.name} (dry run)`);
   }
 }

@@ -24,8 +24,8 @@ export function simulateCommand(): Command {
       onNodes(names, options, (client, nodes) => show(client, { type: "lose", nodes }, options)),
   );
   const apply = withScope(withFileOptions(subcommand("apply", "show the effects of applying files"))).action(
-    async (options: FileOptions & ScopeOptions & Output) => {
-      const source = readFiles(options);
+    async (services: string[], options: FileOptions & ScopeOptions & Output) => {
+      const source = readFiles({ ...options, services });
       await withClient(options, async (access) => {
         await show(access.client, whatIfApplied(await planFiles(access, source, options)), options);
       });

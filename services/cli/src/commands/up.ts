@@ -27,14 +27,17 @@ export function upCommand(): Command {
       new Option("--online", "let the cluster reach what this machine reaches (default)").conflicts("offline"),
     );
   command.addOption(new Option("--as-compose").hideHelp());
-  return withCluster(withApplyOptions(command)).action(async (options: ClusterOption & ApplyOptions) => {
-    const project = options.file === undefined ? implicitProject(command) : undefined;
-    if (project === undefined) return run(options);
-    const { file, cluster } = project;
-    if (cluster !== undefined) return run({ ...options, file, cluster });
-    createProgress().note("this machine is a server, so the project runs on its cluster");
-    return applyFiles({ ...options, file, cluster, dataDir: process.env.TRIREME_DATA_DIR ?? defaultDataDir() });
-  });
+  return withCluster(withApplyOptions(command)).action(
+    async (services: string[], given: ClusterOption & ApplyOptions) => {
+      const options = { ...given, services };
+      const project = options.file === undefined ? implicitProject(command) : undefined;
+      if (project === undefined) return run(options);
+      const { file, cluster } = project;
+      if (cluster !== undefined) return run({ ...options, file, cluster });
+      createProgress().note("this machine is a server, so the project runs on its cluster");
+      return applyFiles({ ...options, file, cluster, dataDir: process.env.TRIREME_DATA_DIR ?? defaultDataDir() });
+    },
+  );
 }
 
 async function run(options: ClusterOption & ApplyOptions & { servers?: number; nodes?: number }): Promise<void> {

@@ -26,6 +26,7 @@ import { COMPOSE_MANAGER, isVolume, listMembers, orphansOf, pruneVersions } from
 import { lastGoodRevision, restartEnded, runRelease } from "./release.ts";
 import { checkHostAccess } from "./revision.ts";
 import { checkRecoveryData } from "./rollback-data.ts";
+import { ownerOf } from "./selection.ts";
 import { manifestsOf } from "./source.ts";
 import { createFolderVolumes } from "./storage.ts";
 import { withRepeatedTasks } from "./tasks.ts";
@@ -37,6 +38,8 @@ export interface Stack {
   readonly application?: Application | undefined;
   /** The conversion that produced the application. Undefined if it was read from the history. */
   readonly conversion?: Conversion | undefined;
+  /** Whether the conversion has only some of the services. The others are left as they are. */
+  readonly isPartial?: boolean;
 }
 
 export interface PlanOptions {
@@ -78,11 +81,11 @@ export async function pushArchives(
 /** Returns the changes that bring the cluster to the desired state, or throws if a check fails. Changes no service. */
 export async function planStack(
   access: Access,
-  { manifests, application, conversion }: Stack,
+  { manifests, application, conversion, isPartial }: Stack,
   options: PlanOptions,
 ): Promise<Change[]> {
   const { client } = access;
-  const converted = application === undefined ? [] : manifestsOf(application, conversion);
+  const converted = application === undefined ? [] : manifestsOf(conversion ?? application, conversion);
   const namespace = options.namespace ?? application?.name ?? access.namespace;
   // The project's users can write its history, so it is applied with no more than their permissions.
   const isFromHistory = application !== undefined && conversion === undefined && !options.dryRun;
@@ -101,8 +104,10 @@ export async function planStack(
   const deletions: Change[] = [];
   if (application !== undefined) {
     const desired = resolved.map(({ object }) => object);
-    const orphans = orphansOf(await listMembers(client, application.name), desired, application.inactive);
-    for (const orphan of orphans) {
+    const { inactive } = conversion ?? application;
+    for (const orphan of orphansOf(await listMembers(client, application.name), desired, inactive)) {
+      // A volume, config or secret may belong to a service that is not applied.
+      if (isPartial && ownerOf(orphan.object) === undefined) continue;
       if (isVolume(orphan) && !options.volumes) {
         options.progress.note(`volume ${orphan.object.metadata.name} is no longer used; apply --volumes deletes it`);
       } else
@@ -142,7 +147,8 @@ async function deployApplication(access: Access, plan: Plan, options: DeployOpti
   await apply(client, namespaces);
   if (conversion !== undefined) await createFolderVolumes(client, conversion);
   await apply(client, claims);
-  if (conversion !== undefined) await markSavedFolders(client, conversion);
+  // A service that is not applied may be the one that writes a folder.
+  if (conversion !== undefined) await markSavedFolders(client, { ...conversion, objects: application.objects });
   await fillVolumes(fills, changes, progress);
 
   const lastGood = await lastGoodRevision(client, name);
@@ -158,7 +164,7 @@ async function deployApplication(access: Access, plan: Plan, options: DeployOpti
     await awaitStack(access, applied, options, { settleMs: SETTLE_MS, ...expectationsOf(plan, previous, fallback) });
   };
   await removeImages(client, name, expired);
-  if (conversion !== undefined) await deletePulled(client, name);
+  if (conversion !== undefined && !plan.isPartial) await deletePulled(client, name);
   if (timeoutMs === undefined) await rollOut();
   else {
     const check = (revision: Revision): void => checkRecovery(changes, revision);

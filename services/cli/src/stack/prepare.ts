@@ -5,9 +5,12 @@ import { printReportIfNew, reportDigest } from "../compose/report.ts";
 import { localClusterOf } from "../local/api.ts";
 import type { Stack } from "./deploy.ts";
 import { readHistory } from "./history.ts";
+import { imageInfoOf } from "./image-info.ts";
 import { type ImageOptions, resolveImages } from "./images.ts";
 import { warnOfOldNodes } from "./old-nodes.ts";
+import { isPin } from "./pins.ts";
 import { readStoredSecrets } from "./secrets.ts";
+import { revisionObjects, skippedServices, withoutSkipped } from "./selection.ts";
 import type { Source } from "./source.ts";
 import { type StorageOptions, readStorage } from "./storage.ts";
 
@@ -22,15 +25,26 @@ export async function prepareStack(access: Access, files: Source, options: Prepa
   const draft = source.convert(target);
   if (draft === undefined) return { manifests };
   announceAccess(draft);
-  const { images, stored } = await resolveImages(access.client, draft, options);
-  const storage = await readStorage(access, draft.name, options);
-  const conversion = source.convert(target, { images, storage })!;
-  printReportIfNew(conversion, (await readHistory(access.client, draft.name)).at(-1)?.application.report, options);
-  const { name, objects, inactive } = conversion;
-  await warnOfOldNodes(access.client, objects, stored.pins === undefined, options.progress);
+  const skipped = skippedServices(draft, source.selected);
+  const { images, stored } = await resolveImages(access.client, withoutSkipped(draft, skipped), options);
+  // Skipped services keep their images and their volumes.
+  const kept = draft.images.flatMap(({ key, service }) => {
+    const pin = stored.pins?.[service];
+    return skipped.includes(service) && isPin(pin) ? [[key, imageInfoOf(pin)] as const] : [];
+  });
+  const switchVolumes = [...(options.switchVolumes ?? []), ...skipped];
+  const storage = await readStorage(access, draft.name, { ...options, switchVolumes });
+  const whole = source.convert(target, { images: new Map([...kept, ...images]), storage })!;
+  const { name, inactive } = whole;
+  const latest = (await readHistory(access.client, name)).at(-1)?.application;
+  printReportIfNew(whole, latest?.report, options);
+  const objects = revisionObjects(whole, skipped, latest?.objects ?? []);
+  const conversion = withoutSkipped(whole, skipped);
+  await warnOfOldNodes(access.client, conversion.objects, stored.pins === undefined, options.progress);
   return {
     manifests,
     conversion,
-    application: { name, objects, inactive, ...stored, report: reportDigest(conversion) },
+    isPartial: skipped.length > 0,
+    application: { name, objects, inactive, ...stored, report: reportDigest(whole) },
   };
 }

@@ -1,6 +1,13 @@
 import { NAME_LABEL, resourceForKind } from "@trireme/api";
 import type { Conversion, ConvertOptions, ConvertedService, Place, StoredSecret } from "@trireme/compose";
-import { type ComposeOptions, convertProject, isCompose, readProject, shownPlace } from "../compose/read.ts";
+import {
+  type ComposeOptions,
+  convertProject,
+  isCompose,
+  readProject,
+  selectServices,
+  shownPlace,
+} from "../compose/read.ts";
 import { cliError } from "../errors/problem.ts";
 import { imageFolders } from "../local/folder-images.ts";
 import type { ManifestObject } from "../manifests/parse.ts";
@@ -17,6 +24,8 @@ export interface Source {
   ) => Conversion | undefined;
   /** The name of the compose project, if there is one. */
   readonly projectName: string | undefined;
+  /** The keys of the services to apply. Undefined for all. */
+  readonly selected: readonly string[] | undefined;
   /** Returns the same files, with the variables that are kept in the cluster. */
   readonly withSecrets: (secrets: readonly StoredSecret[]) => Source;
   /** Folders with an `images.ts`. */
@@ -26,11 +35,15 @@ export interface Source {
 export interface SourceOptions extends ComposeOptions {
   readonly namespace?: string | undefined;
   readonly dryRun?: unknown;
+  /** The services to apply. Default: all. */
+  readonly services?: readonly string[];
+  /** With false, their dependencies are not applied. */
+  readonly deps?: boolean;
 }
 
 /** Reads compose files, which are merged into one project, and manifests. Needs no cluster. */
 export function readSource(paths: readonly string[], options: SourceOptions): Source {
-  const { namespace, projectName = namespace } = options;
+  const { namespace, projectName = namespace, services = [] } = options;
   const composePaths = paths.filter((path) => isCompose(path));
   const load = (secrets: ComposeOptions["secrets"]) =>
     composePaths.length === 0
@@ -45,6 +58,12 @@ export function readSource(paths: readonly string[], options: SourceOptions): So
       fix: "omit one of them: a project uses the namespace of the same name",
     });
   }
+  if (project === undefined && services.length > 0) {
+    throw cliError("usage", `${services.join(", ")}: there is no compose file with services`, {
+      fix: "name files and folders with -f",
+    });
+  }
+  const selected = project && services.length > 0 ? selectServices(project, services, options.deps) : undefined;
   for (const { object, place, locate } of namespace === undefined ? [] : manifests) {
     if ((object.metadata.namespace ?? namespace) === namespace) continue;
     throw cliError("usage", `namespace "${object.metadata.namespace}" does not match -n ${namespace}`, {
@@ -57,6 +76,7 @@ export function readSource(paths: readonly string[], options: SourceOptions): So
     manifests,
     convert: (target, known) => loaded && convertProject(loaded, { ...known, target }),
     projectName: project?.name,
+    selected,
     withSecrets: (secrets) => sourceOf(load([...secrets, ...own])),
     imageFolders: imageFolders(project === undefined ? others : [project.directory, ...others]),
   });
