@@ -1,7 +1,7 @@
-import { PART_OF_LABEL, ROLEBINDINGS, type RoleBinding } from "@trireme/api";
+import { PART_OF_LABEL } from "@trireme/api";
 import { dnsLabel } from "@trireme/compose";
 import { Command, InvalidArgumentError, Option } from "commander";
-import { type Access, ignoreNotFound } from "../access/access.ts";
+import type { Access } from "../access/access.ts";
 import { parseDuration } from "../access/duration.ts";
 import { parseServer } from "../access/export-kubeconfig.ts";
 import { isReservedName } from "../compose/read.ts";
@@ -10,27 +10,21 @@ import { localClusterOf } from "../local/api.ts";
 import { formatRows, formatYaml, printLine, printNote } from "../objects/output.ts";
 import {
   ROLES,
-  type User,
   createNamespace,
   createUser,
-  foreignBindings,
   isBindingOf,
   isExpired,
   listBindings,
   listUsers,
-  mayHaveCreated,
   removeUser,
 } from "../users/accounts.ts";
 import { readEndpoint, userKubeconfig } from "../users/kubeconfig.ts";
 import { enforceBaseline } from "../users/pod-security.ts";
+import { isProjectBinding } from "../users/project-identity.ts";
 import { type AccessOptions, asAdministrator, isServer, withAccess } from "./access-options.ts";
 
 interface UserOptions extends AccessOptions {
   readonly project?: string;
-}
-
-interface RemoveOptions extends UserOptions {
-  readonly keepBindings?: boolean;
 }
 
 interface AddOptions extends UserOptions {
@@ -79,8 +73,7 @@ export function userCommand(): Command {
     .description("revoke a user's kubeconfig at once; without --project, in all projects")
     .argument("<name>", "name of the user")
     .addOption(project())
-    .option("--keep-bindings", "keep the RoleBindings that were created in the project since an admin was added")
-    .action((name: string, options: RemoveOptions) =>
+    .action((name: string, options: UserOptions) =>
       asAdministrator(options, (access) => revoke(access, name, options)),
     );
   const command = new Command("user").description("add, list and remove the users of projects");
@@ -138,7 +131,7 @@ async function printUsers({ client }: Access, { project }: UserOptions): Promise
   process.stdout.write(formatRows([["NAME", "PROJECT", "ROLE", "EXPIRES", "STATE"], ...rows]));
 }
 
-async function revoke({ client }: Access, name: string, { keepBindings, project }: RemoveOptions): Promise<void> {
+async function revoke({ client }: Access, name: string, { project }: UserOptions): Promise<void> {
   const users = await listUsers(client);
   const removed = users.filter((one) => one.name === name && one.project === (project ?? one.project));
   if (removed.length === 0) {
@@ -151,35 +144,17 @@ async function revoke({ client }: Access, name: string, { keepBindings, project 
     await removeUser(client, user);
     printLine(`user ${name} removed from project ${user.project}`);
   }
-  for (const user of removed) await revokeBindings(client, user, users, keepBindings);
-}
-
-/** An admin can create RoleBindings, and any member can use one that names a ServiceAccount of the project. */
-async function revokeBindings(
-  client: Access["client"],
-  user: User,
-  users: readonly User[],
-  keep = false,
-): Promise<void> {
-  const { name, project } = user;
-  const list = async (): Promise<RoleBinding[]> => foreignBindings(await listBindings(client, project), users);
-  const subjectsOf = ({ subjects = [] }: RoleBinding): string =>
-    subjects.map((one) => `${one.kind} ${one.name}`).join(", ");
-  // The RoleBinding of another user is only reported, even if it has been changed.
-  const isRevoked = (one: RoleBinding): boolean =>
-    !keep && mayHaveCreated(user, one) && !users.some(({ account }) => account === one.metadata.name);
-  for (const binding of (await list()).filter(isRevoked)) {
-    const { metadata, roleRef } = binding;
-    await ignoreNotFound(client.resource<RoleBinding>(ROLEBINDINGS, project).delete(metadata.name));
-    printLine(
-      `RoleBinding ${metadata.name} deleted, which gave ${roleRef.kind} ${roleRef.name} to ${subjectsOf(binding)}`,
+  for (const { project: namespace } of removed) {
+    // An admin can create a RoleBinding, and any member can use one that names a ServiceAccount of the project.
+    const others = (await listBindings(client, namespace)).filter(
+      (one) => !isProjectBinding(one) && !users.some((user) => isBindingOf(user, one)),
     );
+    for (const { metadata, subjects = [] } of others) {
+      const names = subjects.map((one) => `${one.kind} ${one.name}`).join(", ");
+      printNote(
+        `warning: RoleBinding ${metadata.name} still gives ${names} access to ${namespace}; ${name} may be able to use it`,
+      );
+    }
+    if (others.length > 0) printNote(`To delete one, run: tri delete rolebinding NAME -n ${namespace}`);
   }
-  const others = await list();
-  for (const binding of others) {
-    printNote(
-      `warning: RoleBinding ${binding.metadata.name} still gives ${subjectsOf(binding)} access to ${project}; ${name} may be able to use it`,
-    );
-  }
-  if (others.length > 0) printNote(`To delete one, run: tri delete rolebinding NAME -n ${project}`);
 }

@@ -12,7 +12,6 @@ import {
 import { hasCode } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import { ignoreNotFound } from "../access/access.ts";
-import { isProjectBinding } from "./project-identity.ts";
 
 export const ROLES = ["view", "edit", "admin"] as const;
 
@@ -22,7 +21,6 @@ export interface User {
   readonly role: string;
   /** RFC 3339. */
   readonly expires: string;
-  readonly created: string;
   /** The name of the ServiceAccount and of the RoleBinding. */
   readonly account: string;
 }
@@ -36,12 +34,11 @@ const EXPIRES_ANNOTATION = "trireme.dev/expires";
 export async function listUsers(client: ApiClient): Promise<User[]> {
   const accounts = client.resource<KubeObject>(SERVICEACCOUNTS, USERS_NAMESPACE);
   const { items } = await accounts.list({ labelSelector: USER_LABEL });
-  return items.map(({ metadata: { name, labels = {}, annotations = {}, creationTimestamp = "" } }) => ({
+  return items.map(({ metadata: { name, labels = {}, annotations = {} } }) => ({
     name: labels[USER_LABEL] ?? "",
     project: labels[PROJECT_LABEL] ?? "",
     role: labels[ROLE_LABEL] ?? "",
     expires: annotations[EXPIRES_ANNOTATION] ?? "",
-    created: creationTimestamp,
     account: name,
   }));
 }
@@ -62,7 +59,7 @@ export async function createUser(
   const expires = formatTime(Date.now() + lifeMs);
   // With a random suffix, a RoleBinding that names a removed user does not apply to a new one of the same name.
   const account = `user.${project}.${name}.${crypto.randomUUID().slice(0, 8)}`;
-  const user = { name, project, role, expires, created: formatTime(Date.now()), account };
+  const user = { name, project, role, expires, account };
   await accounts.create({ metadata: { name: account, labels, annotations: { [EXPIRES_ANNOTATION]: expires } } });
   try {
     await client.resource<RoleBinding>(ROLEBINDINGS, project).create({
@@ -105,19 +102,6 @@ export async function createNamespace(
 
 export async function listBindings(client: ApiClient, project?: string): Promise<readonly RoleBinding[]> {
   return (await client.resource<RoleBinding>(ROLEBINDINGS, project).list()).items;
-}
-
-/** Returns the RoleBindings that `tri` has not created, or that were changed since. Pure. */
-export function foreignBindings(bindings: readonly RoleBinding[], users: readonly User[]): RoleBinding[] {
-  return bindings.filter((one) => !isProjectBinding(one) && !users.some((user) => isBindingOf(user, one)));
-}
-
-/**
- * Whether a user may have created a RoleBinding. The API does not record the author of an object, but it sets the time
- * of its creation. Pure.
- */
-export function mayHaveCreated({ created, project, role }: User, { metadata }: RoleBinding): boolean {
-  return role === "admin" && metadata.namespace === project && (metadata.creationTimestamp ?? "") >= created;
 }
 
 /** Whether a RoleBinding is the one that was created for a user, and still has no other subject. Pure. */
