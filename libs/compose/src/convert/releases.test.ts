@@ -60,6 +60,14 @@ it.each([
   ["one of two writers", "volumes: [data:/d]", {}, "volumes: [data:/d]", "Deployment"],
   ["the only writer", "volumes: [data:/d]", {}, "volumes: [data:/d:ro]", "StatefulSet"],
   ["a writer beside a Job", "volumes: [data:/d]", {}, "volumes: [data:/d], restart: no", "StatefulSet"],
+  ["a writer after a task", "volumes: [data:/d], depends_on: [other]", {}, "volumes: [data:/d]", "StatefulSet"],
+  [
+    "a writer after a server",
+    "volumes: [data:/d], depends_on: [other]",
+    {},
+    "volumes: [data:/d], expose: [1]",
+    "Deployment",
+  ],
   ["the writer of its image's volume", "volumes: [data:/d]", { volumes: ["/d"] }, "volumes: [data:/d]", "StatefulSet"],
 ])("%s", (_, keys, image, other, kind) => expect(web(keys, image, other).kind).toBe(kind));
 

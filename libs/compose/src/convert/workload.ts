@@ -3,7 +3,7 @@ import type { WorkloadKind } from "../conversion.ts";
 import { checksum } from "../names.ts";
 import type { Value } from "../value.ts";
 import { type Context, type Service, annotationsOf, unlessEmpty } from "./context.ts";
-import { awaitedConditions, isReplicated, replicasOf } from "./dependencies.ts";
+import { awaitedConditions, edgesOf, isReplicated, replicasOf } from "./dependencies.ts";
 import { variablesOf } from "./environment.ts";
 import { ownsData, ownsNode } from "./exclusive.ts";
 import { isDatabase } from "./images.ts";
@@ -57,9 +57,17 @@ export function kindOf(context: Context, service: Service): WorkloadKind {
 }
 
 /** Whether the service is the only long-running writer of one of its volumes. */
-export function writesAlone(context: Context, { pod }: Service): boolean {
-  const peers = context.owners.filter((one) => declaredKind(context, one) !== "Job");
-  return ownsData(context, pod, peers);
+export function writesAlone(context: Context, service: Service): boolean {
+  const peers = context.owners.filter(
+    (one) => declaredKind(context, one) !== "Job" && !prepares(context, one, service),
+  );
+  return ownsData(context, service.pod, peers);
+}
+
+/** Whether a service looks like a task that precedes another one, such as a `chown` of its volume. */
+function prepares(context: Context, task: Service, { source }: Service): boolean {
+  const mayEnd = restartOf(task.source).policy !== "always" && !isServer(context, task) && !task.image?.ports.length;
+  return mayEnd && edgesOf(context.project, source).some(({ key }) => key === task.key);
 }
 
 /** Returns the kind that follows from the keys of a service, regardless of its volumes. */
