@@ -50,3 +50,25 @@ it("reports a slow pull, then returns the digest of the index and the configurat
   });
   expect(pulls).toEqual(["db:1", "db:2", "db:3", "db:4"]);
 });
+
+it("returns a failure that occurred between two requests once, without pulling again", async () => {
+  const clock = new ManualClock();
+  const pulls: PromiseWithResolvers<object>[] = [];
+  const inspector = new ImageInspector({
+    cri: { listDownloads: async () => [] },
+    resolve: () => (pulls.push(Promise.withResolvers()), pulls.at(-1)!.promise),
+    clock,
+  } as unknown as ImageInspectorOptions);
+  const inspect = () => inspector.inspect("shop", { image: "db:1", policy: "Always", secrets: [] });
+
+  const first = inspect();
+  clock.advance(5000);
+  expect(await first).toHaveProperty("status", "pending");
+  pulls[0]!.resolve({ reason: "ErrImagePull", message: "no such host" });
+  await new Promise(setImmediate);
+  const second = inspect();
+  expect(pulls).toHaveLength(1);
+  expect(await second).toEqual({ status: "missing", message: "no such host" });
+  void inspect();
+  expect(pulls).toHaveLength(2);
+});

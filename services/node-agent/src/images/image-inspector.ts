@@ -9,6 +9,9 @@ import type { PushedImages } from "./pushed-images.ts";
 /** How long a request waits for a pull. The client then repeats it, so that no request times out. */
 const WAIT_MS = 5_000;
 
+/** How long a result waits for the next request. Without this, a pull that ends between two requests would repeat. */
+const KEEP_MS = 15_000;
+
 /** Maximum number of inspections of one namespace that pull or copy an image. */
 const MAX_RUNNING = 4;
 
@@ -49,8 +52,17 @@ export class ImageInspector {
     const work = this.start(namespace, request);
     const timeout = Promise.withResolvers<undefined>();
     const cancel = clock.after(WAIT_MS, () => timeout.resolve(undefined));
-    const result = await Promise.race([work ?? timeout.promise, timeout.promise]).finally(cancel);
-    if (result !== undefined) return result;
+    const release = (): void => this.release(keyOf(namespace, request), work);
+    const result = await Promise.race([work ?? timeout.promise, timeout.promise])
+      .catch((thrown: unknown) => {
+        release();
+        throw thrown;
+      })
+      .finally(cancel);
+    if (result !== undefined) {
+      release();
+      return result;
+    }
     if (work === undefined) return { status: "pending", message: "waiting for other pulls" };
     if (request.pushed !== undefined) return { status: "pending", message: "copying it from other nodes" };
     return { status: "pending", message: describeDownloads(await cri.listDownloads()) };
@@ -59,13 +71,19 @@ export class ImageInspector {
   /** Starts an inspection, or joins an equal one. Returns undefined if the namespace has reached its limit. */
   private start(namespace: string, request: NodeInspectRequest): Promise<NodeInspection> | undefined {
     if (request.policy === "Never" && request.pushed === undefined) return this.find(namespace, request);
-    const key = [namespace, request.image, request.policy, request.pushed].join(" ");
+    const key = keyOf(namespace, request);
     const own = [...this.running.keys()].filter((one) => one.startsWith(`${namespace} `));
     if (!own.includes(key) && own.length < MAX_RUNNING) {
-      const work = this.find(namespace, request).finally(() => this.running.delete(key));
+      const work = this.find(namespace, request);
+      const expire = (): void => void this.options.clock.after(KEEP_MS, () => this.release(key, work));
+      work.then(expire, expire);
       this.running.set(key, work);
     }
     return this.running.get(key);
+  }
+
+  private release(key: string, work: Promise<NodeInspection> | undefined): void {
+    if (this.running.get(key) === work) this.running.delete(key);
   }
 
   private async find(namespace: string, request: NodeInspectRequest): Promise<NodeInspection> {
@@ -107,4 +125,8 @@ export class ImageInspector {
     const reference = isPulled && !image.includes("@") ? `${image}@${target}` : image;
     return { status: "found", image: { reference, architectures, config }, manifest: own?.digest ?? target };
   }
+}
+
+function keyOf(namespace: string, { image, policy, pushed }: NodeInspectRequest): string {
+  return [namespace, image, policy, pushed].join(" ");
 }
