@@ -25,7 +25,7 @@ const ANONYMOUS = "a".repeat(64);
 const work = mkdtempSync(join(tmpdir(), "trireme-transfer-"));
 const env = { KUBECONFIG: join(work, "kubeconfig"), PATH: `${work}/bin:${process.env["PATH"]}` };
 
-const sh = (script: string): Promise<string> => must("bash", ["-ec", script], { cwd: work });
+const sh = (script: string): Promise<string> => must("bash", ["--norc", "-ec", script], { cwd: work });
 const tri = (...args: string[]): Promise<Finished> =>
   run(join(ROOT, "tri"), args, { cwd: work, env, timeoutMs: 170_000 });
 const listing = (folder: string): Promise<string> =>

@@ -96,7 +96,7 @@ async function runSession(steps: readonly Step[], session: Session): Promise<Map
     // `timeout` also kills the background jobs of the step.
     const { code, stdout } = await run(
       "timeout",
-      ["-sKILL", `${COMMAND_TIMEOUT_MS / 1000}`, "bash", "-c", `{ ${command}\n} 2>&1`],
+      ["-sKILL", `${COMMAND_TIMEOUT_MS / 1000}`, "bash", "--norc", "-c", `{ ${command}\n} 2>&1`],
       {
         cwd: session.cwd ?? process.cwd(),
         env: session.env,

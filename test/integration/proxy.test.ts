@@ -262,7 +262,7 @@ describe("connections", () => {
       await update([service("web", { clusterIP: "10.96.0.51", ...local })], [slice("web", endpoints)]);
       const request = "exec 3<>/dev/tcp/127.0.0.1/30999; printf 'GET / HTTP/1.1\\r\\nHost: n\\r\\n\\r\\n' >&3; cat <&3";
       // Poll, because the port is opened independently of the rule update.
-      const response = (): string => inside("timeout", "10", "bash", "-c", request);
+      const response = (): string => inside("timeout", "10", "bash", "--norc", "-c", request);
       await expect.poll(response).toMatch(new RegExp(`^HTTP/1.1 ${status} .*"name":"web"`, "s"));
     }
   });

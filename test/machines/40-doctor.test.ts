@@ -216,9 +216,9 @@ async function moveTo(address: string): Promise<void> {
     sed -i 's|^Address=.*|Address=${address}/24|' /etc/systemd/network/eth0.network
     systemd-run --on-active=1s --timer-property=AccuracySec=1ms networkctl reload`);
   await lab.run(`ssh -F none -O exit -oControlPath=${lab.dir}/${machine.name}/ssh ${machine.name}`);
-  const hasAddress = `timeout 10 bash -c '</dev/tcp/${address}/22'`;
+  const hasAddress = `timeout 1 bash --norc -c '</dev/tcp/${address}/22'`;
   await lab.run(`ip route del ${machine.address}`);
-  await expect.poll(async () => (await lab.run(hasAddress)).code, { timeout: 180_000 }).toBe(0);
+  await expect.poll(async () => (await lab.run(hasAddress)).code, { timeout: 60_000 }).toBe(0);
   if (address !== machine.address) await lab.ok(`ip route add ${machine.address} via ${address}`);
 }
 

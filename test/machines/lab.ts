@@ -52,7 +52,8 @@ export class Lab extends Shell {
   }
 
   run(script: string, options?: RunOptions): Promise<Finished> {
-    return run("nsenter", [`--net=/run/netns/${this.netns}`, "bash", "-c", script], {
+    // bash reads ~/.bashrc if its input is a socket, as those of Node are.
+    return run("nsenter", [`--net=/run/netns/${this.netns}`, "bash", "--norc", "-c", script], {
       timeoutMs: COMMAND_MS,
       ...options,
     });

@@ -129,7 +129,7 @@ export class Laptop {
       `SUDO_UID=${USER.uid}`,
       `TRIREME_CLUSTER=${CLUSTER}`,
     ];
-    const command = [...this.#laptop, "env", "-i", ...env, "bash", "-ec", script];
+    const command = [...this.#laptop, "env", "-i", ...env, "bash", "--norc", "-ec", script];
     return run("nsenter", command, { input, timeoutMs: COMMAND_MS });
   }
 
