@@ -17,7 +17,7 @@ export const ARCHIVE_PREFIX = "/usr/local";
 
 /** Commands that act on the machine on which they run, each with its subcommands. */
 const MACHINE_COMMAND =
-  /^tri (?:up|down|status|host|upgrade|uninstall|server(?! remove)|agent|doctor|restore|node shutdown|image load)\b/;
+  /^tri (?:up|down|host|upgrade|uninstall|server(?! remove)|agent|doctor|restore|node shutdown|image load)\b/;
 
 /** Returns the release that this program belongs to, or undefined in a checkout. */
 export function installedRelease(): Release | undefined {
@@ -33,6 +33,7 @@ export function checkAvailable(command: string, options: Readonly<Record<string,
   if (command === "tri doctor" && (options["context"] ?? options["kubeconfig"]) !== undefined) return;
   const fixes: Readonly<Record<string, string>> = {
     "tri up": "deploy to an existing cluster with `tri apply -f FILE`, or install the .deb or the archive on Linux",
+    "tri down": "remove a project with `tri down -f .`",
     "tri doctor": "check a cluster with `tri doctor --context NAME`, or run this command on one of its machines",
     "tri uninstall": "remove the client with `npm uninstall -g trireme`",
   };
