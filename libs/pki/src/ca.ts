@@ -5,11 +5,13 @@ import {
   createPublicKey,
   generateKeyPair,
   randomBytes,
+  webcrypto,
 } from "node:crypto";
+import { isIP } from "node:net";
 import { promisify } from "node:util";
 import { TriremeError, assert } from "@trireme/base";
+import type * as x509 from "@peculiar/x509";
 import type { Validity } from "./decide-renewal.ts";
-import type * as x509 from "./x509.ts";
 
 /** A certificate and its private key, both PEM. */
 export interface KeyPair {
@@ -46,17 +48,22 @@ const LEAF_DAYS = 365;
 /** Certificates are backdated to tolerate clock skew. */
 const BACKDATE_MS = 10 * 60_000;
 const DAY_MS = 24 * 60 * 60_000;
-/** OpenSSL's name of P-256. */
-const CURVE = "prime256v1";
+/** A CA cannot be renewed like a leaf certificate, so it must stay valid if the clock is set back. */
+const CA_BACKDATE_MS = 2 * 365 * DAY_MS;
+const EC_P256 = { name: "ECDSA", namedCurve: "P-256" } as const;
+const SIGNING = { name: "ECDSA", hash: "SHA-256" } as const;
 
-/** Loads the encoder on first use, since most processes only read certificates. */
+/** The X.509 library is imported lazily: loading takes 100 ms, and most processes only read certificates. */
+let loading: Promise<typeof x509> | undefined;
+
 function loadX509(): Promise<typeof x509> {
-  return import("./x509.ts");
+  loading ??= import("./x509.ts").then((module) => module.x509);
+  return loading;
 }
 
 /** Creates a self-signed CA, which may only sign leaf certificates. */
 export async function createCa(name: string, days = CA_DAYS): Promise<Ca> {
-  return selfSigned(name, await createSigningKey(), validity(days));
+  return selfSigned(name, await createSigningKey(), validity(days, CA_BACKDATE_MS));
 }
 
 /** Creates a self-signed CA certificate for an existing PEM key. */
@@ -66,9 +73,23 @@ export async function selfSigned(
   life: { readonly notBefore: Date; readonly notAfter: Date },
 ): Promise<Ca> {
   const x509 = await loadX509();
-  const contents = x509.caContents(name, publicKeyOf(key));
-  const issuer = { name: contents.subject, key: createPrivateKey(key) };
-  return { name, cert: x509.encodeCertificate(contents, issuer, serialNumber(), life), key };
+  const keys = await importKeys(key);
+  const cert = await x509.X509CertificateGenerator.createSelfSigned({
+    serialNumber: serialNumber(),
+    name: distinguishedName(x509, name, []),
+    keys,
+    signingAlgorithm: SIGNING,
+    ...life,
+    extensions: [
+      new x509.BasicConstraintsExtension(true, 0, true),
+      new x509.KeyUsagesExtension(
+        x509.KeyUsageFlags.keyCertSign | x509.KeyUsageFlags.cRLSign | x509.KeyUsageFlags.digitalSignature,
+        true,
+      ),
+      await x509.SubjectKeyIdentifierExtension.create(keys.publicKey),
+    ],
+  });
+  return { name, cert: pem(cert), key };
 }
 
 /** Creates a key and its certificate, signed by `ca`, for TLS servers, clients or both. */
@@ -93,7 +114,19 @@ export async function resign(cert: string, ca: Ca, days = LEAF_DAYS): Promise<st
     throw new TriremeError("Invalid", `the certificate "${before.subject}" is not a leaf certificate of ${ca.name}`);
   }
   const x509 = await loadX509();
-  return x509.encodeCertificate(x509.contentsOf(cert), issuerOf(x509, ca), serialNumber(), validity(days));
+  const { extensions, publicKey, subjectName } = new x509.X509Certificate(cert);
+  const kept = extensions.filter(
+    (it) => !(it instanceof x509.SubjectKeyIdentifierExtension || it instanceof x509.AuthorityKeyIdentifierExtension),
+  );
+  return signLeaf(ca, { subject: subjectName, publicKey, extensions: kept }, days);
+}
+
+/** The DER encoding of the OID 2.5.29.35. Searching for it avoids loading the library. */
+const AUTHORITY_KEY_ID = Buffer.from("0603551d23", "hex");
+
+/** Whether a certificate (PEM) identifies its issuer's key. Those of older releases do not, and strict clients reject them. */
+export function hasAuthorityKeyId(cert: string): boolean {
+  return new X509Certificate(cert).raw.includes(AUTHORITY_KEY_ID);
 }
 
 /** Signs a certificate for a public key (SPKI, DER). */
@@ -103,13 +136,42 @@ export async function sign(request: CertRequest, publicKey: Uint8Array): Promise
     request.server === true || request.client === true,
     "a certificate must allow server authentication, client authentication or both",
   );
-  const contents = x509.leafContents(request, publicKey);
-  return x509.encodeCertificate(
-    contents,
-    issuerOf(x509, request.ca),
-    serialNumber(),
-    validity(request.days ?? LEAF_DAYS),
-  );
+  const purposes = [
+    ...(request.server === true ? [x509.ExtendedKeyUsage.serverAuth] : []),
+    ...(request.client === true ? [x509.ExtendedKeyUsage.clientAuth] : []),
+  ];
+  const extensions = [
+    new x509.BasicConstraintsExtension(false, undefined, true),
+    new x509.KeyUsagesExtension(x509.KeyUsageFlags.digitalSignature, true),
+    new x509.ExtendedKeyUsageExtension(purposes),
+    ...sanExtensions(x509, request.sans),
+  ];
+  const subject = distinguishedName(x509, request.cn, listOf(request.o), request.ou);
+  const leaf = { subject, publicKey: new x509.PublicKey(Uint8Array.from(publicKey)), extensions };
+  return signLeaf(request.ca, leaf, request.days ?? LEAF_DAYS);
+}
+
+/** The part of a certificate that a renewal keeps. */
+interface Leaf {
+  readonly subject: x509.Name;
+  readonly publicKey: x509.PublicKey;
+  readonly extensions: readonly x509.Extension[];
+}
+
+/** Signs a leaf certificate, and adds the key identifiers of RFC 5280, sections 4.2.1.1 and 4.2.1.2. */
+async function signLeaf(ca: Ca, leaf: Leaf, days: number): Promise<string> {
+  const x509 = await loadX509();
+  const { issuer, key, keyId } = await signerOf(x509, ca);
+  const cert = await x509.X509CertificateGenerator.create({
+    ...leaf,
+    serialNumber: serialNumber(),
+    issuer,
+    signingKey: key,
+    signingAlgorithm: SIGNING,
+    ...validity(days),
+    extensions: [...leaf.extensions, await x509.SubjectKeyIdentifierExtension.create(leaf.publicKey), keyId],
+  });
+  return pem(cert);
 }
 
 /** Subject of a certificate request. */
@@ -130,7 +192,15 @@ export interface ParsedRequest {
 
 /** Creates a certificate request (PKCS #10, PEM), signed with `key` (PEM). */
 export async function createRequest(subject: RequestSubject, key: string): Promise<string> {
-  return (await loadX509()).encodeRequest(subject, createPrivateKey(key));
+  const x509 = await loadX509();
+  const keys = await importKeys(key);
+  const request = await x509.Pkcs10CertificateRequestGenerator.create({
+    name: distinguishedName(x509, subject.cn, listOf(subject.o)),
+    keys,
+    signingAlgorithm: SIGNING,
+    extensions: sanExtensions(x509, subject.sans),
+  });
+  return `${request.toString("pem").trim()}\n`;
 }
 
 /**
@@ -141,10 +211,12 @@ const MAX_REQUEST_LENGTH = 8 * 1024;
 
 /** Matches a PEM-encoded CSR without headers (RFC 7468). The pattern is unambiguous, so it runs in linear time. */
 const REQUEST_PEM = /^\s*-----BEGIN CERTIFICATE REQUEST-----([\w+/=\s]*)-----END CERTIFICATE REQUEST-----\s*$/;
+/** ASN.1 SEQUENCE tag, the first byte of every DER-encoded CSR. */
+const SEQUENCE = 0x30;
 
 /**
  * Parses a CSR and verifies its signature. Throws BadRequest. Cluster components must use EC P-256 keys; for user
- * certificates, `any` accepts EC, RSA and EdDSA keys.
+ * certificates, `any` accepts every key type that the library can verify.
  */
 export async function parseRequest(text: string, keys: "P-256" | "any" = "P-256"): Promise<ParsedRequest> {
   const refuse = (why: string, cause?: unknown): never => {
@@ -153,23 +225,32 @@ export async function parseRequest(text: string, keys: "P-256" | "any" = "P-256"
   if (text.length > MAX_REQUEST_LENGTH) {
     refuse(`the certificate request has ${text.length} characters; at most ${MAX_REQUEST_LENGTH} are allowed`);
   }
+  // Decode the PEM ourselves. The library passes any non-DER input to its PEM parser, which can take exponential time.
+  const der = Buffer.from(REQUEST_PEM.exec(text)?.[1] ?? "", "base64");
+  if (der[0] !== SEQUENCE) refuse("failed to parse the certificate request: it must be PKCS #10 in PEM format");
   const x509 = await loadX509();
-  let request: x509.DecodedRequest;
+  let request: x509.Pkcs10CertificateRequest;
+  let parsed: ParsedRequest;
   try {
-    request = x509.decodeRequest(Buffer.from(REQUEST_PEM.exec(text)?.[1] ?? "", "base64"));
+    request = new x509.Pkcs10CertificateRequest(der);
+    const name = request.subjectName;
+    const extension = request.extensions.find((it) => it instanceof x509.SubjectAlternativeNameExtension);
+    const sans = (extension?.names.items ?? []).map(requestedSan);
+    const publicKey = Buffer.from(request.publicKey.rawData);
+    parsed = { cn: name.getField("CN")[0] ?? "", o: name.getField("O"), sans, publicKey };
   } catch (cause) {
     return refuse("failed to parse the certificate request: it must be PKCS #10 in PEM format", cause);
   }
-  const { cn, o, sans, publicKey } = request;
-  if (keys === "P-256" && publicKey.asymmetricKeyDetails?.namedCurve !== CURVE) refuse("keys must be EC P-256");
+  const algorithm = request.publicKey.algorithm as { readonly namedCurve?: string };
+  if (keys === "P-256" && algorithm.namedCurve !== "P-256") refuse("keys must be EC P-256");
   let isValid = false;
   try {
-    isValid = request.verify();
+    isValid = await request.verify();
   } catch (cause) {
     refuse("failed to verify the certificate request: its signature algorithm is not supported", cause);
   }
   if (!isValid) refuse("the certificate request is not signed with its own key");
-  return { cn, o, sans, publicKey: publicKey.export({ type: "spki", format: "der" }) };
+  return parsed;
 }
 
 /** Returns a certificate's SHA-256 fingerprint in hex, as used in join tokens. */
@@ -201,29 +282,86 @@ export function caFromPem(cert: string, key: string): Ca {
 /** Returns an EC P-256 key pair: the public key as SPKI (DER), the private key as PKCS #8 (PEM). */
 function generateKeys(): Promise<{ publicKey: Buffer; privateKey: string }> {
   return promisify(generateKeyPair)("ec", {
-    namedCurve: CURVE,
+    namedCurve: EC_P256.namedCurve,
     publicKeyEncoding: { type: "spki", format: "der" },
     privateKeyEncoding: { type: "pkcs8", format: "pem" },
   });
 }
 
-/** Cached, since decoding a CA takes as long as signing. */
-const issuers = new WeakMap<Ca, x509.Issuer>();
+/** The parsed issuer and key of a CA. Cached, since parsing takes as long as signing. */
+interface Signer {
+  readonly issuer: x509.Name;
+  readonly key: webcrypto.CryptoKey;
+  readonly keyId: x509.Extension;
+}
 
-function issuerOf({ contentsOf }: typeof x509, ca: Ca): x509.Issuer {
-  const issuer = issuers.get(ca) ?? { name: contentsOf(ca.cert).subject, key: createPrivateKey(ca.key) };
-  issuers.set(ca, issuer);
-  return issuer;
+const signers = new WeakMap<Ca, Promise<Signer>>();
+
+function signerOf(library: typeof x509, ca: Ca): Promise<Signer> {
+  let signer = signers.get(ca);
+  if (signer === undefined) {
+    signer = readSigner(library, ca);
+    signers.set(ca, signer);
+  }
+  return signer;
+}
+
+async function readSigner(library: typeof x509, ca: Ca): Promise<Signer> {
+  const der = createPrivateKey(ca.key).export({ type: "pkcs8", format: "der" });
+  const key = await webcrypto.subtle.importKey("pkcs8", der, EC_P256, false, ["sign"]);
+  const { subjectName, publicKey } = new library.X509Certificate(ca.cert);
+  return { issuer: subjectName, key, keyId: await library.AuthorityKeyIdentifierExtension.create(publicKey) };
+}
+
+async function importKeys(key: string): Promise<webcrypto.CryptoKeyPair> {
+  const der = createPrivateKey(key).export({ type: "pkcs8", format: "der" });
+  const { subtle } = webcrypto;
+  return {
+    privateKey: await subtle.importKey("pkcs8", der, EC_P256, false, ["sign"]),
+    publicKey: await subtle.importKey("spki", publicKeyOf(key), EC_P256, true, ["verify"]),
+  };
+}
+
+function listOf(value: string | readonly string[] | undefined): readonly string[] {
+  return value === undefined ? [] : typeof value === "string" ? [value] : value;
+}
+
+function sanExtensions(library: typeof x509, sans: readonly string[] = []): x509.Extension[] {
+  const names = [...new Set(sans)].map((value) => ({ type: isIP(value) ? "ip" : "dns", value }) as const);
+  return names.length === 0 ? [] : [new library.SubjectAlternativeNameExtension(names)];
+}
+
+/** Returns a requested name. Throws unless it is a DNS name, an IP address, an email address or a URI. */
+function requestedSan({ type, value }: x509.GeneralName): string {
+  if (!["dns", "ip", "email", "url"].includes(type)) throw new Error("unsupported type of subject alternative name");
+  return value;
+}
+
+function pem(certificate: x509.X509Certificate): string {
+  return `${certificate.toString("pem").trim()}\n`;
 }
 
 /** Returns a random serial number, positive and without a leading zero byte, as DER requires. */
-function serialNumber(): Buffer {
+function serialNumber(): string {
   const bytes = randomBytes(16);
   bytes[0] = ((bytes[0] ?? 0) & 0x7f) | 0x40;
-  return bytes;
+  return bytes.toString("hex");
 }
 
-function validity(days: number): { notBefore: Date; notAfter: Date } {
+function validity(days: number, backdateMs = BACKDATE_MS): { notBefore: Date; notAfter: Date } {
   const now = Date.now();
-  return { notBefore: new Date(now - BACKDATE_MS), notAfter: new Date(now + days * DAY_MS) };
+  return { notBefore: new Date(now - backdateMs), notAfter: new Date(now + days * DAY_MS) };
+}
+
+function distinguishedName(library: typeof x509, cn: string, organisations: readonly string[], ou?: string): x509.Name {
+  // Use explicit ASN.1 string types: the library interprets quotes, backslashes and `#` in plain strings, which could
+  // alter a name after it was validated.
+  const literal = (text: string) => [
+    library.Name.isPrintableString(text) ? { printableString: text } : { utf8String: text },
+  ];
+  return new library.Name([
+    ...organisations.map((o) => ({ O: literal(o) })),
+    ...(ou === undefined ? [] : [{ OU: literal(ou) }]),
+    { CN: literal(cn) },
+  ]);
 }

@@ -1,11 +1,14 @@
 import { execFileSync } from "node:child_process";
 import { X509Certificate, createPrivateKey } from "node:crypto";
-import { describe, expect, it } from "vitest";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { describe, expect, it, onTestFinished } from "vitest";
 import {
   createCa,
   createRequest,
   createSigningKey,
   fingerprintOf,
+  hasAuthorityKeyId,
   issue,
   parseRequest,
   publicKeyOf,
@@ -13,6 +16,7 @@ import {
   sign,
   validityOf,
 } from "./ca.ts";
+import { writeKeyPair } from "./files.ts";
 import { hostIdOf } from "./node-identities.ts";
 
 const pemOf = (der: Buffer): string =>
@@ -145,4 +149,23 @@ it.each([
 ])("a certificate has the name %s without decoding", async (name) => {
   const { cert } = await issue({ ca: await createCa("ca"), cn: name, o: name, client: true });
   expect(new X509Certificate(cert).toLegacyObject().subject).toEqual({ O: name, CN: name });
+});
+
+it("issues and renews certificates that pass strict verification", async () => {
+  const dir = mkdtempSync(`${tmpdir()}/strict-`);
+  onTestFinished(() => rmSync(dir, { recursive: true }));
+  const ca = await createCa("ca");
+  writeKeyPair(dir, "ca", ca);
+  const verify = (cert: string): string => openssl(`verify -x509_strict -CAfile ${dir}/ca.crt`, cert);
+  const { cert } = await issue({ ca, cn: "a", sans: ["a"], server: true });
+  writeFileSync(`${dir}/extensions`, "subjectKeyIdentifier=none\nauthorityKeyIdentifier=none\nsubjectAltName=DNS:a\n");
+  const old = openssl(`x509 -req -CA ${dir}/ca.crt -CAkey ${dir}/ca.key -extfile ${dir}/extensions`, opensslRequest(P256));
+  expect(() => verify(old)).toThrow("Missing Authority Key Identifier");
+  expect([cert, old].map(hasAuthorityKeyId)).toEqual([true, false]);
+  for (const one of [cert, await resign(cert, ca), await resign(old, ca)]) expect(verify(one)).toBe("stdin: OK\n");
+});
+
+it("rejects a request for an unsupported type of name", async () => {
+  const text = opensslRequest(`${P256} -addext subjectAltName=RID:1.2.3`);
+  await expect(parseRequest(text)).rejects.toThrow("failed to parse");
 });
