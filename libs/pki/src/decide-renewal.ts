@@ -21,11 +21,11 @@ const RETRY_MS = 10_000;
 const FIRST_RETRY_MS = 2000;
 const RETRY_GROWTH = 4;
 /** Maximum delay between checks, to detect clock changes and replaced files. */
-const CHECK_MS = 60 * 60_000;
+const CHECK_MS = 60_000;
 
 /**
- * Decides what to renew. Certificates are valid for a year, NATS JWTs for a day. Expired credentials are renewed too.
- * `failures` is the number of consecutive failed attempts.
+ * Decides what to renew. Certificates are valid for a year, NATS JWTs for a day. Expired credentials are renewed too,
+ * and so are certificates that are not valid yet because the clock was set back. `failures` is the number of consecutive failed attempts.
  */
 export function decideRenewal(
   certificates: readonly Validity[],
@@ -34,7 +34,7 @@ export function decideRenewal(
   failures = 0,
 ): Renewal {
   const dueAt = ({ fromMs, toMs }: Validity): number => fromMs + (toMs - fromMs) * RENEW_AT;
-  const isDue = (one: Validity): boolean => nowMs >= dueAt(one);
+  const isDue = (one: Validity): boolean => nowMs >= dueAt(one) || (nowMs < one.fromMs && certificates.includes(one));
   // Exponential backoff. With no failures, a credential is due only if it became due during the last renewal.
   const soon = FIRST_RETRY_MS * RETRY_GROWTH ** Math.max(0, failures - 1);
   const delays = [...certificates, ...bus].map((one) =>

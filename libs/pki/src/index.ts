@@ -47,6 +47,8 @@ export {
 } from "./sealing-ring.ts";
 export { servingPair } from "./serving-pair.ts";
 export { type Renewal, type Validity, decideRenewal } from "./decide-renewal.ts";
+export { needsRenewal, renewKubeconfig } from "./renew.ts";
+export { type HostProof, createHostProof, isSignedByHost } from "./host-proof.ts";
 export { type IdentityFiles, LiveIdentity, type TlsFiles } from "./live-identity.ts";
 export { CONNECTION_BOUNDS, MIN_TLS_VERSION, TlsListener, type TlsListenerOptions, followTls } from "./tls-listener.ts";
 export { BUS_CLAIMS_SECONDS, type NodeIdentity, hostIdOf, nodeIdentities } from "./node-identities.ts";
@@ -70,6 +72,7 @@ export {
   type HostData,
   type HostRole,
   type IdentityRequests,
+  HOST_RENEW_PATH,
   JOIN_PATH,
   type JoinAnswer,
   type JoinRequest,

@@ -10,6 +10,11 @@ export const NODE_CA_PATH = "/trireme/v1/node-ca";
 export const JOIN_PATH = "/trireme/v1/join";
 /** Endpoint for renewing a node's certificates and NATS JWTs. Requires the node's client certificate. */
 export const RENEW_PATH = "/trireme/v1/renew";
+/**
+ * Endpoint for renewing a node whose certificate is invalid. The body is the node's `name` and a `HostProof` of its
+ * {@link IdentityRequests}. A replay is harmless: the response is useless without the node's private keys.
+ */
+export const HOST_RENEW_PATH = "/trireme/v1/renew-host";
 
 export type HostRole = "server" | "node";
 

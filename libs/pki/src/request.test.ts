@@ -159,7 +159,10 @@ it("issues and renews certificates that pass strict verification", async () => {
   const verify = (cert: string): string => openssl(`verify -x509_strict -CAfile ${dir}/ca.crt`, cert);
   const { cert } = await issue({ ca, cn: "a", sans: ["a"], server: true });
   writeFileSync(`${dir}/extensions`, "subjectKeyIdentifier=none\nauthorityKeyIdentifier=none\nsubjectAltName=DNS:a\n");
-  const old = openssl(`x509 -req -CA ${dir}/ca.crt -CAkey ${dir}/ca.key -extfile ${dir}/extensions`, opensslRequest(P256));
+  const old = openssl(
+    `x509 -req -CA ${dir}/ca.crt -CAkey ${dir}/ca.key -extfile ${dir}/extensions`,
+    opensslRequest(P256),
+  );
   expect(() => verify(old)).toThrow("Missing Authority Key Identifier");
   expect([cert, old].map(hasAuthorityKeyId)).toEqual([true, false]);
   for (const one of [cert, await resign(cert, ca), await resign(old, ca)]) expect(verify(one)).toBe("stdin: OK\n");

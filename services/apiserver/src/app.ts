@@ -162,6 +162,7 @@ export async function createApiserver(config: ApiserverConfig, deps: ApiserverDe
   // Watches are authorized only when they start, so terminate the watches of nodes whose credentials were revoked.
   subscribeHosts(cache, () => pipeline.endWatches((user) => revocationReason(cache, user) !== undefined));
   if (deps.onServers !== undefined) subscribeServers(cache, reads, deps.onServers, log);
+  const renewal = startable(() => startCertificateRenewal(config.pkiDir, clock, log));
   const stopping = new AbortController();
   return {
     pipeline,
@@ -174,6 +175,8 @@ export async function createApiserver(config: ApiserverConfig, deps: ApiserverDe
     async start() {
       const ports = await servers.start();
       readiness.start();
+      // Before the first request to the store, which fails while the certificates are invalid.
+      await renewal.start();
       await encryption.keys.begin(stopping.signal);
       await cache.start();
       const { serviceCidr, apiServers } = config;
@@ -188,7 +191,7 @@ export async function createApiserver(config: ApiserverConfig, deps: ApiserverDe
       readiness.beginShutdown();
       servers.announceStop();
       stopping.abort(new Error("the apiserver is stopping"));
-      for (const task of tasks) await task.stop();
+      for (const task of [renewal, ...tasks]) await task.stop();
       await sleep(DRAIN_NOTICE_MS);
       pipeline.endWatches();
       await servers.stop();
@@ -291,7 +294,6 @@ function createTasks(
     startable(() => new PushedList(core).removeWithNamespaces(log)),
     availability,
     new RequestSigner({ pipeline, cache, pkiDir, clock, log }),
-    startable(() => startCertificateRenewal(pkiDir, clock, log)),
     ...(bus === undefined
       ? []
       : [

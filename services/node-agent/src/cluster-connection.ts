@@ -61,7 +61,22 @@ export class ClusterConnection {
     this.factory = createInformerFactory({ client, bus, clock, log, registry });
     this.informers = informersOf(this.factory, name);
     this.events = createEventRecorder({ client, component: "kubelet", host: name, clock, log });
-    this.renewal = new CertificateRenewal({ name, address, pkiDir, identity: tls, client, clock, log });
+    const anonymousClient = (): ApiClient =>
+      createApiClient({
+        servers: this.servers.apiServers,
+        tls: { ca: tls.ca, cert: undefined, key: undefined },
+        userAgent: `node-agent/${VERSION}`,
+      });
+    this.renewal = new CertificateRenewal({
+      name,
+      address,
+      pkiDir,
+      identity: tls,
+      client,
+      anonymousClient,
+      clock,
+      log,
+    });
   }
 
   start(): void {

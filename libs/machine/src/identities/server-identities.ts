@@ -11,8 +11,10 @@ import {
   ensureNodeAuthority,
   hostIdOf,
   issue,
+  needsRenewal,
   publicKeyOf,
   readCa,
+  renewKubeconfig,
   sharedFolderOf,
   sign,
   writeKeyPair,
@@ -80,6 +82,7 @@ export async function createServerIdentities(host: Machine, file: HostFile): Pro
  */
 async function ensureKubeconfig(host: Machine, cluster: string, ca: Ca): Promise<void> {
   const path = `${host.dir}/admin.kubeconfig`;
+  await renewKubeconfig(path, ca, Date.now());
   if (existsSync(path)) return;
   const { cert, key } = await issue({ ca, cn: "admin", o: "system:masters", client: true });
   const files = { ca: Buffer.from(ca.cert), cert: Buffer.from(cert), key: Buffer.from(key) };
@@ -87,15 +90,16 @@ async function ensureKubeconfig(host: Machine, cluster: string, ca: Ca): Promise
 }
 
 /**
- * Issues a certificate if it is missing or its SANs differ from the plan. An existing certificate keeps its key, so that
- * a running process never reads a mismatched pair.
+ * Issues a certificate if it is missing, needs renewal, or its SANs differ from the plan. An existing certificate keeps
+ * its key, so that a running process never reads a mismatched pair.
  */
 export async function ensureCertificate(plan: CertificatePlan, authorities: ReadonlyMap<CaName, Ca>): Promise<void> {
   const path = `${plan.dir}/${plan.file}`;
   const ca = authorities.get(plan.ca);
   if (ca === undefined) return;
   if (!existsSync(`${path}.crt`)) return writeKeyPair(plan.dir, plan.file, await issue({ ...plan, ca }));
-  if (hasExactly(new X509Certificate(readFileSync(`${path}.crt`)), plan.sans ?? [])) return;
+  const cert = readFileSync(`${path}.crt`, "utf8");
+  if (hasExactly(new X509Certificate(cert), plan.sans ?? []) && !needsRenewal(cert, ca, Date.now())) return;
   writePrivateFile(`${path}.crt`, await sign({ ...plan, ca }, publicKeyOf(readFileSync(`${path}.key`, "utf8"))));
 }
 

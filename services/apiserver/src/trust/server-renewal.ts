@@ -2,7 +2,17 @@ import { X509Certificate } from "node:crypto";
 import { existsSync, readFileSync, readdirSync, utimesSync } from "node:fs";
 import { join } from "node:path";
 import { type Clock, errorFrom } from "@trireme/base";
-import { type Ca, decideRenewal, readCa, resign, sharedFolderOf, validityOf, writePrivateFile } from "@trireme/pki";
+import {
+  type Ca,
+  decideRenewal,
+  needsRenewal,
+  readCa,
+  renewKubeconfig,
+  resign,
+  sharedFolderOf,
+  validityOf,
+  writePrivateFile,
+} from "@trireme/pki";
 import type { Logger } from "@trireme/telemetry";
 
 /** Delay before the first check, so that it does not slow down startup. */
@@ -12,8 +22,8 @@ const FIRST_CHECK_MS = 5_000;
 const ROUTE_CERTIFICATE = "peer";
 
 /**
- * Renews the certificates of this server's components (store, peers, NATS, API) before they expire, for the same keys
- * and subjects. The processes reload the files themselves. Returns a function that stops the renewal.
+ * Renews the certificates of this server's components (store, peers, NATS, API) and of its `admin.kubeconfig`, for the
+ * same keys and subjects. The processes reload the files themselves. Returns a function that stops the renewal.
  */
 export function startCertificateRenewal(pkiDir: string, clock: Clock, log: Logger): () => void {
   let stopped = false;
@@ -29,6 +39,13 @@ export function startCertificateRenewal(pkiDir: string, clock: Clock, log: Logge
       } catch (thrown) {
         log.warn("failed to renew certificate", { name, err: errorFrom(thrown) });
       }
+    }
+    try {
+      const path = join(pkiDir, "..", "admin.kubeconfig");
+      const ca = readCa(sharedFolderOf(pkiDir), "ca");
+      if (await renewKubeconfig(path, ca, clock.now())) log.info("kubeconfig renewed", { path });
+    } catch (thrown) {
+      log.warn("failed to renew kubeconfig", { err: errorFrom(thrown) });
     }
     if (!stopped) schedule();
   };
@@ -75,7 +92,7 @@ export async function renewCertificate(pkiDir: string, name: string, nowMs: numb
   const before = readFileSync(path, "utf8");
   if (!decideRenewal([validityOf(before)], [], nowMs).certificates) return false;
   const ca = authorityOf(sharedFolderOf(pkiDir), new X509Certificate(before));
-  if (ca === undefined) return false;
+  if (ca === undefined || !needsRenewal(before, ca, nowMs)) return false;
   writePrivateFile(path, await resign(before, ca));
   return true;
 }

@@ -38,8 +38,8 @@ function rejectExpired({ subject, validToDate }: X509Certificate): void {
     {
       place: `client certificate ${subject.replaceAll("\n", ", ")}`,
       fix:
-        "if this time is correct, delete admin.kubeconfig on a server, restart `tri server` and use the new file;\n" +
-        "for a local cluster, delete admin.kubeconfig and pki/admin.crt in /var/lib/trireme/NAME and run `tri up`",
+        "if this time is correct, run `tri kubeconfig` on a running server, which renews its own file;\n" +
+        "for a local cluster, run `tri up`",
     },
   );
 }

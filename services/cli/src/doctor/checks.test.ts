@@ -73,6 +73,7 @@ describe("checkFacts", () => {
       "join again",
     ],
     ["a certificate that expires soon", { certificates: [{ file: "x", daysLeft: 3 }] }, "warn", "restart this one"],
+    ["a certificate from the future", { certificates: [{ file: "x", daysLeft: 700, isEarly: true }] }, "fail", "clock"],
     ["an expired certificate", { certificates: [{ file: "x", daysLeft: -3 }] }, "fail", "restart this one"],
   ])("reports %s with a remedy", (_, facts, level, remedy) => {
     const results = checkFacts({ ...healthy, ...facts }).filter((result) => result.level !== "ok");

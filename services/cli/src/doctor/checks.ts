@@ -47,7 +47,7 @@ export interface Facts {
   readonly fsyncMs: number | undefined;
   readonly freeBytes: number;
   readonly servers: readonly ServerFact[];
-  readonly certificates: readonly { readonly file: string; readonly daysLeft: number }[];
+  readonly certificates: readonly { readonly file: string; readonly daysLeft: number; readonly isEarly?: boolean }[];
   /** The ranges of the machine's cluster, or the intended ones. */
   readonly ranges: Ranges;
   /** Undefined if `ip` is not installed. */
@@ -252,10 +252,13 @@ function checkClock(name: string, skewMs: number): CheckResult {
   return Math.abs(skewMs) > SKEW_WARN_MS ? { level: "warn", check, message, remedy } : ok(check, message);
 }
 
-function checkCertificate({ file, daysLeft }: { readonly file: string; readonly daysLeft: number }): CheckResult {
+function checkCertificate({ file, daysLeft, isEarly }: Facts["certificates"][number]): CheckResult {
   const check = `certificate ${file}`;
   const message = daysLeft < 0 ? `expired ${Math.ceil(-daysLeft)} days ago` : `${Math.floor(daysLeft)} days left`;
-  const remedy = "running machines renew their certificates: restart this one, and see agent.log or control.log";
+  const remedy =
+    "check the clock (date -u). Machines renew their certificates when they start: restart this one " +
+    "(systemctl restart trireme-server or trireme-agent, or tri up), and see agent.log or control.log";
+  if (isEarly) return { level: "fail", check, message: "not valid yet", remedy };
   if (daysLeft < 0) return { level: "fail", check, message, remedy };
   return daysLeft < EXPIRY_WARN_DAYS ? { level: "warn", check, message, remedy } : ok(check, message);
 }

@@ -202,7 +202,7 @@ function readCertificates(dir: string): Facts["certificates"] {
   if (!existsSync(dir)) return [];
   const files = readdirSync(dir).filter((file) => file.endsWith(".crt"));
   return files.map((file) => {
-    const { validTo } = new X509Certificate(readFileSync(`${dir}/${file}`));
-    return { file, daysLeft: (Date.parse(validTo) - Date.now()) / DAY_MS };
+    const { validFrom, validTo } = new X509Certificate(readFileSync(`${dir}/${file}`));
+    return { file, daysLeft: (Date.parse(validTo) - Date.now()) / DAY_MS, isEarly: Date.now() < Date.parse(validFrom) };
   });
 }

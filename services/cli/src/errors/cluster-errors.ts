@@ -67,8 +67,8 @@ export const CLUSTER_ERRORS = {
     fix: "compare the clocks of both machines (`date -u`); run `tri doctor` on the server",
     details:
       "A certificate is valid between two dates, so a wrong clock also invalidates it. Running machines renew " +
-      "their certificates automatically; a machine that was off until they expired has to join again. " +
-      "Certificates in a kubeconfig are not renewed.",
+      "their certificates automatically; a machine that was off renews them when it starts. " +
+      "A server renews its admin.kubeconfig, but not the copies of it.",
   },
   "certificate-untrusted": {
     code: "Unauthorized",

@@ -10,7 +10,7 @@ import {
   kubeconfigOf,
   readHostFile,
 } from "@trireme/machine";
-import { type Ca, NODE_AUTHORITY_FILE, readCa, sharedFolderOf, writePrivateFile } from "@trireme/pki";
+import { type Ca, NODE_AUTHORITY_FILE, readCa, renewKubeconfig, sharedFolderOf, writePrivateFile } from "@trireme/pki";
 import { type ClusterPlan, type HostPlan, kubeconfigPath } from "./cluster-plan.ts";
 
 /**
@@ -82,6 +82,7 @@ async function createClusterIdentities(plan: ClusterPlan, shared: string): Promi
   }
   for (const [name, { cert }] of authorities) ensureFile(`${dir}/${name}.crt`, () => cert);
   await Promise.all(clusterCertificates(plan).map((certificate) => ensureCertificate(certificate, authorities)));
+  await renewKubeconfig(kubeconfigPath(plan), readCa(shared, "ca"), Date.now());
   ensureFile(kubeconfigPath(plan), () =>
     kubeconfigOf(plan.name, `https://127.0.0.1:${plan.shape.httpsPort}`, {
       ca: readFileSync(`${dir}/ca.crt`),

@@ -3,8 +3,9 @@ import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { type Clock, errorFrom } from "@trireme/base";
 import { type NatsCredentials, publicKeyOfSeed, readClaims } from "@trireme/bus";
-import { type ApiClient, errorFromResponse } from "@trireme/client";
+import { type ApiClient, type RawResponse, errorFromResponse } from "@trireme/client";
 import {
+  HOST_RENEW_PATH,
   type IdentityRequests,
   type LiveIdentity,
   NODE_AUTHORITY,
@@ -12,6 +13,7 @@ import {
   type SignedIdentities,
   type Renewal,
   type Validity,
+  createHostProof,
   createRequest,
   decideRenewal,
   nodeIdentities,
@@ -37,6 +39,8 @@ export interface CertificateRenewalOptions {
   /** The node's certificate. Its file may also be replaced by an administrator. */
   readonly identity: Pick<LiveIdentity, "onChange" | "reload">;
   readonly client: ApiClient;
+  /** Creates a client that verifies the servers, but presents no certificate. */
+  readonly anonymousClient: () => ApiClient;
   readonly clock: Clock;
   readonly log: Logger;
 }
@@ -77,7 +81,7 @@ export class CertificateRenewal {
     this.cancel = undefined;
     try {
       await this.renewDue();
-      this.failures = 0;
+      this.failures = this.decide().certificates ? this.failures + 1 : 0;
     } catch (thrown) {
       this.failures += 1;
       log.warn("failed to renew certificates", { err: errorFrom(thrown), failures: this.failures });
@@ -127,7 +131,7 @@ export class CertificateRenewal {
     const { identity, log, pkiDir } = this.options;
     const due = this.decide();
     const migrates = !this.isMigrated() && (await this.request(NOTHING)).nodeAuthority === true;
-    const renewsCertificates = due.certificates || migrates;
+    const renewsCertificates = migrates || (due.certificates && !(await this.isClockBehind()));
     if (!renewsCertificates && !due.bus) return;
     const { identities, credentials } = this.readOwn();
     const certificates: Record<string, string> = {};
@@ -151,8 +155,28 @@ export class CertificateRenewal {
     await this.request(NOTHING);
   }
 
+  /** Whether the API accepts a certificate that is not valid yet by this machine's clock. A new one would not be either. */
+  private async isClockBehind(): Promise<boolean> {
+    const { client, clock } = this.options;
+    if (clock.now() >= validityOf(this.readCertificate("node")).fromMs) return false;
+    return (await client.raw("POST", RENEW_PATH, { body: NOTHING })).status === 200;
+  }
+
+  private async requestByHostKey(requests: IdentityRequests): Promise<RawResponse> {
+    const { anonymousClient, name, pkiDir } = this.options;
+    const proof = createHostProof(JSON.stringify(requests), readFileSync(join(pkiDir, "host.key"), "utf8"));
+    const client = anonymousClient();
+    try {
+      return await client.raw("POST", HOST_RENEW_PATH, { body: { name, ...proof } });
+    } finally {
+      client.close();
+    }
+  }
+
+  /** Authenticates with the node's certificate, or with its host key if the API rejects the certificate. */
   private async request(body: IdentityRequests): Promise<SignedIdentities> {
-    const response = await this.options.client.raw("POST", RENEW_PATH, { body });
+    let response = await this.options.client.raw("POST", RENEW_PATH, { body });
+    if (response.status === 401) response = await this.requestByHostKey(body);
     if (response.status !== 200) throw errorFromResponse(response.status, response.body);
     return JSON.parse(response.body.toString()) as SignedIdentities;
   }

@@ -18,7 +18,7 @@ export class ProxyCertificate {
 
   get(): Promise<KeyPair> {
     const now = this.clock.now();
-    if (this.current === undefined || now - this.current.createdMs > RENEW_AFTER_MS) {
+    if (this.current === undefined || now < this.current.createdMs || now - this.current.createdMs > RENEW_AFTER_MS) {
       const pair = this.create();
       this.current = { pair, createdMs: now };
       pair.catch(() => (this.current = undefined));

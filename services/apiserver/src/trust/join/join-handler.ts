@@ -4,6 +4,8 @@ import { TriremeError } from "@trireme/base";
 import {
   CA_PATH,
   type ClusterFacts,
+  HOST_RENEW_PATH,
+  type HostProof,
   JOIN_PATH,
   type JoinAnswer,
   type JoinRequest,
@@ -13,6 +15,7 @@ import {
   RENEW_PATH,
   type SignedIdentities,
   hostIdOf,
+  isSignedByHost,
   parseRequest,
   readSharedFolder,
 } from "@trireme/pki";
@@ -28,7 +31,7 @@ import { type Joiner, usesNodeAuthority } from "./decide.ts";
 import { freshHosts, revocationReason } from "../../auth/node/host-records.ts";
 import { markNodeAuthority } from "./record-host.ts";
 import { issueNode } from "./issue.ts";
-import { parseJoinRequest, parseRenewal } from "./parse.ts";
+import { parseHostRenewal, parseJoinRequest, parseRenewal } from "./parse.ts";
 import { checkIdentity } from "./reserved.ts";
 
 export interface JoinParts extends JoinAdmissionParts {
@@ -62,6 +65,10 @@ export class JoinHandler {
       post(RENEW_PATH, "public", async ({ body, caller, response }) => {
         const parsed = parseBody(await body(), "application/json");
         sendJson(response, 200, await this.renew(caller.user, parsed));
+      }),
+      post(HOST_RENEW_PATH, "public", async ({ body, response }) => {
+        const parsed = parseHostRenewal(parseBody(await body(), "application/json"));
+        sendJson(response, 200, await this.renewHost(parsed.name, parsed));
       }),
     ];
   }
@@ -115,6 +122,24 @@ export class JoinHandler {
     }
     const signed = await issueNode(config.pkiDir, record, parseRenewal(parsed), usesNodeAuthority(hosts), clock.now());
     return { ...(await this.facts()), ...signed };
+  }
+
+  /** Renews the certificates of a node that authenticates with the host key in its record. */
+  private async renewHost(name: string, proof: HostProof): Promise<SignedIdentities> {
+    const { cache, clock, config, log, reads, reserved } = this.parts;
+    const hosts = await freshHosts(cache, reads);
+    const record = hosts.find((host) => host.name === name);
+    if (record === undefined || !isSignedByHost(proof, record.hostId)) {
+      throw new TriremeError(
+        "Unauthorized",
+        "no machine of the cluster has this name and host key: a removed or replaced node has to join again",
+      );
+    }
+    checkIdentity(record, hosts, reserved);
+    const requests = parseRenewal(parseBody(Buffer.from(proof.message), "application/json"));
+    const signed = await issueNode(config.pkiDir, record, requests, usesNodeAuthority(hosts), clock.now());
+    log.info("node authenticated by its host key", { host: name });
+    return signed;
   }
 
   private async facts(): Promise<ClusterFacts> {

@@ -1,5 +1,5 @@
 import { TriremeError } from "@trireme/base";
-import type { IdentityRequests, JoinRequest } from "@trireme/pki";
+import type { HostProof, IdentityRequests, JoinRequest } from "@trireme/pki";
 
 /** Parses a join request. Throws BadRequest. */
 export function parseJoinRequest(body: unknown): JoinRequest {
@@ -22,6 +22,13 @@ export function parseJoinRequest(body: unknown): JoinRequest {
 export function parseRenewal(body: unknown): IdentityRequests {
   const from = objectOf(body, "the body");
   return { certificates: textsOf(from, "certificates"), bus: textsOf(from, "bus") };
+}
+
+/** Parses a renewal that is signed with a host key. Throws BadRequest. */
+export function parseHostRenewal(body: unknown): HostProof & { readonly name: string } {
+  const from = objectOf(body, "the body");
+  const text = (field: string): string => textOf(from, field);
+  return { name: text("name"), message: text("message"), hostKey: text("hostKey"), signature: text("signature") };
 }
 
 type Fields = Readonly<Record<string, unknown>>;
