@@ -132,7 +132,14 @@ it("starts after all certificates have expired", async () => {
   await expectRecovered();
 }, 500_000);
 
-it("recovers without a restart when the clock is set back by a year", async () => {
-  await redate(YEAR_MS, leavesOf("hosts/*/pki"), [`${DIR}/hosts/server1/admin.kubeconfig`]);
-  await expectRecovered();
-}, 400_000);
+it.each([
+  ["back", YEAR_MS],
+  ["forward", -YEAR_MS],
+])(
+  "recovers without a restart when the clock jumps %s by a year",
+  async (_, offsetMs) => {
+    await redate(offsetMs, leavesOf("hosts/*/pki"), [`${DIR}/hosts/server1/admin.kubeconfig`]);
+    await expectRecovered();
+  },
+  400_000,
+);
