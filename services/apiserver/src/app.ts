@@ -46,6 +46,7 @@ import { EventExpiry } from "./relay/event-expiry.ts";
 import { Relay } from "./relay/relay.ts";
 import { InFlightLimits } from "./request/in-flight-limits.ts";
 import { RequestPacer } from "./request/request-pacer.ts";
+import { withAppliedOnce } from "./storage/applied-once.ts";
 import { withStoreErrors } from "./storage/store-errors.ts";
 import { JoinHandler } from "./trust/join/join-handler.ts";
 import { readOwnHost } from "./trust/join/record-host.ts";
@@ -133,7 +134,7 @@ interface Task {
 /** Creates an apiserver. Nothing runs before `start`. */
 export async function createApiserver(config: ApiserverConfig, deps: ApiserverDeps): Promise<Apiserver> {
   const { log, clock = systemClock, metrics: registry = createRegistry() } = deps;
-  const encryption = encryptSecrets(config, withStoreErrors(deps.store), clock, log);
+  const encryption = encryptSecrets(config, withStoreErrors(withAppliedOnce(deps.store)), clock, log);
   const { store } = encryption;
   const tokenKeys = new SigningKeyFiles(sharedFolderOf(config.pkiDir), () => clock.now());
   const rootCa = readFileSync(join(config.pkiDir, "ca.crt"), "utf8");

@@ -3,6 +3,7 @@ import { CONFIGMAPS, type ConfigMap, type Resource } from "@trireme/api";
 import { type StoreClient, createMemoryStore } from "@trireme/store-client";
 import { describe, expect, it } from "vitest";
 import { ADMIN, startPipeline } from "../fixture.ts";
+import { withAppliedOnce } from "../storage/applied-once.ts";
 import { ObjectStore } from "./object-store.ts";
 
 const at = (name: string) => ({ resource: CONFIGMAPS as Resource, namespace: "default", name });
@@ -23,7 +24,7 @@ function unsureStore(): { store: StoreClient; failNext(happens: boolean): void }
       throw new TriremeError("Unknown", "no response");
     },
   };
-  return { store, failNext: (happens) => (next = happens) };
+  return { store: withAppliedOnce(store), failNext: (happens) => (next = happens) };
 }
 
 describe("a write without a response", () => {
@@ -41,14 +42,14 @@ describe("a write without a response", () => {
     await fixture.stop();
   });
 
-  it("has an unknown outcome otherwise", async () => {
+  it("is sent again if it was lost, and a deletion is detected too", async () => {
     const { store, failNext } = unsureStore();
     const fixture = await startPipeline(store);
     failNext(false);
-    await expect(fixture.create(map("a"))).rejects.toMatchObject({ code: "Unknown" });
     await fixture.create(map("a"));
     failNext(true);
-    await expect(fixture.pipeline.delete(ADMIN, at("a"), {})).rejects.toMatchObject({ code: "Unknown" });
+    await fixture.pipeline.delete(ADMIN, at("a"), {});
+    await expect(fixture.pipeline.get(ADMIN, at("a"))).rejects.toMatchObject({ code: "NotFound" });
     await fixture.stop();
   });
 });

@@ -1,4 +1,4 @@
-import { TriremeError, assert, hasCode } from "@trireme/base";
+import { TriremeError, assert } from "@trireme/base";
 import { CUSTOMRESOURCEDEFINITIONS, type KubeObject, type Resource, alreadyExists, conflict } from "@trireme/api";
 import type { Compare, KeyValue, StoreClient, TxnOp, TxnResult } from "@trireme/store-client";
 import { withResults } from "./external-calls.ts";
@@ -165,38 +165,16 @@ export class ObjectStore {
       ...(fence === undefined ? [] : [fenceKey(fence.election)]),
       ...preconditions.map((one) => one.key),
     ];
-    try {
-      const result = await this.store.txn({
-        compare: [
-          { key, target: "mod", result: "=", value: current?.revision ?? 0 },
-          ...(fence === undefined ? [] : [fenceCompare(fence)]),
-          ...preconditions,
-        ],
-        success: [own, ...(change.also ?? [])],
-        failure: observedKeys.map((one) => ({ range: { key: one } })),
-      });
-      return result.succeeded ? result.revision : readFailure(result, key, preconditions, fence);
-    } catch (thrown) {
-      if (!hasCode(thrown, "Unknown") || value === undefined) throw thrown;
-      const revision = await this.revisionOfPut(key, value, current);
-      if (revision === undefined) throw thrown;
-      return revision;
-    }
-  }
-
-  /**
-   * Checks whether a put whose response was lost has committed: if so, the key holds the written value at a later
-   * revision. Otherwise the outcome is unknown, since the put may still be in flight.
-   */
-  private async revisionOfPut(
-    key: string,
-    value: Uint8Array,
-    current: StoredObject | undefined,
-  ): Promise<number | undefined> {
-    const { kvs } = await this.store.range({ key });
-    const found = kvs[0];
-    if (found === undefined || found.modRevision <= (current?.revision ?? 0)) return undefined;
-    return Buffer.compare(found.value, value) === 0 ? found.modRevision : undefined;
+    const result = await this.store.txn({
+      compare: [
+        { key, target: "mod", result: "=", value: current?.revision ?? 0 },
+        ...(fence === undefined ? [] : [fenceCompare(fence)]),
+        ...preconditions,
+      ],
+      success: [own, ...(change.also ?? [])],
+      failure: observedKeys.map((one) => ({ range: { key: one } })),
+    });
+    return result.succeeded ? result.revision : readFailure(result, key, preconditions, fence);
   }
 }
 

@@ -8,7 +8,7 @@ const MESSAGES: Partial<Readonly<Record<ErrorCode, string>>> = {
   NotLeader: "a leader election is in progress in the store; nothing was changed, try again",
   Timeout: "the store did not respond in time: a majority of the servers may be unreachable; try again",
   Unknown:
-    "the connection to the store was lost before it responded: the write may or may not have taken effect; read the object before you retry",
+    "the store became unavailable during the write: the write may or may not have taken effect; read the object before you retry",
 };
 
 /** Wraps a store so that its errors explain the outcome of the request and the next step to API users. */
