@@ -1,8 +1,8 @@
-import type { Clock } from "./clock.ts";
+import { type Clock, afterIterations } from "./clock.ts";
 
 /** The timeout is this multiple of the slowest recent round trip. */
 const ROUND_TRIPS = 4;
-/** Maximum timeout, as a multiple of the minimum. */
+/** Default maximum timeout, as a multiple of the minimum. */
 const MAX_FACTOR = 8;
 /** How long a slow round trip raises the timeout. */
 const RECENT_MS = 30_000;
@@ -14,12 +14,14 @@ const RECENT_MS = 30_000;
 export class PingTimeout {
   private readonly clock: Clock;
   private readonly minMs: number;
+  private readonly maxMs: number;
   private raisedMs = 0;
   private raisedUntil = 0;
 
-  constructor(clock: Clock, minMs: number) {
+  constructor(clock: Clock, minMs: number, maxMs = MAX_FACTOR * minMs) {
     this.clock = clock;
     this.minMs = minMs;
+    this.maxMs = maxMs;
   }
 
   get ms(): number {
@@ -31,7 +33,7 @@ export class PingTimeout {
     const sentAt = this.clock.monotonic();
     return new Promise((resolve, reject) => {
       // If this process was stalled, the response may be waiting in the socket. It is read before an immediate runs.
-      const cancel = this.clock.after(this.ms, () => setImmediate(resolve, false));
+      const cancel = afterIterations(this.clock, this.ms, () => setImmediate(resolve, false));
       const onPong = (isAnswered: boolean): void => {
         if (isAnswered) this.record(this.clock.monotonic() - sentAt);
         resolve(isAnswered);
@@ -41,7 +43,7 @@ export class PingTimeout {
   }
 
   private record(roundTripMs: number): void {
-    const wantedMs = Math.min(ROUND_TRIPS * roundTripMs, MAX_FACTOR * this.minMs);
+    const wantedMs = Math.min(ROUND_TRIPS * roundTripMs, this.maxMs);
     if (wantedMs < this.ms) return;
     this.raisedMs = wantedMs;
     this.raisedUntil = this.clock.monotonic() + RECENT_MS;

@@ -1,4 +1,4 @@
-import { type Clock, TriremeError, sleep, systemClock, whenClosed } from "@trireme/base";
+import { type Clock, TriremeError, afterIterations, sleep, systemClock, whenClosed } from "@trireme/base";
 import { type Logger, type Registry, silentLogger } from "@trireme/telemetry";
 import { ApiServer, ExchangeError, type OpenedRequest, type Outgoing } from "./api-server.ts";
 import type { ClientTls } from "./client-tls.ts";
@@ -141,7 +141,7 @@ export class Transport {
       attempt.current?.abort(new Error(why));
       attempt.wake?.();
     };
-    const cancelTimer = this.clock.after(timeoutMs, () => stop("timeout"));
+    const cancelTimer = afterIterations(this.clock, timeoutMs, () => stop("timeout"));
     const onAbort = (): void => stop("cancelled");
     signal?.addEventListener("abort", onAbort, { once: true });
     try {

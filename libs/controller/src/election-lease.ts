@@ -37,18 +37,20 @@ export function electionLeaseName(election: string): string {
 
 /**
  * Per-call timeout. Short enough that a slow renewal can be retried, probably on another server, before the renew
- * deadline.
+ * deadline. It doubles after a call without a response: otherwise no renewal could succeed on a busy server.
  */
-const CALL_TIMEOUT_MS = 1000;
+const MIN_CALL_TIMEOUT_MS = 1000;
+const MAX_CALL_TIMEOUT_MS = 4000;
 
 /** Returns a {@link LeasePort} that uses the API. */
 export function leasesOf(client: ApiClient): LeasePort {
   const collection = `/apis/coordination.k8s.io/v1/namespaces/${ELECTION_NAMESPACE}/leases`;
+  let timeoutMs = MIN_CALL_TIMEOUT_MS;
   async function call(method: string, path: string, body?: LeaseObject): Promise<LeaseObject> {
-    const response = await client.raw(method, path, {
-      timeoutMs: CALL_TIMEOUT_MS,
-      ...(body === undefined ? {} : { body }),
-    });
+    const limitMs = timeoutMs;
+    timeoutMs = Math.min(2 * limitMs, MAX_CALL_TIMEOUT_MS);
+    const response = await client.raw(method, path, { timeoutMs: limitMs, ...(body === undefined ? {} : { body }) });
+    timeoutMs = Math.max(0.75 * limitMs, MIN_CALL_TIMEOUT_MS);
     if (response.status >= 400) throw errorFromResponse(response.status, response.body);
     try {
       return JSON.parse(response.body.toString("utf8")) as LeaseObject;

@@ -1,4 +1,4 @@
-import { type Clock, assert, errorFrom, systemClock, untilNextPeriod } from "@trireme/base";
+import { type Clock, RunningClock, assert, errorFrom, systemClock, untilNextPeriod } from "@trireme/base";
 import { type Logger, type Registry, silentLogger } from "@trireme/telemetry";
 import { ELECTION_TIMING, ElectionObserver, type ElectionStep, type ElectionTiming } from "./election-core.ts";
 import { ELECTION_NAMESPACE, type LeaseObject, type LeasePort, electionLeaseName } from "./election-lease.ts";
@@ -69,7 +69,9 @@ interface Term {
 class LeaseElection implements Election {
   holder = "";
   private readonly options: ElectionOptions;
-  private readonly clock: Clock;
+  /** Excludes stalls, so a leader may outlast its Lease. That is safe, because its writes are fenced. */
+  private readonly clock: RunningClock;
+  private readonly timers: Clock;
   private readonly log: Logger;
   private readonly metrics: ElectionMetrics;
   private readonly timing: ElectionTiming;
@@ -85,7 +87,8 @@ class LeaseElection implements Election {
   constructor(options: ElectionOptions) {
     assert(options.identity !== "", "a candidate must have a name");
     this.options = options;
-    this.clock = options.clock ?? systemClock;
+    this.timers = options.clock ?? systemClock;
+    this.clock = new RunningClock(this.timers);
     this.log = (options.log ?? silentLogger).child({ election: options.name });
     this.metrics = electionMetrics(options.registry);
     this.timing = options.timing ?? ELECTION_TIMING;
@@ -118,6 +121,7 @@ class LeaseElection implements Election {
   }
 
   private async run(): Promise<void> {
+    this.clock.start();
     while (!this.stopped) {
       try {
         await (this.term === undefined ? this.tryAcquire() : this.renew(this.term));
@@ -130,6 +134,7 @@ class LeaseElection implements Election {
       this.firstAttempt.resolve();
       if (!this.stopped) await this.pause(this.nextDelayMs());
     }
+    this.clock.stop();
     await this.release();
   }
 
@@ -148,7 +153,7 @@ class LeaseElection implements Election {
       this.term === undefined
         ? [this.observer.expiresInMs(now), renewMs / 2]
         : [this.term.renewedAt + renewMs - now, renewMs];
-    return Math.max(MIN_DELAY_MS, Math.min(dueMs, untilNextPeriod(this.clock, periodMs)));
+    return Math.max(MIN_DELAY_MS, Math.min(dueMs, untilNextPeriod(this.timers, periodMs)));
   }
 
   private observe(lease: LeaseObject | undefined): ElectionStep {
@@ -270,8 +275,7 @@ class LeaseElection implements Election {
   }
 
   /**
-   * Stops leading once the renew deadline has passed, before another candidate may acquire the Lease, even if a call
-   * hangs.
+   * Stops leading once the renew deadline has passed, even if a call hangs.
    */
   private setDeadline(term: Term): void {
     term.cancelDeadline();
@@ -335,7 +339,7 @@ class LeaseElection implements Election {
 
   private pause(ms: number): Promise<void> {
     return new Promise((resolve) => {
-      const cancel = this.clock.after(ms, resolve);
+      const cancel = this.timers.after(ms, resolve);
       this.wake = () => {
         cancel();
         resolve();

@@ -1,4 +1,4 @@
-import { TriremeError, errorFrom, sleep } from "@trireme/base";
+import { RunningClock, TriremeError, errorFrom, sleep, systemClock } from "@trireme/base";
 import type { SessionRequest, SessionResponse } from "@trireme/proto/trireme/store/v1/session";
 import { Connection, type Connections } from "./connection.ts";
 import type { StoreClient, StoreClientOptions } from "./types.ts";
@@ -15,7 +15,7 @@ import {
   toTxn,
 } from "./wire.ts";
 
-/** Per-call timeout, slightly above the store's own 7 s request timeout. */
+/** Per-call timeout in running time, slightly above the store's own 7 s request timeout. */
 const CALL_TIMEOUT_MS = 8000;
 
 /** How long a member waits before it returns a "no leader" error (three election timeouts). */
@@ -48,6 +48,7 @@ class Client implements StoreClient, Connections {
   private readonly options: StoreClientOptions;
   private readonly closing = new AbortController();
   private readonly watches = new Set<ResumingWatch>();
+  private readonly clock = new RunningClock(systemClock);
   private current: Connection | undefined;
   private connecting: Promise<Connection> | undefined;
   private next = 0;
@@ -58,6 +59,7 @@ class Client implements StoreClient, Connections {
   constructor(options: StoreClientOptions) {
     this.options = options;
     this.endpoints = options.endpoints;
+    this.clock.start();
   }
 
   async range(request: Parameters<StoreClient["range"]>[0]): ReturnType<StoreClient["range"]> {
@@ -102,12 +104,13 @@ class Client implements StoreClient, Connections {
   }
 
   async status(): ReturnType<StoreClient["status"]> {
-    const connection = await this.connect(this.callSignal(performance.now() + CALL_TIMEOUT_MS));
+    const connection = await this.connectBefore(this.clock.monotonic() + CALL_TIMEOUT_MS);
     return connection.status();
   }
 
   async close(): Promise<void> {
     this.closing.abort(new TriremeError("Cancelled", "the store client is closed"));
+    this.clock.stop();
     for (const watch of this.watches) watch.close();
     this.current?.close();
     await this.connecting?.then(
@@ -145,9 +148,10 @@ class Client implements StoreClient, Connections {
     return this.current?.broken === false ? this.current : undefined;
   }
 
-  private callSignal(deadline: number): AbortSignal {
-    const left = Math.max(0, Math.ceil(deadline - performance.now()));
-    return AbortSignal.any([this.closing.signal, AbortSignal.timeout(left)]);
+  private connectBefore(deadline: number): Promise<Connection> {
+    const timeout = new AbortController();
+    const cancel = this.clock.after(Math.max(0, deadline - this.clock.monotonic()), () => timeout.abort());
+    return this.connect(AbortSignal.any([this.closing.signal, timeout.signal])).finally(cancel);
   }
 
   private async dial(): Promise<Connection> {
@@ -159,7 +163,7 @@ class Client implements StoreClient, Connections {
     if (allFailed) await sleep(REDIAL_MS);
     this.current = await Connection.open(
       endpoint,
-      this.options,
+      { tls: this.options.tls, clock: this.clock, canFailOver: () => this.endpoints.length > 1 },
       allFailed ? SLOW_CONNECT_TIMEOUT_MS : CONNECT_TIMEOUT_MS,
     );
     this.dials = 0;
@@ -167,14 +171,14 @@ class Client implements StoreClient, Connections {
   }
 
   private async call(request: Request, write: boolean): Promise<Response> {
-    const deadline = performance.now() + CALL_TIMEOUT_MS;
+    const deadline = this.clock.monotonic() + CALL_TIMEOUT_MS;
     let lastError: TriremeError | undefined;
     for (;;) {
-      const connection = this.usable() ?? (await this.connect(this.callSignal(deadline)));
+      const connection = this.usable() ?? (await this.connectBefore(deadline));
       // Retry only if enough time remains for the member to return a definite "no leader" error.
-      if (lastError !== undefined && performance.now() + NO_LEADER_MS >= deadline) throw lastError;
+      if (lastError !== undefined && this.clock.monotonic() + NO_LEADER_MS >= deadline) throw lastError;
       // A request sent now would time out at once, which makes a write Unknown and discards the connection of a read.
-      if (performance.now() >= deadline)
+      if (this.clock.monotonic() >= deadline)
         throw new TriremeError("ServiceUnavailable", "timed out connecting to the store");
       try {
         return await connection.send(request, write, deadline);
@@ -183,10 +187,13 @@ class Client implements StoreClient, Connections {
         // ServiceUnavailable: the request was not sent or there is no leader, so it had no effect and can be retried on
         // another member. Reads can always be retried.
         const unavailable = error.code === "ServiceUnavailable" || error.code === "Timeout";
+        const { isLost } = connection;
         if (unavailable) this.abandon(connection);
         const retryable = error.code === "ServiceUnavailable" || (error.code === "Timeout" && !write);
         if (!retryable || this.closing.signal.aborted) throw error;
-        lastError = error;
+        if (this.clock.monotonic() + RETRY_MS >= deadline) throw error;
+        // A read whose connection was lost is retried until the deadline.
+        lastError = isLost && !write ? undefined : error;
         await sleep(RETRY_MS);
       }
     }

@@ -1,6 +1,6 @@
 import { promisify } from "node:util";
 import { type ClientDuplexStream, Metadata, connectivityState, credentials } from "@grpc/grpc-js";
-import { TriremeError } from "@trireme/base";
+import { type Clock, Keepalive, TriremeError, afterIterations, systemClock } from "@trireme/base";
 import { MaintenanceClient, WatchClient, type WatchRequest, type WatchResponse } from "@trireme/proto/etcdserverpb/rpc";
 import {
   type OpenRequest,
@@ -11,11 +11,18 @@ import {
 } from "@trireme/proto/trireme/store/v1/session";
 import { fromServiceError, fromSessionError } from "./errors.ts";
 import type { StoreClientOptions, StoreStatus } from "./types.ts";
+import { toRange } from "./wire.ts";
 
 const STATUS_TIMEOUT_MS = 1000;
 
-/** Interval and timeout of keepalive pings, which detect broken networks and frozen members. */
-const KEEPALIVE_MS = 1000;
+/** Interval at which a connection with watches or pending requests checks that the member is alive. */
+const CHECK_MS = 1000;
+
+/** Interval and timeout of gRPC's keepalive, which closes the connections that {@link Keepalive} does not. */
+const TRANSPORT_KEEPALIVE_MS = 20_000;
+
+/** A read that a member serves from its own state. */
+const PING: Request = { $case: "range", value: toRange({ key: "ping", serializable: true, countOnly: true }) };
 
 /** Maximum pending requests per connection. The store would reject more as well. */
 const MAX_PENDING = 20_000;
@@ -27,6 +34,13 @@ interface Pending {
   readonly resolve: (response: Response) => void;
   readonly reject: (error: TriremeError) => void;
   readonly write: boolean;
+}
+
+interface ConnectionOptions extends Pick<StoreClientOptions, "tls"> {
+  /** The clock of request deadlines. */
+  readonly clock: Clock;
+  /** Whether there is another member. If not, a new connection would only add load to a slow one. */
+  readonly canFailOver: () => boolean;
 }
 
 /** A connection to one member: a session for requests, and watch streams. It cannot be reused after an error. */
@@ -43,17 +57,32 @@ export class Connection {
   private error: TriremeError | undefined;
   private retired = false;
   private readonly watchStreams = new Set<{ cancel(): void }>();
+  private readonly clock: Clock;
+  private readonly keepalive: Keepalive;
+  private checker: NodeJS.Timeout | undefined;
 
-  private constructor(endpoint: string, options: StoreClientOptions) {
+  private constructor(endpoint: string, options: ConnectionOptions) {
     this.endpoint = endpoint;
+    this.clock = options.clock;
+    this.keepalive = new Keepalive({
+      clock: systemClock,
+      // An error response also counts, because it is recorded as received.
+      ping: async () =>
+        !options.canFailOver() ||
+        this.send(PING, false, this.clock.monotonic() + TRANSPORT_KEEPALIVE_MS).then(
+          () => true,
+          () => false,
+        ),
+      onTimeout: () => this.close(),
+    });
     const { ca, cert, key } = options.tls;
     const tls = credentials.createSsl(ca, key, cert);
     this.client = new SessionServiceClient(endpoint, tls, {
       // Endpoints are IP addresses, which TLS does not allow as server names. All member certificates include
       // localhost.
       "grpc.ssl_target_name_override": "localhost",
-      "grpc.keepalive_time_ms": KEEPALIVE_MS,
-      "grpc.keepalive_timeout_ms": KEEPALIVE_MS,
+      "grpc.keepalive_time_ms": TRANSPORT_KEEPALIVE_MS,
+      "grpc.keepalive_timeout_ms": TRANSPORT_KEEPALIVE_MS,
       "grpc.keepalive_permit_without_calls": 1,
       // Bypass the global subchannel pool, which could return the connection that just failed.
       "grpc.use_local_subchannel_pool": 1,
@@ -68,16 +97,24 @@ export class Connection {
   }
 
   /** Connects to a member. Throws ServiceUnavailable on failure. */
-  static async open(endpoint: string, options: StoreClientOptions, timeoutMs: number): Promise<Connection> {
+  static async open(endpoint: string, options: ConnectionOptions, timeoutMs: number): Promise<Connection> {
     const connection = new Connection(endpoint, options);
+    const timeout = Promise.withResolvers<never>();
+    const cancel = afterIterations(systemClock, timeoutMs, () => timeout.reject(new Error("timed out")));
     try {
-      await connection.ready(Date.now() + timeoutMs);
+      await Promise.race([connection.ready(Date.now() + TRANSPORT_KEEPALIVE_MS), timeout.promise]);
     } catch (cause) {
       connection.close();
       throw new TriremeError("ServiceUnavailable", `failed to connect to the store at ${endpoint}`, { cause });
+    } finally {
+      cancel();
     }
     connection.openSession();
     return connection;
+  }
+
+  get isLost(): boolean {
+    return this.error !== undefined;
   }
 
   get broken(): boolean {
@@ -94,18 +131,15 @@ export class Connection {
     this.waiting.push({ id, request });
     this.flushSoon();
     return new Promise((resolve, reject) => {
-      const timer = setTimeout(
-        () => {
-          this.pending.delete(id);
-          reject(noResponse(this.endpoint, write));
-          this.closeIfDone();
-        },
-        Math.max(0, deadline - performance.now()),
-      );
+      const cancel = this.clock.after(Math.max(0, deadline - this.clock.monotonic()), () => {
+        this.pending.delete(id);
+        reject(noResponse(this.endpoint, write));
+        this.closeIfDone();
+      });
       const settle =
         <T>(next: (value: T) => void) =>
         (value: T): void => {
-          clearTimeout(timer);
+          cancel();
           next(value);
         };
       this.pending.set(id, { resolve: settle(resolve), reject: settle(reject), write });
@@ -173,11 +207,15 @@ export class Connection {
     const stream = this.client.open();
     this.stream = stream;
     stream.on("data", (batch: OpenResponse) => {
+      this.keepalive.received();
       for (const { id, response } of batch.responses) this.handleResponse(id, response);
     });
     stream.on("error", (error) => this.fail(fromServiceError(error)));
     stream.on("end", () => this.fail(new TriremeError("ServiceUnavailable", "the store closed the session")));
     stream.on("drain", () => this.flushSoon());
+    this.checker = setInterval(() => {
+      if (this.watchStreams.size > 0 || this.pending.size > 0) this.keepalive.sent();
+    }, CHECK_MS).unref();
   }
 
   private handleResponse(id: bigint, response: SessionResponse["response"]): void {
@@ -203,12 +241,15 @@ export class Connection {
       const requests = this.waiting;
       this.waiting = [];
       this.stream?.write({ requests });
+      this.keepalive.sent();
     });
   }
 
   private fail(error: TriremeError): void {
     if (this.error !== undefined) return;
     this.error = error;
+    this.keepalive.stop();
+    clearInterval(this.checker);
     // Queued requests were never sent.
     for (const { id } of this.waiting) {
       this.pending.get(id)?.reject(notSent(this.endpoint));

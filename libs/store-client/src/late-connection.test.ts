@@ -1,4 +1,5 @@
 import { setImmediate } from "node:timers/promises";
+import { RunningClock } from "@trireme/base";
 import { afterEach, expect, it, vi } from "vitest";
 import { createStoreClient } from "./client.ts";
 import { Connection } from "./connection.ts";
@@ -6,7 +7,7 @@ import { Connection } from "./connection.ts";
 afterEach(() => vi.restoreAllMocks());
 
 it("does not send a write if the connection is established after its deadline", async () => {
-  const now = vi.spyOn(performance, "now").mockReturnValue(0);
+  const now = vi.spyOn(RunningClock.prototype, "monotonic").mockReturnValue(0);
   const send = vi.fn<Connection["send"]>();
   vi.spyOn(Connection, "open").mockImplementation(() => {
     now.mockReturnValue(9000);

@@ -51,12 +51,13 @@ export interface StoreOptions {
   readonly onRemoved?: () => void;
 }
 
-/** gRPC server options: unlimited message sizes, and keepalive pings that detect dead clients. */
+/** gRPC server options: unlimited message sizes, and keepalive pings that release the streams of dead clients. */
 const SERVER_OPTIONS = {
   "grpc.max_receive_message_length": -1,
   "grpc.max_send_message_length": -1,
-  "grpc.keepalive_time_ms": 2000,
-  "grpc.keepalive_timeout_ms": 2000,
+  "grpc.keepalive_time_ms": 10_000,
+  // No failover depends on this timeout, and a stall of either process counts against it.
+  "grpc.keepalive_timeout_ms": 30_000,
   // Close idle connections: a grpc-js channel that is closed during its backoff still reconnects and leaks the socket.
   "grpc.max_connection_idle_ms": 30_000,
   // Disable channelz to avoid the overhead of per-call statistics.

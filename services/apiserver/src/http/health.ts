@@ -1,4 +1,4 @@
-import { type Clock, errorFrom, untilNextPeriod } from "@trireme/base";
+import { type Clock, RunningClock, errorFrom, untilNextPeriod } from "@trireme/base";
 import type { Logger } from "@trireme/telemetry";
 import { ANONYMOUS } from "../request/user.ts";
 import type { ConsistentReads } from "../storage/consistent-reads.ts";
@@ -21,6 +21,7 @@ export class Readiness {
   private readonly cache: WatchCache;
   private readonly reads: ConsistentReads;
   private readonly clock: Clock;
+  private readonly running: RunningClock;
   private readonly log: Logger;
   private probedAt = Number.NEGATIVE_INFINITY;
   private readyUntil = Number.NEGATIVE_INFINITY;
@@ -33,16 +34,18 @@ export class Readiness {
     this.cache = cache;
     this.reads = reads;
     this.clock = clock;
+    this.running = new RunningClock(clock);
     this.log = log;
   }
 
   /** Returns the reasons why the server is not ready. Starts a probe for later calls if one is due. */
   problems(): string[] {
-    if (this.cancel !== undefined && this.clock.monotonic() - this.probedAt >= PROBE_EVERY_MS) void this.probe();
+    if (this.cancel !== undefined && this.running.monotonic() - this.probedAt >= PROBE_EVERY_MS) void this.probe();
     return this.currentProblems();
   }
 
   start(): void {
+    this.running.start();
     void this.probe();
   }
 
@@ -53,6 +56,7 @@ export class Readiness {
 
   stop(): void {
     this.isStopping = true;
+    this.running.stop();
     this.cancelProbe();
   }
 
@@ -60,13 +64,13 @@ export class Readiness {
     const out: string[] = [];
     if (this.isStopping) out.push("shutdown: the server is shutting down");
     if (!this.cache.synced) out.push("watch-cache: not caught up with the store");
-    if (this.clock.monotonic() > this.readyUntil) out.push("store: no response from a majority of the servers");
+    if (this.running.monotonic() > this.readyUntil) out.push("store: no response from a majority of the servers");
     return out;
   }
 
   private async probe(): Promise<void> {
     this.cancelProbe();
-    this.probedAt = this.clock.monotonic();
+    this.probedAt = this.running.monotonic();
     this.readyUntil = Math.min(this.readyUntil, this.probedAt + GRACE_MS);
     let everyMs = PROBE_EVERY_MS;
     try {

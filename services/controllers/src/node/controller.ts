@@ -11,7 +11,7 @@ import {
   isPodTerminal,
   splitKey,
 } from "@trireme/api";
-import { errorFrom, hasCode } from "@trireme/base";
+import { RunningClock, errorFrom, hasCode } from "@trireme/base";
 import { ALL, type Bus, heartbeatCodec, nodeOfSubject } from "@trireme/bus";
 import type { Informer } from "@trireme/controller";
 import { BY_NODE, type ControllerContext, type Outcome, type ReconcilerSpec } from "../context.ts";
@@ -38,6 +38,8 @@ export class NodeController implements ReconcilerSpec {
   readonly name = "node";
   readonly workers = 4;
   private readonly context: ControllerContext;
+  /** A stall of this process does not count as silence of the nodes. */
+  private readonly clock: RunningClock;
   private readonly freshness: Freshness;
   private readonly options: NodeControllerOptions;
   private readonly health = new NodeHealth();
@@ -51,7 +53,8 @@ export class NodeController implements ReconcilerSpec {
   private onRecovered: ((key: string) => void) | undefined;
 
   constructor(context: ControllerContext, options: NodeControllerOptions) {
-    this.context = context;
+    this.clock = new RunningClock(context.clock);
+    this.context = { ...context, clock: this.clock };
     this.freshness = new Freshness(context);
     this.options = options;
     this.termStart = context.clock.now();
@@ -76,7 +79,9 @@ export class NodeController implements ReconcilerSpec {
       }
       record(node, () => this.health.heartbeat(node, now()));
     });
+    this.clock.start();
     const stops = [
+      () => this.clock.stop(),
       () => heartbeats?.unsubscribe(),
       bus?.onStatus((status) => {
         if (status === "disconnected") this.health.busDisconnected();

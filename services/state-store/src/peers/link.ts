@@ -1,5 +1,5 @@
 import type { ClientDuplexStream } from "@grpc/grpc-js";
-import { type Clock, errorFrom } from "@trireme/base";
+import { type Clock, Keepalive, afterIterations, errorFrom } from "@trireme/base";
 import type { MemberInfo } from "@trireme/mvcc";
 import {
   type ConnectRequest,
@@ -27,8 +27,9 @@ const MAX_BACKOFF_MS = 500;
 const MIN_CONNECT_TIMEOUT_MS = 1000;
 const MAX_CONNECT_TIMEOUT_MS = 4000;
 
-/** Interval and timeout of keepalive pings, which detect a broken network. */
+/** Interval and timeout of gRPC's keepalive, for idle links and snapshots. {@link Keepalive} covers links in use. */
 const KEEPALIVE_MS = 1000;
+const KEEPALIVE_TIMEOUT_MS = 10_000;
 
 /**
  * Maximum number of messages queued while the stream is blocked. On overflow the queue is dropped, and Raft probes the
@@ -38,12 +39,12 @@ const MAX_QUEUED_MESSAGES = 4096;
 
 /** Interval between round-trip measurements. */
 const PING_EVERY_MS = 30_000;
-const PING_TIMEOUT_MS = 4000;
+const PING_TIMEOUT_MS = 30_000;
 
 /** Channel options for connections between members. */
 export const PEER_CHANNEL_OPTIONS = {
   "grpc.keepalive_time_ms": KEEPALIVE_MS,
-  "grpc.keepalive_timeout_ms": KEEPALIVE_MS,
+  "grpc.keepalive_timeout_ms": KEEPALIVE_TIMEOUT_MS,
   "grpc.keepalive_permit_without_calls": 1,
   // Give each link its own connection. With the shared pool, a reconnect could reuse the broken one.
   "grpc.use_local_subchannel_pool": 1,
@@ -92,7 +93,8 @@ export class PeerLink {
   private queue: Message[] = [];
   private backoffMs = MIN_BACKOFF_MS;
   private connectTimeoutMs = MIN_CONNECT_TIMEOUT_MS;
-  private timer: NodeJS.Timeout | undefined;
+  private cancelTimer: (() => void) | undefined;
+  private keepalive: Keepalive | undefined;
   private closed = false;
   private readySince = 0;
   private pinger: NodeJS.Timeout | undefined;
@@ -135,18 +137,24 @@ export class PeerLink {
     this.queue = [];
     this.sentBytes.inc(bytesOf(messages));
     this.blocked = !this.stream.write({ messages });
+    this.keepalive?.sent();
+  }
+
+  /** Records that a message from the peer has arrived. */
+  received(): void {
+    this.keepalive?.received();
   }
 
   /** Connects now if the link is waiting for its next attempt. For use when the peer is known to be up. */
   skipBackoff(): void {
     if (this.closed || this.stream !== undefined) return;
-    clearTimeout(this.timer);
+    this.cancelTimer?.();
     this.connect();
   }
 
   close(): void {
     this.closed = true;
-    clearTimeout(this.timer);
+    this.cancelTimer?.();
     this.disconnect();
   }
 
@@ -163,7 +171,7 @@ export class PeerLink {
   }
 
   private connect(): void {
-    const { tls, hello, log } = this.options;
+    const { tls, hello, log, clock } = this.options;
     const { member } = this;
     const client = new PeerServiceClient(peerAddressOf(member), channelCredentials(tls), {
       ...PEER_CHANNEL_OPTIONS,
@@ -172,16 +180,21 @@ export class PeerLink {
     const stream = client.connect();
     this.client = client;
     this.stream = stream;
-    this.timer = setTimeout(() => {
+    this.cancelTimer = afterIterations(clock, this.connectTimeoutMs, () => {
       this.connectTimeoutMs = Math.min(MAX_CONNECT_TIMEOUT_MS, this.connectTimeoutMs * 2);
       this.fail(stream, "connection attempt timed out");
-    }, this.connectTimeoutMs);
+    });
     stream.on("data", () => {
       if (this.ready) return;
-      clearTimeout(this.timer);
+      this.cancelTimer?.();
       this.ready = true;
       this.readySince = this.options.clock.monotonic();
       this.blocked = false;
+      this.keepalive = new Keepalive({
+        clock,
+        ping: () => this.ping(),
+        onTimeout: () => this.fail(stream, "ping timed out"),
+      });
       this.pinger = setInterval(() => void this.ping(), PING_EVERY_MS);
       void this.ping();
       this.backoffMs = MIN_BACKOFF_MS;
@@ -207,7 +220,7 @@ export class PeerLink {
     onBroken();
     if (reason.includes(REFUSED_TEXT)) onDown();
     if (reason.includes(REMOVED_TEXT)) onRemoved();
-    this.timer = setTimeout(() => this.connect(), this.backoffMs);
+    this.cancelTimer = this.options.clock.after(this.backoffMs, () => this.connect());
     this.backoffMs = Math.min(MAX_BACKOFF_MS, this.backoffMs * 2);
   }
 
@@ -216,20 +229,23 @@ export class PeerLink {
     return member.name === "" ? peerAddressOf(member) : member.name;
   }
 
-  private async ping(): Promise<void> {
+  /** Returns whether the peer responded. */
+  private async ping(): Promise<boolean> {
     const { clock, metrics } = this.options;
     const started = clock.monotonic();
     try {
       await this.request({ $case: "ping", value: {} }, PING_TIMEOUT_MS);
       metrics.roundTrip.observe((clock.monotonic() - started) / 1000, { To: this.label });
+      return true;
     } catch {
-      // Ignore failed pings; the stream's keepalive detects a lost peer.
+      return false;
     }
   }
 
   private disconnect(): void {
-    clearTimeout(this.timer);
+    this.cancelTimer?.();
     clearInterval(this.pinger);
+    this.keepalive?.stop();
     const { stream, client } = this;
     this.stream = undefined;
     this.client = undefined;

@@ -232,6 +232,7 @@ export class PeerTransport {
         reject(stream, errorFrom(error).message);
         return;
       }
+      this.peers.get(sender)?.link.received();
       // Deliver outside the try block: a failed assertion in Raft is a local bug, not a malformed message.
       for (const message of messages) this.deliver(message, sender);
     });

@@ -1,5 +1,5 @@
 import path from "node:path";
-import { type Clock, assert, sleep } from "@trireme/base";
+import { type Clock, RunningClock, assert, sleep } from "@trireme/base";
 import type { Command, MvccStore, Outcome, WatchHub } from "@trireme/mvcc";
 import {
   type ConfOperation,
@@ -90,6 +90,8 @@ export class Replica implements PeerHandler, RaftNode {
   private readonly options: ReplicaOptions;
   private readonly raft: Raft;
   private readonly wal: Wal;
+  /** The clock of request deadlines. */
+  private readonly running: RunningClock;
   private readonly proposals: Proposals;
   private readonly proposer: Proposer;
   private readonly reads: Reads;
@@ -110,7 +112,9 @@ export class Replica implements PeerHandler, RaftNode {
 
   constructor(options: ReplicaOptions) {
     this.options = options;
-    const { raft, clock, log, metrics, snapshotDir: dir, snapshot: newest } = options;
+    const { raft, log, metrics, snapshotDir: dir, snapshot: newest } = options;
+    const clock = new RunningClock(options.clock);
+    this.running = clock;
     this.raft = raft;
     this.store = options.store;
     this.hub = options.hub;
@@ -135,6 +139,7 @@ export class Replica implements PeerHandler, RaftNode {
   start(transport: PeerTransport): void {
     this.transport = transport;
     transport.reconfigure();
+    this.running.start();
     this.timer = setInterval(() => this.tick(), this.options.heartbeatMs);
     // A single voter need not wait for an election timeout.
     if (this.raft.confState().voters.length === 1) this.raft.campaign();
@@ -148,6 +153,7 @@ export class Replica implements PeerHandler, RaftNode {
   async stop(): Promise<void> {
     this.stopped = true;
     clearInterval(this.timer);
+    this.running.stop();
     this.cancelCommitBroadcast?.();
     this.transport?.close();
     await this.snapshotter.stop();
@@ -284,7 +290,7 @@ export class Replica implements PeerHandler, RaftNode {
   }
 
   private tick(): void {
-    const { clock, electionMs, self } = this.options;
+    const { electionMs, self } = this.options;
     this.raft.tick();
     this.checkDisk();
     const { voters } = this.raft.confState();
@@ -292,7 +298,7 @@ export class Replica implements PeerHandler, RaftNode {
     if (this.earlyCampaign.tick(self, voters, this.leader !== NONE, isConnected)) this.raft.campaign();
     this.reads.tick(this.leader !== NONE);
     this.proposals.expire();
-    const leaderlessMs = clock.monotonic() - this.leaderLostAt;
+    const leaderlessMs = this.running.monotonic() - this.leaderLostAt;
     if (this.leader === NONE && leaderlessMs > LEADERLESS_ELECTIONS * electionMs) this.proposals.failProposed();
     this.proposer.retryQueued();
     this.trim();
@@ -421,14 +427,14 @@ export class Replica implements PeerHandler, RaftNode {
   }
 
   private updateLeader(leader: NodeId, role: string): void {
-    const { clock, log, metrics, onLeadership } = this.options;
+    const { log, metrics, onLeadership } = this.options;
     metrics.role(role === "leader", leader !== NONE);
     onLeadership(role === "leader");
     if (leader === this.leader) return;
     this.leader = leader;
     const { term } = this.raft.status();
     if (leader === NONE) {
-      this.leaderLostAt = clock.monotonic();
+      this.leaderLostAt = this.running.monotonic();
       log.warn("no leader", { term });
       return;
     }
