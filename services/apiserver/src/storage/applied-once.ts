@@ -117,7 +117,7 @@ class Writer {
     }
   }
 
-  /** Resolves once no transaction of this epoch can be applied any more. Idempotent. */
+  /** Resolves once transactions of this epoch can no longer be applied. Idempotent. */
   private async endEpoch(epoch: number): Promise<void> {
     const read = { range: { key: EPOCH_KEY } };
     const success = [{ put: { key: EPOCH_KEY, value: new Uint8Array() } }, read];
