@@ -7,6 +7,7 @@ import {
   type Pod,
   type Service,
   isNodeReady,
+  isPodTerminal,
   parseIpv4,
   parsePort,
   proxyProblem,
@@ -38,6 +39,10 @@ export class Endpoints {
     const address = status?.podIP ?? "";
     if (address === "" || (spec.nodeName ?? "") === "") {
       throw new TriremeError("BadRequest", `pod "${metadata.name}" is not running: it has no address yet`);
+    }
+    // A finished pod still reports its address, which the node may have assigned to another pod.
+    if (isPodTerminal(pod)) {
+      throw new TriremeError("BadRequest", `pod "${metadata.name}" is not running: its phase is ${status?.phase}`);
     }
     const ports = spec.containers.flatMap((container) => container.ports ?? []);
     const declared = port === "" ? (ports[0]?.containerPort ?? standard) : numberOf(port);

@@ -56,7 +56,7 @@ it("reports the reason of a failure", async () => {
   await expect(post(hook({}, await createCa("another CA")))).rejects.toThrow("tls: ");
 });
 
-it.each(["127.0.0.1", "169.254.169.254", "localhost"])(
+it.each(["127.0.0.1", "169.254.169.254", "localhost", "0x7f.1", "0", "[::ffff:127.0.0.1]", "[::1]", "[::]"])(
   "does not connect to %s, which only servers reach",
   async (host) => {
     await expect(post({ url: `https://${host}/` })).rejects.toThrow("address not allowed");

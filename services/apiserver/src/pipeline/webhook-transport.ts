@@ -53,7 +53,8 @@ export class WebhookTransport {
     };
     const options = { method: "POST", headers, signal };
     if (service === undefined) {
-      if (isIP(url.hostname) !== 0) checkAddress(url.hostname);
+      // Node.js skips the lookup for an IP address. A URL has an IPv6 address in brackets.
+      if (isIP(url.hostname) !== 0 || url.hostname.startsWith("[")) checkAddress(url.hostname);
       return exchange(httpsRequest(url, { ...options, agent: false, lookup: checkedLookup, ...(ca && { ca }) }), body);
     }
     const connection = await this.connect(service, { ...(ca && { ca }) }, signal);

@@ -60,7 +60,7 @@ afterAll(async () => {
 
 async function createObjects(): Promise<void> {
   await create("/api/v1/nodes", agent.node);
-  for (const name of ["web", "waiting"]) {
+  for (const name of ["web", "waiting", "finished"]) {
     const pod = podNamed(name, { nodeName: "node1" }) as unknown as { spec: { containers: { ports?: unknown }[] } };
     pod.spec.containers[0]!.ports = [
       { name: "http", containerPort: port },
@@ -69,11 +69,13 @@ async function createObjects(): Promise<void> {
     await create(PODS, pod);
   }
   const status = { podIP: POD_IP, podIPs: [{ ip: POD_IP }] };
-  const patched = await send("PATCH", `${PODS}/web/status`, {
-    headers: { "content-type": "application/merge-patch+json" },
-    body: JSON.stringify({ status }),
-  });
-  expect(patched.code).toBe(200);
+  for (const [name, phase] of Object.entries({ web: "Running", finished: "Succeeded" })) {
+    const patched = await send("PATCH", `${PODS}/${name}/status`, {
+      headers: { "content-type": "application/merge-patch+json" },
+      body: JSON.stringify({ status: { ...status, phase } }),
+    });
+    expect(patched.code).toBe(200);
+  }
   const ports = [
     { name: "http", port: 80, targetPort: port },
     { name: "tls", port: 443, targetPort: securePort },
@@ -238,6 +240,11 @@ describe("a proxied request", () => {
       respond = (_, response) => response.writeHead(302, { location }).end();
       expect((await send("GET", `${prefix}/`)).headers.location).toBe(expected);
     }
+  });
+
+  it("does not reach the pod that has the address of a finished one", async () => {
+    respond = (_, response) => response.end("{}");
+    expect(await messageOf(send("GET", `${PODS}/finished/proxy/`))).toContain('400 pod "finished" is not running');
   });
 
   it("fails with the reason", async () => {
