@@ -150,6 +150,27 @@ it("every node serves the hosts, with the certificate of the Secret", async () =
   }
 });
 
+it("NetworkPolicies deny and admit the proxies of all nodes", async () => {
+  const policy = (rules: string): string => `{ apiVersion: networking.k8s.io/v1, kind: NetworkPolicy,
+  metadata: { name: web, namespace: ${NS} }, spec: { podSelector: {}, ingress: [${rules}] } }`;
+  const served = (): Promise<boolean[]> =>
+    Promise.all(
+      nodes.map((address) =>
+        overTls(address, HOST).then(
+          (text) => text.startsWith("200"),
+          () => false,
+        ),
+      ),
+    );
+  await applyText(policy(""));
+  await expect.poll(served, { timeout: 60_000 }).not.toContain(true);
+  await applyText(
+    policy("{ from: [{ namespaceSelector: {}, podSelector: { matchLabels: { app.kubernetes.io/name: ingress } } }] }"),
+  );
+  await expect.poll(served, { timeout: 60_000 }).not.toContain(false);
+  await kubectl("delete", "networkpolicy", "web", "-n", NS);
+});
+
 it("a faulty Ingress is closed and has events", async () => {
   await eventually("the proxy and the controller have processed it", async () => {
     expect(await overTls(nodes[0]!, "a.faulty.example")).toMatch(/^503 default/);

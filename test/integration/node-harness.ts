@@ -80,6 +80,7 @@ const kubelet = new Kubelet({
   images: { includes: () => false, names: () => [], provide: unsupported },
   drainer: { drain: async () => undefined },
   policies: { enforced: async () => undefined },
+  ports: { bind: async () => undefined },
   actors: new ActorSystem({
     component: "node-agent",
     log,

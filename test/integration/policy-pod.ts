@@ -1,13 +1,16 @@
 // Test pod for NetworkPolicies. Serves TCP and UDP on ports 80 and 81. On reading `{round, targets}` from stdin, it
 // dials each `protocol:address:port` target until the next line arrives, and prints `{round, reached}` for each
-// response.
+// response. With the arguments `GID PORT` it plays the ingress proxy: it has this group and serves this port.
 import { createSocket } from "node:dgram";
 import { connect, createServer } from "node:net";
 import { createInterface } from "node:readline";
 
 const RESEND_MS = 200;
 
-for (const port of [80, 81]) {
+const [gid, proxyPort] = process.argv.slice(2).map(Number);
+if (gid !== undefined) process.setgid!(gid);
+
+for (const port of proxyPort === undefined ? [80, 81] : [proxyPort]) {
   createServer((socket) => socket.on("error", () => undefined).pipe(socket)).listen(port, "0.0.0.0");
   const server = createSocket("udp4");
   server.on("message", (_, from) => server.send(".", from.port, from.address)).on("error", () => undefined);

@@ -8,7 +8,10 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
+import { INGRESS_PORTS, type NetworkPolicy } from "@trireme/api";
+import { PROXY_GID } from "@trireme/node-agent";
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
+import { BROADCAST, type Sender, arp, ethernet, sendFrames, udp } from "./frames.ts";
 import { type TestPod, allows, policyOf } from "./policy-notation.ts";
 
 const PREFIX = `tp${process.pid}-`;
@@ -35,6 +38,10 @@ class Process {
     const command = ["netns", "exec", PREFIX + netns, process.execPath, script, ...args];
     this.child = spawn("ip", command, { stdio: ["pipe", "pipe", "inherit"] });
     createInterface({ input: this.child.stdout! }).on("line", (line) => this.messages.push(JSON.parse(line)));
+  }
+
+  get pid(): number {
+    return this.child.pid!;
   }
 
   send(message: object): void {
@@ -80,16 +87,18 @@ beforeAll(async () => {
     for (const link of ["lo", "eth0", "cni0"]) inside("link", "set", link, "up");
     inside("route", "add", `10.244.${3 - node}.0/24`, "via", `192.0.2.${3 - node}`);
     ip("netns", "exec", `${PREFIX}n${node}`, "sysctl", "-qw", "net.ipv4.ip_forward=1");
-    processes.set(`rules${node}`, new Process(`n${node}`, AGENT, mkdtempSync(join(dir, "node-"))));
+    processes.set(`rules${node}`, new Process(`n${node}`, AGENT, mkdtempSync(join(dir, "node-")), `${node}`));
+    processes.set(`proxy${node}`, new Process(`n${node}`, POD, `${PROXY_GID}`, `${INGRESS_PORTS.http}`));
     processes.set(`n${node}`, new Process(`n${node}`, POD));
   }
   for (const pod of PODS) {
     addPod(pod);
     processes.set(pod.id, new Process(pod.id, POD));
   }
-  for (const id of [...PODS.map((pod) => pod.id), "n1", "n2"]) {
+  for (const id of [...PODS.map((pod) => pod.id), "n1", "n2", "proxy1", "proxy2"]) {
     await vi.waitFor(() => expect(processes.get(id)!.messages.length).toBe(1), { timeout: 60_000 });
   }
+  for (const { address, id, node } of PODS) await update(node, { bind: { ip: address, pid: processes.get(id)!.pid } });
 });
 
 afterAll(async () => {
@@ -110,12 +119,13 @@ async function update(node: number, message: object): Promise<void> {
   const agent = processes.get(`rules${node}`)!;
   const count = agent.messages.length;
   agent.send(message);
-  await expect.poll(() => agent.messages.length, { timeout: 20_000, interval: 5 }).toBeGreaterThan(count);
+  await vi.waitFor(() => expect(agent.messages.length).toBeGreaterThan(count), { timeout: 60_000, interval: 5 });
 }
 
-async function apply(policies: readonly string[]): Promise<void> {
-  const namespaces = ["x", "y", "z"].map((name) => ({ metadata: { name, labels: { ns: name } } }));
-  const objects = { policies: policies.map(policyOf), namespaces, pods: PODS.map(objectOf) };
+async function apply(policies: readonly (string | NetworkPolicy)[], more: object = {}): Promise<void> {
+  const namespaces = ["x", "y", "z", "kube-system"].map((name) => ({ metadata: { name, labels: { ns: name } } }));
+  const list = policies.map((one) => (typeof one === "string" ? policyOf(one) : one));
+  const objects = { policies: list, namespaces, pods: PODS.map(objectOf), ...more };
   const localOf = (node: number): string[] => PODS.filter((pod) => pod.node === node).map(({ id }) => id);
   await Promise.all([1, 2].map((node) => update(node, { ...objects, local: localOf(node) })));
 }
@@ -248,5 +258,145 @@ describe("NetworkPolicies", () => {
     await expect.poll(() => processes.get(pod.id)!.messages.length, { timeout: 20_000 }).toBe(1);
     await expectReached(connect([pod.id], addressesOf([find("xa"), find("xc")])), []);
     expect(ip(...netns, "list table ip seen")).toContain("counter packets 0");
+  });
+});
+
+/** Returns a Service with a node port and one endpoint. */
+const published = (address: string, port: number): object => ({
+  services: [
+    {
+      metadata: { name: "s", namespace: "x", uid: "s" },
+      spec: { type: "NodePort", clusterIP: "10.96.0.9", ports: [{ port: 80, nodePort: 30_080, protocol: "TCP" }] },
+    },
+  ],
+  slices: [
+    {
+      metadata: { name: "s", namespace: "x", labels: { "kubernetes.io/service-name": "s" } },
+      addressType: "IPv4",
+      endpoints: [{ addresses: [address] }],
+      ports: [{ port, protocol: "TCP" }],
+    },
+  ],
+});
+
+describe("the ingress proxy", () => {
+  const peer = { namespaceSelector: {}, podSelector: { matchLabels: { "app.kubernetes.io/name": "ingress" } } };
+  const inX = (spec: object): NetworkPolicy => ({
+    metadata: { name: "proxy", namespace: "x" },
+    spec: { podSelector: {}, ...spec },
+  });
+  const [xa, ya] = ["xa", "ya"].map((id) => `tcp:${find(id).address}:80`) as [string, string];
+  const PROXIES = ["proxy1", "proxy2"];
+
+  it("is admitted by a policy that selects it, unlike the clients of another node's node port", async () => {
+    const nodePort = "tcp:192.0.2.2:30080";
+    const service = published(find("xa").address, 80);
+    await apply([], service);
+    await expectReached(connect(["yc"], [nodePort]), [`yc ${nodePort}`]);
+    await apply([inX({ ingress: [{ from: [peer] }] })], service);
+    const [proxies, others] = [connect(PROXIES, [xa]), connect(["n2", "yc"], [xa, nodePort])];
+    await expectReached(
+      () => [...proxies(), ...others()],
+      PROXIES.map((id) => `${id} ${xa}`),
+    );
+  });
+
+  it("is admitted by a block with the address of its node", async () => {
+    await apply(["x/* < 192.0.2.0/24"]);
+    await expectReached(
+      connect(PROXIES, [xa]),
+      PROXIES.map((id) => `${id} ${xa}`),
+    );
+  });
+
+  it("is denied like a pod, also on the pod's own node", async () => {
+    await apply(["x/* < none"]);
+    await expectReached(connect([...PROXIES, "n1"], [xa, ya]), [
+      `n1 ${xa}`,
+      ...[...PROXIES, "n1"].map((id) => `${id} ${ya}`),
+    ]);
+  });
+
+  it.each([
+    [[], true],
+    [[{ port: 80 }], true],
+    [[{ port: "http" }], true],
+    [[{ port: 443 }], false],
+  ])("is selected by an egress rule with the ports %j: %s", async (ports, isOpen) => {
+    await apply([inX({ policyTypes: ["Egress"], egress: [{ to: [peer], ports }] })]);
+    const proxies = [1, 2].map((node) => `tcp:192.0.2.${node}:${INGRESS_PORTS.http}`);
+    await expectReached(
+      connect(["xa"], [...proxies, "tcp:192.0.2.1:80", "tcp:192.0.2.2:80"]),
+      isOpen ? proxies.map((target) => `xa ${target}`) : [],
+    );
+  });
+});
+
+it("the cloud's metadata service is closed to pods, unless a setting allows it", async () => {
+  ip("-n", `${PREFIX}n2`, "addr", "add", "169.254.169.254/32", "dev", "lo");
+  ip("-n", `${PREFIX}n1`, "route", "add", "169.254.169.254", "via", "192.0.2.2");
+  const target = "tcp:169.254.169.254:80";
+  await apply([]);
+  await expectReached(connect(["xa", "n1"], [target]), [`n1 ${target}`]);
+  await apply([], { allowsMetadata: true });
+  await expectReached(connect(["xa"], [target]), [`xa ${target}`]);
+});
+
+describe("a port of the bridge", () => {
+  const linkOf = (netns: string, name: string): { ifindex: number; address: string } =>
+    JSON.parse(ip("-n", PREFIX + netns, "-json", "link", "show", name))[0];
+  const senderOf = (id: string): Sender => ({ mac: linkOf(id, "eth0").address, address: find(id).address });
+  const send = (...frames: string[]): void => sendFrames(`${PREFIX}xa`, linkOf("xa", "eth0").ifindex, frames);
+  const nft = (netns: string, command: string): string => ip("netns", "exec", PREFIX + netns, "nft", command);
+
+  /** Returns how many of the datagrams reach the IP layer of a namespace. A valid one follows them and is not counted. */
+  async function delivered(netns: string, frames: readonly string[], valid: string): Promise<number> {
+    const chain = "add chain ip count c { type filter hook prerouting priority -500; }";
+    const rules = "add rule ip count c udp dport 9 counter; add rule ip count c udp dport 10 counter";
+    nft(netns, `add table ip count; ${chain}; ${rules}`);
+    const counts = (): number[] =>
+      [...nft(netns, "list table ip count").matchAll(/packets (\d+)/g)].map(([, n]) => Number(n));
+    send(...frames, valid.replace(/000900080000$/, "000a00080000"));
+    await expect.poll(() => counts()[1], { timeout: 20_000 }).toBeGreaterThan(0);
+    const [count] = counts();
+    nft(netns, "delete table ip count");
+    return count!;
+  }
+
+  beforeAll(() => apply([]));
+
+  it.each<[string, (own: Sender, other: Sender, to: Sender) => string]>([
+    ["a VLAN tag", (own, _, to) => ethernet(own.mac, to.mac, `81000000${udp(own.address, to.address)}`)],
+    ["two VLAN tags", (own, _, to) => ethernet(own.mac, to.mac, `8100000081000000${udp(own.address, to.address)}`)],
+    ["802.1ad tags", (own, _, to) => ethernet(own.mac, to.mac, `88a8000088a80000${udp(own.address, to.address)}`)],
+    ["another pod's IP", (own, other, to) => ethernet(own.mac, to.mac, udp(other.address, to.address))],
+    ["another pod's MAC", (own, other, to) => ethernet(other.mac, to.mac, udp(own.address, to.address))],
+  ])("drops a frame with %s", async (_, frameOf) => {
+    const [own, other, to] = [senderOf("xa"), senderOf("za"), senderOf("ya")];
+    const valid = ethernet(own.mac, to.mac, udp(own.address, to.address));
+    expect(await delivered("ya", [frameOf(own, other, to)], valid)).toBe(0);
+  });
+
+  it("drops a frame that the node would receive past the bridge", async () => {
+    const own = senderOf("xa");
+    const to = (mac: string): string => ethernet(own.mac, mac, udp(own.address, "10.244.1.1"));
+    expect(await delivered("n1", [to("01:80:c2:00:00:0e")], to(linkOf("n1", "cni0").address))).toBe(0);
+  });
+
+  it("drops ARP for the gateway, and ARP with another pod's MAC", async () => {
+    const [own, other, to] = [senderOf("xa"), senderOf("za"), senderOf("ya")];
+    const known = "02:00:00:00:00:01";
+    const claims = [
+      { ...own, address: "10.244.1.1" },
+      { ...own, mac: other.mac },
+    ];
+    const neighbours = (...args: string[]): string => ip("-n", `${PREFIX}ya`, "neigh", ...args, "dev", "eth0");
+    // Otherwise traffic of the pod would refresh the entries.
+    connect([...PODS.map(({ id }) => id), "n1", "proxy1"], []);
+    for (const { address } of claims) neighbours("replace", address, "lladdr", known, "nud", "stale");
+    const frames = claims.map((claim) => ethernet(own.mac, BROADCAST, arp(claim)));
+    await delivered("ya", frames, ethernet(own.mac, to.mac, udp(own.address, to.address)));
+    for (const { address, mac } of claims) expect(neighbours("show", address)).not.toContain(mac);
+    neighbours("flush");
   });
 });

@@ -107,6 +107,13 @@ function sandboxOperations(call: Call, method: Methods<RuntimeServiceClient>) {
       const response = await call("podsandbox_status", READ_TIMEOUT_MS, method("podSandboxStatus"), request);
       return response.status!;
     },
+    /** Returns the IP of a sandbox, and the pid of its process. They are "" and 0 if it has none. */
+    podSandboxProcess: async (id: string) => {
+      const request = { podSandboxId: id, verbose: true };
+      const { info, status } = await call("podsandbox_status", READ_TIMEOUT_MS, method("podSandboxStatus"), request);
+      const { pid = 0 } = JSON.parse(info["info"] ?? "{}") as { pid?: number };
+      return { ip: status?.network?.ip ?? "", pid };
+    },
     listPodSandbox: async (filter?: DeepPartial<PodSandboxFilter>) => {
       const request = { filter: filter && PodSandboxFilter.fromPartial(filter as object) };
       return (await call("list_podsandbox", READ_TIMEOUT_MS, method("listPodSandbox"), request)).items;

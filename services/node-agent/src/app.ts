@@ -20,6 +20,7 @@ import { Kubelet, type KubeletApi } from "./kubelet.ts";
 import { PodLogs } from "./logs/pod-logs.ts";
 import { AgentMetrics, registerGauges } from "./metrics.ts";
 import { agentPages } from "./metrics/pages.ts";
+import { BridgePorts } from "./network/bridge-ports.ts";
 import { Network } from "./network/network.ts";
 import { PacketFilter } from "./network/packet-filter.ts";
 import { NetworkChecker } from "./network-check/network-checker.ts";
@@ -62,6 +63,7 @@ export class Agent {
   private readonly network: Network;
   private readonly networkChecker: NetworkChecker;
   private readonly policies: PolicyEnforcer;
+  private readonly ports: BridgePorts;
   private readonly metricsServer: MetricsServer;
   private readonly running: Component[] = [];
   private isReady = false;
@@ -84,7 +86,8 @@ export class Agent {
     const onDecision = decisionPublisher(bus, "node-agent", config.name);
     const actors = new ActorSystem({ component: "node-agent", clock, log, registry, onDecision });
     this.policies = new PolicyEnforcer({ dir: config.dir, informers, clock, log });
-    const { cri, drainer, policies } = this;
+    this.ports = new BridgePorts({ cri: this.cri, warn: this.warn });
+    const { cri, drainer, policies, ports } = this;
     const api = this.kubeletApi();
     const { watcher } = api;
     const { criSocket, dir, name: node } = config;
@@ -94,7 +97,7 @@ export class Agent {
     const resolve: ImageSharingOptions["resolve"] = (...request) => this.kubelet.puller.resolve(...request);
     this.images = new ImageSharing({ ...shared, ...informers, node, criSocket, cri, tls, watcher, file, resolve });
     const { images } = this.images;
-    this.kubelet = new Kubelet({ ...shared, config, api, cri, drainer, images, policies, actors, events });
+    this.kubelet = new Kubelet({ ...shared, config, api, cri, drainer, images, policies, ports, actors, events });
     const proxyEvents = events.withComponent("kube-proxy");
     const { settings } = this.kubelet;
     const own = { client, config, informers, servers, settings, drainer, watcher, events: proxyEvents };
@@ -102,6 +105,12 @@ export class Agent {
     this.networkChecker = new NetworkChecker({ ...informers, config, tls, log });
     this.metricsServer = this.createMetricsServer(registry, proxyRegistry);
   }
+
+  /** Records a Warning event on the Node. */
+  private readonly warn = (reason: string, message: string): void => {
+    const node = this.cluster.informers.nodes.get("", this.config.name);
+    if (node !== undefined) this.cluster.events.warning(node, reason, message);
+  };
 
   /** Resolves once all servers are listening. Node registration continues in the background. */
   async start(): Promise<void> {
@@ -111,13 +120,9 @@ export class Agent {
     const { host, index, volumes } = kubelet;
     await mkdir(dir, { recursive: true });
     await metricsServer.listen(config.httpsPort, address);
-    const warn = (reason: string, message: string): void => {
-      const node = informers.nodes.get("", name);
-      if (node !== undefined) events.warning(node, reason, message);
-    };
+    const { policies, ports, warn } = this;
     const kernel = new NodeKernel({ dir, warn, clock, log });
-    const { policies } = this;
-    this.run(new PacketFilter({ dir, informers, policies, network, index, warn, clock, log }));
+    this.run(new PacketFilter({ dir, informers, policies, ports, network, index, warn, clock, log }));
     await this.run(kernel);
     const machine = await readMachine(
       { name, address, externalAddress, dir, allocatable: kubelet.allocatable, wireguardKey: network.publicKey },
@@ -145,6 +150,8 @@ export class Agent {
     this.run(backups);
     this.run(network).catch((err: unknown) => log.error("failed to start network", { err }));
     this.run(policies);
+    // Running pods may be of an older release, or their rules may have been removed while no agent ran.
+    ports.repair().catch((err: unknown) => log.error("failed to bind ports of running pods", { err }));
     void this.run(new RelayedServices({ address, informers, clock, log }));
     this.networkChecker.start();
     this.run(kubelet).catch((err: unknown) => log.error("failed to start kubelet", { err }));

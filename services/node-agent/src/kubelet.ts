@@ -35,6 +35,7 @@ import { PodAdmission } from "./pods/admission.ts";
 import { removeLeftovers } from "./pods/leftovers.ts";
 import { ManifestStore } from "./pods/manifest-store.ts";
 import type { PodEvents } from "./pods/messages.ts";
+import type { BridgePorts } from "./network/bridge-ports.ts";
 import type { PolicyGate } from "./policy/enforcer.ts";
 import { PodCgroups } from "./pods/pod-cgroups.ts";
 import { PodHost } from "./pods/pod-host.ts";
@@ -94,6 +95,7 @@ export interface KubeletOptions {
   readonly drainer: Pick<Drainer, "drain">;
   readonly images: Pick<PushedImages, "includes" | "names" | "provide">;
   readonly policies: PolicyGate;
+  readonly ports: Pick<BridgePorts, "bind">;
   readonly actors: Pick<ActorSystem, "spawn">;
   readonly events: PodEvents;
   readonly metrics: AgentMetrics;
@@ -280,7 +282,7 @@ export class Kubelet {
   }
 
   private createRunner(): PodRunner {
-    const { api, clock, config, cri, drainer, events, log, metrics, policies } = this.options;
+    const { api, clock, config, cri, drainer, events, log, metrics, policies, ports } = this.options;
     const { cgroups, host, index, live, settings } = this;
     const parallel = config.parallelStarts || Math.min(MAX_STARTS, STARTS_PER_CPU * availableParallelism());
     const volumes = new PodVolumes({ host, volumes: this.volumes, live });
@@ -289,7 +291,16 @@ export class Kubelet {
     const shared = { cri, index, host, volumes, parallel, clock };
     return new PodRunner({
       sandboxes: new SandboxRunner({ ...shared, cgroups, runtimes: api.runtimes }),
-      containers: new ContainerRunner({ ...shared, hooks, links, settings, policies, events, config: api.config }),
+      containers: new ContainerRunner({
+        ...shared,
+        hooks,
+        links,
+        settings,
+        policies,
+        ports,
+        events,
+        config: api.config,
+      }),
       images: this.puller,
       hooks,
       volumes,

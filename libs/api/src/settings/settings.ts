@@ -78,6 +78,11 @@ export const CLUSTER_SETTINGS = {
     "none",
     "Encryption of the traffic between pods of different nodes. Requires WireGuard on all nodes.",
   ),
+  "network.cloud-metadata": choice(
+    ["deny", "allow"],
+    "deny",
+    "Whether pods may connect to the cloud's metadata service, which returns the credentials of their node.",
+  ),
   "pods.allowed-unsafe-sysctls": names(
     (name) => NAMESPACED_SYSCTL.test(name),
     "namespaced sysctls, or prefixes of them such as net.core.*",

@@ -12,6 +12,7 @@ import {
   prefersLeastBusy,
 } from "@trireme/api";
 import { APR1_FILE, APR1_SCRIPT, type UserList, authentication, needsScript, userSections } from "./basic-auth.ts";
+import { PROXY_GID } from "./identity.ts";
 import { type ServerState, type Slots, serverName } from "./slots.ts";
 
 /** Settings of the proxy itself, independent of any Ingress. */
@@ -122,7 +123,7 @@ function globalSection(structure: string, { root, socket }: ProxyAddress, hasScr
     "  log stdout format raw daemon notice",
     // Drop privileges by numeric ID, since node images have no haproxy user.
     "  uid 65534",
-    "  gid 65534",
+    `  gid ${PROXY_GID}`,
     `  chroot "${root}"`,
     // Cap file descriptors, because haproxy reserves memory for every possible connection.
     "  fd-hard-limit 20000",

@@ -16,6 +16,7 @@ import type { EventRecorder, Informer } from "@trireme/controller";
 import type { Logger } from "@trireme/telemetry";
 import { isHeartbeat } from "../node/node-object.ts";
 import type { Drainer } from "../drain/drainer.ts";
+import { hasProxySource } from "../ingress/identity.ts";
 import { IngressProxy } from "../ingress/ingress-proxy.ts";
 import type { AgentMetrics } from "../metrics.ts";
 import type { LiveConfig } from "../node/live-config.ts";
@@ -157,7 +158,10 @@ export class Network {
       this.announcer.requestUpdate();
     });
     slices.onChange(() => this.proxy.requestUpdate());
-    settings.onChange(() => this.routes.requestUpdate());
+    settings.onChange(() => {
+      this.routes.requestUpdate();
+      this.proxy.requestUpdate();
+    });
     this.routes.start();
     this.announcer.start();
     this.proxy.requestUpdate();
@@ -225,7 +229,7 @@ export class Network {
 
   /** Returns the cluster's node addresses, server addresses and pod CIDRs, skipping invalid values. */
   private nodeNetwork(): NodeNetwork {
-    const { config, informers, servers } = this.options;
+    const { config, informers, servers, settings } = this.options;
     const { podCidr } = this;
     const nodes = informers.nodes.list();
     const address = parseIpv4(config.address);
@@ -235,6 +239,8 @@ export class Network {
       [...new Set(values.filter((value) => value !== undefined))].toSorted();
     return {
       podCidrs: valid([...nodes.map((node) => parseIpv4Cidr(node.spec?.podCIDR)), podCidr]),
+      proxyTargets: valid(nodes.filter(hasProxySource).map((node) => parseIpv4Cidr(node.spec?.podCIDR))),
+      allowsMetadata: settings.current["network.cloud-metadata"] === "allow",
       nodes: valid([...nodes.map(internalIpv4), address]),
       servers: valid(servers.servers.map((server) => parseIpv4(server.address))),
       ...(podCidr === undefined ? {} : { podCidr }),

@@ -15,6 +15,7 @@ import type { PolicyEnforcer } from "../policy/enforcer.ts";
 import { POLICY_TABLE } from "../policy/render.ts";
 import { ipv6Ports } from "../proxy/ipv6-ports.ts";
 import { TABLE as PROXY_TABLE } from "../proxy/render.ts";
+import { type BridgePorts, PORTS_TABLE } from "./bridge-ports.ts";
 import type { Network } from "./network.ts";
 import { PORTMAP_TABLE, restoreHostPorts } from "./portmap.ts";
 import { publishedPorts } from "./published-ports.ts";
@@ -29,6 +30,7 @@ export interface PacketFilterOptions {
     readonly services: Informer<Service>;
   };
   readonly policies: Pick<PolicyEnforcer, "repair">;
+  readonly ports: Pick<BridgePorts, "repair">;
   readonly network: Pick<Network, "repairServices" | "repairTunnel">;
   readonly index: Pick<RuntimeIndex, "readPod">;
   /** Records a Warning event on the Node. */
@@ -56,7 +58,7 @@ export class PacketFilter {
   private isRepairing = false;
 
   constructor(options: PacketFilterOptions) {
-    const { clock, dir, index, informers, log, network, policies, warn } = options;
+    const { clock, dir, index, informers, log, network, policies, ports, warn } = options;
     this.options = options;
     this.monitor = new RulesetMonitor(clock, log);
     this.firewalls = new FirewallSync({
@@ -75,6 +77,7 @@ export class PacketFilter {
       },
       { subject: "the tunnel", tables: [`ip ${TUNNEL_TABLE}`], repair: () => network.repairTunnel() },
       { subject: "Services", tables: [`ip ${PROXY_TABLE}`], repair: () => network.repairServices() },
+      { subject: "the pod bridge", tables: [PORTS_TABLE], repair: () => ports.repair() },
       { subject: "host ports", tables: [PORTMAP_TABLE], repair: () => restoreHostPorts(informers.pods.list(), index) },
     ];
   }

@@ -69,7 +69,7 @@ export function labelsOf(machine: MachineFacts): Record<string, string> {
 }
 
 export function annotationsOf({ localPathRoot, wireguardKey }: MachineFacts): Record<string, string> {
-  return { [LOCAL_PATH_ROOT]: localPathRoot, [WIREGUARD_KEY]: wireguardKey, [AGENT_LEVEL]: "1" };
+  return { [LOCAL_PATH_ROOT]: localPathRoot, [WIREGUARD_KEY]: wireguardKey, [AGENT_LEVEL]: "2" };
 }
 
 /** Builds the node status, preserving transition times and fields set by other writers in `last`. Pure. */

@@ -5,6 +5,7 @@ import { type Clock, TriremeError } from "@trireme/base";
 import type { Change, Informer } from "@trireme/controller";
 import { BRIDGE_SYSCTLS, runTool, setSysctls, tryTool } from "@trireme/machine";
 import type { Logger } from "@trireme/telemetry";
+import { hasProxySource, proxySource } from "../ingress/identity.ts";
 import { tunnelSource } from "../network/paths.ts";
 import { LocalPods, byAddress, podAddress } from "./local-pods.ts";
 import { LOCAL_PODS, NO_RULES, type PolicyRules, policyRules, selects } from "./policy-rules.ts";
@@ -211,7 +212,8 @@ export class PolicyEnforcer implements PolicyGate {
       peers: new Map([...byAddress(this.peers?.list() ?? []), ...this.local.running(pods.list())]),
       local,
       nodes: nodes.list().flatMap((node) => internalIpv4(node) ?? []),
-      tunnelSources: new Map(nodes.list().flatMap(tunnelSourceOf)),
+      aliases: nodes.list().flatMap(aliasesOf),
+      proxies: nodes.list().flatMap(proxiesOf),
     });
     if (verify && !(await tryTool("nft", ["list", "chain", "ip", POLICY_TABLE, "deny"]))) this.applied = undefined;
     if (this.applied === undefined) await prepareBridge(list.length > 0);
@@ -224,14 +226,26 @@ export class PolicyEnforcer implements PolicyGate {
   }
 }
 
-/** Maps the node's internal IP to its tunnel source IP. */
-function tunnelSourceOf(node: Node): [Ipv4, Ipv4][] {
+/** Pairs the node's internal IP with the source IPs of its tunnel and its ingress proxy. */
+function aliasesOf(node: Node): [Ipv4, Ipv4][] {
   const [address, cidr] = [internalIpv4(node), parseIpv4Cidr(node.spec?.podCIDR)];
-  return address === undefined || cidr === undefined ? [] : [[address, tunnelSource(cidr)]];
+  if (address === undefined || cidr === undefined) return [];
+  return [tunnelSource(cidr), proxySource(cidr)].map((alias) => [address, alias]);
+}
+
+/** Returns the source IPs of the node's ingress proxy. */
+function proxiesOf(node: Node): Ipv4[] {
+  if (!hasProxySource(node)) return aliasesOf(node).flat();
+  const cidr = parseIpv4Cidr(node.spec?.podCIDR);
+  return cidr === undefined ? [] : [proxySource(cidr)];
 }
 
 function isMoved(before: Node, after: Node): boolean {
-  return internalIpv4(before) !== internalIpv4(after) || before.spec?.podCIDR !== after.spec?.podCIDR;
+  return (
+    internalIpv4(before) !== internalIpv4(after) ||
+    before.spec?.podCIDR !== after.spec?.podCIDR ||
+    hasProxySource(before) !== hasProxySource(after)
+  );
 }
 
 /** Whether a pod change leaves all rules unchanged. */

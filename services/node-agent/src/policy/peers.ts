@@ -1,10 +1,37 @@
 import type { Ipv4, Namespace, NetworkPolicyPeer, Pod, Port } from "@trireme/api";
-import { type Labels, labelSelectorMatches, parsePort } from "@trireme/api";
+import { INGRESS_PORTS, type Labels, labelSelectorMatches, parsePort } from "@trireme/api";
+
+/** A process on every node that policies select like a pod. */
+export interface NodeProcess {
+  readonly namespace: string;
+  readonly labels: Labels;
+  /** Policies refer to a port by `name` or `number`. The process listens on `target`. */
+  readonly ports: readonly {
+    readonly protocol: "TCP" | "UDP";
+    readonly name: string;
+    readonly number: number;
+    readonly target: number;
+  }[];
+}
 
 /** Cluster DNS runs on the nodes, not in pods. Policies select it by the usual kube-dns namespace and labels. */
-export const DNS = { namespace: "kube-system", labels: { "k8s-app": "kube-dns" } } as const;
+export const DNS: NodeProcess = {
+  namespace: "kube-system",
+  labels: { "k8s-app": "kube-dns" },
+  ports: [
+    { protocol: "UDP", name: "dns", number: 53, target: 53 },
+    { protocol: "TCP", name: "dns-tcp", number: 53, target: 53 },
+  ],
+};
 /** The ingress proxy also runs on the nodes, and connects to pods on any node. */
-export const INGRESS = { namespace: "kube-system", labels: { "app.kubernetes.io/name": "ingress" } } as const;
+export const INGRESS: NodeProcess = {
+  namespace: "kube-system",
+  labels: { "app.kubernetes.io/name": "ingress" },
+  ports: [
+    { protocol: "TCP", name: "http", number: 80, target: INGRESS_PORTS.http },
+    { protocol: "TCP", name: "https", number: 443, target: INGRESS_PORTS.https },
+  ],
+};
 
 /** Addresses of pods with the same namespace and labels. A selector is evaluated once for all of them. */
 interface Group {

@@ -31,10 +31,11 @@ const state = (...policies: readonly NetworkPolicy[]): PolicyState => ({
   ]),
   local: new Map([[LOCAL, web]]),
   nodes: ["192.0.2.21" as Ipv4],
-  tunnelSources: new Map([
+  proxies: ["10.244.1.1", "10.244.2.1"] as Ipv4[],
+  aliases: [
     ["192.0.2.21" as Ipv4, "10.244.1.0" as Ipv4],
     ["192.0.2.22" as Ipv4, "10.244.2.0" as Ipv4],
-  ]),
+  ],
 });
 
 /** Returns the nftables rules of the policies that apply to the local pod, with the elements of their sets. */
@@ -80,6 +81,7 @@ describe("policyRules", () => {
       [
         `meta l4proto tcp ${PORT} 8080 ${SERVER} (${LOCAL}) accept`,
         `meta l4proto tcp ${PORT} 5432 ${SERVER} (10.244.2.3) accept`,
+        `meta l4proto tcp ${PORT} 10880 ${SERVER} (192.0.2.21) accept`,
       ],
     ],
     [
@@ -139,7 +141,7 @@ describe("policyRules", () => {
       { ingress: [{ from: [proxy], ports: [{ port: 8080 }] }] },
       [
         `meta l4proto tcp ${PORT} { 8080 } ${CLIENT} () accept`,
-        `meta l4proto tcp ${PORT} { 8080 } ${CLIENT} (192.0.2.21 10.244.1.0 10.244.2.0) accept`,
+        `meta l4proto tcp ${PORT} { 8080 } ${CLIENT} (10.244.1.1 10.244.2.1) accept`,
       ],
       undefined,
     ],

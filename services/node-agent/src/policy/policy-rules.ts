@@ -1,7 +1,7 @@
 import { createHash } from "node:crypto";
 import type { Ipv4, Namespace, NetworkPolicy, NetworkPolicyPeer, NetworkPolicyPort, Pod } from "@trireme/api";
 import { labelSelectorMatches } from "@trireme/api";
-import { DNS, INGRESS, Peers, groupOf } from "./peers.ts";
+import { DNS, INGRESS, type NodeProcess, Peers, groupOf } from "./peers.ts";
 import { type Range, addressRange, coversAll, mergeRanges, portRange, rangesOf, withAliases } from "./ranges.ts";
 
 /** Inputs to a node's policy rules. `peers` and `local` exclude host-network pods. */
@@ -14,8 +14,10 @@ export interface PolicyState {
   readonly local: ReadonlyMap<Ipv4, Pod>;
   /** Addresses of the nodes, which run the cluster DNS and the ingress proxies. */
   readonly nodes: readonly Ipv4[];
-  /** Tunnel source IP of each node, keyed by node IP. */
-  readonly tunnelSources: ReadonlyMap<Ipv4, Ipv4>;
+  /** Pairs of a node's IP and a source IP in its pod CIDR that the node itself uses. */
+  readonly aliases: readonly (readonly [Ipv4, Ipv4])[];
+  /** Source IPs of the ingress proxies. */
+  readonly proxies: readonly Ipv4[];
 }
 
 export interface AddressSet {
@@ -134,9 +136,10 @@ class Builder {
     const lines = rules.flatMap(({ peers, ports }) => {
       const matches = this.peerMatches(peers, namespace, direction === "ingress" ? CLIENT : SERVER);
       const served = this.portMatches(ports);
-      const dns = direction === "egress" ? this.dnsMatches(peers, ports, namespace) : [];
+      const servers = direction === "egress" ? [DNS, INGRESS] : [];
+      const onNodes = servers.flatMap((server) => this.processMatches(server, peers, ports, namespace));
       if (direction === "ingress") matches.push(...this.proxyMatches(peers, namespace));
-      return [...matches.flatMap((peer) => served.map((port) => [...port, ...peer])), ...dns];
+      return [...matches.flatMap((peer) => served.map((port) => [...port, ...peer])), ...onNodes];
     });
     return [...new Set(lines.map((parts) => [...parts, "accept"].join(" ")))];
   }
@@ -154,7 +157,7 @@ class Builder {
       out.push([`${side} @${name}`]);
     }
     const blocks = rangesOf(peers.flatMap(({ ipBlock }) => ipBlock ?? []));
-    const ranges = side === CLIENT ? withAliases(blocks, this.state.tunnelSources) : blocks;
+    const ranges = side === CLIENT ? withAliases(blocks, this.state.aliases) : blocks;
     if (coversAll(ranges)) return [[]];
     if (ranges.length > 0) {
       const elements = ranges.map(addressRange);
@@ -199,30 +202,36 @@ class Builder {
   private proxyMatches(peers: readonly NetworkPolicyPeer[], namespace: string): string[][] {
     const pods = peers.filter(({ ipBlock }) => ipBlock === undefined);
     if (!this.peers.isSelected(pods, namespace, INGRESS)) return [];
-    this.addresses("proxies", [...this.state.nodes, ...this.state.tunnelSources.values()]);
+    this.addresses("proxies", this.state.proxies);
     return [[`${CLIENT} @proxies`]];
   }
 
-  private dnsMatches(
+  /** Returns the matches for the ports of a node's process that an egress rule allows. */
+  private processMatches(
+    server: NodeProcess,
     peers: readonly NetworkPolicyPeer[],
     ports: readonly NetworkPolicyPort[],
     namespace: string,
   ): string[][] {
     const pods = peers.filter(({ ipBlock }) => ipBlock === undefined);
-    // A rule without peers matches the nodes by port number, but its named ports resolve to pods only.
-    const isNamedForAll = peers.length === 0 && ports.some(({ port }) => typeof port === "string");
-    if (!isNamedForAll && !this.peers.isSelected(pods, namespace, DNS)) return [];
-    const allows = (protocol: string, name: string): boolean =>
-      ports.length === 0 ||
-      ports.some((port) => {
-        if ((port.protocol ?? "TCP") !== protocol) return false;
-        if (typeof port.port === "string") return port.port === name;
-        const { first = 1, last = 0 } = portRange(port) ?? {};
-        return first <= 53 && 53 <= last;
-      });
-    const protocols = [...(allows("UDP", "dns") ? ["udp"] : []), ...(allows("TCP", "dns-tcp") ? ["tcp"] : [])];
-    if (protocols.length > 0) this.addresses("nodes", this.state.nodes);
-    return protocols.map((protocol) => [`meta l4proto ${protocol}`, `${SERVER_PORT} 53`, `${SERVER} @nodes`]);
+    // A rule without peers and ports already matches everything.
+    if (!(peers.length === 0 ? ports.length > 0 : this.peers.isSelected(pods, namespace, server))) return [];
+    const allowed = server.ports.filter(
+      ({ name, number, protocol, target }) =>
+        ports.length === 0 ||
+        ports.some((port) => {
+          if ((port.protocol ?? "TCP") !== protocol) return false;
+          if (typeof port.port === "string") return port.port === name;
+          const { first = 1, last = 0 } = portRange(port) ?? {};
+          return [number, target].some((one) => first <= one && one <= last);
+        }),
+    );
+    if (allowed.length > 0) this.addresses("nodes", this.state.nodes);
+    return allowed.map(({ protocol, target }) => [
+      `meta l4proto ${protocol.toLowerCase()}`,
+      `${SERVER_PORT} ${target}`,
+      `${SERVER} @nodes`,
+    ]);
   }
 
   private addresses(name: string, elements: readonly Ipv4[]): void {

@@ -37,13 +37,13 @@ export function rangesOf(blocks: readonly IPBlock[]): Range[] {
 }
 
 /** Adds or removes each alias, so that the ranges contain it if and only if they contain its primary address. */
-export function withAliases(ranges: readonly Range[], aliases: ReadonlyMap<Ipv4, Ipv4>): readonly Range[] {
-  if (ranges.length === 0 || aliases.size === 0) return ranges;
+export function withAliases(ranges: readonly Range[], aliases: readonly (readonly [Ipv4, Ipv4])[]): readonly Range[] {
+  if (ranges.length === 0 || aliases.length === 0) return ranges;
   const rangeAt = (address: Ipv4): Range => ({ first: ipv4Number(address), last: ipv4Number(address) });
   const contains = (address: Ipv4): boolean =>
     ranges.some(({ first, last }) => first <= ipv4Number(address) && ipv4Number(address) <= last);
-  const contained = [...aliases].filter(([address]) => contains(address));
-  const others = mergeRanges([...aliases].filter(([address]) => !contains(address)).map(([, alias]) => rangeAt(alias)));
+  const contained = aliases.filter(([address]) => contains(address));
+  const others = mergeRanges(aliases.filter(([address]) => !contains(address)).map(([, alias]) => rangeAt(alias)));
   return mergeRanges([
     ...ranges.flatMap((range) => without(range, others)),
     ...contained.map(([, alias]) => rangeAt(alias)),

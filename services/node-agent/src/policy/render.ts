@@ -1,3 +1,4 @@
+import { PROXY_GID } from "../ingress/identity.ts";
 import { BRIDGE } from "../network/interfaces.ts";
 import { type AddressSet, LOCAL_PODS, type PolicyRules } from "./policy-rules.ts";
 
@@ -16,7 +17,8 @@ const MAX_ELEMENTS = 1000;
 
 /**
  * Ingress and egress use separate base chains, so that `accept` in one does not skip the other. `egress-input` filters
- * traffic from pods to the node itself. Traffic from the node to its pods is never restricted.
+ * traffic from pods to the node itself. Of the traffic from the node to its pods, only that of the ingress proxy is
+ * restricted.
  */
 const BASE = [
   `add set ${TABLE} ${LOCAL_PODS} { ${TYPES.pair} }`,
@@ -29,6 +31,8 @@ const BASE = [
   ...baseChain("egress", "forward", 1, "saddr", "ct original ip saddr"),
   ...baseChain("ingress", "forward", 2, "daddr", "ct reply ip saddr"),
   ...baseChain("egress", "input", 1, "saddr", "ct original ip saddr"),
+  `add chain ${TABLE} ingress-output { type filter hook output priority 1; }`,
+  `add rule ${TABLE} ingress-output meta skgid ${PROXY_GID} ct reply ip saddr vmap @ingress`,
 ];
 
 function baseChain(map: string, hook: string, priority: number, header: string, connection: string): string[] {

@@ -13,6 +13,10 @@ export interface NodeNetwork {
   readonly podCidr?: Ipv4Cidr;
   /** Pod CIDRs of all nodes. Traffic between them is not masqueraded. */
   readonly podCidrs: readonly Ipv4Cidr[];
+  /** Pod CIDRs of the nodes that identify the ingress proxy by its own source address. */
+  readonly proxyTargets?: readonly Ipv4Cidr[];
+  /** Whether pods may connect to the cloud's metadata service. */
+  readonly allowsMetadata?: boolean;
   readonly servers: readonly Ipv4[];
   readonly nodes: readonly Ipv4[];
   /** The cluster ports of this machine that a Service may share, as `address . protocol . port`. */

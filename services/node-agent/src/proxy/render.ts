@@ -8,6 +8,7 @@ import {
   type ProtocolPort,
   isShareablePort,
 } from "@trireme/api";
+import { PROXY_GID, proxySource } from "../ingress/identity.ts";
 import { BRIDGE, TUNNELS } from "../network/interfaces.ts";
 import { type NftChain, type NftSet, type NftTable, mergeTables } from "../network/nft-table.ts";
 import { clientChains, clientSets, hasClients, selectByClient } from "./affinity.ts";
@@ -19,6 +20,8 @@ import { type PortRule, allTargets } from "./service-rules.ts";
 export const TABLE = "trireme-proxy";
 /** Packet mark that requests masquerading, so that replies return through this node. */
 const MARK = "0x4000";
+/** Addresses of metadata services: that of most clouds, and those of Tencent, Scaleway and Alibaba. */
+const METADATA = ["169.254.169.254", "169.254.0.23", "169.254.42.42", "100.100.100.200"];
 
 /**
  * Returns the sets and chains for the given Service ports. Their names do not depend on other Services, so an update
@@ -55,6 +58,8 @@ export function baseTable(network: NodeNetwork): NftTable {
   const sets = [
     // nft rejects overlapping ranges without auto-merge.
     set("pod-cidrs", "ipv4_addr; flags interval; auto-merge", network.podCidrs),
+    set("proxy-targets", "ipv4_addr; flags interval; auto-merge", network.proxyTargets ?? []),
+    set("closed-metadata", "ipv4_addr", network.allowsMetadata === true ? [] : METADATA),
     ...serviceTable([]).sets,
     ...closedPorts(network),
   ];
@@ -193,6 +198,8 @@ function filters(): [string, NftChain][] {
   // Also block private ports reached through DNAT, whether by other tables or by stale Service rules.
   const translated = `ct status dnat ct direction original ${toPrivate}`;
   const closed = [`${fromPod} ${toPrivate}`, translated];
+  // Google Cloud serves DNS on the same address.
+  const toMetadata = `${fromPod} ip daddr @closed-metadata th dport != 53 goto refuse`;
   const input = [...closed, `${fromPod} ${toOwn}`, `${fromPod} ip daddr 127.0.0.0/8 drop`, rejectedLocal];
   return [
     chain(
@@ -212,7 +219,7 @@ function filters(): [string, NftChain][] {
       `${LOCAL} meta l4proto . th dport vmap @service-node-ports`,
     ),
     baseChain("filter-input", "filter hook input priority filter", ...input),
-    baseChain("filter-forward", "filter hook forward priority filter", ...closed, ...rejected),
+    baseChain("filter-forward", "filter hook forward priority filter", ...closed, toMetadata, ...rejected),
     baseChain("filter-output", "filter hook output priority filter", translated, ...rejected, rejectedLocal),
   ];
 }
@@ -239,6 +246,9 @@ function translations({ podCidr }: NodeNetwork): [string, NftChain][] {
     baseChain(
       "nat-postrouting",
       "nat hook postrouting priority srcnat",
+      ...(podCidr === undefined
+        ? []
+        : [`meta skgid ${PROXY_GID} ip daddr @proxy-targets snat to ${proxySource(podCidr)}`]),
       `meta mark & ${MARK} == ${MARK} masquerade fully-random`,
       "ct status dnat ip saddr . ip daddr @hairpins masquerade fully-random",
       ...(podCidr === undefined ? [] : [toOutside]),

@@ -19,6 +19,7 @@ import { isRunning } from "../pods/killing.ts";
 import type { PodActor, PodEvents } from "../pods/messages.ts";
 import type { PodHost } from "../pods/pod-host.ts";
 import { type ImageUser, nonRootError, userSettings } from "../pods/run-as.ts";
+import type { BridgePorts } from "../network/bridge-ports.ts";
 import type { PolicyGate } from "../policy/enforcer.ts";
 import type { RuntimeIndex } from "../pods/runtime-index.ts";
 import type { StepOf } from "../pods/step.ts";
@@ -41,6 +42,7 @@ export interface ContainerRunnerOptions {
   readonly config: ConfigSource;
   readonly links: ServiceLinks;
   readonly policies: PolicyGate;
+  readonly ports: Pick<BridgePorts, "bind">;
   readonly settings: { readonly current: ClusterSettings };
   /** Maximum number of concurrent container starts. */
   readonly parallel: number;
@@ -59,13 +61,15 @@ export class ContainerRunner {
   }
 
   async start(pod: Pod, facts: PodFacts, step: StepOf<"startContainer">): Promise<ContainerFact> {
-    const { cri, events, index, policies } = this.options;
+    const { cri, events, index, policies, ports } = this.options;
     const { sandboxId } = step;
     const id = step.createdId ?? (await this.create(pod, facts, step));
     // Index the container before it starts, since it may exit before the runtime first lists it.
     index.add(id, { uid: pod.metadata.uid ?? "", sandboxId });
     await this.setUlimits(pod, step.name, id);
-    await policies.enforced(pod, facts.runtime.sandboxes[0]!.ip);
+    const sandbox = facts.runtime.sandboxes[0]!;
+    if (pod.spec.hostNetwork !== true) await ports.bind(sandbox);
+    await policies.enforced(pod, sandbox.ip);
     await this.starts.run(() => cri.startContainer(id));
     events.normal(pod, "Started", `Started container ${step.name}`);
     const started = await index.readContainer(id, sandboxId);

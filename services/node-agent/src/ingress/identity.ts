@@ -1,0 +1,18 @@
+/** How packet filters tell the connections of the ingress proxy from other traffic of its node. */
+import { AGENT_LEVEL, type Ipv4, type Ipv4Cidr, type Node, formatIpv4, ipv4Bounds } from "@trireme/api";
+
+/** Group of haproxy's workers, which identifies their sockets on their own node. Debian assigns no ID in 65000-65533. */
+export const PROXY_GID = 65_084;
+
+/**
+ * Returns the source address of a node's proxy: the gateway of its pods. Unlike the node's address, it is never the
+ * source of masqueraded traffic to another node.
+ */
+export function proxySource(podCidr: Ipv4Cidr): Ipv4 {
+  return formatIpv4(ipv4Bounds(podCidr).first + 1);
+}
+
+/** Whether a node uses and admits {@link proxySource}. Older agents identify a proxy by the address of its node. */
+export function hasProxySource({ metadata }: Node): boolean {
+  return Number(metadata.annotations?.[AGENT_LEVEL]) >= 2;
+}
