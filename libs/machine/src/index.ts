@@ -92,3 +92,4 @@ export { waitReady } from "./readiness.ts";
 export { runTool, tryTool } from "./tool.ts";
 export { listenersFingerprint, readListeners } from "./listeners.ts";
 export { UdpRelay } from "./udp-relay.ts";
+export { confined } from "./confinement.ts";

@@ -1,6 +1,10 @@
 import { spawn } from "node:child_process";
 import { existsSync } from "node:fs";
+import { mkdir } from "node:fs/promises";
+import { join } from "node:path";
 import { TriremeError } from "@trireme/base";
+import { type ConfinedMount, confined } from "./confinement.ts";
+import { findProgram } from "./required-programs.ts";
 
 /** Timeout for one restic run. If the initial backup times out, the next run reuses the data already uploaded. */
 const TIMEOUT_MS = 12 * 3600_000;
@@ -16,6 +20,25 @@ const CREDENTIALS = [
   "AWS_DEFAULT_REGION",
 ];
 
+/** Files for name resolution, and the public CA certificates of the common distributions. */
+const NETWORK_FILES = [
+  "/etc/hosts",
+  "/etc/nsswitch.conf",
+  "/etc/resolv.conf",
+  "/etc/ssl/ca-bundle.pem",
+  "/etc/ssl/cert.pem",
+  "/etc/ssl/certs/ca-certificates.crt",
+  "/etc/pki/tls/certs/ca-bundle.crt",
+];
+/** The directory in which a confined restic finds the volume. */
+const DATA = "/.data";
+
+/** The files that a command reads or writes, apart from the repository. */
+interface Access {
+  readonly mount?: ConfinedMount;
+  readonly cwd?: string;
+}
+
 export interface Snapshot {
   readonly id: string;
   /** RFC 3339. */
@@ -30,6 +53,8 @@ export interface RepositoryOptions {
   /** The backup Secret's data, keyed by restic environment variable name. */
   readonly credentials: ReadonlyMap<string, Uint8Array> | undefined;
   readonly cacheDir: string;
+  /** Hides the machine's other files from restic, which is required for the data of pods. Needs root. */
+  readonly isConfined?: boolean;
 }
 
 /**
@@ -38,8 +63,11 @@ export interface RepositoryOptions {
  */
 export class Repository {
   private readonly env: NodeJS.ProcessEnv;
+  private readonly location: string;
+  private readonly cacheDir: string;
+  private readonly isConfined: boolean;
 
-  constructor({ root, path, credentials, cacheDir }: RepositoryOptions) {
+  constructor({ root, path, credentials, cacheDir, isConfined = false }: RepositoryOptions) {
     if (root === "") throw new TriremeError("Invalid", "the cluster setting backup.repository is not set");
     // If the backup volume is not mounted, `restic init` would create the repository on the local disk.
     if (root.startsWith("/") && !existsSync(root)) {
@@ -52,10 +80,14 @@ export class Repository {
       const value = credentials.get(key);
       return value === undefined ? [] : [[key, Buffer.from(value).toString().trim()]];
     });
+    this.location = `${root}/${path}`;
+    this.cacheDir = join(cacheDir, path);
+    this.isConfined = isConfined;
     this.env = {
       PATH: process.env["PATH"],
-      RESTIC_CACHE_DIR: cacheDir,
-      RESTIC_REPOSITORY: `${root}/${path}`,
+      RESTIC_CACHE_DIR: this.cacheDir,
+      RESTIC_REPOSITORY: this.location,
+      ...(isConfined && { TMPDIR: this.cacheDir }),
       ...Object.fromEntries(known),
     };
   }
@@ -68,16 +100,22 @@ export class Repository {
   }
 
   async create(): Promise<void> {
+    if (this.location.startsWith("/")) await mkdir(this.location, { recursive: true, mode: 0o700 });
     await this.run(["init", "--quiet"]);
   }
 
-  /** Backs up the file or directory `parent/name`. Creates the repository if it does not exist. */
-  async save(parent: string, name: string): Promise<void> {
+  /**
+   * Backs up the file or directory `parent/name`. Creates the repository if it does not exist. A confined backup fails
+   * if the path no longer refers to `descriptor`.
+   */
+  async save(parent: string, name: string, descriptor?: number): Promise<void> {
+    const mount = { source: join(parent, name), target: join(DATA, name), descriptor };
+    const access = this.isConfined ? { mount, cwd: DATA } : { cwd: parent };
     const args = ["backup", "--quiet", "--host", "trireme", `./${name}`];
-    const { code, errors } = await this.start(args, parent);
+    const { code, errors } = await this.start(args, access);
     if (code === 0) return;
     if (errors.includes(MISSING)) await this.create();
-    await this.run(args, parent);
+    await this.run(args, access);
   }
 
   /** Deletes snapshots older than `days`, always keeping the latest. -1 disables pruning. */
@@ -103,22 +141,37 @@ export class Repository {
     if (!/^(?:latest|[0-9a-f]{8,64})$/.test(snapshot)) {
       throw new TriremeError("Invalid", `snapshot "${snapshot}" must be "latest" or the id of a snapshot`);
     }
-    await this.run(["restore", "--quiet", snapshot, "--target", target]);
+    await mkdir(target, { recursive: true, mode: 0o700 });
+    const mount = { source: target, isWritable: true };
+    await this.run(["restore", "--quiet", snapshot, "--target", target], { mount });
   }
 
-  private async run(args: readonly string[], cwd?: string): Promise<string> {
-    const { code, output, errors } = await this.start(args, cwd);
+  private async run(args: readonly string[], access?: Access): Promise<string> {
+    const { code, output, errors } = await this.start(args, access);
     if (code === 0) return output;
     throw new TriremeError("InternalError", `restic ${args[0]} failed: ${errors.trim() || `exit code ${code}`}`);
   }
 
-  private start(
+  private async confine(args: readonly string[], { mount, cwd = "/" }: Access): Promise<[string, string[]]> {
+    await mkdir(this.cacheDir, { recursive: true, mode: 0o700 });
+    const forRepository = this.location.startsWith("/")
+      ? [{ source: this.location, isWritable: true }]
+      : NETWORK_FILES.map((source) => ({ source }));
+    const present = forRepository.filter(({ source }) => existsSync(source));
+    const mounts = [...present, { source: this.cacheDir, isWritable: true }, ...(mount === undefined ? [] : [mount])];
+    return confined("restic", args, { mounts, cwd });
+  }
+
+  private async start(
     args: readonly string[],
-    cwd = "/",
+    access: Access = {},
   ): Promise<{ readonly code: number | null; readonly output: string; readonly errors: string }> {
+    const restic = findProgram("restic");
+    if (restic === undefined) throw cannotRun("it is not installed (apt-get install restic)");
+    const [command, words] = this.isConfined ? await this.confine(args, access) : [restic, args];
     return new Promise((resolve, reject) => {
-      const options = { cwd, env: this.env, timeout: TIMEOUT_MS };
-      const child = spawn("restic", args, { ...options, stdio: ["ignore", "pipe", "pipe"] });
+      const options = { cwd: this.isConfined ? "/" : (access.cwd ?? "/"), env: this.env, timeout: TIMEOUT_MS };
+      const child = spawn(command, words, { ...options, stdio: ["ignore", "pipe", "pipe"] });
       let output = "";
       let errors = "";
       child.stdout.setEncoding("utf8").on("data", (text: string) => {
@@ -127,11 +180,12 @@ export class Repository {
       child.stderr.setEncoding("utf8").on("data", (text: string) => {
         if (errors.length < MAX_ERROR_BYTES) errors += text;
       });
-      child.on("error", (cause: NodeJS.ErrnoException) => {
-        const reason = cause.code === "ENOENT" ? "it is not installed (apt-get install restic)" : cause.message;
-        reject(new TriremeError("InternalError", `cannot run restic on this machine: ${reason}`, { cause }));
-      });
+      child.on("error", ({ message }) => reject(cannotRun(message)));
       child.on("close", (code) => resolve({ code, output, errors }));
     });
   }
+}
+
+function cannotRun(reason: string): TriremeError {
+  return new TriremeError("InternalError", `cannot run restic on this machine: ${reason}`);
 }

@@ -46,7 +46,7 @@ function start(node: string, task: string, inUse: Set<string> = new Set()): { pa
   const agent = new VolumeBackups({
     client: { resource: () => ({ patch }) },
     informer: {
-      list: () => [volume],
+      list: () => [volume, { metadata: { name: "outer" }, spec: { hostPath: { path: join(work, "data") } } }],
       onChange: (listener: (change: object) => void) => {
         listener({ type: "added", object: volume });
         return () => {};
@@ -109,3 +109,51 @@ it("a snapshot cannot replace a volume by a link to a directory of the node", as
   expect(events[0]).toContain("is not a volume backup");
   expect(readdirSync(path)).toEqual([]);
 });
+
+it(
+  "restic cannot reach the node's files through a link in a volume",
+  async () => {
+    writeFileSync(join(work, "key"), "");
+    const { path, volume } = start("n1", "backup now");
+    symlinkSync(work, join(path, "swapped"));
+    // The result of a won race: restic opens a path whose parent has become a link.
+    const { start: run } = Repository.prototype as unknown as { start: (args: string[], access: unknown) => unknown };
+    vi.spyOn(Repository.prototype as unknown as { start: typeof run }, "start").mockImplementation(function (
+      this: unknown,
+      args,
+      access,
+    ) {
+      return run.call(
+        this,
+        args.map((arg) => (arg === `./${NAME}` ? `${arg}/swapped/key` : arg)),
+        access,
+      );
+    });
+    await vi.waitFor(() => expect(events).not.toEqual([]), TIMEOUT_MS);
+    expect(events[0]).toMatch(/^VolumeBackupFailed: .*swapped.key does not exist/s);
+    expect(volume.metadata.annotations).not.toHaveProperty(["backup.trireme.dev/snapshots"]);
+  },
+  TIMEOUT_MS,
+);
+
+it.each([
+  ["is saved", (path: string) => mkdirSync(path), /^VolumeBackedUp/],
+  [
+    "is not saved if it is a link to the node's files",
+    (path: string) => symlinkSync("../n1", path),
+    /leads out of the volume/,
+  ],
+])(
+  "a folder inside of another volume %s",
+  async (_, create, event) => {
+    const path = join(work, "data/uploads");
+    mkdirSync(join(work, "data"));
+    create(path);
+    const { volume } = start("n1", "backup now");
+    Object.assign(volume, { spec: { claimRef: volume.spec.claimRef, hostPath: { path } } });
+    Object.assign(volume.metadata.annotations!, { "backup.trireme.dev/folder": "true" });
+    await vi.waitFor(() => expect(events).not.toEqual([]), TIMEOUT_MS);
+    expect(events[0]).toMatch(event);
+  },
+  TIMEOUT_MS,
+);

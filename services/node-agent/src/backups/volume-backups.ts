@@ -27,6 +27,7 @@ import { claimNamesOf } from "@trireme/scheduling";
 import type { Logger } from "@trireme/telemetry";
 import { localPathOf, makeLocalPath } from "../volumes/claims.ts";
 import type { ConfigSource } from "../volumes/config-source.ts";
+import { openFolder, resolveFolder } from "../volumes/folders.ts";
 import { removeTree } from "../volumes/mounts.ts";
 import type { Volumes } from "../volumes/volumes.ts";
 import { dueTask } from "./due-task.ts";
@@ -196,9 +197,10 @@ export class VolumeBackups {
       const subject = `snapshot "${task.snapshot}" of claim ${source.namespace}/${source.name}`;
       message = `${task.type === "extract" ? `extracted ${subject} to ${target}` : `restored ${subject}`} on node ${node}`;
     } else {
-      if (folder === undefined) await makeLocalPath(path);
-      const saved = folder === undefined ? path : await resolveFolder(folder, settings()["backup.repository"]);
-      await this.save(volume, saved, task, repository);
+      if (folder === undefined) {
+        await makeLocalPath(path);
+        await this.save(volume, path, task, repository);
+      } else await this.saveFolder(volume, folder, task, repository);
       await repository.prune(settings()["backup.keep-days"]).catch((error: unknown) => {
         events.warning(claimOf(volume), "BackupPruneFailed", errorFrom(error).message);
       });
@@ -217,13 +219,38 @@ export class VolumeBackups {
     const { cacheDir, config, settings } = this.options;
     const credentials = await config.get("Secret", BACKUP_SECRET.namespace, BACKUP_SECRET.name);
     const path = `volumes/${claim.namespace}/${claim.name}`;
-    return new Repository({ root: settings()["backup.repository"], path, credentials, cacheDir });
+    return new Repository({ root: settings()["backup.repository"], path, credentials, cacheDir, isConfined: true });
   }
 
-  private async save(volume: PersistentVolume, path: string, task: VolumeTask, repository: Repository): Promise<void> {
+  /** Saves the files that pods see. restic follows no link, so it would save only the link to a folder on another disk. */
+  private async saveFolder(
+    volume: PersistentVolume,
+    path: string,
+    task: VolumeTask,
+    repository: Repository,
+  ): Promise<void> {
+    const { informer, settings } = this.options;
+    const folder = await resolveFolder(path, informer.list());
+    const root = settings()["backup.repository"];
+    if (root.startsWith("/") && `${await realpath(root)}/`.startsWith(join(folder.path, "/"))) {
+      throw new TriremeError("Invalid", `${path} contains the backup repository; mount it with :ro`);
+    }
+    const handle = await openFolder(folder).catch((cause: unknown) => {
+      throw hasCode(cause, "NotFound") ? new TriremeError("NotFound", `${path} does not exist`, { cause }) : cause;
+    });
+    await this.save(volume, folder.path, task, repository, handle.fd).finally(() => handle.close());
+  }
+
+  private async save(
+    volume: PersistentVolume,
+    path: string,
+    task: VolumeTask,
+    repository: Repository,
+    descriptor?: number,
+  ): Promise<void> {
     const { events, pods } = this.options;
     const { namespace, name } = claimNameOf(volume);
-    const save = (): Promise<void> => repository.save(dirname(path), basename(path));
+    const save = (): Promise<void> => repository.save(dirname(path), basename(path), descriptor);
     if (task.type === "archive") {
       await this.checkUnused(path);
       await save();
@@ -283,17 +310,6 @@ export class VolumeBackups {
       if (!hasCode(error, "NotFound")) throw error;
     }
   }
-}
-
-/** Returns the path that pods see. restic follows no link, so it would save only the link to a folder on another disk. */
-async function resolveFolder(folder: string, repository: string): Promise<string> {
-  const path = await realpath(folder).catch((cause: NodeJS.ErrnoException) => {
-    throw cause.code === "ENOENT" ? new TriremeError("NotFound", `${folder} does not exist`, { cause }) : cause;
-  });
-  if (repository.startsWith("/") && `${await realpath(repository)}/`.startsWith(join(path, "/"))) {
-    throw new TriremeError("Invalid", `${folder} contains the backup repository; mount it with :ro`);
-  }
-  return path;
 }
 
 function claimNameOf({ spec: { claimRef } }: PersistentVolume): ClaimName {

@@ -18,6 +18,8 @@ import { isBound, nodeCanAccessVolume } from "@trireme/scheduling";
 export interface ClaimSource {
   /** Returns the claim's volume. Throws the same error as kubelet if it has none that this node can access. */
   volumeOf(namespace: string, claim: string): Promise<PersistentVolume>;
+  /** Returns all PersistentVolumes. */
+  volumes(): Promise<readonly PersistentVolume[]>;
 }
 
 /** Reads claims and volumes directly from the API, since a cache could be stale when a pod starts. */
@@ -55,6 +57,10 @@ export class ApiClaimSource implements ClaimSource {
       throw failed(`MountVolume.NodeAffinity check failed for volume "${volume.metadata.name}"`);
     }
     return volume;
+  }
+
+  async volumes(): Promise<readonly PersistentVolume[]> {
+    return (await this.client.resource<PersistentVolume>(PERSISTENTVOLUMES).list()).items;
   }
 }
 

@@ -1,5 +1,5 @@
 import { lstat, readFile } from "node:fs/promises";
-import { runTool } from "@trireme/machine";
+import { confined, runTool } from "@trireme/machine";
 
 /** First quota project ID used for volumes. High enough to avoid the IDs that administrators usually choose. */
 const FIRST_PROJECT = 2 ** 31;
@@ -34,6 +34,8 @@ export async function limitSize(path: string, maxBytes: number): Promise<void> {
   const present = (await runTool("lsattr", ["-pd", path])).trim().split(/\s+/)[0];
   if (present === project) return;
   // Apply the project recursively, since a restored volume already has files. New files inherit it.
-  await runTool("chattr", ["-R", "-p", project, path]);
-  await runTool("find", [path, "-type", "d", "-exec", "chattr", "+P", "{}", "+"]);
+  const confinement = { mounts: [{ source: path, isWritable: true }] };
+  await runTool(...confined("chattr", ["-R", "-p", project, path], confinement));
+  const inherit = [path, "-type", "d", "-exec", "/bin/chattr", "+P", "{}", "+"];
+  await runTool(...confined("find", inherit, { ...confinement, programs: ["chattr"] }));
 }

@@ -6,7 +6,7 @@ import { TriremeError } from "@trireme/base";
 /** The Linux O_PATH flag, which Node does not export. Opening a pipe or device with it has no side effects. */
 const O_PATH = 0o10000000;
 /** Maximum number of symlinks to follow, as in the kernel. */
-const MAX_LINKS = 40;
+export const MAX_LINKS = 40;
 /** Maximum path depth; each level holds an open descriptor. */
 export const MAX_LEVELS = 256;
 

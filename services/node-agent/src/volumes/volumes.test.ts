@@ -1,4 +1,4 @@
-import { existsSync, mkdtempSync, readFileSync, readdirSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, readdirSync, renameSync, rmSync, statSync, symlinkSync, writeFileSync } from "node:fs";
 import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -46,6 +46,7 @@ beforeEach(() => {
         if (name === "data") return volume;
         throw new TriremeError("NotFound", `error processing PVC ns/${name}: PVC is not bound`);
       },
+      volumes: async () => [volume, { metadata: { name: "outer" }, spec: { hostPath: { path: join(dir, "data") } } }],
     },
     tokens: { get: async () => "token" },
     node: "n1",
@@ -153,5 +154,37 @@ describe("a pod's volumes", () => {
     await expect(prepare({ persistentVolumeClaim: { claimName: "data" } })).rejects.toThrow("does not exist");
     await expect(prepare({ configMap: { name: "none" } })).rejects.toThrow('configmap "none" not found');
     await expect(prepare({ nfs: { server: "s", path: "/" } })).rejects.toThrow("volumes of kind nfs are not supported");
+  });
+});
+
+describe("a folder inside of another volume", () => {
+  const mount = async (path: string): Promise<string> => {
+    volume = { metadata: { name: "inner" }, spec: { hostPath: { path: join(dir, path) } } };
+    return (await prepare({ persistentVolumeClaim: { claimName: "data" } })).path;
+  };
+  beforeEach(() => {
+    for (const name of ["data", "node"]) mkdirSync(join(dir, name));
+    writeFileSync(join(dir, "node/key"), "");
+  });
+  afterEach(() => volumes.remove("uid-1"));
+
+  it.each(["data/uploads", "data/uploads/new"])("is not reached through a link that leaves it: %s", async (path) => {
+    symlinkSync("../node", join(dir, "data/uploads"));
+    await expect(mount(path)).rejects.toThrow(`leads out of the volume ${dir}/data`);
+    expect(readdirSync(join(dir, "node"))).toEqual(["key"]);
+  });
+
+  it("cannot be replaced before the container starts, and outlives the pod", async () => {
+    const path = await mount("data/uploads");
+    renameSync(join(dir, "data/uploads"), join(dir, "data/old"));
+    symlinkSync("../node", join(dir, "data/uploads"));
+    writeFileSync(join(path, "upload"), "");
+    await volumes.remove("uid-1");
+    expect(readdirSync(join(dir, "data/old"))).toEqual(["upload"]);
+  });
+
+  it("differs from one behind a link of the administrator", async () => {
+    symlinkSync(join(dir, "node"), join(dir, "disk"));
+    expect(readdirSync(await mount("disk"))).toEqual(["key"]);
   });
 });

@@ -1,5 +1,6 @@
 import type { Stats } from "node:fs";
 import {
+  type FileHandle,
   chmod,
   lstat,
   mkdir,
@@ -22,6 +23,7 @@ import { isWritten, writeAtomically } from "./atomic-files.ts";
 import type { ClaimSource } from "./claims.ts";
 import { existingLocalPath, localPathOf, makeLocalPath } from "./claims.ts";
 import type { ConfigSource } from "./config-source.ts";
+import { openFolder, resolveFolder } from "./folders.ts";
 import { bindDescriptor, mountTmpfs, removeTree, unmountAll } from "./mounts.ts";
 import { giveToGroup } from "./ownership.ts";
 import type { ConfigLookup } from "./payload.ts";
@@ -253,24 +255,38 @@ export class Volumes {
       if (known === undefined) throw error;
       return known;
     }
-    const path = await this.persistentPath(volume, (target) => writeClaimLink(dir, name, target));
+    const path = await this.persistentPath(volume, dir, name);
     if (volume.spec.hostPath === undefined && !readOnly) await setGroup(pod, path);
     return path;
   }
 
-  /** Returns a persistent volume's host path. Calls `link` first, so that {@link pathsInUse} sees the volume. */
-  private async persistentPath(volume: PersistentVolume, link: (path: string) => Promise<void>): Promise<string> {
+  /** Returns a persistent volume's host path. Links it first, so that {@link pathsInUse} sees the volume. */
+  private async persistentPath(volume: PersistentVolume, dir: string, name: string): Promise<string> {
     const { hostPath: plain, local } = volume.spec;
-    if (plain !== undefined) return hostPath(plain.path, plain.type ?? "");
+    // No container has this name.
+    const target = join(dir, "subpaths", name, "_folder");
+    if (plain !== undefined) {
+      const { path, type = "" } = plain;
+      return hostPath(await this.bindIfNested(path, target, type === "" || type === "DirectoryOrCreate"), type);
+    }
     if (local === undefined) {
       throw new TriremeError("Invalid", `PV "${volume.metadata.name}" has a type that this node does not support`);
     }
     const own = localPathOf(volume, this.options.localPathRoot, this.options.node);
-    await link(own ?? local.path);
-    if (own === undefined) return existingLocalPath(local.path);
+    const path = own ?? (await this.bindIfNested(local.path, target, false));
+    await writeClaimLink(dir, name, path);
+    if (own === undefined) return existingLocalPath(path);
     await makeLocalPath(own);
     await limitSize(own, parseQuantity(volume.spec.capacity?.["storage"] ?? "0").value);
     return own;
+  }
+
+  /** Returns a path to a folder that no pod can redirect: `target` if the folder is inside of another volume. */
+  private async bindIfNested(path: string, target: string, creates: boolean): Promise<string> {
+    const folder = await resolveFolder(path, await this.options.claims.volumes());
+    if (folder.outer === undefined) return folder.path;
+    await bindAndClose(await openFolder(folder, creates ? { mode: 0o755 } : undefined), target);
+    return target;
   }
 
   private async writeProjected(
@@ -326,7 +342,10 @@ async function setGroup(pod: Pod, path: string): Promise<void> {
 async function bindSubPath(volume: PreparedVolume, sub: string, target: string): Promise<void> {
   // Missing directories get the mode of the volume, as in kubelet.
   const make = volume.readOnly ? undefined : { mode: (await stat(volume.path)).mode & 0o7777 };
-  const handle = await openInside(volume.path, sub, make);
+  await bindAndClose(await openInside(volume.path, sub, make), target);
+}
+
+async function bindAndClose(handle: FileHandle, target: string): Promise<void> {
   try {
     const isDirectory = (await handle.stat()).isDirectory();
     // Unmount the previous container instance's subPath, which may point to an outdated ConfigMap file.

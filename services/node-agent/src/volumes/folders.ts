@@ -1,0 +1,57 @@
+/** Folders of the machine that PersistentVolumes refer to. If one contains another, pods can replace the inner one. */
+import { type FileHandle, readlink, realpath } from "node:fs/promises";
+import { join, relative } from "node:path";
+import type { PersistentVolume } from "@trireme/api";
+import { TriremeError } from "@trireme/base";
+import { MAX_LINKS, openInside } from "./safe-path.ts";
+
+export interface Folder {
+  /** The path without symlinks. */
+  readonly path: string;
+  /** The outermost other volume that contains it. */
+  readonly outer: string | undefined;
+}
+
+const isInside = (path: string, folder: string): boolean => join(path, "/").startsWith(join(folder, "/"));
+
+/**
+ * Resolves the symlinks in a volume's path, which need not exist. A symlink inside of one of `volumes` may have been
+ * created by a pod, so it must not lead out of that volume. Other symlinks are the administrator's.
+ */
+export async function resolveFolder(wanted: string, volumes: readonly PersistentVolume[]): Promise<Folder> {
+  const paths = volumes.flatMap(({ spec }) => spec.hostPath?.path ?? spec.local?.path ?? []);
+  // A path that cannot be resolved is still a boundary.
+  const folders = await Promise.all(paths.map((one) => realpath(one).catch(() => one)));
+  const links: string[] = [];
+  const parts = wanted.split("/");
+  let path = "/";
+  while (parts.length > 0) {
+    const next = join(path, parts.shift()!);
+    const target = await readlink(next).catch((error: NodeJS.ErrnoException) => {
+      if (error.code !== "EINVAL" && error.code !== "ENOENT") throw error;
+    });
+    if (target === undefined) {
+      path = next;
+      continue;
+    }
+    if (links.push(next) > MAX_LINKS) throw new TriremeError("Invalid", `${wanted} has too many levels of symlinks`);
+    if (target.startsWith("/")) path = "/";
+    parts.unshift(...target.split("/"));
+  }
+  for (const link of links) {
+    const left = folders.find((folder) => isInside(link, folder) && !isInside(path, folder));
+    if (left === undefined) continue;
+    const reason = `the symlink ${link} leads out of the volume ${left}, where a pod may have created it`;
+    throw new TriremeError("Invalid", `${reason}; remove it, or mount its target instead`);
+  }
+  const around = folders.filter((folder) => isInside(path, folder) && !isInside(folder, path));
+  return { path, outer: around.toSorted((a, b) => a.length - b.length)[0] };
+}
+
+/** Opens a resolved folder, and throws if it has been replaced by a symlink. With `make`, creates missing directories. */
+export async function openFolder({ path, outer = "/" }: Folder, make?: { readonly mode: number }): Promise<FileHandle> {
+  const handle = await openInside(outer, relative(outer, path), make);
+  if ((await readlink(`/proc/self/fd/${handle.fd}`)) === path) return handle;
+  await handle.close();
+  throw new TriremeError("Invalid", `${path} was replaced while it was opened`);
+}
