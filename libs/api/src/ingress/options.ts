@@ -74,7 +74,7 @@ const UNITS: Readonly<Record<string, number>> = { "": 1, k: 1024, m: 1024 ** 2, 
 const MAX_SECONDS = 86_400;
 /** Maximum number of source ranges, since the proxy configuration repeats them for each backend. */
 const MAX_SOURCES = 250;
-/** Maximum length of the CORS origin list. Each origin adds a rule that haproxy evaluates on every request. */
+/** Maximum length of the CORS origin list. Haproxy matches every request against it. */
 const MAX_ORIGINS_LENGTH = 2048;
 /** Maximum length of a list of headers. It must fit in the space that haproxy reserves in each buffer. */
 const MAX_HEADERS_LENGTH = 3000;

@@ -231,3 +231,18 @@ describe("limits", () => {
     expect(backendWith(251)).toBeUndefined();
   });
 });
+
+it("the backends of a namespace have a total size, beyond which requests are rejected", () => {
+  const ranges = Array.from({ length: 250 }, (_, index) => `10.100.100.${index}`).join();
+  const annotations = { "rewrite-target": "/$2", "whitelist-source-range": ranges };
+  const many = Array.from({ length: 300 }, (_, index) =>
+    ingress(`i${index}`, { annotations, path: `/p${index}(/|$)(.*)` }),
+  );
+  const other = { ...many[0]!, metadata: { ...many[0]!.metadata, namespace: "z" } };
+  const { problems, routes, targets } = planIngresses([...many, other], () => web);
+  expect(JSON.stringify(targets.map(({ options }) => options)).length).toBeLessThan(1_100_000);
+  expect(routes).toHaveLength(300);
+  expect(targets.filter(({ backend }) => backend === undefined)).toEqual([{ name: "n:too-large", options: {} }]);
+  expect(targets.at(-1)).toMatchObject({ name: expect.stringMatching(/^z:/), backend: { service: web } });
+  expect(problems[0]?.message).toContain("the backends of a namespace");
+});

@@ -68,6 +68,14 @@ export const OWN_HOSTS_ONLY = "trireme.dev/own-hosts-only";
 /** Maximum number of Secrets per namespace. Each needs a watch on every node, and watches per node are limited. */
 const MAX_SECRETS = 250;
 
+/**
+ * Maximum total size of a namespace's targets, in characters of their options. The proxy keeps a copy of the options
+ * for each target, so the limits of single lists do not bound its memory.
+ */
+const MAX_TARGETS_SIZE = 1024 * 1024;
+/** The size of a target without its options. */
+const TARGET_SIZE = 512;
+
 /** Desired routing and TLS configuration of the ingress proxies. */
 export interface IngressPlan {
   /** All hosts with routes, and whether each has TLS. */
@@ -116,6 +124,8 @@ class Planner {
   private readonly tlsHosts = new Set<string>();
   /** Names of the Secrets in use, by namespace. */
   private readonly secrets = new Map<string, Set<string>>();
+  /** Total size of the targets, by namespace. */
+  private readonly sizes = new Map<string, number>();
   private readonly problems: IngressProblem[] = [];
 
   constructor(serviceOf: (namespace: string, name: string) => Service | undefined) {
@@ -247,10 +257,25 @@ class Planner {
       ...(isServed && secret !== undefined ? { users: { namespace, secret } } : {}),
     };
     const content = JSON.stringify([namespace, wanted.name, wantedPort, isServed, options, prefix]);
-    const shared = this.shared.get(content) ?? target;
-    this.shared.set(content, shared);
+    const shared = this.shared.get(content) ?? this.addTarget(ingress, content, target);
     this.targets.set(id, shared);
     return shared;
+  }
+
+  /** Adds a target. If the namespace's targets would be too large, returns one that rejects all requests instead. */
+  private addTarget(ingress: Ingress, content: string, target: IngressTarget): IngressTarget {
+    const { namespace = "" } = ingress.metadata;
+    const size = (this.sizes.get(namespace) ?? 0) + TARGET_SIZE + content.length;
+    if (size <= MAX_TARGETS_SIZE) {
+      this.sizes.set(namespace, size);
+      this.shared.set(content, target);
+      return target;
+    }
+    const reason = "the backends of a namespace, each with its annotations, may take at most 1 MiB";
+    this.report(ingress, "BackendUnavailable", `${reason}; use fewer rewritten paths, source ranges or origins`);
+    const closed = { name: `${namespace}:too-large`, options: {} };
+    this.shared.set(closed.name, closed);
+    return closed;
   }
 
   /** Registers an Ingress's TLS hosts and certificates. A `spec.tls` entry without hosts covers all of its hosts. */

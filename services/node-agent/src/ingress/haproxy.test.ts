@@ -133,6 +133,8 @@ const INGRESSES = [
   ingress("a", "a.example", ["/shop"]),
   ingress("moved", "a.example", ["/shop/old(/|$)(.*)"], { "rewrite-target": "/new/$2" }),
   ingress("fixed", "a.example", ["=/exact"], { "rewrite-target": "/fixed" }),
+  ingress("public", "admin.example", ["/"]),
+  ingress("admin", "admin.example", ["/admin"], { "whitelist-source-range": "192.0.2.0/24" }),
   ingress("wildcard", "*.example", ["/"]),
   ingress("tls", "tls.example", ["/"]),
   ingress("closed", "closed.example", ["/"], { "whitelist-source-range": "192.0.2.0/24" }),
@@ -243,7 +245,18 @@ it.each([
   ["a.example", "/exact/more", 404, undefined],
   ["a.example", "/x/..//%73hop/./cart", 200, "/x/..//%73hop/./cart"],
   ["a.example", "/shop/%2e%2e/x", 404, undefined],
-  ["a.example", "/shop//old/../old/item%20", 200, "/new/item%20"],
+  ["a.example", "/shop/old/../old//item%20", 200, "/new/item%20"],
+  ["admin.example", "/admin/page", 403, undefined],
+  ["admin.example", "/x//../admin/page", 400, undefined],
+  ["admin.example", "/admin%2Fpage", 400, undefined],
+  ["admin.example", "/.%2fadmin", 400, undefined],
+  ["admin.example", "/admin%5Cpage", 400, undefined],
+  ["admin.example", "/admin\\page", 400, undefined],
+  ["admin.example", "/admin;x/page", 400, undefined],
+  ["admin.example", "/x/..;/admin", 400, undefined],
+  ["admin.example", "/x/%2e%2e%2Fadmin", 400, undefined],
+  ["admin.example", "/admin/../page", 400, undefined],
+  ["admin.example", "/@scope%2Fname;v=1//a..b", 200, "/@scope%2Fname;v=1//a..b"],
   ["partial.example", "/api", 200, "/"],
   ["partial.example", "/api/a?b", 200, "/a?b"],
   ["partial.example", "/apiv2", 200, "/v2"],
@@ -289,6 +302,15 @@ it.each([
     isAllowed ? [204, origin, "GET, PUT"] : [204, undefined, undefined],
   );
 });
+
+const issuerOf = (host: string): Promise<string> =>
+  new Promise((resolve, reject) => {
+    const socket = connect({ port: ports.https, host: LOCAL, servername: host, rejectUnauthorized: false }, () => {
+      resolve(socket.getPeerCertificate().issuer.CN);
+      socket.destroy();
+    });
+    socket.on("error", reject);
+  });
 
 async function logIn(host: string, user: string, password: string): Promise<number> {
   const authorization = `Basic ${btoa(`${user}:${password}`)}`;
@@ -354,14 +376,6 @@ it("limits bodies and sets a cookie for the endpoint", async () => {
 });
 
 it("changes hosts, paths and certificates without a reload", async () => {
-  const issuerOf = (host: string): Promise<string> =>
-    new Promise((resolve, reject) => {
-      const socket = connect({ port: ports.https, host: LOCAL, servername: host, rejectUnauthorized: false }, () => {
-        resolve(socket.getPeerCertificate().issuer.CN);
-        socket.destroy();
-      });
-      socket.on("error", reject);
-    });
   const change = async (ingresses: readonly Ingress[], ...names: string[]): Promise<void> => {
     const certificates = names.map(async (name) => {
       const { cert, key } = await createCa(name);
@@ -415,4 +429,33 @@ it("keeps the current files if haproxy rejects new ones", async () => {
   };
   await expect(configFiles.replace(broken, (path) => haproxy.check(path))).rejects.toThrow("haproxy");
   expect(configFiles.current).toBe(current);
+});
+
+it("serves the default certificate for no host that has its own, whatever names it contains", async () => {
+  const [own, other] = [await createCa("own"), await createCa("tls.example")];
+  certificate = other.cert + other.key;
+  const files = filesFor(INGRESSES, ports.app, [{ pem: own.cert + own.key, hosts: ["*.example" as HostPattern] }]);
+  await configFiles.replace(files, (path) => haproxy.check(path));
+  await haproxy.reload();
+  await isServing(files);
+  expect([await issuerOf("tls.example"), await issuerOf("other.test")]).toEqual(["own", "tls.example"]);
+});
+
+it("needs few rules for many paths, ranges and origins", () => {
+  const list = (length: number, item: (index: number) => string): string[] =>
+    Array.from({ length }, (_, index) => item(index));
+  const ranges = list(250, (index) => `10.0.0.${index}`).join();
+  const large = ingress(
+    "large",
+    "large.test",
+    list(100, (index) => `/p${index}(/|$)(.*)`),
+    {
+      "rewrite-target": "/$2",
+      "whitelist-source-range": ranges,
+      "denylist-source-range": ranges,
+      "enable-cors": "true",
+      "cors-allow-origin": list(150, (index) => `http://a${index}`).join(),
+    },
+  );
+  expect(filesFor([large], ports.app).files.get("haproxy.cfg")!.split("\n").length).toBeLessThan(5_000);
 });

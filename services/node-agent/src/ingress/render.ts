@@ -70,7 +70,8 @@ export function proxyFiles(
   const hasScript = needsScript(users.values());
   // Files are named by content hash, so a changed certificate can be added without a reload.
   const named = certificates.map(({ pem, hosts }) => ({ file: `${digestOf(pem)}.pem`, pem, hosts }));
-  const list = named.map(({ file, hosts }) => [file, ...hosts].join(" "));
+  // Without a filter, haproxy would serve a certificate for all names in it, which its owner chooses.
+  const list = named.map(({ file, hosts }) => [file, ...(hosts.length === 0 ? ["!*"] : hosts)].join(" "));
   const automatic = plan.certificates.flatMap(({ host, isAutomatic }) => (isAutomatic ? [`${host} 1`] : []));
   const files = new Map([
     ["hosts.map", linesOf([...plan.hosts.keys()].map((host) => `${host} ${host}`))],
@@ -160,12 +161,41 @@ const TARGET = "var(txn.target)";
  */
 const NORMALIZED_PATH = [
   "  http-request set-var(txn.original) path",
-  ...["percent-decode-unreserved", "path-strip-dot", "path-strip-dotdot full", "path-merge-slashes"].map(
+  "  http-request normalize-uri percent-decode-unreserved",
+  "  http-request set-var(txn.decoded) path",
+  ...["path-strip-dot", "path-strip-dotdot full", "path-merge-slashes"].map(
     (step) => `  http-request normalize-uri ${step}`,
   ),
   "  http-request set-var(txn.path) path",
   "  http-request set-path %[var(txn.original)]",
 ];
+
+/** Renders the rules that set a variable to the target for a path, if there is one. */
+function lookup(variable: string, path: string, condition = ""): string[] {
+  return [SITE, "str(*)"].flatMap((host) =>
+    [`concat(,${path}),map_str(exact.map)`, `concat(,${path},/),map_beg(prefix.map)`].map(
+      (find) => `  http-request set-var(${variable}) "${host},${find}" if !{ var(${variable}) -m found }${condition}`,
+    ),
+  );
+}
+
+/**
+ * Rejects a path that a backend may read as one of another target, whose access rules it would bypass. Backends differ:
+ * some decode `%2F`, take a backslash for a slash, drop `;parameters`, merge slashes before they resolve `..`, or do
+ * not resolve it.
+ */
+const UNAMBIGUOUS_PATH = ((): string[] => {
+  const reject = '  http-request return status 400 content-type text/plain string "the path is ambiguous" if';
+  const hasParent = String.raw`{ var(txn.loose) -m reg '/\.\.(/|$)' }`;
+  return [
+    String.raw`  http-request set-var(txn.loose) 'var(txn.decoded),regsub("%2f|%5c|\\\\",/,gi),regsub(";[^/]*",,g)'`,
+    `${reject} ${hasParent} !{ var(txn.loose),strcmp(txn.decoded) eq 0 }`,
+    String.raw`${reject} { var(txn.loose) -m reg '//(.*/)?\.\.(/|$)' }`,
+    `  http-request set-var(txn.loose) 'var(txn.loose),regsub("/([.]?/)+",/,g)'`,
+    ...lookup("txn.other", "txn.loose", " !{ var(txn.loose),strcmp(txn.path) eq 0 }"),
+    `${reject} { var(txn.other) -m found } !{ var(txn.other),strcmp(txn.target) eq 0 }`,
+  ];
+})();
 
 /**
  * Renders the frontend, which selects a backend by host (exact, then wildcard) and then by path (exact, then longest
@@ -185,12 +215,10 @@ function frontend({ address, httpPort, httpsPort, ipv6Ports = [], thumbprint }: 
     `  http-request set-var(txn.site) ${HOST},map_str(hosts.map)`,
     `  http-request set-var(txn.site) "${HOST},regsub('^[^.]*','*'),map_str(hosts.map)" ${unless(SITE)}`,
     `  http-request set-var(txn.site) str(*) ${unless(SITE)}`,
-    ...[SITE, "str(*)"].flatMap((host) => [
-      `  http-request set-var(txn.target) "${host},concat(,txn.path),map_str(exact.map)" ${unless(TARGET)}`,
-      `  http-request set-var(txn.target) "${host},concat(,txn.path,/),map_beg(prefix.map)" ${unless(TARGET)}`,
-    ]),
+    ...lookup("txn.target", "txn.path"),
     `  http-request set-var(txn.target) str(${OTHER_HOSTS}/),map_beg(prefix.map) ${unless(TARGET)} { ${SITE} -m str * }`,
     `  http-request return status 404 content-type text/plain string "${NO_INGRESS_TEXT}" ${unless(TARGET)}`,
+    ...UNAMBIGUOUS_PATH,
     "  http-request set-header X-Forwarded-For %[src]",
     "  http-request set-header X-Real-IP %[src]",
     "  http-request set-header X-Forwarded-Host %[req.hdr(host)]",
@@ -255,13 +283,22 @@ function backend(
   ];
 }
 
-function access({ deniedSources = [], maxBodyBytes = 0, sources }: IngressOptions): string[] {
+/** A rule takes far more memory than a range, and haproxy accepts 64 words per line. */
+const RANGES_PER_RULE = 40;
+
+/** Returns conditions of which one holds if the client is in one of the ranges. */
+function sourceConditions(ranges: readonly string[]): string[] {
+  const groups = Map.groupBy(ranges, (range, index) => `${range.includes(":")} ${Math.floor(index / RANGES_PER_RULE)}`);
   // Haproxy maps an IPv4 client to ::ffff:0:0/96 before it compares it with an IPv6 range such as ::/0.
-  const matches = (range: string): string => `{ src ${range} }${range.includes(":") ? " !{ src 0.0.0.0/0 }" : ""}`;
+  return [...groups.values()].map(
+    (some) => `{ src ${some.join(" ")} }${some[0]!.includes(":") ? " !{ src 0.0.0.0/0 }" : ""}`,
+  );
+}
+
+function access({ deniedSources = [], maxBodyBytes = 0, sources }: IngressOptions): string[] {
   return [
-    // One range per line, because haproxy limits the number of words per line.
-    ...deniedSources.map((range) => `  http-request deny status 403 if ${matches(range)}`),
-    ...(sources ?? []).map((range) => `  http-request set-var(txn.allowed) bool(1) if ${matches(range)}`),
+    ...sourceConditions(deniedSources).map((matches) => `  http-request deny status 403 if ${matches}`),
+    ...sourceConditions(sources ?? []).map((matches) => `  http-request set-var(txn.allowed) bool(1) if ${matches}`),
     ...(sources === undefined ? [] : ["  http-request deny status 403 unless { var(txn.allowed) -m found }"]),
     ...(maxBodyBytes === 0
       ? []
@@ -313,10 +350,11 @@ const CORS_SECONDS = 1_728_000;
 
 function cors(options: IngressOptions): string[] {
   if (!options.hasCors) return [];
-  const origins = options.corsOrigins?.map((origin) => {
-    const pattern = origin.replaceAll(".", "[.]").replace("*", "[a-z0-9-]+");
-    return `req.fhdr(origin) if { req.fhdr(origin) -i -m reg '^${pattern}$' }`;
-  });
+  const pattern = options.corsOrigins
+    ?.map((origin) => origin.replaceAll(".", "[.]").replace("*", "[a-z0-9-]+"))
+    .join("|");
+  const origin =
+    pattern === undefined ? "str(*)" : `req.fhdr(origin) if { req.fhdr(origin) -i -m reg '^(${pattern})$' }`;
   const headers = [
     "Allow-Origin %[var(txn.origin)]",
     `Allow-Methods ${quoted(options.corsMethods ?? CORS_METHODS)}`,
@@ -326,10 +364,10 @@ function cors(options: IngressOptions): string[] {
     ...(options.corsExposedHeaders === undefined ? [] : [`Expose-Headers ${quoted(options.corsExposedHeaders)}`]),
   ];
   return [
-    ...(origins ?? ["str(*)"]).map((origin) => `  http-request set-var(txn.origin) ${origin}`),
+    ...(pattern === "" ? [] : [`  http-request set-var(txn.origin) ${origin}`]),
     "  http-request return status 204 if METH_OPTIONS",
     ...headers.map((one) => `  http-after-response set-header Access-Control-${one} if { var(txn.origin) -m found }`),
-    ...(origins === undefined ? [] : ["  http-after-response add-header Vary Origin"]),
+    ...(pattern === undefined ? [] : ["  http-after-response add-header Vary Origin"]),
   ];
 }
 
