@@ -65,6 +65,16 @@ describe("a node may write", () => {
     await expect(fixture.pipeline.patch(asNode, { ...target, subresource: "status" }, status)).rejects.toThrow(
       'pods "p2" is forbidden: node "n1" can only update pod status for pods with spec.nodeName set to itself',
     );
+    // An error of the patch or of validation would reveal the pod's content.
+    for (const operation of [
+      { op: "test", path: "/spec/containers/0/image", value: "guess" },
+      { op: "copy", from: "/spec/containers/0/image", path: "/status/podIP" },
+    ]) {
+      const patch = { type: "json", body: [operation] } as const;
+      await expect(fixture.pipeline.patch(asNode, { ...target, subresource: "status" }, patch)).rejects.toThrow(
+        "can only update pod status for pods with spec.nodeName set to itself",
+      );
+    }
     const pod = { ...target, name: "p1", subresource: "status" };
     await fixture.pipeline.patch(asNode, pod, status);
     for (const field of ["labels", "annotations"]) {

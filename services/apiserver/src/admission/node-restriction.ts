@@ -41,6 +41,9 @@ const RESTRICTED_DOMAIN = "node-restriction.kubernetes.io";
 export const nodeRestriction: AdmissionPlugin = {
   name: "NodeRestriction",
   appliesTo: ({ resource, user }) => nodeOf(user) !== undefined || groupResource(resource) === "nodes",
+  checkAccess(user, resource, stored) {
+    if (nodeOf(user) !== undefined && groupResource(resource) === "pods") restrictNode(user, resource, stored, stored);
+  },
   validate({ user, resource, object, old }) {
     restrictNode(user, resource, object, old);
     return [];

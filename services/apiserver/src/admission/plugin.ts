@@ -9,6 +9,7 @@ export interface AdmissionPlugin {
   readonly appliesTo: (request: AdmissionRequest) => boolean;
   /** Objects that the plugin depends on, which must be fetched from the store on a cache miss. */
   readonly reads?: (request: AdmissionRequest) => readonly Location[];
+  readonly checkAccess?: Admission["checkAccess"];
   /** Returns the mutated object. Throws to reject the request. */
   readonly mutate?: (request: AdmissionRequest) => KubeObject;
   /** Returns warnings for the client. Throws to reject the request. */
@@ -24,6 +25,9 @@ export function admissionChain(plugins: readonly AdmissionPlugin[]): Admission {
   return {
     reads: (request) =>
       plugins.flatMap(({ appliesTo, reads }) => (reads !== undefined && appliesTo(request) ? reads(request) : [])),
+    checkAccess(user, resource, stored) {
+      for (const { checkAccess } of plugins) checkAccess?.(user, resource, stored);
+    },
     mutate(request) {
       let { object } = request;
       for (const { appliesTo, mutate } of plugins) {

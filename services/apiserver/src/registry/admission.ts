@@ -47,6 +47,8 @@ export interface SubresourceRequest extends Attributes {
 export interface Admission {
   /** Returns the objects that admission depends on. Any that are not cached are read from the store first. */
   reads(request: AdmissionRequest): readonly Location[];
+  /** Throws if the user may not change the stored object. Runs before any step whose error could quote the object. */
+  checkAccess(user: User, resource: Resource, stored: KubeObject): void;
   /** Mutates the object before validation. Throws to reject the request. */
   mutate(request: AdmissionRequest): KubeObject;
   /** Checks the final object after schema validation. Returns warnings for the client. Throws to reject the request. */

@@ -296,6 +296,7 @@ export class Registry {
     const guard = { fence: caller.fence, dryRun: options.dryRun, observed: known };
     const outcome = await this.objects.write(at, guard, async (current, observed) => {
       slice.restart();
+      if (current !== undefined) this.admission.checkAccess(caller.user, at.resource, current.object);
       const change = await decide(current, observed);
       last = typeof change === "object" && "last" in change ? change.last : undefined;
       return change;

@@ -52,6 +52,7 @@ export function withWebhooks(admission: Admission, call: CallWebhook, authorizer
   const reviewer = new WebhookReviewer(call, authorizer);
   return {
     reads: (request) => admission.reads(request),
+    checkAccess: (user, resource, stored) => admission.checkAccess(user, resource, stored),
     mutate(request) {
       const reviewed = reviewedWrite(request);
       const object = admission.mutate(request);
