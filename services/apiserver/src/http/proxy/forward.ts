@@ -1,6 +1,6 @@
 import { type ClientRequest, type IncomingMessage, type OutgoingHttpHeaders, request as httpRequest } from "node:http";
 import type { Duplex, Transform } from "node:stream";
-import { createBrotliDecompress, createGunzip, createInflate, createZstdDecompress } from "node:zlib";
+import { createGunzip, createInflate } from "node:zlib";
 import { TriremeError, errorFrom, ownValue, whenClosed } from "@trireme/base";
 import {
   type Exchange,
@@ -74,6 +74,9 @@ function send({ method, request, upgrade }: Exchange, connection: Duplex, target
     host: hostOf(request),
     uri: target.prefix + target.path,
   });
+  // A browser needs the links of a page rewritten, which requires one of the DECODERS.
+  if (request.headers.accept?.includes("text/html") && "accept-encoding" in headers)
+    headers["accept-encoding"] = "gzip";
   Object.assign(headers, target.headers);
   if (upgrade !== undefined) Object.assign(headers, { connection: "Upgrade", upgrade: request.headers.upgrade });
   else if (headerOf(request, "content-length") === undefined && hasBody(request))
@@ -122,11 +125,10 @@ function isHtml(incoming: IncomingMessage): boolean {
 
 type Decoder = (incoming: IncomingMessage) => AsyncIterable<Buffer>;
 
+/** These need a window of 32 KiB. With zstd and Brotli, the pod could choose one of 128 and 16 MiB. */
 const DECODERS: Readonly<Record<string, () => Transform>> = {
-  br: createBrotliDecompress,
   deflate: createInflate,
   gzip: createGunzip,
-  zstd: createZstdDecompress,
 };
 
 /** Returns a decoder for the response's Content-Encoding, or undefined if it is unsupported. */

@@ -12,7 +12,7 @@ import { createServer as createHttpsServer, request as httpsRequest } from "node
 import type { AddressInfo, Socket } from "node:net";
 import { join } from "node:path";
 import { buffer, text } from "node:stream/consumers";
-import { gzipSync } from "node:zlib";
+import { brotliCompressSync, gzipSync, zstdCompressSync } from "node:zlib";
 import { readKeyPair } from "@trireme/pki";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { type AgentFixture, startAgent } from "../../agent-fixture.ts";
@@ -245,6 +245,15 @@ describe("a proxied request", () => {
   it("does not reach the pod that has the address of a finished one", async () => {
     respond = (_, response) => response.end("{}");
     expect(await messageOf(send("GET", `${PODS}/finished/proxy/`))).toContain('400 pod "finished" is not running');
+  });
+
+  it.each([
+    ["zstd", zstdCompressSync],
+    ["br", brotliCompressSync],
+  ])("gets a page in %s as it is, since the pod chooses the decoder's memory", async (encoding, compress) => {
+    const headers = { "content-type": "text/html", "content-encoding": encoding };
+    respond = (_, response) => response.writeHead(200, headers).end(compress("<p>"));
+    expect((await send("GET", `${PODS}/web/proxy/`)).headers["content-encoding"]).toBe(encoding);
   });
 
   it("fails with the reason", async () => {
