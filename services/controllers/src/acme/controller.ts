@@ -35,6 +35,10 @@ const MAX_RETRY_MS = 6 * 3_600_000;
 /** Maximum requeue delay. Node's timers overflow after about 25 days. */
 const MAX_DELAY_MS = 24 * 3_600_000;
 
+/** All namespaces share one account, for which Let's Encrypt accepts 300 orders in 3 hours. */
+const MAX_NAMESPACE_ORDERS = 100;
+const ORDER_WINDOW_MS = 3 * 3_600_000;
+
 export interface AcmeInformers {
   readonly configMaps: Informer<ConfigMap>;
   readonly ingresses: Informer<Ingress>;
@@ -48,10 +52,14 @@ export interface AcmeInformers {
  */
 export class AcmeController implements ReconcilerSpec {
   readonly name = "acme";
-  readonly workers = 1;
+  readonly workers = 4;
   private readonly context: ControllerContext;
   private readonly informers: AcmeInformers;
   private readonly failures = new Map<string, { readonly count: number; readonly retryAt: number }>();
+  /** Namespaces that occupy a worker. An order can take minutes, so each gets only one. */
+  private readonly busy = new Set<string>();
+  /** The orders of the last ORDER_WINDOW_MS, oldest first. */
+  private orders: { readonly namespace: string; readonly at: number }[] = [];
 
   constructor(context: ControllerContext, informers: AcmeInformers) {
     this.context = context;
@@ -74,6 +82,13 @@ export class AcmeController implements ReconcilerSpec {
   }
 
   async reconcile(key: string): Promise<Outcome | void> {
+    const namespace = key.slice(0, key.indexOf("/"));
+    if (this.busy.has(namespace)) return { requeueAfterMs: PROXIES_MS };
+    this.busy.add(namespace);
+    return this.renew(key).finally(() => this.busy.delete(namespace));
+  }
+
+  private async renew(key: string): Promise<Outcome | void> {
     const settings = clusterSettings(
       this.informers.configMaps.get(SETTINGS_CONFIGMAP.namespace, SETTINGS_CONFIGMAP.name)?.data,
     );
@@ -87,6 +102,17 @@ export class AcmeController implements ReconcilerSpec {
     const { clock } = this.context;
     const delay = Math.max(due, this.failures.get(key)?.retryAt ?? 0) - clock.now();
     if (delay > 0) return { requeueAfterMs: Math.min(delay, MAX_DELAY_MS) };
+    const limitedMs = this.untilNextOrder(wanted.namespace);
+    if (limitedMs > 0) {
+      const reason = `a namespace may order ${MAX_NAMESPACE_ORDERS} certificates in 3 hours`;
+      this.report(
+        wanted,
+        "warning",
+        "CertificateFailed",
+        `the order for Secret ${wanted.secret} is delayed: ${reason}`,
+      );
+      return { requeueAfterMs: limitedMs };
+    }
     const account = accountKeyOf(this.informers.secrets);
     if (account === undefined) return this.createAccount();
     if (!(await this.respondsEverywhere(wanted, account))) return { requeueAfterMs: PROXIES_MS };
@@ -94,6 +120,7 @@ export class AcmeController implements ReconcilerSpec {
     const secrets = this.context.client.resource<Secret>(SECRETS, wanted.namespace);
     const secret = await ignoring("NotFound", secrets.get(wanted.secret));
     if (dueOf(secret) !== due) return { requeueAfterMs: PROXIES_MS };
+    this.orders.push({ namespace: wanted.namespace, at: clock.monotonic() });
     const client = new AcmeClient({
       directory,
       ca: settings["ingress.acme-ca"],
@@ -116,6 +143,14 @@ export class AcmeController implements ReconcilerSpec {
       this.report(wanted, "warning", "CertificateFailed", `${message}; next attempt in ${retryMs / 60_000} minutes`);
       return { requeueAfterMs: retryMs };
     }
+  }
+
+  /** Returns the time until a namespace may order again, in milliseconds. */
+  private untilNextOrder(namespace: string): number {
+    const start = this.context.clock.monotonic() - ORDER_WINDOW_MS;
+    this.orders = this.orders.filter(({ at }) => at > start);
+    const own = this.orders.filter((order) => order.namespace === namespace);
+    return own.length < MAX_NAMESPACE_ORDERS ? 0 : own[0]!.at - start;
   }
 
   private wanted(): WantedCertificate[] {

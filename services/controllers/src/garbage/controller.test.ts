@@ -133,28 +133,37 @@ it("objects that own each other do not wait for each other", async () => {
   ).toEqual(["b"]);
 });
 
-it("an object with thousands of owners has a few requests in flight at a time", async () => {
+it("an object with thousands of owners causes no request for each", async () => {
   const { cluster, collector, put } = world();
   const ownerReferences = Array.from({ length: 2_000 }, (_, i) => refer(CONFIGMAPS as Resource, `o${i}`, `u${i}`));
   put(CONFIGMAPS as Resource, { name: "many", namespace: "ns", ownerReferences });
   cluster.deliver();
   const { client } = cluster.context;
   const { resource } = client;
-  let [inFlight, most] = [0, 0];
+  let reads = 0;
   Object.assign(client, {
     resource: (...args: Parameters<typeof resource>) => {
       const api = resource(...args);
       return {
         ...api,
-        get: async (name: string) => {
-          most = Math.max(most, (inFlight += 1));
-          await Promise.resolve();
-          return api.get(name).finally(() => (inFlight -= 1));
+        get: (name: string) => {
+          reads += 1;
+          return api.get(name);
         },
       };
     },
   });
   await collector.reconcile("configmaps|ns/many");
   expect(cluster.list("configmaps")).toEqual([]);
-  expect(most).toBe(8);
+  expect(reads).toBe(0);
+});
+
+it("an object with many owners keeps one that is not cached yet", async () => {
+  const { cluster, collector, put } = world();
+  const ownerReferences = Array.from({ length: 20 }, (_, i) => refer(CONFIGMAPS as Resource, `o${i}`, `u${i}`));
+  put(CONFIGMAPS as Resource, { name: "many", namespace: "ns", ownerReferences });
+  cluster.deliver();
+  put(CONFIGMAPS as Resource, { name: "o7", namespace: "ns", uid: "u7" });
+  await collector.reconcile("configmaps|ns/many");
+  expect(cluster.list("configmaps")[0]!.metadata.ownerReferences).toEqual([ownerReferences[7]]);
 });

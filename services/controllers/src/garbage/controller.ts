@@ -8,8 +8,8 @@ import { inParallel } from "../parallel.ts";
 import { FOREGROUND, type GarbageAction, ORPHAN, type OwnerState, decideGarbage, isWaiting } from "./decide.ts";
 
 const BY_OWNER = "owner";
-/** Maximum number of concurrent owner lookups per object. An object can have thousands of owner references. */
-const OWNERS_AT_ONCE = 8;
+/** Maximum number of owners that are read from the API. An object can have thousands of owner references. */
+const MAX_OWNER_READS = 8;
 /** Maximum number of owners visited during cycle detection. */
 const MAX_ANCESTORS = 1_000;
 /** Fallback requeue delay for an object that is waiting for its dependents. */
@@ -162,21 +162,35 @@ export class GarbageCollector implements ReconcilerSpec {
   }
 
   private async statesOf(references: readonly OwnerReference[], dependent: KubeObject): Promise<OwnerState[]> {
-    const states: OwnerState[] = [];
-    for (let at = 0; at < references.length; at += OWNERS_AT_ONCE) {
-      const some = references.slice(at, at + OWNERS_AT_ONCE);
-      states.push(...(await Promise.all(some.map((owner) => this.stateOf(owner, dependent)))));
-    }
-    return states;
+    const caches = references.length > MAX_OWNER_READS ? await this.freshCaches(references, dependent) : undefined;
+    return Promise.all(references.map((owner) => this.stateOf(owner, dependent, caches)));
+  }
+
+  /** Waits until the caches of the owners' resources are up to date, and returns their names. */
+  private async freshCaches(
+    references: readonly OwnerReference[],
+    dependent: KubeObject,
+  ): Promise<ReadonlySet<string>> {
+    const names = new Set(references.flatMap((owner) => this.resourceOf(owner) ?? []).map(groupResource));
+    for (const name of names) await this.custom.watch(name);
+    const caches = [...names].flatMap((name) => this.entry(name) ?? []);
+    const { namespace } = dependent.metadata;
+    await this.context.catchUp(caches.map((cache) => (cache.resource.namespaced ? { ...cache, namespace } : cache)));
+    return new Set(caches.map(({ resource }) => groupResource(resource)));
   }
 
   /**
-   * Returns the state of an owner. Only a live read can report it as absent, since caches may lag behind each other.
+   * Returns the state of an owner. Only a live read or a `fresh` cache can report it as absent, since caches may lag
+   * behind each other.
    */
-  private async stateOf(owner: OwnerReference, dependent: KubeObject): Promise<OwnerState> {
+  private async stateOf(
+    owner: OwnerReference,
+    dependent: KubeObject,
+    fresh?: ReadonlySet<string>,
+  ): Promise<OwnerState> {
     const resource = this.resourceOf(owner);
-    // An owner of an unknown kind may exist: keep its dependents.
-    if (resource === undefined) return "solid";
+    // An owner of an unknown or unread kind may exist: keep its dependents.
+    if (resource === undefined || fresh?.has(groupResource(resource)) === false) return "solid";
     // Watch the owner's resource to observe its deletion.
     await this.custom.watch(groupResource(resource));
     const { namespace: own } = dependent.metadata;
@@ -188,7 +202,8 @@ export class GarbageCollector implements ReconcilerSpec {
     let found = this.entry(groupResource(resource))?.informer.get(namespace, owner.name);
     if (found?.metadata.uid !== owner.uid) {
       try {
-        found = await this.context.client.resource<KubeObject>(resource, namespace).get(owner.name);
+        if (fresh === undefined)
+          found = await this.context.client.resource<KubeObject>(resource, namespace).get(owner.name);
       } catch (thrown) {
         if (!hasCode(thrown, "NotFound")) throw thrown;
       }
