@@ -38,3 +38,14 @@ export function limitsOf(container: Pick<Container, "resources">): LinuxLimits {
     memoryLimitInBytes: BigInt(memory),
   };
 }
+
+/** Returns the most memory in bytes that a pod's containers may use at once, or undefined if one has no limit. */
+export function memoryLimitOf(pod: Pod): number | undefined {
+  const { containers, initContainers = [] } = pod.spec;
+  const bytes = (container: Container): number => Number(limitsOf(container).memoryLimitInBytes) || Infinity;
+  const total = (some: readonly Container[]): number => some.reduce((sum, one) => sum + bytes(one), 0);
+  const sidecars = initContainers.filter(({ restartPolicy }) => restartPolicy === "Always");
+  const largest = Math.max(total(containers), ...initContainers.filter((one) => !sidecars.includes(one)).map(bytes));
+  const limit = total(sidecars) + largest + Number(overheadOf(pod)?.memoryLimitInBytes ?? 0);
+  return limit > 0 && limit <= Number.MAX_SAFE_INTEGER ? limit : undefined;
+}

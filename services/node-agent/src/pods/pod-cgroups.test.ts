@@ -50,6 +50,23 @@ describe("the cgroup of a pod", () => {
     expect(read("t/pods/podu1/cpu.weight")).toBe("59");
   });
 
+  it.each([
+    ["cgroup rw,memory", "memory.limit_in_bytes"],
+    ["cgroup2 rw", "memory.max"],
+  ])("limits the memory of all containers and their tmpfs files: %s", (type, file) => {
+    const limited = (memory: string, more = {}) => ({ resources: { limits: { memory } }, ...more });
+    const limitOf = (spec: object): number => {
+      withFiles("t/pods/podu1", file);
+      new PodCgroups("/t/pods", () => 100, `cgroup ${dir} ${type} 0 0`).ensure({ ...pod, spec } as Pod);
+      return Number(read(`t/pods/podu1/${file}`)) / 2 ** 20;
+    };
+    const containers = [limited("64Mi"), limited("32Mi")];
+    const sidecar = limited("10Mi", { restartPolicy: "Always" });
+    expect(limitOf({ containers })).toBe(96 + 16);
+    expect(limitOf({ containers, initContainers: [sidecar, limited("200Mi")] })).toBe(210 + 16);
+    expect(limitOf({ containers, initContainers: [container("1")] }), "unlimited").toBe(0);
+  });
+
   it("is removed with the pod", () => {
     const cgroups = new PodCgroups("/t/pods", () => 100, `cgroup ${dir} cgroup rw,pids 0 0`);
     cgroups.ensure(pod);

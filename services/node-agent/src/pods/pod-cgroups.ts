@@ -1,9 +1,13 @@
 import { existsSync, mkdirSync, readFileSync, readdirSync, rmdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Pod } from "@trireme/api";
-import { limitsOf, overheadOf } from "./limits.ts";
+import { limitsOf, memoryLimitOf, overheadOf } from "./limits.ts";
 
 const PREFIX = "pod";
+/** Memory for the sandbox and for the runtime while it starts a container, in addition to the containers' limits. */
+const SANDBOX_BYTES = 16 * 1024 * 1024;
+/** The file with the memory limit in cgroup v1 and v2. */
+const MEMORY_LIMITS = ["memory.limit_in_bytes", "memory.max"];
 
 /** Returns the path of a pod's cgroup. */
 export function podCgroup(parent: string, uid: string): string {
@@ -16,8 +20,8 @@ export function containerCgroups(parent: string, uid: string, id: string): reado
 }
 
 /**
- * Manages a cgroup per pod, which enforces its PID limit and CPU shares. The runtime creates container cgroups beneath
- * it. I/O is synchronous, since cgroupfs is in memory.
+ * Manages a cgroup per pod, which enforces its PID and memory limits and CPU shares. The runtime creates container
+ * cgroups beneath it. I/O is synchronous, since cgroupfs is in memory.
  */
 export class PodCgroups {
   private readonly parent: string;
@@ -34,10 +38,13 @@ export class PodCgroups {
   /** Creates or updates the cgroup of a pod. */
   ensure(pod: Pod): void {
     const group = podCgroup(this.parent, pod.metadata.uid ?? "");
+    const memory = memoryLimitOf(pod);
+    const needed = ["pids", "cpu", ...(memory === undefined ? [] : ["memory"])];
     for (const { path, controllers } of this.roots) {
-      if (controllers !== undefined && !controllers.some((name) => name === "pids" || name === "cpu")) continue;
-      createGroup(path, group);
+      if (controllers?.some((name) => needed.includes(name)) ?? true) createGroup(path, group);
     }
+    // Files in a tmpfs outlive the container that wrote them, and then count only here.
+    if (memory !== undefined) for (const file of MEMORY_LIMITS) this.write(group, file, String(memory + SANDBOX_BYTES));
     const shares = sharesOf(pod);
     this.write(group, "pids.max", this.limitText());
     this.write(group, "cpu.shares", String(shares));
@@ -49,7 +56,7 @@ export class PodCgroups {
     for (const { path, controllers } of this.roots) {
       if (controllers?.includes("memory") ?? true) createGroup(path, this.parent);
     }
-    for (const file of ["memory.limit_in_bytes", "memory.max"]) this.write(this.parent, file, String(bytes));
+    for (const file of MEMORY_LIMITS) this.write(this.parent, file, String(bytes));
   }
 
   /** Applies the current process limit to all pods. */

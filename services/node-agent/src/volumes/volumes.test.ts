@@ -1,4 +1,15 @@
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, readdirSync, renameSync, rmSync, statSync, symlinkSync, writeFileSync } from "node:fs";
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  readdirSync,
+  renameSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
 import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -144,6 +155,22 @@ describe("a pod's volumes", () => {
     await Promise.all(["1", "2", "3", "4"].map(write));
     expect(readFileSync(join(dir, "volumes", "uid-1", "volumes", "v", "key"), "utf8")).toBe("4");
     expect(readdirSync(join(dir, "volumes", "uid-1", "volumes", "v"))).toHaveLength(3);
+  });
+
+  it("in memory do not exceed the pod's memory limit together, also after updates", async () => {
+    const containers = [{ name: "c", resources: { limits: { memory: "1Mi" } } }];
+    const secrets = ["a", "b"].map((name) => ({ name, secret: { secretName: name } }));
+    const pod: Pod = { metadata: { name: "p", uid: "uid-1" }, spec: { containers, volumes: secrets } };
+    const write = (kibibytes: Record<string, number>): Promise<void> =>
+      volumes.refresh(pod, sources, ({ name }) => new Map([["key", Buffer.alloc(kibibytes[name]! * 1024)]]));
+    try {
+      await expect(write({ a: 600, b: 600 })).rejects.toThrow("exceed the pod's memory limit");
+      await write({ a: 1, b: 600 });
+      await expect(write({ a: 600, b: 600 })).rejects.toThrow("exceed the pod's memory limit");
+      expect(statSync(join(dir, "volumes/uid-1/volumes/a/key")).size).toBe(1024);
+    } finally {
+      await volumes.remove("uid-1");
+    }
   });
 
   it("report missing objects like kubelet", async () => {

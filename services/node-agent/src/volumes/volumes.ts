@@ -24,6 +24,7 @@ import type { ClaimSource } from "./claims.ts";
 import { existingLocalPath, localPathOf, makeLocalPath } from "./claims.ts";
 import type { ConfigSource } from "./config-source.ts";
 import { openFolder, resolveFolder } from "./folders.ts";
+import { MemoryBudget } from "./memory-budget.ts";
 import { bindDescriptor, mountTmpfs, removeTree, unmountAll } from "./mounts.ts";
 import { giveToGroup } from "./ownership.ts";
 import type { ConfigLookup } from "./payload.ts";
@@ -80,8 +81,10 @@ export class Volumes {
   refresh(pod: Pod, sources: EnvironmentSources, lookup: ConfigLookup): Promise<void> {
     const { uid = "" } = pod.metadata;
     return this.serialize(uid, async () => {
+      const dir = join(this.dirOf(uid), "volumes");
+      const budget = await MemoryBudget.of(pod, dir);
       for (const volume of (pod.spec.volumes ?? []).filter(isProjected)) {
-        await this.writeProjected(volume, join(this.dirOf(uid), "volumes", volume.name), pod, sources, lookup);
+        await this.writeProjected(volume, join(dir, volume.name), pod, sources, lookup, budget);
       }
     });
   }
@@ -175,11 +178,12 @@ export class Volumes {
     const dir = this.dirOf(pod.metadata.uid ?? "");
     await mkdir(join(dir, "files"), { recursive: true });
     const { data, unavailable } = await this.readConfig(pod);
+    const budget = await MemoryBudget.of(pod, join(dir, "volumes"));
     const writeFiles = async (volume: Volume, path: string): Promise<void> => {
       try {
         const needs = configRefs({ ...pod, spec: { ...pod.spec, volumes: [volume] } });
         if (unavailable !== undefined && needs.length > 0) throw unavailable;
-        await this.writeProjected(volume, path, pod, sources, ({ kind, name }) => data.get(`${kind}/${name}`));
+        await this.writeProjected(volume, path, pod, sources, ({ kind, name }) => data.get(`${kind}/${name}`), budget);
       } catch (error) {
         // Existing files stay unchanged while no apiserver is available.
         if (!isUnavailable(error) || !(await isWritten(path))) throw error;
@@ -295,6 +299,7 @@ export class Volumes {
     pod: Pod,
     sources: EnvironmentSources,
     lookup: ConfigLookup,
+    budget: MemoryBudget,
   ): Promise<void> {
     const tokens = new Map<object, string>();
     for (const projection of tokenProjections(volume)) {
@@ -302,7 +307,10 @@ export class Volumes {
     }
     const files = payloadOf(volume, pod, sources, lookup, (projection) => tokens.get(projection) ?? "");
     // As in kubelet, ConfigMap volumes are stored on disk and the other types on tmpfs.
-    if (volume.configMap === undefined) await mountTmpfs(path, { sizeBytes: SECRET_TMPFS_BYTES, noSwap: true });
+    if (volume.configMap === undefined) {
+      budget.reserve(volume.name, files);
+      await mountTmpfs(path, { sizeBytes: SECRET_TMPFS_BYTES, noSwap: true });
+    }
     const gid = pod.spec.securityContext?.fsGroup;
     await writeAtomically(path, files, async (fresh) => {
       if (gid !== undefined) await giveToGroup(fresh, gid, { readOnly: true });
