@@ -72,7 +72,7 @@ const kubelet = new Kubelet({
         return { hasSynced: true, data: settings, stop: () => undefined };
       },
     },
-    claims: { volumeOf: unsupported },
+    claims: { volumes: async () => [], volumeOf: unsupported },
     tokens: { get: unsupported },
     runtimes: async (name) => name,
   },

@@ -37,7 +37,7 @@ export class MemoryBudget {
   reserve(volume: string, files: readonly ProjectedFile[]): void {
     const bytes = files.reduce((sum, { data }) => sum + Math.ceil(data.length / PAGE_BYTES) * PAGE_BYTES, 0);
     const growth = bytes - (this.used.get(volume) ?? 0);
-    if (growth > 0 && this.used.values().reduce((sum, one) => sum + one, growth) > this.limit) {
+    if (growth > 0 && [...this.used.values()].reduce((sum, one) => sum + one, growth) > this.limit) {
       const reason = `the Secret, projected and downwardAPI volumes exceed the pod's memory limit of ${this.limit} bytes`;
       throw new TriremeError("Invalid", `${reason}; raise resources.limits.memory`);
     }
