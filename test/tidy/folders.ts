@@ -45,7 +45,7 @@ const FOLDER_LAYERS: Readonly<Record<string, readonly (readonly string[])[]>> = 
     ["grpc", "trust", "relay"],
     ["http"],
     ["pipeline"],
-    ["auth", "admission"],
+    ["auth", "admission", "audit"],
     ["registry"],
     ["storage"],
     ["yaml"],

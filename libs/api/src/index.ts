@@ -94,6 +94,23 @@ export {
   conditionsHold,
   evaluatePolicy,
 } from "./rules/evaluate-policy.ts";
+export {
+  AUDIT_PATH,
+  type AuditEvent,
+  type AuditObjectRef,
+  type AuditQuery,
+  type AuditSearchResult,
+  type AuditStage,
+  type AuditUser,
+  isRefusal,
+  matchesAuditQuery,
+} from "./server-config/audit-event.ts";
+export {
+  type AuditPolicy,
+  DEFAULT_AUDIT_POLICY,
+  evaluateAuditPolicy,
+  readAuditPolicy,
+} from "./server-config/audit-policy.ts";
 export * from "./quantity.ts";
 export * from "./quota/amounts.ts";
 export { quotaSelects } from "./quota/scopes.ts";

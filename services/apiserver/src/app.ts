@@ -14,6 +14,7 @@ import {
   type Registry as MetricsRegistry,
   createRegistry,
 } from "@trireme/telemetry";
+import { AuditLog } from "./audit/audit-log.ts";
 import { Authenticator } from "./auth/authenticator.ts";
 import { createMetricsAuthorizer } from "./auth/metrics-authorizer.ts";
 import { cachedHosts, revocationReason, subscribeHosts } from "./auth/node/host-records.ts";
@@ -32,7 +33,7 @@ import { createPostToAgent } from "./http/images/agent-requests.ts";
 import { imageRoutes } from "./http/images/image-routes.ts";
 import { ProjectImages } from "./http/images/project-images.ts";
 import { PushedList } from "./http/images/pushed-list.ts";
-import { type ApiMetrics, createApiMetrics, metricsRoute, renderHealth } from "./http/metrics.ts";
+import { type ApiMetrics, createApiMetrics, createAuditMetrics, metricsRoute, renderHealth } from "./http/metrics.ts";
 import { openIdRoutes } from "./http/openid-discovery.ts";
 import { ResourceProxy } from "./http/proxy/resource-proxy.ts";
 import { RequestHandler } from "./http/request-handler.ts";
@@ -48,6 +49,7 @@ import { InFlightLimits } from "./request/in-flight-limits.ts";
 import { RequestPacer } from "./request/request-pacer.ts";
 import { withAppliedOnce } from "./storage/applied-once.ts";
 import { withStoreErrors } from "./storage/store-errors.ts";
+import { auditRoutes } from "./trust/audit-routes.ts";
 import { JoinHandler } from "./trust/join/join-handler.ts";
 import { readOwnHost } from "./trust/join/record-host.ts";
 import { reservedIn } from "./trust/join/reserved.ts";
@@ -216,11 +218,19 @@ function createServers(context: Context, usage: UsageCache) {
   const connections = new ConnectionGuard(CONNECTION_BOUNDS);
   const authenticator = new Authenticator(tokens, metrics.certificate, connections, clock, log);
   const limits = new InFlightLimits(metrics.rejected);
-  const shared = { authenticator, pipeline, readiness, connections, limits, metrics, clock, log };
+  const audit = new AuditLog({
+    server: config.name,
+    dir: config.auditDir,
+    policy: core.auditPolicy,
+    ...createAuditMetrics(registry),
+    clock,
+    log,
+  });
+  const shared = { audit, authenticator, pipeline, readiness, connections, limits, metrics, clock, log };
   const pacer = new RequestPacer();
   const proxy = new ResourceProxy(pipeline.operations, core);
   const resources = new ResourceHandler(pipeline, new ResourceMetrics(lists, usage), proxy, metrics, () => clock.now());
-  const routes = createRoutes(context, metrics, tls);
+  const routes = createRoutes(context, metrics, tls, audit);
   const handler = new RequestHandler({ ...shared, pacer, resources, routes, aggregated: context.aggregated });
   const rest = new HttpsServer(tls, connections, handler.handle.bind(handler), log);
   const grpc = new GrpcServer({ ...shared, pacer, tls });
@@ -248,6 +258,7 @@ function createServers(context: Context, usage: UsageCache) {
     announceStop: () => rest.announceClose(),
     async stop() {
       await Promise.all([rest.close(DRAIN_MS), grpc.close(DRAIN_MS)]);
+      await audit.close();
       tls.close();
       await Promise.all(metricsServers.map(({ server }) => server.close()));
     },
@@ -255,7 +266,7 @@ function createServers(context: Context, usage: UsageCache) {
 }
 
 /** Creates the non-resource routes. */
-function createRoutes(context: Context, metrics: ApiMetrics, tls: LiveIdentity): RouteTable {
+function createRoutes(context: Context, metrics: ApiMetrics, tls: LiveIdentity, audit: AuditLog): RouteTable {
   const { config, clock, log, core, encryption, tokenKeys, readiness, aggregated, availability } = context;
   const { keys, rotator, servers, store } = encryption;
   const { access } = core.pipeline;
@@ -270,6 +281,7 @@ function createRoutes(context: Context, metrics: ApiMetrics, tls: LiveIdentity):
     ...openIdRoutes(authorize, tokenKeys),
     ...sealingRoutes(authorize, keys, rotator),
     ...tokenKeyRoutes(authorize, tokenKeys, new TokenKeyRotator(tokenKeys, tokenKeyPeers(servers), log)),
+    ...auditRoutes(authorize, audit, servers),
     ...imageRoutes(access, images),
     emptyResourcesRoute(authorize, core.catalog, core.cache),
     metricsRoute(authorize, metrics),

@@ -1,8 +1,10 @@
-import { RESOURCES } from "@trireme/api";
+import { type AuditPolicy, DEFAULT_AUDIT_POLICY, type FieldError, RESOURCES } from "@trireme/api";
 import type { Clock } from "@trireme/base";
 import type { StoreClient } from "@trireme/store-client";
 import type { Logger } from "@trireme/telemetry";
 import { createAdmission } from "./admission/plugins.ts";
+import { followServerConfig } from "./admission/server-config.ts";
+import { settingsOf } from "./admission/settings.ts";
 import { withWebhooks } from "./admission/webhooks/webhook-admission.ts";
 import { Authorizer } from "./auth/authorizer.ts";
 import type { SigningKeys } from "./auth/tokens/signing-keys.ts";
@@ -55,6 +57,7 @@ export interface Core {
   readonly authorizer: Authorizer;
   readonly tokens: TokenAuthority;
   readonly pipeline: RequestPipeline;
+  readonly auditPolicy: () => AuditPolicy;
 }
 
 export function createCore({ config, store, tokenKeys, rootCa, clock, log }: CoreOptions): Core {
@@ -69,6 +72,11 @@ export function createCore({ config, store, tokenKeys, rootCa, clock, log }: Cor
   const lists = new Lists(store, cache, reads);
   const ranges = rangesOf(config, cache, catalog);
   const authorizer = new Authorizer(cache);
+  const settings = () =>
+    settingsOf({ get: (resource, namespace, name) => objects.cached({ resource, namespace, name })?.object });
+  const onInvalid = (key: string, errors: readonly FieldError[]): void =>
+    log.error("ignoring invalid cluster setting", { key, errors });
+  const auditPolicy = followServerConfig("audit.policy", settings, onInvalid);
   const tokens = new TokenAuthority(tokenKeys, objects, reads, clock);
   const plugins = createAdmission({
     authorizer,
@@ -106,6 +114,7 @@ export function createCore({ config, store, tokenKeys, rootCa, clock, log }: Cor
     authorizer,
     tokens,
     pipeline,
+    auditPolicy: () => auditPolicy() ?? DEFAULT_AUDIT_POLICY,
   };
 }
 

@@ -63,6 +63,7 @@ export async function startServer(bus?: Bus): Promise<ServerFixture> {
       apiServers: ["127.0.0.1:6443"],
       natsUrls: [],
       serversFile: undefined,
+      auditDir: join(dir, "audit"),
       serviceCidr: "10.96.0.0/16",
       podCidr: "10.244.0.0/16",
       nodePortRange: "30000-32767",

@@ -33,6 +33,10 @@ const NAMESPACED_SYSCTL = /^(?:kernel\.(?:shm|msg|sem)[\w.]*|(?:fs\.mqueue|net)\
 const isVersion = (help: string): Setting<string> =>
   pattern(isPodSecurityVersion, '"latest" or "v1.x"', "latest", `The Kubernetes version whose checks ${help}`);
 
+/** Defines a setting that holds a YAML file. The apiserver validates it on its event loop, so it must be small. */
+const yamlFile = (help: string): Setting<string> =>
+  pattern((text) => text.length <= 32 * 1024, "a YAML file of at most 32 KiB", "", help);
+
 export const CLUSTER_SETTINGS = {
   "pod-security.enforce": choice(
     POD_SECURITY_LEVELS,
@@ -116,6 +120,7 @@ export const CLUSTER_SETTINGS = {
     "",
     "CAs of the ACME directory's URL, for private issuers.",
   ),
+  "audit.policy": yamlFile("An audit.k8s.io/v1 Policy that replaces the default: writes, and reads of Secrets."),
   "images.registries": registries("Mirrors and private CAs of image registries."),
   "backup.repository": BACKUP_REPOSITORY,
   "backup.schedule": BACKUP_SCHEDULE,

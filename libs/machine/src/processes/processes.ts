@@ -63,6 +63,7 @@ function serverChildren(file: HostFile, host: Machine, programs: Programs): Chil
     `--api-servers=${endpointsFor(file.servers, host, PORTS.https)}`,
     `--nats-urls=${endpointsFor(file.servers, host, PORTS.natsClient)}`,
     `--servers-file=${serversFileOf(host)}`,
+    `--audit-dir=${host.dir}/audit`,
     `--service-cidr=${file.serviceCidr}`,
     `--pod-cidr=${file.podCidr}`,
     `--node-port-range=${file.nodePortRange}`,

@@ -2,6 +2,7 @@ import type { Metadata } from "@grpc/grpc-js";
 import { type Clock, type ConnectionGuard, TriremeError } from "@trireme/base";
 import type { TlsFiles, TlsListener } from "@trireme/pki";
 import type { Logger } from "@trireme/telemetry";
+import { type AuditSink, RequestAudit, objectRefOf } from "../audit/request-audit.ts";
 import type { Authenticator } from "../auth/authenticator.ts";
 import { parseFence } from "../registry/fence.ts";
 import { requestedUser } from "../auth/impersonation.ts";
@@ -16,6 +17,7 @@ import type { Caller } from "../request/request.ts";
 
 /** Dependencies of the gRPC server. */
 export interface GrpcParts {
+  readonly audit: AuditSink;
   readonly authenticator: Authenticator;
   readonly pipeline: RequestPipeline;
   readonly readiness: Readiness;
@@ -30,16 +32,21 @@ export interface GrpcParts {
 
 /** The parts of a call needed for authentication. */
 export interface CallMetadata {
+  /** The path of the method. */
+  readonly path: string;
   readonly metadata: Metadata;
   getPeer(): string;
 }
 
 /** Authenticates calls with the connection's certificate or a bearer token, like REST. */
 export class CallAuthenticator {
-  private readonly parts: Pick<GrpcParts, "authenticator" | "pacer" | "pipeline">;
+  private readonly parts: Pick<GrpcParts, "audit" | "authenticator" | "pacer" | "pipeline">;
   private readonly listener: Pick<TlsListener, "socketOf">;
 
-  constructor(parts: Pick<GrpcParts, "authenticator" | "pacer" | "pipeline">, listener: Pick<TlsListener, "socketOf">) {
+  constructor(
+    parts: Pick<GrpcParts, "audit" | "authenticator" | "pacer" | "pipeline">,
+    listener: Pick<TlsListener, "socketOf">,
+  ) {
     this.parts = parts;
     this.listener = listener;
   }
@@ -52,12 +59,29 @@ export class CallAuthenticator {
     const text = (key: string): string | undefined => call.metadata.get(key)[0]?.toString();
     const socket = this.listener.socketOf(call.getPeer());
     if (socket === undefined) throw new TriremeError("Cancelled", "the connection is closed");
-    const user = await this.parts.authenticator.userOf(socket, text("authorization"));
-    await this.parts.pacer.start(user, shed);
-    if (user === ANONYMOUS) throw unauthenticated();
-    const caller = { user, fence: parseFence(text("trireme-fence")), userAgent: text("user-agent") };
-    const impersonated = requestedUser((name) => call.metadata.get(name).map(String));
-    return impersonated === undefined ? caller : await this.parts.pipeline.access.impersonate(caller, impersonated);
+    const origin = { uri: call.path, sourceIp: socket.remoteAddress, userAgent: text("user-agent") };
+    const refusal = new RequestAudit(this.parts.audit, origin, "post");
+    const audit: NonNullable<Caller["audit"]> = (verb, target, query) => {
+      const uri = query === undefined ? call.path : `${call.path}?${query.toString()}`;
+      const operation = new RequestAudit(this.parts.audit, { ...origin, uri }, verb);
+      operation.user = refusal.user;
+      operation.impersonated = refusal.impersonated;
+      operation.received(verb, objectRefOf(target));
+      return operation;
+    };
+    try {
+      const user = await this.parts.authenticator.userOf(socket, text("authorization"));
+      refusal.user = user;
+      await this.parts.pacer.start(user, shed);
+      if (user === ANONYMOUS) throw unauthenticated();
+      const caller = { user, fence: parseFence(text("trireme-fence")), userAgent: origin.userAgent, audit };
+      const impersonated = requestedUser((name) => call.metadata.get(name).map(String));
+      refusal.impersonated = impersonated;
+      return impersonated === undefined ? caller : await this.parts.pipeline.access.impersonate(caller, impersonated);
+    } catch (thrown) {
+      refusal.failed(thrown);
+      throw thrown;
+    }
   }
 
   /** See {@link Authenticator.onRevoked}. */

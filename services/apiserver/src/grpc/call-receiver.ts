@@ -62,7 +62,7 @@ export class CallReceiver {
     stream.setTimeout(STALL_TIMEOUT_MS, () => stream.writableLength > 0 && reset(stream));
     const listener = path.startsWith(HEALTH_SERVICE)
       ? this.receiveHealth(stream)
-      : this.receive(call, stream, requestStream);
+      : this.receive(path, call, stream, requestStream);
     return new ServerInterceptingCall(call, { start: (next) => next(listener) });
   };
 
@@ -74,6 +74,7 @@ export class CallReceiver {
   }
 
   private receive(
+    path: string,
     call: ServerInterceptingCallInterface,
     stream: ServerHttp2Stream,
     isConversation: boolean,
@@ -98,7 +99,7 @@ export class CallReceiver {
     return {
       onReceiveMetadata: (metadata, next) => {
         const begin = async (): Promise<void> => {
-          const caller = await authenticator.authenticate({ metadata, getPeer: () => call.getPeer() }, goAway);
+          const caller = await authenticator.authenticate({ path, metadata, getPeer: () => call.getPeer() }, goAway);
           hold(authenticator.onRevoked(metadata, caller, () => reset(stream)));
           this.received.set(metadata, { caller, hold, reset: () => reset(stream) });
           // Handlers of bidirectional streams read the messages themselves.

@@ -5,6 +5,7 @@ import type { TLSSocket } from "node:tls";
 import { createGzip } from "node:zlib";
 import { TriremeError } from "@trireme/base";
 import { statusOf } from "@trireme/api";
+import type { RequestAudit } from "../audit/request-audit.ts";
 import type { Caller } from "../request/request.ts";
 import { encode } from "./encoding.ts";
 import { MEDIA_TYPES, errorEncodingOf } from "./negotiation.ts";
@@ -32,6 +33,7 @@ export interface Exchange {
   readonly path: string;
   readonly query: URLSearchParams;
   readonly caller: Caller;
+  readonly audit: RequestAudit;
   /** Reads the request body within the caller's limits. The result is cached. Call it after authorization. */
   readonly body: () => Promise<Buffer>;
   /** Aborted when the client disconnects. */

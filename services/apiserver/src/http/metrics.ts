@@ -159,3 +159,10 @@ export function renderHealth(problems: readonly string[]): string {
   }
   return out.text();
 }
+
+/** Registers the audit log's counters, named as in Kubernetes. */
+export function createAuditMetrics(registry: Registry): { onEvent: () => void; onDropped: () => void } {
+  const events = registry.counter("apiserver_audit_event_total", "Audit events generated.");
+  const dropped = registry.counter("apiserver_audit_error_total", "Audit events dropped.");
+  return { onEvent: () => events.inc(), onDropped: () => dropped.inc() };
+}

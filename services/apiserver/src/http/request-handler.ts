@@ -1,6 +1,7 @@
 import type { TLSSocket } from "node:tls";
 import { type Clock, type ConnectionGuard, FairSet, TriremeError, errorFrom } from "@trireme/base";
 import type { Logger } from "@trireme/telemetry";
+import { type AuditSink, RequestAudit, objectRefOf } from "../audit/request-audit.ts";
 import type { Authenticator } from "../auth/authenticator.ts";
 import { type Headers, requestedUser } from "../auth/impersonation.ts";
 import type { RequestPipeline } from "../pipeline/pipeline.ts";
@@ -12,6 +13,7 @@ import { unauthenticated } from "../request/policy.ts";
 import { isTrue } from "../request/query.ts";
 import { ANONYMOUS, type User } from "../request/user.ts";
 import type { AggregatedApi, AggregatedApis } from "./aggregation/aggregated-apis.ts";
+import { auditedPath } from "./audited-path.ts";
 import { readBody } from "./body.ts";
 import {
   type Exchange,
@@ -50,6 +52,7 @@ const MAX_UNAUTHENTICATED_BODIES = 64;
 const CLOSED = new DOMException("the response is closed", "AbortError");
 
 export interface RequestHandlerParts {
+  readonly audit: AuditSink;
   readonly authenticator: Authenticator;
   readonly pipeline: RequestPipeline;
   readonly resources: ResourceHandler;
@@ -86,8 +89,11 @@ export class RequestHandler {
     const resources = new RequestResources(clock, () => this.fail(request, response, timedOut(), closed.signal));
     resources.limitTime(UNAUTHENTICATED_TIMEOUT_MS);
     const labels: { current: RequestLabels } = { current: { ...NO_RESOURCE, verb: request.method ?? "" } };
+    const audit = this.beginAudit(request);
+    const auditPath = (): void => audit.received(...auditedPath(request.method ?? "GET", request.url ?? "/"));
     try {
-      const exchange = await this.authenticate(request, response, closed.signal, resources, upgrade);
+      const audited = upgrade && auditedUpgrade(upgrade, audit);
+      const exchange = await this.authenticate(request, response, closed.signal, resources, audit, audited);
       const route = this.parts.routes.find(exchange.method, exchange.path);
       if ("stream" in request) {
         // After a GOAWAY, open streams continue and new ones are refused, which clients retry (RFC 9113, 8.7).
@@ -98,7 +104,13 @@ export class RequestHandler {
       closed.signal.throwIfAborted();
       if (route?.authorize === "public") await this.servePublic(route, exchange);
       else await this.serveAuthenticated(route, exchange, resources, labels);
+      if (labels.current.resource === "") auditPath();
+      audit.completed(response.statusCode);
     } catch (thrown) {
+      auditPath();
+      // A stream that the client ends has not failed.
+      if (response.headersSent || response.statusCode === 101) audit.completed(response.statusCode);
+      else audit.failed(thrown);
       this.fail(request, response, thrown, closed.signal);
     } finally {
       metrics.request(labels.current, response.statusCode, (clock.monotonic() - started) / 1000);
@@ -108,11 +120,19 @@ export class RequestHandler {
     }
   }
 
+  private beginAudit(request: Request): RequestAudit {
+    const socket = "stream" in request ? request.stream.session?.socket : request.socket;
+    const uri = (request.url ?? "/").replace(/^https?:\/\/[^/?]*/i, "");
+    const origin = { uri, sourceIp: socket?.remoteAddress, userAgent: headerOf(request, "user-agent") };
+    return new RequestAudit(this.parts.audit, origin, (request.method ?? "GET").toLowerCase());
+  }
+
   private async authenticate(
     request: Request,
     response: Response,
     signal: AbortSignal,
     resources: RequestResources,
+    audit: RequestAudit,
     upgrade?: Upgrade,
   ): Promise<Exchange> {
     const socket = socketOf(request);
@@ -120,6 +140,7 @@ export class RequestHandler {
     const target = targetOfRequest(method, request.url ?? "/");
     const authorization = headerOf(request, "authorization") ?? (upgrade && authorizationIn(request.headers));
     const user = await this.parts.authenticator.userOf(socket, authorization);
+    audit.user = user;
     if (user !== ANONYMOUS) resources.limitTime(REQUEST_TIMEOUT_MS);
     resources.add(
       this.parts.authenticator.onRevoked(user, authorization, () => (upgrade?.socket ?? response).destroy()),
@@ -135,7 +156,7 @@ export class RequestHandler {
         : this.receive(request, user, resources);
     };
     const body = (): Promise<Buffer> => (received ??= receive());
-    return { request, response, method, ...target, caller, body, signal, upgrade };
+    return { request, response, method, ...target, caller, audit, body, signal, upgrade };
   }
 
   /** Reads a body. Its memory counts against the user's limits until the response is complete. */
@@ -192,6 +213,7 @@ export class RequestHandler {
     if (user === ANONYMOUS) throw unauthenticated();
     paceWrites(received.response, () => pacer.turn(user));
     const impersonated = requestedUser(headersOf(received.request));
+    received.audit.impersonated = impersonated;
     const exchange =
       impersonated === undefined
         ? received
@@ -202,6 +224,7 @@ export class RequestHandler {
     if (info !== undefined) {
       const verb = verbOf(exchange.method, info, exchange.query);
       labels.current = labelsOf(exchange, info, verb);
+      exchange.audit.received(verb, objectRefOf(info));
       return this.serveResource(exchange, info, verb, resources);
     }
     resources.add(limits.admit(user, "readOnly"));
@@ -211,6 +234,7 @@ export class RequestHandler {
   private async serveAggregated(api: AggregatedApi, exchange: Exchange, resources: RequestResources): Promise<void> {
     const { aggregated, limits } = this.parts;
     const { caller, query } = exchange;
+    exchange.audit.received(...auditedPath(exchange.method, exchange.request.url ?? "/"));
     await aggregated.authorize(exchange);
     resources.add(limits.admit(caller.actor ?? caller.user, "longRunning"));
     if (isTrue(query, "watch") || exchange.upgrade !== undefined) resources.limitTime(undefined);
@@ -264,6 +288,15 @@ export class RequestHandler {
     if (!request.complete && !("stream" in request) && !response.headersSent) response.setHeader("connection", "close");
     sendError(response, error);
   }
+}
+
+/** Records the switch of protocols as the start of the response. */
+function auditedUpgrade(upgrade: Upgrade, audit: RequestAudit): Upgrade {
+  const detach = (): void => {
+    upgrade.detach();
+    audit.started(101);
+  };
+  return { ...upgrade, detach };
 }
 
 /** Returns the request's socket. Throws Cancelled if the connection has closed. */

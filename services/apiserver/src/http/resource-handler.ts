@@ -145,6 +145,7 @@ export class ResourceHandler {
         return this.deleteCollection(exchange, target, format);
       default: {
         const { created, object, warnings } = await this.write(exchange, target, verb);
+        exchange.audit.responseBody(object);
         sendObject(exchange, created ? 201 : 200, target, object, format, this.now(), warnings);
       }
     }
@@ -181,6 +182,7 @@ export class ResourceHandler {
     const options = watchOptions(query, target.name);
     const of = readTarget(target, format);
     const session = await this.operations.watch(caller, of, options);
+    exchange.audit.started(200);
     await streamWatch(exchange, of, session, format, this.now, (events) => {
       this.metrics.watched(target.resource, events);
     });
@@ -189,6 +191,7 @@ export class ResourceHandler {
   private async delete(exchange: Exchange, target: NamedTarget, format: Format): Promise<void> {
     const options = deletionOptions((await bodyOf(exchange)).value, exchange.query);
     const { object, gone, warnings } = await this.operations.delete(exchange.caller, target, options);
+    exchange.audit.responseBody(object);
     const returnsObject = !gone || RETURNED_ON_DELETE.has(groupResource(target.resource));
     if (returnsObject) {
       sendObject(exchange, 200, target, object, format, this.now(), warnings);
@@ -220,16 +223,19 @@ export class ResourceHandler {
     response.setHeader("content-type", "text/plain");
     response.setHeader("cache-control", "no-cache, private");
     flushHead(response);
+    exchange.audit.started(200);
     for await (const piece of pieces) await write(response, piece, STREAM_STALL_TIMEOUT_MS);
     response.end();
   }
 }
 
 async function bodyOf(
-  { body, caller, request }: Exchange,
+  { audit, body, caller, request }: Exchange,
   contentType = headerOf(request, "content-type"),
 ): Promise<ParsedBody> {
-  return parseAnyBody(await body(), contentType, caller.user);
+  const parsed = await parseAnyBody(await body(), contentType, caller.user);
+  audit.requestBody(parsed.value);
+  return parsed;
 }
 
 async function patchOptions(exchange: Exchange): Promise<PatchOptions> {

@@ -21,6 +21,14 @@ import { AccessControl } from "./access-control.ts";
 import { type OperationParts, ResourceOperations } from "./operations.ts";
 import type { StreamKind, Tunnel } from "./pod-streams.ts";
 
+interface Operation {
+  readonly verb: string;
+  readonly target: Target;
+  readonly fieldSelector?: string | undefined;
+  readonly body?: unknown;
+  readonly query?: URLSearchParams;
+}
+
 /**
  * Authorizes and runs requests from gRPC and from in-process components. The HTTP handler must authorize before reading
  * the body, so it calls `access` and `operations` directly instead.
@@ -36,24 +44,24 @@ export class RequestPipeline {
     this.operations = new ResourceOperations(parts, this.access);
   }
 
-  async get(caller: Caller, target: NamedTarget, resourceVersion?: string): Promise<StoredObject> {
-    await this.access.authorize(caller, "get", target);
-    return this.operations.read(caller, target, resourceVersion);
+  get(caller: Caller, target: NamedTarget, resourceVersion?: string): Promise<StoredObject> {
+    return this.run(caller, { verb: "get", target }, () => this.operations.read(caller, target, resourceVersion));
   }
 
-  async getScale(caller: Caller, target: NamedTarget, resourceVersion?: string): Promise<KubeObject> {
-    await this.access.authorize(caller, "get", target);
-    return this.operations.getScale(target, resourceVersion);
+  getScale(caller: Caller, target: NamedTarget, resourceVersion?: string): Promise<KubeObject> {
+    return this.run(caller, { verb: "get", target }, () => this.operations.getScale(target, resourceVersion));
   }
 
-  async list(caller: Caller, target: Target, options: ListOptions): Promise<ListResult> {
-    await this.access.authorize(caller, "list", target, options.fieldSelector);
-    return this.operations.list(caller, target, options);
+  list(caller: Caller, target: Target, options: ListOptions): Promise<ListResult> {
+    return this.run(caller, { verb: "list", target, fieldSelector: options.fieldSelector }, () =>
+      this.operations.list(caller, target, options),
+    );
   }
 
-  async watch(caller: Caller, target: Target, options: WatchOptions): Promise<WatchSession> {
-    await this.access.authorize(caller, "watch", target, options.fieldSelector);
-    return this.operations.watch(caller, target, options);
+  watch(caller: Caller, target: Target, options: WatchOptions): Promise<WatchSession> {
+    return this.run(caller, { verb: "watch", target, fieldSelector: options.fieldSelector }, () =>
+      this.operations.watch(caller, target, options),
+    );
   }
 
   /** Ends the watches that `matches` selects (all by default). Their clients reconnect to this or another server. */
@@ -61,47 +69,61 @@ export class RequestPipeline {
     this.operations.endWatches(matches);
   }
 
-  async create(caller: Caller, target: Target, body: unknown, options: WriteOptions): Promise<Written> {
-    await this.access.authorize(caller, "create", target);
-    return this.operations.create(caller, target, body, options);
+  create(caller: Caller, target: Target, body: unknown, options: WriteOptions): Promise<Written> {
+    return this.run(caller, { verb: "create", target, body }, () =>
+      this.operations.create(caller, target, body, options),
+    );
   }
 
-  async update(caller: Caller, target: NamedTarget, body: unknown, options: WriteOptions): Promise<Written> {
-    await this.access.authorize(caller, "update", target);
-    return this.operations.update(caller, target, body, options);
+  update(caller: Caller, target: NamedTarget, body: unknown, options: WriteOptions): Promise<Written> {
+    return this.run(caller, { verb: "update", target, body }, () =>
+      this.operations.update(caller, target, body, options),
+    );
   }
 
-  async patch(caller: Caller, target: NamedTarget, options: PatchOptions): Promise<Written> {
-    await this.access.authorize(caller, "patch", target);
-    return this.operations.patch(caller, target, options);
+  patch(caller: Caller, target: NamedTarget, options: PatchOptions): Promise<Written> {
+    return this.run(caller, { verb: "patch", target, body: options.body }, () =>
+      this.operations.patch(caller, target, options),
+    );
   }
 
-  async delete(caller: Caller, target: NamedTarget, options: DeletionOptions): Promise<Deleted> {
-    await this.access.authorize(caller, "delete", target);
-    return this.operations.delete(caller, target, options);
+  delete(caller: Caller, target: NamedTarget, options: DeletionOptions): Promise<Deleted> {
+    return this.run(caller, { verb: "delete", target }, () => this.operations.delete(caller, target, options));
   }
 
   /** Binds pods to nodes in batched, fenced transactions. */
   async bindAll(caller: Caller, bindings: readonly PodBinding[]): Promise<BindingOutcome[]> {
     const subresource = { resource: PODS as Resource, subresource: "binding" };
-    for (const { namespace, pod } of bindings) {
-      await this.access.authorize(caller, "create", { ...subresource, namespace, name: pod });
+    const targets = bindings.map(({ namespace, pod }) => ({ ...subresource, namespace, name: pod }));
+    const audits = targets.map((target) => caller.audit?.("create", target));
+    try {
+      for (const target of targets) await this.access.authorize(caller, "create", target);
+      const outcomes = await this.operations.bindAll(caller, bindings);
+      for (const [i, outcome] of outcomes.entries()) {
+        if ("error" in outcome) audits[i]?.failed(outcome.error);
+        else audits[i]?.completed(201);
+      }
+      return outcomes;
+    } catch (thrown) {
+      // One event for a batch that failed as a whole, so that one call cannot flood the log.
+      audits[0]?.failed(thrown);
+      throw thrown;
     }
-    return this.operations.bindAll(caller, bindings);
   }
 
-  async logs(
+  logs(
     caller: Caller,
     target: NamedTarget,
     query: URLSearchParams,
     signal: AbortSignal,
   ): Promise<AsyncIterable<Buffer>> {
-    await this.access.authorize(caller, "get", { ...target, subresource: "log" });
-    return this.operations.logs(target, query, signal);
+    return this.run(caller, { verb: "get", target: { ...target, subresource: "log" }, query }, () =>
+      this.operations.logs(target, query, signal),
+    );
   }
 
   /** Opens a stream into a pod. */
-  async stream(
+  stream(
     caller: Caller,
     target: NamedTarget,
     kind: StreamKind,
@@ -109,7 +131,26 @@ export class RequestPipeline {
     protocols: readonly string[],
     signal: AbortSignal,
   ): Promise<Tunnel> {
-    await this.access.authorize(caller, "create", { ...target, subresource: kind });
-    return this.operations.stream(caller, target, kind, query, protocols, signal);
+    return this.run(caller, { verb: "create", target: { ...target, subresource: kind }, query }, () =>
+      this.operations.stream(caller, target, kind, query, protocols, signal),
+    );
+  }
+
+  /** Authorizes, runs and audits an operation. A watch or stream is audited once, when it has been opened. */
+  private async run<T extends object>(caller: Caller, operation: Operation, act: () => Promise<T>): Promise<T> {
+    const { verb, target, fieldSelector, body, query } = operation;
+    const audit = caller.audit?.(verb, target, query);
+    try {
+      await this.access.authorize(caller, verb, target, fieldSelector);
+      audit?.requestBody(body);
+      const result = await act();
+      const { object, created } = result as Partial<Written>;
+      if (verb !== "get") audit?.responseBody(object);
+      audit?.completed(created === true ? 201 : 200);
+      return result;
+    } catch (thrown) {
+      audit?.failed(thrown);
+      throw thrown;
+    }
   }
 }

@@ -15,6 +15,16 @@ export interface Caller {
   readonly fence?: Fence | undefined;
   /** Used to derive the field manager if the request does not specify one. */
   readonly userAgent?: string | undefined;
+  /** Begins the audit of one operation. Set for gRPC calls, which may consist of several. */
+  readonly audit?: (verb: string, target: Target, query?: URLSearchParams) => OperationAudit;
+}
+
+/** Records an operation in the audit log. */
+export interface OperationAudit {
+  requestBody(body: unknown): void;
+  responseBody(body: unknown): void;
+  completed(code: number): void;
+  failed(thrown: unknown): void;
 }
 
 /** The collection or object that a request addresses. */

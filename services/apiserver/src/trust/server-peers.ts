@@ -31,7 +31,13 @@ export class ServerPeers {
   }
 
   /** Calls a server and returns the body of a 200 response. Throws ServiceUnavailable otherwise. */
-  async call(address: string, method: "GET" | "POST", path: string, body?: string): Promise<string> {
+  async call(
+    address: string,
+    method: "GET" | "POST",
+    path: string,
+    body?: string,
+    { timeoutMs, maxBytes } = { timeoutMs: RESPONSE_TIMEOUT_MS, maxBytes: MAX_RESPONSE_BYTES },
+  ): Promise<string> {
     const [ca, cert, key] = await Promise.all(
       ["ca.crt", "apiserver-client.crt", "apiserver-client.key"].map((file) => readFile(join(this.pkiDir, file))),
     );
@@ -42,12 +48,12 @@ export class ServerPeers {
     return new Promise((resolve, reject) => {
       const fail = (reason: string, cause?: unknown): void =>
         reject(new TriremeError("ServiceUnavailable", `the server at ${address} ${reason}`, { cause }));
-      const sent = request({ ...target, ...tls, headers, agent: false, timeout: RESPONSE_TIMEOUT_MS }, (response) => {
+      const sent = request({ ...target, ...tls, headers, agent: false, timeout: timeoutMs }, (response) => {
         const chunks: Buffer[] = [];
         let size = 0;
         response.on("data", (chunk: Buffer) => {
           size += chunk.length;
-          if (size > MAX_RESPONSE_BYTES) sent.destroy(new Error("the response is too large"));
+          if (size > maxBytes) sent.destroy(new Error("the response is too large"));
           else chunks.push(chunk);
         });
         response.on("end", () => {
@@ -57,7 +63,7 @@ export class ServerPeers {
         });
         response.on("error", (error) => fail(`closed the connection: ${error.message}`, error));
       });
-      sent.on("timeout", () => sent.destroy(new Error(`no response within ${RESPONSE_TIMEOUT_MS / 1000} s`)));
+      sent.on("timeout", () => sent.destroy(new Error(`no response within ${timeoutMs / 1000} s`)));
       sent.on("error", (error) => fail(`is unreachable: ${error.message}`, error));
       sent.end(body);
     });

@@ -34,7 +34,7 @@ const GROUPS: Readonly<Record<string, readonly string[]>> = {
     "port-forward",
   ],
   "Change applications:": ["stop", "start", "scale", "restart", "rollout", "rollback", "delete", "volume"],
-  "Work with others:": ["user", "secret"],
+  "Work with others:": ["user", "secret", "audit"],
   "Local cluster:": ["status", "kubeconfig", "host"],
   "Machines:": [
     "cluster",

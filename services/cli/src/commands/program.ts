@@ -39,6 +39,7 @@ export const FAMILIES: readonly Family[] = [
   { names: ["describe"], load: async () => [(await import("./describe.ts")).describeCommand()] },
   { names: ["why"], load: async () => [(await import("./why.ts")).whyCommand()] },
   { names: ["events"], load: async () => [(await import("./events.ts")).eventsCommand()] },
+  { names: ["audit"], load: async () => [(await import("./audit.ts")).auditCommand()] },
   { names: ["top"], load: async () => [(await import("./top.ts")).topCommand()] },
   { names: ["logs"], load: async () => [(await import("./logs.ts")).logsCommand()] },
   { names: ["exec"], load: async () => [(await import("./exec.ts")).execCommand()] },

@@ -1,0 +1,173 @@
+import { randomUUID } from "node:crypto";
+import {
+  type AuditEvent,
+  type AuditObjectRef,
+  type AuditPolicy,
+  type AuditStage,
+  type AuditUser,
+  HTTP_STATUS,
+  type KubeObject,
+  evaluateAuditPolicy,
+  formatMicroTime,
+  isRefusal,
+} from "@trireme/api";
+import { type Clock, errorFrom } from "@trireme/base";
+import type { OperationAudit, Target } from "../request/request.ts";
+import { ANONYMOUS, type User } from "../request/user.ts";
+
+/** Larger bodies are left out of an event. */
+const MAX_BODY_CHARACTERS = 32 * 1024;
+
+/** Limits for text that the client chooses. A name has at most 253 characters; the URI contains the command of an exec. */
+const MAX_NAME_CHARACTERS = 256;
+const MAX_URI_CHARACTERS = 16 * 1024;
+const MAX_IMPERSONATED_GROUPS = 32;
+
+/** Matches query parameters whose names suggest a credential. */
+const CREDENTIAL_PARAMETER = /([?&][^=&]{0,64}(?:token|password|secret)[^=&]{0,64}=)[^&]*/gi;
+
+export interface AuditSink {
+  readonly server: string;
+  readonly clock: Clock;
+  policy(): AuditPolicy;
+  write(event: AuditEvent): void;
+}
+
+/** The attributes of a request that are known before authentication. */
+export interface RequestOrigin {
+  /** Path and query. For gRPC, the path is that of the method. */
+  readonly uri: string;
+  readonly sourceIp: string | undefined;
+  readonly userAgent: string | undefined;
+}
+
+/** Collects the attributes of one request while it is served, and writes an event for each stage. */
+export class RequestAudit implements OperationAudit {
+  user: User = ANONYMOUS;
+  /** The user that the request asks to impersonate, whether or not that is allowed. */
+  impersonated: User | undefined;
+  private readonly sink: AuditSink;
+  private readonly origin: RequestOrigin;
+  private readonly receivedAt: number;
+  /** Read once, so that the request that changes the policy is logged under the previous one. */
+  private readonly policy: AuditPolicy;
+  private id: string | undefined;
+  private verb: string;
+  private objectRef: AuditObjectRef | undefined;
+  private bodies: { request?: unknown; response?: unknown } = {};
+  private isReceived = false;
+
+  constructor(sink: AuditSink, origin: RequestOrigin, verb: string) {
+    this.sink = sink;
+    this.origin = origin;
+    this.verb = verb;
+    this.receivedAt = sink.clock.now();
+    this.policy = sink.policy();
+  }
+
+  /** Sets the verb and the object of a resource request. Only the first call has an effect. */
+  received(verb = this.verb, objectRef?: AuditObjectRef): void {
+    if (this.isReceived) return;
+    this.isReceived = true;
+    this.verb = verb;
+    this.objectRef = objectRef;
+    this.write("RequestReceived", undefined);
+  }
+
+  requestBody(body: unknown): void {
+    this.bodies.request = body;
+  }
+
+  responseBody(body: unknown): void {
+    this.bodies.response = body;
+  }
+
+  /** Records the start of a long-running response, so that an open session is already in the log. */
+  started(code: number): void {
+    this.write("ResponseStarted", { code });
+  }
+
+  completed(code: number): void {
+    this.received();
+    this.write("ResponseComplete", { code });
+  }
+
+  /** Records an error without its message, which may quote the body. */
+  failed(thrown: unknown): void {
+    const reason = errorFrom(thrown).code;
+    this.received();
+    this.write("ResponseComplete", { code: HTTP_STATUS[reason], reason });
+  }
+
+  private write(stage: AuditStage, responseStatus: AuditEvent["responseStatus"]): void {
+    const { user, verb, objectRef, origin, sink } = this;
+    const path = origin.uri.split("?", 1)[0]!;
+    const rule = evaluateAuditPolicy(this.policy, { user, verb, path, objectRef });
+    const isWanted = rule.level !== "None" && !rule.omitStages.includes(stage);
+    if (!isWanted && !isRefusal(responseStatus?.code)) return;
+    const level = isWanted ? rule.level : "Metadata";
+    const annotations: Record<string, string> = { "trireme.dev/server": sink.server };
+    const bounded = (body: unknown): unknown => {
+      const logged = rule.omitManagedFields ? withoutManagedFields(body) : body;
+      if (logged === undefined || JSON.stringify(logged).length <= MAX_BODY_CHARACTERS) return logged;
+      annotations["audit.k8s.io/truncated"] = "true";
+      return undefined;
+    };
+    // The query of a proxied request belongs to the application, and may contain its credentials.
+    const uri = objectRef?.subresource === "proxy" ? path : origin.uri.replaceAll(CREDENTIAL_PARAMETER, "$1REDACTED");
+    sink.write({
+      kind: "Event",
+      apiVersion: "audit.k8s.io/v1",
+      level,
+      auditID: (this.id ??= randomUUID()),
+      stage,
+      requestURI: uri.slice(0, MAX_URI_CHARACTERS),
+      verb,
+      user: userInfo(user),
+      impersonatedUser: this.impersonated && impersonatedInfo(this.impersonated),
+      sourceIPs: origin.sourceIp === undefined ? [] : [origin.sourceIp],
+      userAgent: clip(origin.userAgent),
+      objectRef: objectRef && this.named(objectRef),
+      responseStatus,
+      requestObject: level === "Metadata" ? undefined : bounded(this.bodies.request),
+      responseObject: level === "RequestResponse" ? bounded(this.bodies.response) : undefined,
+      requestReceivedTimestamp: formatMicroTime(this.receivedAt),
+      stageTimestamp: formatMicroTime(sink.clock.now()),
+      annotations,
+    });
+  }
+
+  /** The path of a create has no name, so it is taken from the bodies. */
+  private named(ref: AuditObjectRef): AuditObjectRef {
+    const name = ref.name ?? nameOf(this.bodies.response) ?? nameOf(this.bodies.request);
+    return { ...ref, namespace: clip(ref.namespace), name: clip(name), subresource: clip(ref.subresource) };
+  }
+}
+
+export function objectRefOf({ resource, served = resource, namespace, name, subresource }: Target): AuditObjectRef {
+  const apiGroup = served.group === "" ? undefined : served.group;
+  return { resource: resource.resource, namespace, name, apiGroup, apiVersion: served.version, subresource };
+}
+
+function userInfo({ name, uid, groups, extra }: User): AuditUser {
+  return { username: name, uid, groups, extra };
+}
+
+function impersonatedInfo({ name, groups }: User): AuditUser {
+  return { username: clip(name)!, groups: groups.slice(0, MAX_IMPERSONATED_GROUPS).map((group) => clip(group)!) };
+}
+
+function clip(text: string | undefined): string | undefined {
+  return text?.slice(0, MAX_NAME_CHARACTERS);
+}
+
+function nameOf(body: unknown): string | undefined {
+  const name: unknown = (body as Partial<KubeObject> | null | undefined)?.metadata?.name;
+  return typeof name === "string" ? name : undefined;
+}
+
+function withoutManagedFields(body: unknown): unknown {
+  const object = body as Partial<KubeObject> | null | undefined;
+  if (object?.metadata?.managedFields === undefined) return body;
+  return { ...object, metadata: { ...object.metadata, managedFields: undefined } };
+}
