@@ -26,7 +26,7 @@ const PURE = globSync(
   {
     cwd: import.meta.dirname,
     exclude: [
-      "**/{acme,backups,streams}/**",
+      "**/{acme,backups,oidc,streams}/**",
       "**/{authenticator,checks,enforcer,haproxy,idle-collection,renewal,volumes}.test.ts",
     ],
   },

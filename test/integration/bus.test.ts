@@ -74,6 +74,7 @@ beforeAll(async () => {
       storeEndpoints: [],
       apiServers: [`${ADDRESS}:6443`],
       serversFile: undefined,
+      auditDir: undefined,
       natsUrls: [],
       serviceCidr: "10.96.0.0/16",
       podCidr: "10.244.0.0/16",

@@ -215,6 +215,7 @@ beforeAll(async () => {
       storeEndpoints: [],
       apiServers: [SERVER],
       serversFile: undefined,
+      auditDir: undefined,
       natsUrls: [],
       serviceCidr: "10.96.0.0/16",
       podCidr: "10.244.0.0/16",

@@ -111,6 +111,12 @@ export {
   evaluateAuditPolicy,
   readAuditPolicy,
 } from "./server-config/audit-policy.ts";
+export {
+  type JwtAuthenticator,
+  type JwtIssuer,
+  readAuthenticationConfig,
+} from "./server-config/authentication-config.ts";
+export { mapClaims } from "./server-config/map-claims.ts";
 export * from "./quantity.ts";
 export * from "./quota/amounts.ts";
 export { quotaSelects } from "./quota/scopes.ts";

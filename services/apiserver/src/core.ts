@@ -7,6 +7,7 @@ import { followServerConfig } from "./admission/server-config.ts";
 import { settingsOf } from "./admission/settings.ts";
 import { withWebhooks } from "./admission/webhooks/webhook-admission.ts";
 import { Authorizer } from "./auth/authorizer.ts";
+import { OidcAuthenticator } from "./auth/oidc/oidc-authenticator.ts";
 import type { SigningKeys } from "./auth/tokens/signing-keys.ts";
 import { TokenAuthority } from "./auth/tokens/token-authority.ts";
 import type { ApiserverConfig } from "./config.ts";
@@ -77,7 +78,8 @@ export function createCore({ config, store, tokenKeys, rootCa, clock, log }: Cor
   const onInvalid = (key: string, errors: readonly FieldError[]): void =>
     log.error("ignoring invalid cluster setting", { key, errors });
   const auditPolicy = followServerConfig("audit.policy", settings, onInvalid);
-  const tokens = new TokenAuthority(tokenKeys, objects, reads, clock);
+  const oidc = new OidcAuthenticator(followServerConfig("authentication.config", settings, onInvalid), clock, log);
+  const tokens = new TokenAuthority(tokenKeys, objects, reads, clock, oidc);
   const plugins = createAdmission({
     authorizer,
     catalog: () => catalog.current,

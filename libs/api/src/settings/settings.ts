@@ -121,6 +121,7 @@ export const CLUSTER_SETTINGS = {
     "CAs of the ACME directory's URL, for private issuers.",
   ),
   "audit.policy": yamlFile("An audit.k8s.io/v1 Policy that replaces the default: writes, and reads of Secrets."),
+  "authentication.config": yamlFile("An AuthenticationConfiguration with the OIDC issuers whose tokens are accepted."),
   "images.registries": registries("Mirrors and private CAs of image registries."),
   "backup.repository": BACKUP_REPOSITORY,
   "backup.schedule": BACKUP_SCHEDULE,

@@ -1,9 +1,16 @@
 /** Cluster settings whose values are configuration files of Kubernetes' apiserver. */
-import { type ClusterSettings, type ConfigMap, type FieldError, Problems, readAuditPolicy } from "@trireme/api";
+import {
+  type ClusterSettings,
+  type ConfigMap,
+  type FieldError,
+  Problems,
+  readAuditPolicy,
+  readAuthenticationConfig,
+} from "@trireme/api";
 import { TriremeError } from "@trireme/base";
 import { readDocuments } from "../yaml/read-documents.ts";
 
-const READERS = { "audit.policy": readAuditPolicy } as const;
+const READERS = { "audit.policy": readAuditPolicy, "authentication.config": readAuthenticationConfig } as const;
 
 type FileKey = keyof typeof READERS;
 type FileOf<K extends FileKey> = ReturnType<(typeof READERS)[K]>;

@@ -110,3 +110,13 @@ it("logs bodies at the level RequestResponse, but no Secret or token", async () 
   const written = readFileSync(join(server.dir, "audit/audit.log"), "utf8");
   for (const secret of ["hidden", btoa("hidden"), token]) expect(written).not.toContain(secret);
 });
+
+it("leaves out a body that cannot be serialized", async () => {
+  await setPolicy("{apiVersion: audit.k8s.io/v1, kind: Policy, rules: [{level: Request}]}");
+  await send(`${DEFAULT}/configmaps`);
+  const nested = `${"[".repeat(20_000)}${"]".repeat(20_000)}`;
+  await post("configmaps", Buffer.from(`{"metadata": {"name": "deep"}, "data": ${nested}}`));
+  const [event] = await eventsOf("resource=configmaps&verb=create&limit=1");
+  expect(event?.responseStatus?.code).toBe(400);
+  expect(event).not.toHaveProperty("requestObject");
+});

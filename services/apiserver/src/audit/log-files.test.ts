@@ -20,9 +20,9 @@ it("keeps a bounded number of files, and reads the newest first", async () => {
     await files.flush();
   }
   expect(readdirSync(dir).toSorted()).toEqual(["log", "log.1", "log.2"]);
-  const read: string[][] = [];
-  for await (const lines of files.read()) read.push(await Array.fromAsync(lines));
-  expect(read).toEqual([["8"], ["6", "7"], ["4", "5"]]);
+  const read: string[] = [];
+  for await (const lines of files.read()) for await (const line of lines) read.push(line);
+  expect(read).toEqual(["8", "6", "7", "4", "5"]);
 });
 
 it("queues a bounded number of lines while the disk is full, and writes them when there is room", async () => {

@@ -15,8 +15,9 @@ import { type Clock, errorFrom } from "@trireme/base";
 import type { OperationAudit, Target } from "../request/request.ts";
 import { ANONYMOUS, type User } from "../request/user.ts";
 
-/** Larger bodies are left out of an event. */
+/** Larger or deeper bodies are left out of an event. */
 const MAX_BODY_CHARACTERS = 32 * 1024;
+const MAX_BODY_DEPTH = 100;
 
 /** Limits for text that the client chooses. A name has at most 253 characters; the URI contains the command of an exec. */
 const MAX_NAME_CHARACTERS = 256;
@@ -44,7 +45,7 @@ export interface RequestOrigin {
 /** Collects the attributes of one request while it is served, and writes an event for each stage. */
 export class RequestAudit implements OperationAudit {
   user: User = ANONYMOUS;
-  /** The user that the request asks to impersonate, whether or not that is allowed. */
+  /** The user that the request tries to impersonate, whether or not that is allowed. */
   impersonated: User | undefined;
   private readonly sink: AuditSink;
   private readonly origin: RequestOrigin;
@@ -109,7 +110,7 @@ export class RequestAudit implements OperationAudit {
     const annotations: Record<string, string> = { "trireme.dev/server": sink.server };
     const bounded = (body: unknown): unknown => {
       const logged = rule.omitManagedFields ? withoutManagedFields(body) : body;
-      if (logged === undefined || JSON.stringify(logged).length <= MAX_BODY_CHARACTERS) return logged;
+      if (logged === undefined || isLoggable(logged)) return logged;
       annotations["audit.k8s.io/truncated"] = "true";
       return undefined;
     };
@@ -164,6 +165,15 @@ function clip(text: string | undefined): string | undefined {
 function nameOf(body: unknown): string | undefined {
   const name: unknown = (body as Partial<KubeObject> | null | undefined)?.metadata?.name;
   return typeof name === "string" ? name : undefined;
+}
+
+/** Checks the depth first: JSON.stringify throws on a body that is very deep, or cyclic because of a YAML alias. */
+function isLoggable(body: unknown): boolean {
+  const isShallow = (value: unknown, depth: number): boolean =>
+    typeof value !== "object" ||
+    value === null ||
+    (depth > 0 && Object.values(value).every((inner) => isShallow(inner, depth - 1)));
+  return isShallow(body, MAX_BODY_DEPTH) && JSON.stringify(body).length <= MAX_BODY_CHARACTERS;
 }
 
 function withoutManagedFields(body: unknown): unknown {

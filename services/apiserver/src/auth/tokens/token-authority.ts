@@ -4,6 +4,7 @@ import type { Clock } from "@trireme/base";
 import type { ObjectStore } from "../../registry/object-store.ts";
 import type { ConsistentReads } from "../../storage/consistent-reads.ts";
 import type { User } from "../../request/user.ts";
+import type { OidcAuthenticator } from "../oidc/oidc-authenticator.ts";
 import {
   type BoundKind,
   type Claims,
@@ -31,18 +32,20 @@ export type Authentication =
   | { readonly user: User; readonly audiences: readonly string[] }
   | { readonly user: undefined; readonly reason: string };
 
-/** Issues and authenticates ServiceAccount tokens. */
+/** Issues and authenticates ServiceAccount tokens. Other tokens are passed to the OIDC authenticator. */
 export class TokenAuthority {
   readonly keys: SigningKeys;
   private readonly objects: ObjectStore;
   private readonly reads: ConsistentReads;
   private readonly clock: Clock;
+  private readonly oidc: OidcAuthenticator | undefined;
 
-  constructor(keys: SigningKeys, objects: ObjectStore, reads: ConsistentReads, clock: Clock) {
+  constructor(keys: SigningKeys, objects: ObjectStore, reads: ConsistentReads, clock: Clock, oidc?: OidcAuthenticator) {
     this.keys = keys;
     this.objects = objects;
     this.reads = reads;
     this.clock = clock;
+    this.oidc = oidc;
   }
 
   /** Issues a token. The caller must have checked that the subject exists. */
@@ -60,7 +63,7 @@ export class TokenAuthority {
   async authenticate(token: string, audiences: readonly string[] = API_AUDIENCES): Promise<Authentication> {
     const payload = verifiedClaims(this.keys.verifying, token);
     const claims = payload === undefined ? undefined : parseClaims(payload);
-    if (claims === undefined) return { user: undefined, reason: "the token was not issued by this cluster" };
+    if (claims === undefined) return this.authenticateExternal(token, audiences);
     const problem = claimsProblem(claims, { issuer: ISSUER, audiences, nowMs: this.clock.now() });
     if (problem !== undefined) return { user: undefined, reason: problem };
     const missing = await this.missingReference(claims);
@@ -75,6 +78,13 @@ export class TokenAuthority {
     const { namespace, serviceaccount } = claims["kubernetes.io"];
     const at = { resource: SERVICEACCOUNTS as Resource, namespace, name: serviceaccount.name };
     return this.objects.cached(at)?.object.metadata.uid !== serviceaccount.uid;
+  }
+
+  /** An ID token is valid for the API only, so a TokenReview for another audience rejects it. */
+  private async authenticateExternal(token: string, audiences: readonly string[]): Promise<Authentication> {
+    const found = audiences.includes(ISSUER) ? await this.oidc?.authenticate(token) : undefined;
+    if (typeof found === "object") return { user: found, audiences: API_AUDIENCES };
+    return { user: undefined, reason: found ?? "the token was not issued by this cluster" };
   }
 
   private async missingReference({ "kubernetes.io": subject }: Claims): Promise<string | undefined> {

@@ -1,0 +1,64 @@
+import { type JwtAuthenticator, mapClaims } from "@trireme/api";
+import { AssertionError, type Clock, errorFrom } from "@trireme/base";
+import type { Logger } from "@trireme/telemetry";
+import { decodeJwt, jwtVerify } from "jose";
+import { AUTHENTICATED, type User } from "../../request/user.ts";
+import { IssuerKeys } from "./issuer-keys.ts";
+
+/** The algorithms that Kubernetes accepts. All are asymmetric, so a published key cannot sign. */
+const ALGORITHMS = ["RS256", "RS384", "RS512", "PS256", "PS384", "PS512", "ES256", "ES384", "ES512"];
+
+/** The issuer's clock may be this far ahead. Applies to `nbf` only. */
+const CLOCK_SKEW_SECONDS = 60;
+
+/** Authenticates ID tokens of the issuers in the cluster's AuthenticationConfiguration. */
+export class OidcAuthenticator {
+  private readonly configured: () => readonly JwtAuthenticator[] | undefined;
+  private readonly clock: Clock;
+  private readonly log: Logger;
+  private readonly keys = new WeakMap<JwtAuthenticator, IssuerKeys>();
+
+  constructor(configured: () => readonly JwtAuthenticator[] | undefined, clock: Clock, log: Logger) {
+    this.configured = configured;
+    this.clock = clock;
+    this.log = log;
+  }
+
+  /** Returns the token's user, or the reason why it is invalid. Returns undefined if no issuer is configured. */
+  async authenticate(token: string): Promise<User | string | undefined> {
+    const authenticators = this.configured() ?? [];
+    if (authenticators.length === 0) return undefined;
+    try {
+      const { iss } = decodeJwt(token);
+      const authenticator = authenticators.find(({ issuer }) => issuer.url === iss);
+      if (authenticator === undefined) return "the token was not issued by this cluster or a configured issuer";
+      return await this.verify(token, authenticator);
+    } catch (thrown) {
+      if (thrown instanceof AssertionError) throw thrown;
+      // jose also reports unusable keys and tokens with TypeErrors.
+      return `oidc: ${errorFrom(thrown).message}`;
+    }
+  }
+
+  private async verify(token: string, authenticator: JwtAuthenticator): Promise<User | string> {
+    const { issuer } = authenticator;
+    const keys = this.keys.get(authenticator) ?? new IssuerKeys(issuer, this.clock, this.log);
+    this.keys.set(authenticator, keys);
+    const { payload } = await jwtVerify(token, keys.keyOf, {
+      algorithms: ALGORITHMS,
+      issuer: issuer.url,
+      audience: [...issuer.audiences],
+      requiredClaims: ["exp"],
+      currentDate: new Date(this.clock.now()),
+      clockTolerance: CLOCK_SKEW_SECONDS,
+    });
+    if (payload.exp! * 1000 <= this.clock.now()) return "oidc: the token has expired";
+    const { username, uid, groups, extra } = mapClaims(authenticator, payload);
+    return {
+      name: username,
+      groups: [...groups, AUTHENTICATED],
+      ...(uid === "" ? {} : { uid }),
+      ...(Object.keys(extra).length === 0 ? {} : { extra }),
+    };
+  }
+}
