@@ -3,7 +3,9 @@ import {
   NAME_LABEL,
   type Pod,
   controllerOf,
+  fencedPodsOf,
   isNodeReady,
+  outageOf,
   isPodCompleted,
   isPodReady,
   parseDependencies,
@@ -50,6 +52,10 @@ export function diagnosePod(facts: Facts, pod: Pod, visited = new Set([pod])): D
     if (lost.length > 0) return problem(pod, "is on a node that has been removed", { causes: lost });
     const fixes = [changePod(facts, pod, { description: "Let the scheduler choose", patch: { nodeName: null } })];
     return problem(pod, `is assigned to node ${spec.nodeName}, which does not exist`, { fixes });
+  }
+  if (node !== undefined && outageOf(node) !== undefined && fencedPodsOf(node).includes(metadata.uid ?? "")) {
+    const message = "is on an unreachable node that fences it: it is replaced about a minute after the last heartbeat";
+    return problem(pod, message, { causes: [diagnoseNode(node)] });
   }
   if (node !== undefined && !isNodeReady(node)) {
     return problem(pod, "is on a node that is not ready", { causes: lost.length > 0 ? lost : [diagnoseNode(node)] });

@@ -1,5 +1,5 @@
 import { mkdir } from "node:fs/promises";
-import { availableParallelism, totalmem } from "node:os";
+import { availableParallelism, totalmem, uptime } from "node:os";
 import { join } from "node:path";
 import { ActorSystem } from "@trireme/actor";
 import type { Pod } from "@trireme/api";
@@ -14,6 +14,8 @@ import { BackupHooks } from "./backups/hooks.ts";
 import { VolumeBackups } from "./backups/volume-backups.ts";
 import { Drainer } from "./drain/drainer.ts";
 import { LeaseAcks } from "./drain/lease-acks.ts";
+import { Fencer } from "./fencing/fencer.ts";
+import { Watchdog } from "./fencing/watchdog.ts";
 import { ImageSharing, type ImageSharingOptions } from "./images/image-sharing.ts";
 import { apiSecretReader } from "./images/pull-secrets.ts";
 import { Kubelet, type KubeletApi } from "./kubelet.ts";
@@ -60,6 +62,7 @@ export class Agent {
   private readonly images: ImageSharing;
   private readonly drainer: Drainer;
   private readonly kubelet: Kubelet;
+  private readonly fencer: Fencer;
   private readonly network: Network;
   private readonly networkChecker: NetworkChecker;
   private readonly policies: PolicyEnforcer;
@@ -97,7 +100,21 @@ export class Agent {
     const resolve: ImageSharingOptions["resolve"] = (...request) => this.kubelet.puller.resolve(...request);
     this.images = new ImageSharing({ ...shared, ...informers, node, criSocket, cri, tls, watcher, file, resolve });
     const { images } = this.images;
-    this.kubelet = new Kubelet({ ...shared, config, api, cri, drainer, images, policies, ports, actors, events });
+    const permit = (pod: Pod): Promise<void> => this.fencer.permit(pod);
+    this.kubelet = new Kubelet({
+      ...shared,
+      permit,
+      config,
+      api,
+      cri,
+      drainer,
+      images,
+      policies,
+      ports,
+      actors,
+      events,
+    });
+    this.fencer = this.createFencer();
     const proxyEvents = events.withComponent("kube-proxy");
     const { settings } = this.kubelet;
     const own = { client, config, informers, servers, settings, drainer, watcher, events: proxyEvents };
@@ -133,6 +150,7 @@ export class Agent {
     this.run(this.peerIdentity);
     this.run(this.images);
     this.run(this.drainer);
+    this.run(this.fencer);
     const local = { client, informer: informers.volumes, volumes, node: name, localPathRoot, clock, log };
     this.run(new Reclaimer(local));
     const { pods } = informers;
@@ -200,6 +218,21 @@ export class Agent {
   private run<T>(component: Component<T>): T {
     this.running.push(component);
     return component.start();
+  }
+
+  private createFencer(): Fencer {
+    const { config, cluster, log } = this;
+    return new Fencer({
+      node: config.name,
+      client: cluster.client,
+      informers: cluster.informers,
+      servers: () => cluster.servers.servers.length,
+      cgroups: this.kubelet.cgroups,
+      watchdog: new Watchdog(join(config.dir, "fence"), log),
+      uptime: () => uptime() * 1000,
+      clock,
+      log,
+    });
   }
 
   private kubeletApi(): KubeletApi {

@@ -96,6 +96,8 @@ export interface KubeletOptions {
   readonly images: Pick<PushedImages, "includes" | "names" | "provide">;
   readonly policies: PolicyGate;
   readonly ports: Pick<BridgePorts, "bind">;
+  /** Throws if fencing forbids the start of the pod's containers. */
+  readonly permit?: (pod: Pod) => Promise<void>;
   readonly actors: Pick<ActorSystem, "spawn">;
   readonly events: PodEvents;
   readonly metrics: AgentMetrics;
@@ -113,8 +115,8 @@ export class Kubelet {
   readonly puller: ImagePuller;
   readonly settings: LiveConfig<ClusterSettings>;
   readonly evictions: EvictionManager;
+  readonly cgroups: PodCgroups;
   private readonly options: KubeletOptions;
-  private readonly cgroups: PodCgroups;
   private readonly pullRecords: PullRecords;
   private readonly collector: ImageCollector;
   private readonly live: LiveFiles;
@@ -282,7 +284,7 @@ export class Kubelet {
   }
 
   private createRunner(): PodRunner {
-    const { api, clock, config, cri, drainer, events, log, metrics, policies, ports } = this.options;
+    const { api, clock, config, cri, drainer, events, log, metrics, permit, policies, ports } = this.options;
     const { cgroups, host, index, live, settings } = this;
     const parallel = config.parallelStarts || Math.min(MAX_STARTS, STARTS_PER_CPU * availableParallelism());
     const volumes = new PodVolumes({ host, volumes: this.volumes, live });
@@ -296,6 +298,7 @@ export class Kubelet {
         hooks,
         links,
         settings,
+        permit,
         policies,
         ports,
         events,

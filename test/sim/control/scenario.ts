@@ -2,26 +2,9 @@ import * as api from "@trireme/api";
 import type { KubeObject, Resource } from "@trireme/api";
 import { type Prng, hasCode } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
-import type { SimulatedCluster } from "@trireme/control";
-import type { Counted } from "./profiles.ts";
+import type { Action, User } from "./action.ts";
+import { cutOff } from "./fencing.ts";
 import { NAMESPACE, type State, appOf, isActive } from "./state.ts";
-
-/** The context in which a simulated user's actions run. */
-export interface User {
-  readonly cluster: SimulatedCluster;
-  readonly client: ApiClient;
-  readonly state: () => State;
-  readonly sleep: (ms: number) => Promise<void>;
-  readonly count: (what: Counted) => void;
-}
-
-/** An action whose end state does not depend on timing. */
-export interface Action {
-  readonly name: string;
-  /** See `Commit.isOrderly`. */
-  readonly isOrderly?: boolean;
-  run(user: User): Promise<unknown>;
-}
 
 /** Actions that run concurrently. The cluster must converge before the next round. */
 export type Round = readonly Action[];
@@ -49,7 +32,12 @@ export async function createFixtures(client: ApiClient): Promise<void> {
         labels: { "kubernetes.io/hostname": name },
         annotations: { [api.LOCAL_PATH_ROOT]: "/volumes" },
       },
-      status: { capacity, allocatable: capacity, conditions: [{ type: "Ready", status: "True" }] },
+      status: {
+        capacity,
+        allocatable: capacity,
+        conditions: [{ type: "Ready", status: "True" }],
+        nodeInfo: { kubeletVersion: "v1" },
+      },
     });
   }
 }
@@ -65,7 +53,10 @@ export function generateScenario(prng: Prng, size: number): Round[] {
   const change = (): Action => pick(prng, pick(prng, workloads).changes)();
   const disruption = (): Action =>
     pick(prng, [drain, drain, loseNode, taintBriefly])(pick(prng, [FULLEST_NODE, ...NODE_NAMES]), prng);
-  const round = (): Round => pick(prng, [[change], [change], [disruption], [change, disruption]]).map((one) => one());
+  const round = (): Round => {
+    const actions = pick(prng, [[change], [change], [disruption], [change, disruption]]).map((one) => one());
+    return actions[0]!.isExclusive ? actions.slice(0, 1) : actions;
+  };
   return [
     workloads.map((one) => one.create),
     ...Array.from({ length: size }, round),
@@ -111,6 +102,7 @@ function database(prng: Prng): Workload {
     update,
     () => scale(resource, name, prng.int(0, 4)),
     () => inSequence(prng, deletePod(name), update()),
+    () => cutOff(name, spec.volumeClaimTemplates.length === 0 && prng.int(0, 2) > 0),
   ];
   return { resource, name, create: creation(resource, name, spec), changes };
 }

@@ -8,6 +8,7 @@ import {
   versionOf,
 } from "@trireme/machine";
 import type { Route } from "../addresses/ranges.ts";
+import { checkFencing } from "./fencing.ts";
 import { checkInstallation, checkRanges, isUp, leftovers, restartCommand } from "./installation-checks.ts";
 import type { Installation } from "./installation.ts";
 import { type NetworkFact, checkNetwork } from "./network-checks.ts";
@@ -52,6 +53,8 @@ export interface Facts {
   readonly ranges: Ranges;
   /** Undefined if `ip` is not installed. */
   readonly routes: readonly Route[] | undefined;
+  /** Number of pods that fencing keeps killed. */
+  readonly fencedPods?: number;
   /** Whether the Service proxy's rules are in the kernel. */
   readonly hasRules: boolean;
   readonly firewalls: readonly Firewall[];
@@ -98,6 +101,7 @@ export function checkFacts(facts: Facts): CheckResult[] {
     checkSpace(facts),
     ...(facts.routes === undefined ? [] : checkRanges(facts.ranges, facts.routes, installation === undefined)),
     ...checkState(facts),
+    ...checkFencing(facts.fencedPods),
     ...servers.flatMap((server) => checkServer(server, installation)),
     ...facts.certificates.map(checkCertificate),
     ...checkTraffic(facts),

@@ -28,6 +28,7 @@ import {
 import type { HostRole, ServerAddress } from "@trireme/pki";
 import { readRoutes } from "../addresses/ranges.ts";
 import type { Facts, ServerFact } from "./checks.ts";
+import { countFencedPods } from "./fencing.ts";
 import { isUp } from "./installation-checks.ts";
 import { type Installation, hasServiceRules, readInstallation } from "./installation.ts";
 import { type NetworkFact, mayConverge } from "./network-checks.ts";
@@ -105,6 +106,7 @@ export async function collectFacts(dir: string, options: FactOptions): Promise<F
     fsyncMs: timeSync(dir),
     freeBytes: freeBytes(dir),
     routes: has("ip") ? await readRoutes() : undefined,
+    fencedPods: isRoot && isRunning ? countFencedPods(dir) : 0,
     hasRules: await hasServiceRules(),
     firewalls: isRunning && has("nft") ? await findFirewalls(ranges.podCidr) : [],
     servers: await Promise.all(servers.map((server) => probeServer(server, `${dir}/pki/ca.crt`))),

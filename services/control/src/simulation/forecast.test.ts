@@ -1,5 +1,6 @@
 import {
   DEPENDS_ON,
+  FENCED_PODS,
   type KubeObject,
   LOCAL_PATH_ROOT,
   NAME_LABEL,
@@ -48,6 +49,7 @@ async function startCluster(...manifests: KubeObject[]) {
   cluster.start("controllers");
   const status = {
     allocatable: { cpu: "1", memory: "1Gi", pods: "110" },
+    nodeInfo: { kubeletVersion: "v1" },
     conditions: [{ type: "Ready", status: "True" }],
   };
   for (const name of ["a", "b", "c"]) {
@@ -106,6 +108,18 @@ describe("forecast", { timeout: 120_000 }, () => {
     expect(result.moves).toMatchObject([{ from: "a", pending: expect.stringContaining("0/3 nodes are available") }]);
     expect(result.unavailable).toMatchObject([{ workload: "deployment/large", downSeconds: null }]);
     expect(result.failures).toEqual(["the drain would not complete"]);
+  });
+
+  it("moves the pods that a lost node fences", async () => {
+    const { cluster, time } = await startCluster(workload("StatefulSet", "db", 1));
+    const { metadata, spec } = cluster.api.objects(PODS)[0]!;
+    const body = { metadata: { annotations: { [FENCED_PODS]: `v1 ${metadata.uid}` } } };
+    await time.run(cluster.client.resource(NODES).patch(spec.nodeName!, { type: "merge", body }));
+    const objects = FORECAST_RESOURCES.flatMap((resource) => cluster.api.objects(resource));
+    const whatIf: WhatIf = { type: "lose", nodes: [spec.nodeName!] };
+    const { unavailable, warnings } = await forecast({ whatIf, objects, nowMs: time.now() });
+    expect(unavailable).toMatchObject([{ downSeconds: expect.closeTo(5 + 50 + 7, -1) }]);
+    expect(warnings).toEqual([]);
   });
 
   it("includes detection and toleration in the outage after the loss of a node", async () => {

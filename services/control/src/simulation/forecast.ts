@@ -1,12 +1,15 @@
 import {
   DAEMONSETS,
   DEPLOYMENTS,
+  FENCE_AFTER_MS,
   type Event,
   type KubeObject,
+  NODES,
   PODS,
   type Pod,
   STATEFULSETS,
   controllerOf,
+  fencedPodsOf,
   keyOf,
   resourceForKind,
 } from "@trireme/api";
@@ -173,14 +176,16 @@ function withExternalOwners(object: KubeObject): KubeObject {
   return ownerReferences === undefined ? object : { ...object, metadata: { ...object.metadata, ownerReferences } };
 }
 
-/** Returns the longest delay that the objects configure: `minReadySeconds`, or the time until a pod is evicted. */
+/** Returns the longest delay that the objects configure: `minReadySeconds`, or the time until a pod is evicted or fenced. */
 function longestWaitSeconds({ api }: SimulatedCluster, lost: readonly string[]): number {
   const workloads = [...api.objects(DEPLOYMENTS), ...api.objects(STATEFULSETS), ...api.objects(DAEMONSETS)];
   const stranded = api
     .objects(PODS)
     .filter((pod) => lost.includes(pod.spec.nodeName ?? "") && !pod.metadata.deletionTimestamp);
+  const fenced = api.objects(NODES).flatMap((node) => (lost.includes(node.metadata.name) ? fencedPodsOf(node) : []));
   return Math.max(
-    0,
+    // The node controller adds a margin to the period.
+    api.objects(PODS).some(({ metadata }) => fenced.includes(metadata.uid!)) ? (2 * FENCE_AFTER_MS) / 1000 : 0,
     ...workloads.map(({ spec }) => spec.minReadySeconds ?? 0),
     ...stranded.flatMap(({ spec }) => (spec.tolerations ?? []).map((one) => one.tolerationSeconds ?? 0)),
   );

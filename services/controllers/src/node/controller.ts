@@ -20,6 +20,7 @@ import { withKind } from "../ownership.ts";
 import { ignoring, inParallel } from "../parallel.ts";
 import { type NodeAction, decideNode, isShutdownLeftover } from "./decide.ts";
 import { EvictionLimiter } from "./eviction.ts";
+import { FenceTimers } from "./fencing.ts";
 import { HEARTBEAT_GRACE_MS, MASS_LOSS_SHARE, NodeHealth } from "./health.ts";
 
 const LEASE_NAMESPACE = "kube-node-lease";
@@ -43,6 +44,7 @@ export class NodeController implements ReconcilerSpec {
   private readonly freshness: Freshness;
   private readonly options: NodeControllerOptions;
   private readonly health = new NodeHealth();
+  private readonly fences = new FenceTimers();
   private readonly limiter = new EvictionLimiter();
   /** Local wall-clock time at which each NoExecute taint was first observed, keyed by `<node>/<taint key>`. */
   private readonly tainted = new Map<string, number>();
@@ -131,6 +133,7 @@ export class NodeController implements ReconcilerSpec {
     const pods = this.context.caches.pods.byIndex(BY_NODE, name);
     const monotonic = this.context.clock.monotonic();
     const msUntilLost = this.health.msUntilLost(name, monotonic);
+    const msUntilFenced = this.fences.observe(name, node, monotonic);
     const hasFailed = node !== undefined && (msUntilLost <= 0 || !isNodeReady(node));
     if (!hasFailed) this.limiter.remove(name);
     if (node === undefined) return await this.deleteStrandedPods(name, pods);
@@ -141,6 +144,7 @@ export class NodeController implements ReconcilerSpec {
         node,
         pods,
         msUntilLost,
+        msUntilFenced,
         // Skip this check for healthy nodes, because it iterates over all nodes.
         massLoss: (hasFailed || this.hadMassLoss) && this.isMassLoss(),
         evictionDelayMs: this.limiter.delayOf(name, monotonic),
@@ -165,7 +169,8 @@ export class NodeController implements ReconcilerSpec {
     const [statusError] = await inParallel(unready, (action) => this.markUnready(action));
     const [failure = statusError] = await inParallel(decision.actions, async (action) => {
       if (action.type === "evict") await this.evict(action.pod);
-      if (action.type === "forceDelete") await this.forceDelete(action.pod, "PodGC: node is out of service");
+      if (action.type !== "forceDelete") return;
+      await this.forceDelete(action.pod, `PodGC: node ${action.isFenced ? "has fenced the pod" : "is out of service"}`);
     });
     // Throw only now, so that a failed status update does not prevent evictions.
     if (failure !== undefined) throw failure;

@@ -30,6 +30,7 @@ function decide(one: Node, change: Partial<NodeObserved> = {}) {
     node: one,
     pods: [],
     msUntilLost: 3000,
+    msUntilFenced: Infinity,
     massLoss: false,
     evictionDelayMs: 0,
     taintedSince: () => NOW,

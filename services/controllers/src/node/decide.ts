@@ -5,6 +5,7 @@ import {
   type PodCondition,
   type Taint,
   controllerOf,
+  fencedPodsOf,
   formatTime,
   isPodTerminal,
   isShuttingDown,
@@ -33,6 +34,8 @@ export interface NodeObserved {
   readonly pods: readonly Pod[];
   /** Milliseconds until the node is considered unreachable. Zero or negative if it already is. */
   readonly msUntilLost: number;
+  /** Milliseconds until the node has killed the pods that it fences. Infinity while it is reachable. */
+  readonly msUntilFenced: number;
   /** Whether most nodes are unreachable or not ready. If so, the unreachable and not-ready taints evict no pods. */
   readonly massLoss: boolean;
   /** Milliseconds until the rate limit allows the unreachable and not-ready taints to evict pods from this node. */
@@ -51,7 +54,7 @@ export type NodeAction =
   | { readonly type: "unready"; readonly pod: Pod; readonly condition: PodCondition }
   | { readonly type: "evict"; readonly pod: Pod }
   /** Deletes a terminating or terminated pod without confirmation from the agent. */
-  | { readonly type: "forceDelete"; readonly pod: Pod };
+  | { readonly type: "forceDelete"; readonly pod: Pod; readonly isFenced?: true };
 
 export interface NodeDecision {
   readonly actions: readonly NodeAction[];
@@ -68,7 +71,7 @@ const REPORTED = ["Ready", "MemoryPressure", "DiskPressure", "PIDPressure"];
  * time.
  */
 export function decideNode(observed: NodeObserved, now: number): NodeDecision {
-  const { node, pods, msUntilLost } = observed;
+  const { node, pods, msUntilFenced, msUntilLost } = observed;
   const lost = msUntilLost <= 0;
   const actions: NodeAction[] = [];
   const ready = node.status?.conditions?.find((one) => one.type === "Ready");
@@ -84,9 +87,13 @@ export function decideNode(observed: NodeObserved, now: number): NodeDecision {
     actions.push({ type: "unready", pod, condition: nodeNotReady(now) });
   }
 
+  const terminating = pods.filter(({ metadata }) => (metadata.deletionGracePeriodSeconds ?? 0) > 0);
+  const announced = lost ? fencedPodsOf(node) : [];
+  const fenced = terminating.filter(({ metadata }) => announced.includes(metadata.uid ?? ""));
   if (ready?.status !== "True" && node.spec?.taints?.some(({ key }) => key === OUT_OF_SERVICE)) {
-    const terminating = pods.filter(({ metadata }) => (metadata.deletionGracePeriodSeconds ?? 0) > 0);
     actions.push(...terminating.map((pod) => ({ type: "forceDelete" as const, pod })));
+  } else if (msUntilFenced <= 0) {
+    actions.push(...fenced.map((pod) => ({ type: "forceDelete", pod, isFenced: true }) as const));
   }
 
   if (!lost && ready?.status === "True") {
@@ -94,6 +101,7 @@ export function decideNode(observed: NodeObserved, now: number): NodeDecision {
   }
 
   let requeueAfterMs = lost ? undefined : msUntilLost;
+  if (fenced.length > 0 && msUntilFenced > 0) requeueAfterMs = msUntilFenced;
   for (const pod of pods) {
     const delay = msUntilEviction(pod, taints ?? node.spec?.taints ?? [], observed, now);
     if (delay === undefined) continue;

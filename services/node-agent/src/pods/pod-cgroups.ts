@@ -70,6 +70,12 @@ export class PodCgroups {
     return [...new Set(names.filter((name) => name.startsWith(PREFIX)))].map((name) => name.slice(PREFIX.length));
   }
 
+  /** Returns a pod's directories in the hierarchies that contain all of its processes. */
+  directoriesOf(uid: string): string[] {
+    const roots = this.roots.filter(({ controllers }) => controllers?.includes("pids") ?? true);
+    return roots.map(({ path }) => join(path, podCgroup(this.parent, uid)));
+  }
+
   /** Returns the number of processes and threads in a pod. */
   processesOf(uid: string): number {
     const files = this.roots.map(({ path }) => join(path, podCgroup(this.parent, uid), "pids.current"));

@@ -43,6 +43,8 @@ export interface ContainerRunnerOptions {
   readonly links: ServiceLinks;
   readonly policies: PolicyGate;
   readonly ports: Pick<BridgePorts, "bind">;
+  /** Throws if fencing forbids the start of the pod's containers. */
+  readonly permit?: ((pod: Pod) => Promise<void>) | undefined;
   readonly settings: { readonly current: ClusterSettings };
   /** Maximum number of concurrent container starts. */
   readonly parallel: number;
@@ -70,6 +72,7 @@ export class ContainerRunner {
     const sandbox = facts.runtime.sandboxes[0]!;
     if (pod.spec.hostNetwork !== true) await ports.bind(sandbox);
     await policies.enforced(pod, sandbox.ip);
+    await this.options.permit?.(pod);
     await this.starts.run(() => cri.startContainer(id));
     events.normal(pod, "Started", `Started container ${step.name}`);
     const started = await index.readContainer(id, sandboxId);

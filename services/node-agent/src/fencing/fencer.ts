@@ -1,0 +1,150 @@
+import {
+  FENCED_PODS,
+  FENCE_AFTER_MS,
+  NODES,
+  type Node,
+  PODS,
+  type Pod,
+  fencedPodsOf,
+  fencedPodsValue,
+  outageOf,
+} from "@trireme/api";
+import { type Clock, TriremeError, errorFrom, sleepOn } from "@trireme/base";
+import type { ApiClient } from "@trireme/client";
+import type { Logger } from "@trireme/telemetry";
+import type { AgentInformers } from "../informers.ts";
+import type { PodCgroups } from "../pods/pod-cgroups.ts";
+import { isCandidate, needsFencing } from "./policy.ts";
+import type { Watchdog } from "./watchdog.ts";
+
+const RENEW_MS = 2000;
+/** How long a stopping agent waits for the withdrawal of its announcement. */
+const WITHDRAW_MS = 3000;
+
+export interface FencerOptions {
+  readonly node: string;
+  readonly client: Pick<ApiClient, "resource">;
+  readonly informers: Pick<AgentInformers, "pods" | "nodes" | "volumes">;
+  readonly servers: () => number;
+  readonly cgroups: Pick<PodCgroups, "uids" | "directoriesOf">;
+  readonly watchdog: Pick<Watchdog, "arm" | "disarm" | "revive">;
+  /** Returns the milliseconds since boot. */
+  readonly uptime: () => number;
+  readonly clock: Clock;
+  readonly log: Logger;
+}
+
+/**
+ * Ensures that the pods announced on the Node stop when the node is cut off, so that they can be replaced.
+ *
+ * Invariant: the watchdog guards every pod that is or may become announced, and its deadline is at most FENCE_AFTER_MS
+ * after the sending of a read that showed the Node as reachable. Renewals are reads, so a store that rejects writes
+ * kills nothing.
+ */
+export class Fencer {
+  private readonly options: FencerOptions;
+  /** UIDs of the pods that the watchdog kills. Undefined until the Node has been read. */
+  private guarded: readonly string[] | undefined;
+  private deadline = 0;
+  /** The Node's resourceVersion at the last announcement, which may still commit while the Node has that version. */
+  private announcedAt: string | undefined;
+  private isStopping = false;
+  private isFailing = false;
+  private renewal = Promise.resolve();
+  private cancel: (() => void) | undefined;
+
+  constructor(options: FencerOptions) {
+    this.options = options;
+  }
+
+  start(): void {
+    this.renewal = this.tryRenew().then(() => {
+      if (!this.isStopping) this.cancel = this.options.clock.after(RENEW_MS, () => this.start());
+    });
+  }
+
+  /** Withdraws the announcement, so that the pods outlive a stopped agent. If that fails, the watchdog stays armed. */
+  async stop(): Promise<void> {
+    this.isStopping = true;
+    this.cancel?.();
+    if (!this.guarded?.length) return;
+    await Promise.race([this.renewal.then(() => this.tryRenew()), sleepOn(this.options.clock, WITHDRAW_MS)]);
+  }
+
+  /** Throws if a container of the pod must not start, because the pod may have been replaced. */
+  async permit(pod: Pod): Promise<void> {
+    const { client, servers, uptime } = this.options;
+    const { name, namespace, uid = "" } = pod.metadata;
+    if (!(this.guarded?.includes(uid) ?? isCandidate(pod, servers()))) return;
+    if (uptime() >= this.deadline) {
+      throw new TriremeError("ServiceUnavailable", "the pod is fenced until its node reaches the control plane");
+    }
+    // The cache may be stale after an outage. Only a terminating pod is ever replaced.
+    const { metadata } = await client.resource<Pod>(PODS, namespace).get(name);
+    if (metadata.uid !== uid || metadata.deletionTimestamp !== undefined) {
+      throw new TriremeError("Conflict", "the pod has been deleted");
+    }
+  }
+
+  private async tryRenew(): Promise<void> {
+    try {
+      await this.renew();
+      this.isFailing = false;
+    } catch (thrown) {
+      const keys = {
+        pods: this.guarded?.length,
+        leftMs: this.deadline - this.options.uptime(),
+        err: errorFrom(thrown),
+      };
+      if (!this.isFailing && this.guarded?.length) this.options.log.warn("failed to extend fencing deadline", keys);
+      this.isFailing = true;
+    }
+  }
+
+  private async renew(): Promise<void> {
+    const { client, node: name, uptime, watchdog } = this.options;
+    if (this.guarded?.length === 0 && this.wanted([]).length === 0) return;
+    watchdog.revive();
+    const nodes = client.resource<Node>(NODES);
+    const sentAt = uptime();
+    const node = await nodes.get(name);
+    const announced = fencedPodsOf(node);
+    // The node controller's timer is running. The agent's next status update ends the outage.
+    if (outageOf(node) !== undefined && announced.length > 0) return;
+    this.deadline = sentAt + FENCE_AFTER_MS;
+    const { resourceVersion } = node.metadata;
+    const wanted = outageOf(node) === undefined ? this.wanted(announced) : [];
+    const inDoubt = resourceVersion === this.announcedAt ? (this.guarded ?? []) : [];
+    this.guard([...new Set([...announced, ...wanted, ...inDoubt])]);
+    const value = fencedPodsValue(node, wanted);
+    if (value === (node.metadata.annotations?.[FENCED_PODS] ?? null)) return;
+    this.announcedAt = resourceVersion;
+    const metadata = { resourceVersion, annotations: { [FENCED_PODS]: value } };
+    await nodes.patch(name, { type: "merge", body: { metadata } });
+    this.guard(wanted);
+  }
+
+  /** Returns the sorted UIDs of the pods to announce. */
+  private wanted(announced: readonly string[]): readonly string[] {
+    const { cgroups, informers, servers } = this.options;
+    const { nodes, pods, volumes } = informers;
+    if (this.isStopping) return [];
+    if (![nodes, pods, volumes].every((informer) => informer.hasSynced)) return announced;
+    const surroundings = { servers: servers(), nodes: nodes.list().length, volumes: volumes.list() };
+    const uids = pods.list().flatMap((pod) => (needsFencing(pod, surroundings) ? [pod.metadata.uid ?? ""] : []));
+    // The watchdog can kill only pods that have a cgroup of their own.
+    const killable = new Set(uids.length === 0 ? [] : [...announced, ...cgroups.uids()]);
+    return uids.filter((uid) => killable.has(uid)).toSorted();
+  }
+
+  private guard(uids: readonly string[]): void {
+    const { cgroups, watchdog } = this.options;
+    if (uids.length === 0) watchdog.disarm();
+    else
+      watchdog.arm(
+        this.deadline,
+        uids.flatMap((uid) => cgroups.directoriesOf(uid)),
+      );
+    this.guarded = uids;
+  }
+}

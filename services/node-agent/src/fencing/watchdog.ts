@@ -1,0 +1,76 @@
+import { spawn } from "node:child_process";
+import { existsSync, readFileSync, renameSync, rmSync, utimesSync, writeFileSync } from "node:fs";
+import { TriremeError } from "@trireme/base";
+import type { Logger } from "@trireme/telemetry";
+
+/**
+ * `$1` is a file that lists cgroup directories, one per line. Its modification time is the deadline in seconds since
+ * boot, so that an extension is atomic and works on a full disk. The script exits once the file is removed.
+ */
+const SCRIPT = `
+while [ -e "$1" ]; do
+  read -r now rest < /proc/uptime
+  if [ "\${now%.*}" -ge "$(stat -c %Y "$1")" ]; then
+    while read -r group; do kill -KILL $(find "$group" -name cgroup.procs -exec cat {} +); done < "$1"
+  fi
+  sleep 1
+done`;
+
+/**
+ * A shell process that kills the processes of cgroups after a deadline, even if the agent is frozen or dead. The next
+ * agent adopts it. Times are milliseconds since boot, which include a suspension of the machine.
+ */
+export class Watchdog {
+  private readonly file: string;
+  private readonly log: Logger;
+  private started: number | undefined;
+
+  constructor(file: string, log: Logger) {
+    this.file = file;
+    this.log = log;
+  }
+
+  /** Replaces the deadline and the cgroups. Throws if the process cannot be started. */
+  arm(deadlineMs: number, groups: readonly string[]): void {
+    const { file } = this;
+    const seconds = Math.floor(deadlineMs / 1000);
+    const text = groups.map((group) => `${group}\n`).join("");
+    if (existsSync(file)) utimesSync(file, seconds, seconds);
+    if (read(file) !== text) {
+      writeFileSync(`${file}.new`, text);
+      utimesSync(`${file}.new`, seconds, seconds);
+      renameSync(`${file}.new`, file);
+    }
+    this.revive();
+  }
+
+  disarm(): void {
+    const pid = this.pid();
+    if (pid !== undefined) process.kill(pid, "SIGKILL");
+    for (const file of [this.file, `${this.file}.pid`]) rmSync(file, { force: true });
+  }
+
+  /** Starts the process if a deadline is set and it does not run. */
+  revive(): void {
+    if (read(this.file) === "" || this.pid() !== undefined) return;
+    const child = spawn("sh", ["-c", SCRIPT, "trireme-watchdog", this.file], { detached: true, stdio: "ignore" });
+    child.on("error", (err) => this.log.error("failed to start fencing watchdog", { err })).unref();
+    if (child.pid === undefined) throw new TriremeError("ServiceUnavailable", "the fencing watchdog did not start");
+    this.started = child.pid;
+    writeFileSync(`${this.file}.pid`, String(child.pid));
+  }
+
+  private pid(): number | undefined {
+    const pid = this.started ?? Number(read(`${this.file}.pid`));
+    return read(`/proc/${pid}/cmdline`).endsWith(`\0${this.file}\0`) ? pid : undefined;
+  }
+}
+
+function read(file: string): string {
+  try {
+    return readFileSync(file, "utf8");
+  } catch (thrown) {
+    if (["ENOENT", "ESRCH"].includes((thrown as NodeJS.ErrnoException).code ?? "")) return "";
+    throw thrown;
+  }
+}
