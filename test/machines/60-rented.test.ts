@@ -156,18 +156,15 @@ describe("a rented server", () => {
     });
   });
 
-  it("names a lost address as the cause, and moves to the new one with its data", async () => {
+  it("follows a new address with its data", async () => {
     const { uid } = (await pods())[0]!.metadata;
     // The test's ssh connection needs the first address, so the server starts from a second one and loses that.
     await a.ok(`ip addr add ${MOVED.a}/24 dev eth0 && tri server --address ${MOVED.a} --install`);
     await isReadyAt("a", MOVED.a);
     await a.ok(`ip addr del ${MOVED.a}/24 dev eth0 && systemctl restart trireme-server`);
-    const fix = `tri server --address ${a.address} --install`;
-    await eventually("the service has failed, and the journal names the fix", async () => {
-      expect(await a.ok("journalctl -b -u trireme-server")).toContain(fix);
-      expect((await a.run("systemctl is-active trireme-server")).stdout).toBe("failed\n");
+    await eventually("the service has followed the address", async () => {
+      expect(await a.ok("journalctl -b -u trireme-server")).toContain(`has moved from ${MOVED.a} to ${a.address}`);
     });
-    await a.ok(fix);
     await isReadyAt("a", a.address);
     await serves(`http://${PUBLIC}/`);
     expect((await pods())[0]?.metadata.uid).toBe(uid);

@@ -23,6 +23,7 @@ const SETTINGS = {
   peerPort: 2380,
   metricsPort: 2381,
   quotaBytes: 64 * 1024 * 1024,
+  reserveBytes: 0,
   corruptionCheckMs: 5000,
   autoCompactMs: 0,
   autoCompactBytes: 0,

@@ -15,6 +15,8 @@ export interface HostFile extends ClusterFacts, ExternalNames {
   /** Set on a server that is also a node. */
   readonly withNode?: true | undefined;
   readonly address: string;
+  /** Set if the address was that of the default route when the server was created or moved. */
+  readonly isOnDefaultRoute?: true | undefined;
   /**
    * `admitted`: the server received its keys but is not a recorded, voting member yet; the join resumes on the next start.
    * `joined`: the join is complete.

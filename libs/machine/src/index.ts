@@ -93,3 +93,4 @@ export { runTool, tryTool } from "./tool.ts";
 export { listenersFingerprint, readListeners } from "./listeners.ts";
 export { UdpRelay } from "./udp-relay.ts";
 export { confined } from "./confinement.ts";
+export { addressToFollow, defaultRouteAddress, isLocalAddress, replacementOf } from "./address.ts";

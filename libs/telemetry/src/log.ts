@@ -1,5 +1,6 @@
 import { errorFrom } from "@trireme/base";
 import { pino } from "pino";
+import { createLineWriter } from "./line-writer.ts";
 
 /** Structured fields of a log line. Use the common names: node, pod, key, term, index, revision, err. */
 export type LogKeys = Readonly<Record<string, unknown>>;
@@ -74,8 +75,9 @@ function wrap(inner: PinoLike): Logger {
 
 /** Creates a logger that writes JSON lines `{level, time, component, ...keys, msg}`. `err` may be any thrown value. */
 export function createLogger(component: string, options: LoggerOptions = {}): Logger {
-  const sink = options.sink;
-  const destination = sink === undefined ? pino.destination({ fd: 1, sync: true }) : { write: sink };
+  const describeLoss = (lines: number, code: string): string =>
+    `${JSON.stringify({ level: "error", time: new Date(), component, lines, code, msg: "log lines dropped" })}\n`;
+  const destination = { write: options.sink ?? createLineWriter(describeLoss) };
   return wrap(
     pino(
       {

@@ -118,7 +118,11 @@ export class NodePorts {
   private publish(): void {
     const ports: Record<string, number> = {};
     for (const [port, { local }] of this.listeners) if (local !== undefined) ports[port] = local;
-    writeFileSync(`${this.file}.new`, `${JSON.stringify(ports)}\n`, { mode: 0o600 });
-    renameSync(`${this.file}.new`, this.file);
+    try {
+      writeFileSync(`${this.file}.new`, `${JSON.stringify(ports)}\n`, { mode: 0o600 });
+      renameSync(`${this.file}.new`, this.file);
+    } catch (err) {
+      this.log.warn("failed to write the list of node ports", { file: this.file, err });
+    }
   }
 }

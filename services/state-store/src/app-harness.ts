@@ -82,6 +82,7 @@ export class StoreHarness {
       snapshotBytes: 64 * 1024,
       trailingEntries: 5000,
       quotaBytes: 16 * 1024 * 1024,
+      reserveBytes: 0,
       corruptionCheckMs: 0,
       autoCompactMs: 0,
       autoCompactBytes: 0,

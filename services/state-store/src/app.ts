@@ -105,6 +105,7 @@ export class StoreApp {
     leases.start(replica);
     replica.start(transport);
     compactor.start();
+    member.reserve.start();
     corruption.start();
     membership.publish().catch((error: unknown) => log.warn("failed to publish member", { err: errorFrom(error) }));
     log.info("serving client requests", { address: `${config.address}:${config.clientPort}`, member: config.name });
@@ -126,6 +127,7 @@ export class StoreApp {
     ops.close();
     ops.closeAllConnections();
     await replica.stop();
+    await this.recovered().reserve.close();
   }
 
   private recovered(): Member {
@@ -145,7 +147,7 @@ type Member = ReturnType<typeof createMember>;
 /** Creates the components of a member. They refer to each other, but make no calls before they are started. */
 function createMember(
   options: StoreOptions & { readonly clock: Clock; readonly metrics: StoreMetrics },
-  { cluster, wal, snapshotDir, store, initial, snapshot }: Bootstrapped,
+  { cluster, wal, reserve, snapshotDir, store, initial, snapshot }: Bootstrapped,
 ) {
   const { config, tls, log, clock, metrics } = options;
   const { self } = cluster;
@@ -193,8 +195,8 @@ function createMember(
   transport.setRequestHandler(handlePeerRequests({ cluster, store, leases, membership, corruption }));
   const { autoCompactMs: periodMs, autoCompactBytes: historyBytes } = config;
   const compactor = new Compactor({ replica, self, periodMs, historyBytes, clock, log });
-  const requests = new Requests(replica, cluster, quotaBytes);
-  return { replica, transport, leases, compactor, corruption, membership, requests };
+  const requests = new Requests(replica, cluster, quotaBytes, reserve);
+  return { replica, transport, leases, compactor, corruption, membership, requests, reserve };
 }
 
 const CORRUPT_TEXT =

@@ -12,6 +12,7 @@ import { writeSnapshotFile } from "./snapshot/snapshot-file.ts";
 import type { StoreTls } from "./tls.ts";
 import { type LogContents, readIdentity } from "./wal/read.ts";
 import type { LogIdentity } from "./wal/records.ts";
+import { Reserve } from "./wal/reserve.ts";
 import { Wal } from "./wal/wal.ts";
 
 /** How long a joining member tries to reach the cluster before it exits with an error. The supervisor restarts it. */
@@ -22,6 +23,7 @@ const FIND_RETRY_MS = 200;
 export interface Bootstrapped {
   readonly cluster: Cluster;
   readonly wal: Wal;
+  readonly reserve: Reserve;
   readonly snapshotDir: string;
   readonly store: MvccStore;
   readonly initial: InitialState;
@@ -53,7 +55,9 @@ export async function bootstrap(options: BootstrapOptions): Promise<Bootstrapped
   const { identity, members } =
     existing === undefined ? await firstStart(options) : { identity: existing, members: [] };
   const segmentBytes = config.walSegmentBytes;
-  const { wal, contents } = await Wal.open({ dir: walDir, identity, segmentBytes, onSync, onFatal });
+  const reserve = new Reserve(config.dataDir, config.reserveBytes, log);
+  const makeRoom = (bytes: number): Promise<void> => reserve.makeRoom(bytes);
+  const { wal, contents } = await Wal.open({ dir: walDir, identity, segmentBytes, onSync, onFatal, makeRoom });
   if (contents.tornBytes > 0) log.warn("truncated a torn record at the end of the WAL", { bytes: contents.tornBytes });
   const loaded = await loadNewest(snapshotDir, contents.snapshots, log);
   const recovered: Recovered = loaded ?? stateWithoutSnapshot(config, identity, contents);
@@ -86,7 +90,7 @@ export async function bootstrap(options: BootstrapOptions): Promise<Bootstrapped
     own === undefined || own.name === "" || own.name === config.name,
     `the data directory belongs to ${own?.name}`,
   );
-  return { cluster, wal, snapshotDir, store, initial, snapshot: isNew ? initial.snapshot : loaded?.meta };
+  return { cluster, wal, reserve, snapshotDir, store, initial, snapshot: isNew ? initial.snapshot : loaded?.meta };
 }
 
 /** Determines the identity of a new member: a founding member, or one that was added to an existing cluster. */

@@ -35,6 +35,11 @@ export const storeFlags = {
     default: 1024 * 1024 * 1024,
     min: 1024 * 1024,
   }),
+  reserveBytes: flag.int({
+    help: "Disk space in bytes that is set aside for the WAL, so that deletions work on a full disk.",
+    default: 16 * 1024 * 1024,
+    min: 0,
+  }),
   corruptionCheckMs: flag.int({ help: "Interval of the corruption check in ms; 0 disables it.", default: 60_000 }),
   autoCompactMs: flag.int({ help: "Retention of history in ms; 0 disables this limit.", default: 300_000 }),
   autoCompactBytes: flag.int({

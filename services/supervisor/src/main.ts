@@ -1,7 +1,9 @@
-import { spawn } from "node:child_process";
+import { type ChildProcess, spawn } from "node:child_process";
+import { dirname } from "node:path";
 import { flag, parseConfigOrExit } from "@trireme/config";
-import { processIdOf, writePidFile } from "@trireme/machine";
-import { Supervisor, readSpec } from "./supervisor.ts";
+import { processIdOf } from "@trireme/machine";
+import { watchAddress } from "./address-watch.ts";
+import { type Log, Supervisor, readSpec } from "./supervisor.ts";
 
 /** Runs the supervisor of one host, or the keeper of a local cluster, which restarts the hosts' supervisors. */
 const config = parseConfigOrExit("supervisor", {
@@ -15,13 +17,20 @@ const config = parseConfigOrExit("supervisor", {
     help: "Command to run once the processes are started, as a JSON array. If it fails, the supervisor exits with its code.",
     optional: true,
   }),
+  onNewAddress: flag.string({
+    help: "Command that replaces the supervisor when a cluster's only machine has a new address, as a JSON array.",
+    optional: true,
+  }),
 });
 
 const first = readSpec(config.spec);
-const supervisor = new Supervisor((message, keys) => {
+// A line that cannot be written, for example to a full disk, is dropped.
+process.stdout.on("error", () => undefined);
+const log: Log = (message, keys) => {
   const line = { time: new Date().toISOString(), component: "supervisor", name: first.name, msg: message, ...keys };
   process.stdout.write(`${JSON.stringify(line)}\n`);
-});
+};
+const supervisor = new Supervisor(log);
 process.on("SIGHUP", () => supervisor.apply(readSpec(config.spec)));
 for (const signal of ["SIGTERM", "SIGINT"] as const) {
   process.on(signal, () => {
@@ -32,10 +41,18 @@ for (const signal of ["SIGTERM", "SIGINT"] as const) {
 supervisor.apply(first);
 // A caller that waits for this file can rely on every child having been started.
 const self = processIdOf(process.pid);
-if (config.pidFile !== undefined && self !== undefined) writePidFile(config.pidFile, self);
+if (config.pidFile !== undefined && self !== undefined) supervisor.recordPid(config.pidFile, self);
+let postStart: ChildProcess | undefined;
 if (config.postStart !== undefined) {
   const [program = "", ...argv] = JSON.parse(config.postStart) as string[];
-  const command = spawn(program, argv, { stdio: "inherit" });
-  command.on("exit", (code) => code !== 0 && process.exit(code ?? 1));
-  process.on("exit", () => command.kill());
+  postStart = spawn(program, argv, { stdio: "inherit" });
+  postStart.on("exit", (code) => code !== 0 && process.exit(code ?? 1));
+  process.on("exit", () => postStart?.kill());
+}
+if (config.onNewAddress !== undefined) {
+  const command = JSON.parse(config.onNewAddress) as string[];
+  watchAddress(dirname(config.spec), log, () => {
+    postStart?.kill();
+    process.execve!(command[0]!, command, process.env);
+  });
 }

@@ -42,6 +42,24 @@ async function until(condition: () => boolean): Promise<void> {
   }
 }
 
+it("runs a child whose pid file cannot be written, and writes the file later", async () => {
+  const spec = child("unrecorded", "exec sleep 60");
+  mkdirSync(`${spec.pidFile}.new`);
+  const { supervisor, logged } = supervise(spec);
+  expect(logged).toEqual(["failed to write pid file, will retry undefined", "child started unrecorded"]);
+  rmSync(`${spec.pidFile}.new`, { recursive: true });
+  supervisor.apply({ name: "test", children: [spec] });
+  expect(readLivePid(spec.pidFile)).toBeDefined();
+});
+
+it("starts a child once its log can be opened", async () => {
+  const spec = child("unlogged", "exec sleep 60");
+  mkdirSync(spec.logFile);
+  expect(supervise(spec).logged).toEqual(["failed to start child unlogged"]);
+  rmSync(spec.logFile, { recursive: true });
+  await until(() => readLivePid(spec.pidFile) !== undefined);
+});
+
 describe("decideRestart", () => {
   it("restarts immediately, then backs off to five seconds", () => {
     let state = INITIAL_RESTART_STATE;

@@ -51,6 +51,7 @@ interface Child {
  */
 export class Supervisor {
   private readonly children = new Map<string, Child>();
+  private readonly unwrittenPids = new Map<string, ProcessId>();
   private readonly log: Log;
   private housekeeping: NodeJS.Timeout | undefined;
   private adoptedPoll: NodeJS.Timeout | undefined;
@@ -93,6 +94,18 @@ export class Supervisor {
     this.children.clear();
   }
 
+  /** Writes a pid file. If that fails, for example on a full disk, housekeeping retries. */
+  recordPid(file: string, id: ProcessId): void {
+    try {
+      writePidFile(file, id);
+      this.unwrittenPids.delete(file);
+    } catch (thrown) {
+      if (!this.unwrittenPids.has(file))
+        this.log("failed to write pid file, will retry", { file, err: String(thrown) });
+      this.unwrittenPids.set(file, id);
+    }
+  }
+
   private adopt(child: Child): void {
     const found = readLivePid(child.spec.pidFile);
     if (found === undefined) return;
@@ -108,29 +121,33 @@ export class Supervisor {
     if ([spec.holdFile, spec.final?.file].some((file) => file !== undefined && existsSync(file))) return;
     if (spec.needsFile !== undefined && !existsSync(spec.needsFile)) return;
     const [program, ...argv] = spec.command;
-    const output = openSync(spec.logFile, "a", 0o600);
+    child.startedAt = performance.now();
+    child.adopted = false;
+    const onError = (thrown: unknown): void => {
+      this.log("failed to start child", { child: spec.name, command: program, err: (thrown as Error).message });
+      this.onExit(child, undefined);
+    };
+    let output: number | undefined;
     let started: ChildProcess;
     try {
+      output = openSync(spec.logFile, "a", 0o600);
       started = spawn(program ?? "", argv, {
         detached: true,
         stdio: ["ignore", output, output],
         env: { ...process.env, ...spec.env },
         cwd: "/",
       });
+    } catch (thrown) {
+      return onError(thrown);
     } finally {
-      closeSync(output);
+      if (output !== undefined) closeSync(output);
     }
-    child.startedAt = performance.now();
-    child.adopted = false;
     if (spec.reloads !== undefined) child.loaded = changedAt(spec.reloads);
-    started.once("error", (error) => {
-      this.log("failed to start child", { child: spec.name, command: program, err: error.message });
-      this.onExit(child, undefined);
-    });
+    started.once("error", onError);
     if (started.pid === undefined) return;
     const id = processIdOf(started.pid) ?? { pid: started.pid, startTime: "" };
     child.running = id;
-    writePidFile(spec.pidFile, id);
+    this.recordPid(spec.pidFile, id);
     if (spec.nice !== undefined) this.setNice(id, spec.nice);
     started.unref();
     this.log("child started", { child: spec.name, pid: started.pid });
@@ -188,6 +205,7 @@ export class Supervisor {
   }
 
   private housekeep(): void {
+    for (const [file, id] of this.unwrittenPids) this.recordPid(file, id);
     // Watch the files before reading them, so that no change is missed.
     for (const unwatch of this.unwatch) unwatch();
     this.unwatch = [...this.children.values()]

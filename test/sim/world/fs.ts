@@ -195,3 +195,10 @@ export function writeFile(path: string, bytes: Uint8Array): Promise<void> {
     inode.write(bytes, 0);
   });
 }
+
+/** The simulated disk is never full, so its stores have no reserve. */
+function withoutReserve(): Promise<never> {
+  return Promise.reject(new Error("the reserve is not simulated"));
+}
+
+export { withoutReserve as appendFile, withoutReserve as stat, withoutReserve as statfs, withoutReserve as truncate };

@@ -24,6 +24,11 @@ export function writeMachines(dir: string, addresses: readonly string[]): void {
   writeIfChanged(`${dir}/${MACHINES_FILE}`, `${JSON.stringify(addresses.toSorted())}\n`);
 }
 
+export function readMachines(dir: string): string[] {
+  const path = `${dir}/${MACHINES_FILE}`;
+  return existsSync(path) ? (JSON.parse(readFileSync(path, "utf8")) as string[]) : [];
+}
+
 /** What a node knows in addition to the files in its data directory. */
 export type NodeTraffic = Pick<ClusterTraffic, "machines" | "published" | "listeners">;
 
@@ -198,8 +203,7 @@ async function openFirewalls(
 
 function trafficOf(dir: string, node: NodeTraffic): ClusterTraffic {
   const file = readHostFile(dir)!;
-  const path = `${dir}/${MACHINES_FILE}`;
-  const recorded = existsSync(path) ? (JSON.parse(readFileSync(path, "utf8")) as string[]) : [];
+  const recorded = readMachines(dir);
   const servers = knownServers(dir, file).map(({ address }) => address);
   const machines = [file.address, ...servers, ...recorded, ...node.machines].flatMap((one) => parseIpv4(one) ?? []);
   return {

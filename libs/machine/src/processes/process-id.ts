@@ -1,4 +1,4 @@
-import { readFileSync, renameSync, writeFileSync } from "node:fs";
+import { existsSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import type { ProcessId } from "./supervisor-spec.ts";
 
 /** Returns a process's pid and start time, or undefined once all of its threads have exited. */
@@ -42,8 +42,17 @@ export function readLivePid(path: string): ProcessId | undefined {
   return id !== undefined && isAlive(id) ? id : undefined;
 }
 
-/** Writes a pid file atomically. */
+/** Pid files are padded to this length, so that one overwrites another completely. */
+const PID_FILE_BYTES = 64;
+
+/** Writes a pid file atomically. On a full disk, it overwrites the previous file, which needs no new block. */
 export function writePidFile(path: string, id: ProcessId): void {
-  writeFileSync(`${path}.new`, `${JSON.stringify(id)}\n`, { mode: 0o600 });
-  renameSync(`${path}.new`, path);
+  const text = `${JSON.stringify(id).padEnd(PID_FILE_BYTES - 1)}\n`;
+  try {
+    writeFileSync(`${path}.new`, text, { mode: 0o600 });
+    renameSync(`${path}.new`, path);
+  } catch (thrown) {
+    if (!existsSync(path)) throw thrown;
+    writeFileSync(path, text, { flag: "r+" });
+  }
 }

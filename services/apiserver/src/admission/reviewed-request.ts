@@ -1,5 +1,6 @@
 import { type KubeObject, NAMESPACES, type Resource, apiVersionOf, groupResource, servedForm } from "@trireme/api";
 import type { AdmissionRequest, DeletionRequest, SubresourceRequest } from "../registry/admission.ts";
+import { APISERVER } from "../request/user.ts";
 import type { Matched } from "./matching.ts";
 
 /** A request as evaluated by webhooks and admission policies. */
@@ -8,8 +9,12 @@ export type ReviewedRequest = Omit<AdmissionRequest, "newUid" | "object"> & Matc
 /** Exempt from webhooks and policies, so that a broken webhook or policy cannot block its own removal. */
 const EXEMPT_GROUP = "admissionregistration.k8s.io";
 
-export function isExempt({ resource }: ReviewedRequest): boolean {
-  return resource.group === EXEMPT_GROUP;
+/**
+ * Whether a request bypasses webhooks and policies. The apiserver's own writes do, because its start depends on them.
+ * The user is compared by identity, so a client with the same name is not exempt.
+ */
+export function isExempt({ resource, user }: ReviewedRequest): boolean {
+  return resource.group === EXEMPT_GROUP || user === APISERVER;
 }
 
 export function reviewedWrite(request: AdmissionRequest): ReviewedRequest {

@@ -5,6 +5,7 @@ import {
   type JoinOptions,
   type Machine,
   type Ranges,
+  addressToFollow,
   isNode,
   preloadKernelModules,
   readHostFile,
@@ -142,7 +143,7 @@ async function start(options: MachineOptions, role: HostRole): Promise<void> {
     progress,
   );
   if (isNode(host)) await preloadKernelModules();
-  if (!options.install) execSupervisor(host, file, programs, [...process.argv, "--post-start"]);
+  if (!options.install) execSupervisor(host, file, programs, role === "server" && options.address === undefined);
   await installService(host, progress);
   await progress.step(`${host.name} ready`, () => waitReady(host));
   await applySettings(host, settings);
@@ -196,7 +197,8 @@ async function machineOf(options: MachineOptions, role: HostRole): Promise<Machi
   const dir = resolve(options.dataDir);
   const file = readHostFile(dir);
   const name = options.name ?? file?.name ?? defaultName();
-  const address = options.address ?? file?.address ?? (await defaultAddress());
+  const followed = options.postStart ? undefined : await addressToFollow(dir);
+  const address = options.address ?? followed ?? file?.address ?? (await defaultAddress());
   if (file === undefined && options.withNode) checkNewNode(name, address);
   const withNode = options.withNode ?? file?.withNode;
   return { name, role, withNode, address, ...externalNamesOf(options, file), dir, cgroup: options.cgroup };

@@ -219,7 +219,7 @@ function checkFsync({ fsyncMs, isRoot }: Facts): CheckResult {
 function checkSpace({ freeBytes }: Facts): CheckResult {
   const check = "disk space";
   const message = `${(freeBytes / 1024 ** 3).toFixed(1)} GiB free`;
-  const remedy = "free some space: on a full disk the store stops and pods are evicted";
+  const remedy = "free some space: on a full disk no object can be created, and pods are evicted";
   if (freeBytes < FREE_FAIL_BYTES) return { level: "fail", check, message, remedy };
   return freeBytes < FREE_WARN_BYTES ? { level: "warn", check, message, remedy } : ok(check, message);
 }

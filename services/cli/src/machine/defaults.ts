@@ -1,40 +1,17 @@
-import { createSocket } from "node:dgram";
-import { once } from "node:events";
-import { type NetworkInterfaceInfo, hostname, networkInterfaces } from "node:os";
-import { type Ipv4, ipv4Contains, ipv4RangeOf } from "@trireme/api";
+import { hostname, networkInterfaces } from "node:os";
+import { defaultRouteAddress } from "@trireme/machine";
 import { cliError } from "../errors/problem.ts";
-
-/** A documentation address (RFC 5737), which matches only the default route. */
-const OUTSIDE = "203.0.113.1";
 
 /** Returns the first label of the host name. */
 export function defaultName(): string {
   return hostname().split(".")[0]!.toLowerCase().replaceAll("_", "-");
 }
 
-/** Returns the source address of the default route. Connecting a UDP socket sends no packet. */
+/** Returns the source address of the default route. Throws if there is none. */
 export async function defaultAddress(): Promise<string> {
-  const socket = createSocket("udp4");
-  try {
-    socket.connect(9, OUTSIDE);
-    await once(socket, "connect");
-    return socket.address().address;
-  } catch (cause) {
-    throw cliError("usage", "this machine has no default IPv4 route", { fix: "set its address with --address", cause });
-  } finally {
-    socket.close();
-  }
-}
-
-/** Returns the address of an interface whose subnet contains the `lost` address. Pure. */
-export function replacementOf(
-  lost: string,
-  interfaces: readonly Pick<NetworkInterfaceInfo, "address" | "cidr">[],
-): string | undefined {
-  return interfaces.find(({ cidr }) => {
-    const subnet = ipv4RangeOf(cidr ?? "");
-    return subnet !== undefined && ipv4Contains(subnet, lost as Ipv4);
-  })?.address;
+  const address = await defaultRouteAddress();
+  if (address !== undefined) return address;
+  throw cliError("usage", "this machine has no default IPv4 route", { fix: "set its address with --address" });
 }
 
 /** Validates the node name and address of a server. A join normally does this, but the first server does not join. */

@@ -1,5 +1,4 @@
 import { existsSync, rmSync } from "node:fs";
-import { networkInterfaces } from "node:os";
 import { TriremeError, errorFrom } from "@trireme/base";
 import {
   DATA_DIR,
@@ -10,6 +9,8 @@ import {
   changeAddress,
   createCluster,
   createServerIdentities,
+  defaultRouteAddress,
+  isLocalAddress,
   joinCluster,
   killGroup,
   knownServers,
@@ -17,6 +18,7 @@ import {
   readLivePid,
   readSupervisorSpec,
   removedReason,
+  replacementOf,
   serversFileOf,
   specFileOf,
   stopProcesses,
@@ -25,10 +27,9 @@ import {
 } from "@trireme/machine";
 import { isOnlyServer, moveCommands } from "../addresses/move.ts";
 import { checkNewRanges, checkUnchanged, newRanges, overlapsOf, readRoutes } from "../addresses/ranges.ts";
-import { listenError } from "../doctor/ports.ts";
 import { cliError } from "../errors/problem.ts";
 import type { Progress } from "../progress.ts";
-import { checkNewNode, defaultAddress, replacementOf } from "./defaults.ts";
+import { checkNewNode, defaultAddress } from "./defaults.ts";
 import { stopSupervisor } from "./install.ts";
 import { announceRestart } from "./upgrade-host.ts";
 
@@ -80,7 +81,9 @@ async function firstStart(host: Machine, request: StartRequest, progress: Progre
   }
   const ranges = newRanges(request.ranges);
   checkNewRanges(ranges, await readRoutes());
-  return createCluster(host, request.cluster ?? DEFAULT_CLUSTER, [], ranges);
+  const file = await withRoute(await createCluster(host, request.cluster ?? DEFAULT_CLUSTER, [], ranges), host.address);
+  writeHostFile(host.dir, file);
+  return file;
 }
 
 function join(host: Machine, options: JoinOptions, wanted: Partial<Ranges>, progress: Progress): Promise<HostFile> {
@@ -131,18 +134,18 @@ async function stopAgent(host: Machine, progress: Progress): Promise<void> {
   await stopProcesses(host.dir, ["agent"]);
 }
 
-const isLocal = async (address: string): Promise<boolean> => (await listenError(0, address)) !== "EADDRNOTAVAIL";
+/** Records whether a server has the address of the default route, which it then follows into other networks. */
+async function withRoute(file: HostFile, address: string): Promise<HostFile> {
+  return { ...file, isOnDefaultRoute: (await defaultRouteAddress()) === address || undefined };
+}
 
 /**
  * Throws if the machine has lost its address, because none of its processes could listen. Systemd stops retrying only if
  * another address of the same subnet has replaced it. Otherwise DHCP or a VPN may still provide it.
  */
 async function checkAddress({ dir }: Machine, file: HostFile): Promise<void> {
-  if (await isLocal(file.address)) return;
-  const replacement = replacementOf(
-    file.address,
-    Object.values(networkInterfaces()).flatMap((list = []) => list),
-  );
+  if (await isLocalAddress(file.address)) return;
+  const replacement = replacementOf(file.address);
   // Without a default route, the commands have a placeholder.
   const address = replacement ?? (await defaultAddress().catch(() => "NEW"));
   const commands = moveCommands({ dir, address }, file, knownServers(dir, file));
@@ -158,7 +161,7 @@ async function move(host: Machine, file: HostFile, request: StartRequest, progre
   checkNewNode(name, address);
   if (role === "node" && request.join !== undefined) return join(host, request.join, {}, progress);
   // While the previous address works, another one without --install is more likely a mistake than a move.
-  if (!isOnlyServer(file, servers) || (!request.install && (await isLocal(file.address)))) {
+  if (!isOnlyServer(file, servers) || (!request.install && (await isLocalAddress(file.address)))) {
     throw cliError("address-changed", `${dir} belongs to ${role} "${name}" at ${file.address}, not at ${address}`, {
       fix: `use the same --address, or move to the new one:\n${moveCommands(host, file, servers)}`,
     });
@@ -168,7 +171,7 @@ async function move(host: Machine, file: HostFile, request: StartRequest, progre
     throw cliError("range-overlap", `${address} is in ${file[inRange.key]}`, { fix: "use another address" });
   }
   await stopForNewAddresses(host);
-  const moved = await changeAddress(host, file);
+  const moved = await changeAddress(host, await withRoute(file, address));
   progress.note(`${name} has moved from ${file.address} to ${address}; export kubeconfigs with the old address again`);
   progress.note(
     `if the cluster has other nodes, run on each: rm ${DATA_DIR}/host.json; tri agent --name NAME --join ...`,

@@ -35,16 +35,20 @@ export function checkNotRunning({ dir, name, role }: Machine): void {
 }
 
 /**
- * Replaces this process with the machine's supervisor, so that the command line does not stay in memory. `postStart` is
- * a command that calls {@link finishStart}.
+ * Replaces this process with the machine's supervisor, so that the command line does not stay in memory. The supervisor
+ * runs this command again: with `--post-start` for {@link finishStart} and, if `followsAddress`, after an address change.
  */
-export function execSupervisor(host: Machine, file: HostFile, programs: Programs, postStart: readonly string[]): never {
+export function execSupervisor(host: Machine, file: HostFile, programs: Programs, followsAddress: boolean): never {
   if (isNode(host)) createPodsCgroup(host.cgroup);
   protectFromOomKiller();
   // The store of a joining server must not start before its member is added.
   writeRunFiles(host, file.phase === "joined" ? file : undefined, programs);
   cancelShutdown(host);
-  const flags = [`--pid-file=${host.dir}/run/supervisor.pid`, `--post-start=${JSON.stringify(postStart)}`];
+  const flags = [
+    `--pid-file=${host.dir}/run/supervisor.pid`,
+    `--post-start=${JSON.stringify([...process.argv, "--post-start"])}`,
+  ];
+  if (followsAddress) flags.push(`--on-new-address=${JSON.stringify(process.argv)}`);
   return process.execve!(programs.node, [...supervisorCommand(programs, specFileOf(host)), ...flags], process.env);
 }
 

@@ -1,5 +1,6 @@
-import { existsSync, readFileSync, writeFileSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import type { ConfigMap } from "@trireme/api";
+import { writeIfChanged } from "@trireme/machine";
 import type { Logger } from "@trireme/telemetry";
 import type { ConfigWatcher, WatchedConfig } from "../volumes/config-watch.ts";
 
@@ -44,7 +45,11 @@ export class LiveConfig<T> {
     this.watch = watcher.watch({ kind: "ConfigMap", name }, namespace, () => {
       const entries = [...(this.watch?.data ?? [])].map(([key, value]) => [key, Buffer.from(value).toString()]);
       const data = Object.fromEntries(entries) as Record<string, string>;
-      writeFileSync(file, JSON.stringify(data), { mode: 0o600 });
+      try {
+        writeIfChanged(file, JSON.stringify(data));
+      } catch (err) {
+        this.options.log.warn("failed to cache config", { file, err });
+      }
       this.value = parse(data);
       for (const listener of this.listeners) listener();
       this.onSynced();

@@ -136,8 +136,8 @@ export class Registration {
     try {
       return await this.nodes.create(node);
     } catch (error) {
-      if (!hasCode(error, "AlreadyExists") && !hasCode(error, "Unknown")) throw error;
-      const existing = await this.nodes.get(machine.name);
+      // Admission precedes the check for an existing object, so a failing webhook hides AlreadyExists.
+      const existing = await this.nodes.get(machine.name).catch(() => Promise.reject(error));
       const [labels, annotations] = [labelsOf(machine), annotationsOf(machine)];
       const isCurrent =
         contains(existing.metadata.labels, labels) && contains(existing.metadata.annotations, annotations);

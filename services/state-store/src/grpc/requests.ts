@@ -1,11 +1,14 @@
-import { assert, sleep } from "@trireme/base";
+import { TriremeError, assert, sleep } from "@trireme/base";
 import {
+  type Command,
   type DoneResult,
+  type Op,
   type OpResult,
   type RangeOp,
   addsData,
   checkCommand,
   checkOp,
+  rangeOp,
   storeError,
 } from "@trireme/mvcc";
 import type * as rpc from "@trireme/proto/etcdserverpb/rpc";
@@ -14,6 +17,7 @@ import { type Request, toCommand, toRangeOp } from "../apply/convert.ts";
 import { serverError } from "../errors.ts";
 import type { Cluster } from "../peers/cluster.ts";
 import type { Replica } from "../replica/replica.ts";
+import type { Reserve } from "../wal/reserve.ts";
 import { type Role, checkWrite } from "./access.ts";
 import type { ChunkedMessage } from "./chunked-message.ts";
 import { fromDeleteRangeResult, fromPutResult, fromRangeResult, fromTxnResult } from "./convert.ts";
@@ -31,12 +35,14 @@ export class Requests {
   readonly replica: Replica;
   readonly cluster: Cluster;
   private readonly quotaBytes: number;
+  private readonly reserve: Reserve;
   private raisingAlarm: Promise<unknown> | undefined;
 
-  constructor(replica: Replica, cluster: Cluster, quotaBytes: number) {
+  constructor(replica: Replica, cluster: Cluster, quotaBytes: number, reserve: Reserve) {
     this.replica = replica;
     this.cluster = cluster;
     this.quotaBytes = quotaBytes;
+    this.reserve = reserve;
   }
 
   /** Throws when this member is a learner, which can lag far behind. */
@@ -151,6 +157,23 @@ export class Requests {
     throw storeError("noSpace");
   }
 
+  /**
+   * Saves the reserve of a full disk for deletions and updates: an object is deleted through updates of its finalizers,
+   * by controllers that renew their leases. From three members on, the others can continue without this one.
+   */
+  private checkDiskSpace(command: Command): void {
+    if (!this.reserve.isDiskFull || this.replica.store.members.size >= 3 || !this.createsKey(command)) return;
+    throw new TriremeError(
+      "TooManyRequests",
+      `etcdserver: no space left on device: server "${this.cluster.name}" accepts only updates and deletions until disk space is freed`,
+    );
+  }
+
+  private createsKey(op: Command | Op): boolean {
+    if (op.type === "txn") return [...op.success, ...op.failure].some((child) => this.createsKey(child));
+    return op.type === "put" && this.replica.store.range(rangeOp(op.key)).count === 0;
+  }
+
   private async write(
     role: Role,
     request: Request,
@@ -159,6 +182,7 @@ export class Requests {
     // Validate before proposing: an entry that cannot be decoded would stop all members.
     const command = toCommand(request);
     checkCommand(command);
+    this.checkDiskSpace(command);
     if (this.replica.store.sizeBytes >= this.quotaBytes && addsData(command)) await this.rejectOverQuota();
     const outcome = await this.replica.propose(request);
     if (outcome.error !== undefined) throw outcome.error;

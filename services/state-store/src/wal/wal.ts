@@ -12,6 +12,7 @@ import {
   writeSegmentHeader,
   writeSnapshotRecord,
 } from "./records.ts";
+import { isNoSpace } from "./reserve.ts";
 
 /** Maximum size of a batch, so that one sync takes at most a few heartbeat intervals. */
 const MAX_BATCH_BYTES = 8 * 1024 * 1024;
@@ -33,6 +34,8 @@ export interface WalOptions {
   readonly segmentBytes: number;
   /** Called with the duration of each sync. */
   readonly onSync: (seconds: number) => void;
+  /** Called when a write of `bytes` found the disk full. The write is then repeated. If unset, the write is fatal. */
+  readonly makeRoom?: (bytes: number) => Promise<void>;
   /**
    * Called when a write or sync failed. Must exit the process: after a failed fsync the kernel may have dropped the
    * dirty pages, and the next fsync would succeed without writing them.
@@ -191,7 +194,9 @@ export class Wal {
 
   private async write(bytes: Buffer, sync: boolean): Promise<void> {
     for (let done = 0; done < bytes.length;) {
-      done += (await this.handle.write(bytes, done, bytes.length - done, this.position + done)).bytesWritten;
+      const left = bytes.length - done;
+      done += (await this.withRoom(left, () => this.handle.write(bytes, done, left, this.position + done)))
+        .bytesWritten;
     }
     this.position += bytes.length;
     this.writtenBytes += bytes.length;
@@ -200,6 +205,18 @@ export class Wal {
     await this.handle.datasync();
     this.options.onSync((performance.now() - started) / 1000);
     this.synced = this.position;
+  }
+
+  /** Repeats a write until the disk has room for it, or the WAL is closed. A sync of entries must never be repeated. */
+  private async withRoom<T>(bytes: number, write: () => Promise<T>): Promise<T> {
+    for (;;) {
+      try {
+        return await write();
+      } catch (error) {
+        if (!isNoSpace(error) || this.options.makeRoom === undefined || this.closed) throw error;
+        await this.options.makeRoom(bytes);
+      }
+    }
   }
 
   /** Cuts a new segment. It repeats the latest snapshot record and hard state, so older segments can be deleted. */
@@ -212,10 +229,11 @@ export class Wal {
     if (this.lastHardState !== undefined) writeHardState(this.writer, this.lastHardState);
     const header = this.writer.take();
     const length = header.length;
-    const next = await createSegment(this.options.dir, sequence, header, this.options.segmentBytes);
+    const { dir, segmentBytes } = this.options;
+    const next = await this.withRoom(length, () => createSegment(dir, sequence, header, segmentBytes));
     await this.handle.close();
     this.handle = next;
-    this.segments.push({ sequence, file: path.join(this.options.dir, segmentName(sequence)), lastIndex: 0 });
+    this.segments.push({ sequence, file: path.join(dir, segmentName(sequence)), lastIndex: 0 });
     this.position = length;
     this.synced = length;
   }
@@ -230,11 +248,16 @@ function canDefer(write: WalWrite): boolean {
 async function createSegment(dir: string, sequence: number, header: Buffer, bytes: number): Promise<FileHandle> {
   const name = path.join(dir, segmentName(sequence));
   const handle = await open(`${name}.tmp`, "w+", 0o600);
-  await handle.truncate(bytes);
-  await handle.write(header, 0, header.length, 0);
-  await handle.sync();
-  await rename(`${name}.tmp`, name);
-  await syncDirectory(dir);
+  try {
+    await handle.truncate(bytes);
+    await handle.write(header, 0, header.length, 0);
+    await handle.sync();
+    await rename(`${name}.tmp`, name);
+    await syncDirectory(dir);
+  } catch (error) {
+    await handle.close();
+    throw error;
+  }
   return handle;
 }
 

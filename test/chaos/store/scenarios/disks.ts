@@ -1,4 +1,5 @@
-import { existsSync } from "node:fs";
+import { existsSync, rmSync } from "node:fs";
+import { join } from "node:path";
 import { sleep } from "@trireme/base";
 import { must } from "../../../guarantees/violation.ts";
 import { fillDisk, flipBit, freeDisk, moveToSmallDisk, segmentsOf, tearLastRecord } from "../disks.ts";
@@ -129,29 +130,22 @@ async function fill(trial: Trial): Promise<void> {
   const { cluster, workload } = trial;
   const [victim] = cluster.others(await cluster.leader());
   await victim!.stop();
+  rmSync(join(victim!.dataDir, "reserve"), { force: true });
   moveToSmallDisk(victim!);
-  victim!.start();
+  victim!.start({ flags: [`--reserve-bytes=${16 * BIG_BYTES}`] });
   await cluster.transferLeadership(victim!);
   await trial.writes(20);
   const at = Date.now();
   const errorCode = fillDisk(victim!);
-  // WAL writes succeed until the preallocated blocks are used up.
-  let exit: { code: number | null } | undefined;
-  void victim!.ended().then((result) => (exit = result));
-  for (let i = 0; i < 400 && exit === undefined; i++) {
-    await workload.put(victim!, workload.key("full"), { padding: BIG_BYTES });
-  }
-  must(exit !== undefined, `${victim!.name} still runs with a full disk`);
-  const line = await trial.logged(victim!, "failed to write the WAL, exiting", { after: at });
-  trial.proved(
-    errorCode === "ENOSPC" && /ENOSPC/.test(line.text),
-    `${victim!.name} led with a full disk (ENOSPC) and exited with ${exit.code}`,
-  );
+  // WAL writes succeed until the reserve is used up.
+  for (let i = 0; i < 40; i++) await workload.put(victim!, workload.key("full"), { padding: BIG_BYTES });
+  await trial.logged(victim!, "disk is full and the reserve is used up, waiting for free space", { after: at });
+  trial.proved(errorCode === "ENOSPC", `${victim!.name} led with a full disk (ENOSPC) and waits for space`);
   const successor = await cluster.leader(cluster.others(victim!));
   await trial.writes(20);
   trial.note(`${successor.name} leads`);
   freeDisk(victim!);
-  victim!.start();
+  await trial.logged(victim!, "disk is no longer full", { after: at });
   trial.healed();
 }
 

@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { replacementOf } from "./defaults.ts";
+import { replacementOf } from "./address.ts";
 
 it("takes only an address of the same subnet as the replacement of a lost one", () => {
   const interfaces = ["fe80::1/64", "172.17.0.1/16", "192.0.2.20/24"].map((cidr) => ({
