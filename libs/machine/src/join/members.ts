@@ -40,6 +40,12 @@ export class Members {
     );
   }
 
+  async update(id: bigint, peerUrl: string): Promise<void> {
+    await this.call((client, metadata, deadline, done) =>
+      client.memberUpdate({ ID: id, peerURLs: [peerUrl] }, metadata, deadline, done),
+    );
+  }
+
   async promote(id: bigint): Promise<void> {
     await this.call((client, metadata, deadline, done) => client.memberPromote({ ID: id }, metadata, deadline, done));
   }

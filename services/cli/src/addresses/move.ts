@@ -1,9 +1,9 @@
 import { DATA_DIR, type HostFile, type Machine, PORTS } from "@trireme/machine";
 import type { ServerAddress } from "@trireme/pki";
 
-/** Whether a machine is the only server of its cluster, and can therefore change its address without joining again. */
-export function isOnlyServer({ role, phase }: HostFile, servers: readonly ServerAddress[]): boolean {
-  return role === "server" && phase === "joined" && servers.length === 1;
+/** Whether a machine can change its address without joining again: the only server, or one whose peers are a majority. */
+export function canMove({ role, phase }: HostFile, servers: readonly ServerAddress[]): boolean {
+  return role === "server" && phase === "joined" && servers.length !== 2;
 }
 
 /** Returns the commands that move a machine from the address in its host file to `address`. Pure. */
@@ -14,7 +14,7 @@ export function moveCommands(
 ): string {
   const { name, role, withNode, externalAddress, tlsSans = [] } = file;
   const options = `--address ${address}${dir === DATA_DIR ? "" : ` --data-dir ${dir}`} --install`;
-  if (isOnlyServer(file, servers)) return `tri server ${options}`;
+  if (canMove(file, servers)) return `tri server ${options}`;
   const other = servers.find((server) => server.name !== name)?.address ?? "SERVER";
   const join = `--join https://${other}:${PORTS.https} --token TOKEN ${options}`;
   if (role === "node") return `on a server: tri token create --role node\nhere: tri agent ${join}`;

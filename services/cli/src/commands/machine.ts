@@ -54,8 +54,8 @@ const JOIN_HELP = `
 The first start creates a cluster (server only), or joins one with --join and --token. Later starts
 read the data directory. Without --install, the command stays in the foreground and restarts the
 machine's processes when they exit. The processes keep running after it exits, and its next start
-adopts them. An interrupted join can be repeated. The only server of a cluster moves to another
-address with --address NEW --install.`;
+adopts them. An interrupted join can be repeated. A server moves to another address with
+--address NEW --install. The only machine of a cluster follows its address by itself.`;
 
 /** `server` and `agent`: run the processes of one machine. */
 export function machineCommand(name: "server" | "agent", description: string): Command {

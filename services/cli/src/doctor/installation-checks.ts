@@ -1,5 +1,5 @@
 import { DATA_DIR, type Ranges, isNode } from "@trireme/machine";
-import { isOnlyServer, moveCommands } from "../addresses/move.ts";
+import { canMove, moveCommands } from "../addresses/move.ts";
 import { type Route, overlapsOf, rangeOptions } from "../addresses/ranges.ts";
 import type { Installation } from "./installation.ts";
 import { type CheckResult, fail, ok, warn } from "./result.ts";
@@ -35,7 +35,7 @@ function checkMoved({ dir, file, servers }: Installation, current: string | unde
   const message = `${file.address} is no longer on any interface`;
   const commands = moveCommands({ dir, address: current ?? "NEW" }, file, servers);
   const remedy = "restore the address, or move to the new one";
-  return isOnlyServer(file, servers)
+  return canMove(file, servers)
     ? fail("address", message, remedy, commands)
     : fail("address", message, `${remedy}:\n${commands}`);
 }

@@ -67,8 +67,8 @@ export const MACHINE_ERRORS = {
     title: "the address of this machine has changed",
     fix: "give the machine its previous address again",
     details:
-      "Certificates, the store's member list and the other machines contain the address. The only server of a " +
-      "cluster moves with `tri server --address NEW --install`; other machines join again. Use static addresses " +
+      "Certificates, the store's member list and the other machines contain the address. A server " +
+      "moves with `tri server --address NEW --install`, unless it is one of two; a node joins again. Use static addresses " +
       "or DHCP reservations for all machines.",
   },
   "range-overlap": {

@@ -25,12 +25,13 @@ import {
   terminateGroups,
   writeHostFile,
 } from "@trireme/machine";
-import { isOnlyServer, moveCommands } from "../addresses/move.ts";
+import { canMove, moveCommands } from "../addresses/move.ts";
 import { checkNewRanges, checkUnchanged, newRanges, overlapsOf, readRoutes } from "../addresses/ranges.ts";
 import { cliError } from "../errors/problem.ts";
 import type { Progress } from "../progress.ts";
 import { checkNewNode, defaultAddress } from "./defaults.ts";
 import { stopSupervisor } from "./install.ts";
+import { recordMove } from "./record-move.ts";
 import { announceRestart } from "./upgrade-host.ts";
 
 /** The usual grace period of a pod. */
@@ -161,7 +162,7 @@ async function move(host: Machine, file: HostFile, request: StartRequest, progre
   checkNewNode(name, address);
   if (role === "node" && request.join !== undefined) return join(host, request.join, {}, progress);
   // While the previous address works, another one without --install is more likely a mistake than a move.
-  if (!isOnlyServer(file, servers) || (!request.install && (await isLocalAddress(file.address)))) {
+  if (!canMove(file, servers) || (!request.install && (await isLocalAddress(file.address)))) {
     throw cliError("address-changed", `${dir} belongs to ${role} "${name}" at ${file.address}, not at ${address}`, {
       fix: `use the same --address, or move to the new one:\n${moveCommands(host, file, servers)}`,
     });
@@ -170,9 +171,12 @@ async function move(host: Machine, file: HostFile, request: StartRequest, progre
   if (inRange !== undefined) {
     throw cliError("range-overlap", `${address} is in ${file[inRange.key]}`, { fix: "use another address" });
   }
+  const others = servers.filter((server) => server.name !== name);
+  if (others.length > 0) await recordMove(host, others);
   await stopForNewAddresses(host);
   const moved = await changeAddress(host, await withRoute(file, address));
   progress.note(`${name} has moved from ${file.address} to ${address}; export kubeconfigs with the old address again`);
+  if (others.length > 0) return moved;
   progress.note(
     `if the cluster has other nodes, run on each: rm ${DATA_DIR}/host.json; tri agent --name NAME --join ...`,
   );
