@@ -138,7 +138,9 @@ async function fill(trial: Trial): Promise<void> {
   const at = Date.now();
   const errorCode = fillDisk(victim!);
   // WAL writes succeed until the reserve is used up.
-  for (let i = 0; i < 40; i++) await workload.put(victim!, workload.key("full"), { padding: BIG_BYTES });
+  await Promise.all(
+    Array.from({ length: 40 }, () => workload.put(victim!, workload.key("full"), { padding: BIG_BYTES })),
+  );
   await trial.logged(victim!, "disk is full and the reserve is used up, waiting for free space", { after: at });
   trial.proved(errorCode === "ENOSPC", `${victim!.name} led with a full disk (ENOSPC) and waits for space`);
   const successor = await cluster.leader(cluster.others(victim!));
