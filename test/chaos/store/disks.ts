@@ -8,6 +8,7 @@ import {
   readdirSync,
   renameSync,
   rmSync,
+  statfsSync,
   writeFileSync,
   writeSync,
 } from "node:fs";
@@ -84,6 +85,9 @@ const filler = (member: Member): string => join(member.dataDir, "filler");
 export function fillDisk(member: Member): string {
   const handle = openSync(filler(member), "a");
   const block = Buffer.alloc(4096, 1);
+  // One sync for each block of the whole disk would take minutes on a busy machine.
+  const { bavail, bsize } = statfsSync(member.dataDir);
+  writeSync(handle, Buffer.alloc(Math.max(0, bavail * bsize - 256 * 1024), 1));
   try {
     for (;;) {
       writeSync(handle, block);
