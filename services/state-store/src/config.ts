@@ -58,6 +58,10 @@ export const programFlags = {
     help: "Creates the data directory of a new single-member cluster from this backup file, and exits.",
     optional: true,
   }),
+  exportTo: flag.string({
+    help: "Writes a backup of --data-dir to this file, prints its description as JSON, and exits. Needs no quorum.",
+    optional: true,
+  }),
   leaveBehind: flag.list({
     help: "With --restore-from: keys, or prefixes ending in / or -, to omit. {member} stands for the name of each old member.",
     default: [],

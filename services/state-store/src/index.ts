@@ -6,4 +6,5 @@
  */
 export { StoreApp } from "./app.ts";
 export { type StoreConfig, storeFlags } from "./config.ts";
+export { replayLog, writeNewCluster } from "./recover.ts";
 export { type StoreTls, readStoreTls } from "./tls.ts";

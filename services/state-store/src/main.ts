@@ -5,7 +5,7 @@ import { parseConfigOrExit } from "@trireme/config";
 import { createLogger, serveProfiles } from "@trireme/telemetry";
 import { StoreApp } from "./app.ts";
 import { programFlags } from "./config.ts";
-import { restoreStore } from "./restore.ts";
+import { exportStore, restoreStore } from "./restore.ts";
 import { readStoreTls } from "./tls.ts";
 
 /** Process nice value. The store runs at raised priority because delayed heartbeats trigger elections. */
@@ -25,12 +25,20 @@ try {
   log.debug("failed to raise process priority", { err });
 }
 
+function exitWith(error: unknown): never {
+  process.stderr.write(`${errorFrom(error).message}\n`);
+  process.exit(1);
+}
+
 if (config.restoreFrom !== undefined) {
   const { restoreFrom: file, leaveBehind: omitKeys } = config;
-  await restoreStore({ config, file, omitKeys, log }).catch((error: unknown) => {
-    process.stderr.write(`${errorFrom(error).message}\n`);
-    process.exit(1);
-  });
+  await restoreStore({ config, file, omitKeys, log }).catch(exitWith);
+  process.exit(0);
+}
+
+if (config.exportTo !== undefined) {
+  const exported = await exportStore(config.dataDir, config.exportTo, log).catch(exitWith);
+  process.stdout.write(`${JSON.stringify(exported)}\n`);
   process.exit(0);
 }
 

@@ -18,7 +18,7 @@ import { memoryTmpdir, startTickingClock } from "@trireme/testkit";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { type Clients, StoreHarness, call } from "./app-harness.ts";
 import type { StoreConfig } from "./config.ts";
-import { restoreStore } from "./restore.ts";
+import { exportStore, restoreStore } from "./restore.ts";
 
 const bytes = (value: string): Buffer => Buffer.from(value);
 const put = (etcd: Clients, key: string, value: string): Promise<PutResponse> =>
@@ -77,6 +77,16 @@ describe("a restored cluster", () => {
     await harness.stop("two");
     await harness.start(config);
     expect((await get(harness.clients(config), "new")).kvs[0]!.value.toString()).toBe("1");
+  });
+
+  it("contains the last write if the backup is made from the files of a stopped member", async () => {
+    const exported = path.join(harness.dir, "exported");
+    const { dataDir } = await harness.config("one", "127.0.0.1");
+    expect((await exportStore(dataDir, exported, silentLogger)).revision).toBe(Number(lastRevision));
+    const config = await harness.config("four", "127.0.0.1", { clusterToken: "exported" });
+    await restore(config, exported);
+    await harness.start(config);
+    expect((await get(harness.clients(config), "after")).kvs[0]!.value.toString()).toBe("lost");
   });
 
   it("never replaces an existing WAL", async () => {

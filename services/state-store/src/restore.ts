@@ -1,17 +1,16 @@
 import { createHash } from "node:crypto";
-import { rename, rm, stat } from "node:fs/promises";
+import { rename, rm, stat, writeFile } from "node:fs/promises";
 import path from "node:path";
-import { TriremeError, assert, errorFrom } from "@trireme/base";
-import { type MvccStore, SnapshotReader, restoreToNewCluster } from "@trireme/mvcc";
+import { TriremeError, assert } from "@trireme/base";
+import { type MvccStore, SnapshotReader } from "@trireme/mvcc";
 import { bootstrapState } from "@trireme/raft";
 import type { Logger } from "@trireme/telemetry";
-import { writeInitialSnapshot } from "./bootstrap.ts";
 import type { StoreConfig } from "./config.ts";
 import { deriveInitialCluster } from "./membership/initial-cluster.ts";
 import { hex } from "./peers/cluster.ts";
-import { openSnapshotDir } from "./snapshot/snapshot-dir.ts";
+import { replayLog, writeNewCluster } from "./recover.ts";
+import { createBackup } from "./snapshot/backup.ts";
 import { SnapshotParser, filePieces } from "./snapshot/snapshot-file.ts";
-import { Wal } from "./wal/wal.ts";
 
 /** Length of the hash at the end of a backup, as in etcd. */
 const DIGEST_BYTES = 32;
@@ -32,51 +31,41 @@ export async function restoreStore(options: {
   if (await exists(path.join(dataDir, "wal"))) {
     throw new TriremeError("AlreadyExists", `${dataDir} already contains a WAL; restore needs an empty directory`);
   }
-  const founding = deriveInitialCluster(config);
-  const [member] = founding.members;
-  if (member === undefined || founding.members.length !== 1) {
-    throw new TriremeError(
-      "BadRequest",
-      "--initial-cluster must have exactly one member for a restore; others join later",
-    );
-  }
   const old = await readBackup(file);
-  const { snapshot } = bootstrapState([member.id]);
-  const store = restoreToNewCluster(old, {
-    member,
-    appliedIndex: snapshot.index,
-    omitKeys: expandMembers(omitKeys, old),
-  });
   const temporary = `${dataDir}.restoring`;
   await rm(temporary, { recursive: true, force: true });
-  const snapshotDir = path.join(temporary, "snap");
-  await openSnapshotDir(snapshotDir);
-  const { wal } = await Wal.open({
-    dir: path.join(temporary, "wal"),
-    identity: { clusterId: founding.clusterId, memberId: member.id },
-    segmentBytes: config.walSegmentBytes,
-    onSync: () => undefined,
-    onFatal: (error) => {
-      throw errorFrom(error);
-    },
-  });
-  await writeInitialSnapshot(wal, snapshotDir, snapshot, store);
-  await wal.close();
+  const store = await writeNewCluster({ ...config, dataDir: temporary }, old, omitKeys);
   await rm(dataDir, { recursive: true, force: true });
   await rename(temporary, dataDir);
   log.info("restored backup", {
     revision: old.revision,
     bumpedTo: store.revision,
     keys: store.keyCount,
-    cluster: hex(founding.clusterId),
+    cluster: hex(deriveInitialCluster(config).clusterId),
   });
 }
 
-function expandMembers(patterns: readonly string[], { members }: MvccStore): string[] {
-  const names = members.list().map(({ name }) => name);
-  return patterns.flatMap((pattern) =>
-    pattern.includes("{member}") ? names.map((name) => pattern.replace("{member}", name)) : [pattern],
-  );
+/** Describes the output of {@link exportStore}. */
+interface Exported {
+  readonly revision: number;
+  /** The term and index of the last log entry. */
+  readonly term: number;
+  readonly index: number;
+  readonly members: readonly { readonly name: string; readonly peerUrls: readonly string[] }[];
+}
+
+/** Writes a backup from the files of a member, which needs no quorum and no running process. */
+export async function exportStore(dataDir: string, file: string, log: Logger): Promise<Exported> {
+  const { store, term } = await replayLog(dataDir, log);
+  const members = store.members.list();
+  const { revision, appliedIndex: index } = store;
+  const { conf } = bootstrapState(members.map(({ id }) => id)).snapshot;
+  const backup = createBackup(store, { index, term, conf });
+  function* pieces(): Generator<Uint8Array> {
+    for (let piece = backup.next(); piece !== undefined; piece = backup.next()) yield piece;
+  }
+  await writeFile(file, pieces(), { mode: 0o600 }).finally(() => backup.release());
+  return { revision, term, index, members: members.map(({ name, peerUrls }) => ({ name, peerUrls })) };
 }
 
 /** Reads a backup. Throws Invalid if it is truncated or corrupt. */

@@ -6,7 +6,7 @@ import { cliError } from "../errors/problem.ts";
 import { type Manifest, dataRecord, endRecord, fileRecord, manifestRecord } from "./archive.ts";
 import { BackupEncryptor, CHUNK_BYTES } from "./cipher.ts";
 import type { RecoveryPublic } from "./recovery-key.ts";
-import { withSnapshot } from "./store-snapshot.ts";
+import type { SnapshotStream } from "./store-snapshot.ts";
 
 /** File name of the store snapshot within a backup. */
 export const STORE_FILE = "store.snapshot";
@@ -21,19 +21,18 @@ export interface BackupSource {
   /** Shared files to include that the server has not stored yet, in base64 by name. */
   readonly pending?: Readonly<Record<string, string>>;
   readonly pkiDir: string;
-  /** The store's client address on this server, as `host:port`. */
-  readonly store: string;
+  /** Provides a snapshot of the store. Throws ServiceUnavailable if the next source should be tried. */
+  readonly withSnapshot: <T>(use: (snapshot: SnapshotStream) => Promise<T>) => Promise<T>;
 }
 
 export interface BackupReport {
   readonly revision: number;
   readonly bytes: number;
-  readonly server: string;
 }
 
 /**
- * Writes a backup with every write acknowledged before the call, encrypted to the recovery key. Tries each server in
- * turn. Writes the file atomically, and fails if it already exists.
+ * Writes a backup that is encrypted to the recovery key. Tries each source in turn.
+ * Writes the file atomically, and fails if it already exists.
  */
 export async function createBackup(
   file: string,
@@ -68,7 +67,7 @@ async function fromSource(
     const handle = await open(temporary, "wx", 0o600);
     try {
       const shared = readSharedFolder(source.pkiDir);
-      const written = await withSnapshot(source.store, source.pkiDir, async ({ revision, pieces }) => {
+      const written = await source.withSnapshot(async ({ revision, pieces }) => {
         const out = new Output(handle, new BackupEncryptor(to));
         await out.write(manifestRecord({ format: 1, ...about, revision }));
         for (const [name, content] of Object.entries({ ...shared, ...source.pending })) {
@@ -88,7 +87,7 @@ async function fromSource(
       if (JSON.stringify(readSharedFolder(source.pkiDir)) !== JSON.stringify(shared)) continue;
       await handle.sync();
       await rename(temporary, file);
-      return { ...written, server: source.store };
+      return written;
     } finally {
       await handle.close();
       await rm(temporary, { force: true });

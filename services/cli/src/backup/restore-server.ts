@@ -1,9 +1,9 @@
 import { randomBytes } from "node:crypto";
 import { existsSync, rmSync } from "node:fs";
 import { TriremeError } from "@trireme/base";
-import { DEFAULT_RANGES, type Machine, PORTS, type Programs, firstServerFile, initServer } from "@trireme/machine";
+import { DEFAULT_RANGES, type Machine, type Programs, firstServerFile, initServer } from "@trireme/machine";
 import { hostRecordName, mkdirPrivate, writeSharedFolder } from "@trireme/pki";
-import { run } from "../shell.ts";
+import { runStore } from "./store-files.ts";
 import type { Unpacked } from "./unpack.ts";
 
 /**
@@ -32,7 +32,12 @@ export async function restoreServer(
   backup: Unpacked,
   programs: Programs,
 ): Promise<void> {
-  await restoreStore(host, backup, programs);
+  const data = `${host.dir}/store`;
+  if (existsSync(data))
+    throw new TriremeError("AlreadyExists", `${data} already exists: restore to an empty directory`);
+  mkdirPrivate(host.dir);
+  writeSharedFolder(`${host.dir}/pki`, backup.shared);
+  await restoreStore(host, { cluster: backup.manifest.cluster, file: backup.storeFile, to: data }, programs);
   const { facts } = backup.manifest;
   const ranges = Object.fromEntries(
     Object.entries(DEFAULT_RANGES).map(([key, value]) => [key, typeof facts[key] === "string" ? facts[key] : value]),
@@ -40,29 +45,17 @@ export async function restoreServer(
   await initServer(host, { ...firstServerFile(host, cluster), ...ranges });
 }
 
-async function restoreStore(host: Machine, backup: Unpacked, programs: Programs): Promise<void> {
-  const data = `${host.dir}/store`;
-  if (existsSync(data))
-    throw new TriremeError("AlreadyExists", `${data} already exists: restore to an empty directory`);
-  mkdirPrivate(host.dir);
-  writeSharedFolder(`${host.dir}/pki`, backup.shared);
-  const done = await run([
-    programs.node,
-    `${programs.bundles}/state-store.mjs`,
-    `--name=${host.name}`,
-    `--address=${host.address}`,
-    `--data-dir=${data}`,
-    `--pki-dir=${host.dir}/pki`,
-    `--initial-cluster=${host.name}=${host.address}:${PORTS.storePeer}`,
+/** Creates the store directory `to` of a new cluster from a snapshot file. */
+export async function restoreStore(
+  host: Machine,
+  { cluster, file, to }: { readonly cluster: string; readonly file: string; readonly to: string },
+  programs: Programs,
+): Promise<void> {
+  await runStore(host, programs, "restore", [
+    `--data-dir=${to}`,
     // Use a new cluster token, so that members of the old cluster cannot connect.
-    `--cluster-token=${backup.manifest.cluster}-${randomBytes(8).toString("hex")}`,
-    `--restore-from=${backup.storeFile}`,
+    `--cluster-token=${cluster}-${randomBytes(8).toString("hex")}`,
+    `--restore-from=${file}`,
     `--leave-behind=${EXCLUDED_KEYS.join(",")}`,
   ]);
-  if (done.code !== 0) {
-    throw new TriremeError(
-      "Invalid",
-      `failed to restore the store of ${host.name}: ${done.stderr.trim() || done.stdout.trim()}`,
-    );
-  }
 }

@@ -1,19 +1,22 @@
-import { existsSync, rmSync, writeFileSync } from "node:fs";
+import { createReadStream, existsSync, rmSync, writeFileSync } from "node:fs";
 import { resolve } from "node:path";
-import { TriremeError } from "@trireme/base";
+import { TriremeError, hasCode } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import { DEFAULT_RANGES, type Machine, PORTS, knownServers, readHostFile } from "@trireme/machine";
 import { sharedFolderOf } from "@trireme/pki";
 import { Command, Option } from "commander";
-import { createBackup } from "../backup/create.ts";
+import { type BackupSource, createBackup } from "../backup/create.ts";
 import { type Schedule, backUpVolumes, configureRepository, setTimer } from "../backup/enable.ts";
 import { readRecoveryPublic, replaceRecoveryKey } from "../backup/recovery-files.ts";
 import { RECOVERY_FILE, type RecoveryPublic } from "../backup/recovery-key.ts";
 import { describeSettings, patchSettings, readBackupSettings } from "../backup/settings.ts";
+import { type StoreHost, newestServer, withStoreFiles } from "../backup/store-files.ts";
+import { withSnapshot } from "../backup/store-snapshot.ts";
 import { type WriteBackup, backUpToRepository } from "../backup/to-repository.ts";
 import { withPlace } from "../errors/classify.ts";
 import { cliError } from "../errors/problem.ts";
 import { findCluster, readCluster } from "../local/state.ts";
+import { findPrograms } from "../machine/programs.ts";
 import { createProgress } from "../progress.ts";
 import { describeVolumes, listVolumes } from "../volumes/list.ts";
 import { type AccessOptions, asAdministrator, withAccess } from "./access-options.ts";
@@ -25,6 +28,7 @@ key. The first backup creates that key and prints its private half once; the ser
 public half. Write it down and keep it separate from the backups: both together give full access to
 the cluster, and a backup cannot be restored without it.
 
+If the store is stopped or has no quorum, the backup is made from the server's files, with a warning.
 Without FILE, the backup is saved in the repository that \`tri backup enable\` has selected.`;
 
 const ENABLE_HELP = `
@@ -40,7 +44,7 @@ interface ServersOptions {
 /** The servers of a cluster that are on this machine. */
 interface Servers {
   readonly cluster: string;
-  readonly hosts: readonly Pick<Machine, "dir" | "address">[];
+  readonly hosts: readonly Pick<Machine, "dir" | "name" | "address">[];
   readonly facts: Readonly<Record<string, unknown>>;
   /** Undefined for a local cluster. */
   readonly dataDir?: string;
@@ -184,13 +188,30 @@ async function writeBackup(
   pending: Readonly<Record<string, string>> = {},
 ): Promise<string> {
   const about = { cluster, createdAt: new Date().toISOString(), facts };
-  const sources = hosts.map(({ dir, address }) => ({
-    pkiDir: `${dir}/pki`,
-    store: `${address}:${PORTS.storeClient}`,
-    pending,
-  }));
-  const { revision, bytes } = await withPlace(file, () => createBackup(file, sources, key, about));
+  const fromMembers = hosts.map(({ dir, address }): BackupSource => {
+    const pkiDir = `${dir}/pki`;
+    return { pkiDir, pending, withSnapshot: (use) => withSnapshot(`${address}:${PORTS.storeClient}`, pkiDir, use) };
+  });
+  const { revision, bytes } = await withPlace(file, () =>
+    createBackup(file, fromMembers, key, about).catch(async (thrown: unknown) => {
+      if (!hasCode(thrown, "ServiceUnavailable")) throw thrown;
+      const host = await newestServer(hosts, findPrograms());
+      if (host === undefined) throw thrown;
+      return createBackup(file, [{ pkiDir: `${host.dir}/pki`, pending, withSnapshot: fromFiles(host) }], key, about);
+    }),
+  );
   return `backup of cluster ${cluster} at revision ${revision}: ${place} (${bytes} bytes, recovery key ${key.id})\n`;
+}
+
+function fromFiles(host: StoreHost): BackupSource["withSnapshot"] {
+  return (use) =>
+    withStoreFiles(host, findPrograms(), ({ revision, writtenAt }, file) => {
+      createProgress().note(
+        `warning: the store is stopped or has no quorum, so the backup is made from the files of ${host.name}, ` +
+          `last written at ${writtenAt}. It lacks any writes that only other servers have`,
+      );
+      return use({ revision, pieces: createReadStream(file) });
+    });
 }
 
 /** Prints a new key. Fails if stdout is closed or on a full disk. */
@@ -218,11 +239,11 @@ function serversOf({ cluster, dataDir }: ServersOptions, fix?: string): Servers 
 function serverAt(dir: string): Servers {
   const file = readHostFile(dir);
   if (file === undefined) throw new TriremeError("NotFound", `${dir}/host.json is missing: no server has joined here`);
-  const { cluster, address, serviceCidr, podCidr, nodePortRange, withNode } = file;
+  const { cluster, name, address, serviceCidr, podCidr, nodePortRange, withNode } = file;
   return {
     cluster,
     dataDir: dir,
-    hosts: [{ dir, address }],
+    hosts: [{ dir, name, address }],
     facts: { servers: knownServers(dir, file), serviceCidr, podCidr, nodePortRange, withNode },
   };
 }

@@ -9,6 +9,7 @@ import { checkFacts } from "../doctor/checks.ts";
 import { checkContext, checkNodes } from "../doctor/cluster.ts";
 import { collectFacts } from "../doctor/facts.ts";
 import { dataDirFlag } from "../doctor/installation-checks.ts";
+import { checkQuorum, isMember, probeMembers } from "../doctor/quorum.ts";
 import { type CheckResult, fail, formatResult } from "../doctor/result.ts";
 import { localClusterOf } from "../local/api.ts";
 import { isOffline } from "../local/choose-plan.ts";
@@ -93,6 +94,18 @@ async function checkCurrentContext({ context, dataDir, kubeconfig }: DoctorOptio
 
 async function checkCluster(options: DoctorOptions): Promise<void> {
   if ((options.context ?? options.kubeconfig) !== undefined && !(await checkCurrentContext(options))) return;
+  const plan =
+    (options.context ?? options.kubeconfig) === undefined ? findCluster(options.cluster ?? "local") : undefined;
+  if (plan !== undefined && keeperPid(plan) !== undefined) {
+    const members = await probeMembers(
+      plan.servers.filter(({ dir }) => isMember(dir)),
+      `${plan.dir}/pki`,
+      "operator",
+    );
+    const results = checkQuorum(members, `tri server recover --cluster ${plan.name}`);
+    report(results);
+    if (results.length > 0) return;
+  }
   await withClient(options, async (access) => {
     const local = localClusterOf(access);
     const hasOutside = !isOffline(options, process.env.TRIREME_OFFLINE, local?.shape);

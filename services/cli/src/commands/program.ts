@@ -75,12 +75,15 @@ async function developCommands(): Promise<readonly Command[]> {
 }
 
 async function machineCommands(): Promise<readonly Command[]> {
-  const [{ machineCommand }, { removeServerCommand }] = await Promise.all([
+  const [{ machineCommand }, { removeServerCommand }, { recoverCommand }] = await Promise.all([
     import("./machine.ts"),
     import("./remove.ts"),
+    import("./recover.ts"),
   ]);
   return [
-    machineCommand("server", "run a server: create a cluster, join one, or restart").addCommand(removeServerCommand()),
+    machineCommand("server", "run a server: create a cluster, join one, or restart")
+      .addCommand(removeServerCommand())
+      .addCommand(recoverCommand()),
     machineCommand("agent", "run a node: join a cluster, or restart"),
   ];
 }

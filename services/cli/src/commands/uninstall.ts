@@ -1,6 +1,5 @@
 import { existsSync } from "node:fs";
 import { resolve } from "node:path";
-import { createInterface } from "node:readline/promises";
 import { processesIn } from "@trireme/machine";
 import { Command, Option } from "commander";
 import { requireRootFor } from "../doctor/root.ts";
@@ -17,6 +16,7 @@ import { deleteData, removeRelease } from "../uninstall/files.ts";
 import { type Installation, removeUnits, stopMachine, stopUnits } from "../uninstall/machine.ts";
 import { removeNetwork } from "../uninstall/network.ts";
 import { DATA_DIR, dataDirOption } from "./cluster-option.ts";
+import { confirm } from "./confirm.ts";
 import { cgroupOption } from "./machine.ts";
 
 const HELP = `
@@ -91,13 +91,4 @@ function findMachines({ dataDir, cgroup }: UninstallOptions): Installation[] {
     if (env !== undefined) cgroups.set(env["TRIREME_DATA_DIR"] ?? DATA_DIR, env["TRIREME_CGROUP"] ?? cgroup);
   }
   return [...cgroups].map(([dir, group]) => ({ dir, cgroup: group }));
-}
-
-async function confirm(consequence: string): Promise<void> {
-  if (process.stdin.isTTY) {
-    const reader = createInterface({ input: process.stdin, output: process.stderr, terminal: false });
-    const answer = await reader.question(`${consequence} Continue? [y/N] `).finally(() => reader.close());
-    if (/^y(?:es)?$/i.test(answer.trim())) return;
-  }
-  throw cliError("usage", `not confirmed, so nothing was changed. ${consequence}`, { fix: "confirm with --yes" });
 }

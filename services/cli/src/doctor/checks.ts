@@ -9,8 +9,9 @@ import {
 } from "@trireme/machine";
 import type { Route } from "../addresses/ranges.ts";
 import { checkFencing } from "./fencing.ts";
-import { checkInstallation, checkRanges, isUp, leftovers, restartCommand } from "./installation-checks.ts";
+import { checkInstallation, checkRanges, dataDirFlag, isUp, leftovers, restartCommand } from "./installation-checks.ts";
 import type { Installation } from "./installation.ts";
+import { type MemberFact, checkQuorum } from "./quorum.ts";
 import { type NetworkFact, checkNetwork } from "./network-checks.ts";
 import { type TakenPort, describeIngressPort, describePort } from "./ports.ts";
 import { type System, installAdvice, installCommand } from "./programs.ts";
@@ -49,6 +50,8 @@ export interface Facts {
   readonly freeBytes: number;
   readonly servers: readonly ServerFact[];
   readonly certificates: readonly { readonly file: string; readonly daysLeft: number; readonly isEarly?: boolean }[];
+  /** The members of the store. Set on a running server. */
+  readonly members?: readonly MemberFact[] | undefined;
   /** The ranges of the machine's cluster, or the intended ones. */
   readonly ranges: Ranges;
   /** Undefined if `ip` is not installed. */
@@ -89,6 +92,7 @@ export function checkFacts(facts: Facts): CheckResult[] {
   const { installation } = facts;
   // Servers do not respond to a machine that is down, and the fix for that is another one.
   const servers = installation === undefined || isUp(installation) ? facts.servers : [];
+  const quorum = checkQuorum(facts.members ?? [], `tri server recover${dataDirFlag(facts.dir)}`);
   return [
     checkRoot(facts),
     checkKernel(facts),
@@ -102,7 +106,8 @@ export function checkFacts(facts: Facts): CheckResult[] {
     ...(facts.routes === undefined ? [] : checkRanges(facts.ranges, facts.routes, installation === undefined)),
     ...checkState(facts),
     ...checkFencing(facts.fencedPods),
-    ...servers.flatMap((server) => checkServer(server, installation)),
+    ...servers.flatMap((server) => checkServer(server, installation, quorum.length === 0)),
+    ...quorum,
     ...facts.certificates.map(checkCertificate),
     ...checkTraffic(facts),
   ];
@@ -224,7 +229,7 @@ function checkSpace({ freeBytes }: Facts): CheckResult {
   return freeBytes < FREE_WARN_BYTES ? { level: "warn", check, message, remedy } : ok(check, message);
 }
 
-function checkServer(server: ServerFact, installation: Installation | undefined): CheckResult[] {
+function checkServer(server: ServerFact, installation: Installation | undefined, hasQuorum: boolean): CheckResult[] {
   const { name, address, readyStatus, problem, clockSkewMs } = server;
   const check = `server ${name}`;
   if (readyStatus === undefined) {
@@ -234,10 +239,10 @@ function checkServer(server: ServerFact, installation: Installation | undefined)
         fail(check, message, `see ${installation.dir}/log/control.log, or restart`, restartCommand(installation)),
       ];
     }
-    const isOnly = installation?.servers.length === 1;
+    const isRemovable = hasQuorum && installation?.servers.length !== 1;
     const remedy = `check that it runs and that ${address}:6443 is open`;
     return [
-      fail(check, message, isOnly ? remedy : `${remedy}; if it has failed permanently: tri server remove ${name}`),
+      fail(check, message, isRemovable ? `${remedy}; if it has failed permanently: tri server remove ${name}` : remedy),
     ];
   }
   const remedy = "see control.log and store.log in its data directory; a server needs a few seconds to start";

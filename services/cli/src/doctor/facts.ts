@@ -30,6 +30,7 @@ import { readRoutes } from "../addresses/ranges.ts";
 import type { Facts, ServerFact } from "./checks.ts";
 import { countFencedPods } from "./fencing.ts";
 import { isUp } from "./installation-checks.ts";
+import { isMember, probeMembers } from "./quorum.ts";
 import { type Installation, hasServiceRules, readInstallation } from "./installation.ts";
 import { type NetworkFact, mayConverge } from "./network-checks.ts";
 import { checkOwnNetwork } from "./network.ts";
@@ -110,6 +111,7 @@ export async function collectFacts(dir: string, options: FactOptions): Promise<F
     hasRules: await hasServiceRules(),
     firewalls: isRunning && has("nft") ? await findFirewalls(ranges.podCidr) : [],
     servers: await Promise.all(servers.map((server) => probeServer(server, `${dir}/pki/ca.crt`))),
+    members: isRunning && isMember(dir) ? await probeMembers(servers, `${dir}/pki`) : undefined,
     certificates: readCertificates(`${dir}/pki`),
     removed: removedReason({ dir }),
     network: isRunning && role !== "server" ? await ownNetwork(installation, options.hasOutside) : undefined,

@@ -279,9 +279,10 @@ export class PeerTransport {
 
   private identify(stream: Caller, hello: Hello | undefined): bigint {
     if (hello === undefined) throw new Error("the first message from a peer must contain its identity");
+    // Before the cluster ID: the members of the cluster that this one was restored from must stop, or they could form a quorum.
+    if (this.cluster.isRemoved(hello.memberId)) throw new Error(REMOVED_TEXT);
     if (hello.clusterId !== this.cluster.id) throw new Error(`peer ${hello.name} belongs to another cluster`);
     if (hello.memberId === this.cluster.self) throw new Error(`peer ${hello.name} has the ID of this member`);
-    if (this.cluster.isRemoved(hello.memberId)) throw new Error(REMOVED_TEXT);
     const certificate = stream.getAuthContext()?.sslPeerCertificate;
     const known = this.cluster.peer(hello.memberId);
     const peer = known ?? remoteOf(hello);

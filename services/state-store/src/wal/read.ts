@@ -57,10 +57,10 @@ export async function readIdentity(dir: string): Promise<LogIdentity | undefined
   }
 }
 
-/** Reads the WAL. Truncates a torn record at its end, and throws on any other inconsistency. */
-export async function readLog(dir: string): Promise<LogContents> {
+/** Reads the WAL. Truncates a torn record at its end, or skips it if `readOnly`. Throws on any other inconsistency. */
+export async function readLog(dir: string, { readOnly = false } = {}): Promise<LogContents> {
   const names = (await readdir(dir)).filter((name) => /^[0-9a-f]{16}\.wal$/.test(name)).sort();
-  const reader = new LogReader();
+  const reader = new LogReader(readOnly);
   for (const [at, name] of names.entries()) {
     const sequence = Number.parseInt(name, 16);
     if (at > 0 && sequence !== reader.segments[at - 1]!.sequence + 1) {
@@ -89,6 +89,11 @@ class LogReader implements LogContents {
   crc = 0;
   tornBytes = 0;
   private lastIndex = 0;
+  private readonly readOnly: boolean;
+
+  constructor(readOnly: boolean) {
+    this.readOnly = readOnly;
+  }
 
   async segment(file: string, sequence: number, last: boolean): Promise<void> {
     this.lastIndex = 0;
@@ -199,7 +204,7 @@ class LogReader implements LogContents {
       const end = at + FRAME_HEADER_BYTES + buffer.readUInt32LE(at + 4);
       if (end <= buffer.length && !hasZeroSector(buffer, at, end)) throw damaged(file, where);
     }
-    await this.truncate(file, buffer, at);
+    if (!this.readOnly) await this.truncate(file, buffer, at);
   }
 
   private async truncate(file: string, buffer: Buffer, at: number): Promise<void> {

@@ -1,0 +1,83 @@
+import { existsSync, renameSync, rmSync } from "node:fs";
+import { open } from "node:fs/promises";
+import { type HostFile, type Machine, PORTS, type Programs, initServer, serversFileOf } from "@trireme/machine";
+import { type ServerAddress, writePrivateFile } from "@trireme/pki";
+import type { MemberFact } from "../doctor/quorum.ts";
+import { cliError } from "../errors/problem.ts";
+import { restoreStore } from "./restore-server.ts";
+import { type StoreFiles, withStoreFiles } from "./store-files.ts";
+
+/** Directories of a server: the store's files from before a recovery, and the new ones until they replace those. */
+const PREVIOUS = "store.before-recovery";
+const RECOVERED = "store.recovered";
+
+/** Returns the members that a store's files list. One that never started is named by its address. */
+export function serversIn({ members }: StoreFiles): ServerAddress[] {
+  return members.map(({ name, peerUrls: [url = ""] }) => {
+    const address = new URL(url).hostname;
+    return { name: name || address, address };
+  });
+}
+
+/** Returns what a recovery from the server `name` may lose. Throws if the cluster does not need one. Pure. */
+export function describeRecovery(name: string, files: StoreFiles, members: readonly MemberFact[]): string {
+  const working = members.find(({ status }) => status?.hasLeader);
+  if (working !== undefined) {
+    throw cliError("usage", `the cluster needs no recovery: ${working.name} has a leader, so a majority is running`, {
+      fix: "remove a failed server with `tri server remove NAME`; if servers have failed just now, try again",
+    });
+  }
+  const others = members.filter((member) => member.name !== name);
+  if (others.length === 0) {
+    throw cliError("usage", `the cluster needs no recovery: ${name} is its only server`, {
+      fix: "start it; `tri doctor` prints the command",
+    });
+  }
+  const stateOf = ({ status }: MemberFact): string => {
+    if (status === undefined) return "does not respond";
+    const advice = status.revision > files.revision ? ", which is NEWER: recover there instead" : "";
+    return `responds with revision ${status.revision}${advice}`;
+  };
+  return [
+    `${name} has the cluster's state up to revision ${files.revision}, last written at ${files.writtenAt}.`,
+    ...others.map((member) => `  ${member.name} (${member.address}) ${stateOf(member)}`),
+    `Writes that only these servers have will be lost. That includes all later writes, if they kept running without ${name}.`,
+    "Writes that were in progress at the failure may take effect. Volumes are not changed.",
+    "",
+  ].join("\n");
+}
+
+/**
+ * Makes a stopped server the only one of a new store cluster with its data. Returns the directory of the previous files.
+ * An interrupted recovery can be repeated after {@link finishInterrupted}.
+ */
+export async function recoverServer(host: Machine, file: HostFile, programs: Programs): Promise<string> {
+  const { dir, name, address } = host;
+  const to = `${dir}/${RECOVERED}`;
+  rmSync(to, { recursive: true, force: true });
+  await withStoreFiles(host, programs, (_, snapshot) =>
+    restoreStore(host, { cluster: file.cluster, file: snapshot, to }, programs),
+  );
+  const servers = [{ name, address }];
+  writePrivateFile(serversFileOf(host), `${JSON.stringify(servers)}\n`);
+  // With "new", a start between the two renames would create an empty cluster, and nodes would stop all pods.
+  const store = { initialCluster: `${name}=${address}:${PORTS.storePeer}`, initialState: "existing" } as const;
+  await initServer(host, { ...file, servers, store });
+  rmSync(`${dir}/${PREVIOUS}`, { recursive: true, force: true });
+  renameSync(`${dir}/store`, `${dir}/${PREVIOUS}`);
+  await moveIntoPlace(dir);
+  return `${dir}/${PREVIOUS}`;
+}
+
+/** Completes a recovery that was interrupted after it had moved the previous files away. */
+export async function finishInterrupted(dir: string): Promise<void> {
+  if (!existsSync(`${dir}/store/wal`) && existsSync(`${dir}/${RECOVERED}`)) await moveIntoPlace(dir);
+}
+
+async function moveIntoPlace(dir: string): Promise<void> {
+  // A failed start leaves empty directories.
+  rmSync(`${dir}/store`, { recursive: true, force: true });
+  renameSync(`${dir}/${RECOVERED}`, `${dir}/store`);
+  const handle = await open(dir, "r");
+  await handle.sync().finally(() => handle.close());
+}
