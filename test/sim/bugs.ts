@@ -295,6 +295,22 @@ export const BUGS: readonly Bug[] = [
       },
     ],
   },
+  {
+    name: "recover only up to the commit index",
+    quick: true,
+    changes: [
+      {
+        file: "state-store/src/recover.ts",
+        from: "index > meta.index);",
+        to: "index > meta.index && index <= (contents.hardState?.commit ?? 0));",
+      },
+    ],
+  },
+  {
+    name: "old members keep running after a recovery",
+    quick: true,
+    changes: [{ file: "mvcc/src/restore.ts", from: ", ...store.members.list().map(({ id }) => id)]", to: "]" }],
+  },
   // Regression case: the oracle must distinguish a leader's incarnations within a term to find this bug early.
   {
     name: "ask for votes before fsync",

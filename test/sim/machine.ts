@@ -144,15 +144,7 @@ export class Machine {
   private run(): void {
     const { world, host } = this;
     const { incarnation } = host;
-    const app = new StoreApp({
-      config: this.config,
-      tls: { client: NO_TLS, peer: NO_TLS },
-      log: this.logger(),
-      registry: NO_METRICS,
-      clock: clockOf(),
-      onFatal: (error) => this.fatal(error),
-      onRemoved: () => this.markRemoved(),
-    });
+    const app = this.createApp(this.config);
     app.start().then(
       () => {
         if (host.incarnation === incarnation) this.started(app);
@@ -165,6 +157,42 @@ export class Machine {
         else world.fail(Object.assign(new Error(`S7: failed to start: ${error.message}`), { stack: error.stack }));
       },
     );
+  }
+
+  private createApp(config: StoreConfig): StoreApp {
+    return new StoreApp({
+      config,
+      tls: { client: NO_TLS, peer: NO_TLS },
+      log: this.logger(),
+      registry: NO_METRICS,
+      clock: clockOf(),
+      onFatal: (error) => this.fatal(error),
+      onRemoved: () => this.markRemoved(),
+    });
+  }
+
+  /** Runs a program on the files of the stopped member. The machine then loses power. */
+  async runOffline<T>(program: (config: StoreConfig, log: Logger) => Promise<T>): Promise<T> {
+    const { world, host } = this;
+    world.startProcess(host);
+    const result = await new Promise<T>((resolve, reject) => {
+      world.scheduleOn(host, host.incarnation, 0, () => void program(this.config, this.logger()).then(resolve, reject));
+    });
+    // Continue outside of the machine's process.
+    await new Promise<void>((resolve) => void world.schedule(0, resolve));
+    this.crash(true);
+    return result;
+  }
+
+  /** Starts a member of another cluster on this machine. The oracle does not check it. */
+  startAs(changes: Partial<StoreConfig>): void {
+    const { world, host } = this;
+    world.startProcess(host);
+    world.scheduleOn(host, host.incarnation, 0, () => {
+      this.createApp({ ...this.config, ...changes })
+        .start()
+        .catch((error: unknown) => world.fail(error));
+    });
   }
 
   private started(app: StoreApp): void {

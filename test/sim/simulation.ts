@@ -8,6 +8,7 @@ import { LeaseHolders } from "./lease-holders.ts";
 import { Machine, peerAddressOf, watchMessages } from "./machine.ts";
 import { Members } from "./members.ts";
 import { Oracle } from "./oracle.ts";
+import { checkRecovery } from "./recovery.ts";
 import { drawScenario } from "./scenario.ts";
 import { must } from "../guarantees/violation.ts";
 import { Watcher } from "./watchers.ts";
@@ -20,6 +21,9 @@ const RUN_MS = 60_000;
 
 /** L1: every remaining member must accept writes within this time after the last fault. */
 const RECOVERY_MS = 8000;
+
+/** Time after the run for the recovery from a lost majority. */
+const LOST_MAJORITY_MS = 10_000;
 
 const WATCHERS = 3;
 
@@ -107,6 +111,12 @@ export function simulate(seed: number, onLog: (line: string) => void = () => und
       holders.checkEnded(oracle);
       clients.check();
     });
+  }
+  if (world.violation === undefined) {
+    let isRecovered = false;
+    world.schedule(0, () => guard(checkRecovery(all.machines(), oracle).then(() => void (isRecovered = true))));
+    world.runUntil(RUN_MS + LOST_MAJORITY_MS);
+    if (world.violation === undefined && !isRecovered) world.fail(new Error("R1: the recovery did not finish"));
   }
   countMessages(coverage, world.network);
   const { violation, traceHash, steps } = world;
