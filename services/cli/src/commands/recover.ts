@@ -19,7 +19,7 @@ import { confirm } from "./confirm.ts";
 
 const HELP = `
 Run it on one surviving server, and only if a majority of the servers cannot be started again. It
-shows what may be lost and asks for confirmation. The server then becomes the only one of the cluster.
+shows what may be lost and waits for confirmation. The server then becomes the only one of the cluster.
 Nodes reconnect, and clients list again. The other servers stop when they reach this one; to add
 their machines again, join them with empty data directories. See docs/recovery.md.`;
 

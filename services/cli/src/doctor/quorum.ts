@@ -49,8 +49,7 @@ export function checkQuorum(members: readonly MemberFact[], recover: string): Ch
   const lost = members.filter(({ status }) => status === undefined).map(({ name }) => name);
   const responding = members.length - lost.length;
   // If not even the local member responds, the cause is on this machine, and other checks report it.
-  if (responding === 0 || responding > members.length / 2 || members.some(({ status }) => status?.hasLeader))
-    return [];
+  if (responding === 0 || responding > members.length / 2 || members.some(({ status }) => status?.hasLeader)) return [];
   const message = `the majority is lost: ${responding} of ${members.length} servers respond, so the API is down`;
   const remedy = `start ${lost.join(", ")}, which loses nothing; only if that is impossible, continue from one server's data`;
   return [fail("quorum", message, remedy, recover)];
