@@ -112,15 +112,23 @@ export function simulate(seed: number, onLog: (line: string) => void = () => und
       clients.check();
     });
   }
-  if (world.violation === undefined) {
-    let isRecovered = false;
-    world.schedule(0, () => guard(checkRecovery(all.machines(), oracle).then(() => void (isRecovered = true))));
-    world.runUntil(RUN_MS + LOST_MAJORITY_MS);
-    if (world.violation === undefined && !isRecovered) world.fail(new Error("R1: the recovery did not finish"));
-  }
+  if (world.violation === undefined) runRecovery(world, () => checkRecovery(all.machines(), oracle));
   countMessages(coverage, world.network);
   const { violation, traceHash, steps } = world;
   return { seed, violation, coverage, traceHash, steps, undecided: clients.undecided };
+}
+
+/** Runs the check of a recovery after all else. It must finish in time. */
+function runRecovery(world: World, check: () => Promise<void>): void {
+  let isRecovered = false;
+  world.schedule(0, () => {
+    check().then(
+      () => (isRecovered = true),
+      (error: unknown) => world.fail(error),
+    );
+  });
+  world.runUntil(RUN_MS + LOST_MAJORITY_MS);
+  if (world.violation === undefined && !isRecovered) world.fail(new Error("R1: the recovery did not finish"));
 }
 
 function countMessages(coverage: Coverage, { counts }: SimNetwork): void {

@@ -59,7 +59,8 @@ async function noSeatsTaken(): Promise<void> {
     const { body } = await send("GET", "/metrics", undefined, { port: server.ports.metrics });
     return new Set(body.match(/(?<=^apiserver_(?:current_inflight|longrunning)_requests\S* )\d+$/gm));
   };
-  await expect.poll(counts).toEqual(new Set(["0"]));
+  // If the end of a connection goes unnoticed behind pending writes, the stall timeout releases its seats.
+  await expect.poll(counts, { timeout: 90_000 }).toEqual(new Set(["0"]));
 }
 
 const begin = (attack: Attack): Attack => {

@@ -1,7 +1,6 @@
 import { existsSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { sleep } from "@trireme/base";
-import { must } from "../../../guarantees/violation.ts";
 import { fillDisk, flipBit, freeDisk, moveToSmallDisk, segmentsOf, tearLastRecord } from "../disks.ts";
 import type { Scenario } from "../scenario.ts";
 import { Trace } from "../trace.ts";
