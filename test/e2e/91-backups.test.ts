@@ -5,8 +5,10 @@
 import { mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { VOLUME_ANNOTATIONS } from "@trireme/api";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import {
+  type Any,
   CLUSTER,
   applyText,
   cachedStatus,
@@ -34,7 +36,7 @@ services:
   app:
     image: trireme.local/hello:1
     stop_grace_period: 0s
-    volumes: [./data:/data, ./media:/media:ro]
+    volumes: [./data:/data, ./media:/media:ro, ./acme.json:/acme.json]
 `;
 
 const DATABASE = `
@@ -112,6 +114,7 @@ it("a folder that a service can write is saved, and is overwritten only on reque
   };
   writeFileSync(join(home, "compose.yaml"), COMPOSE);
   await inHome("mkdir -p disk/tables media outside; ln -s disk data; echo saved >data/tables/rows; touch media/film");
+  await inHome("echo saved >acme.json");
   await inHome("echo mine >outside/rows; ln -s ../outside data/link");
   await triOk("apply", "-f", home);
 
@@ -131,6 +134,22 @@ it("a folder that a service can write is saved, and is overwritten only on reque
   expect(await inHome("ls -A disk; cat disk/tables/rows outside/rows; readlink data disk/link")).toBe(
     "link\ntables\nsaved\nmine\ndisk\n../outside\n",
   );
+
+  // The project's users can write the claim, so its path must not reach a command that root is advised to run.
+  const { items } = await getJson("pvc", "-n", PROJECT);
+  const file = items.find((one: Any) => one.metadata.annotations[VOLUME_ANNOTATIONS.folder].endsWith("/acme.json"));
+  await kubectl(
+    "annotate",
+    "--overwrite",
+    "pvc",
+    file.metadata.name,
+    `${VOLUME_ANNOTATIONS.folder}=/etc/forged`,
+    "-n",
+    PROJECT,
+  );
+  const advice = await failure("restore", "app:/acme.json");
+  expect(advice).toMatch(new RegExp(`cp '\\S+' '${home}/acme.json'`));
+  expect(advice).not.toContain("forged");
   await triOk("delete", "-f", home, "--volumes");
 }, 400_000);
 

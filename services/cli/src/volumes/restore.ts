@@ -14,6 +14,7 @@ import {
   VOLUME_ANNOTATIONS,
   extractedPath,
 } from "@trireme/api";
+import { quote } from "../cluster/ssh.ts";
 import { cliError } from "../errors/problem.ts";
 import { printLine, printable } from "../objects/output.ts";
 import { ignoreForbidden } from "../objects/scope.ts";
@@ -44,17 +45,18 @@ export async function restoreVolume(claim: ClaimRef, { node, replace, snapshot }
   await requestVolumeTask(client, namespace, name, request, printLine);
   if (folder === undefined) return;
 
-  const path = printable(folder);
+  const extracted = await ignoreForbidden(findExtracted(claim, live));
+  const path = printable(extracted?.original ?? folder);
   const command = `tri volume restore ${name} -n ${namespace} --snapshot ${snapshot} --replace`;
   const unchanged = (fix: string): Error =>
     cliError("conflict", `volume ${name} is ${path} of the machine, which was not overwritten`, {
       place: `persistentvolumeclaim/${name}`,
       fix,
     });
-  const copy = await ignoreForbidden(findExtracted(claim, live));
+  const copy = extracted?.copy;
   const found = copy !== undefined && process.getuid?.() === 0 ? lstatSync(copy, { throwIfNoEntry: false }) : undefined;
   if (copy === undefined || found === undefined) throw unchanged(`as root on that machine, run \`${command}\``);
-  if (found.isFile()) throw unchanged(`it is a single file; stop its service, and run \`cp ${copy} ${path}\``);
+  if (found.isFile()) throw unchanged(`it is a single file; stop its service, and run \`cp ${quote(copy, path)}\``);
   if (!replace) throw unchanged(`take what you need from the extracted snapshot, or overwrite it all: \`${command}\``);
   const source = folderSource(copy, surveyFolder(copy).bytes);
   const bytes = await importVolume(claim, source, { replace: "data", workloads: [], progress: createProgress() });
@@ -62,10 +64,13 @@ export async function restoreVolume(claim: ClaimRef, { node, replace, snapshot }
   printLine(`volume ${name}: restored ${formatBytes(bytes)} to ${path}`);
 }
 
-/** The path comes from the volume and its node, because the users of the namespace can write claims and events. */
-async function findExtracted({ client }: ClaimRef, { spec }: PersistentVolumeClaim): Promise<string | undefined> {
+/** The paths come from the volume and its node, because the users of the namespace can write claims and events. */
+async function findExtracted(
+  { client }: ClaimRef,
+  { spec }: PersistentVolumeClaim,
+): Promise<{ readonly copy: string; readonly original: string } | undefined> {
   const volume = await client.resource<PersistentVolume>(PERSISTENTVOLUMES).get(spec.volumeName ?? "");
   const { metadata } = await client.resource<Node>(NODES).get(volume.metadata.labels?.[HOSTNAME_LABEL] ?? "");
-  const root = metadata.annotations?.[LOCAL_PATH_ROOT];
-  return root === undefined ? undefined : extractedPath(volume, root);
+  const [root, original] = [metadata.annotations?.[LOCAL_PATH_ROOT], volume.spec.hostPath?.path];
+  return root === undefined || original === undefined ? undefined : { copy: extractedPath(volume, root), original };
 }
