@@ -92,12 +92,12 @@ async function foldersOf(client: ApiClient, project: string): Promise<string[]> 
   return items.flatMap(({ spec }) => spec.hostPath?.path ?? []);
 }
 
-/** Describes the mounted paths within another one. Nodes follow links, and a user may write to any claim. Pure. */
+/** Describes the mounted paths within another one. A user may write to any claim, and so leave a link there. Pure. */
 export function nestedFolders(paths: readonly string[]): string[] {
   return paths.flatMap((inner) => {
     const outer = paths.find((one) => inner.startsWith(`${one}/`));
     if (outer === undefined) return [];
-    return `the project mounts ${outer} and ${inner}: a user can replace the latter by a link, and so mount any path of the node`;
+    return `the project mounts ${outer} and ${inner}: a user can replace the latter by a link to any path of the node, which nodes follow once the former is no longer a volume`;
   });
 }
 
