@@ -94,3 +94,4 @@ export { listenersFingerprint, readListeners } from "./listeners.ts";
 export { UdpRelay } from "./udp-relay.ts";
 export { confined } from "./confinement.ts";
 export { addressToFollow, defaultRouteAddress, isLocalAddress, replacementOf } from "./address.ts";
+export { storeChannel } from "./join/store-channel.ts";

@@ -1,7 +1,7 @@
-import { readFileSync } from "node:fs";
-import { Metadata, type ServiceError, credentials } from "@grpc/grpc-js";
+import { Metadata, type ServiceError } from "@grpc/grpc-js";
 import { TriremeError } from "@trireme/base";
 import { ClusterClient, type Member as WireMember } from "@trireme/proto/etcdserverpb/rpc";
+import { storeChannel } from "./store-channel.ts";
 import type { Member } from "./decide-member.ts";
 
 /** The store's 7 s request timeout plus 1 s for network latency. */
@@ -15,11 +15,8 @@ export class Members {
   private readonly clients: readonly ClusterClient[];
 
   constructor(endpoints: readonly string[], pkiDir: string) {
-    const read = (file: string): Buffer => readFileSync(`${pkiDir}/${file}`);
-    const tls = credentials.createSsl(read("store-ca.crt"), read("store-apiserver.key"), read("store-apiserver.crt"));
-    // Clients connect by IP address, so override the TLS server name with a SAN that every store certificate includes.
-    const options = { "grpc.ssl_target_name_override": "localhost", "grpc.enable_http_proxy": 0 };
-    this.clients = endpoints.map((endpoint) => new ClusterClient(endpoint, tls, options));
+    const channel = storeChannel(pkiDir);
+    this.clients = endpoints.map((endpoint) => new ClusterClient(endpoint, ...channel));
   }
 
   async list(): Promise<Member[]> {

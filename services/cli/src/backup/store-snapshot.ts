@@ -1,6 +1,6 @@
-import { readFileSync } from "node:fs";
-import { type ServiceError, credentials } from "@grpc/grpc-js";
+import type { ServiceError } from "@grpc/grpc-js";
 import { TriremeError } from "@trireme/base";
+import { storeChannel } from "@trireme/machine";
 import { KVClient, MaintenanceClient, RangeRequest, type SnapshotResponse } from "@trireme/proto/etcdserverpb/rpc";
 
 /** The store's own timeout of 7 s, plus 1 s for the network. */
@@ -21,10 +21,7 @@ export async function withSnapshot<T>(
   pkiDir: string,
   use: (snapshot: SnapshotStream) => Promise<T>,
 ): Promise<T> {
-  const read = (file: string): Buffer => readFileSync(`${pkiDir}/${file}`);
-  const tls = credentials.createSsl(read("store-ca.crt"), read("store-apiserver.key"), read("store-apiserver.crt"));
-  // Clients connect by IP address, so override the TLS server name. All store certificates include `localhost`.
-  const options = { "grpc.ssl_target_name_override": "localhost", "grpc.enable_http_proxy": 0 };
+  const [tls, options] = storeChannel(pkiDir);
   const kv = new KVClient(endpoint, tls, options);
   const maintenance = new MaintenanceClient(endpoint, tls, { ...options, "grpc.max_receive_message_length": -1 });
   try {

@@ -1,8 +1,6 @@
-import { readFileSync } from "node:fs";
-import { Metadata, credentials } from "@grpc/grpc-js";
-import { PORTS, readHostFile, removedReason } from "@trireme/machine";
+import { readHostFile, removedReason, storeChannel } from "@trireme/machine";
 import type { ServerAddress } from "@trireme/pki";
-import { MaintenanceClient } from "@trireme/proto/etcdserverpb/rpc";
+import { type MemberStatus, memberStatus } from "./member-status.ts";
 import { type CheckResult, fail } from "./result.ts";
 
 /** Long enough for a TLS handshake with a busy machine, which must not be reported as lost. */
@@ -10,7 +8,7 @@ const RESPONSE_TIMEOUT_MS = 10_000;
 
 /** A member of the store. `status` is undefined if it does not respond. */
 export interface MemberFact extends ServerAddress {
-  readonly status: { readonly hasLeader: boolean; readonly revision: number } | undefined;
+  readonly status: Pick<MemberStatus, "hasLeader" | "revision"> | undefined;
 }
 
 /** Whether a data directory belongs to a server that has joined and was not removed. */
@@ -23,24 +21,14 @@ export function isMember(dir: string): boolean {
 export function probeMembers(
   servers: readonly ServerAddress[],
   pkiDir: string,
-  identity = "store-apiserver",
+  identity?: string,
 ): Promise<MemberFact[]> {
-  const read = (file: string): Buffer => readFileSync(`${pkiDir}/${file}`);
-  const tls = credentials.createSsl(read("store-ca.crt"), read(`${identity}.key`), read(`${identity}.crt`));
-  // Clients connect by IP address, so override the TLS server name. All store certificates include `localhost`.
-  const options = { "grpc.ssl_target_name_override": "localhost", "grpc.enable_http_proxy": 0 };
-  const probe = ({ name, address }: ServerAddress): Promise<MemberFact> =>
-    new Promise((resolve) => {
-      const client = new MaintenanceClient(`${address}:${PORTS.storeClient}`, tls, options);
-      client.status({}, new Metadata(), { deadline: Date.now() + RESPONSE_TIMEOUT_MS }, (error, response) => {
-        client.close();
-        const status =
-          error === null
-            ? { hasLeader: response.leader !== 0n, revision: Number(response.header?.revision) }
-            : undefined;
-        resolve({ name, address, status });
-      });
-    });
+  const channel = storeChannel(pkiDir, identity);
+  const probe = async ({ name, address }: ServerAddress): Promise<MemberFact> => ({
+    name,
+    address,
+    status: await memberStatus(address, channel, RESPONSE_TIMEOUT_MS),
+  });
   return Promise.all(servers.map(probe));
 }
 
