@@ -113,9 +113,11 @@ describe("a rented server", () => {
     await eventually("IPv6 clients are rejected", async () => {
       expect((await lab.run(curl(http))).stderr).toContain("403");
       expect((await lab.run(curl(published))).stderr).toContain("(7)");
+      // The policy also stops the ingress proxy of the pod's own node.
+      expect((await lab.run(curl(`http://${PUBLIC}/`))).code).not.toBe(0);
     });
-    await serves(`http://${PUBLIC}/`);
     await a.ok("tri delete networkpolicy deny");
+    await serves(`http://${PUBLIC}/`);
   });
 
   it("gives a pod with dnsPolicy Default a nameserver that forwards to systemd-resolved", async () => {
