@@ -13,6 +13,6 @@ it.each([
     rests.push(ms);
     return systemClock.after(0, run);
   };
-  await new Promise<void>((run) => nextBacklogTurn(run, { ...systemClock, monotonic: () => times.shift()!, after }));
+  await new Promise<void>((run) => nextBacklogTurn(run, { ...systemClock, cpuTime: () => times.shift()!, after }));
   expect(rests).toEqual(expected);
 });

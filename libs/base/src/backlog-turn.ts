@@ -1,6 +1,6 @@
-import { type Clock, systemClock } from "./clock.ts";
+import { type Clock, cpuTime, systemClock } from "./clock.ts";
 
-/** An event loop iteration that takes at least this long indicates overload. */
+/** An event loop iteration that uses at least this much CPU time indicates overload. */
 const LONG_ITERATION_MS = 20;
 const MAX_REST_MS = 250;
 
@@ -9,9 +9,9 @@ const MAX_REST_MS = 250;
  * is slow. A request spans several iterations, so it needs a run of fast ones to complete quickly.
  */
 export function nextBacklogTurn(run: () => void, clock: Clock = systemClock): void {
-  const started = clock.monotonic();
+  const started = cpuTime(clock);
   setImmediate(() => {
-    const tookMs = clock.monotonic() - started;
+    const tookMs = cpuTime(clock) - started;
     if (tookMs < LONG_ITERATION_MS) run();
     else clock.after(Math.min(2 * tookMs, MAX_REST_MS), () => void setImmediate(run));
   });

@@ -8,6 +8,16 @@ export interface Clock {
   after(ms: number, callback: () => void): () => void;
   /** Replaces `setImmediate` if this clock also simulates the event loop. */
   readonly defer?: (callback: () => void) => void;
+  /** See {@link cpuTime}. */
+  readonly cpuTime?: () => number;
+}
+
+/**
+ * Returns the CPU time of this thread in milliseconds, or monotonic time if the clock does not measure it. Use it for the
+ * cost of work: on a busy machine, elapsed time is mostly that of other processes.
+ */
+export function cpuTime(clock: Clock): number {
+  return clock.cpuTime?.() ?? clock.monotonic();
 }
 
 /** Maximum timer delay (24.8 days). Node fires timers with a longer delay immediately. */
@@ -20,6 +30,10 @@ const ORIGIN_MS = Number(process.hrtime.bigint()) / 1e6 - performance.now();
 export const systemClock: Clock = {
   now: () => Date.now(),
   monotonic: () => ORIGIN_MS + performance.now(),
+  cpuTime() {
+    const { user, system } = process.threadCpuUsage();
+    return (user + system) / 1000;
+  },
   after(ms, callback) {
     let timer: NodeJS.Timeout;
     const wait = (left: number): void => {

@@ -1,6 +1,6 @@
 import { setFlagsFromString } from "node:v8";
 import { measureMemory } from "node:vm";
-import type { Clock } from "./clock.ts";
+import { type Clock, cpuTime, systemClock } from "./clock.ts";
 
 const CHECK_MS = 30_000;
 
@@ -17,11 +17,11 @@ const MIN_GROWTH_BYTES = 8 * 1024 * 1024;
  */
 export function collectWhenIdle(clock: Clock): () => void {
   let baseline = 0;
-  let cpuMs = threadCpuMs();
+  let cpuMs = cpuTime(systemClock);
   let collected = false;
   const check = (): void => {
     const before = cpuMs;
-    cpuMs = threadCpuMs();
+    cpuMs = cpuTime(systemClock);
     // Use RSS rather than heap size: V8 retains the pages of freed objects until an idle collection runs.
     const bytes = process.memoryUsage.rss();
     baseline = collected ? bytes : Math.min(baseline, bytes);
@@ -38,9 +38,4 @@ export function collectWhenIdle(clock: Clock): () => void {
   };
   let cancel = clock.after(CHECK_MS, check);
   return () => cancel();
-}
-
-function threadCpuMs(): number {
-  const { user, system } = process.threadCpuUsage();
-  return (user + system) / 1000;
 }

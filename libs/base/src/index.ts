@@ -8,7 +8,16 @@
 export { AssertionError, assert, assertSafeInteger, unreachable } from "./assert.ts";
 export { BlockAllocator } from "./block-allocator.ts";
 export { BoundedQueue } from "./bounded-queue.ts";
-export { type Clock, MAX_TIMEOUT_MS, afterIterations, sleep, sleepOn, systemClock, untilNextPeriod } from "./clock.ts";
+export {
+  type Clock,
+  MAX_TIMEOUT_MS,
+  afterIterations,
+  cpuTime,
+  sleep,
+  sleepOn,
+  systemClock,
+  untilNextPeriod,
+} from "./clock.ts";
 export { type Connection, type ConnectionBounds, ConnectionGuard, connectionKey } from "./connection-guard.ts";
 export { type ErrorCause, type ErrorCode, type ErrorDetails, TriremeError, errorFrom, hasCode } from "./error.ts";
 export { EventQueue } from "./event-queue.ts";

@@ -34,6 +34,22 @@ it("leaves as much time to others as a slice has taken", async () => {
   expect(clock.timers).toEqual([38, 200]);
 });
 
+it("does not pause a small request because the process was preempted", () => {
+  const clock = new SteppingClock();
+  clock.step = 1000;
+  const slice = new TimeSlice(Object.assign(clock, { cpuTime: () => 1 }), ADMIN.user);
+  expect(slice.pause()).toBeUndefined();
+});
+
+it("does not charge a request for the steps of concurrent ones", () => {
+  const clock = new ManualClock();
+  const slices = Array.from({ length: 16 }, () => new TimeSlice(clock, ADMIN.user));
+  for (const slice of [...slices, ...slices]) {
+    clock.advance(5);
+    expect(slice.pause()).toBeUndefined();
+  }
+});
+
 it("runs one slice of a user at a time, independently of other users", async () => {
   const clock = new ManualClock();
   const resumed: string[] = [];

@@ -1,14 +1,11 @@
-import type { Clock } from "@trireme/base";
+import { type Clock, cpuTime } from "@trireme/base";
 import { levelOf } from "./in-flight-limits.ts";
 import { type User, flowOf } from "./user.ts";
 
-/** Maximum time that one request runs before yielding. Typical requests take far less. */
+/** Maximum CPU time that one request uses before yielding. Typical requests take far less. */
 const SLICE_MS = 20;
 
-/**
- * Cap on the base pause after a slice, which otherwise equals the slice's duration. Slices get this long only on a busy
- * machine, where other requests also need more time.
- */
+/** Cap on the base pause after a slice, which otherwise equals the slice's duration. */
 const MAX_REST_MS = 200;
 
 /**
@@ -21,29 +18,38 @@ const concurrentRestFactor = (user: User): number => (levelOf(user) === "others"
 const queues = new Map<string, (() => void)[]>();
 
 /**
+ * CPU time at the end of the latest step of any request. Concurrent requests interleave at each `await`, so the time
+ * since a request's own previous step would include the steps of the others.
+ */
+let stepEndedAt = 0;
+
+/**
  * Splits work on a large object into time slices. The slices of all requests of a user run one at a time, with a pause
  * after each, so that concurrent requests do not increase the user's share of the event loop.
  */
 export class TimeSlice {
   private readonly clock: Clock;
   private readonly user: User;
-  private started: number;
+  private usedMs = 0;
 
   constructor(clock: Clock, user: User) {
     this.clock = clock;
     this.user = user;
-    this.started = clock.monotonic();
+    this.restart();
   }
 
   /** Restarts the slice timer. Call it after awaiting I/O, so that the wait is not counted. */
   restart(): void {
-    this.started = this.clock.monotonic();
+    this.usedMs = 0;
+    stepEndedAt = cpuTime(this.clock);
   }
 
   /** Yields if the slice is used up, and otherwise returns undefined. Call it between the steps of a computation. */
   pause(): Promise<void> | undefined {
-    const elapsed = this.clock.monotonic() - this.started;
-    return elapsed < SLICE_MS ? undefined : this.next(elapsed);
+    const stepStartedAt = stepEndedAt;
+    stepEndedAt = cpuTime(this.clock);
+    this.usedMs += stepEndedAt - stepStartedAt;
+    return this.usedMs < SLICE_MS ? undefined : this.next(this.usedMs);
   }
 
   /** Waits for the user's next slice. `usedMs` is the length of the current one. */
