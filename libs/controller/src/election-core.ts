@@ -15,8 +15,23 @@ export interface ElectionTiming {
   readonly renewDeadlineMs: number;
 }
 
-/** A leader tolerates an outage of at least 4 s, and is replaced 5 to 7 s after it fails. */
+/** A leader tolerates an outage of at least 4 s, and is replaced 5 to 7 s after it fails, unless it was slow. */
 export const ELECTION_TIMING: ElectionTiming = { leaseMs: 7000, renewMs: 2000, renewDeadlineMs: 6000 };
+
+/** Maximum extension of a Lease. It bounds the failover from a leader that fails while it is slow. */
+const MAX_EXTENSION_MS = 23_000;
+
+/** The extension is this multiple of the latency of a renewal. */
+const LATENCIES = 4;
+
+/**
+ * Returns how much longer than usual the next renewal keeps the Lease, in milliseconds. It grows with the latency of
+ * renewals, so that a busy leader is not replaced, and halves with each fast one. Whole seconds, as a Lease stores them.
+ */
+export function leaseExtensionMs(previousMs: number, latencyMs: number): number {
+  const wantedMs = Math.min(Math.max(LATENCIES * latencyMs, previousMs / 2), MAX_EXTENSION_MS);
+  return 1000 * Math.floor(wantedMs / 1000);
+}
 
 /** The next action of a candidate. */
 export type ElectionStep = "acquire" | "wait";

@@ -36,21 +36,19 @@ export function electionLeaseName(election: string): string {
 }
 
 /**
- * Per-call timeout. Short enough that a slow renewal can be retried, probably on another server, before the renew
- * deadline. It doubles after a call without a response: otherwise no renewal could succeed on a busy server.
+ * Per-call timeout. The client detects a dead server sooner. Cancelling a call to a slow one costs a new connection and
+ * a conflict with the cancelled write.
  */
-const MIN_CALL_TIMEOUT_MS = 1000;
-const MAX_CALL_TIMEOUT_MS = 4000;
+const CALL_TIMEOUT_MS = 10_000;
 
 /** Returns a {@link LeasePort} that uses the API. */
 export function leasesOf(client: ApiClient): LeasePort {
   const collection = `/apis/coordination.k8s.io/v1/namespaces/${ELECTION_NAMESPACE}/leases`;
-  let timeoutMs = MIN_CALL_TIMEOUT_MS;
   async function call(method: string, path: string, body?: LeaseObject): Promise<LeaseObject> {
-    const limitMs = timeoutMs;
-    timeoutMs = Math.min(2 * limitMs, MAX_CALL_TIMEOUT_MS);
-    const response = await client.raw(method, path, { timeoutMs: limitMs, ...(body === undefined ? {} : { body }) });
-    timeoutMs = Math.max(0.75 * limitMs, MIN_CALL_TIMEOUT_MS);
+    const response = await client.raw(method, path, {
+      timeoutMs: CALL_TIMEOUT_MS,
+      ...(body === undefined ? {} : { body }),
+    });
     if (response.status >= 400) throw errorFromResponse(response.status, response.body);
     try {
       return JSON.parse(response.body.toString("utf8")) as LeaseObject;

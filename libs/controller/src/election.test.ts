@@ -1,4 +1,4 @@
-import { ManualClock, TriremeError } from "@trireme/base";
+import { ManualClock, TriremeError, sleepOn } from "@trireme/base";
 import { describe, expect, it } from "vitest";
 import { ElectionObserver } from "./election-core.ts";
 import type { LeaseObject, LeasePort } from "./election-lease.ts";
@@ -71,13 +71,17 @@ function setup() {
   const clock = new ManualClock();
   const leases = new Leases();
   const candidate = (identity: string) => {
-    const port = leases.port();
+    const port = Object.assign(leases.port(), { latencyMs: 0 });
+    const update = async (lease: LeaseObject): Promise<LeaseObject> => {
+      if (port.latencyMs > 0) await sleepOn(clock, port.latencyMs);
+      return port.update(lease);
+    };
     const events: string[] = [];
     const signals: AbortSignal[] = [];
     const election = createElection({
       name: "scheduler",
       identity,
-      leases: port,
+      leases: { ...port, update },
       clock,
       onAcquired: (fence, signal) => {
         events.push(`won ${fence}`);
@@ -186,6 +190,24 @@ describe("election", () => {
     a.port.broken = "hangs";
     await advance(7100);
     expect([b.election.isLeader, leases.watchers.size]).toEqual([true, 0]);
+  });
+
+  it("extends the Lease while renewals are slow, and only then", async () => {
+    const { leases, candidate, advance } = setup();
+    const [a, b] = [candidate("a"), candidate("b")];
+    a.election.start();
+    await advance(50);
+    b.election.start();
+    for (const latencyMs of [3000, 9000, 15_000]) {
+      a.port.latencyMs = latencyMs;
+      await advance(40_000);
+    }
+    expect([a.events.length, b.events, leases.lease?.spec.leaseDurationSeconds]).toEqual([1, [], 30]);
+    a.port.latencyMs = 0;
+    await advance(30_000);
+    a.port.broken = "hangs";
+    await advance(7100);
+    expect([a.election.isLeader, b.election.isLeader]).toEqual([false, true]);
   });
 
   it("keeps leading when the response to a renewal is lost", async () => {

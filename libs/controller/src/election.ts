@@ -1,6 +1,12 @@
 import { type Clock, RunningClock, assert, errorFrom, systemClock, untilNextPeriod } from "@trireme/base";
 import { type Logger, type Registry, silentLogger } from "@trireme/telemetry";
-import { ELECTION_TIMING, ElectionObserver, type ElectionStep, type ElectionTiming } from "./election-core.ts";
+import {
+  ELECTION_TIMING,
+  ElectionObserver,
+  type ElectionStep,
+  type ElectionTiming,
+  leaseExtensionMs,
+} from "./election-core.ts";
 import { ELECTION_NAMESPACE, type LeaseObject, type LeasePort, electionLeaseName } from "./election-lease.ts";
 import { type ElectionMetrics, electionMetrics } from "./metrics.ts";
 
@@ -43,9 +49,6 @@ export interface Election {
 /** Minimum interval between error logs while calls keep failing. */
 const LOG_EVERY_MS = 10_000;
 
-/** Maximum number of unacknowledged renewals to track. More than can be sent within one renew deadline. */
-const MAX_UNCONFIRMED = 64;
-
 /** Minimum delay between reads of the Lease. */
 const MIN_DELAY_MS = 50;
 
@@ -61,8 +64,8 @@ interface Term {
   readonly controller: AbortController;
   /** Monotonic time at which the last successful renewal was sent. */
   renewedAt: number;
-  /** Send times of unacknowledged renewals, keyed by their `renewTime`. */
-  readonly unconfirmed: Map<string, number>;
+  /** See {@link leaseExtensionMs}. */
+  extensionMs: number;
   cancelDeadline: () => void;
 }
 
@@ -161,7 +164,7 @@ class LeaseElection implements Election {
     const observed = lease && {
       holder: this.holder,
       renewal: lease.spec.renewTime ?? "",
-      leaseDurationMs: (lease.spec.leaseDurationSeconds ?? this.timing.leaseMs / 1000) * 1000,
+      leaseDurationMs: this.durationMs(lease),
     };
     return this.observer.observe(observed, this.clock.monotonic());
   }
@@ -216,7 +219,7 @@ class LeaseElection implements Election {
       fence,
       controller: new AbortController(),
       renewedAt: sentAt,
-      unconfirmed: new Map(),
+      extensionMs: leaseExtensionMs(0, this.clock.monotonic() - sentAt),
       cancelDeadline: () => {},
     };
     if (this.clock.monotonic() - sentAt >= this.timing.renewDeadlineMs) return;
@@ -230,57 +233,39 @@ class LeaseElection implements Election {
   }
 
   private async renew(term: Term): Promise<void> {
+    const { leases } = this.options;
     const sentAt = this.clock.monotonic();
-    const desired = this.renewedLease(term.lease);
-    const stamp = desired.spec.renewTime ?? "";
-    if (term.unconfirmed.size < MAX_UNCONFIRMED) term.unconfirmed.set(stamp, sentAt);
-    let lease: LeaseObject;
-    try {
-      lease = await this.options.leases.update(desired);
-    } catch (thrown) {
+    const lease = await leases.update(this.renewedLease(term)).catch((thrown: unknown) => {
       if (errorFrom(thrown).code !== "Conflict") throw thrown;
-      term.unconfirmed.delete(stamp);
-      await this.resolveConflict(term);
-      return;
-    }
-    if (this.term !== term) return;
-    this.extend(term, lease, sentAt);
-  }
-
-  /**
-   * Handles a renewal conflict, which can be caused by our own earlier renewal if its response was lost. Leadership
-   * continues if the Lease still has our acquire time.
-   */
-  private async resolveConflict(term: Term): Promise<void> {
-    const current = await this.options.leases.get(term.lease.metadata.name);
+      // An earlier renewal whose response was lost conflicts too.
+      return leases.get(term.lease.metadata.name);
+    });
     if (this.term !== term) return;
     const { spec } = term.lease;
     const isOurs =
-      current?.spec.holderIdentity === this.options.identity &&
-      current.spec.acquireTime === spec.acquireTime &&
-      current.spec.leaseTransitions === spec.leaseTransitions;
+      lease?.spec.holderIdentity === this.options.identity &&
+      lease.spec.acquireTime === spec.acquireTime &&
+      lease.spec.leaseTransitions === spec.leaseTransitions;
     if (!isOurs) {
-      this.holder = current?.spec.holderIdentity ?? "";
-      this.endTerm("acquired by another candidate");
-      return;
+      this.holder = lease?.spec.holderIdentity ?? "";
+      return this.endTerm("acquired by another candidate");
     }
-    this.extend(term, current, term.unconfirmed.get(current.spec.renewTime ?? "") ?? term.renewedAt);
-  }
-
-  private extend(term: Term, lease: LeaseObject, sentAt: number): void {
     term.lease = lease;
-    term.renewedAt = Math.max(term.renewedAt, sentAt);
-    for (const [stamp, at] of term.unconfirmed) if (at <= sentAt) term.unconfirmed.delete(stamp);
+    if (lease.spec.renewTime === spec.renewTime) return;
+    term.renewedAt = sentAt;
+    term.extensionMs = leaseExtensionMs(term.extensionMs, this.clock.monotonic() - sentAt);
     this.setDeadline(term);
   }
 
-  /**
-   * Stops leading once the renew deadline has passed, even if a call hangs.
-   */
+  /** Stops leading at the renew deadline, even if a call hangs. Like other candidates, counts from the Lease's arrival. */
   private setDeadline(term: Term): void {
     term.cancelDeadline();
-    const leftMs = Math.max(0, term.renewedAt + this.timing.renewDeadlineMs - this.clock.monotonic());
+    const leftMs = this.timing.renewDeadlineMs + this.durationMs(term.lease) - this.timing.leaseMs;
     term.cancelDeadline = this.clock.after(leftMs, () => this.term === term && this.endTerm("renew deadline exceeded"));
+  }
+
+  private durationMs({ spec }: LeaseObject): number {
+    return spec.leaseDurationSeconds === undefined ? this.timing.leaseMs : spec.leaseDurationSeconds * 1000;
   }
 
   private endTerm(reason: string): void {
@@ -329,8 +314,9 @@ class LeaseElection implements Election {
     };
   }
 
-  private renewedLease(lease: LeaseObject): LeaseObject {
-    return { ...lease, spec: { ...lease.spec, renewTime: this.now() } };
+  private renewedLease({ lease, extensionMs }: Term): LeaseObject {
+    const leaseDurationSeconds = Math.ceil((this.timing.leaseMs + extensionMs) / 1000);
+    return { ...lease, spec: { ...lease.spec, leaseDurationSeconds, renewTime: this.now() } };
   }
 
   private releasedLease(lease: LeaseObject): LeaseObject {

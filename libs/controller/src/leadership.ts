@@ -25,7 +25,7 @@ export interface LeadershipOptions {
 
 /**
  * Runs a component only while this server is the leader. Starts it once the caches reflect every write made by previous
- * leaders, and stops it before another server can take over. If a write is rejected as `Fenced`, stops the component
+ * leaders, and stops it when the Lease is lost. If a write is rejected as `Fenced`, stops the component
  * and rejoins the election.
  */
 export class Leadership {
