@@ -7,6 +7,7 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { credentials } from "@grpc/grpc-js";
 import { CONFIGMAPS, DEPLOYMENTS, PODS, type Resource, SECRETS } from "@trireme/api";
+import { sleep } from "@trireme/base";
 import { type GrpcClient, type GrpcClientOptions, StatusError, createGrpcClient } from "@trireme/grpc-client";
 import {
   type AttachResponse,
@@ -337,6 +338,21 @@ describe("gRPC errors", () => {
 });
 
 describe("a frozen server", () => {
+  it("completes a write if it continues before the deadline", async () => {
+    const frozen = (await status()).servers.find((one) => one.endpoints.grpc === servers[0])!.name;
+    const client = connect({ servers, ...tls, timeoutMs: 60_000 });
+    await client.apply(configMap("connected"), { namespace: "grpc-a" });
+    await triOk("host", "freeze", frozen);
+    const applied = client.apply(configMap("delayed"), { namespace: "grpc-a" }).then(
+      () => "applied",
+      (error: unknown) => error,
+    );
+    await sleep(5000);
+    await triOk("host", "thaw", frozen);
+    expect(await applied).toBe("applied");
+    await expect.poll(async () => (await client.health()).every((one) => one.serving), { timeout: 90_000 }).toBe(true);
+  });
+
   it("causes a failover within seconds, without lost events", async () => {
     const frozen = (await status()).servers.find((one) => one.endpoints.grpc === servers[0])!.name;
     const client = connect({ servers, ...tls });

@@ -32,6 +32,12 @@ const CHANNEL: ChannelOptions = {
 };
 
 /**
+ * Keepalive of the connection for calls that cannot be repeated. Closing it makes their outcome unknown, so it must
+ * outlast the stalls of a busy client or server.
+ */
+export const SLOW_KEEPALIVE: ChannelOptions = { "grpc.keepalive_time_ms": 10_000, "grpc.keepalive_timeout_ms": 20_000 };
+
+/**
  * Placeholder TLS server name for IP addresses, which gRPC cannot verify. The certificate is still checked against the
  * IP.
  */

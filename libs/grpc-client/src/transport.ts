@@ -1,5 +1,6 @@
 import {
   type CallOptions,
+  type ChannelOptions,
   type Client,
   type ClientDuplexStream,
   type ClientReadableStream,
@@ -11,7 +12,7 @@ import {
 import { TriremeError, sleep } from "@trireme/base";
 import { HealthClient } from "@trireme/proto/grpc/health/v1/health";
 import { ManifestServiceClient } from "@trireme/proto/trireme/api/v1/manifest";
-import { type Identity, channelTo } from "./credentials.ts";
+import { type Identity, SLOW_KEEPALIVE, channelTo } from "./credentials.ts";
 import { ServerOrder } from "./server-order.ts";
 import { StatusError, errorFromCall, isUnavailable } from "./status-error.ts";
 
@@ -45,6 +46,8 @@ const RETRY_MS = 250;
 /** grpc-js's message for a call that was never sent because no connection existed. */
 const NEVER_SENT = "No connection established";
 
+type CallKind = "read" | "write";
+
 type Run<A> = (
   client: ManifestServiceClient,
   metadata: Metadata,
@@ -56,7 +59,8 @@ type Run<A> = (
 export class Transport {
   readonly servers: readonly string[];
   private readonly options: TransportOptions;
-  private readonly clients: readonly ManifestServiceClient[];
+  /** One client per server for reads, which fail over quickly, and one for writes and exec. */
+  private readonly clients: Readonly<Record<CallKind, readonly ManifestServiceClient[]>>;
   private readonly order: ServerOrder;
 
   constructor(options: TransportOptions) {
@@ -65,10 +69,12 @@ export class Transport {
     this.options = options;
     this.servers = options.servers;
     this.order = new ServerOrder(options.servers.length);
-    this.clients = options.servers.map((address) => {
-      const channel = channelTo(address, options.ca, options);
-      return new ManifestServiceClient(address, channel.credentials, channel.options);
-    });
+    const clientsWith = (keepalive: ChannelOptions): ManifestServiceClient[] =>
+      options.servers.map((address) => {
+        const channel = channelTo(address, options.ca, options);
+        return new ManifestServiceClient(address, channel.credentials, { ...channel.options, ...keepalive });
+      });
+    this.clients = { read: clientsWith({}), write: clientsWith(SLOW_KEEPALIVE) };
   }
 
   /** `host:port` of the currently preferred server. */
@@ -78,20 +84,21 @@ export class Transport {
 
   /** Closes all connections. Calls in flight fail. */
   close(): void {
-    for (const client of this.clients) client.close();
+    for (const client of Object.values(this.clients).flat()) client.close();
   }
 
   /** Makes a unary call. Reads are retried on other servers; writes only if they were never sent. */
-  async unary<A>(what: string, kind: "read" | "write", settings: CallSettings, run: Run<A>): Promise<A> {
+  async unary<A>(what: string, kind: CallKind, settings: CallSettings, run: Run<A>): Promise<A> {
     const deadline = Date.now() + (settings.timeoutMs ?? this.options.timeoutMs ?? TIMEOUT_MS);
     for (;;) {
-      const index = await this.connect(what, deadline, settings.signal);
+      const index = await this.connect(what, kind, deadline, settings.signal);
       try {
-        const response = await this.callOnce(index, what, deadline, settings.signal, run);
+        const response = await this.callOnce(this.clients[kind][index]!, what, deadline, settings.signal, run);
         this.order.succeeded(index);
         return response;
       } catch (thrown) {
         const error = thrown as StatusError;
+        if (error.grpcCode === status.DEADLINE_EXCEEDED && !error.fromServer) this.order.failed(index);
         if (settings.signal?.aborted === true || !isUnavailable(error)) throw error;
         this.order.failed(index);
         const wasSent = error.fromServer || !error.message.includes(NEVER_SENT);
@@ -109,9 +116,14 @@ export class Transport {
   ): AsyncGenerator<A, void, undefined> {
     const until = settings.timeoutMs === undefined ? undefined : Date.now() + settings.timeoutMs;
     const connectDeadline = Date.now() + (this.options.timeoutMs ?? TIMEOUT_MS);
-    const index = await this.connect(what, Math.min(until ?? connectDeadline, connectDeadline), settings.signal);
+    const index = await this.connect(
+      what,
+      "read",
+      Math.min(until ?? connectDeadline, connectDeadline),
+      settings.signal,
+    );
     if (settings.signal?.aborted) throw cancelled(what);
-    const call = open(this.clients[index]!, this.metadata(), until === undefined ? {} : { deadline: until });
+    const call = open(this.clients.read[index]!, this.metadata(), until === undefined ? {} : { deadline: until });
     // The iterator throws the error; an error event without a listener would end the process.
     call.on("error", () => undefined);
     const onAbort = (): void => call.cancel();
@@ -143,9 +155,9 @@ export class Transport {
     const { signal, timeoutMs } = settings;
     const until = timeoutMs === undefined ? undefined : Date.now() + timeoutMs;
     const connectDeadline = Date.now() + (this.options.timeoutMs ?? TIMEOUT_MS);
-    const index = await this.connect(what, Math.min(until ?? connectDeadline, connectDeadline), signal);
+    const index = await this.connect(what, "write", Math.min(until ?? connectDeadline, connectDeadline), signal);
     if (signal?.aborted) throw cancelled(what);
-    const call = open(this.clients[index]!, this.metadata(), until === undefined ? {} : { deadline: until });
+    const call = open(this.clients.write[index]!, this.metadata(), until === undefined ? {} : { deadline: until });
     call.on("error", () => undefined);
     const onAbort = (): void => call.cancel();
     signal?.addEventListener("abort", onAbort, { once: true });
@@ -198,12 +210,12 @@ export class Transport {
   }
 
   /** Returns the index of a connected server, preferably the current one. Tries all servers until the deadline. */
-  async connect(what: string, deadline: number, signal: AbortSignal | undefined): Promise<number> {
+  async connect(what: string, kind: CallKind, deadline: number, signal: AbortSignal | undefined): Promise<number> {
     for (;;) {
       for (const index of this.order.order()) {
         if (signal?.aborted === true) throw cancelled(what);
         const connectDeadline = Math.min(deadline, Date.now() + CONNECT_MS);
-        if (await isConnected(this.clients[index]!, connectDeadline)) return index;
+        if (await isConnected(this.clients[kind][index]!, connectDeadline)) return index;
         this.order.failed(index);
       }
       await retryDelay(what, deadline, signal, undefined, `no apiserver is reachable at ${this.servers.join(", ")}`);
@@ -211,7 +223,7 @@ export class Transport {
   }
 
   private async callOnce<A>(
-    index: number,
+    client: ManifestServiceClient,
     what: string,
     deadline: number,
     signal: AbortSignal | undefined,
@@ -220,7 +232,7 @@ export class Transport {
     let onAbort: (() => void) | undefined;
     try {
       return await new Promise<A>((resolve, reject) => {
-        const call = run(this.clients[index]!, this.metadata(), { deadline }, (error, response) => {
+        const call = run(client, this.metadata(), { deadline }, (error, response) => {
           if (error === null) resolve(response);
           else reject(signal?.aborted === true ? cancelled(what) : errorFromCall(error, what));
         });
