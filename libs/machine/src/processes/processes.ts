@@ -16,6 +16,12 @@ export interface Programs {
 /** High priority, so that other processes do not delay heartbeats. Ignored without CAP_SYS_NICE. */
 const STORE_NICE = -10;
 
+/**
+ * The kernel shares the processors among threads, and one thread serves all requests, including the renewals of Leases
+ * and fences. At this priority it weighs as much as three.
+ */
+const CONTROL_NICE = -5;
+
 /** Suppresses the warning for the experimental Node API that `collectWhenIdle` uses. */
 const NODE_FLAGS = ["--disable-warning=ExperimentalWarning"];
 
@@ -83,7 +89,9 @@ function serverChildren(file: HostFile, host: Machine, programs: Programs): Chil
       final: { code: EXIT_REMOVED, file: removedFileOf(host) },
     },
     // Start the control plane only once the local store is a voting member, or it would depend on remote stores.
-    ...(file.phase === "joined" ? [bundle(host, programs, "control", "control", control)] : []),
+    ...(file.phase === "joined"
+      ? [{ ...bundle(host, programs, "control", "control", control), nice: CONTROL_NICE }]
+      : []),
   ];
 }
 
