@@ -20,7 +20,8 @@ const CHANNEL = {
   "grpc.initial_reconnect_backoff_ms": 100,
   "grpc.max_reconnect_backoff_ms": 1000,
   "grpc.keepalive_time_ms": 10_000,
-  "grpc.keepalive_timeout_ms": 5000,
+  // Expires during a stall of this process too, and ends all logs and exec sessions of the node.
+  "grpc.keepalive_timeout_ms": 20_000,
 };
 
 /** Maximum number of cached agent connections (one per node). The oldest is closed when the limit is exceeded. */
