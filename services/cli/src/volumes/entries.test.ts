@@ -81,6 +81,24 @@ it("fails if a file changes while it is copied", async () => {
   await expect(buffer(encode(shrinking()))).rejects.toThrow("changed while it was copied");
 });
 
+it("reads nothing through a folder that becomes a link during the walk", async () => {
+  for (const name of ["volume/sub", "node"]) {
+    fs.mkdirSync(join(work, name), { recursive: true });
+    fs.writeFileSync(join(work, name, "key"), name);
+  }
+  const read: string[] = [];
+  const walk = async (): Promise<void> => {
+    for await (const { path, content = [] } of readFolder(join(work, "volume"), ignore)) {
+      for await (const chunk of content) read.push(String(chunk));
+      if (path !== "sub") continue;
+      fs.renameSync(join(work, "volume/sub"), join(work, "volume/old"));
+      fs.symlinkSync("../node", join(work, "volume/sub"));
+    }
+  };
+  await expect(walk()).rejects.toThrow("changed while it was copied");
+  expect(read).toEqual([]);
+});
+
 it("names sudo for a folder that the user cannot read", () => {
   fs.chmodSync(work, 0o755);
   fs.mkdirSync(join(work, "private"), { mode: 0 });

@@ -41,26 +41,35 @@ export async function* readFolder(root: string, warn: Warn): Entries {
   yield* walk(root, warn);
 }
 
+const { O_DIRECTORY, O_NOFOLLOW, O_NONBLOCK } = fs.constants;
+
+/** A pod may replace a folder by a link during the walk, so each name is resolved in its parent's descriptor. */
 function* walk(root: string, warn: Warn): Generator<Entry> {
   /** The first path of each inode that has several. */
   const linked = new Map<string, string>();
-  function* visit(path: string): Generator<Entry> {
+  function* visit(path: string, at: string): Generator<Entry> {
     const file = join(root, path);
     try {
-      const stats = (path === "" ? fs.statSync : fs.lstatSync)(file, { bigint: true });
+      const stats = (path === "" ? fs.statSync : fs.lstatSync)(at, { bigint: true });
       const [mode, uid, gid] = [Number(stats.mode) & 0o7777, Number(stats.uid), Number(stats.gid)];
       const entry = { path, mode, uid, gid, mtime: new Date(Math.max(0, Number(stats.mtimeMs))) };
       const inode = `${stats.dev}:${stats.ino}`;
       const original = linked.get(inode);
       if (stats.isDirectory()) {
-        yield { ...entry, type: "directory" };
-        for (const name of fs.readdirSync(file).toSorted()) yield* visit(join(path, name));
-      } else if (stats.isSymbolicLink()) yield { ...entry, type: "symlink", target: fs.readlinkSync(file) };
+        const fd = fs.openSync(at, O_DIRECTORY | (path === "" ? 0 : O_NOFOLLOW));
+        try {
+          yield { ...entry, type: "directory" };
+          const opened = process.platform === "linux" ? `/proc/self/fd/${fd}` : file;
+          for (const name of fs.readdirSync(opened).toSorted()) yield* visit(join(path, name), join(opened, name));
+        } finally {
+          fs.closeSync(fd);
+        }
+      } else if (stats.isSymbolicLink()) yield { ...entry, type: "symlink", target: fs.readlinkSync(at) };
       else if (stats.isFIFO()) yield { ...entry, type: "fifo" };
       else if (!stats.isFile()) warn(`skipped ${stats.isSocket() ? "socket" : "device"} ${file}`);
       else if (original !== undefined) yield { ...entry, type: "link", target: original };
       else {
-        fs.accessSync(file, fs.constants.R_OK);
+        fs.accessSync(at, fs.constants.R_OK);
         if (stats.nlink > 1) linked.set(inode, path);
         yield { ...entry, type: "file", size: Number(stats.size), content: contentOf(file, stats) };
       }
@@ -68,19 +77,27 @@ function* walk(root: string, warn: Warn): Generator<Entry> {
       throw unreadable(file, thrown);
     }
   }
-  if (fs.statSync(root).isDirectory()) return yield* visit("");
+  if (fs.statSync(root).isDirectory()) return yield* visit("", root);
   // A single file becomes the only entry of the volume.
   const name = basename(root);
-  for (const entry of visit("")) yield { ...entry, path: name };
+  for (const entry of visit("", root)) yield { ...entry, path: name };
 }
 
 async function* contentOf(file: string, before: fs.BigIntStats): AsyncGenerator<Buffer> {
+  let handle: fs.promises.FileHandle | undefined;
   try {
-    if (before.size > 0) yield* fs.createReadStream(file, { end: Number(before.size) - 1 });
-    const after = fs.statSync(file, { bigint: true });
-    if (after.size !== before.size || after.mtimeNs !== before.mtimeNs) throw changed(file);
+    // The path may lead to another file by now. Opening a pipe would block.
+    handle = await fs.promises.open(file, O_NONBLOCK);
+    const check = (now: fs.BigIntStats): void => {
+      if ((["dev", "ino", "size", "mtimeNs"] as const).some((key) => now[key] !== before[key])) throw changed(file);
+    };
+    check(fs.fstatSync(handle.fd, { bigint: true }));
+    if (before.size > 0) yield* handle.createReadStream({ end: Number(before.size) - 1 });
+    check(fs.statSync(file, { bigint: true }));
   } catch (thrown) {
     throw unreadable(file, thrown);
+  } finally {
+    await handle?.close();
   }
 }
 
@@ -94,7 +111,7 @@ function unreadable(place: string, cause: unknown): unknown {
   const { code } = cause as NodeJS.ErrnoException;
   if (code === "ENOENT" && place.includes("\uFFFD"))
     return cliError("copy-failed", `the name of ${place} is not valid UTF-8`, { place, fix: "rename the file" });
-  if (code === "ENOENT") return changed(place);
+  if (code === "ENOENT" || code === "ENOTDIR") return changed(place);
   if (code !== "EACCES" && code !== "EPERM") return cause;
   const fix = "run this command with `sudo -E`; files that a container wrote often belong to another user";
   return cliError("needs-root", `${place} is not readable`, { place, fix, cause });
