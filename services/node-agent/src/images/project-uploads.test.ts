@@ -73,6 +73,14 @@ it.each([
   await expect(commit(Buffer.from("anything"))).rejects.toThrow("does not match its configuration");
 });
 
+it("rejects a zstd layer that demands a large window", async () => {
+  // RFC 8878, 3.1.1: the magic number, a header with a window of 128 MiB, and one raw block.
+  const blob = Buffer.concat([Buffer.from("28b52ffd0088390000", "hex"), layer]);
+  const manifest = manifestOf({ layers: [{ ...blobOf(blob), mediaType: "tar+zstd" }] });
+  await send("shop", config, blob, manifest);
+  await expect(uploads.commit("shop", digestOf(manifest))).rejects.toThrow("window above 32 MiB");
+});
+
 it.each([
   [{ rootfs }, { layers: [] }, "must list each layer"],
   [{ rootfs: { diff_ids: [] }, "rootf\u017F": rootfs }, { layers: [] }, "ambiguous"],

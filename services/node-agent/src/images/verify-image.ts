@@ -1,7 +1,7 @@
 import { createHash } from "node:crypto";
 import { Readable } from "node:stream";
 import { pipeline } from "node:stream/promises";
-import { createGunzip, createZstdDecompress } from "node:zlib";
+import { constants, createGunzip, createZstdDecompress } from "node:zlib";
 import { TriremeError, errorFrom } from "@trireme/base";
 import type { ContentStore } from "@trireme/cri";
 import { type Manifest, readJsonBlob } from "./manifest.ts";
@@ -17,6 +17,9 @@ const DIFF_ID = "trireme.io/diff-id";
 
 /** Maximum size of an uncompressed layer. Bounds the work for a small blob that inflates without end. */
 const MAX_LAYER_BYTES = 64 * 2 ** 30;
+
+/** The layer chooses the decoder's memory. 32 MiB suffice up to zstd's level 20; the default limit is 128 MiB. */
+const ZSTD = { params: { [constants.ZSTD_d_windowLogMax]: 25 } };
 
 type Store = Pick<ContentStore, "info" | "label" | "read">;
 
@@ -52,7 +55,7 @@ async function diffIdOf(store: Store, layer: Manifest["layers"][number]): Promis
   const cached = (await store.info(digest))?.labels[DIFF_ID];
   if (cached !== undefined) return cached;
   const hash = createHash("sha256");
-  const decompress = String(mediaType).endsWith("zstd") ? createZstdDecompress() : createGunzip();
+  const decompress = String(mediaType).endsWith("zstd") ? createZstdDecompress(ZSTD) : createGunzip();
   try {
     await pipeline(Readable.from(store.read(digest)), decompress, async (chunks: AsyncIterable<Buffer>) => {
       let size = 0;
@@ -64,6 +67,9 @@ async function diffIdOf(store: Store, layer: Manifest["layers"][number]): Promis
     });
   } catch (thrown) {
     if (thrown instanceof TriremeError) throw thrown;
+    if ((thrown as NodeJS.ErrnoException).code === "ZSTD_error_frameParameter_windowTooLarge") {
+      throw invalid(`the layer ${digest} needs a zstd window above 32 MiB; use a lower compression level`);
+    }
     throw invalid(`the layer ${digest} does not match its configuration (${errorFrom(thrown).message})`);
   }
   const id = `sha256:${hash.digest("hex")}`;
