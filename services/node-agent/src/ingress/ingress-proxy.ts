@@ -32,7 +32,7 @@ import { ConfigFiles } from "./config-files.ts";
 import { Haproxy } from "./haproxy.ts";
 import { type CertificateFile, type ProxyFiles, proxyFiles } from "./render.ts";
 import { Secrets } from "./secrets.ts";
-import { type ServerState, assignSlots, serverCommands } from "./slots.ts";
+import { type ServerState, assignNamespace, serverCommands } from "./slots.ts";
 
 /** Minimum interval between updates. */
 const GAP_MS = 500;
@@ -295,15 +295,15 @@ export class IngressProxy {
   private slotsOf(plan: IngressPlan, slices: readonly EndpointSlice[], present: ServerState): ServerState {
     const network = this.options.network();
     const byService = slicesByService(slices);
-    return new Map(
-      plan.targets.flatMap(({ backend, name }) => {
-        if (backend === undefined) return [];
-        const { metadata } = backend.service;
-        const own = byService.get(`${metadata.namespace}/${metadata.name}`) ?? [];
-        const endpoints = endpointsOf(own, backend.port, network, () => undefined).map(({ target }) => target);
-        return [[name, assignSlots(present.get(name) ?? [], endpoints)] as const];
-      }),
-    );
+    const backends = plan.targets.flatMap(({ backend, name }) => {
+      if (backend === undefined) return [];
+      const { metadata } = backend.service;
+      const own = byService.get(`${metadata.namespace}/${metadata.name}`) ?? [];
+      const endpoints = endpointsOf(own, backend.port, network, () => undefined).map(({ target }) => target);
+      return [{ name, namespace: metadata.namespace, endpoints }];
+    });
+    const namespaces = Map.groupBy(backends, ({ namespace }) => namespace);
+    return new Map([...namespaces.values()].flatMap((own) => assignNamespace(present, own)));
   }
 
   /** Loads newly referenced Secrets and the self-signed default certificate. */

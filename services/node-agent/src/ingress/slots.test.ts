@@ -1,6 +1,6 @@
 import type { Ipv4, Port } from "@trireme/api";
 import { expect, it } from "vitest";
-import { assignSlots, parseServerState, serverCommands } from "./slots.ts";
+import { assignNamespace, assignSlots, parseServerState, serverCommands } from "./slots.ts";
 
 const at = (last: number) => ({ ip: `10.0.0.${last}` as Ipv4, port: 80 as Port });
 const addresses = (slots: ReturnType<typeof assignSlots>) => slots.map((slot) => slot?.ip.slice(7));
@@ -11,6 +11,19 @@ it("endpoints keep their slots, and new ones use free slots", () => {
   expect(addresses(assignSlots(first, [at(4), at(3), at(1)]))).toEqual(["1", "4", "3", undefined]);
   expect(assignSlots(first, [1, 2, 3, 4, 5].map(at))).toHaveLength(8);
   expect(addresses(assignSlots(first, []))).toEqual([undefined, undefined, undefined, undefined]);
+});
+
+it("a namespace cannot multiply its endpoints by its backends", () => {
+  const endpoints = Array.from({ length: 100 }, (_, index) => at(index));
+  const backends = Array.from({ length: 1000 }, (_, index) => ({ name: `b${index}`, endpoints }));
+  const few = new Map(assignNamespace(new Map(), backends.slice(0, 50)));
+  expect(few.get("b49")!.filter(Boolean)).toHaveLength(100);
+  const many = new Map(assignNamespace(few, backends));
+  expect(new Set([...many.values()].map((slots) => `${slots.filter(Boolean).length}/${slots.length}`))).toEqual(
+    new Set(["8/8"]),
+  );
+  expect(new Set([...many.values()].flatMap(addresses)).size).toBe(100);
+  expect(new Map(assignNamespace(many, backends))).toEqual(many);
 });
 
 it("new endpoints serve before others are removed", () => {

@@ -8,6 +8,8 @@ export type Slots = readonly (Target | undefined)[];
 export type ServerState = ReadonlyMap<string, Slots>;
 
 const MIN_SLOTS = 4;
+/** Each backend has its own slots, so a namespace could otherwise multiply its pods by its rewritten paths. */
+const MAX_NAMESPACE_SLOTS = 8192;
 
 /**
  * Assigns endpoints to server slots. Existing endpoints keep their slot, which preserves statistics and connections. If
@@ -15,13 +17,36 @@ const MIN_SLOTS = 4;
  */
 export function assignSlots(before: Slots, endpoints: readonly Target[]): Slots {
   const missing = new Map(endpoints.map((endpoint) => [keyOf(endpoint), endpoint]));
-  const size = endpoints.length <= before.length ? before.length : slotsFor(endpoints.length);
-  const slots = Array.from({ length: Math.max(size, MIN_SLOTS) }, (_, index) => {
+  const slots = Array.from({ length: sizeOf(before, endpoints) }, (_, index) => {
     const present = before[index];
     return present !== undefined && missing.delete(keyOf(present)) ? present : undefined;
   });
   const rest = missing.values();
   return slots.map((slot) => slot ?? rest.next().value);
+}
+
+/**
+ * Assigns the slots of one namespace's backends. If they need too many, each gets an equal share and serves a subset of
+ * its endpoints. The subsets start at different endpoints, to spread the load.
+ */
+export function assignNamespace(
+  present: ServerState,
+  backends: readonly { readonly name: string; readonly endpoints: readonly Target[] }[],
+): [name: string, Slots][] {
+  const before = (name: string): Slots => present.get(name) ?? [];
+  const total = backends.reduce((sum, { endpoints, name }) => sum + sizeOf(before(name), endpoints), 0);
+  if (total <= MAX_NAMESPACE_SLOTS)
+    return backends.map(({ endpoints, name }) => [name, assignSlots(before(name), endpoints)]);
+  const share = Math.max(MIN_SLOTS, Math.floor(MAX_NAMESPACE_SLOTS / backends.length));
+  return backends.map(({ endpoints, name }, index) => {
+    const first = (index * share) % Math.max(1, endpoints.length);
+    const rotated = [...endpoints.slice(first), ...endpoints.slice(0, first)];
+    return [name, assignSlots(before(name).slice(0, share), rotated).slice(0, share)];
+  });
+}
+
+function sizeOf(before: Slots, { length }: readonly Target[]): number {
+  return Math.max(MIN_SLOTS, length <= before.length ? before.length : slotsFor(length));
 }
 
 /** Returns the runtime API commands that update servers. Additions precede removals to keep backends available. */
