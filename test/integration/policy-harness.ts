@@ -36,7 +36,10 @@ const self = Number(process.argv[3]);
 
 // Sentinel pod. Each update starts a new one and is complete once that pod's rules are programmed.
 const marker = (uid: string): Pod => ({ metadata: { name: "marker", namespace: "marker", uid }, spec: {} }) as Pod;
-const isolated: NetworkPolicy = { metadata: { name: "marker", namespace: "marker" }, spec: { podSelector: {} } };
+const isolated: NetworkPolicy = {
+  metadata: { name: "marker", namespace: "marker" },
+  spec: { podSelector: {}, policyTypes: ["Egress"] },
+};
 
 let objects: Objects = { policies: [], namespaces: [], pods: [], local: [] };
 const listeners: (() => void)[] = [];

@@ -10,7 +10,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { INGRESS_PORTS, type NetworkPolicy } from "@trireme/api";
 import { PROXY_GID } from "@trireme/node-agent";
-import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from "vitest";
 import { BROADCAST, type Sender, arp, ethernet, sendFrames, udp } from "./frames.ts";
 import { type TestPod, allows, policyOf } from "./policy-notation.ts";
 
@@ -288,7 +288,22 @@ describe("the ingress proxy", () => {
   const [xa, ya] = ["xa", "ya"].map((id) => `tcp:${find(id).address}:80`) as [string, string];
   const PROXIES = ["proxy1", "proxy2"];
 
-  it("is admitted by a policy that selects it, unlike the clients of another node's node port", async () => {
+  /** Routes the other node's pods through a tunnel until the end of the test, as the agent does between subnets. */
+  function useTunnel(): void {
+    for (const node of [1, 2]) {
+      const inside = (command: string): string => ip("-n", `${PREFIX}n${node}`, ...command.split(" "));
+      const route = `route replace 10.244.${3 - node}.0/24 via 192.0.2.${3 - node}`;
+      inside(
+        `link add trireme-vxlan up type vxlan id 84 local 192.0.2.${node} remote 192.0.2.${3 - node} dstport 4789`,
+      );
+      inside(`addr add 10.244.${node}.0/32 dev trireme-vxlan`);
+      inside(`${route} dev trireme-vxlan onlink`);
+      onTestFinished(() => void [inside("link del trireme-vxlan"), inside(route)]);
+    }
+  }
+
+  it.each(["direct", "VXLAN"])("is admitted by a policy, unlike clients of another node's port: %s", async (path) => {
+    if (path === "VXLAN") useTunnel();
     const nodePort = "tcp:192.0.2.2:30080";
     const service = published(find("xa").address, 80);
     await apply([], service);
@@ -398,5 +413,17 @@ describe("a port of the bridge", () => {
     await delivered("ya", frames, ethernet(own.mac, to.mac, udp(own.address, to.address)));
     for (const { address, mac } of claims) expect(neighbours("show", address)).not.toContain(mac);
     neighbours("flush");
+  });
+
+  it.each([
+    [["y/* < x/a udp:10"], 0],
+    [["y/* > none"], 6],
+  ])("forwards broadcast and multicast only while no pod is isolated for ingress: %j", async (policies, count) => {
+    await apply(policies);
+    const [own, to] = [senderOf("xa"), senderOf("ya")];
+    const frames = ["255.255.255.255", "10.244.1.255", "224.0.0.1"].flatMap((address) =>
+      [BROADCAST, to.mac].map((mac) => ethernet(own.mac, mac, udp(own.address, address))),
+    );
+    expect(await delivered("ya", frames, ethernet(own.mac, to.mac, udp(own.address, to.address)))).toBe(count);
   });
 });

@@ -30,6 +30,8 @@ const BASE = [
   `add rule ${TABLE} deny drop`,
   ...baseChain("egress", "forward", 1, "saddr", "ct original ip saddr"),
   ...baseChain("ingress", "forward", 2, "daddr", "ct reply ip saddr"),
+  `add chain ${TABLE} broadcast`,
+  `insert rule ${TABLE} ingress-forward oifname "${BRIDGE}" fib daddr type { broadcast, multicast } jump broadcast`,
   ...baseChain("egress", "input", 1, "saddr", "ct original ip saddr"),
   `add chain ${TABLE} ingress-output { type filter hook output priority 1; }`,
   `add rule ${TABLE} ingress-output meta skgid ${PROXY_GID} ct reply ip saddr vmap @ingress`,
@@ -73,10 +75,17 @@ export function renderChanges(before: PolicyRules, after: PolicyRules): string[]
     ...newChains.flatMap(([name, lines]) => lines.map((line) => `add rule ${TABLE} ${name} ${line}`)),
     ...changeMap("ingress", before.ingress, after.ingress),
     ...changeMap("egress", before.egress, after.egress),
+    ...changeBroadcast(before.ingress.size > 0, after.ingress.size > 0),
     ...oldChains.map((name) => `delete chain ${TABLE} ${name}`),
     ...oldSets.map((name) => `delete set ${TABLE} ${name}`),
     ...(after.sets.has(LOCAL_PODS) || !before.sets.has(LOCAL_PODS) ? [] : [`flush set ${TABLE} ${LOCAL_PODS}`]),
   ];
+}
+
+/** The address of a broadcast or multicast packet names no pod, so it is dropped if it could reach an isolated one. */
+function changeBroadcast(wasDropped: boolean, isDropped: boolean): string[] {
+  if (wasDropped === isDropped) return [];
+  return [isDropped ? `add rule ${TABLE} broadcast drop` : `flush chain ${TABLE} broadcast`];
 }
 
 function changeSet(name: string, before: AddressSet | undefined, after: AddressSet): string[] {
