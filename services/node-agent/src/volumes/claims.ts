@@ -12,23 +12,30 @@ import {
 } from "@trireme/api";
 import { TriremeError, hasCode } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
+import type { Informer } from "@trireme/controller";
 import { isBound, nodeCanAccessVolume } from "@trireme/scheduling";
 
 /** Resolves PersistentVolumeClaims to their bound PersistentVolumes. */
 export interface ClaimSource {
   /** Returns the claim's volume. Throws the same error as kubelet if it has none that this node can access. */
   volumeOf(namespace: string, claim: string): Promise<PersistentVolume>;
-  /** Returns all PersistentVolumes. */
+  /** Returns the cluster's PersistentVolumes, including all that pods of this node have mounted. */
   volumes(): Promise<readonly PersistentVolume[]>;
 }
+
+type VolumeCache = Pick<Informer<PersistentVolume>, "hasSynced" | "list" | "revision">;
 
 /** Reads claims and volumes directly from the API, since a cache could be stale when a pod starts. */
 export class ApiClaimSource implements ClaimSource {
   private readonly client: ApiClient;
   private readonly node: () => Node | undefined;
+  private readonly cache: VolumeCache;
+  /** The highest revision of a volume that {@link volumeOf} has returned. */
+  private mounted = 0;
 
   /** `node` returns the local Node object. */
-  constructor(client: ApiClient, node: () => Node | undefined) {
+  constructor(client: ApiClient, node: () => Node | undefined, cache: VolumeCache) {
+    this.cache = cache;
     this.client = client;
     this.node = node;
   }
@@ -56,10 +63,12 @@ export class ApiClaimSource implements ClaimSource {
     if (node !== undefined && !nodeCanAccessVolume(volume, node)) {
       throw failed(`MountVolume.NodeAffinity check failed for volume "${volume.metadata.name}"`);
     }
+    this.mounted = Math.max(this.mounted, Number(volume.metadata.resourceVersion));
     return volume;
   }
 
   async volumes(): Promise<readonly PersistentVolume[]> {
+    if (this.cache.hasSynced && this.cache.revision >= this.mounted) return this.cache.list();
     return (await this.client.resource<PersistentVolume>(PERSISTENTVOLUMES).list()).items;
   }
 }

@@ -1,9 +1,9 @@
 /** Folders of the machine that PersistentVolumes refer to. If one contains another, pods can replace the inner one. */
-import { type FileHandle, readlink, realpath } from "node:fs/promises";
-import { join, relative } from "node:path";
+import { type FileHandle, readlink, realpath, writeFile } from "node:fs/promises";
+import { basename, dirname, join, relative } from "node:path";
 import type { PersistentVolume } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
-import { MAX_LINKS, openInside } from "./safe-path.ts";
+import { MAX_LINKS, childOf, openInside } from "./safe-path.ts";
 
 export interface Folder {
   /** The path without symlinks. */
@@ -21,7 +21,9 @@ const isInside = (path: string, folder: string): boolean => join(path, "/").star
 export async function resolveFolder(wanted: string, volumes: readonly PersistentVolume[]): Promise<Folder> {
   const paths = volumes.flatMap(({ spec }) => spec.hostPath?.path ?? spec.local?.path ?? []);
   // A path that cannot be resolved is still a boundary.
-  const folders = await Promise.all(paths.map((one) => realpath(one).catch(() => one)));
+  const resolved = await Promise.all(paths.map((one) => realpath(one).catch(() => one)));
+  // A pod that can write to the root already controls the node.
+  const folders = resolved.filter((folder) => folder !== "/");
   const links: string[] = [];
   const parts = wanted.split("/");
   let path = "/";
@@ -54,4 +56,16 @@ export async function openFolder({ path, outer = "/" }: Folder, make?: { readonl
   if ((await readlink(`/proc/self/fd/${handle.fd}`)) === path) return handle;
   await handle.close();
   throw new TriremeError("Invalid", `${path} was replaced while it was opened`);
+}
+
+/** Creates an empty file at a resolved path, unless something exists there. Follows no symlink. */
+export async function createFile({ path, outer }: Folder): Promise<void> {
+  const parent = await openFolder({ path: dirname(path), outer });
+  try {
+    await writeFile(childOf(parent, basename(path)), "", { flag: "wx", mode: 0o644 });
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== "EEXIST") throw error;
+  } finally {
+    await parent.close();
+  }
 }

@@ -210,6 +210,16 @@ describe("a folder inside of another volume", () => {
     expect(readdirSync(join(dir, "data/old"))).toEqual(["upload"]);
   });
 
+  it("is also protected as a hostPath of the pod itself", async () => {
+    symlinkSync("../node", join(dir, "data/uploads"));
+    await expect(prepare({ hostPath: { path: join(dir, "data/uploads") } })).rejects.toThrow("leads out of the volume");
+    const { path } = await prepare({ hostPath: { path: join(dir, "data/new"), type: "FileOrCreate" } });
+    renameSync(join(dir, "data/new"), join(dir, "data/old"));
+    symlinkSync("../node/key", join(dir, "data/new"));
+    writeFileSync(path, "text");
+    expect(readFileSync(join(dir, "data/old"), "utf8")).toBe("text");
+  });
+
   it("differs from one behind a link of the administrator", async () => {
     symlinkSync(join(dir, "node"), join(dir, "disk"));
     expect(readdirSync(await mount("disk"))).toEqual(["key"]);

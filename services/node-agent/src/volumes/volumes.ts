@@ -23,7 +23,7 @@ import { isWritten, writeAtomically } from "./atomic-files.ts";
 import type { ClaimSource } from "./claims.ts";
 import { existingLocalPath, localPathOf, makeLocalPath } from "./claims.ts";
 import type { ConfigSource } from "./config-source.ts";
-import { openFolder, resolveFolder } from "./folders.ts";
+import { createFile, openFolder, resolveFolder } from "./folders.ts";
 import { MemoryBudget } from "./memory-budget.ts";
 import { bindDescriptor, mountTmpfs, removeTree, unmountAll } from "./mounts.ts";
 import { giveToGroup } from "./ownership.ts";
@@ -227,7 +227,12 @@ export class Volumes {
   ): Promise<PreparedVolume> {
     const path = join(dir, "volumes", volume.name);
     if (volume.hostPath !== undefined) {
-      return { path: await hostPath(volume.hostPath.path, volume.hostPath.type ?? ""), readOnly: false };
+      // Such pods must also start after a reboot without apiservers.
+      const others = await this.options.claims.volumes().catch((error: unknown) => {
+        if (!isUnavailable(error)) throw error;
+        return [];
+      });
+      return { path: await bindHostPath(volume.hostPath, others, folderTarget(dir, volume.name)), readOnly: false };
     }
     if (volume.emptyDir !== undefined) {
       await emptyDir(path, volume.emptyDir.medium === "Memory", volume.emptyDir.sizeLimit);
@@ -267,30 +272,19 @@ export class Volumes {
   /** Returns a persistent volume's host path. Links it first, so that {@link pathsInUse} sees the volume. */
   private async persistentPath(volume: PersistentVolume, dir: string, name: string): Promise<string> {
     const { hostPath: plain, local } = volume.spec;
-    // No container has this name.
-    const target = join(dir, "subpaths", name, "_folder");
-    if (plain !== undefined) {
-      const { path, type = "" } = plain;
-      return hostPath(await this.bindIfNested(path, target, type === "" || type === "DirectoryOrCreate"), type);
-    }
+    const { claims } = this.options;
+    const target = folderTarget(dir, name);
+    if (plain !== undefined) return bindHostPath(plain, await claims.volumes(), target);
     if (local === undefined) {
       throw new TriremeError("Invalid", `PV "${volume.metadata.name}" has a type that this node does not support`);
     }
     const own = localPathOf(volume, this.options.localPathRoot, this.options.node);
-    const path = own ?? (await this.bindIfNested(local.path, target, false));
+    const path = own ?? (await bindIfNested(local.path, "Directory", await claims.volumes(), target));
     await writeClaimLink(dir, name, path);
     if (own === undefined) return existingLocalPath(path);
     await makeLocalPath(own);
     await limitSize(own, parseQuantity(volume.spec.capacity?.["storage"] ?? "0").value);
     return own;
-  }
-
-  /** Returns a path to a folder that no pod can redirect: `target` if the folder is inside of another volume. */
-  private async bindIfNested(path: string, target: string, creates: boolean): Promise<string> {
-    const folder = await resolveFolder(path, await this.options.claims.volumes());
-    if (folder.outer === undefined) return folder.path;
-    await bindAndClose(await openFolder(folder, creates ? { mode: 0o755 } : undefined), target);
-    return target;
   }
 
   private async writeProjected(
@@ -351,6 +345,32 @@ async function bindSubPath(volume: PreparedVolume, sub: string, target: string):
   // Missing directories get the mode of the volume, as in kubelet.
   const make = volume.readOnly ? undefined : { mode: (await stat(volume.path)).mode & 0o7777 };
   await bindAndClose(await openInside(volume.path, sub, make), target);
+}
+
+/** Returns the mount point for a pod's volume that is inside of another one. No container has this name. */
+const folderTarget = (dir: string, volume: string): string => join(dir, "subpaths", volume, "_folder");
+
+async function bindHostPath(
+  { path, type = "" }: NonNullable<Volume["hostPath"]>,
+  volumes: readonly PersistentVolume[],
+  target: string,
+): Promise<string> {
+  return hostPath(await bindIfNested(path, type, volumes, target), type);
+}
+
+/** Returns a path that no pod can redirect: `target` if `path`, of this hostPath type, is inside of one of `volumes`. */
+async function bindIfNested(
+  path: string,
+  type: string,
+  volumes: readonly PersistentVolume[],
+  target: string,
+): Promise<string> {
+  const folder = await resolveFolder(path, volumes);
+  if (folder.outer === undefined) return folder.path;
+  if (type === "FileOrCreate") await createFile(folder);
+  const make = type === "" || type === "DirectoryOrCreate" ? { mode: 0o755 } : undefined;
+  await bindAndClose(await openFolder(folder, make), target);
+  return target;
 }
 
 async function bindAndClose(handle: FileHandle, target: string): Promise<void> {

@@ -1,0 +1,23 @@
+import type { ApiClient } from "@trireme/client";
+import { expect, it } from "vitest";
+import { ApiClaimSource } from "./claims.ts";
+
+it("lists volumes from the API only while the cache may lack a mounted one", async () => {
+  const volume = { metadata: { name: "pv", resourceVersion: "7" }, spec: { claimRef: { uid: "c" } } };
+  const claim = {
+    metadata: { uid: "c", annotations: { "pv.kubernetes.io/bind-completed": "yes" } },
+    spec: { volumeName: "pv" },
+    status: { phase: "Bound" },
+  };
+  const api = {
+    get: async (name: string) => (name === "pv" ? volume : claim),
+    list: async () => ({ items: [volume] }),
+  };
+  const cache = { hasSynced: true, revision: 6, list: () => [] };
+  const source = new ApiClaimSource({ resource: () => api } as unknown as ApiClient, () => undefined, cache);
+  expect(await source.volumes()).toEqual([]);
+  await source.volumeOf("ns", "data");
+  expect(await source.volumes()).toEqual([volume]);
+  cache.revision = 7;
+  expect(await source.volumes()).toEqual([]);
+});
