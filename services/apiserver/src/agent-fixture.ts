@@ -8,7 +8,7 @@ import { type DialRequest, type DialResponse, NodeServiceService } from "@trirem
 import { AGENT_ADDRESS } from "./server-fixture.ts";
 
 export interface AgentFixture {
-  /** The `address:port` of each dial request received. */
+  /** The `address:port uid` of each dial request received. */
   readonly dialed: readonly string[];
   readonly node: object;
   stop(): void;
@@ -20,7 +20,7 @@ export async function startAgent(dir: string): Promise<AgentFixture> {
   const agent = new Server();
   const dial = (call: ServerDuplexStream<DialRequest, DialResponse>): void => {
     call.once("data", ({ open }: DialRequest) => {
-      dialed.push(`${open!.address}:${open!.port}`);
+      dialed.push(`${open!.address}:${open!.port} ${open!.podUid}`);
       forward(call, open!.port);
     });
   };

@@ -174,7 +174,7 @@ export class Agent {
     this.networkChecker.start();
     this.run(kubelet).catch((err: unknown) => log.error("failed to start kubelet", { err }));
     const logs = new PodLogs({ host, index, pods: informers.pods, clock });
-    await this.run(new GrpcServer({ address, port, tls, logs, streams: new PodStreams(cri, index), log }));
+    await this.run(new GrpcServer({ address, port, tls, logs, streams: new PodStreams(cri, index), pods: index, log }));
     const health = new HealthReader(cri, () => kubelet.health, clock);
     const { nodes } = informers;
     void this.run(
@@ -247,7 +247,7 @@ export class Agent {
       config: new ApiConfigSource(client),
       secrets: apiSecretReader(client),
       watcher: new ApiConfigWatcher(client, clock, log),
-      claims: new ApiClaimSource(client, () => nodes.get("", this.config.name)),
+      claims: new ApiClaimSource(client, () => nodes.get("", this.config.name), informers.volumes),
       tokens: new ApiTokenSource(client, clock, log),
       runtimes: runtimeHandlers(client),
     };

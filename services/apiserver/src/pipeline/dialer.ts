@@ -10,6 +10,8 @@ export interface DialTarget {
   readonly node: string;
   readonly address: string;
   readonly port: number;
+  /** The pod that must have the address. Its status is stale after a restart of the node. */
+  readonly podUid?: string | undefined;
 }
 
 /** Maximum time for an agent to connect. The agent normally times out first, with a more specific error. */
@@ -63,7 +65,7 @@ export class Dialer {
     signal.addEventListener("abort", abort, { once: true });
     const timer = setTimeout(abort, this.openTimeoutMs);
     try {
-      call.write({ open: { address: target.address, port: target.port }, data: EMPTY });
+      call.write({ open: { address: target.address, port: target.port, podUid: target.podUid ?? "" }, data: EMPTY });
       const { opened } = await firstResponse(call);
       if (opened?.errorCode !== "") throw unreachable(target, opened?.errorCode ?? "EPROTO");
       const connection = new DialedConnection(call, target);

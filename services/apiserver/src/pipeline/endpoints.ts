@@ -50,7 +50,7 @@ export class Endpoints {
     if (number === undefined) {
       throw new TriremeError("BadRequest", `pod "${metadata.name}" has no port named "${port}"`);
     }
-    return [this.checked({ node: spec.nodeName!, address, port: number })];
+    return [this.checked({ node: spec.nodeName!, address, port: number, podUid: metadata.uid })];
   }
 
   /**
@@ -93,10 +93,11 @@ export class Endpoints {
   }
 
   /** Picks the node to dial from: the endpoint's own node if known, otherwise a random Ready node. */
-  private targetOf({ addresses, nodeName = "" }: Endpoint, port: number): DialTarget {
+  private targetOf({ addresses, nodeName = "", targetRef }: Endpoint, port: number): DialTarget {
     const address = addresses?.[0] ?? "";
     const nodes = this.cache.of(NODES);
-    if (nodes.get(nodeName) !== undefined) return this.checked({ node: nodeName, address, port });
+    const podUid = targetRef?.kind === "Pod" ? targetRef.uid : undefined;
+    if (nodes.get(nodeName) !== undefined) return this.checked({ node: nodeName, address, port, podUid });
     const ready = [...nodes.range("")].map(({ object }) => object as Node).filter(isNodeReady);
     const node = ready[this.indexIn(ready)];
     if (node !== undefined) return this.checked({ node: node.metadata.name, address, port });

@@ -9,7 +9,7 @@ import { type TlsFiles, TlsListener } from "@trireme/pki";
 import type { Logger } from "@trireme/telemetry";
 import type { PodLogs } from "../logs/pod-logs.ts";
 import type { PodStreams } from "../streams/pod-streams.ts";
-import { type DialCall, serveDial } from "../streams/dial.ts";
+import { type DialCall, type DialedPods, serveDial } from "../streams/dial.ts";
 import { type TunnelCall, serveTunnel } from "../streams/tunnel.ts";
 
 /** Organization required in client certificates. The apiserver has already authorized the end user. */
@@ -39,6 +39,7 @@ export interface GrpcServerOptions {
   readonly tls: TlsFiles;
   readonly logs: PodLogs;
   readonly streams: PodStreams;
+  readonly pods: DialedPods;
   readonly log: Logger;
 }
 
@@ -96,7 +97,7 @@ export class GrpcServer {
   private dial(call: DialCall): void {
     if (this.connections >= MAX_CONNECTIONS) return exhausted(call, `${MAX_CONNECTIONS} connections to pods`);
     this.connections += 1;
-    void serveDial(call)
+    void serveDial(call, this.options.pods)
       .catch((thrown: unknown) => call.emit("error", serviceErrorOf(thrown)))
       .finally(() => (this.connections -= 1));
   }

@@ -4,11 +4,23 @@ import { networkInterfaces } from "node:os";
 import { Server, ServerCredentials, credentials, status } from "@grpc/grpc-js";
 import { type DialResponse, NodeServiceClient, NodeServiceService } from "@trireme/proto/trireme/node/v1/node";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { type DialCall, serveDial } from "./dial.ts";
+import type { RuntimePod } from "../pods/facts.ts";
+import { type DialCall, type DialedPods, serveDial } from "./dial.ts";
 
 // Goal: an apiserver can dial a pod, but not the node's own addresses. Method: a real gRPC call and a TCP server.
 
 const EMPTY = Buffer.alloc(0);
+
+const SANDBOXES: Readonly<Record<string, object>> = {
+  current: { ready: true, ip: "127.0.0.1" },
+  "host-network": { ready: true, ip: "" },
+  moved: { ready: true, ip: "127.0.0.2" },
+  stopped: { ready: false, ip: "" },
+};
+const pods: DialedPods = {
+  get: () => undefined,
+  readPod: async (uid) => (uid in SANDBOXES ? ({ sandboxes: [SANDBOXES[uid]] } as unknown as RuntimePod) : undefined),
+};
 
 let target: TcpServer;
 let play: (socket: Socket) => void = () => undefined;
@@ -25,7 +37,7 @@ beforeAll(async () => {
     logs: () => undefined,
     tunnel: () => undefined,
     dial: (call: DialCall) =>
-      void (isLoopbackAllowed ? serveDial(call, () => undefined) : serveDial(call)).catch((error: Error) =>
+      void (isLoopbackAllowed ? serveDial(call, pods, () => undefined) : serveDial(call, pods)).catch((error: Error) =>
         call.emit("error", { code: status.INVALID_ARGUMENT, details: error.message }),
       ),
   });
@@ -42,7 +54,7 @@ afterAll(() => {
   target.close();
 });
 
-function dial(address = "127.0.0.1", port = (target.address() as AddressInfo).port) {
+function dial(address = "127.0.0.1", port = (target.address() as AddressInfo).port, podUid = "") {
   const call = client.dial();
   const received: DialResponse[] = [];
   call.on("data", (response: DialResponse) => received.push(response));
@@ -50,7 +62,7 @@ function dial(address = "127.0.0.1", port = (target.address() as AddressInfo).po
     call.on("status", ({ code, details }) => resolve(code === status.OK ? "ok" : details));
   });
   call.on("error", () => undefined);
-  call.write({ open: { address, port }, data: EMPTY });
+  call.write({ open: { address, port, podUid }, data: EMPTY });
   return { call, received, closed };
 }
 
@@ -115,6 +127,20 @@ it("reports why it cannot connect", async () => {
   const refused = dial("127.0.0.1", 1);
   expect(await refused.closed).toBe("ok");
   expect(refused.received.map(({ opened }) => opened)).toEqual([{ errorCode: "ECONNREFUSED" }]);
+});
+
+it.each([
+  ["current", ""],
+  ["host-network", ""],
+  ["moved", "EHOSTUNREACH"],
+  ["stopped", "EHOSTUNREACH"],
+  ["unknown", "EHOSTUNREACH"],
+])("connects only while the pod has the address: %s", async (uid, errorCode) => {
+  play = (socket) => socket.resume().end();
+  const { call, closed, received } = dial(undefined, undefined, uid);
+  await once(call, "data");
+  call.end();
+  expect([await closed, received[0]!.opened]).toEqual(["ok", { errorCode }]);
 });
 
 it("connects to no address that only the machine reaches", async () => {

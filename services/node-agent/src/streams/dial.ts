@@ -5,9 +5,13 @@ import { type ServerDuplexStream, type ServiceError, status } from "@grpc/grpc-j
 import { parseIpv4, parsePort, proxyProblem } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
 import type { DialOpen, DialRequest, DialResponse } from "@trireme/proto/trireme/node/v1/node";
+import type { RuntimePod } from "../pods/facts.ts";
+import type { RuntimeIndex } from "../pods/runtime-index.ts";
 import { firstMessage } from "./tunnel.ts";
 
 export type DialCall = ServerDuplexStream<DialRequest, DialResponse>;
+
+export type DialedPods = Pick<RuntimeIndex, "get" | "readPod">;
 
 /** Connection timeout. Pods are at most one hop away. */
 const CONNECT_TIMEOUT_MS = 5000;
@@ -21,18 +25,35 @@ const EMPTY = Buffer.alloc(0);
  * Proxies one TCP connection for an apiserver, propagating back-pressure and half-close in both directions. Resolves
  * when the connection closes. Throws BadRequest if the address is not allowed.
  */
-export async function serveDial(call: DialCall, check: (open: DialOpen) => void = checkAddress): Promise<void> {
+export async function serveDial(
+  call: DialCall,
+  pods: DialedPods,
+  check: (open: DialOpen) => void = checkAddress,
+): Promise<void> {
   const closed = new AbortController();
   for (const event of ["cancelled", "close", "error"]) call.once(event, () => closed.abort());
   const open = await firstMessage<DialOpen>(call);
   check(open);
+  // The cache is read first, so that connections do not depend on the runtime's daemon.
+  const { address, podUid } = open;
+  const isCurrent =
+    podUid === "" || hasAddress(pods.get(podUid), address) || hasAddress(await pods.readPod(podUid), address);
   if (closed.signal.aborted) return;
+  if (!isCurrent) {
+    call.write({ opened: { errorCode: "EHOSTUNREACH" }, data: EMPTY, end: false });
+    return void call.end();
+  }
   const socket = connect({ host: open.address, port: open.port, allowHalfOpen: true, noDelay: true });
   closed.signal.addEventListener("abort", () => socket.destroy(), { once: true });
   const errorCode = await connected(socket, closed.signal);
   call.write({ opened: { errorCode }, data: EMPTY, end: false });
   if (errorCode === "") await forward(call, socket);
   else call.end();
+}
+
+/** A ready sandbox without an IP is on the node's network. */
+function hasAddress(pod: RuntimePod | undefined, address: string): boolean {
+  return pod?.sandboxes.some(({ ip, ready }) => ready && (ip === address || ip === "")) ?? false;
 }
 
 /** Waits for the socket to connect. Returns "" on success, or an error code such as ECONNREFUSED. */

@@ -205,7 +205,7 @@ describe("a proxied request", () => {
     for (const [path, body] of Object.entries(answers)) {
       expect([path, await send("GET", `${path}/proxy/`)]).toMatchObject([path, { code: 200, body }]);
     }
-    expect(agent.dialed).toContain(`192.0.2.1:${port}`);
+    expect(agent.dialed).toContain(`192.0.2.1:${port} `);
   });
 
   it("is redirected to the path with a slash", async () => {
@@ -240,6 +240,13 @@ describe("a proxied request", () => {
       respond = (_, response) => response.writeHead(302, { location }).end();
       expect((await send("GET", `${prefix}/`)).headers.location).toBe(expected);
     }
+  });
+
+  it("names the pod, so that the agent can check its address", async () => {
+    respond = (_, response) => response.end("{}");
+    const { metadata } = JSON.parse((await send("GET", `${PODS}/web`)).body) as { metadata: { uid: string } };
+    await send("GET", `${PODS}/web/proxy/`);
+    expect(agent.dialed.at(-1)).toBe(`${POD_IP}:${port} ${metadata.uid}`);
   });
 
   it("does not reach the pod that has the address of a finished one", async () => {
