@@ -92,7 +92,7 @@ function startServer(name: string): void {
     connect: (fence) => clientOf("controllers", fence),
     leases: leasesOf(electing[1]!),
     registry: createRegistry({ processMetrics: false }),
-    rootCa: "PEM",
+    rootCa: { ca: "PEM" },
     serviceCidr: "10.96.0.0/16",
     defaultTolerationSeconds: 1,
   });

@@ -18,7 +18,7 @@ export interface AcceptedSocket extends Connection {
 export interface SecuredSocket extends Connection {
   /** Whether the client presented a certificate signed by a trusted CA. */
   readonly authorized: boolean;
-  getPeerCertificate(): { readonly subject?: { readonly CN?: unknown } };
+  getPeerCertificate(): { readonly subject?: { readonly CN?: unknown }; readonly raw?: Uint8Array };
 }
 
 /** The server events that the guard listens to. Satisfied by `node:tls`, `node:https` and `node:http2` servers. */
@@ -53,6 +53,7 @@ export class ConnectionGuard {
   private readonly authenticated: FairSet<AcceptedSocket>;
   /** Accepted TCP sockets by connection key. The TLS socket is a different object but has the same key. */
   private readonly accepted = new Map<string, AcceptedSocket>();
+  private readonly secured = new WeakMap<AcceptedSocket, SecuredSocket>();
   private readonly refusals = new WeakMap<AcceptedSocket, number>();
 
   constructor(bounds: ConnectionBounds) {
@@ -64,6 +65,8 @@ export class ConnectionGuard {
   follow(server: TlsServer): void {
     server.on("connection", (socket) => this.accept(socket));
     server.on("secureConnection", (socket) => {
+      const accepted = this.accepted.get(connectionKey(socket));
+      if (accepted !== undefined) this.secured.set(accepted, socket);
       if (socket.authorized) this.authenticate(socket, String(socket.getPeerCertificate().subject?.CN));
       else this.touch(socket);
     });
@@ -106,6 +109,16 @@ export class ConnectionGuard {
     const refusals = (this.refusals.get(socket) ?? 0) + 1;
     this.refusals.set(socket, refusals);
     if (refusals >= MAX_REFUSED_CREDENTIALS && !this.authenticated.has(socket)) socket.destroy();
+  }
+
+  /** Closes the connections whose verified client certificate (DER) matches. */
+  closeByCertificate(matches: (certificate: Uint8Array) => boolean): void {
+    for (const socket of this.accepted.values()) {
+      const secured = this.secured.get(socket);
+      // Node returns null for a socket that is closing.
+      const raw = secured?.authorized === true ? secured.getPeerCertificate()?.raw : undefined;
+      if (raw !== undefined && matches(raw)) socket.destroy();
+    }
   }
 
   isAuthenticated(connection: Connection): boolean {

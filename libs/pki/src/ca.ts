@@ -113,12 +113,24 @@ export async function resign(cert: string, ca: Ca, days = LEAF_DAYS): Promise<st
   if (before.ca || !before.verify(new X509Certificate(ca.cert).publicKey)) {
     throw new TriremeError("Invalid", `the certificate "${before.subject}" is not a leaf certificate of ${ca.name}`);
   }
+  return signLeaf(ca, leafOf(await loadX509(), cert), days);
+}
+
+/** Creates a new key, and a certificate of `ca` with the subject and extensions of `cert`. The caller must verify `cert`. */
+export async function rekey(cert: string, ca: Ca): Promise<KeyPair> {
   const x509 = await loadX509();
-  const { extensions, publicKey, subjectName } = new x509.X509Certificate(cert);
+  const { publicKey, privateKey } = await generateKeys();
+  const leaf = { ...leafOf(x509, cert), publicKey: new x509.PublicKey(Uint8Array.from(publicKey)) };
+  return { cert: await signLeaf(ca, leaf, LEAF_DAYS), key: privateKey };
+}
+
+function leafOf(library: typeof x509, cert: string): Leaf {
+  const { extensions, publicKey, subjectName } = new library.X509Certificate(cert);
   const kept = extensions.filter(
-    (it) => !(it instanceof x509.SubjectKeyIdentifierExtension || it instanceof x509.AuthorityKeyIdentifierExtension),
+    (it) =>
+      !(it instanceof library.SubjectKeyIdentifierExtension || it instanceof library.AuthorityKeyIdentifierExtension),
   );
-  return signLeaf(ca, { subject: subjectName, publicKey, extensions: kept }, days);
+  return { subject: subjectName, publicKey, extensions: kept };
 }
 
 /** The DER encoding of the OID 2.5.29.35. Searching for it avoids loading the library. */

@@ -2,6 +2,7 @@ import { randomBytes } from "node:crypto";
 import {
   chmodSync,
   closeSync,
+  existsSync,
   fsyncSync,
   mkdirSync,
   openSync,
@@ -33,6 +34,11 @@ export function writePrivateFile(path: string, content: string | Uint8Array): vo
   } finally {
     rmSync(temporary, { force: true });
   }
+}
+
+/** Like {@link writePrivateFile}, unless the file already has this content. */
+export function writeChanged(path: string, content: string): void {
+  if (!existsSync(path) || readFileSync(path, "utf8") !== content) writePrivateFile(path, content);
 }
 
 /** Creates a directory and its parents with mode 0700. */

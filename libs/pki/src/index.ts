@@ -45,6 +45,22 @@ export {
   withSealingKeys,
   withoutSealingKeys,
 } from "./sealing-ring.ts";
+export {
+  AUTHORITY_FILES,
+  REFRESH_COMPLETED,
+  REFRESH_REQUESTED,
+  ROTATION_PATH,
+  ROTATION_PHASES,
+  type Rotation,
+  type RotationPhase,
+  acceptsRotation,
+  bundleOf,
+  certificatesIn,
+  readRotation,
+  readTrusted,
+  rotationFileOf,
+} from "./rotation.ts";
+export { applyRotation, createRotation, leavesIn, rotateFiles } from "./apply-rotation.ts";
 export { servingPair } from "./serving-pair.ts";
 export { type Renewal, type Validity, decideRenewal } from "./decide-renewal.ts";
 export { needsRenewal, renewKubeconfig } from "./renew.ts";

@@ -59,6 +59,8 @@ export interface SignedIdentities {
   readonly bus: Readonly<Record<string, string>>;
   /** Whether the node CA signed the certificates. The node CA is used only once all servers trust it. */
   readonly nodeAuthority?: boolean;
+  /** The certificates (PEM) of the cluster CA that a node must trust: one, or two during a rotation. */
+  readonly ca?: string;
 }
 
 /** Response to a join: signed identities for a node, the shared directory for a server. */

@@ -3,7 +3,8 @@ import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { PeerCertificate } from "node:tls";
 import { type Ca, publicKeyOf, selfSigned } from "./ca.ts";
-import { readCa, writeKeyPair, writePrivateFile } from "./files.ts";
+import { readCa, writeChanged, writeKeyPair } from "./files.ts";
+import { readTrusted } from "./rotation.ts";
 import { sharedFolderOf } from "./shared-folder.ts";
 
 /** Common name of the node CA, which signs only node certificates. */
@@ -59,8 +60,9 @@ export async function ensureNodeAuthority(pkiDir: string): Promise<Ca> {
     new X509Certificate(readFileSync(path)).publicKey.export({ type: "spki", format: "der" }).equals(key);
   if (!isThere) writeKeyPair(shared, NODE_AUTHORITY_FILE, await deriveNodeAuthority(ca));
   const nodeCa = readCa(shared, NODE_AUTHORITY_FILE);
-  writeChanged(join(pkiDir, `${NODE_AUTHORITY_FILE}.crt`), nodeCa.cert);
-  writeChanged(join(pkiDir, `${CLIENT_AUTHORITIES_FILE}.crt`), ca.cert + nodeCa.cert);
+  const trusted = readTrusted(pkiDir, NODE_AUTHORITY_FILE);
+  writeChanged(join(pkiDir, `${NODE_AUTHORITY_FILE}.crt`), trusted);
+  writeChanged(join(pkiDir, `${CLIENT_AUTHORITIES_FILE}.crt`), readTrusted(pkiDir, "ca") + trusted);
   return nodeCa;
 }
 
@@ -75,10 +77,6 @@ export function acceptsNodeAuthority(pkiDir: string): boolean {
 /** Returns the base name of the CA bundle used to verify client certificates. */
 export function clientAuthoritiesOf(pkiDir: string): string {
   return acceptsNodeAuthority(pkiDir) ? CLIENT_AUTHORITIES_FILE : "ca";
-}
-
-function writeChanged(path: string, content: string): void {
-  if (!existsSync(path) || readFileSync(path, "utf8") !== content) writePrivateFile(path, content);
 }
 
 /** Whether a certificate was issued by the node CA. The certificate must already have been verified. */

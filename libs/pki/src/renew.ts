@@ -14,7 +14,7 @@ export function needsRenewal(cert: string, ca: Ca, nowMs: number): boolean {
 }
 
 /** Matches the embedded client certificates of a kubeconfig, as JSON or as the YAML that kubectl rewrites it to. */
-const CLIENT_CERTIFICATE = /(?<=client-certificate-data"?: ?"?)[A-Za-z0-9+/=]+/g;
+export const CLIENT_CERTIFICATE = /(?<=client-certificate-data"?: ?"?)[A-Za-z0-9+/=]+/g;
 
 /** Renews the administrator's certificate in a kubeconfig if it is due, and keeps the rest. Returns whether it did. */
 export async function renewKubeconfig(path: string, ca: Ca, nowMs: number): Promise<boolean> {
@@ -23,17 +23,18 @@ export async function renewKubeconfig(path: string, ca: Ca, nowMs: number): Prom
   let after = before;
   for (const data of before.match(CLIENT_CERTIFICATE) ?? []) {
     const cert = Buffer.from(data, "base64").toString();
-    if (!isAdministrator(cert, ca) || !needsRenewal(cert, ca, nowMs)) continue;
+    if (!isAdministrator(cert, ca.cert) || !needsRenewal(cert, ca, nowMs)) continue;
     after = after.replace(data, Buffer.from(await resign(cert, ca)).toString("base64"));
   }
   if (after !== before) writePrivateFile(path, after);
   return after !== before;
 }
 
-function isAdministrator(cert: string, ca: Ca): boolean {
+/** Whether `cert` is the administrator's certificate of the CA with the certificate `ca`. */
+export function isAdministrator(cert: string, ca: string): boolean {
   try {
     const parsed = new X509Certificate(cert);
-    return parsed.subject === "O=system:masters\nCN=admin" && parsed.verify(new X509Certificate(ca.cert).publicKey);
+    return parsed.subject === "O=system:masters\nCN=admin" && parsed.verify(new X509Certificate(ca).publicKey);
   } catch {
     return false; // Not a certificate. A damaged kubeconfig must not keep a server from starting.
   }

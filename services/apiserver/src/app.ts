@@ -1,5 +1,3 @@
-import { readFileSync } from "node:fs";
-import { join } from "node:path";
 import { ACTORS_PATH, actorsPage } from "@trireme/actor";
 import { CUSTOMRESOURCEDEFINITIONS, type EndpointSlice, LEASES, type Lease, RESOURCES } from "@trireme/api";
 import { type Clock, ConnectionGuard, sleep, systemClock } from "@trireme/base";
@@ -50,6 +48,7 @@ import { RequestPacer } from "./request/request-pacer.ts";
 import { withAppliedOnce } from "./storage/applied-once.ts";
 import { withStoreErrors } from "./storage/store-errors.ts";
 import { auditRoutes } from "./trust/audit-routes.ts";
+import { AuthorityRotation } from "./trust/authority-rotation.ts";
 import { JoinHandler } from "./trust/join/join-handler.ts";
 import { readOwnHost } from "./trust/join/record-host.ts";
 import { reservedIn } from "./trust/join/reserved.ts";
@@ -121,6 +120,8 @@ interface Context {
   readonly log: Logger;
   readonly encryption: Encryption;
   readonly tokenKeys: SigningKeyFiles;
+  readonly authorities: AuthorityRotation;
+  readonly certificate: ProxyCertificate;
   readonly core: Core;
   readonly readiness: Readiness;
   readonly registry: MetricsRegistry;
@@ -139,14 +140,14 @@ export async function createApiserver(config: ApiserverConfig, deps: ApiserverDe
   const encryption = encryptSecrets(config, withStoreErrors(withAppliedOnce(deps.store)), clock, log);
   const { store } = encryption;
   const tokenKeys = new SigningKeyFiles(sharedFolderOf(config.pkiDir), () => clock.now());
-  const rootCa = readFileSync(join(config.pkiDir, "ca.crt"), "utf8");
-  const core = createCore({ config, store, tokenKeys, rootCa, clock, log });
+  const authorities = new AuthorityRotation(config.pkiDir, log);
+  const core = createCore({ config, store, tokenKeys, rootCa: () => authorities.rootCa, clock, log });
   const { authorizer, cache, pipeline, reads } = core;
   const readiness = new Readiness(cache, reads, clock, log);
   const certificate = new ProxyCertificate(config.pkiDir, clock);
   const aggregated = new AggregatedApis({ cache, access: pipeline.access, connections: core.webhooks, certificate });
   const availability = new Availability({ apis: aggregated, pipeline, cache, clock, log });
-  const aggregation = { aggregated, availability };
+  const aggregation = { aggregated, availability, certificate };
   const context: Context = {
     config,
     deps,
@@ -154,6 +155,7 @@ export async function createApiserver(config: ApiserverConfig, deps: ApiserverDe
     log,
     encryption,
     tokenKeys,
+    authorities,
     core,
     readiness,
     registry,
@@ -183,6 +185,7 @@ export async function createApiserver(config: ApiserverConfig, deps: ApiserverDe
       await encryption.keys.begin(stopping.signal);
       await cache.start();
       const { serviceCidr, apiServers } = config;
+      const { rootCa } = authorities;
       const self = readOwnHost(config);
       await bootstrap({ pipeline, cache, reads, serviceCidr, apiServers, self, rootCa, log, signal: stopping.signal });
       authorizer.begin();
@@ -230,7 +233,7 @@ function createServers(context: Context, usage: UsageCache) {
   const pacer = new RequestPacer();
   const proxy = new ResourceProxy(pipeline.operations, core);
   const resources = new ResourceHandler(pipeline, new ResourceMetrics(lists, usage), proxy, metrics, () => clock.now());
-  const routes = createRoutes(context, metrics, tls, audit);
+  const routes = createRoutes(context, metrics, tls, audit, connections);
   const handler = new RequestHandler({ ...shared, pacer, resources, routes, aggregated: context.aggregated });
   const rest = new HttpsServer(tls, connections, handler.handle.bind(handler), log);
   const grpc = new GrpcServer({ ...shared, pacer, tls });
@@ -266,7 +269,13 @@ function createServers(context: Context, usage: UsageCache) {
 }
 
 /** Creates the non-resource routes. */
-function createRoutes(context: Context, metrics: ApiMetrics, tls: LiveIdentity, audit: AuditLog): RouteTable {
+function createRoutes(
+  context: Context,
+  metrics: ApiMetrics,
+  tls: LiveIdentity,
+  audit: AuditLog,
+  connections: ConnectionGuard,
+): RouteTable {
   const { config, clock, log, core, encryption, tokenKeys, readiness, aggregated, availability } = context;
   const { keys, rotator, servers, store } = encryption;
   const { access } = core.pipeline;
@@ -281,6 +290,7 @@ function createRoutes(context: Context, metrics: ApiMetrics, tls: LiveIdentity, 
     ...openIdRoutes(authorize, tokenKeys),
     ...sealingRoutes(authorize, keys, rotator),
     ...tokenKeyRoutes(authorize, tokenKeys, new TokenKeyRotator(tokenKeys, tokenKeyPeers(servers), log)),
+    ...context.authorities.routes(core.pipeline, connections, context.certificate),
     ...auditRoutes(authorize, audit, servers),
     ...imageRoutes(access, images),
     emptyResourcesRoute(authorize, core.catalog, core.cache),

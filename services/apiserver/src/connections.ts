@@ -3,7 +3,7 @@ import { join } from "node:path";
 import type { EndpointSlice } from "@trireme/api";
 import { type Bus, type NatsCredentials, createNatsBus } from "@trireme/bus";
 import { ServerDirectory, type ServerSwitch } from "@trireme/controller";
-import { LiveIdentity } from "@trireme/pki";
+import { LiveIdentity, applyRotation } from "@trireme/pki";
 import { type StoreClient, createStoreClient } from "@trireme/store-client";
 import { type Logger, type Registry, createRegistry } from "@trireme/telemetry";
 import { type Apiserver, type MetricsEndpoint, createApiserver } from "./app.ts";
@@ -21,6 +21,7 @@ export async function connectApiserver(
   log: Logger,
   metricsEndpoints: readonly MetricsEndpoint[] = [],
 ): Promise<ConnectedApiserver> {
+  await applyRotation(config.pkiDir);
   const metrics = createRegistry();
   const { apiServers, natsUrls, storeEndpoints, serversFile: file } = config;
   const servers = new ServerDirectory({ apiServers, natsUrls, file, writes: true, log });

@@ -38,7 +38,7 @@ export interface CoreOptions {
   readonly store: StoreClient;
   readonly tokenKeys: SigningKeys;
   /** The PEM-encoded cluster CA certificate. */
-  readonly rootCa: string | undefined;
+  readonly rootCa: () => string | undefined;
   readonly clock: Clock;
   readonly log: Logger;
 }

@@ -47,7 +47,14 @@ export async function startPipeline(
     podCidr: "10.244.0.0/16",
     nodePortRange: "30000-32767",
   };
-  const { authorizer, cache, pipeline, reads } = createCore({ config, store, tokenKeys: KEYS, rootCa, clock, log });
+  const { authorizer, cache, pipeline, reads } = createCore({
+    config,
+    store,
+    tokenKeys: KEYS,
+    rootCa: () => rootCa,
+    clock,
+    log,
+  });
   await cache.start();
   const signal = new AbortController().signal;
   await bootstrap({

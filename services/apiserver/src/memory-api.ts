@@ -72,7 +72,14 @@ export async function startMemoryApi(options: MemoryApiOptions): Promise<MemoryA
   const { objects, bus, relayed, serviceCidr, rootCa, clock, log } = options;
   const store = createMemoryStore();
   const config = { pkiDir: "/nonexistent", serviceCidr, podCidr: "10.244.0.0/16", nodePortRange: "30000-32767" };
-  const { authorizer, cache, pipeline, reads } = createCore({ config, store, tokenKeys: NO_KEYS, rootCa, clock, log });
+  const { authorizer, cache, pipeline, reads } = createCore({
+    config,
+    store,
+    tokenKeys: NO_KEYS,
+    rootCa: () => rootCa,
+    clock,
+    log,
+  });
   await cache.start();
   for (const object of objects) {
     const { apiVersion = "", kind = "", metadata } = object;

@@ -1,8 +1,9 @@
-import { readFileSync } from "node:fs";
+import { basename, dirname } from "node:path";
 import { ENDPOINTSLICES, type EndpointSlice, NODES, type Node, SERVICES, type Service } from "@trireme/api";
 import { createApiClient } from "@trireme/client";
 import { ServerDirectory } from "@trireme/controller";
 import type { BalancerConfig } from "@trireme/machine";
+import { LiveIdentity } from "@trireme/pki";
 import type { Logger } from "@trireme/telemetry";
 import { Forwarder, type Target } from "./forwarder.ts";
 import { HealthChecker, type WatchedServer } from "./health.ts";
@@ -63,11 +64,13 @@ export class Balancer {
     await Promise.all([this.https.listen(config.httpsPort, LOCALHOST), this.grpc.listen(config.grpcPort, LOCALHOST)]);
     log.info("listening", { https: config.httpsPort, grpc: config.grpcPort });
     const nodePorts = new NodePorts(config.nodePortsFile, log);
+    const tls = new LiveIdentity({ dir: dirname(config.certFile), name: basename(config.certFile, ".crt") }, (err) => {
+      log.error("failed to reload certificate, keeping the previous one", { err });
+    });
+    tls.onChange(() => this.health.setTls(tls));
     const client = createApiClient({
       servers: directory.apiServers,
-      ca: readFileSync(config.caFile),
-      cert: readFileSync(config.certFile),
-      key: readFileSync(config.keyFile),
+      tls,
       userAgent: "trireme-balancer",
       http2: true,
     });
@@ -82,6 +85,7 @@ export class Balancer {
     void mirror(client.resource<Node>(NODES), "nodes", (all) => nodePorts.setNodes(all), options);
     signal.addEventListener("abort", () => {
       client.close();
+      tls.close();
       nodePorts.close();
     });
   }

@@ -2,6 +2,7 @@ import { readFileSync } from "node:fs";
 import { Agent, get } from "node:https";
 import { createSecureContext } from "node:tls";
 import { sleep } from "@trireme/base";
+import type { TlsFiles } from "@trireme/pki";
 import { type CheckResult, type ServerHealth, UNKNOWN_HEALTH, decideHealth } from "./decide.ts";
 
 /** Interval between health checks. These are HTTP requests, since a frozen server still accepts TCP connections. */
@@ -35,7 +36,7 @@ export interface HealthListener {
 export class HealthChecker {
   private readonly health = new Map<string, ServerHealth>();
   private readonly watched = new Map<string, WatchedServer>();
-  private readonly agent: Agent;
+  private agent: Agent;
   private readonly port: number;
   private readonly listener: HealthListener;
   private readonly hasClients: () => boolean;
@@ -73,6 +74,11 @@ export class HealthChecker {
       keepAlive: true,
     });
     this.setServers(options.servers);
+  }
+
+  /** Replaces the CA and the client certificate. The connections of the previous agent close when idle. */
+  setTls({ ca, cert, key }: TlsFiles): void {
+    this.agent = new Agent({ secureContext: createSecureContext({ ca, cert, key }), keepAlive: true });
   }
 
   /** Replaces the list of servers. Removed ones leave the rotation, and their connections are reset. */

@@ -41,7 +41,7 @@ import { TokenController } from "./serviceaccount/token-controller.ts";
 import { createVolumeControllers } from "./persistentvolume/controller.ts";
 import { ReplicaSetController, ReplicationManager } from "./replicaset/controller.ts";
 import { ResourceQuotaController } from "./resourcequota/controller.ts";
-import { createRootCaController, createServiceAccountController } from "./serviceaccount/controller.ts";
+import { type RootCa, createRootCaController, createServiceAccountController } from "./serviceaccount/controller.ts";
 import { StatefulSetController } from "./statefulset/controller.ts";
 import { readState, statePage } from "./statemetrics/page.ts";
 
@@ -53,8 +53,7 @@ export interface ControllersOptions {
   readonly leases: LeasePort;
   readonly bus: Bus | undefined;
   readonly serviceCidr: string;
-  /** PEM-encoded apiserver CA certificate, which is published to pods. */
-  readonly rootCa: string;
+  readonly rootCa: RootCa;
   readonly defaultTolerationSeconds: number;
   readonly clock: Clock;
   readonly prng: Prng;

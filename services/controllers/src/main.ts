@@ -1,7 +1,6 @@
-import { readFileSync } from "node:fs";
-import { join } from "node:path";
 import { parseConfigOrExit } from "@trireme/config";
 import { openComponentClients, runComponent } from "@trireme/controller";
+import { LiveIdentity } from "@trireme/pki";
 import { createLogger, registerPage, serveProfiles } from "@trireme/telemetry";
 import { createControllersApp } from "./app.ts";
 import { controllersFlags } from "./config.ts";
@@ -10,7 +9,9 @@ const config = parseConfigOrExit("trireme-controllers", controllersFlags);
 const log = createLogger("controllers", { keys: { host: config.name } });
 const clients = openComponentClients("controllers", config, log);
 const { serviceCidr, defaultTolerationSeconds } = config;
-const rootCa = readFileSync(join(config.pkiDir, "ca.crt"), "utf8");
+const rootCa = new LiveIdentity({ dir: config.pkiDir, name: "controllers" }, (err) => {
+  log.error("failed to reload the CA certificate, keeping the previous one", { err });
+});
 const app = createControllersApp({ ...clients, rootCa, serviceCidr, defaultTolerationSeconds });
 
 registerPage("state", app.state);

@@ -27,6 +27,7 @@ import { Network } from "./network/network.ts";
 import { PacketFilter } from "./network/packet-filter.ts";
 import { NetworkChecker } from "./network-check/network-checker.ts";
 import { Heartbeat } from "./node/heartbeat.ts";
+import { CertificateRefresh } from "./node/certificate-refresh.ts";
 import { ImageReport } from "./node/image-report.ts";
 import { NodeKernel } from "./node/kernel.ts";
 import { HealthReader, readMachine } from "./node/machine.ts";
@@ -148,6 +149,8 @@ export class Agent {
     const localPathRoot = join(dir, "local-path");
     this.run(cluster);
     this.run(this.peerIdentity);
+    const refresh = (): Promise<void> => cluster.renewal.refresh().then(() => this.peerIdentity.refresh());
+    this.run(new CertificateRefresh({ name, nodes: informers.nodes, refresh, client, clock, log }));
     this.run(this.images);
     this.run(this.drainer);
     this.run(this.fencer);

@@ -27,8 +27,8 @@ export class ClusterConnection {
   readonly bus: Bus;
   readonly events: SharedEventRecorder;
   readonly informers: AgentInformers;
+  readonly renewal: CertificateRenewal;
   private readonly factory: InformerFactory;
-  private readonly renewal: CertificateRenewal;
 
   constructor(config: ConnectionConfig, registry: Registry, clock: Clock, log: Logger) {
     const { name, address, apiServers, natsUrls, pkiDir, serversFile: file } = config;

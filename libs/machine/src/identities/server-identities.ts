@@ -5,6 +5,7 @@ import {
   type Ca,
   NODE_AUTHORITY_FILE,
   SEALING_FILE,
+  applyRotation,
   createCa,
   createSealingRing,
   createSigningKey,
@@ -14,6 +15,7 @@ import {
   needsRenewal,
   publicKeyOf,
   readCa,
+  readTrusted,
   renewKubeconfig,
   sharedFolderOf,
   sign,
@@ -53,12 +55,12 @@ export async function createSharedKeys(host: Machine, cluster: string): Promise<
 export async function createServerIdentities(host: Machine, file: HostFile): Promise<void> {
   const pki = `${host.dir}/pki`;
   const shared = sharedFolderOf(pki);
+  await applyRotation(pki);
   const hostId = hostIdOf(publicKeyOf(await ensureHostKey(host.dir)));
   const authorities = new Map<CaName, Ca>([[NODE_AUTHORITY_FILE, await ensureNodeAuthority(pki)]]);
   for (const name of authoritiesOf(host)) {
-    const ca = readCa(shared, name);
-    authorities.set(name, ca);
-    writeIfChanged(`${pki}/${name}.crt`, ca.cert);
+    authorities.set(name, readCa(shared, name));
+    writeIfChanged(`${pki}/${name}.crt`, readTrusted(pki, name));
   }
   await Promise.all(certificatesOf(host, hostId, file.serviceCidr).map((plan) => ensureCertificate(plan, authorities)));
   await ensureKubeconfig(host, file.cluster, readCa(shared, "ca"));
@@ -85,7 +87,7 @@ async function ensureKubeconfig(host: Machine, cluster: string, ca: Ca): Promise
   await renewKubeconfig(path, ca, Date.now());
   if (existsSync(path)) return;
   const { cert, key } = await issue({ ca, cn: "admin", o: "system:masters", client: true });
-  const files = { ca: Buffer.from(ca.cert), cert: Buffer.from(cert), key: Buffer.from(key) };
+  const files = { ca: readFileSync(`${host.dir}/pki/ca.crt`), cert: Buffer.from(cert), key: Buffer.from(key) };
   writePrivateFile(path, kubeconfigOf(cluster, `https://${host.address}:${PORTS.https}`, files));
 }
 

@@ -97,7 +97,7 @@ function readSeed(path: string): string {
 }
 
 function writeNodeIdentities(dir: string, ca: string, signed: JoinAnswer): void {
-  writePrivateFile(`${dir}/pki/ca.crt`, ca);
+  writePrivateFile(`${dir}/pki/ca.crt`, signed.ca ?? ca);
   for (const [file, cert] of Object.entries(signed.certificates)) writePrivateFile(`${dir}/pki/${file}.crt`, cert);
   for (const [file, jwt] of Object.entries(signed.bus)) {
     const path = `${dir}/pki/nats-creds/${file}.json`;

@@ -1,7 +1,7 @@
 import { request } from "node:https";
 import { networkInterfaces } from "node:os";
 import { TriremeError } from "@trireme/base";
-import { CA_PATH, checkApiserverName, fingerprintOf } from "@trireme/pki";
+import { CA_PATH, certificatesIn, checkApiserverName, fingerprintOf } from "@trireme/pki";
 import { firewallHint } from "../firewall/hint.ts";
 
 const RESPONSE_TIMEOUT_MS = 20_000;
@@ -39,13 +39,16 @@ export async function pinCa(server: URL, caHash: string, address?: string): Prom
     rejectUnauthorized: false,
     address,
   });
-  const found = status === 200 ? hashOf(body) : undefined;
-  if (found === caHash) return body;
+  // Only the pinned certificate is trusted: an interceptor could send its own along with it.
+  const offered = status === 200 ? certificatesIn(body) : [];
+  const pinned = offered.find((cert) => hashOf(cert) === caHash);
+  if (pinned !== undefined) return pinned;
+  const found = hashOf(offered[0] ?? "");
   throw new TriremeError(
     "Unauthorized",
     `CA hash mismatch: ${server.host} has ${found === undefined ? `no CA (HTTP ${status})` : `a CA with the hash ${found}`}, but the ` +
-      `token expects ${caHash}. The token was not sent. Either the address or the token belongs to another cluster, or the ` +
-      "connection is intercepted",
+      `token expects ${caHash}. The token was not sent. Either the address or the token belongs to another cluster, the token is ` +
+      "older than a rotation of the CAs, or the connection is intercepted",
   );
 }
 

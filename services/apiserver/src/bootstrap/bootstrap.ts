@@ -27,6 +27,7 @@ import { ensureApiServices } from "./api-services.ts";
 import { ensureDefaultPolicy } from "./ensure-default-policy.ts";
 import { ensureIpAddresses, ensureServiceCidr } from "./service-addresses.ts";
 import { freshHosts } from "../auth/node/host-records.ts";
+import { EXTENSION_CONFIGMAP, NODE_CA_CONFIGMAP } from "../trust/authority-rotation.ts";
 import { type OwnHost, markNodeAuthority, recordFirstServer, updateHost } from "../trust/join/record-host.ts";
 import type { RequestPipeline } from "../pipeline/pipeline.ts";
 import type { Caller } from "../request/request.ts";
@@ -37,9 +38,6 @@ import type { WatchCache } from "../storage/watch-cache.ts";
 import { NEWEST_FORMAT } from "../storage/codec.ts";
 
 const SYSTEM_NAMESPACES = ["default", "kube-system", "kube-public", "kube-node-lease"];
-
-/** ConfigMap that publishes the node CA, so that clients such as Prometheus can verify the agents' certificates. */
-const NODE_CA_CONFIGMAP = "trireme-node-ca";
 
 const RETRY_MIN_MS = 200;
 const RETRY_MAX_MS = 5000;
@@ -142,7 +140,7 @@ function extensionAuthentication(ca: string): KubeObject {
     "requestheader-group-headers": '["X-Remote-Group"]',
     "requestheader-extra-headers-prefix": '["X-Remote-Extra-"]',
   };
-  return { metadata: { name: "extension-apiserver-authentication" }, data } as KubeObject;
+  return { metadata: { name: EXTENSION_CONFIGMAP }, data } as KubeObject;
 }
 
 /** Ensures that the cluster settings ConfigMap exists and that its description annotation is up to date. */

@@ -59,11 +59,17 @@ export class Registry {
   private readonly ranges: AllocationRanges;
   private readonly clock: Clock;
   private readonly admission: Admission;
-  private readonly rootCa: string | undefined;
+  private readonly rootCa: (() => string | undefined) | undefined;
   private readonly quotas: QuotaQueue;
 
-  /** `rootCa` is the PEM-encoded cluster CA certificate, which is published in every namespace. */
-  constructor(objects: ObjectStore, ranges: AllocationRanges, clock: Clock, admission: Admission, rootCa?: string) {
+  /** `rootCa` returns the PEM-encoded cluster CA certificate, which is published in every namespace. */
+  constructor(
+    objects: ObjectStore,
+    ranges: AllocationRanges,
+    clock: Clock,
+    admission: Admission,
+    rootCa?: () => string | undefined,
+  ) {
     this.objects = objects;
     this.ranges = ranges;
     this.clock = clock;
@@ -392,7 +398,7 @@ export class Registry {
     current: KubeObject | undefined,
     observed: Observed,
   ): Effects {
-    const context = { user: caller.user, ranges: this.ranges, nowMs: this.clock.now(), rootCa: this.rootCa };
+    const context = { user: caller.user, ranges: this.ranges, nowMs: this.clock.now(), rootCa: this.rootCa?.() };
     return effectsOf(at, next, current, observed, context);
   }
 }

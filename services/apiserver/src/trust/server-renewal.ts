@@ -5,6 +5,7 @@ import { type Clock, errorFrom } from "@trireme/base";
 import {
   type Ca,
   decideRenewal,
+  leavesIn,
   needsRenewal,
   readCa,
   renewKubeconfig,
@@ -31,7 +32,7 @@ export function startCertificateRenewal(pkiDir: string, clock: Clock, log: Logge
   /** Number of consecutive checks that left a certificate still due for renewal. */
   let failures = 0;
   const renewAll = async (): Promise<void> => {
-    for (const name of certificatesOf(pkiDir)) {
+    for (const name of leavesIn(pkiDir)) {
       try {
         if (!(await renewCertificate(pkiDir, name, clock.now()))) continue;
         log.info("certificate renewed", { name });
@@ -50,7 +51,7 @@ export function startCertificateRenewal(pkiDir: string, clock: Clock, log: Logge
     if (!stopped) schedule();
   };
   const schedule = (): void => {
-    const validities = certificatesOf(pkiDir).flatMap((name) => readValidity(pkiDir, name, log) ?? []);
+    const validities = leavesIn(pkiDir).flatMap((name) => readValidity(pkiDir, name, log) ?? []);
     const now = clock.now();
     failures = decideRenewal(validities, [], now).certificates ? failures + 1 : 0;
     cancel = clock.after(decideRenewal(validities, [], now, failures).lookInMs, () => void renewAll());
@@ -67,14 +68,6 @@ function reloadNats(pkiDir: string): void {
   const path = join(pkiDir, "nats.crt");
   const now = new Date();
   if (existsSync(path)) utimesSync(path, now, now);
-}
-
-/** Returns the names of this server's leaf certificates: those with a private key next to them. */
-function certificatesOf(pkiDir: string): string[] {
-  return readdirSync(pkiDir)
-    .filter((file) => file.endsWith(".crt"))
-    .map((file) => file.slice(0, -".crt".length))
-    .filter((name) => existsSync(join(pkiDir, `${name}.key`)));
 }
 
 function readValidity(pkiDir: string, name: string, log: Logger): ReturnType<typeof validityOf> | undefined {

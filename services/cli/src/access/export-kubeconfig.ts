@@ -2,7 +2,7 @@ import { X509Certificate } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { isIP, isIPv6 } from "node:net";
 import { PORTS, kubeconfigOf, readHostFile } from "@trireme/machine";
-import { issue, readCa, sharedFolderOf } from "@trireme/pki";
+import { issue, readCa, readRotation, readTrusted, sharedFolderOf } from "@trireme/pki";
 import { requireReadableDataDir } from "../doctor/root.ts";
 import { cliError } from "../errors/problem.ts";
 
@@ -32,7 +32,9 @@ export async function exportKubeconfig(dir: string, server: string | undefined):
       fix: `add the name first: tri server --tls-san ${host} --install`,
     });
   }
-  const ca = readCa(sharedFolderOf(`${dir}/pki`), "ca");
+  // During a rotation the new CA signs, so that the kubeconfig outlasts it.
+  const ca = readRotation(`${dir}/pki`)?.next.ca ?? readCa(sharedFolderOf(`${dir}/pki`), "ca");
   const { cert, key } = await issue({ ca, cn: "admin", o: "system:masters", client: true });
-  return kubeconfigOf(file.cluster, url, { ca: Buffer.from(ca.cert), cert: Buffer.from(cert), key: Buffer.from(key) });
+  const trusted = readTrusted(`${dir}/pki`, "ca");
+  return kubeconfigOf(file.cluster, url, { ca: Buffer.from(trusted), cert: Buffer.from(cert), key: Buffer.from(key) });
 }

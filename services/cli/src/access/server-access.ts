@@ -1,6 +1,6 @@
 import { TriremeError } from "@trireme/base";
 import { PORTS, knownServers, readHostFile } from "@trireme/machine";
-import { issue, readCa, sharedFolderOf } from "@trireme/pki";
+import { issue, readCa, readTrusted, sharedFolderOf } from "@trireme/pki";
 import { requireReadableDataDir } from "../doctor/root.ts";
 import { type Access, createAccess } from "./access.ts";
 
@@ -22,6 +22,6 @@ export async function serverAccess(dataDir: string): Promise<Access> {
   const servers = [...own, ...known.filter((server) => server.name !== file.name)];
   return createAccess(
     servers.map(({ address }) => `${address}:${PORTS.https}`),
-    { ca: ca.cert, ...pair },
+    { ca: readTrusted(`${dataDir}/pki`, "ca"), ...pair },
   );
 }

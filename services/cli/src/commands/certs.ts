@@ -1,6 +1,7 @@
 import { Command } from "commander";
 import { parseResponse } from "../local/api.ts";
 import { type AccessOptions, withAccess, asAdministrator } from "./access-options.ts";
+import { rotateAuthoritiesCommand } from "./rotate-authorities.ts";
 
 /** Timeout for a key rotation, which makes several calls of up to a few seconds to each server. */
 const ROTATE_WITHIN_MS = 60_000;
@@ -20,7 +21,9 @@ pki/shared/sa-*.pub on every server and restart the control processes; running p
 when theirs are due for renewal. A token in a Secret does not expire by itself: remove data.token from
 the Secret to get one of the new key.`;
 export function certsCommand(): Command {
-  const rotate = new Command("rotate").description("rotate cluster keys");
+  const rotate = new Command("rotate").description("replace the certificate authorities, or the key of tokens");
+  rotate.addCommand(rotateAuthoritiesCommand(), { isDefault: true });
+  rotate.addHelpText("after", "\nFor the options of the default command, see tri certs rotate authorities --help.");
   rotate.addCommand(
     withAccess(
       new Command("sa-key").description("sign ServiceAccount tokens with a new key").addHelpText("after", ROTATE_HELP),

@@ -11,6 +11,7 @@ import { collectFacts } from "../doctor/facts.ts";
 import { dataDirFlag } from "../doctor/installation-checks.ts";
 import { checkQuorum, isMember, probeMembers } from "../doctor/quorum.ts";
 import { type CheckResult, fail, formatResult } from "../doctor/result.ts";
+import { checkRotation } from "../doctor/rotation.ts";
 import { localClusterOf } from "../local/api.ts";
 import { isOffline } from "../local/choose-plan.ts";
 import { keeperPid } from "../local/keeper.ts";
@@ -73,7 +74,7 @@ async function checkMachine(options: DoctorOptions): Promise<void> {
     // Without a default route, the fix has a placeholder.
     defaultAddress: () => defaultAddress().catch(() => undefined),
   });
-  report(checkFacts(facts));
+  report([...checkFacts(facts), ...checkRotation([dir], dataDirFlag(dir))]);
   await checkCurrentContext(options);
   if (!facts.isRoot) return;
   const cluster = options.cluster ?? "local";
@@ -105,6 +106,12 @@ async function checkCluster(options: DoctorOptions): Promise<void> {
     const results = checkQuorum(members, `tri server recover --cluster ${plan.name}`);
     report(results);
     if (results.length > 0) return;
+    report(
+      checkRotation(
+        plan.servers.map(({ dir }) => dir),
+        ` --cluster ${plan.name}`,
+      ),
+    );
   }
   await withClient(options, async (access) => {
     const local = localClusterOf(access);

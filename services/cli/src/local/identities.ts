@@ -10,7 +10,18 @@ import {
   kubeconfigOf,
   readHostFile,
 } from "@trireme/machine";
-import { type Ca, NODE_AUTHORITY_FILE, readCa, renewKubeconfig, sharedFolderOf, writePrivateFile } from "@trireme/pki";
+import {
+  type Ca,
+  NODE_AUTHORITY_FILE,
+  readCa,
+  readRotation,
+  readTrusted,
+  renewKubeconfig,
+  rotateFiles,
+  sharedFolderOf,
+  validityOf,
+  writePrivateFile,
+} from "@trireme/pki";
 import { type ClusterPlan, type HostPlan, kubeconfigPath } from "./cluster-plan.ts";
 
 /**
@@ -24,7 +35,7 @@ export async function createIdentities(plan: ClusterPlan): Promise<void> {
     if (file !== undefined) await createServerIdentities(host, file);
   }
   const holder = serverWithKeys(plan) ?? (await createNew(plan));
-  await createClusterIdentities(plan, sharedFolderOf(`${holder.dir}/pki`));
+  await createClusterIdentities(plan, `${holder.dir}/pki`);
 }
 
 /**
@@ -46,8 +57,11 @@ export function rejectLegacy(plan: ClusterPlan): void {
   );
 }
 
+/** Returns a server with the newest CA. A server that was lost before a rotation still has the old one. */
 function serverWithKeys(plan: ClusterPlan): HostPlan | undefined {
-  return plan.servers.find((host) => readHostFile(host.dir)?.phase === "joined");
+  const createdMs = ({ dir }: HostPlan): number => validityOf(readTrusted(`${dir}/pki`, "ca")).fromMs;
+  const joined = plan.servers.filter((host) => readHostFile(host.dir)?.phase === "joined");
+  return joined.toSorted((a, b) => createdMs(b) - createdMs(a))[0];
 }
 
 async function createNew(plan: ClusterPlan): Promise<HostPlan> {
@@ -70,17 +84,21 @@ async function createNew(plan: ClusterPlan): Promise<HostPlan> {
 }
 
 /** Issues the certificates in the cluster directory. Reissues them if the CA has changed, e.g. after a restore. */
-async function createClusterIdentities(plan: ClusterPlan, shared: string): Promise<void> {
+async function createClusterIdentities(plan: ClusterPlan, serverPki: string): Promise<void> {
+  const shared = sharedFolderOf(serverPki);
   const dir = `${plan.dir}/pki`;
   const authorities = new Map<CaName, Ca>();
   for (const name of [...(Object.keys(AUTHORITIES) as CaName[]), NODE_AUTHORITY_FILE] as const) {
     authorities.set(name, readCa(shared, name));
   }
-  if (existsSync(`${dir}/ca.crt`) && readFileSync(`${dir}/ca.crt`, "utf8") !== authorities.get("ca")?.cert) {
+  const rotation = readRotation(serverPki);
+  const own = existsSync(`${dir}/ca.crt`) ? readFileSync(`${dir}/ca.crt`, "utf8") : undefined;
+  if (rotation !== undefined && own?.includes(rotation.old.ca)) await rotateFiles(dir, kubeconfigPath(plan), rotation);
+  if (existsSync(`${dir}/ca.crt`) && readFileSync(`${dir}/ca.crt`, "utf8") !== readTrusted(serverPki, "ca")) {
     rmSync(dir, { recursive: true });
     rmSync(kubeconfigPath(plan), { force: true });
   }
-  for (const [name, { cert }] of authorities) ensureFile(`${dir}/${name}.crt`, () => cert);
+  for (const name of authorities.keys()) ensureFile(`${dir}/${name}.crt`, () => readTrusted(serverPki, name));
   await Promise.all(clusterCertificates(plan).map((certificate) => ensureCertificate(certificate, authorities)));
   await renewKubeconfig(kubeconfigPath(plan), readCa(shared, "ca"), Date.now());
   ensureFile(kubeconfigPath(plan), () =>

@@ -83,7 +83,10 @@ export class SimulatedCluster {
       log: log.child({ process: identity }),
       registry: NO_METRICS,
     };
-    (component === "scheduler" ? createSchedulerApp(options) : createControllersApp({ ...options, ...CONFIG })).start();
+    (component === "scheduler"
+      ? createSchedulerApp(options)
+      : createControllersApp({ ...options, ...CONFIG, rootCa: { ca: CONFIG.rootCa } })
+    ).start();
     return process;
   }
 

@@ -10,7 +10,7 @@ function start() {
   const queue = new Set<() => Promise<unknown>>();
   for (const spec of [
     createServiceAccountController(cluster.context, accounts),
-    createRootCaController(cluster.context, maps, "PEM"),
+    createRootCaController(cluster.context, maps, { ca: "PEM" }),
   ]) {
     spec.watch((key) => queue.add(() => Promise.resolve(spec.reconcile(key))));
   }

@@ -21,6 +21,12 @@ const DESCRIPTION =
 
 type Context = Pick<ControllerContext, "client" | "caches" | "log">;
 
+/** The PEM-encoded certificates of the apiserver's CA, which are published to pods. A rotation changes them. */
+export interface RootCa {
+  readonly ca: string | Buffer;
+  onChange?(listener: () => void): () => void;
+}
+
 /** Ensures that every namespace has a `default` ServiceAccount. */
 export function createServiceAccountController(context: Context, accounts: Informer<ServiceAccount>): ReconcilerSpec {
   const desired = (namespace: string): ServiceAccount => ({ metadata: { name: DEFAULT_ACCOUNT, namespace } });
@@ -28,13 +34,19 @@ export function createServiceAccountController(context: Context, accounts: Infor
 }
 
 /** Publishes the apiserver CA certificate as a ConfigMap in every namespace. */
-export function createRootCaController(context: Context, maps: Informer<ConfigMap>, ca: string): ReconcilerSpec {
+export function createRootCaController(context: Context, maps: Informer<ConfigMap>, root: RootCa): ReconcilerSpec {
   const desired = (namespace: string): ConfigMap => ({
     metadata: { name: ROOT_CA_CONFIGMAP, namespace, annotations: { "kubernetes.io/description": DESCRIPTION } },
-    data: { "ca.crt": ca },
+    data: { "ca.crt": String(root.ca) },
   });
-  const isUpToDate = ({ data }: ConfigMap): boolean => data?.["ca.crt"] === ca;
-  return maintainInNamespaces(context, "root-ca-certificate-publisher", CONFIGMAPS, maps, desired, isUpToDate);
+  const isUpToDate = ({ data }: ConfigMap): boolean => data?.["ca.crt"] === String(root.ca);
+  const spec = maintainInNamespaces(context, "root-ca-certificate-publisher", CONFIGMAPS, maps, desired, isUpToDate);
+  const watch = (enqueue: (key: string) => void): (() => void) => {
+    const enqueueAll = (): void =>
+      context.caches.namespaces.list().forEach(({ metadata }) => enqueue(`/${metadata.name}`));
+    return combineSubscriptions(spec.watch(enqueue), root.onChange?.(enqueueAll) ?? (() => undefined));
+  };
+  return { ...spec, watch };
 }
 
 /** Maintains an object with a fixed name in every active namespace. Keyed by namespace. */

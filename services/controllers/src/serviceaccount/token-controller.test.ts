@@ -14,7 +14,7 @@ function start() {
   const cluster = new FakeCluster();
   const secrets = cluster.informer<Secret>("secrets");
   const serviceAccounts = cluster.informer<ServiceAccount>("serviceaccounts");
-  const controller = new TokenController(cluster.context, { secrets, serviceAccounts }, "PEM");
+  const controller = new TokenController(cluster.context, { secrets, serviceAccounts }, { ca: "PEM" });
   const queue = new Set<string>();
   controller.watch((key) => queue.add(key));
   const settle = async (): Promise<string[]> => {

@@ -4,6 +4,7 @@ import type { ResourceClient } from "@trireme/client";
 import type { Informer } from "@trireme/controller";
 import { type ControllerContext, type ReconcilerSpec, combineSubscriptions } from "../context.ts";
 import { withKind } from "../ownership.ts";
+import type { RootCa } from "./controller.ts";
 
 const TOKEN_SECRET = "kubernetes.io/service-account-token";
 const ACCOUNT_NAME = "kubernetes.io/service-account.name";
@@ -22,22 +23,27 @@ export class TokenController implements ReconcilerSpec {
   private readonly context: Pick<ControllerContext, "client" | "log">;
   private readonly secrets: Informer<Secret>;
   private readonly accounts: Informer<ServiceAccount>;
-  private readonly ca: string;
+  private readonly rootCa: RootCa;
 
   constructor(
     context: Pick<ControllerContext, "client" | "log">,
     informers: { readonly secrets: Informer<Secret>; readonly serviceAccounts: Informer<ServiceAccount> },
-    rootCa: string,
+    rootCa: RootCa,
   ) {
     this.context = context;
     this.secrets = informers.secrets;
     this.accounts = informers.serviceAccounts;
-    this.ca = Buffer.from(rootCa).toString("base64");
+    this.rootCa = rootCa;
     this.secrets.addIndex(BY_ACCOUNT, (secret) => (isTokenSecret(secret) ? [accountKey(secret)] : []));
   }
 
   watch(enqueue: (key: string) => void): () => void {
+    const enqueueAll = (): void => {
+      for (const { metadata } of this.secrets.list().filter(isTokenSecret))
+        enqueue(`${metadata.namespace ?? ""}/${metadata.name}`);
+    };
     return combineSubscriptions(
+      this.rootCa.onChange?.(enqueueAll) ?? (() => undefined),
       this.secrets.onChange(({ type, key, object }) => {
         if (type !== "deleted" && isTokenSecret(object)) enqueue(key);
       }),
@@ -89,7 +95,10 @@ export class TokenController implements ReconcilerSpec {
   private async fill(secrets: ResourceClient<Secret>, secret: Secret, account: ServiceAccount): Promise<void> {
     const { metadata, data = {} } = secret;
     const { namespace = "", name, uid } = metadata;
-    const known = { "ca.crt": this.ca, namespace: Buffer.from(namespace).toString("base64") };
+    const known = {
+      "ca.crt": Buffer.from(this.rootCa.ca).toString("base64"),
+      namespace: Buffer.from(namespace).toString("base64"),
+    };
     const annotated = metadata.annotations?.[ACCOUNT_UID] === account.metadata.uid;
     const isFilled = data["ca.crt"] === known["ca.crt"] && data["namespace"] === known.namespace;
     if ((annotated && isFilled && data["token"]) || secret.immutable) return;

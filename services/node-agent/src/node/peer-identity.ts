@@ -61,13 +61,18 @@ export class PeerIdentity implements ServingTls {
     this.cancel?.();
   }
 
+  /** Fetches the certificates of the node CA. */
+  async refresh(): Promise<void> {
+    const { body, status } = await this.options.client.raw("GET", NODE_CA_PATH);
+    if (status !== 200) throw errorFromResponse(status, body);
+    this.nodeAuthority = body;
+    for (const listener of this.listeners) listener();
+  }
+
   private async load(): Promise<void> {
-    const { client, clock, log } = this.options;
+    const { clock, log } = this.options;
     try {
-      const { body, status } = await client.raw("GET", NODE_CA_PATH);
-      if (status !== 200) throw errorFromResponse(status, body);
-      this.nodeAuthority = body;
-      for (const listener of this.listeners) listener();
+      await this.refresh();
     } catch (thrown) {
       log.debug("failed to fetch node CA certificate", { err: errorFrom(thrown) });
       if (!this.stopped) this.cancel = clock.after(RETRY_MS, () => void this.load());

@@ -133,11 +133,8 @@ export class CertificateRenewal {
     const migrates = !this.isMigrated() && (await this.request(NOTHING)).nodeAuthority === true;
     const renewsCertificates = migrates || (due.certificates && !(await this.isClockBehind()));
     if (!renewsCertificates && !due.bus) return;
-    const { identities, credentials } = this.readOwn();
-    const certificates: Record<string, string> = {};
-    for (const { file, cn, o, sans } of renewsCertificates ? identities : []) {
-      certificates[file] = await createRequest({ cn, o, sans }, readFileSync(join(pkiDir, `${file}.key`), "utf8"));
-    }
+    const { credentials } = this.readOwn();
+    const certificates = renewsCertificates ? await this.createRequests() : {};
     const bus = Object.fromEntries(credentials.map(({ file, value }) => [file, publicKeyOfSeed(value.seed)]));
     const signed = await this.request({ certificates, bus: due.bus ? bus : {} });
     for (const { file, value } of credentials) {
@@ -145,14 +142,39 @@ export class CertificateRenewal {
       if (jwt === undefined) continue;
       writePrivateFile(join(pkiDir, "nats-creds", `${file}.json`), JSON.stringify({ ...value, jwt }));
     }
-    for (const [file, cert] of Object.entries(signed.certificates)) {
-      if (identities.some((one) => one.file === file)) writePrivateFile(join(pkiDir, `${file}.crt`), cert);
-    }
+    this.writeCertificates(signed);
     log.info("certificates renewed", { certificates: renewsCertificates, bus: due.bus });
     if (!migrates) return;
     // The first request with the new certificate revokes the old one.
     identity.reload();
     await this.request(NOTHING);
+  }
+
+  /** Replaces the trusted CAs with those of the servers, and renews the certificates. */
+  async refresh(): Promise<void> {
+    const { identity, log, pkiDir } = this.options;
+    const signed = await this.request({ certificates: await this.createRequests(), bus: {} });
+    // First, because processes reload the CAs when their certificate changes.
+    if (signed.ca !== undefined) writePrivateFile(join(pkiDir, "ca.crt"), signed.ca);
+    this.writeCertificates(signed);
+    identity.reload();
+    log.info("certificates and CAs refreshed");
+  }
+
+  private async createRequests(): Promise<Record<string, string>> {
+    const requests: Record<string, string> = {};
+    for (const { file, cn, o, sans } of this.readOwn().identities) {
+      const key = readFileSync(join(this.options.pkiDir, `${file}.key`), "utf8");
+      requests[file] = await createRequest({ cn, o, sans }, key);
+    }
+    return requests;
+  }
+
+  private writeCertificates({ certificates }: SignedIdentities): void {
+    for (const { file } of this.readOwn().identities) {
+      const cert = certificates[file];
+      if (cert !== undefined) writePrivateFile(join(this.options.pkiDir, `${file}.crt`), cert);
+    }
   }
 
   /** Whether the API accepts a certificate that is not valid yet by this machine's clock. A new one would not be either. */

@@ -26,6 +26,11 @@ export class ProxyCertificate {
     return this.current.pair;
   }
 
+  /** Discards the certificate, after the CA was replaced. */
+  reset(): void {
+    this.current = undefined;
+  }
+
   private async create(): Promise<KeyPair> {
     const ca = readCa(sharedFolderOf(this.pkiDir), "ca");
     return issue({ ca, cn: PROXY_USER, client: true, days: VALID_DAYS });

@@ -12,6 +12,7 @@ import {
   nodeIdentities,
   parseRequest,
   readCa,
+  readTrusted,
   sharedFolderOf,
   sign,
 } from "@trireme/pki";
@@ -58,7 +59,7 @@ export async function issueNode(
     const claims = { name: `${file}:${host.name}`, expires, ...busPermissions(file, host.name) };
     bus[file] = signUser(claims, publicKey, account, nowMs);
   }
-  return { certificates, bus, nodeAuthority };
+  return { certificates, bus, nodeAuthority, ca: readTrusted(pkiDir, "ca") };
 }
 
 function busPermissions(file: string, node: string): ReturnType<typeof nodePermissions> {

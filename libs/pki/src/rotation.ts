@@ -1,0 +1,75 @@
+import { existsSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import { TriremeError } from "@trireme/base";
+import type { Ca } from "./ca.ts";
+import { sharedFolderOf } from "./shared-folder.ts";
+
+/** Endpoint that returns or advances a server's {@link Rotation}. Requires a server's client certificate. */
+export const ROTATION_PATH = "/trireme/v1/authorities/rotation";
+
+/** Annotation of a Node. A new value makes its agent fetch the trusted CAs and renew its certificates. */
+export const REFRESH_REQUESTED = "trireme.dev/certificates-requested";
+/** Annotation of a Node: the last value of {@link REFRESH_REQUESTED} that its agent has completed. */
+export const REFRESH_COMPLETED = "trireme.dev/certificates-refreshed";
+
+/** Base names of the files of a cluster's CAs. */
+export const AUTHORITY_FILES = ["ca", "node-ca", "store-ca", "peer-ca"] as const;
+export type AuthorityFile = (typeof AUTHORITY_FILES)[number];
+
+/**
+ * `trust` adds the new CAs, `issue` signs with them, `drop` removes the old ones, and `done` deletes the rotation.
+ * Machines in adjacent phases accept each other.
+ */
+export const ROTATION_PHASES = ["trust", "issue", "drop", "done"] as const;
+export type RotationPhase = (typeof ROTATION_PHASES)[number];
+
+/** An unfinished replacement of all CAs. A server derives its other files from it. */
+export interface Rotation {
+  readonly id: string;
+  readonly phase: RotationPhase;
+  /** The certificates (PEM) of the CAs that are replaced. */
+  readonly old: Readonly<Record<AuthorityFile, string>>;
+  readonly next: Readonly<Record<AuthorityFile, Ca>>;
+}
+
+/** The file is in the shared directory, so backups and joining servers receive it. */
+export function rotationFileOf(pkiDir: string): string {
+  return join(sharedFolderOf(pkiDir), "rotation.json");
+}
+
+/** Returns a server's unfinished rotation, if any. */
+export function readRotation(pkiDir: string): Rotation | undefined {
+  const path = rotationFileOf(pkiDir);
+  return existsSync(path) ? (JSON.parse(readFileSync(path, "utf8")) as Rotation) : undefined;
+}
+
+/** Returns the certificates (PEM) to trust for a CA in a phase. The signing one is first: join tokens pin it. */
+export function bundleOf({ phase, old, next }: Rotation, name: AuthorityFile): string {
+  if (phase === "trust") return old[name] + next[name].cert;
+  return phase === "issue" ? next[name].cert + old[name] : next[name].cert;
+}
+
+/** Returns the certificates (PEM) that a server trusts for a CA: one, or two during a rotation. */
+export function readTrusted(pkiDir: string, name: AuthorityFile): string {
+  const rotation = readRotation(pkiDir);
+  if (rotation !== undefined) return bundleOf(rotation, name);
+  return readFileSync(join(sharedFolderOf(pkiDir), `${name}.crt`), "utf8");
+}
+
+/** Splits a bundle into its certificates. */
+export function certificatesIn(bundle: string): string[] {
+  return bundle.match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----\n?/g) ?? [];
+}
+
+/**
+ * Whether a server that signs with the certificate `ca` should store `received`. False if it is already further.
+ * Throws Conflict if `received` differs from the stored rotation, or replaces another CA.
+ */
+export function acceptsRotation(ca: string, stored: Rotation | undefined, received: Rotation): boolean {
+  if (stored?.id === received.id) {
+    return ROTATION_PHASES.indexOf(received.phase) >= ROTATION_PHASES.indexOf(stored.phase);
+  }
+  if (stored === undefined && ca === received.next.ca.cert) return false;
+  if (stored === undefined && ca === received.old.ca) return true;
+  throw new TriremeError("Conflict", "another rotation has started; run tri certs rotate again");
+}
