@@ -25,6 +25,7 @@ const MVCC_SNAPSHOT = "mvcc/src/snapshot.ts";
 const SNAPSHOT_FILE = "state-store/src/snapshot/snapshot-file.ts";
 const SNAPSHOTTER = "state-store/src/replica/snapshotter.ts";
 const WATCH_HUB = "mvcc/src/watch-hub.ts";
+const APPLIED_ONCE = "apiserver/src/storage/applied-once.ts";
 const LEASE_KEEPER = "state-store/src/leases/lease-keeper.ts";
 
 /** Returns a patch that acknowledges WAL writes before they are synced, if they satisfy the expression `test`. */
@@ -310,6 +311,23 @@ export const BUGS: readonly Bug[] = [
     name: "old members keep running after a recovery",
     quick: true,
     changes: [{ file: "mvcc/src/restore.ts", from: ", ...store.members.list().map(({ id }) => id)]", to: "]" }],
+  },
+  {
+    name: "resend a write without looking for its receipt",
+    profile: "apiservers",
+    changes: [{ file: APPLIED_ONCE, from: "Buffer.compare(found.value, value) === 0", to: "false" }],
+  },
+  {
+    name: "resend a write that may still commit",
+    profile: "apiservers",
+    changes: [{ file: APPLIED_ONCE, from: "await this.endEpoch(epoch);", to: "" }],
+  },
+  {
+    name: "report an unresolved write as failed",
+    profile: "apiservers",
+    changes: [
+      { file: APPLIED_ONCE, from: 'new TriremeError("Unknown",', to: 'new TriremeError("ServiceUnavailable",' },
+    ],
   },
   // Regression case: the oracle must distinguish a leader's incarnations within a term to find this bug early.
   {

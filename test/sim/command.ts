@@ -24,7 +24,7 @@ export const { values: flags } = parseArgs({
     ci: { type: "boolean", default: false },
     /** Searches for all planted bugs, each within 500 seeds. */
     bugs: { type: "boolean", default: false },
-    /** With --seed: plants this bug. */
+    /** With --seed: plants this bug. With --bugs: searches only for the bugs whose name matches this pattern. */
     bug: { type: "string" },
     /** With --seed: prints the logs. */
     log: { type: "boolean", default: false },
@@ -47,7 +47,11 @@ export async function dispatch(simulation: Simulation): Promise<void> {
 
 async function runAll(simulation: Simulation): Promise<boolean> {
   const jobs = Number(flags.jobs);
-  if (flags.bugs) return huntBugs(simulation, false, jobs);
+  if (flags.bugs) {
+    const bugs = simulation.bugs.filter(({ name }) => new RegExp(flags.bug ?? "").test(name));
+    if (bugs.length === 0) throw new Error(`no bug matches "${flags.bug}"`);
+    return huntBugs({ ...simulation, bugs }, false, jobs);
+  }
   const areFound = (flags.seeds !== undefined && !flags.ci) || (await huntBugs(simulation, true, jobs));
   const isFine = await runCampaign(simulation, {
     first: Number(flags.first),

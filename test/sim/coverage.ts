@@ -4,6 +4,7 @@ export const COUNTED = [
   "reads",
   "definite failures",
   "unknown outcomes",
+  "interrupted writes resolved",
   "elections",
   "crashes",
   "power losses",

@@ -36,6 +36,7 @@ export interface Scenario {
   /** Probability that a request follows the last one immediately. */
   readonly burstRate: number;
   readonly leaseHolders: number;
+  readonly apiservers: number;
   /** Faults to select from. Listing a fault more than once increases its weight. */
   readonly faults: readonly Fault[];
   /** Maximum interval between two faults, in milliseconds. */
@@ -120,6 +121,8 @@ const PROFILES = {
     faultIntervalMs: 2000,
     faults: ["pause", "pause", "partition", "transfer", "clock", "kill"],
   }),
+  /** Like `mixed`, with apiservers that lose responses in place of some of the clients. */
+  apiservers: () => ({ apiservers: 2, clients: 2, leaseHolders: 0 }),
 } satisfies Readonly<Record<string, (prng: Prng) => Bias>>;
 
 export type ProfileName = keyof typeof PROFILES;
@@ -130,7 +133,7 @@ const PROFILE_ORDER: readonly ProfileName[] = [
   "members",
   "snapshots",
   "latency",
-  "mixed",
+  "apiservers",
   "pauses",
   "isolation",
   "leases",
@@ -154,6 +157,7 @@ export function drawScenario(seed: number, prng: Prng): Scenario {
     requestIntervalMs: draw([100, 250, 500, 1000]),
     burstRate: 0.6,
     leaseHolders: 2,
+    apiservers: 0,
     faults: known.length > 0 ? known : ALL_FAULTS,
     faultIntervalMs: draw([1000, 2000, 6000]),
     leaderBias: 0.4,

@@ -1,5 +1,6 @@
 import { KVClient } from "@trireme/proto/etcdserverpb/rpc";
 import { putRequest } from "../guarantees/requests.ts";
+import { ApiWriters } from "./api-writers.ts";
 import { call, clientOf, sleep, withTimeout } from "./calls.ts";
 import { Clients } from "./clients.ts";
 import { Coverage } from "./coverage.ts";
@@ -77,6 +78,7 @@ export function simulate(seed: number, onLog: (line: string) => void = () => und
   const clients = new Clients({ ...all, scenario });
   const watchers = Array.from({ length: WATCHERS }, (_, number) => new Watcher({ ...all, number }));
   const holders = new LeaseHolders(all);
+  const writers = new ApiWriters(all);
   const faults = new Faults({ ...all, members, scenario });
   const guard = (task: Promise<void>): void => void task.catch((error: unknown) => world.fail(error));
 
@@ -84,6 +86,7 @@ export function simulate(seed: number, onLog: (line: string) => void = () => und
     for (const machine of machines) machine.start();
     for (let i = 0; i < scenario.clients; i++) guard(clients.run());
     for (let i = 0; i < scenario.leaseHolders; i++) guard(holders.run());
+    for (let i = 0; i < scenario.apiservers; i++) guard(writers.run());
     for (const watcher of watchers) guard(watcher.run());
     // Run two loops, so that membership changes overlap.
     for (let i = 0; changesMembers && i < 2; i++) guard(members.run());
@@ -92,6 +95,7 @@ export function simulate(seed: number, onLog: (line: string) => void = () => und
   world.schedule(FAULTS_MS, () => {
     members.stopped = true;
     holders.stopped = true;
+    writers.stopped = true;
     // Only destroy a minority if membership is fixed. Otherwise the number that is safe to destroy is unknown.
     faults.heal(!changesMembers);
   });
@@ -110,6 +114,7 @@ export function simulate(seed: number, onLog: (line: string) => void = () => und
       checkEnd(all.machines(), oracle, clients, { watchers, expectedRevision });
       holders.checkEnded(oracle);
       clients.check();
+      writers.check();
     });
   }
   if (world.violation === undefined) runRecovery(world, () => checkRecovery(all.machines(), oracle));

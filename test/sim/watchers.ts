@@ -136,7 +136,8 @@ export class Watcher {
   private receiveEvents(response: WatchResponse): void {
     const events = response.events.map(({ kv, prevKv }) => {
       const { key, version, modRevision, value } = kv!;
-      if (prevKv !== undefined) this.checkPrevious(key.toString(), Number(modRevision), prevKv.value.toString());
+      if (prevKv !== undefined)
+        this.checkPrevious(key.toString(), Number(modRevision), prevKv.value.toString("latin1"));
       return eventText({ key: key.toString(), version: Number(version), modRevision: Number(modRevision), value });
     });
     this.checker.received(events, Number(response.events.at(-1)!.kv!.modRevision));
