@@ -120,8 +120,8 @@ export interface AuditedRequest {
 
 /** Resources whose bodies contain Secrets or tokens. */
 const CONFIDENTIAL: readonly GroupResources[] = [
-  { group: "", resources: ["secrets", "serviceaccounts/token"] },
-  { group: "authentication.k8s.io", resources: ["tokenreviews"] },
+  { group: "", resources: ["secrets/*", "serviceaccounts/token"] },
+  { group: "authentication.k8s.io", resources: ["tokenreviews/*"] },
 ];
 
 /** Applies the first matching rule. Requests with Secrets or tokens never get a level above Metadata. */

@@ -98,6 +98,10 @@ it("logs bodies at the level RequestResponse, but no Secret or token", async () 
   await post("secrets", { metadata: { name: "s" }, stringData: { key: "hidden" } });
   await post("secrets", { metadata: { name: "invalid" }, data: { key: "hidden!" } });
   await applyOverGrpc("admin", "{apiVersion: v1, kind: Secret, metadata: {name: g}, stringData: {key: hidden}}");
+  await post("configmaps", { kind: "Secret", metadata: { name: "misdirected" }, stringData: { key: "hidden" } });
+  const headers = { "content-type": "application/json-patch+json" };
+  const body = [{ op: "add", path: "/data/other", value: btoa("hidden") }];
+  for (const path of ["s", "s/status"]) await send(`${DEFAULT}/secrets/${path}`, { method: "PATCH", headers, body });
   await send(`${DEFAULT}/secrets/s?access_token=hidden`);
   await post("serviceaccounts", { metadata: { name: "robot" } });
   const { token } = (await post("serviceaccounts/robot/token", { spec: {} })).json["status"] as { token: string };

@@ -27,6 +27,8 @@ const MAX_IMPERSONATED_GROUPS = 32;
 /** Matches query parameters whose names suggest a credential. */
 const CREDENTIAL_PARAMETER = /([?&][^=&]{0,64}(?:token|password|secret)[^=&]{0,64}=)[^&]*/gi;
 
+const CONFIDENTIAL_KINDS: ReadonlySet<unknown> = new Set(["Secret", "SecretList", "List", "TokenReview"]);
+
 export interface AuditSink {
   readonly server: string;
   readonly clock: Clock;
@@ -76,7 +78,9 @@ export class RequestAudit implements OperationAudit {
   }
 
   requestBody(body: unknown): void {
-    this.bodies.request = body;
+    // The policy selects by path, but a client may send such an object to any path.
+    const kind = (body as Partial<KubeObject> | null | undefined)?.kind;
+    this.bodies.request = CONFIDENTIAL_KINDS.has(kind) ? { kind, metadata: { name: nameOf(body) } } : body;
   }
 
   responseBody(body: unknown): void {
