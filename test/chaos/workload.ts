@@ -15,8 +15,16 @@ const container = (name: string): string => `
           readinessProbe: { httpGet: { path: /readyz, port: http }, periodSeconds: 1, timeoutSeconds: 10 }
           resources: { requests: { cpu: 10m, memory: 16Mi } }`;
 
-/** The test workload: a Deployment behind a Service, and a StatefulSet whose pods must never run twice at once. */
+/**
+ * The test workload: a Deployment behind a Service, and a StatefulSet whose pods must never run twice at once. The
+ * fencing period outlasts the restart of two servers on a busy machine, which must not change any container.
+ */
 export const MANIFEST = `
+apiVersion: v1
+kind: ConfigMap
+metadata: { name: trireme-settings, namespace: kube-system }
+data: { nodes.fencing-seconds: "40" }
+---
 apiVersion: v1
 kind: Namespace
 metadata: { name: ${NAMESPACE} }

@@ -66,7 +66,7 @@ function ready(name: string): Promise<Any> {
 describe("a node that is cut off", () => {
   let node: string;
   const announced = async (): Promise<string[]> =>
-    (await getJson("node", node)).metadata.annotations["trireme.dev/fenced-pods"]?.split(" ").slice(1) ?? [];
+    (await getJson("node", node)).metadata.annotations["trireme.dev/fenced-pods"]?.split(" ").slice(2) ?? [];
   const agent = async (): Promise<number> => (await status()).nodes.find(({ name }) => name === node)!.pids.agent;
 
   beforeAll(async () => {

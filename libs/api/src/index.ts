@@ -79,7 +79,7 @@ export {
 } from "./ingress/text.ts";
 export { indexRanges } from "./index-ranges.ts";
 export { AGENT_RESTARTING, NODE_SHUTTING_DOWN, isAgentRestarting, isShuttingDown } from "./node-shutdown.ts";
-export { FENCED_PODS, FENCE_AFTER_MS, fencedPodsOf, fencedPodsValue, outageOf } from "./fencing.ts";
+export { FENCED_PODS, fencedPodsOf, fencedPodsValue, fencingPeriodOf, outageOf } from "./fencing.ts";
 export { controllerOf } from "./controller-of.ts";
 export { isPodReady, isPodTerminal } from "./pod-phase.ts";
 export { qosClassOf } from "./qos.ts";

@@ -4,6 +4,7 @@ import {
   type Pod,
   controllerOf,
   fencedPodsOf,
+  fencingPeriodOf,
   isNodeReady,
   outageOf,
   isPodCompleted,
@@ -54,7 +55,7 @@ export function diagnosePod(facts: Facts, pod: Pod, visited = new Set([pod])): D
     return problem(pod, `is assigned to node ${spec.nodeName}, which does not exist`, { fixes });
   }
   if (node !== undefined && outageOf(node) !== undefined && fencedPodsOf(node).includes(metadata.uid ?? "")) {
-    const message = "is on an unreachable node that fences it: it is replaced about a minute after the last heartbeat";
+    const message = `is on an unreachable node that fences it: the node kills it within ${fencingPeriodOf(node) / 1000} s, and it is then replaced`;
     return problem(pod, message, { causes: [diagnoseNode(node)] });
   }
   if (node !== undefined && !isNodeReady(node)) {

@@ -230,6 +230,7 @@ export class Agent {
       client: cluster.client,
       informers: cluster.informers,
       servers: () => cluster.servers.servers.length,
+      periodMs: () => this.kubelet.settings.current["nodes.fencing-seconds"] * 1000,
       cgroups: this.kubelet.cgroups,
       watchdog: new Watchdog(join(config.dir, "fence"), log),
       uptime: () => uptime() * 1000,

@@ -3,6 +3,7 @@ import type { ProfileName } from "./profiles.ts";
 
 const PODS = "controllers/src/pod-controller.ts";
 const NODE = "controllers/src/node/decide.ts";
+const FENCING = "controllers/src/node/fencing.ts";
 const GARBAGE = "controllers/src/garbage/controller.ts";
 
 function bug(name: string, profile: ProfileName, file: string, from: string, to: string): Bug<ProfileName> {
@@ -17,6 +18,7 @@ export const BUGS: readonly Bug<ProfileName>[] = [
   bug("delete pods on a stale cache", "stalls", PODS, "!this.mayDestroy(owner)", "false"),
   bug("evict for a stale taint", "stalls", "controllers/src/node/controller.ts", "if (deletes &&", "if (false &&"),
   bug("replace a pod before it is fenced", "stalls", NODE, "msUntilFenced <= 0", "true"),
+  bug("ignore the announced fencing period", "stalls", FENCING, "fencingPeriodOf(node)", "12_000"),
   bug("replace a pod that its agent does not fence", "stalls", NODE, 'announced.includes(metadata.uid ?? "")', "true"),
   bug("finish orphaning on a stale cache", "stalls", GARBAGE, "if (endsOrphaning &&", "if (false &&"),
   bug("collect without a version precondition", "stalls", GARBAGE, ", resourceVersion: resourceVersion! }", " }"),

@@ -53,11 +53,11 @@ export function limit(min: number, max: number, fallback: number, help: string):
 }
 
 /** Defines a setting that holds a duration in whole seconds. */
-export function seconds(max: number, fallback: number, help: string): Setting<number> {
+export function seconds(max: number, fallback: number, help: string, min = 0): Setting<number> {
   return {
     default: fallback,
     help,
-    format: `an integer from 0 to ${max}`,
-    parse: (text) => (/^\d{1,9}$/.test(text) && Number(text) <= max ? Number(text) : undefined),
+    format: `an integer from ${min} to ${max}`,
+    parse: (text) => (/^\d{1,9}$/.test(text) && Number(text) >= min && Number(text) <= max ? Number(text) : undefined),
   };
 }

@@ -27,6 +27,9 @@ const DEFAULT_PIDS = 4096;
 
 const MAX_TRANSITION_SECONDS = 86_400;
 
+/** The minimum outlasts the failover from a dead server. The default also outlasts a crash of a busy agent. */
+const FENCING_SECONDS = { min: 8, default: 15, max: 600 };
+
 /** Matches namespaced sysctls. Pods must not change node-level sysctls. */
 const NAMESPACED_SYSCTL = /^(?:kernel\.(?:shm|msg|sem)[\w.]*|(?:fs\.mqueue|net)\.[\w.-]*)\*?$/;
 
@@ -97,6 +100,12 @@ export const CLUSTER_SETTINGS = {
     MAX_TRANSITION_SECONDS,
     300,
     "How long a node keeps reporting pressure, and accepts no new pods, after the shortage has ended.",
+  ),
+  "nodes.fencing-seconds": seconds(
+    FENCING_SECONDS.max,
+    FENCING_SECONDS.default,
+    "How long a node without the control plane keeps running the pods that must run at most once.",
+    FENCING_SECONDS.min,
   ),
   "services.load-balancer": LOAD_BALANCER_SETTING,
   "dns.stub-domains": stubDomains(

@@ -113,12 +113,12 @@ describe("forecast", { timeout: 120_000 }, () => {
   it("moves the pods that a lost node fences", async () => {
     const { cluster, time } = await startCluster(workload("StatefulSet", "db", 1));
     const { metadata, spec } = cluster.api.objects(PODS)[0]!;
-    const body = { metadata: { annotations: { [FENCED_PODS]: `v1 ${metadata.uid}` } } };
+    const body = { metadata: { annotations: { [FENCED_PODS]: `v1 40 ${metadata.uid}` } } };
     await time.run(cluster.client.resource(NODES).patch(spec.nodeName!, { type: "merge", body }));
     const objects = FORECAST_RESOURCES.flatMap((resource) => cluster.api.objects(resource));
     const whatIf: WhatIf = { type: "lose", nodes: [spec.nodeName!] };
     const { unavailable, warnings } = await forecast({ whatIf, objects, nowMs: time.now() });
-    expect(unavailable).toMatchObject([{ downSeconds: expect.closeTo(5 + 50 + 7, -1) }]);
+    expect(unavailable).toMatchObject([{ downSeconds: expect.closeTo(5 + 43 + 7, -1) }]);
     expect(warnings).toEqual([]);
   });
 

@@ -1,7 +1,6 @@
 import {
   DAEMONSETS,
   DEPLOYMENTS,
-  FENCE_AFTER_MS,
   type Event,
   type KubeObject,
   NODES,
@@ -10,6 +9,7 @@ import {
   STATEFULSETS,
   controllerOf,
   fencedPodsOf,
+  fencingPeriodOf,
   keyOf,
   resourceForKind,
 } from "@trireme/api";
@@ -182,10 +182,14 @@ function longestWaitSeconds({ api }: SimulatedCluster, lost: readonly string[]):
   const stranded = api
     .objects(PODS)
     .filter((pod) => lost.includes(pod.spec.nodeName ?? "") && !pod.metadata.deletionTimestamp);
-  const fenced = api.objects(NODES).flatMap((node) => (lost.includes(node.metadata.name) ? fencedPodsOf(node) : []));
+  const exists = (uid: string): boolean => api.objects(PODS).some(({ metadata }) => metadata.uid === uid);
+  const fencing = api
+    .objects(NODES)
+    .filter((node) => lost.includes(node.metadata.name) && fencedPodsOf(node).some(exists));
   return Math.max(
+    0,
     // The node controller adds a margin to the period.
-    api.objects(PODS).some(({ metadata }) => fenced.includes(metadata.uid!)) ? (2 * FENCE_AFTER_MS) / 1000 : 0,
+    ...fencing.map((node) => (2 * fencingPeriodOf(node)) / 1000),
     ...workloads.map(({ spec }) => spec.minReadySeconds ?? 0),
     ...stranded.flatMap(({ spec }) => (spec.tolerations ?? []).map((one) => one.tolerationSeconds ?? 0)),
   );

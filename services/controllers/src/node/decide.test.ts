@@ -1,4 +1,4 @@
-import type { Node, Pod, Taint, Toleration } from "@trireme/api";
+import { FENCED_PODS, type Node, type Pod, type Taint, type Toleration } from "@trireme/api";
 import { inLinearTime } from "@trireme/testkit";
 import { describe, expect, it } from "vitest";
 import { type NodeAction, type NodeObserved, decideNode } from "./decide.ts";
@@ -53,6 +53,16 @@ function evicted(actions: readonly NodeAction[]): string[] {
 describe("decideNode", () => {
   it("changes nothing for a healthy node and requeues for when it could be unreachable", () => {
     expect(decide(node("True"))).toEqual({ actions: [], becameLost: false, requeueAfterMs: 3000 });
+  });
+
+  it("evicts a fenced pod that no StatefulSet controls only once the node has killed it", () => {
+    const { spec, status } = node("Unknown");
+    const metadata = { name: "n1", annotations: { [FENCED_PODS]: "v1 12 fenced" } };
+    const cut = { metadata, spec, status: { ...status, nodeInfo: { kubeletVersion: "v1" } } } as unknown as Node;
+    const observed = { pods: [pod("fenced"), pod("other")], msUntilLost: 0, defaultTolerationSeconds: 0 };
+    const waiting = decide(cut, { ...observed, msUntilFenced: 700 });
+    expect([evicted(waiting.actions), waiting.requeueAfterMs]).toEqual([["other"], 700]);
+    expect(evicted(decide(cut, { ...observed, msUntilFenced: 0 }).actions)).toEqual(["fenced", "other"]);
   });
 
   it("deletes terminating pods by force only if the node is both out of service and not ready", () => {

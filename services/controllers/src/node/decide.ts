@@ -165,10 +165,15 @@ function desiredTaints(node: Node, ready: string | undefined, now: number): Tain
   return [...kept, ...added.map((one): Taint => ({ ...one, timeAdded: formatTime(now) }))];
 }
 
+/** A StatefulSet replaces a pod once it is gone, but other controllers do so as soon as it is terminating. */
+function isEvictedOnceFenced(pod: Pod, node: Node): boolean {
+  return controllerOf(pod)?.kind !== "StatefulSet" && fencedPodsOf(node).includes(pod.metadata.uid ?? "");
+}
+
 function msUntilEviction(
   pod: Pod,
   taints: readonly Taint[],
-  { massLoss, evictionDelayMs, node, taintedSince, defaultTolerationSeconds }: NodeObserved,
+  { massLoss, evictionDelayMs, msUntilFenced, node, taintedSince, defaultTolerationSeconds }: NodeObserved,
   now: number,
 ): number | undefined {
   if (isPodTerminal(pod) || pod.metadata.deletionTimestamp !== undefined) return undefined;
@@ -183,6 +188,7 @@ function msUntilEviction(
     if (taint.key === UNREACHABLE || taint.key === NOT_READY) {
       delay = massLoss ? MASS_LOSS_RECHECK_MS : Math.max(delay, evictionDelayMs);
     }
+    if (taint.key === UNREACHABLE && isEvictedOnceFenced(pod, node)) delay = Math.max(delay, msUntilFenced);
     first = Math.min(first ?? delay, delay);
   }
   return first;

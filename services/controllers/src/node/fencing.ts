@@ -1,7 +1,7 @@
-import { FENCE_AFTER_MS, type Node, outageOf } from "@trireme/api";
+import { type Node, fencingPeriodOf, outageOf } from "@trireme/api";
 
-/** Time for the node's watchdog to wake up and for the killed processes to exit. */
-const MARGIN_MS = 10_000;
+/** Time for the node's watchdog, which wakes up every second at the highest priority, to kill the processes. */
+const MARGIN_MS = 3000;
 
 /**
  * Tracks when unreachable nodes have killed their fenced pods. An agent extends its deadline only by a linearizable read
@@ -13,13 +13,13 @@ export class FenceTimers {
   /** Records the node's state. Returns the milliseconds until it is fenced, or Infinity. `now` is monotonic. */
   observe(name: string, node: Node | undefined, now: number): number {
     const id = node && outageOf(node);
-    if (id === undefined) {
+    if (node === undefined || id === undefined) {
       this.outages.delete(name);
       return Infinity;
     }
     const known = this.outages.get(name);
     const since = known?.id === id ? known.since : now;
     this.outages.set(name, { id, since });
-    return since + FENCE_AFTER_MS + MARGIN_MS - now;
+    return since + fencingPeriodOf(node) + MARGIN_MS - now;
   }
 }

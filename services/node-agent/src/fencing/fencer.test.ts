@@ -1,5 +1,5 @@
-import { FENCED_PODS, FENCE_AFTER_MS, NODES, type Node, type PersistentVolume, type Pod } from "@trireme/api";
-import { ManualClock } from "@trireme/base";
+import { FENCED_PODS, NODES, type Node, type PersistentVolume, type Pod } from "@trireme/api";
+import { ManualClock, sleepOn } from "@trireme/base";
 import { silentLogger } from "@trireme/telemetry";
 import { describe, expect, it } from "vitest";
 import { Fencer, type FencerOptions } from "./fencer.ts";
@@ -23,6 +23,7 @@ describe("needsFencing", () => {
   it.each([
     ["a StatefulSet's pod", true, pod(), {}],
     ["a ReplicaSet's pod", false, pod({}, undefined, "ReplicaSet"), {}],
+    ["a ReplicaSet's pod that opts in", true, pod({}, "true", "ReplicaSet"), {}],
     ["a pod that opts out", false, pod({}, "false"), {}],
     ["one server", false, pod(), { servers: 1 }],
     ["one server and a pod that opts in", true, pod({}, "true"), { servers: 1 }],
@@ -45,6 +46,7 @@ function setUp() {
     announced: null as string | null,
     version: 1,
     readMs: 0,
+    periodMs: 12_000,
     failing: "" as "" | "reads" | "writes",
     stored: pod(),
     cached: [pod()],
@@ -53,7 +55,7 @@ function setUp() {
   const nodes = {
     async get() {
       if (world.failing === "reads") throw new Error("unreachable");
-      clock.advance(world.readMs);
+      if (world.readMs > 0) await sleepOn(clock, world.readMs);
       const annotations = world.announced === null ? {} : { [FENCED_PODS]: world.announced };
       const status = { conditions: [{ type: "Ready", status: world.ready }], nodeInfo: { kubeletVersion: "v1" } };
       return { metadata: { name: "n", resourceVersion: String(world.version), annotations }, status };
@@ -70,6 +72,7 @@ function setUp() {
     client: { resource: (resource: unknown) => (resource === NODES ? nodes : { get: async () => world.stored }) },
     informers: { pods: informer(() => world.cached), nodes: informer(() => [1, 2]), volumes: informer(() => []) },
     servers: () => 3,
+    periodMs: () => world.periodMs,
     cgroups: { uids: () => ["u"], directoriesOf: (uid: string) => [uid] },
     watchdog: {
       arm: (deadline: number, groups: string[]) => (world.armed = { deadline, groups }),
@@ -94,10 +97,46 @@ describe("Fencer", () => {
   it("counts the deadline from the sending of the read", async () => {
     const { clock, fencer, pass, world } = setUp();
     const sentAt = clock.monotonic();
-    world.readMs = 9000;
+    world.readMs = 1000;
+    fencer.start();
+    await pass(1);
+    expect(world).toMatchObject({ announced: "v1 12 u", armed: { deadline: sentAt + 12_000, groups: ["u"] } });
+  });
+
+  it("keeps the deadline ahead while each read takes most of the period", async () => {
+    const { clock, fencer, pass, world } = setUp();
     fencer.start();
     await pass(0);
-    expect(world).toMatchObject({ announced: "v1 u", armed: { deadline: sentAt + FENCE_AFTER_MS, groups: ["u"] } });
+    Object.assign(world, { readMs: 9000, failing: "writes" });
+    for (let second = 0; second < 40; second++) {
+      await pass(1);
+      expect(world.armed!.deadline).toBeGreaterThan(clock.monotonic());
+    }
+  });
+
+  it("announces a longer period while reads are slow", async () => {
+    const { fencer, pass, world } = setUp();
+    world.readMs = 3000;
+    fencer.start();
+    await pass(5);
+    world.readMs = 0;
+    await pass(50);
+    expect(world.announced).toBe("v1 36 u");
+    await pass(20);
+    expect(world.announced).toBe("v1 12 u");
+  });
+
+  it.each([8000, 60_000])("keeps the shorter period until a change to %i ms is announced", async (periodMs) => {
+    const { clock, fencer, pass, world } = setUp();
+    const leftMs = (): number => world.armed!.deadline - clock.monotonic();
+    fencer.start();
+    await pass(0);
+    Object.assign(world, { periodMs, failing: "writes" });
+    await pass(3);
+    expect([world.announced, leftMs()]).toEqual(["v1 12 u", Math.min(periodMs, 12_000)]);
+    world.failing = "";
+    await pass(3);
+    expect([world.announced, leftMs()]).toEqual([`v1 ${periodMs / 1000} u`, periodMs]);
   });
 
   it("extends the deadline while only writes fail", async () => {
@@ -149,6 +188,6 @@ describe("Fencer", () => {
     await pass(0);
     world.failing = failing;
     await fencer.stop();
-    expect([world.announced, world.armed?.groups]).toEqual(failing === "" ? [null, undefined] : ["v1 u", ["u"]]);
+    expect([world.announced, world.armed?.groups]).toEqual(failing === "" ? [null, undefined] : ["v1 12 u", ["u"]]);
   });
 });

@@ -1,12 +1,12 @@
 import {
   FENCED_PODS,
-  FENCE_AFTER_MS,
   NODES,
   type Node,
   PODS,
   type Pod,
   fencedPodsOf,
   fencedPodsValue,
+  fencingPeriodOf,
   outageOf,
 } from "@trireme/api";
 import { type Clock, TriremeError, errorFrom, sleepOn } from "@trireme/base";
@@ -17,7 +17,12 @@ import type { PodCgroups } from "../pods/pod-cgroups.ts";
 import { isCandidate, needsFencing } from "./policy.ts";
 import type { Watchdog } from "./watchdog.ts";
 
-const RENEW_MS = 2000;
+const RENEW_MS = 1000;
+/**
+ * A read that succeeds slowly indicates an overloaded machine, whereas a cut fails reads. For `forMs` after such a read,
+ * the agent announces a period that is longer by `factor`.
+ */
+const OVERLOAD = { readMs: 2000, forMs: 60_000, factor: 3 };
 /** How long a stopping agent waits for the withdrawal of its announcement. */
 const WITHDRAW_MS = 3000;
 
@@ -26,6 +31,8 @@ export interface FencerOptions {
   readonly client: Pick<ApiClient, "resource">;
   readonly informers: Pick<AgentInformers, "pods" | "nodes" | "volumes">;
   readonly servers: () => number;
+  /** Returns the configured period. */
+  readonly periodMs: () => number;
   readonly cgroups: Pick<PodCgroups, "uids" | "directoriesOf">;
   readonly watchdog: Pick<Watchdog, "arm" | "disarm" | "revive">;
   /** Returns the milliseconds since boot. */
@@ -37,20 +44,24 @@ export interface FencerOptions {
 /**
  * Ensures that the pods announced on the Node stop when the node is cut off, so that they can be replaced.
  *
- * Invariant: the watchdog guards every pod that is or may become announced, and its deadline is at most FENCE_AFTER_MS
- * after the sending of a read that showed the Node as reachable. Renewals are reads, so a store that rejects writes
- * kills nothing.
+ * Invariant: the watchdog guards every pod that is or may become announced, and its deadline is at most the
+ * announced period after the sending of a read that showed the Node as reachable. Renewals are reads, so a store that
+ * rejects writes kills nothing.
  */
 export class Fencer {
   private readonly options: FencerOptions;
   /** UIDs of the pods that the watchdog kills. Undefined until the Node has been read. */
   private guarded: readonly string[] | undefined;
-  private deadline = 0;
+  /** When the latest read that showed the Node as reachable was sent. */
+  private renewedAt = -Infinity;
+  /** The shortest period that is or may become announced. */
+  private periodMs = 0;
+  private overloadedUntil = -Infinity;
   /** The Node's resourceVersion at the last announcement, which may still commit while the Node has that version. */
   private announcedAt: string | undefined;
   private isStopping = false;
   private isFailing = false;
-  private renewal = Promise.resolve();
+  private renewal: Promise<void> | undefined;
   private cancel: (() => void) | undefined;
 
   constructor(options: FencerOptions) {
@@ -58,9 +69,10 @@ export class Fencer {
   }
 
   start(): void {
-    this.renewal = this.tryRenew().then(() => {
-      if (!this.isStopping) this.cancel = this.options.clock.after(RENEW_MS, () => this.start());
-    });
+    this.cancel = this.options.clock.after(RENEW_MS, () => this.start());
+    if (this.renewal === undefined) this.renewal = this.logFailure(this.renew()).then(() => (this.renewal = undefined));
+    // A slow request must not delay the next extension. The client's timeout bounds the number of these reads.
+    else if (this.guarded?.length) void this.logFailure(this.extend());
   }
 
   /** Withdraws the announcement, so that the pods outlive a stopped agent. If that fails, the watchdog stays armed. */
@@ -68,7 +80,8 @@ export class Fencer {
     this.isStopping = true;
     this.cancel?.();
     if (!this.guarded?.length) return;
-    await Promise.race([this.renewal.then(() => this.tryRenew()), sleepOn(this.options.clock, WITHDRAW_MS)]);
+    const withdrawal = Promise.resolve(this.renewal).then(() => this.logFailure(this.renew()));
+    await Promise.race([withdrawal, sleepOn(this.options.clock, WITHDRAW_MS)]);
   }
 
   /** Throws if a container of the pod must not start, because the pod may have been replaced. */
@@ -86,9 +99,13 @@ export class Fencer {
     }
   }
 
-  private async tryRenew(): Promise<void> {
+  private get deadline(): number {
+    return this.renewedAt + this.periodMs;
+  }
+
+  private async logFailure(attempt: Promise<void>): Promise<void> {
     try {
-      await this.renew();
+      await attempt;
       this.isFailing = false;
     } catch (thrown) {
       const keys = {
@@ -101,27 +118,43 @@ export class Fencer {
     }
   }
 
-  private async renew(): Promise<void> {
+  /** Reads the Node linearizably. */
+  private async read(): Promise<Node> {
     const { client, node: name, uptime, watchdog } = this.options;
-    if (this.guarded?.length === 0 && this.wanted([]).length === 0) return;
     watchdog.revive();
-    const nodes = client.resource<Node>(NODES);
     const sentAt = uptime();
-    const node = await nodes.get(name);
+    const node = await client.resource<Node>(NODES).get(name);
+    if (outageOf(node) !== undefined) return node;
+    this.renewedAt = Math.max(this.renewedAt, sentAt);
+    if (uptime() - sentAt >= OVERLOAD.readMs) this.overloadedUntil = uptime() + OVERLOAD.forMs;
+    return node;
+  }
+
+  /** Extends the deadline only. May run concurrently with itself and with {@link renew}. */
+  private async extend(): Promise<void> {
+    if (outageOf(await this.read()) === undefined && this.guarded?.length) this.guard(this.guarded, this.periodMs);
+  }
+
+  /** Extends the deadline and updates the announcement. */
+  private async renew(): Promise<void> {
+    const { client, node: name, uptime } = this.options;
+    if (this.guarded?.length === 0 && this.wanted([]).length === 0) return;
+    const node = await this.read();
     const announced = fencedPodsOf(node);
     // The node controller's timer is running. The agent's next status update ends the outage.
     if (outageOf(node) !== undefined && announced.length > 0) return;
-    this.deadline = sentAt + FENCE_AFTER_MS;
     const { resourceVersion } = node.metadata;
     const wanted = outageOf(node) === undefined ? this.wanted(announced) : [];
     const inDoubt = resourceVersion === this.announcedAt ? (this.guarded ?? []) : [];
-    this.guard([...new Set([...announced, ...wanted, ...inDoubt])]);
-    const value = fencedPodsValue(node, wanted);
+    const periodMs = this.options.periodMs() * (uptime() < this.overloadedUntil ? OVERLOAD.factor : 1);
+    const shortest = Math.min(periodMs, fencingPeriodOf(node), inDoubt.length > 0 ? this.periodMs : Infinity);
+    this.guard([...new Set([...announced, ...wanted, ...inDoubt])], shortest);
+    const value = fencedPodsValue(node, periodMs, wanted);
     if (value === (node.metadata.annotations?.[FENCED_PODS] ?? null)) return;
     this.announcedAt = resourceVersion;
     const metadata = { resourceVersion, annotations: { [FENCED_PODS]: value } };
-    await nodes.patch(name, { type: "merge", body: { metadata } });
-    this.guard(wanted);
+    await client.resource<Node>(NODES).patch(name, { type: "merge", body: { metadata } });
+    this.guard(wanted, periodMs);
   }
 
   /** Returns the sorted UIDs of the pods to announce. */
@@ -137,8 +170,9 @@ export class Fencer {
     return uids.filter((uid) => killable.has(uid)).toSorted();
   }
 
-  private guard(uids: readonly string[]): void {
+  private guard(uids: readonly string[], periodMs: number): void {
     const { cgroups, watchdog } = this.options;
+    this.periodMs = periodMs;
     if (uids.length === 0) watchdog.disarm();
     else
       watchdog.arm(

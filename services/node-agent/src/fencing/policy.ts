@@ -1,28 +1,23 @@
-import {
-  FENCE_AFTER_MS,
-  HOSTNAME_LABEL,
-  type PersistentVolume,
-  type Pod,
-  controllerOf,
-  isPodTerminal,
-} from "@trireme/api";
+import { HOSTNAME_LABEL, type PersistentVolume, type Pod, controllerOf, isPodTerminal } from "@trireme/api";
 import { tolerates } from "@trireme/scheduling";
 
-/** Pod annotation: "false" disables fencing, and "true" enables it with any number of servers. */
+/** Pod annotation: "false" disables fencing, and "true" enables it for any pod, with any number of servers. */
 const FENCING = "trireme.dev/fencing";
 /** With fewer servers, the failure of one is an outage of the control plane, which a node cannot distinguish from a cut. */
 const MIN_SERVERS = 3;
+/** A pod with a longer toleration is meant to keep running on an unreachable node. */
+const MAX_TOLERATION_SECONDS = 40;
 const UNREACHABLE = { key: "node.kubernetes.io/unreachable", effect: "NoExecute" } as const;
 
 /** Whether a pod must run at most once and, judging by its manifest alone, would be replaced on another node. */
 export function isCandidate(pod: Pod, servers: number): boolean {
   const { metadata, spec } = pod;
   const choice = metadata.annotations?.[FENCING];
-  if (controllerOf(pod)?.kind !== "StatefulSet" || choice === "false") return false;
-  if (choice !== "true" && servers < MIN_SERVERS) return false;
+  const isDefault = controllerOf(pod)?.kind === "StatefulSet" && servers >= MIN_SERVERS;
+  if (choice === "false" || (choice !== "true" && !isDefault)) return false;
   if (spec.nodeSelector?.[HOSTNAME_LABEL] !== undefined || spec.volumes?.some(({ hostPath }) => hostPath)) return false;
   return !spec.tolerations?.some(
-    (one) => tolerates(one, UNREACHABLE) && (one.tolerationSeconds ?? Infinity) * 1000 > FENCE_AFTER_MS,
+    (one) => tolerates(one, UNREACHABLE) && (one.tolerationSeconds ?? Infinity) > MAX_TOLERATION_SECONDS,
   );
 }
 

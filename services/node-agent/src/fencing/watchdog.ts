@@ -1,18 +1,27 @@
-import { spawn } from "node:child_process";
-import { existsSync, readFileSync, renameSync, rmSync, utimesSync, writeFileSync } from "node:fs";
+import { spawn, spawnSync } from "node:child_process";
+import { existsSync, readFileSync, renameSync, rmSync, statSync, utimesSync, writeFileSync } from "node:fs";
+import { constants, setPriority, uptime } from "node:os";
 import { TriremeError } from "@trireme/base";
 import type { Logger } from "@trireme/telemetry";
 
 /**
- * `$1` is a file that lists cgroup directories, one per line. Its modification time is the deadline in seconds since
+ * `$1` is a file that lists cgroup directories, one per line. `cgroup.kill` (cgroup v2, Linux 5.14) also kills processes
+ * that are being forked. Without it, the next run does.
+ */
+const KILL = `
+while read -r group; do
+  [ -e "$group/cgroup.kill" ] && echo 1 > "$group/cgroup.kill"
+  kill -KILL $(find "$group" -name cgroup.procs -exec cat {} +)
+done < "$1"`;
+
+/**
+ * The file's modification time is the deadline in seconds since
  * boot, so that an extension is atomic and works on a full disk. The script exits once the file is removed.
  */
 const SCRIPT = `
 while [ -e "$1" ]; do
   read -r now rest < /proc/uptime
-  if [ "\${now%.*}" -ge "$(stat -c %Y "$1")" ]; then
-    while read -r group; do kill -KILL $(find "$group" -name cgroup.procs -exec cat {} +); done < "$1"
-  fi
+  if [ "\${now%.*}" -ge "$(stat -c %Y "$1")" ]; then ${KILL}; fi
   sleep 1
 done`;
 
@@ -35,6 +44,7 @@ export class Watchdog {
     const { file } = this;
     const seconds = Math.floor(deadlineMs / 1000);
     const text = groups.map((group) => `${group}\n`).join("");
+    this.killIfExpired();
     if (existsSync(file)) utimesSync(file, seconds, seconds);
     if (read(file) !== text) {
       writeFileSync(`${file}.new`, text);
@@ -45,6 +55,7 @@ export class Watchdog {
   }
 
   disarm(): void {
+    this.killIfExpired();
     const pid = this.pid();
     if (pid !== undefined) process.kill(pid, "SIGKILL");
     for (const file of [this.file, `${this.file}.pid`]) rmSync(file, { force: true });
@@ -57,7 +68,23 @@ export class Watchdog {
     child.on("error", (err) => this.log.error("failed to start fencing watchdog", { err })).unref();
     if (child.pid === undefined) throw new TriremeError("ServiceUnavailable", "the fencing watchdog did not start");
     this.started = child.pid;
+    try {
+      setPriority(child.pid, constants.priority.PRIORITY_HIGHEST);
+    } catch (err) {
+      this.log.warn("failed to raise priority of fencing watchdog", { err });
+    }
     writeFileSync(`${this.file}.pid`, String(child.pid));
+  }
+
+  /**
+   * The pods may have been replaced once the deadline has passed. After a suspension of the machine, or if the process
+   * has died, the agent can reach the control plane before the process has killed them.
+   */
+  private killIfExpired(): void {
+    if ((statSync(this.file, { throwIfNoEntry: false })?.mtimeMs ?? Infinity) > uptime() * 1000) return;
+    const { error } = spawnSync("sh", ["-c", KILL, "trireme-fence", this.file], { stdio: "ignore" });
+    if (error !== undefined) throw error;
+    this.log.warn("fencing deadline has passed, killed fenced pods");
   }
 
   private pid(): number | undefined {
