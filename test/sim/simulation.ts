@@ -44,11 +44,7 @@ export function simulate(seed: number, onLog: (line: string) => void = () => und
   setWorld(world);
   const scenario = drawScenario(seed, world.random.scenario);
   const { initialSize, changesMembers } = scenario;
-  world.network = new SimNetwork({
-    prng: world.random.net,
-    baseDelayMs: scenario.delayMs,
-    schedule: (ms, act) => world.schedule(ms, act),
-  });
+  world.network = createNetwork(world, scenario.delayMs);
   const coverage = new Coverage();
   const oracle = new Oracle(coverage);
   const numbers = Array.from({ length: initialSize }, (_, at) => at + 1);
@@ -121,6 +117,10 @@ export function simulate(seed: number, onLog: (line: string) => void = () => und
   countMessages(coverage, world.network);
   const { violation, traceHash, steps } = world;
   return { seed, violation, coverage, traceHash, steps, undecided: clients.undecided };
+}
+
+function createNetwork(world: World, baseDelayMs: number): SimNetwork {
+  return new SimNetwork({ prng: world.random.net, baseDelayMs, schedule: (ms, act) => world.schedule(ms, act) });
 }
 
 /** Runs the check of a recovery after all else. It must finish in time. */
