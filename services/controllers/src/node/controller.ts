@@ -285,7 +285,7 @@ export class NodeController implements ReconcilerSpec {
 
   private isMassLoss(): boolean {
     const nodes = this.context.caches.nodes.list();
-    const lost = this.health.lostNodes(this.context.clock.monotonic());
+    const lost = this.health.silentNodes(this.context.clock.monotonic());
     const bad = nodes.filter((node) => lost.has(node.metadata.name) || !isNodeReady(node));
     const massLoss = nodes.length > 0 && bad.length / nodes.length >= MASS_LOSS_SHARE;
     if (this.hadMassLoss && !massLoss) {

@@ -207,8 +207,19 @@ describe("NodeHealth", () => {
     }
     inLinearTime(() => {
       for (const name of names.slice(8000)) if (health.msUntilLost(name, 4000) > 0) health.heartbeat(name, 4000);
-      expect(health.lostNodes(5000).size).toBe(8000);
+      expect(health.silentNodes(5000).size).toBe(8000);
     });
+  });
+
+  it("counts all nodes as silent if this server is cut off, although only the first one is lost", () => {
+    const health = new NodeHealth();
+    for (const [i, name] of ["a", "b"].entries()) {
+      health.add(name, 0);
+      health.heartbeat(name, 900 * i);
+    }
+    expect(health.msUntilLost("a", 5000)).toBe(0);
+    expect(health.msUntilLost("b", 6000)).toBeGreaterThan(0);
+    expect([...health.silentNodes(6000)]).toEqual(["a", "b"]);
   });
 
   it("uses Leases if most nodes stop sending heartbeats at once", () => {
@@ -230,7 +241,7 @@ describe("NodeHealth", () => {
     }
     expect(health.msUntilLost("node0", 5000)).toBe(LEASE_GRACE_MS - 5000);
     for (const name of names.slice(20)) health.heartbeat(name, name === "node59" ? 45_000 : 50_000);
-    expect([...health.lostNodes(50_000)]).toEqual([...names.slice(0, 20), "node59"]);
+    expect([...health.silentNodes(50_000)]).toEqual([...names.slice(0, 20), "node59"]);
   });
 
   it("does not count missing heartbeats while the bus is disconnected", () => {

@@ -99,10 +99,12 @@ export class NodeHealth {
     return byBus && (leftMs > 0 || !(isBusFaulty ?? this.isBusFaulty(now))) ? leftMs : last + LEASE_GRACE_MS - now;
   }
 
-  /** Returns the names of all unreachable nodes. */
-  lostNodes(now: number): ReadonlySet<string> {
-    const isBusFaulty = this.isBusFaulty(now);
-    return new Set([...this.nodes.keys()].filter((node) => this.msUntilLost(node, now, isBusFaulty) <= 0));
+  /**
+   * Returns the nodes that are unreachable, or would be if the bus were not suspected. When this server is cut off, the
+   * first node is lost before that suspicion arises, and the others must count towards a mass loss.
+   */
+  silentNodes(now: number): ReadonlySet<string> {
+    return new Set([...this.nodes.keys()].filter((node) => this.msUntilLost(node, now, false) <= 0));
   }
 
   /**
