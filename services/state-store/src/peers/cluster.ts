@@ -18,6 +18,11 @@ export class Cluster {
    * joins, and those that authenticated with a peer certificate. A member that lags behind needs them to catch up.
    */
   private readonly remotes = new Map<bigint, MemberInfo>();
+  /**
+   * The URLs that peers have advertised and proven with their certificates. The local state may have the address that a
+   * peer had before it moved, and this member must reach that peer to receive the update.
+   */
+  private readonly advertised = new Map<bigint, MemberInfo>();
 
   constructor(options: {
     readonly id: bigint;
@@ -43,12 +48,26 @@ export class Cluster {
   /** All other members and remotes. */
   peers(): readonly MemberInfo[] {
     const remotes = [...this.remotes.values()].filter(({ id }) => !this.isKnown(id));
-    return [...this.members(), ...remotes].filter(({ id }) => id !== this.self);
+    return [...this.members(), ...remotes].filter(({ id }) => id !== this.self).map((peer) => this.located(peer));
   }
 
   /** The member or remote with this ID, unless it was removed. */
   peer(id: bigint): MemberInfo | undefined {
-    return this.store.members.get(id) ?? (this.isRemoved(id) ? undefined : this.remotes.get(id));
+    const peer = this.store.members.get(id) ?? (this.isRemoved(id) ? undefined : this.remotes.get(id));
+    return peer && this.located(peer);
+  }
+
+  /** Records the URLs that an authenticated peer advertises. Returns whether it has moved from its known address. */
+  advertise(peer: MemberInfo): boolean {
+    const known = this.peer(peer.id);
+    for (const id of this.advertised.keys()) if (this.peer(id) === undefined) this.advertised.delete(id);
+    this.advertised.set(peer.id, peer);
+    return known !== undefined && hostOf(known) !== hostOf(peer);
+  }
+
+  private located(peer: MemberInfo): MemberInfo {
+    const actual = this.advertised.get(peer.id);
+    return actual === undefined || hostOf(actual) === hostOf(peer) ? peer : { ...peer, peerUrls: actual.peerUrls };
   }
 
   /** Registers a peer that is not yet in the local member list. */
@@ -74,6 +93,10 @@ export function peerAddressOf(member: MemberInfo): string {
   const [url] = member.peerUrls;
   assert(url !== undefined, `member ${hex(member.id)} has no peer URL`);
   return url.replace(/^https:\/\//, "");
+}
+
+function hostOf(member: MemberInfo): string {
+  return splitHostPort(peerAddressOf(member))[0];
 }
 
 /** Formats an ID in hexadecimal, as etcd does. */

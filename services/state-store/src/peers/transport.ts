@@ -296,6 +296,11 @@ export class PeerTransport {
       this.cluster.addRemote(peer);
       this.reconfigure();
     }
+    const actual = remoteOf(hello);
+    if (actual !== undefined && matchesAddress(certificate, actual) && this.cluster.advertise(actual)) {
+      this.log.info("peer has a new address", { peer: hello.name, address: peerAddressOf(actual) });
+      this.reconfigure();
+    }
     return peer.id;
   }
 
