@@ -21,13 +21,14 @@ import {
   describeClusterSettings,
   formatIpv4,
 } from "@trireme/api";
+import { hostRecordName } from "@trireme/pki";
 import type { Logger } from "@trireme/telemetry";
 import { APISERVER, PROXY_USER } from "../request/user.ts";
 import { ensureApiServices } from "./api-services.ts";
 import { ensureDefaultPolicy } from "./ensure-default-policy.ts";
 import { ensureIpAddresses, ensureServiceCidr } from "./service-addresses.ts";
-import { freshHosts } from "../auth/node/host-records.ts";
 import { EXTENSION_CONFIGMAP, NODE_CA_CONFIGMAP } from "../trust/authority-rotation.ts";
+import { type HostRecord, JOIN_NAMESPACE, freshHosts } from "../auth/node/host-records.ts";
 import { type OwnHost, markNodeAuthority, recordFirstServer, updateHost } from "../trust/join/record-host.ts";
 import type { RequestPipeline } from "../pipeline/pipeline.ts";
 import type { Caller } from "../request/request.ts";
@@ -82,7 +83,7 @@ export async function bootstrap(options: BootstrapOptions): Promise<void> {
 async function ensureAll(options: BootstrapOptions): Promise<void> {
   const { pipeline, cache, reads, serviceCidr, self } = options;
   // This also brings the cache up to date, which createOnce relies on.
-  const hosts = await freshHosts(cache, reads);
+  const hosts = await deleteLeftoverServers(options, await freshHosts(cache, reads));
   // Independent objects are created in parallel, so that the store can batch the writes.
   await Promise.all(
     SYSTEM_NAMESPACES.map((name) => createOnce(options, NAMESPACES as Resource, undefined, { metadata: { name } })),
@@ -127,6 +128,23 @@ async function ensureAll(options: BootstrapOptions): Promise<void> {
   await ensureIpAddresses(pipeline, cache, CALLER);
   await ensureApiServices(pipeline, cache, CALLER);
   await ensureSettings(options);
+}
+
+/**
+ * Returns the remaining records. A restore drops the server list and the records of the store's members, but not the
+ * record of a server that was admitted and never became one. That record would make this server a removed one.
+ */
+async function deleteLeftoverServers(options: BootstrapOptions, hosts: HostRecord[]): Promise<HostRecord[]> {
+  const { apiServers, cache, log, pipeline, self } = options;
+  const hasServerList = cache.of(ENDPOINTSLICES).get("default/kubernetes") !== undefined;
+  if (hasServerList || self === undefined || apiServers.length > 1) return hosts;
+  if (hosts.some(({ name }) => name === self.record.name)) return hosts;
+  for (const { name } of hosts.filter(({ role }) => role === "server")) {
+    const target = { resource: CONFIGMAPS as Resource, namespace: JOIN_NAMESPACE, name: hostRecordName(name) };
+    await pipeline.delete(CALLER, target, {});
+    log.info("deleted the record of a server that is not a member", { server: name });
+  }
+  return hosts.filter(({ role }) => role !== "server");
 }
 
 /** Returns the ConfigMap from which extension API servers read the CAs and client names to trust. */
