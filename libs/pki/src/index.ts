@@ -89,6 +89,7 @@ export {
   type HostRole,
   type IdentityRequests,
   HOST_RENEW_PATH,
+  MOVE_PATH,
   JOIN_PATH,
   type JoinAnswer,
   type JoinRequest,

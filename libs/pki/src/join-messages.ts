@@ -15,6 +15,11 @@ export const RENEW_PATH = "/trireme/v1/renew";
  * {@link IdentityRequests}. A replay is harmless: the response is useless without the node's private keys.
  */
 export const HOST_RENEW_PATH = "/trireme/v1/renew-host";
+/**
+ * Endpoint for changing a node's address. The body is that of {@link HOST_RENEW_PATH}, with `address` in the signed
+ * message. The connection must come from that address.
+ */
+export const MOVE_PATH = "/trireme/v1/move";
 
 export type HostRole = "server" | "node";
 

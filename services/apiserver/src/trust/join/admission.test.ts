@@ -128,3 +128,23 @@ it("queues one join per token, and drops those of disconnected machines", async 
   ]);
   expect(await third).toBe("Cancelled");
 });
+
+it("moves a node only to a free address from which it connects, and one of several that race for it", async () => {
+  const sign = async () => ({ certificates: {}, bus: {}, nodeAuthority: true });
+  const nodes = [1, 2, 3].map((i) => ({ role: "node" as const, name: `mover${i}`, address: `10.0.9.${i}` }));
+  for (const node of nodes)
+    await admissions[0]!.admit(await token(), { ...node, source: node.address, hostId: node.name }, sign);
+  const move = (i: number, address: string, more: Partial<Joiner> = {}): Promise<string> =>
+    admissions[i]!.move({ ...nodes[i]!, hostId: nodes[i]!.name, address, source: address, ...more }, sign).then(
+      () => "moved",
+      codeOf,
+    );
+  expect(await move(0, "10.0.9.2")).toBe("Conflict");
+  expect(await move(0, "10.0.0.1")).toBe("Conflict");
+  expect(await move(0, "10.0.9.9", { source: "10.0.9.1" })).toBe("Forbidden");
+  expect(await move(0, "10.0.9.9", { hostId: "other" })).toBe("Forbidden");
+  expect(await move(0, "10.0.9.9", { name: "server1", hostId: "s" })).toBe("Forbidden");
+  const outcomes = await Promise.all(nodes.map((_, i) => move(i, "10.0.9.9")));
+  expect(outcomes.toSorted()).toEqual(["Conflict", "Conflict", "moved"]);
+  expect(await move(outcomes.indexOf("moved"), "10.0.9.9")).toBe("moved");
+});

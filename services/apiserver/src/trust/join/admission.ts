@@ -23,7 +23,7 @@ import type { ConsistentReads } from "../../storage/consistent-reads.ts";
 import { JOINS_KEY, keyOfObject } from "../../storage/keys.ts";
 import type { StoredObject } from "../../request/stored-object.ts";
 import type { WatchCache } from "../../storage/watch-cache.ts";
-import { type Grants, type Joiner, checkHost, checkToken } from "./decide.ts";
+import { type Grants, type Joiner, checkHost, checkMove, checkToken } from "./decide.ts";
 import { type HostRecord, JOIN_NAMESPACE, freshHosts, hostObject } from "../../auth/node/host-records.ts";
 import type { Reserved } from "./reserved.ts";
 
@@ -93,6 +93,28 @@ export class JoinAdmission {
     return admitted;
   }
 
+  /**
+   * Records the new address of a node, which has authenticated with its host key. Conflicts with concurrent joins and
+   * moves, so no two machines get the same address.
+   */
+  async move(mover: Joiner, sign: Sign): Promise<SignedIdentities> {
+    const { cache, objects, reads, reserved, store } = this.parts;
+    const joins = (await store.range({ key: JOINS_KEY })).kvs[0]?.modRevision ?? 0;
+    const hosts = await freshHosts(cache, reads);
+    checkMove(mover, hosts, reserved);
+    const signed = await sign(hosts);
+    await objects.write(recordAt(mover.name), {}, (current, observed) => {
+      if (observed.size > 0 || current === undefined) {
+        throw new TriremeError("Conflict", "other machines are joining or being removed; please try again");
+      }
+      const record = current.object as ConfigMap;
+      const next: ConfigMap = { ...record, data: { ...record.data, address: mover.address } };
+      const also = [{ put: { key: JOINS_KEY, value: Buffer.from(mover.name) } }];
+      return { next, preconditions: [unchanged(JOINS_KEY, joins)], also };
+    });
+    return signed;
+  }
+
   private async admitInTurn(token: string, joiner: Joiner, sign: Sign): Promise<Admitted> {
     const { cache, clock, reads, reserved, store } = this.parts;
     for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
@@ -132,10 +154,9 @@ export class JoinAdmission {
 
   /** Atomically writes the host record, marks the token as used and bumps {@link JOINS_KEY}. False on conflict. */
   private async write(record: ConfigMap, joiner: Joiner, token: StoredObject, joins: number): Promise<boolean> {
-    const at = { resource: CONFIGMAPS as Resource, namespace: JOIN_NAMESPACE, name: hostRecordName(joiner.name) };
+    const at = recordAt(joiner.name);
     const { clock, objects } = this.parts;
     const tokenKey = keyOfObject(SECRETS, JOIN_NAMESPACE, token.object.metadata.name!);
-    const unchanged = (key: string, value: number): Compare => ({ key, target: "mod", result: "=", value });
     const preconditions = [unchanged(JOINS_KEY, joins), unchanged(tokenKey, token.revision)];
     const also: TxnOp[] = [
       { put: { key: JOINS_KEY, value: Buffer.from(joiner.name) } },
@@ -156,6 +177,12 @@ export class JoinAdmission {
       throw thrown;
     }
   }
+}
+
+const unchanged = (key: string, value: number): Compare => ({ key, target: "mod", result: "=", value });
+
+function recordAt(host: string): Location {
+  return { resource: CONFIGMAPS as Resource, namespace: JOIN_NAMESPACE, name: hostRecordName(host) };
 }
 
 function secretAt(id: string): Location {

@@ -109,6 +109,23 @@ export function checkHost(joiner: Joiner, grants: Grants, hosts: readonly HostRe
   }
 }
 
+/**
+ * Throws unless an authenticated machine may move to `address`: it must be a node, and connect from that address, which
+ * must be free. A server moves with its administrator's rights, because the store's member list changes too.
+ */
+export function checkMove(mover: Joiner, hosts: readonly HostRecord[], reserved: Reserved): void {
+  const { name, address, hostId, source } = mover;
+  const known = hosts.find((host) => host.name === name && host.hostId === hostId);
+  if (known?.role !== "node") throw new TriremeError("Forbidden", `"${name}" is not a node of this cluster`);
+  checkIdentity({ ...known, address }, hosts, reserved);
+  if (source === address || known.address === address) return;
+  throw new TriremeError(
+    "Forbidden",
+    `node "${name}" must connect from its new address ${address}, but its connection comes from ${source}; behind ` +
+      `a load balancer or NAT, join with a token created by ./tri token create --role node --address ${address}`,
+  );
+}
+
 /** Whether node certificates are signed by the node CA, which requires that all servers trust it. */
 export function usesNodeAuthority(hosts: readonly HostRecord[]): boolean {
   const servers = hosts.filter((host) => host.role === "server");

@@ -9,6 +9,7 @@ import {
   JOIN_PATH,
   type JoinAnswer,
   type JoinRequest,
+  MOVE_PATH,
   NODE_AUTHORITY,
   NODE_AUTHORITY_FILE,
   NODE_CA_PATH,
@@ -28,10 +29,10 @@ import { type Request, sendBytes, sendJson } from "../../http/exchange.ts";
 import type { RequestPipeline } from "../../pipeline/pipeline.ts";
 import { JoinAdmission, type JoinAdmissionParts, type Sign } from "./admission.ts";
 import { type Joiner, usesNodeAuthority } from "./decide.ts";
-import { freshHosts, revocationReason } from "../../auth/node/host-records.ts";
+import { type HostRecord, freshHosts, revocationReason } from "../../auth/node/host-records.ts";
 import { markNodeAuthority } from "./record-host.ts";
 import { issueNode } from "./issue.ts";
-import { parseHostRenewal, parseJoinRequest, parseRenewal } from "./parse.ts";
+import { parseHostRenewal, parseJoinRequest, parseMove, parseRenewal } from "./parse.ts";
 import { checkIdentity } from "./reserved.ts";
 
 export interface JoinParts extends JoinAdmissionParts {
@@ -69,6 +70,10 @@ export class JoinHandler {
       post(HOST_RENEW_PATH, "public", async ({ body, response }) => {
         const parsed = parseHostRenewal(parseBody(await body(), "application/json"));
         sendJson(response, 200, await this.renewHost(parsed.name, parsed));
+      }),
+      post(MOVE_PATH, "public", async ({ body, request, response }) => {
+        const parsed = parseHostRenewal(parseBody(await body(), "application/json"));
+        sendJson(response, 200, await this.move(parsed.name, parsed, sourceOf(request)));
       }),
     ];
   }
@@ -128,18 +133,26 @@ export class JoinHandler {
   private async renewHost(name: string, proof: HostProof): Promise<SignedIdentities> {
     const { cache, clock, config, log, reads, reserved } = this.parts;
     const hosts = await freshHosts(cache, reads);
-    const record = hosts.find((host) => host.name === name);
-    if (record === undefined || !isSignedByHost(proof, record.hostId)) {
-      throw new TriremeError(
-        "Unauthorized",
-        "no machine of the cluster has this name and host key: a removed or replaced node has to join again",
-      );
-    }
+    const record = authenticateHost(hosts, name, proof);
     checkIdentity(record, hosts, reserved);
     const requests = parseRenewal(parseBody(Buffer.from(proof.message), "application/json"));
     const signed = await issueNode(config.pkiDir, record, requests, usesNodeAuthority(hosts), clock.now());
     log.info("node authenticated by its host key", { host: name });
     return signed;
+  }
+
+  /** Changes the address of a node that authenticates with the host key in its record, and issues its certificates. */
+  private async move(name: string, proof: HostProof, source: string): Promise<JoinAnswer> {
+    const { cache, clock, config, log, reads } = this.parts;
+    const record = authenticateHost(await freshHosts(cache, reads), name, proof);
+    const { address, ...requests } = parseMove(parseBody(Buffer.from(proof.message), "application/json"));
+    const mover: Joiner = { ...record, address, source };
+    const signed = await this.admission.move(mover, async (hosts) => {
+      const nodeAuthority = usesNodeAuthority(hosts);
+      return { ...(await issueNode(config.pkiDir, mover, requests, nodeAuthority, clock.now())), nodeAuthority };
+    });
+    log.info("node address recorded", { host: name, address, previous: record.address });
+    return { ...(await this.facts()), ...signed };
   }
 
   private async facts(): Promise<ClusterFacts> {
@@ -153,6 +166,16 @@ export class JoinHandler {
       nodePortRange: config.nodePortRange,
     };
   }
+}
+
+/** Returns the record of the machine that signed `proof`. Throws Unauthorized. */
+function authenticateHost(hosts: readonly HostRecord[], name: string, proof: HostProof): HostRecord {
+  const record = hosts.find((host) => host.name === name);
+  if (record !== undefined && isSignedByHost(proof, record.hostId)) return record;
+  throw new TriremeError(
+    "Unauthorized",
+    "no machine of the cluster has this name and host key: a removed or replaced node has to join again",
+  );
 }
 
 /** Serves a certificate without authentication. */

@@ -31,6 +31,11 @@ export function parseHostRenewal(body: unknown): HostProof & { readonly name: st
   return { name: text("name"), message: text("message"), hostKey: text("hostKey"), signature: text("signature") };
 }
 
+/** Parses the signed message of a node that changes its address. Throws BadRequest. */
+export function parseMove(body: unknown): IdentityRequests & { readonly address: string } {
+  return { address: textOf(objectOf(body, "the message"), "address"), ...parseRenewal(body) };
+}
+
 type Fields = Readonly<Record<string, unknown>>;
 
 function objectOf(value: unknown, what: string): Fields {
