@@ -152,6 +152,17 @@ it("survives a full disk, deletes on it, and continues when there is room", { ti
   await hasData();
 });
 
+it("restarts the store after a sync that finds no space", { timeout: 2 * WAIT_MS }, async () => {
+  const store = pidOf("store");
+  const inject = ["-f", "-o", "/dev/null", "-e", "trace=fdatasync", "-e", "inject=fdatasync:error=ENOSPC"];
+  // It ends with the store, at the next renewal of a Lease.
+  await must("strace", [...inject, "-p", String(store)], { timeoutMs: WAIT_MS });
+  expect(readFileSync(`${DIR}/log/store.log`, "utf8")).toMatch(/no space left on device.*failed to write the WAL/);
+  await within(WAIT_MS, "a creation", () => ok("tri apply -f -", namespace("synced")));
+  expect(pidOf("store")).not.toBe(store);
+  await hasData();
+});
+
 it("reports that it serves although a webhook for all kinds is dead", { timeout: 2 * WAIT_MS }, async () => {
   // The next start has to create this object again.
   await ok("tri delete configmap trireme-node-ca -n kube-public && tri apply -f -", WEBHOOK);
@@ -160,7 +171,9 @@ it("reports that it serves although a webhook for all kinds is dead", { timeout:
   process.kill(pidOf("agent")!, "SIGKILL");
   expect((await start()).stdout).toContain("serves at");
   await ok("tri get configmap trireme-node-ca -n kube-public");
-  await ok(commandsOf("A webhook that does not respond")[0]!.replace("NAME", "dead"));
+  const remove = commandsOf("A webhook that does not respond")[0]!.replace("NAME", "dead");
+  expect((await shell("tri doctor")).stdout).toContain(`$ ${remove}\n`);
+  await ok(remove);
   await ok("tri apply -f -", namespace("accepted"));
   await hasData();
 });

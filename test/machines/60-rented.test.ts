@@ -184,7 +184,6 @@ describe("a rented server", () => {
     await isReadyAt("b", b.address);
     await b.ok(`ip addr add ${MOVED.b}/24 dev eth0`);
     const move = `tri agent --address ${MOVED.b}`;
-    expect(await failure(b, `${move} --install`)).toContain(`tri agent --join https://${a.address}:6443 --token TOKEN`);
     await b.ok(`${move} ${await joinOptions(a.address)}`);
     await isReadyAt("b", MOVED.b);
     await b.ok(`rm /var/lib/trireme/host/host.json && tri agent --name b ${await joinOptions(a.address)}`);

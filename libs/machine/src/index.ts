@@ -35,7 +35,7 @@ export { type HostFile, admittedFile, firstServerFile, isFounder, joinedFile } f
 export { AUTHORITIES, type CaName, type CertificatePlan } from "./identities/certificates.ts";
 export { kubeconfigOf } from "./identities/kubeconfig.ts";
 export { createServerIdentities, ensureCertificate } from "./identities/server-identities.ts";
-export { type JoinOptions, joinCluster } from "./join/admission.ts";
+export { type JoinOptions, joinCluster, reconnectNode } from "./join/admission.ts";
 export { changeAddress } from "./join/change-address.ts";
 export { createCluster, initServer } from "./join/create-cluster.ts";
 export type { Members } from "./join/members.ts";

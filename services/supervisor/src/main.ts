@@ -2,7 +2,7 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { dirname } from "node:path";
 import { flag, parseConfigOrExit } from "@trireme/config";
 import { processIdOf } from "@trireme/machine";
-import { watchAddress } from "./address-watch.ts";
+import { watchMachine } from "./machine-watch.ts";
 import { type Log, Supervisor, readSpec } from "./supervisor.ts";
 
 /** Runs the supervisor of one host, or the keeper of a local cluster, which restarts the hosts' supervisors. */
@@ -17,8 +17,8 @@ const config = parseConfigOrExit("supervisor", {
     help: "Command to run once the processes are started, as a JSON array. If it fails, the supervisor exits with its code.",
     optional: true,
   }),
-  onNewAddress: flag.string({
-    help: "Command that replaces the supervisor when a cluster's only machine has a new address, as a JSON array.",
+  restart: flag.string({
+    help: "Command that replaces the supervisor when the machine has a new address or was removed, as a JSON array.",
     optional: true,
   }),
 });
@@ -49,9 +49,9 @@ if (config.postStart !== undefined) {
   postStart.on("exit", (code) => code !== 0 && process.exit(code ?? 1));
   process.on("exit", () => postStart?.kill());
 }
-if (config.onNewAddress !== undefined) {
-  const command = JSON.parse(config.onNewAddress) as string[];
-  watchAddress(dirname(config.spec), log, () => {
+if (config.restart !== undefined) {
+  const command = JSON.parse(config.restart) as string[];
+  watchMachine(dirname(config.spec), log, () => {
     postStart?.kill();
     process.execve!(command[0]!, command, process.env);
   });

@@ -52,6 +52,15 @@ it("runs a child whose pid file cannot be written, and writes the file later", a
   expect(readLivePid(spec.pidFile)).toBeDefined();
 });
 
+it("terminates a child when another one has exited for good, and does not start it again", async () => {
+  const file = join(dir, "gone");
+  const dependent = child("dependent", "exec sleep 60", { stopFile: file });
+  const { logged, supervisor } = supervise(dependent, child("leaving", "exit 3", { final: { code: 3, file } }));
+  await until(() => logged.includes("child exited dependent"));
+  supervisor.stop();
+  expect(supervise(dependent).logged).toEqual([]);
+});
+
 it("starts a child once its log can be opened", async () => {
   const spec = child("unlogged", "exec sleep 60");
   mkdirSync(spec.logFile);

@@ -17,6 +17,7 @@ import {
   isAlive,
   processIdOf,
   readLivePid,
+  signalProcess,
   writePidFile,
 } from "@trireme/machine";
 import { INITIAL_RESTART_STATE, type RestartState, decideRestart, isFinal } from "./decide.ts";
@@ -47,7 +48,7 @@ interface Child {
 /**
  * Runs the processes of one spec: starts them, adopts those of a previous supervisor, and restarts them with backoff.
  *
- * Invariant: it never stops a child. Children keep running when it exits, and the next supervisor adopts them.
+ * Invariant: it stops a child only for its `stopFile`. Children keep running when it exits, and the next supervisor adopts them.
  */
 export class Supervisor {
   private readonly children = new Map<string, Child>();
@@ -118,7 +119,7 @@ export class Supervisor {
   private start(child: Child): void {
     const { spec } = child;
     // Do not start yet. Housekeeping checks these files again.
-    if ([spec.holdFile, spec.final?.file].some((file) => file !== undefined && existsSync(file))) return;
+    if ([spec.holdFile, spec.stopFile, spec.final?.file].some(exists)) return;
     if (spec.needsFile !== undefined && !existsSync(spec.needsFile)) return;
     const [program, ...argv] = spec.command;
     child.startedAt = performance.now();
@@ -213,9 +214,17 @@ export class Supervisor {
       .map((file) => watchPath(file, () => this.housekeep()));
     for (const child of this.children.values()) {
       if (child.running === undefined && child.timer === undefined) this.start(child);
+      this.terminateIfStopped(child);
       this.reload(child);
       this.rotateLog(child.spec.logFile);
     }
+  }
+
+  /** Sends SIGTERM while the child's `stopFile` exists. */
+  private terminateIfStopped({ running, spec }: Child): void {
+    if (running === undefined || !exists(spec.stopFile) || !isAlive(running)) return;
+    signalProcess(running.pid, "SIGTERM");
+    this.log("child terminated", { child: spec.name, pid: running.pid, file: spec.stopFile });
   }
 
   /** Sends SIGHUP if the `reloads` file has changed. An adopted child is always signalled once. */
@@ -239,6 +248,10 @@ export class Supervisor {
       this.log("failed to truncate log", { path, err: String(thrown) });
     }
   }
+}
+
+function exists(file: string | undefined): boolean {
+  return file !== undefined && existsSync(file);
 }
 
 /** Returns the ctime of a file in milliseconds, or -1 if it does not exist. */

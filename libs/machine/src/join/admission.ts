@@ -1,5 +1,5 @@
 import { existsSync, readFileSync } from "node:fs";
-import { TriremeError } from "@trireme/base";
+import { TriremeError, errorFrom } from "@trireme/base";
 import type { NatsCredentials } from "@trireme/bus";
 import { errorFromResponse } from "@trireme/client";
 import {
@@ -7,6 +7,8 @@ import {
   JOIN_PATH,
   type JoinAnswer,
   type JoinRequest,
+  MOVE_PATH,
+  createHostProof,
   createRequest,
   createSigningKey,
   nodeIdentities,
@@ -18,6 +20,7 @@ import { ensureHostKey, readHostFile, writeHostFile } from "../files.ts";
 import { type HostFile, admittedFile, isFounder } from "../host-file.ts";
 import { createServerIdentities } from "../identities/server-identities.ts";
 import type { Machine, Ranges } from "../machine.ts";
+import { serversFileOf } from "../processes/processes.ts";
 import { pinCa, postPinned, serverUrl } from "./pinned.ts";
 
 /** The arguments of `--join`, `--token` and `--replace`. */
@@ -74,6 +77,40 @@ export async function joinCluster(
   }
   writeHostFile(host.dir, file);
   return file;
+}
+
+/**
+ * Records a node at `host.address` and gets its certificates and the current servers, through the first of `servers`
+ * that responds. The node authenticates with its host key. `stop` runs before any file changes. Idempotent.
+ */
+export async function reconnectNode(
+  host: Machine,
+  file: HostFile,
+  servers: readonly string[],
+  stop: () => Promise<void>,
+): Promise<HostFile> {
+  const { name, address, dir } = host;
+  const ca = readFileSync(`${dir}/pki/ca.crt`, "utf8");
+  const proof = createHostProof(JSON.stringify({ address, ...(await requestsOf(host)) }), await ensureHostKey(dir));
+  const failures: string[] = [];
+  for (const server of servers.map(serverUrl)) {
+    let answer: JoinAnswer;
+    try {
+      const { status, body } = await postPinned(server, ca, MOVE_PATH, { address, body: { name, ...proof } });
+      if (status !== 200) throw errorFromResponse(status, Buffer.from(body));
+      answer = JSON.parse(body) as JoinAnswer;
+    } catch (thrown) {
+      failures.push(`${server.host}: ${errorFrom(thrown).message}`);
+      continue;
+    }
+    await stop();
+    writeNodeIdentities(dir, ca, answer);
+    writePrivateFile(serversFileOf(host), `${JSON.stringify(answer.servers)}\n`);
+    const moved = { ...file, address, servers: answer.servers };
+    writeHostFile(dir, moved);
+    return moved;
+  }
+  throw new TriremeError("Conflict", `failed to record node "${name}" at ${address}: ${failures.join("; ")}`);
 }
 
 /** Creates any missing node keys and returns signing requests for all of them. */

@@ -77,20 +77,23 @@ function serverChildren(file: HostFile, host: Machine, programs: Programs): Chil
     `--host-dir=${host.dir}`,
     `--worker-dir=${programs.bundles}`,
   ];
+  // The certificates of a removed server stay valid, so its processes would still use the other servers' stores.
+  const stopFile = removedFileOf(host);
   return [
     {
       ...child(host, "nats", ["nats-server", "-c", `${host.dir}/nats/nats.conf`]),
       // Reload when the control plane renews the NATS certificate. Routes and clients stay connected.
       reloads: `${host.dir}/pki/nats.crt`,
+      stopFile,
     },
     {
       ...bundle(host, programs, "store", "state-store", store, STORE_NODE_FLAGS),
       nice: STORE_NICE,
-      final: { code: EXIT_REMOVED, file: removedFileOf(host) },
+      final: { code: EXIT_REMOVED, file: stopFile },
     },
     // Start the control plane only once the local store is a voting member, or it would depend on remote stores.
     ...(file.phase === "joined"
-      ? [{ ...bundle(host, programs, "control", "control", control), nice: CONTROL_NICE }]
+      ? [{ ...bundle(host, programs, "control", "control", control), nice: CONTROL_NICE, stopFile }]
       : []),
   ];
 }

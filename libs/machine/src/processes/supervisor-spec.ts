@@ -14,6 +14,8 @@ export interface ChildSpec {
   readonly addsArguments?: true;
   /** If the child exits with `code`, the supervisor writes `file` and does not restart the child while it exists. */
   readonly final?: { readonly code: number; readonly file: string };
+  /** While this file, the `final` one of another child, exists the child is terminated and not started. */
+  readonly stopFile?: string;
   /** The child gets SIGHUP when this file changes. */
   readonly reloads?: string;
   /** Scheduling priority, -20 (highest) to 19; ignored without CAP_SYS_NICE. */

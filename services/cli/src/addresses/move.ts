@@ -1,32 +1,38 @@
 import { DATA_DIR, type HostFile, type Machine, PORTS } from "@trireme/machine";
 import type { ServerAddress } from "@trireme/pki";
 
-/** Whether a machine can change its address without joining again: the only server, or one whose peers are a majority. */
+/** Whether a machine can change its address without joining again: all but one of two servers, which has no majority. */
 export function canMove({ role, phase }: HostFile, servers: readonly ServerAddress[]): boolean {
-  return role === "server" && phase === "joined" && servers.length !== 2;
+  return phase === "joined" && (role === "node" || servers.length !== 2);
 }
 
-/** Returns the commands that move a machine from the address in its host file to `address`. Pure. */
-export function moveCommands(
-  { dir, address }: Pick<Machine, "dir" | "address">,
-  file: HostFile,
-  servers: readonly ServerAddress[],
-): string {
-  const { name, role, withNode, externalAddress, tlsSans = [] } = file;
-  const options = `--address ${address}${dir === DATA_DIR ? "" : ` --data-dir ${dir}`} --install`;
-  if (canMove(file, servers)) return `tri server ${options}`;
-  const other = servers.find((server) => server.name !== name)?.address ?? "SERVER";
-  const join = `--join https://${other}:${PORTS.https} --token TOKEN ${options}`;
-  if (role === "node") return `on a server: tri token create --role node\nhere: tri agent ${join}`;
-  const identity = [
+type Place = Pick<Machine, "dir" | "address">;
+
+const optionsOf = ({ dir, address }: Place): string =>
+  `--address ${address}${dir === DATA_DIR ? "" : ` --data-dir ${dir}`} --install`;
+
+/** Returns the commands that move a machine from the address in its host file to `place.address`. Pure. */
+export function moveCommands(place: Place, file: HostFile, servers: readonly ServerAddress[]): string {
+  if (canMove(file, servers)) return `tri ${file.role === "node" ? "agent" : "server"} ${optionsOf(place)}`;
+  const other = servers.find(({ name }) => name !== file.name);
+  if (file.phase !== "joined") return rejoinCommands(place, file, other, ` --replace ${file.name}`);
+  // Each of two servers has all acknowledged writes.
+  return `on ${other?.name}, which loses no data: tri server recover\n${rejoinCommands(place, file, other)}`;
+}
+
+/** Returns the commands that join a server again with a new identity. The volumes of its node are kept. Pure. */
+export function rejoinCommands(place: Place, file: HostFile, via: ServerAddress | undefined, grant = ""): string {
+  const { name, withNode, externalAddress, tlsSans = [] } = file;
+  const options = [
     `--name ${name}`,
     ...(withNode ? ["--with-node"] : []),
     ...(externalAddress === undefined ? [] : [`--external-address ${externalAddress}`]),
     ...tlsSans.map((san) => `--tls-san '${san}'`),
+    `--join https://${via?.address ?? "SERVER"}:${PORTS.https} --token TOKEN`,
   ];
   return [
-    `on another server, if the others are a majority: tri token create --role server --replace ${name}`,
-    `here: systemctl stop trireme-server && cd ${dir} && rm -r host.json store pki admin.kubeconfig`,
-    `here: tri server ${identity.join(" ")} ${join}`,
+    `on ${via?.name ?? "a running server"}: tri token create --role server${grant}`,
+    `here: systemctl stop trireme-server; cd ${place.dir} && rm -r host.json store pki/* admin.kubeconfig`,
+    `here: tri server ${options.join(" ")} ${optionsOf(place)}`,
   ].join("\n");
 }

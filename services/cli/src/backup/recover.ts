@@ -1,6 +1,14 @@
 import { existsSync, renameSync, rmSync } from "node:fs";
 import { open } from "node:fs/promises";
-import { type HostFile, type Machine, PORTS, type Programs, initServer, serversFileOf } from "@trireme/machine";
+import {
+  type Machine,
+  PORTS,
+  type Programs,
+  initServer,
+  readHostFile,
+  serversFileOf,
+  writeHostFile,
+} from "@trireme/machine";
 import { type ServerAddress, writePrivateFile } from "@trireme/pki";
 import type { MemberFact } from "../doctor/quorum.ts";
 import { cliError } from "../errors/problem.ts";
@@ -47,34 +55,42 @@ export function describeRecovery(name: string, files: StoreFiles, members: reado
   ].join("\n");
 }
 
+/** Whether a recovery has already made this server the only member. */
+export function isRecovered(dir: string, { members }: StoreFiles): boolean {
+  return members.length === 1 && existsSync(`${dir}/${PREVIOUS}`);
+}
+
 /**
  * Makes a stopped server the only one of a new store cluster with its data. Returns the directory of the previous files.
- * An interrupted recovery can be repeated after {@link finishInterrupted}.
+ * Moving these away is the commit point: before it the server is an ordinary member, and after it
+ * {@link finishRecovery} completes the recovery.
  */
-export async function recoverServer(host: Machine, file: HostFile, programs: Programs): Promise<string> {
+export async function recoverServer(host: Machine, programs: Programs): Promise<string> {
   const { dir, name, address } = host;
+  const file = readHostFile(dir)!;
   const to = `${dir}/${RECOVERED}`;
   rmSync(to, { recursive: true, force: true });
   await withStoreFiles(host, programs, (_, snapshot) =>
     restoreStore(host, { cluster: file.cluster, file: snapshot, to }, programs),
   );
-  const servers = [{ name, address }];
-  writePrivateFile(serversFileOf(host), `${JSON.stringify(servers)}\n`);
-  // With "new", a start between the two renames would create an empty cluster, and nodes would stop all pods.
+  // With "new", a store that starts without its files would create an empty cluster, and nodes would stop all pods.
   const store = { initialCluster: `${name}=${address}:${PORTS.storePeer}`, initialState: "existing" } as const;
-  await initServer(host, { ...file, servers, store });
+  writeHostFile(dir, { ...file, store });
   rmSync(`${dir}/${PREVIOUS}`, { recursive: true, force: true });
   renameSync(`${dir}/store`, `${dir}/${PREVIOUS}`);
-  await moveIntoPlace(dir);
+  await finishRecovery(host);
   return `${dir}/${PREVIOUS}`;
 }
 
-/** Completes a recovery that was interrupted after it had moved the previous files away. */
-export async function finishInterrupted(dir: string): Promise<void> {
-  if (!existsSync(`${dir}/store/wal`) && existsSync(`${dir}/${RECOVERED}`)) await moveIntoPlace(dir);
-}
-
-async function moveIntoPlace(dir: string): Promise<void> {
+/** Completes a recovery that has moved the previous files away. Otherwise it does nothing. */
+export async function finishRecovery({ dir, cgroup }: Pick<Machine, "dir" | "cgroup">): Promise<void> {
+  const has = (name: string): boolean => existsSync(`${dir}/${name}`);
+  if (has("store/wal") || !has(RECOVERED) || !has(PREVIOUS)) return;
+  const file = readHostFile(dir);
+  if (file?.phase !== "joined") return;
+  const servers = [{ name: file.name, address: file.address }];
+  writePrivateFile(serversFileOf({ dir }), `${JSON.stringify(servers)}\n`);
+  await initServer({ ...file, dir, cgroup }, { ...file, servers });
   // A failed start leaves empty directories.
   rmSync(`${dir}/store`, { recursive: true, force: true });
   renameSync(`${dir}/${RECOVERED}`, `${dir}/store`);

@@ -4,6 +4,7 @@ import { clusterOfContext, contextSettings, loadKubeconfig } from "@trireme/clie
 import { type Ranges, readHostFile } from "@trireme/machine";
 import type { HostRole } from "@trireme/pki";
 import { Command, Option } from "commander";
+import { serverAccess } from "../access/server-access.ts";
 import { newRanges } from "../addresses/ranges.ts";
 import { checkFacts } from "../doctor/checks.ts";
 import { checkContext, checkNodes } from "../doctor/cluster.ts";
@@ -12,6 +13,7 @@ import { dataDirFlag } from "../doctor/installation-checks.ts";
 import { checkQuorum, isMember, probeMembers } from "../doctor/quorum.ts";
 import { type CheckResult, fail, formatResult } from "../doctor/result.ts";
 import { checkRotation } from "../doctor/rotation.ts";
+import { checkWebhooks } from "../doctor/webhooks.ts";
 import { localClusterOf } from "../local/api.ts";
 import { isOffline } from "../local/choose-plan.ts";
 import { keeperPid } from "../local/keeper.ts";
@@ -75,6 +77,11 @@ async function checkMachine(options: DoctorOptions): Promise<void> {
     defaultAddress: () => defaultAddress().catch(() => undefined),
   });
   report([...checkFacts(facts), ...checkRotation([dir], dataDirFlag(dir))]);
+  const own = facts.servers.find(({ name }) => name === facts.installation?.file.name);
+  if (own?.readyStatus === 200 && isMember(dir) && facts.members?.some(({ status }) => status?.hasLeader)) {
+    const { client } = await serverAccess(dir);
+    report(await checkWebhooks(client).finally(() => client.close()));
+  }
   await checkCurrentContext(options);
   if (!facts.isRoot) return;
   const cluster = options.cluster ?? "local";
@@ -120,6 +127,7 @@ async function checkCluster(options: DoctorOptions): Promise<void> {
       local === undefined
         ? `ssh root@${node} '${command}'`
         : `tri host exec ${node} --cluster ${local.shape.name} -- sh -c '${command}'`;
+    report(await checkWebhooks(access.client));
     report(await checkNodes(access.client, hasOutside, (node) => ({ onNode: (command) => onNode(node, command) })));
   });
 }

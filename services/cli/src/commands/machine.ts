@@ -14,6 +14,7 @@ import {
 } from "@trireme/machine";
 import type { HostRole } from "@trireme/pki";
 import { Command, Option } from "commander";
+import { finishRecovery } from "../backup/recover.ts";
 import { checkFirstStart } from "../doctor/preflight.ts";
 import { requireReadableDataDir } from "../doctor/root.ts";
 import { cliError } from "../errors/problem.ts";
@@ -54,8 +55,9 @@ const JOIN_HELP = `
 The first start creates a cluster (server only), or joins one with --join and --token. Later starts
 read the data directory. Without --install, the command stays in the foreground and restarts the
 machine's processes when they exit. The processes keep running after it exits, and its next start
-adopts them. An interrupted join can be repeated. A server moves to another address with
---address NEW --install. The only machine of a cluster follows its address by itself.`;
+adopts them. An interrupted join can be repeated. A machine moves to another address with
+--address NEW --install. The only machine of a cluster follows its address by itself. If the only
+server has moved, --join without a token gives a node its new address.`;
 
 /** `server` and `agent`: run the processes of one machine. */
 export function machineCommand(name: "server" | "agent", description: string): Command {
@@ -136,14 +138,13 @@ async function start(options: MachineOptions, role: HostRole): Promise<void> {
   const programs = findPrograms();
   if (options.postStart) return finishStart(host, settings, programs, progress);
   if (!options.install) checkNotRunning(host);
+  await finishRecovery(host);
   const { clusterName: cluster, install = false } = options;
-  const file = await prepareMachine(
-    host,
-    { cluster, ranges: options, join: joinOptionsOf(options), install },
-    progress,
-  );
+  const server = role === "node" && options.token === undefined && readHostFile(host.dir) ? options.join : undefined;
+  const join = server === undefined ? joinOptionsOf(options) : undefined;
+  const file = await prepareMachine(host, { cluster, ranges: options, join, server, install }, progress);
   if (isNode(host)) await preloadKernelModules();
-  if (!options.install) execSupervisor(host, file, programs, role === "server" && options.address === undefined);
+  if (!options.install) execSupervisor(host, file, programs);
   await installService(host, progress);
   await progress.step(`${host.name} ready`, () => waitReady(host));
   await applySettings(host, settings);

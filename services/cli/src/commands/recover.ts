@@ -1,7 +1,16 @@
+import { existsSync, rmSync, writeFileSync } from "node:fs";
 import { resolve } from "node:path";
-import { type Machine, readHostFile, removedReason, stopProcesses, waitReady } from "@trireme/machine";
+import {
+  type Machine,
+  isLocalAddress,
+  readHostFile,
+  readLivePid,
+  removedReason,
+  stopProcesses,
+  waitReady,
+} from "@trireme/machine";
 import { Command } from "commander";
-import { describeRecovery, finishInterrupted, recoverServer, serversIn } from "../backup/recover.ts";
+import { describeRecovery, finishRecovery, isRecovered, recoverServer, serversIn } from "../backup/recover.ts";
 import { newestServer, withStoreFiles } from "../backup/store-files.ts";
 import { dataDirFlag } from "../doctor/installation-checks.ts";
 import { isMember, probeMembers } from "../doctor/quorum.ts";
@@ -11,7 +20,7 @@ import { requireRoot, withClusterLock } from "../local/guards.ts";
 import { killHost, startHost } from "../local/hosts.ts";
 import { hostPid, prepareHosts } from "../local/keeper.ts";
 import { clusterNames, findCluster, readCluster } from "../local/state.ts";
-import { runningUnit, stopSupervisor } from "../machine/install.ts";
+import { installedUnit, runningUnit } from "../machine/install.ts";
 import { findPrograms } from "../machine/programs.ts";
 import { type Progress, createProgress } from "../progress.ts";
 import { runOk } from "../shell.ts";
@@ -22,6 +31,9 @@ Run it on one surviving server, and only if a majority of the servers cannot be 
 shows what may be lost and waits for confirmation. The server then becomes the only one of the cluster.
 Nodes reconnect, and clients list again. The other servers stop when they reach this one; to add
 their machines again, join them with empty data directories. See docs/recovery.md.`;
+
+/** Marks the server of a local cluster that a recovery has stopped and not started yet. */
+const IN_PROGRESS = "recovering";
 
 interface RecoverOptions {
   readonly dataDir: string;
@@ -61,17 +73,18 @@ async function recoverMachine({ dataDir, cgroup, yes }: RecoverOptions, progress
     });
   }
   const host: Machine = { ...readHostFile(dir)!, dir, cgroup };
-  const unit = runningUnit(host);
+  const unit = runningUnit(host) ?? installedUnit(host);
   await recover(host, yes, progress, async () => {
-    await stopSupervisor(host);
-    await stopProcesses(dir, ["control", "store", "nats"]);
+    // Also without a supervisor, because systemd may be about to restart it.
+    if (unit !== undefined) await runOk(["systemctl", "stop", unit]);
+    await stopProcesses(dir, ["supervisor", "control", "store", "nats"]);
   });
-  if (unit === undefined) {
-    process.stdout.write(`start it: tri server${dataDirFlag(dir)} --install\n`);
-    return;
-  }
-  await runOk(["systemctl", "start", unit]);
-  await progress.step(`${host.name} ready`, () => waitReady(host));
+  if (!(await isLocalAddress(host.address))) {
+    process.stdout.write(`start it at its new address: tri server --address NEW${dataDirFlag(dir)} --install\n`);
+  } else if (unit !== undefined || readLivePid(`${dir}/run/supervisor.pid`) !== undefined) {
+    if (unit !== undefined) await runOk(["systemctl", "start", unit]);
+    await progress.step(`${host.name} ready`, () => waitReady(host));
+  } else process.stdout.write(`start it: tri server${dataDirFlag(dir)} --install\n`);
 }
 
 async function recoverLocal(cluster: string, yes: boolean, progress: Progress): Promise<void> {
@@ -79,32 +92,40 @@ async function recoverLocal(cluster: string, yes: boolean, progress: Progress): 
   await withClusterLock(cluster, async () => {
     const plan = readCluster(cluster);
     const programs = findPrograms();
+    // An interrupted recovery has stopped its server.
+    const interrupted = plan.servers.find(({ dir }) => existsSync(`${dir}/${IN_PROGRESS}`));
     const running = plan.servers.filter((host) => hostPid(host, "supervisor") !== undefined);
-    const host = await newestServer(running, programs);
+    const host = (await newestServer(running, programs)) ?? interrupted;
     if (host === undefined) {
       throw cliError("no-cluster", `cluster "${cluster}" has no running server`, {
         fix: `start the one to continue from: tri host start NAME --cluster ${cluster}`,
       });
     }
-    await recover(host, yes, progress, () => killHost(host));
+    await recover(host, yes, progress, () => {
+      writeFileSync(`${host.dir}/${IN_PROGRESS}`, "");
+      return killHost(host);
+    });
     prepareHosts(plan, programs);
     await startHost(plan, host);
+    rmSync(`${host.dir}/${IN_PROGRESS}`, { force: true });
     await progress.step(`${host.name} ready`, () => waitReady(host));
   });
 }
 
-/** Shows what may be lost and, once that is confirmed, calls `stop` and replaces the server's store. */
+/** Shows what may be lost and, once that is confirmed, calls `stop` and replaces the server's store. Idempotent. */
 async function recover(host: Machine, yes: boolean, progress: Progress, stop: () => Promise<void>): Promise<void> {
   const { dir, name } = host;
   const programs = findPrograms();
-  await finishInterrupted(dir);
+  await finishRecovery(host);
   const files = await withStoreFiles(host, programs, (found) => found);
+  if (isRecovered(dir, files)) return void process.stdout.write(`${name} is already the only server\n`);
   const servers = serversIn(files);
   const members = await progress.step("probe servers", () => probeMembers(servers, `${dir}/pki`));
   process.stdout.write(describeRecovery(name, files, members));
   const others = servers.flatMap((server) => (server.name === name ? [] : [server.name])).join(", ");
   if (!yes) await confirm(`This permanently removes ${others} from the cluster.`);
   await progress.step(`stop ${name}`, stop);
-  const previous = await progress.step("recover store", () => recoverServer(host, readHostFile(dir)!, programs));
+  const previous = await progress.step("recover store", () => recoverServer(host, programs));
   process.stdout.write(`${name} is now the only server; the previous files of its store are in ${previous}\n`);
+  if (host.withNode) process.stdout.write("to move the pods of a lost server: tri node remove NAME --force\n");
 }

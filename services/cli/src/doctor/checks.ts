@@ -7,6 +7,7 @@ import {
   isOlder,
   versionOf,
 } from "@trireme/machine";
+import { rejoinCommands } from "../addresses/move.ts";
 import type { Route } from "../addresses/ranges.ts";
 import { checkFencing } from "./fencing.ts";
 import { checkInstallation, checkRanges, dataDirFlag, isUp, leftovers, restartCommand } from "./installation-checks.ts";
@@ -91,7 +92,8 @@ const EXPIRY_WARN_DAYS = 30;
 export function checkFacts(facts: Facts): CheckResult[] {
   const { installation } = facts;
   // Servers do not respond to a machine that is down, and the fix for that is another one.
-  const servers = installation === undefined || isUp(installation) ? facts.servers : [];
+  const servers =
+    facts.removed === undefined && (installation === undefined || isUp(installation)) ? facts.servers : [];
   const quorum = checkQuorum(facts.members ?? [], `tri server recover${dataDirFlag(facts.dir)}`);
   return [
     checkRoot(facts),
@@ -113,8 +115,13 @@ export function checkFacts(facts: Facts): CheckResult[] {
   ];
 }
 
-function checkState({ dir, hasRules, installation, removed, takenPorts }: Facts): CheckResult[] {
-  if (removed !== undefined) return [fail("membership", removed.reason, removed.remedy)];
+function checkState({ dir, hasRules, installation, removed, servers, takenPorts }: Facts): CheckResult[] {
+  if (removed !== undefined) {
+    const file = installation?.file;
+    const via = servers.find(({ name, readyStatus }) => readyStatus === 200 && name !== file?.name);
+    const remedy = file && `join it again:\n${rejoinCommands({ dir, address: file.address }, file, via)}`;
+    return [fail("membership", `${removed.reason}, or left out of its recovery`, remedy ?? removed.remedy)];
+  }
   if (installation !== undefined) return checkInstallation(installation, hasRules);
   const isOtherNode = takenPorts.some(({ listener }) => listener?.name === "node-agent" && !listener.isOwn);
   return hasRules && !isOtherNode ? [leftovers(dir)] : [];

@@ -88,7 +88,8 @@ export async function collectFacts(dir: string, options: FactOptions): Promise<F
   const isRoot = process.getuid?.() === 0;
   const servers = file === undefined ? [] : knownServers(dir, file);
   const installation = file && (await readInstallation(dir, file, servers, options.defaultAddress));
-  const isRunning = installation !== undefined && isUp(installation);
+  const removed = removedReason({ dir });
+  const isRunning = installation !== undefined && isUp(installation) && removed === undefined;
   const hasStarted = isRunning || installation?.hasPods === true;
   const programs = inspectPrograms(role);
   const ranges = file ?? options.ranges;
@@ -113,7 +114,7 @@ export async function collectFacts(dir: string, options: FactOptions): Promise<F
     servers: await Promise.all(servers.map((server) => probeServer(server, `${dir}/pki/ca.crt`))),
     members: isRunning && isMember(dir) ? await probeMembers(servers, `${dir}/pki`) : undefined,
     certificates: readCertificates(`${dir}/pki`),
-    removed: removedReason({ dir }),
+    removed,
     network: isRunning && role !== "server" ? await ownNetwork(installation, options.hasOutside) : undefined,
   };
 }

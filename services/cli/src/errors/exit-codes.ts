@@ -6,6 +6,7 @@ export const EXIT = {
   strict: 3,
   unreachable: 4,
   addressChanged: 5,
+  serverRemoved: 6,
   brokenPipe: 141,
 } as const;
 
@@ -18,5 +19,6 @@ export const EXIT_MEANINGS: Readonly<Record<ExitCode, string>> = {
   3: "--strict rejected a compose file with ignored keys",
   4: "no server of the cluster is reachable",
   5: "the address of this machine has changed",
+  6: "this server was removed from its cluster",
   141: "the reader of the output closed the pipe",
 };

@@ -67,9 +67,18 @@ export const MACHINE_ERRORS = {
     title: "the address of this machine has changed",
     fix: "give the machine its previous address again",
     details:
-      "Certificates, the store's member list and the other machines contain the address. A server " +
-      "moves with `tri server --address NEW --install`, unless it is one of two; a node joins again. Use static addresses " +
-      "or DHCP reservations for all machines.",
+      "Certificates, the store's member list and the other machines contain the address. A machine moves with " +
+      "`tri server --address NEW --install` or `tri agent --address NEW --install`, unless it is one of two servers. " +
+      "Use static addresses or DHCP reservations for all machines.",
+  },
+  "server-removed": {
+    code: "Conflict",
+    exit: EXIT.serverRemoved,
+    title: "this server was removed from its cluster",
+    fix: "join it again as a new server; `tri doctor` prints the commands",
+    details:
+      "`tri server remove` has removed it, or `tri server recover` has continued without it. Its store is " +
+      "outdated, so its control plane does not start. The volumes of its node are kept.",
   },
   "range-overlap": {
     code: "Conflict",

@@ -93,10 +93,15 @@ export async function stopSupervisor(host: Machine): Promise<void> {
   await stopProcesses(host.dir, ["supervisor"]);
 }
 
+/** Returns the systemd unit that `--install` has created for a machine, if any. It may be stopped. */
+export function installedUnit(host: Machine): string | undefined {
+  const dir = readServiceEnvironment(commandOf(host))?.["TRIREME_DATA_DIR"];
+  return dir === host.dir && existsSync(SYSTEMD_RUNNING) ? `trireme-${commandOf(host)}` : undefined;
+}
+
 /** Replaces the units of a machine that runs as a service with those of this release. Restarts nothing. */
 export async function updateUnits(host: Machine): Promise<void> {
-  const dir = readServiceEnvironment(commandOf(host))?.["TRIREME_DATA_DIR"];
-  if (dir !== host.dir || !existsSync(SYSTEMD_RUNNING)) return;
+  if (installedUnit(host) === undefined) return;
   writeUnits(host);
   await runOk(["systemctl", "daemon-reload"]);
 }

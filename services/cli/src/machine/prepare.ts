@@ -1,7 +1,6 @@
 import { existsSync, rmSync } from "node:fs";
 import { TriremeError, errorFrom } from "@trireme/base";
 import {
-  DATA_DIR,
   type HostFile,
   type JoinOptions,
   type Machine,
@@ -17,6 +16,7 @@ import {
   readHostFile,
   readLivePid,
   readSupervisorSpec,
+  reconnectNode,
   removedReason,
   replacementOf,
   serversFileOf,
@@ -25,7 +25,7 @@ import {
   terminateGroups,
   writeHostFile,
 } from "@trireme/machine";
-import { canMove, moveCommands } from "../addresses/move.ts";
+import { canMove, moveCommands, rejoinCommands } from "../addresses/move.ts";
 import { checkNewRanges, checkUnchanged, newRanges, overlapsOf, readRoutes } from "../addresses/ranges.ts";
 import { cliError } from "../errors/problem.ts";
 import type { Progress } from "../progress.ts";
@@ -45,6 +45,8 @@ export interface StartRequest {
   readonly cluster: string | undefined;
   readonly ranges: Partial<Ranges>;
   readonly join: JoinOptions | undefined;
+  /** `--join` without a token: a server of the cluster that a node has already joined. */
+  readonly server: string | undefined;
   readonly install: boolean;
 }
 
@@ -53,11 +55,12 @@ export interface StartRequest {
  * changed options. Affected processes are stopped before the file is written, so an interrupted start can be repeated.
  */
 export async function prepareMachine(host: Machine, request: StartRequest, progress: Progress): Promise<HostFile> {
+  const found = readHostFile(host.dir);
   const removed = removedReason(host);
   if (removed !== undefined) {
-    throw new TriremeError("Conflict", `server "${host.name}" was ${removed.reason}; ${removed.remedy}`);
+    const fix = found === undefined ? removed.remedy : `join it again:\n${rejoinCommands(host, found, undefined)}`;
+    throw cliError("server-removed", `server "${host.name}" was ${removed.reason}`, { fix });
   }
-  const found = readHostFile(host.dir);
   if (found === undefined) return firstStart(host, request, progress);
   checkIdentity(host, found, request.cluster);
   checkUnchanged(request.ranges, found);
@@ -65,6 +68,7 @@ export async function prepareMachine(host: Machine, request: StartRequest, progr
   const file = { ...found, withNode, externalAddress, tlsSans };
   if (host.address !== found.address) return move(host, file, request, progress);
   await checkAddress(host, found);
+  if (request.server !== undefined) return reconnect(host, file, [request.server]);
   if (externalAddress !== found.externalAddress) await stopAgent(host, progress);
   // A newer release, another name, or a node that is added to the server may need new certificates.
   if (host.role === "server") await createServerIdentities(host, file);
@@ -171,16 +175,23 @@ async function move(host: Machine, file: HostFile, request: StartRequest, progre
   if (inRange !== undefined) {
     throw cliError("range-overlap", `${address} is in ${file[inRange.key]}`, { fix: "use another address" });
   }
+  if (role === "node") {
+    const moved = await reconnect(host, file, request.server ? [request.server] : servers.map((one) => one.address));
+    progress.note(`${name} has moved from ${file.address} to ${address}`);
+    return moved;
+  }
   const others = servers.filter((server) => server.name !== name);
   if (others.length > 0) await recordMove(host, others);
   await stopForNewAddresses(host);
   const moved = await changeAddress(host, await withRoute(file, address));
   progress.note(`${name} has moved from ${file.address} to ${address}; export kubeconfigs with the old address again`);
   if (others.length > 0) return moved;
-  progress.note(
-    `if the cluster has other nodes, run on each: rm ${DATA_DIR}/host.json; tri agent --name NAME --join ...`,
-  );
+  progress.note(`if the cluster has other nodes, run on each: tri agent --join ${address} --install`);
   return moved;
+}
+
+function reconnect(host: Machine, file: HostFile, servers: readonly string[]): Promise<HostFile> {
+  return reconnectNode(host, file, servers, () => stopForNewAddresses(host));
 }
 
 /** Stops the processes that run with previous addresses. Pods are stopped if their name server, the node, has moved. */

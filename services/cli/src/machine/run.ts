@@ -36,9 +36,9 @@ export function checkNotRunning({ dir, name, role }: Machine): void {
 
 /**
  * Replaces this process with the machine's supervisor, so that the command line does not stay in memory. The supervisor
- * runs this command again: with `--post-start` for {@link finishStart} and, if `followsAddress`, after an address change.
+ * runs this command again: with `--post-start` for {@link finishStart} and when the machine cannot continue.
  */
-export function execSupervisor(host: Machine, file: HostFile, programs: Programs, followsAddress: boolean): never {
+export function execSupervisor(host: Machine, file: HostFile, programs: Programs): never {
   if (isNode(host)) createPodsCgroup(host.cgroup);
   protectFromOomKiller();
   // The store of a joining server must not start before its member is added.
@@ -47,8 +47,8 @@ export function execSupervisor(host: Machine, file: HostFile, programs: Programs
   const flags = [
     `--pid-file=${host.dir}/run/supervisor.pid`,
     `--post-start=${JSON.stringify([...process.argv, "--post-start"])}`,
+    `--restart=${JSON.stringify(process.argv)}`,
   ];
-  if (followsAddress) flags.push(`--on-new-address=${JSON.stringify(process.argv)}`);
   return process.execve!(programs.node, [...supervisorCommand(programs, specFileOf(host)), ...flags], process.env);
 }
 
