@@ -61,7 +61,7 @@ export function nodePermissions(node: string): BusPermissions {
   };
 }
 
-/** Cluster DNS: receives Services, EndpointSlices and Nodes. */
+/** Cluster DNS: receives Services, EndpointSlices, Nodes and Namespaces. */
 export function dnsPermissions(): BusPermissions {
-  return { pub: [], sub: [SERVICES, ENDPOINT_SLICES, NODES].map(eventSubject) };
+  return { pub: [], sub: [SERVICES, ENDPOINT_SLICES, NODES, NAMESPACES].map(eventSubject) };
 }
