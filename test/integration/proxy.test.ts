@@ -184,7 +184,8 @@ describe("connections", () => {
       ip("-n", netns, "address", "add", address, "dev", "eth0");
       ip("-n", netns, "link", "set", "eth0", "up");
     }
-    const script = `require("net").createServer((s) => s.end(s.localAddress)).listen(8080, "0.0.0.0", () => console.log())`;
+    // A client that times out resets its connection.
+    const script = `require("net").createServer((s) => s.on("error", () => s.destroy()).end(s.localAddress)).listen(8080, "0.0.0.0", () => console.log())`;
     server = spawn("ip", ["netns", "exec", NETNS, process.execPath, "-e", script], {
       stdio: ["ignore", "pipe", "inherit"],
     });
