@@ -242,7 +242,7 @@ describe("ufw", () => {
 describe("the agent", () => {
   it("restores a flushed ruleset, with an event", async () => {
     await a.ok("nft flush ruleset");
-    await expectEvent("RulesRestored", "NetworkPolicies, the tunnel, Services, host ports");
+    await expectEvent("RulesRestored", "NetworkPolicies, the tunnel, Services, the pod bridge, host ports");
     await expectTraffic(false);
   });
 
