@@ -65,10 +65,10 @@ it.each([
   ["does not rest during a burst", 1000, 20],
   ["rests during a flood", 2000, 4],
 ])("on a busy server, %s", async (_, silent, expected) => {
-  vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout", "performance"] });
-  onTestFinished(() => void vi.useRealTimers());
-  let now = 0;
-  vi.spyOn(performance, "now").mockImplementation(() => (now += 50));
+  vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] });
+  let user = 0;
+  vi.spyOn(process, "threadCpuUsage").mockImplementation(() => ({ user: (user += 50_000), system: 0 }));
+  onTestFinished(() => void vi.useRealTimers().restoreAllMocks());
   flood(silent, () => "");
   flood(20, () => "x");
   for (let i = 0; i < 10; i++) await setImmediate();
