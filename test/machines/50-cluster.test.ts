@@ -125,7 +125,11 @@ it("takes three bare machines with ufw to an application with HTTPS in two comma
 
 it("works from the laptop through ssh while the API's port is closed", async () => {
   expect((await asUser(`curl -k -m 1 https://${a.address}:6443`)).code).not.toBe(0);
+  const logins = async (): Promise<number> => Number(await a.ok("journalctl -o cat | grep -c '^Accepted publickey'"));
+  const before = await logins();
   expect(await ok("tri ps -p demo")).toMatch(/web.*Running/);
+  // All reads share one login, which a busy machine may have to repeat.
+  expect((await logins()) - before).toBeLessThanOrEqual(3);
   await ok("tri logs -n demo web");
   expect(await ok("tri exec -p demo api -- wget -qO- http://web:8080/")).toContain("web-");
   await ok("tar -xzOf release/*-linux-*.tar.gz --occurrence trireme/.build/images/images.tar >images.tar");

@@ -17,14 +17,14 @@ export interface Access {
 /** Unlike a controller, a command fails if a write times out, so it waits longer for a slow server. */
 const TIMING = { connectMs: 3_000, probeMs: 10_000, requestMs: 30_000 };
 
-/** Creates a client for servers at `host:port`. */
+/** Creates a client for servers at `host:port`. With `http2`, all reads share one connection. */
 export function createAccess(
   servers: readonly string[],
   tls: ContextSettings["tls"],
-  { namespace = "default", token }: Partial<ContextSettings> = {},
+  { namespace = "default", token, http2 }: Partial<ContextSettings> & { readonly http2?: true } = {},
 ): Access {
   if (tls.cert !== undefined && token === undefined) rejectExpired(new X509Certificate(tls.cert));
-  const client = createApiClient({ servers, tls, token, timing: TIMING, userAgent: "tri" });
+  const client = createApiClient({ servers, tls, token, timing: TIMING, userAgent: "tri", ...(http2 && { http2 }) });
   return { client, namespace, servers, ca: tls.ca?.toString() };
 }
 

@@ -140,6 +140,9 @@ async function ownServerAccess(dataDir: string): Promise<Access> {
 
 async function contextAccess(config: Kubeconfig, context = config.currentContext): Promise<Access> {
   const settings = contextSettings(config, context);
-  const servers = await failoverAddresses(`${settings.host}:${settings.port}`, contextServers(config, context ?? ""));
-  return createAccess(servers, settings.tls, settings);
+  const listed = contextServers(config, context ?? "");
+  const servers = await failoverAddresses(`${settings.host}:${settings.port}`, listed);
+  // Each connection through a tunnel is an ssh login, and concurrent logins time out on a busy machine.
+  const hasTunnel = listed.some(({ tunnel }) => tunnel);
+  return createAccess(servers, settings.tls, hasTunnel ? { ...settings, http2: true } : settings);
 }
