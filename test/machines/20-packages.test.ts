@@ -158,20 +158,25 @@ describe("the checkout and the archive", () => {
   let machine: TestMachine;
   let before: { packages: string[]; state: string };
   let installer: string;
+  // The checkout has no Node of its own if this machine has one.
+  const checkout = `PATH=/var/tmp/bin:$PATH ${ROOT}/tri`;
 
   it("install nothing for a dry run, help, a client command or a check", async () => {
     machine = await machineWithDocker("archive");
+    await machine.put(process.execPath, "/var/tmp/node");
+    await machine.ok("install -D /var/tmp/node /var/tmp/bin/node");
     before = { packages: await packagesOf(machine), state: await machine.ok(SNAPSHOT) };
     installer = await upload(machine, current, "install.sh");
-    await machine.ok(`set -e; cd ${ROOT}; ./tri up --dry-run -f ${DEMO}; ./tri server --help; ./tri version --client`);
-    expect((await machine.run(`${ROOT}/tri volume ls`)).stderr).toContain("error[no-cluster]");
+    for (const words of [`up --dry-run -f ${DEMO}`, "server --help", "version --client"])
+      await machine.ok(`cd ${ROOT}; ${checkout} ${words}`);
+    expect((await machine.run(`${checkout} volume ls`)).stderr).toContain("error[no-cluster]");
     expect(await machine.ok(`sh ${installer} --check`)).toMatch(/apt will add: .*nats-server/);
     expect(await packagesOf(machine)).toEqual(before.packages);
   });
 
   it("fail if apt would remove a package", async () => {
     await machine.ok("mv /usr/bin/runc /var/tmp/runc");
-    const script = await machine.run(`${ROOT}/tri agent`);
+    const script = await machine.run(`${checkout} agent`);
     const release = await machine.run(`sh ${installer} --check`);
     await machine.ok("mv /var/tmp/runc /usr/bin/runc");
     expect([script.code, script.stderr]).toEqual([1, expect.stringContaining("error[packages-conflict]")]);
