@@ -1,6 +1,6 @@
 /**
- * Goal: pods, nodes and Services reach each other as Kubernetes' conformance tests require; ../conformance/README.md
- * lists them. Method: two pods on two nodes respond with their name over HTTP, UDP and another TCP port. Programs in
+ * Goal: pods, nodes and Services reach each other as Kubernetes' conformance tests require.
+ * Method: two pods on two nodes respond with their name over HTTP, UDP and another TCP port. Programs in
  * pod and node network namespaces send requests.
  */
 import { type ChildProcess, spawn } from "node:child_process";

@@ -1,7 +1,7 @@
 /**
  * Goal: files in ConfigMap, Secret, downward API and emptyDir volumes have the content, mode and owner that Kubernetes'
- * conformance tests require, and are updated when their source objects change. ../conformance/README.md lists these
- * tests. Method: two pods, one as root and one as another user with an fsGroup, mount volumes with all settings and
+ * conformance tests require, and are updated when their source objects change.
+ * Method: two pods, one as root and one as another user with an fsGroup, mount volumes with all settings and
  * print what they find.
  */
 import { parseQuantity } from "@trireme/api";

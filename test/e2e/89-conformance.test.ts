@@ -1,6 +1,6 @@
 /**
- * Goal: pods behave as Kubernetes' conformance tests require in cases that no other file covers;
- * ../conformance/README.md lists these tests. Method: a few pods with many containers start at once. Their scripts
+ * Goal: pods behave as Kubernetes' conformance tests require in cases that no other file covers.
+ * Method: a few pods with many containers start at once. Their scripts
  * print what they find.
  */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";

@@ -6,7 +6,6 @@ import { execFileSync } from "node:child_process";
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { checkNamedTests } from "./conformance.ts";
 import { checkFolderLayers, findCycles } from "./folders.ts";
 import { checkLinks, checkName, checkTopLevel, checkVersions, dependenciesOf } from "./house.ts";
 import { LABELS_PATH, checkLabels, definedLabels } from "./labels.ts";
@@ -96,14 +95,6 @@ describe("the repository", () => {
     const exists = (path: string): boolean => existsSync(join(ROOT, path));
     expect(describeAll(documents.flatMap((file) => checkLinks(file, exists)))).toEqual([]);
     expect(checkLinks({ path: "README.md", text: "[x](nowhere.md)" }, exists)).toHaveLength(1);
-  });
-
-  it("has the tests that the conformance table names", () => {
-    const table = files.find(({ path }) => path === "test/conformance/README.md")!;
-    expect(table.text.match(/^\| [a-z-]+-\d{3} /gm)).toHaveLength(402);
-    expect(describeAll(checkNamedTests(table, files))).toEqual([]);
-    const planted = { path: "a/x.md", text: "| a-001 | t | [works](y.test.ts) |\n| a-002 | t | [fails](y.test.ts) |" };
-    expect(checkNamedTests(planted, [{ path: "a/y.test.ts", text: 'it("works")' }])).toHaveLength(1);
   });
 
   it("has only the top-level entries of the design", () => {

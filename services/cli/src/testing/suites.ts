@@ -44,6 +44,8 @@ const IDLE = ["setpriv", "--pdeathsig", "TERM", "chrt", "--idle", "0"] as const;
 /** Unit tests spend about half of their time waiting, so two workers keep a core busy. */
 const UNIT_WORKERS = 2 * availableParallelism();
 
+const CONFORMANCE = "test/conformance/main.ts";
+
 /** The suites, with the fast ones first. */
 export const SUITES: readonly Suite[] = [
   { name: "check", help: "proto lint, types, lint, format, nothing unused", run: runChecks },
@@ -68,6 +70,11 @@ export const SUITES: readonly Suite[] = [
     name: "soak",
     help: "writes, rollouts and faults for an hour, to find leaks; in no tier: --minutes N, --seed N",
     run: (root, extra) => runScript("soak", [process.execPath, "test/soak/main.ts"], root, extra),
+  },
+  {
+    name: "conformance",
+    help: "Kubernetes' e2e.test; in no tier: PATH [--focus RE] [--skip RE] [--jobs N] [--images FILE]",
+    run: (root, extra) => runScript("conformance", [process.execPath, join(root, CONFORMANCE)], process.cwd(), extra),
   },
   {
     name: "faults",

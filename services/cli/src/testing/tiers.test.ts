@@ -7,8 +7,8 @@ import { FULL, SHORT, selectSuites } from "./tiers.ts";
 const filesOf = (tier: typeof FULL): string[] =>
   Object.values(tier).flatMap((args) => args.filter((arg) => !arg.startsWith("-")));
 
-it("runs every suite but soak in the full tier, with all its files", () => {
-  const all = SUITES.map(({ name }) => name).filter((name) => name !== "soak");
+it("runs every suite but soak and conformance in the full tier, with all its files", () => {
+  const all = SUITES.map(({ name }) => name).filter((name) => name !== "soak" && name !== "conformance");
   expect(selectSuites("full", []).map(({ name }) => name)).toEqual(all);
   expect(filesOf(FULL)).toEqual([]);
 });

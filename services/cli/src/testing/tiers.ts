@@ -25,7 +25,7 @@ export const SHORT: Tier = {
   sim: ["--ci", "--seeds=400"],
 };
 
-/** `tri test full`: every test. Only `soak`, which runs for an hour, is in no tier. */
+/** `tri test full`: every test but `soak`, which runs for an hour, and `conformance`, which needs Kubernetes' programs. */
 export const FULL: Tier = {
   check: [],
   unit: [],
