@@ -267,8 +267,9 @@ describe("podBehaviour", () => {
     expect(actor.state.status?.conditions?.find((c) => c.type === "Ready")?.status).toBe("True");
     actor.send({ type: "drained" });
     expect(actor.steps).toEqual(["kill"]);
-    expect(actor.status?.conditions?.find((c) => c.type === "Ready")?.status).toBe("False");
+    expect(actor.state.status?.conditions?.find((c) => c.type === "Ready")?.status).toBe("True");
     actor.send({ type: "container", container: { ...running, state: "exited", finishedAt: actor.now } });
+    expect(actor.status?.conditions?.find((c) => c.type === "Ready")?.status).toBe("False");
     expect(actor.steps).toEqual(["stopSandbox"]);
     expect(actor.done().steps).toEqual(["finalize"]);
     actor.send({ type: "gone" });

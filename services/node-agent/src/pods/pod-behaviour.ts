@@ -308,13 +308,13 @@ function advance(before: PodState, now: number, node: NodeIdentity, refresh: boo
 }
 
 function probe(state: PodState, effects: PodEffect[]): PodState {
-  const { pod, runtime, gone, endingSince, ended } = state.facts;
+  const { pod, runtime, gone, ended } = state.facts;
   if (pod === undefined || !state.synced) return state;
-  // A terminating pod is not ready, regardless of its probes.
-  const over = gone || ended !== undefined || endingSince !== 0;
+  const over = gone || ended !== undefined;
   const running = over ? [] : runtime.containers.filter((container) => isStarted(pod, container, state.facts));
   const ip = runtime.sandboxes[0]?.ip ?? "";
-  const probed = running.map((container) => container.id).join();
+  // A deletion changes which probes run.
+  const probed = running.map(({ id }) => `${id} ${pod.metadata.deletionTimestamp !== undefined}`).join();
   if (probed === state.probed) return state;
   effects.push({ type: "probe", pod, containers: running, ip });
   return { ...state, probed };

@@ -41,6 +41,7 @@ export class ContainerProbes {
   private actor: PodActor;
   private reported = "";
   private stopped = false;
+  private isTerminating = false;
 
   constructor(dependencies: ProbeDependencies, target: ProbeTarget, actor: PodActor) {
     this.dependencies = dependencies;
@@ -69,6 +70,12 @@ export class ContainerProbes {
   stop(): void {
     this.stopped = true;
     for (const cancel of this.timers.values()) cancel();
+  }
+
+  /** Stops all but the readiness probe, which decides whether a terminating pod still serves. */
+  terminate(): void {
+    this.isTerminating = true;
+    for (const [kind, cancel] of this.timers) if (kind !== "readiness") cancel();
   }
 
   /** Switches reporting to `actor` and resends the current results, since a restarted actor has lost them. */
@@ -102,9 +109,10 @@ export class ContainerProbes {
     const { pod, container, running, ip } = this.target;
     const ports = portsIn(pod.metadata.annotations?.[PROBE_PORTS + container.name]);
     const result = await check(probe, { cri, container, containerId: running.id, ip, ports });
-    if (this.stopped) return;
+    if (this.stopped || (this.isTerminating && kind !== "readiness")) return;
     this.count(kind, result.ok);
-    if (!result.ok) {
+    // A terminating container is expected to fail its probe.
+    if (!result.ok && !this.isTerminating) {
       events.warning(pod, "Unhealthy", `${kind[0]!.toUpperCase()}${kind.slice(1)} probe failed: ${result.message}`);
     }
     const next = afterCheck(state, probe, result.ok, clock.monotonic());

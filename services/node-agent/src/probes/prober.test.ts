@@ -47,3 +47,20 @@ it("reports changed results, and the current ones to a restarted actor", async (
   expect(prober.tallies()).toEqual([]);
   expect(events).toHaveLength(3);
 });
+
+it("runs only the readiness probe of a deleted pod, without events", async () => {
+  const clock = new ManualClock(0);
+  const output = { exitCode: 1, stdout: Buffer.alloc(0), stderr: Buffer.alloc(0) };
+  const events: string[] = [];
+  const recorder = { normal: () => undefined, warning: (_: object, reason: string) => void events.push(reason) };
+  const prober = new Prober({ cri: { execSync: async () => output } as unknown as Cri, events: recorder, clock });
+  const container = pod.spec.containers[0]!;
+  const spec = { containers: [{ ...container, livenessProbe: container.readinessProbe! }] };
+  prober.sync({ ...pod, spec }, [running], "", { send: () => true });
+  const metadata = { ...pod.metadata, deletionTimestamp: "2026-01-01T00:00:00Z" };
+  prober.sync({ metadata, spec }, [running], "", { send: () => true });
+  clock.advance(1000);
+  for (let i = 0; i < 10; i++) await Promise.resolve();
+  expect(prober.tallies()).toMatchObject([{ kind: "readiness", failed: 1 }]);
+  expect(events).toEqual([]);
+});

@@ -27,6 +27,7 @@ export class Prober {
       this.containers.set(running.id, probes);
       probes.start();
     }
+    if (pod.metadata.deletionTimestamp !== undefined) for (const id of ids) this.containers.get(id)?.terminate();
   }
 
   /** Stops the probes of a pod, except those of the containers in `kept`. */

@@ -128,3 +128,11 @@ it("keeps the restart count of a container that the runtime has lost", () => {
   ]);
   expect(statusOf({}, [], {}, lost)).toEqual(lost);
 });
+
+it("keeps a deleted pod ready until its probe fails, unlike one that a shutdown of the node ends", () => {
+  const readyOf = (ready: boolean, change: Partial<Omit<PodFacts, "pod">>) =>
+    conditionOf(statusOf({}, [fact()], { probes: { "c-0": { started: true, ready } }, ...change }), "Ready")?.status;
+  expect(readyOf(true, { endingSince: NOW })).toBe("True");
+  expect(readyOf(false, { endingSince: NOW })).toBe("False");
+  expect(readyOf(true, { ended: { phase: "Failed", graceSeconds: 5 } })).toBe("False");
+});

@@ -122,6 +122,8 @@ function statusOf(
   let ended = role === "init" && newest?.state === "exited" && newest.exitCode === 0;
   const completes = role === "main" && onSuccessOf(facts.pod, container.name) === "complete" && !isEnding(facts);
   if (completes && newest !== undefined && staysEnded(facts, newest)) ended = true;
+  // A deleted pod stays ready while its containers do, so that it serves if its Service has no other endpoint.
+  const isShutDown = facts.ended?.graceSeconds !== undefined;
   const out: ContainerStatus = {
     name: container.name,
     state,
@@ -130,7 +132,7 @@ function statusOf(
       role === "init" || ended
         ? ended
         : // Ephemeral containers do not serve traffic.
-          role !== "ephemeral" && running && !isEnding(facts) && (probe?.ready ?? reported?.ready ?? false),
+          role !== "ephemeral" && running && !isShutDown && (probe?.ready ?? reported?.ready ?? false),
     restartCount: newest?.attempt ?? 0,
     image: container.image ?? "",
     imageID: newest?.imageRef ?? "",
