@@ -20,6 +20,7 @@ const proxy = new ServiceProxy({
     podCidr,
     // Overlapping pod CIDRs must not make nft reject the rules.
     podCidrs: [podCidr, parseIpv4Cidr("10.244.0.0/16")!],
+    loadBalancer: "192.0.2.21-192.0.2.160",
     servers: [parseIpv4("192.0.2.11")!],
     nodes: [parseIpv4("192.0.2.21")!],
   }),

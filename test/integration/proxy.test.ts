@@ -158,15 +158,15 @@ it("the clients of a Service with session affinity are kept when rules change", 
 describe("connections", () => {
   const NEIGHBOUR = `${NETNS}-n`;
   const inside = (...args: string[]): string => ip("netns", "exec", NETNS, ...args);
-  /** Connects to port 80. Returns the address of the backend that responded, or an empty string on timeout. */
-  const connect = (netns: string, address: string, isBlocked = false): string =>
+  /** Returns the address of the backend that responded, or an empty string on timeout. */
+  const connect = (netns: string, address: string, isBlocked = false, port = 80): string =>
     ip(
       "netns",
       "exec",
       netns,
       "bash",
       "-c",
-      `timeout ${isBlocked ? 1 : 30} bash -c 'cat < /dev/tcp/${address}/80' || true`,
+      `timeout ${isBlocked ? 1 : 30} bash -c 'cat < /dev/tcp/${address}/${port}' || true`,
     );
   const addresses = Array.from({ length: 8 }, (_, i) => `10.244.1.${i + 2}`);
   let server: ChildProcess;
@@ -250,6 +250,33 @@ describe("connections", () => {
       await until("announcement", () => isAnnounced() === (node === "n1"));
       ip("-n", NEIGHBOUR, "neighbour", "flush", "dev", "eth0");
       expect(connect(NEIGHBOUR, "192.0.2.150", expected === ""), node).toBe(expected);
+    }
+  });
+
+  it("to an address of the pool reach the Service on port 22, and never a program of the node", async () => {
+    const conditions = [{ type: ANNOUNCED, status: "True", message: announcedBy("n1") }];
+    const status = { loadBalancer: { ingress: [{ ip: "192.0.2.151" }, { ip: "192.0.2.21" }] }, conditions };
+    const spec = { clusterIP: "10.96.0.51", type: "LoadBalancer", ports: [{ port: 22 }] };
+    await update([service("web", spec, { status })], [targets("10.244.1.2")]);
+    await until("announcement", () => inside("ip", "address", "show", "dev", "lo").includes("192.0.2.151/32"));
+    expect(connect(NEIGHBOUR, "192.0.2.151", false, 22)).toBe("10.244.1.2");
+    expect(connect(NEIGHBOUR, "192.0.2.151", false, 8080)).toBe("");
+    // The node's own address is within the pool's range.
+    expect(connect(NEIGHBOUR, "192.0.2.21", false, 22)).toBe("");
+    expect(connect(NEIGHBOUR, "192.0.2.21", false, 8080)).toBe("192.0.2.21");
+  });
+
+  it("over UDP follow the creation of the Service and a change of its target port", async () => {
+    // Sends a datagram from a fixed port, and prints the port at which it arrives.
+    const script = `for (const port of [7001, 7002]) dgram.createSocket("udp4").on("message", () => { console.log(port); process.exit(); }).bind(port);
+      const client = dgram.createSocket("udp4").bind(20001, () => client.send("x", 53, "10.96.0.52"));
+      setTimeout(process.exit, 1000);`;
+    const send = (): string => inside(process.execPath, "-e", script).trim();
+    const dns = service("dns", { clusterIP: "10.96.0.52", ports: [{ port: 53, protocol: "UDP" }] });
+    expect(send()).toBe("");
+    for (const port of [7001, 7002]) {
+      await update([dns], [slice("dns", [{ addresses: ["10.244.1.2"] }], [{ port, protocol: "UDP" }])]);
+      expect(send()).toBe(`${port}`);
     }
   });
 

@@ -22,7 +22,14 @@ export * from "./kinds.ts";
 export { type KeyedSelector, mergeLabelKeys, withMergedLabelKeys } from "./label-keys.ts";
 export { DNS_NAMESPACE, DNS_SERVICE, DNS_SLICE } from "./cluster-dns.ts";
 export { BACKUP_SECRET } from "./settings/backup.ts";
-export { ANNOUNCED, addressPool, announcedAddresses, announcedBy, firstFree } from "./settings/load-balancer.ts";
+export {
+  ANNOUNCED,
+  addressPool,
+  announcedAddresses,
+  announcedBy,
+  firstFree,
+  isInPool,
+} from "./settings/load-balancer.ts";
 export * from "./node-address.ts";
 export { PODS_WITH_ADDRESS, addressView } from "./pod-addresses.ts";
 export { type Field, type Fields, type Message, type Presence, type Scalar } from "./schema/message.ts";

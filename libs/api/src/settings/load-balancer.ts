@@ -20,8 +20,15 @@ export function addressPool(text: string): readonly AddressRange[] | undefined {
   return ranges.length === text.split(",").length ? ranges : undefined;
 }
 
+/** Whether the setting is a pool that contains the address. */
+export function isInPool(setting: string, address: string): boolean {
+  const ip = parseIpv4(address);
+  if (ip === undefined) return false;
+  return addressPool(setting)?.some(({ first, last }) => ipv4Number(ip) >= first && ipv4Number(ip) <= last) ?? false;
+}
+
 /** Returns the first unallocated address in the pool. Linear in the number of allocated addresses. */
-export function firstFree(pool: readonly AddressRange[], taken: ReadonlySet<string>): Ipv4 | undefined {
+export function firstFree(pool: readonly AddressRange[], taken: Pick<ReadonlySet<string>, "has">): Ipv4 | undefined {
   for (const { first, last } of pool) {
     for (let number = first; number <= last; number++) if (!taken.has(formatIpv4(number))) return formatIpv4(number);
   }

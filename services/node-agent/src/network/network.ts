@@ -241,6 +241,7 @@ export class Network {
       podCidrs: valid([...nodes.map((node) => parseIpv4Cidr(node.spec?.podCIDR)), podCidr]),
       proxyTargets: valid(nodes.filter(hasProxySource).map((node) => parseIpv4Cidr(node.spec?.podCIDR))),
       allowsMetadata: settings.current["network.cloud-metadata"] === "allow",
+      loadBalancer: settings.current["services.load-balancer"],
       nodes: valid([...nodes.map(internalIpv4), address]),
       servers: valid(servers.servers.map((server) => parseIpv4(server.address))),
       ...(podCidr === undefined ? {} : { podCidr }),

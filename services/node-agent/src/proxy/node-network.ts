@@ -1,5 +1,5 @@
 import type { Ipv4, Ipv4Cidr, Port } from "@trireme/api";
-import { PRIVATE_NODE_PORTS, PRIVATE_SERVER_PORTS, includesPort, ipv4Contains } from "@trireme/api";
+import { PRIVATE_NODE_PORTS, PRIVATE_SERVER_PORTS, includesPort, ipv4Contains, isInPool } from "@trireme/api";
 
 /** Addresses of the cluster's machines and pods. */
 export interface NodeNetwork {
@@ -17,6 +17,8 @@ export interface NodeNetwork {
   readonly proxyTargets?: readonly Ipv4Cidr[];
   /** Whether pods may connect to the cloud's metadata service. */
   readonly allowsMetadata?: boolean;
+  /** The setting `services.load-balancer`. */
+  readonly loadBalancer?: string;
   readonly servers: readonly Ipv4[];
   readonly nodes: readonly Ipv4[];
   /** The cluster ports of this machine that a Service may share, as `address . protocol . port`. */
@@ -27,6 +29,11 @@ export const NO_NETWORK: NodeNetwork = { podCidrs: [], servers: [], nodes: [] };
 
 export function isPodAddress({ podCidrs }: NodeNetwork, address: Ipv4): boolean {
   return podCidrs.some((cidr) => ipv4Contains(cidr, address));
+}
+
+/** Whether the address is in the load balancer pool. The address of a machine never counts as one. */
+export function isPoolAddress({ loadBalancer = "", nodes, servers }: NodeNetwork, address: Ipv4): boolean {
+  return isInPool(loadBalancer, address) && !nodes.includes(address) && !servers.includes(address);
 }
 
 /** Whether only the cluster's machines may connect to this port. */

@@ -61,6 +61,12 @@ it("forwards all ports of an annotated Service to pods, preferring ready ones", 
 });
 
 describe("portRules", () => {
+  it.each(["service-proxy-name", "headless"])("skips a Service with the label %s", (label) => {
+    const web = service("web", {});
+    web.metadata.labels = { [`service.kubernetes.io/${label}`]: "" };
+    expect(portRules([web], [], "n1")).toEqual([]);
+  });
+
   it("returns the ready endpoints of the named port, sorted", () => {
     const slices = [
       slice("web", [at("10.244.2.3", "n2"), at("10.244.1.2", "n1"), at("10.244.1.9", "n1", { ready: false })]),
@@ -351,6 +357,28 @@ describe("staleFlows", () => {
     const endpoints = ports.map((_, i) => at(`10.244.1.${i + 2}`, "n1"));
     return portRules([service(name, { ports, ...spec })], [slice(name, endpoints, ports)], "n1");
   };
+
+  it("include those to a previous target port or node port, and those that began without the Service", () => {
+    const rules = (port: number, nodePort: number): PortRule[] => {
+      const udp = { name: "u", protocol: "UDP" };
+      const ports = [{ ...udp, port: 80, nodePort }];
+      return portRules([service("u", { ports })], [slice("u", [at("10.244.1.2", "n1")], [{ ...udp, port }])], "n1");
+    };
+    const deleted = (before: PortRule[], after: PortRule[]): string[] => {
+      const queue = new StaleFlowQueue();
+      queue.add(before, after);
+      return queue.take().map((filter) => filter.join(" "));
+    };
+    expect(deleted(rules(8080, 30_001), rules(9090, 30_001))).toEqual([
+      "--orig-dst 10.96.0.10 --orig-port-dst 80 --reply-src 10.244.1.2 --reply-port-src 8080",
+      "--orig-port-dst 30001 --reply-src 10.244.1.2 --reply-port-src 8080",
+    ]);
+    expect(deleted(rules(8080, 30_001), rules(8080, 30_002))).toEqual([
+      "--orig-port-dst 30001 --reply-src 10.244.1.2",
+      "--orig-port-dst 30002 --reply-port-src 30002",
+    ]);
+    expect(deleted([], rules(8080, 30_001))[0]).toBe("--orig-dst 10.96.0.10 --orig-port-dst 80 --reply-src 10.96.0.10");
+  });
 
   it("selects all flows of a Service instead of many pairs of port and endpoint", () => {
     expect(staleFlows(udpRules("large", 20), [])).toEqual([["--orig-dst", "10.96.0.10"]]);

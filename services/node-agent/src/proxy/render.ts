@@ -35,6 +35,11 @@ export function serviceTable(rules: readonly PortRule[]): NftTable {
       rules.map((rule) => rule.clusterIP),
     ),
     set(
+      "pool-ips",
+      "ipv4_addr",
+      rules.flatMap((rule) => rule.poolIPs ?? []),
+    ),
+    set(
       "hairpins",
       "ipv4_addr . ipv4_addr",
       rules
@@ -200,7 +205,9 @@ function filters(): [string, NftChain][] {
   const closed = [`${fromPod} ${toPrivate}`, translated];
   // Google Cloud serves DNS on the same address.
   const toMetadata = `${fromPod} ip daddr @closed-metadata th dport != 53 goto refuse`;
-  const input = [...closed, `${fromPod} ${toOwn}`, `${fromPod} ip daddr 127.0.0.0/8 drop`, rejectedLocal];
+  // The node's own programs, such as sshd, must not answer at an address that the node only announces.
+  const toPool = "ct state new ip daddr @pool-ips meta l4proto != icmp goto refuse";
+  const input = [...closed, `${fromPod} ${toOwn}`, `${fromPod} ip daddr 127.0.0.0/8 drop`, rejectedLocal, toPool];
   return [
     chain(
       "shared-ports",
@@ -211,6 +218,8 @@ function filters(): [string, NftChain][] {
     ),
     chain(
       "services",
+      `ip daddr @pool-ips ${ADDRESS_KEY} vmap @service-addresses`,
+      "ip daddr @pool-ips return",
       `${ADDRESS_KEY} @free-ports jump shared-ports`,
       // A Service must not take over ports of the node's own processes, on any of its addresses.
       "fib daddr type local meta l4proto . th dport @cluster-ports return",

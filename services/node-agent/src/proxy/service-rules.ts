@@ -13,7 +13,7 @@ import type { Target } from "./endpoints.ts";
 import { endpointsOf, podAddressesOf, preferredEndpoints } from "./endpoints.ts";
 import type { Report } from "./fault.ts";
 import type { NodeNetwork } from "./node-network.ts";
-import { NO_NETWORK, isPodAddress } from "./node-network.ts";
+import { NO_NETWORK, isPodAddress, isPoolAddress } from "./node-network.ts";
 
 /** Transport protocols of Services, as nft names them. */
 export type Protocol = "tcp" | "udp" | "sctp";
@@ -28,6 +28,8 @@ export interface PortRule {
   readonly nodePort?: Port;
   readonly externalIPs: readonly Ipv4[];
   readonly loadBalancerIPs: readonly Ipv4[];
+  /** The load balancer IPs that are from the pool. A node has such an address only to announce it. */
+  readonly poolIPs?: readonly Ipv4[];
   /** Source CIDRs allowed to reach the load balancer IPs. Undefined allows all sources. */
   readonly sourceRanges?: readonly Ipv4Cidr[];
   /** ClientIP session affinity timeout, or 0 if affinity is disabled. */
@@ -51,6 +53,9 @@ type ClusterIPs = Pick<ReadonlySet<string>, "has">;
 /** EndpointSlice label that names the owning Service. */
 export const SERVICE_NAME = "kubernetes.io/service-name";
 
+/** Labels of Services that kube-proxy leaves to another proxy. */
+const OTHER_PROXY = ["service.kubernetes.io/service-proxy-name", "service.kubernetes.io/headless"];
+
 const PROTOCOLS: Readonly<Record<string, Protocol>> = { TCP: "tcp", UDP: "udp", SCTP: "sctp" };
 
 /**
@@ -71,12 +76,14 @@ export function portRules(
   const out: PortRule[] = [];
   for (const service of byAge(services)) {
     const clusterIP = parseIpv4(service.spec.clusterIP);
-    if (clusterIP === undefined) continue;
+    if (clusterIP === undefined || OTHER_PROXY.some((label) => service.metadata.labels?.[label] !== undefined))
+      continue;
     const key = keyOf(service);
     const externalIPs = claims.externalAddresses(service, service.spec.externalIPs ?? []);
     const loadBalancerIPs = claims
       .externalAddresses(service, loadBalancerAddresses(service, network))
       .filter((ip) => !externalIPs.includes(ip));
+    const poolIPs = loadBalancerIPs.filter((ip) => isPoolAddress(network, ip));
     const sourceRanges = sourceRangesOf(service);
     const fallbackPort = service.metadata.annotations?.[ALL_PORTS] === "true" ? service.spec.ports?.[0] : undefined;
     for (const port of service.spec.ports ?? []) {
@@ -101,6 +108,7 @@ export function portRules(
         ...(nodePort === undefined ? {} : { nodePort }),
         externalIPs: externalIPs.filter((ip) => claims.takeExternalPort(service, ip, protocol, number)),
         loadBalancerIPs: loadBalancerIPs.filter((ip) => claims.takeExternalPort(service, ip, protocol, number)),
+        ...(poolIPs.length === 0 ? {} : { poolIPs }),
         ...(sourceRanges === undefined ? {} : { sourceRanges }),
         affinitySeconds: affinityOf(service),
         ...(service.spec.internalTrafficPolicy === "Local"
@@ -234,7 +242,7 @@ class Claims {
   takeExternalPort(service: Service, ip: Ipv4, protocol: Protocol, port: Port): boolean {
     const { address, freePorts = [], servers, nodes } = this.network;
     const isFree = freePorts.includes(`${ip} . ${protocol} . ${port}`);
-    if (hasHostIp(service) && isShareablePort(protocol, port)) {
+    if (hasHostIp(service) && isShareablePort(protocol, port) && !isPoolAddress(this.network, ip)) {
       // Only the machine that has the address can tell whether sshd listens there, so no other node translates it.
       if (!isFree && ip === address) {
         this.report(service, "PortConflict", `${protocol} port ${port} of ${ip} is in use by a program on the node`);

@@ -1,3 +1,5 @@
+import type { Ipv4, Port } from "@trireme/api";
+import type { Target } from "./endpoints.ts";
 import { type PortRule, allTargets } from "./service-rules.ts";
 
 /** Maximum conntrack invocations per rule update. Each one scans the whole conntrack table. */
@@ -9,8 +11,8 @@ const MAX_QUEUED = 1000;
 type Filter = readonly string[];
 
 /**
- * Queues conntrack cleanup for removed UDP endpoints. UDP flows never close, so clients would otherwise keep sending to
- * the old endpoint.
+ * Queues conntrack cleanup for changed UDP rules. UDP flows never close, so clients would otherwise keep sending to the
+ * old endpoint.
  */
 export class StaleFlowQueue {
   /** One filter list per Service change. Shortest first, so that a large Service does not delay others. */
@@ -22,9 +24,11 @@ export class StaleFlowQueue {
 
   /** Queues the flows made stale by a rule change. Returns the number of changes dropped because the queue is full. */
   add(before: readonly PortRule[], after: readonly PortRule[]): number {
+    const earlier = Map.groupBy(before, ({ clusterIP }) => clusterIP);
     const now = Map.groupBy(after, ({ clusterIP }) => clusterIP);
-    for (const [ip, rules] of Map.groupBy(before, ({ clusterIP }) => clusterIP)) {
-      const filters = staleFlows(rules, now.get(ip) ?? []);
+    for (const ip of new Set([...earlier.keys(), ...now.keys()])) {
+      const [old, next] = [earlier.get(ip) ?? [], now.get(ip) ?? []];
+      const filters = [...staleFlows(old, next), ...untranslatedFlows(old, next)];
       if (filters.length > 0) this.changes.push(filters);
     }
     this.changes = this.changes.toSorted((a, b) => a.length - b.length);
@@ -45,35 +49,65 @@ export class StaleFlowQueue {
  * returns broader ones that also match healthy flows, which are then rebalanced on their next packet. Pure.
  */
 export function staleFlows(before: readonly PortRule[], after: readonly PortRule[]): Filter[] {
-  const idOf = ({ key, port, protocol }: PortRule): string => `${key}/${protocol}/${port}`;
-  const addressesOf = (rule?: PortRule): Set<string> => new Set(rule && allTargets(rule).map(({ ip }) => ip));
-  const now = new Map(after.map((rule) => [idOf(rule), rule]));
-  const stale = before.flatMap((rule) => {
-    if (rule.protocol !== "udp") return [];
-    const kept = addressesOf(now.get(idOf(rule)));
-    const removed = [...addressesOf(rule)].filter((ip) => !kept.has(ip));
-    return removed.length === 0 ? [] : [{ removed, filters: destinationsOf(rule) }];
+  const now = destinationsOf(after);
+  const stale = [...destinationsOf(before)].flatMap(([key, { filter, ip, targets }]) => {
+    const replies = removedTargets(targets, now.get(key)?.targets ?? []);
+    return replies.length === 0 ? [] : [{ filter, ip, replies }];
   });
   const remaining = new Set(after.flatMap(({ fallback = [] }) => fallback));
   for (const { clusterIP, fallback = [] } of before) {
-    const removed = fallback.filter((ip) => !remaining.has(ip));
-    if (removed.length > 0) stale.push({ removed, filters: [["--orig-dst", clusterIP]] });
+    const replies = fallback.filter((ip) => !remaining.has(ip)).map((ip) => ["--reply-src", ip]);
+    if (replies.length > 0) stale.push({ filter: ["--orig-dst", clusterIP], ip: clusterIP, replies });
   }
-  if (stale.reduce((sum, { filters, removed }) => sum + filters.length * removed.length, 0) > MAX_RUNS) {
-    return [["--orig-dst", before[0]!.clusterIP], ...stale.flatMap(({ filters }) => filters.slice(1))];
+  if (stale.reduce((sum, { replies }) => sum + replies.length, 0) > MAX_RUNS) {
+    const { clusterIP } = before[0]!;
+    return [["--orig-dst", clusterIP], ...stale.filter(({ ip }) => ip !== clusterIP).map(({ filter }) => filter)];
   }
-  return stale.flatMap(({ filters, removed }) =>
-    removed.flatMap((ip) => filters.map((one) => [...one, "--reply-src", ip])),
-  );
+  return stale.flatMap(({ filter, replies }) => replies.map((reply) => [...filter, ...reply]));
 }
 
-/** Returns a filter for each address of a Service port, the cluster IP first. */
-function destinationsOf({ clusterIP, externalIPs, loadBalancerIPs, nodePort, port }: PortRule): Filter[] {
-  const filters = [clusterIP, ...externalIPs, ...loadBalancerIPs].map((ip) => [
-    "--orig-dst",
-    ip,
-    "--orig-port-dst",
-    `${port}`,
-  ]);
-  return nodePort === undefined ? filters : [...filters, ["--orig-port-dst", `${nodePort}`]];
+/**
+ * Returns filters for the flows that began before a destination had targets. The kernel translates only the first
+ * packet of a flow, so these would never reach the Service. Translated flows do not match. Pure.
+ */
+function untranslatedFlows(before: readonly PortRule[], after: readonly PortRule[]): Filter[] {
+  const earlier = destinationsOf(before);
+  return [...destinationsOf(after)]
+    .filter(([key]) => !earlier.has(key))
+    .map(([, { filter, ip, port }]) => [...filter, ...(ip ? ["--reply-src", ip] : ["--reply-port-src", `${port}`])]);
+}
+
+/** Returns filters for the replies of removed targets, with the port only if the address is still a target. */
+function removedTargets(before: readonly Target[], after: readonly Target[]): Filter[] {
+  const kept = Map.groupBy(after, ({ ip }) => ip);
+  const filters = before.flatMap(({ ip, port }): Filter[] => {
+    const same = kept.get(ip);
+    if (same === undefined) return [["--reply-src", ip]];
+    return same.some((one) => one.port === port) ? [] : [["--reply-src", ip, "--reply-port-src", `${port}`]];
+  });
+  return [...new Map(filters.map((filter) => [filter.join(), filter])).values()];
+}
+
+/** An address and port of a Service, or a node port. */
+interface Destination {
+  readonly ip: Ipv4 | undefined;
+  readonly port: Port;
+  readonly filter: Filter;
+  readonly targets: readonly Target[];
+}
+
+/** Returns the UDP destinations that have targets, by address and port. */
+function destinationsOf(rules: readonly PortRule[]): ReadonlyMap<string, Destination> {
+  const out = new Map<string, Destination>();
+  const add = (ip: Ipv4 | undefined, port: Port, targets: readonly Target[]): void => {
+    const filter = [...(ip ? ["--orig-dst", ip] : []), "--orig-port-dst", `${port}`];
+    if (targets.length > 0) out.set(`${ip}:${port}`, { ip, port, filter, targets });
+  };
+  for (const rule of rules.filter(({ protocol }) => protocol === "udp")) {
+    const all = allTargets(rule);
+    add(rule.clusterIP, rule.port, rule.targets);
+    for (const ip of [...rule.externalIPs, ...rule.loadBalancerIPs]) add(ip, rule.port, all);
+    if (rule.nodePort !== undefined) add(undefined, rule.nodePort, all);
+  }
+  return out;
 }
