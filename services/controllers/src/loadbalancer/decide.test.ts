@@ -112,6 +112,24 @@ it("assigns addresses of a pool, each to one node until that fails", () => {
     "d 198.51.100.1 n1",
     "e waits",
   ]);
+  const wants = (name: string, last: number, spec: Given = {}) =>
+    service(name, { loadBalancerIP: `198.51.100.${last}`, ...spec });
+  const annotated = (of: Service, annotations: Record<string, string>): Service => ({
+    ...of,
+    metadata: { ...of.metadata, annotations },
+  });
+  expect(pool(service("a"), wants("b", 1)), "requests first").toEqual(["a 198.51.100.2 n1", "b 198.51.100.1 n2"]);
+  expect(pool(a, wants("b", 1), wants("c", 9)), "unavailable").toEqual(["b waits", "c waits"]);
+  const moved = annotated(a, { "metallb.universe.tf/loadBalancerIPs": "2001:db8::1, 198.51.100.2" });
+  expect(pool(moved), "a changed request").toEqual(["a 198.51.100.2 n1"]);
+  expect(pool(moved, b), "a keeps its address").toEqual(["a waits"]);
+  const sharing = [
+    a,
+    wants("b", 1, { port: 53 }),
+    wants("c", 1, { port: 53 }),
+    wants("d", 1, { port: 54, externalTrafficPolicy: "Local" }),
+  ].map((one) => annotated(one, { "metallb.io/allow-shared-ip": "key" }));
+  expect(pool(...sharing, wants("e", 1, { port: 55 }))).toEqual(["b 198.51.100.1 n1", "c waits", "d waits", "e waits"]);
 });
 
 it("lists external addresses first and once, instead of the internal ones", () => {

@@ -1,17 +1,5 @@
-import {
-  ANNOUNCED,
-  type Ipv4,
-  type Node,
-  type Service,
-  addressPool,
-  announcedBy,
-  externalIpv4,
-  firstFree,
-  ipv4Number,
-  keyOf,
-  parseIpv4,
-  publishedIpv4,
-} from "@trireme/api";
+import { ANNOUNCED, type Node, type Service, announcedBy, externalIpv4, keyOf, publishedIpv4 } from "@trireme/api";
+import { allocateAddresses, portsOf } from "./pool.ts";
 
 /** Label that excludes a node from load balancers. */
 const EXCLUDED = "node.kubernetes.io/exclude-from-external-load-balancers";
@@ -77,35 +65,28 @@ function useNodes(services: readonly Service[], state: LoadBalancerState): LoadB
 
 /** Assigns each Service a pool address and a node to announce it. The node is kept as long as it remains eligible. */
 function usePool(services: readonly Service[], state: LoadBalancerState): LoadBalancerDecision {
-  const pool = addressPool(state.setting) ?? [];
-  const isInPool = (ip: string): boolean => {
-    const number = ipv4Number(parseIpv4(ip) ?? ("0.0.0.0" as Ipv4));
-    return pool.some(({ first, last }) => number >= first && number <= last);
-  };
   const updates: Update[] = [];
   const waiting: { service: Service; reason: string }[] = [];
-  const taken = new Set<string>();
   const load = new Map<string, number>();
-  for (const service of services) {
-    const [current = ""] = addressesOf(service);
-    const candidates = [current, service.spec.loadBalancerIP ?? ""];
-    const ip = candidates.find((one) => isInPool(one) && !taken.has(one)) ?? firstFree(pool, taken);
+  /** Services that share an address share its node. */
+  const announcers = new Map<string, string>();
+  for (const { service, ip, problem } of allocateAddresses(services, state.setting)) {
+    if (problem !== undefined) waiting.push({ service, reason: problem });
     if (ip === undefined) {
-      waiting.push({ service, reason: "all addresses of the setting services.load-balancer are in use" });
-      if (current !== "") updates.push({ service, addresses: [] });
+      if (addressesOf(service).length > 0) updates.push({ service, addresses: [] });
       continue;
     }
-    taken.add(ip);
     const names = readyNodes(service, state).map(({ metadata }) => metadata.name);
     const previous = names.find((name) => announcerOf(service) === announcedBy(name));
-    const node = previous ?? names.toSorted((a, b) => (load.get(a) ?? 0) - (load.get(b) ?? 0) || (a < b ? -1 : 1))[0];
+    const [leastUsed] = names.toSorted((a, b) => (load.get(a) ?? 0) - (load.get(b) ?? 0) || (a < b ? -1 : 1));
+    const node = announcers.get(ip) ?? previous ?? leastUsed;
     if (node === undefined) {
       waiting.push({ service, reason: "no node is Ready" });
       continue;
     }
+    announcers.set(ip, node);
     load.set(node, (load.get(node) ?? 0) + 1);
-    if (previous === undefined || !isEqual([ip], addressesOf(service)))
-      updates.push({ service, addresses: [ip], node });
+    if (previous !== node || !isEqual([ip], addressesOf(service))) updates.push({ service, addresses: [ip], node });
   }
   return { updates, waiting };
 }
@@ -133,9 +114,6 @@ function isManaged({ metadata, spec }: Service): boolean {
 
 const addressesOf = ({ status }: Service): string[] =>
   (status?.loadBalancer?.ingress ?? []).map(({ hostname, ip }) => ip ?? hostname ?? "");
-
-const portsOf = ({ spec }: Service): string[] =>
-  (spec.ports ?? []).map(({ port, protocol = "TCP" }) => `${port}/${protocol}`);
 
 function byPrecedence(a: Service, b: Service): number {
   const [left, right] = [a, b].map((service) => {
