@@ -1,12 +1,14 @@
 import {
   type OwnerReference,
+  PODS,
   type PersistentVolumeClaim,
   type Pod,
   STATEFULSETS,
   type StatefulSet,
   type Volume,
-  apiVersionOf,
 } from "@trireme/api";
+import { canonical } from "../canonical.ts";
+import { controllerReference } from "../ownership.ts";
 
 /** Returns a pod's PVCs. They are named `<template>-<set>-<ordinal>`, so a recreated pod reuses them. */
 export function claimsOf(set: StatefulSet, ordinal: number): PersistentVolumeClaim[] {
@@ -21,7 +23,7 @@ export function claimsOf(set: StatefulSet, ordinal: number): PersistentVolumeCla
         namespace: set.metadata.namespace ?? "",
         labels: { ...labels, ...set.spec.selector.matchLabels },
         ...(annotations === undefined ? {} : { annotations }),
-        ...(isOwned ? { ownerReferences: [referenceTo(set)] } : {}),
+        ...(isOwned ? { ownerReferences: [controllerReference(STATEFULSETS, set)] } : {}),
       },
       spec,
     };
@@ -63,11 +65,10 @@ export function ownersOf(
   const desired: OwnerReference[] = [];
   // The policy does not apply to a claim that another controller manages.
   if (!present.some((one) => one.controller === true && !isOurs(one))) {
-    if (byPod) desired.push({ apiVersion: "v1", kind: "Pod", name: pod.metadata.name, uid: pod.metadata.uid ?? "" });
-    else if (whenDeleted === "Delete") desired.push(referenceTo(set));
+    if (byPod) desired.push(controllerReference(PODS, pod));
+    else if (whenDeleted === "Delete") desired.push(controllerReference(STATEFULSETS, set));
   }
-  const ours = present.filter(isOurs);
-  if (ours.map(({ uid }) => uid).join() === desired.map(({ uid }) => uid).join()) return undefined;
+  if (canonical(present.filter(isOurs)) === canonical(desired)) return undefined;
   return [...present.filter((one) => !isOurs(one)), ...desired];
 }
 
@@ -82,8 +83,4 @@ export function isCondemned({ metadata }: PersistentVolumeClaim, podName: string
 export function isClaimOf(set: StatefulSet, { metadata: { name } }: PersistentVolumeClaim): boolean {
   const ordinal = Number(name.slice(name.lastIndexOf("-") + 1));
   return (set.spec.volumeClaimTemplates ?? []).some(({ metadata }) => claimName(set, metadata.name, ordinal) === name);
-}
-
-function referenceTo({ metadata: { name, uid = "" } }: StatefulSet): OwnerReference {
-  return { apiVersion: apiVersionOf(STATEFULSETS), kind: STATEFULSETS.kind, name, uid };
 }

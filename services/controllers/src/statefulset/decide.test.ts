@@ -173,6 +173,17 @@ describe("a StatefulSet's claims", () => {
     ]);
   });
 
+  it("have the set as their controller, beside other owners", () => {
+    const of = withClaims("Delete");
+    const claim = claimsOf(of, 1)[0]!;
+    const ours = claim.metadata.ownerReferences![0]!;
+    expect(ours).toMatchObject({ controller: true, blockOwnerDeletion: true });
+    expect(ownersOf(of, pod("1"), false, claim)).toBeUndefined();
+    const other = { apiVersion: "v1", kind: "ConfigMap", name: "c", uid: "c" };
+    claim.metadata.ownerReferences = [other, { ...ours, controller: false }];
+    expect(ownersOf(of, pod("1"), false, claim)).toEqual([other, ours]);
+  });
+
   it("are not reused after a scale-down that deletes them, and are left to another controller", () => {
     const of = withClaims("Delete", "Delete");
     const claim = claimsOf(of, 1)[0]!;
