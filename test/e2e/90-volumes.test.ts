@@ -178,7 +178,7 @@ describe("volumes", () => {
   it("have a default class, and kubectl's columns show which claim is bound to which volume", async () => {
     await ready("writer");
     expect(await kubectl("get", "sc")).toMatch(
-      /^local-path \(default\) +trireme\.dev\/local-path +Delete +WaitForFirstConsumer +false /m,
+      /^local-path \(default\) +trireme\.dev\/local-path +Delete +WaitForFirstConsumer +true /m,
     );
     const { volumeName } = (await get("pvc", "data")).spec;
     expect(volumeName).toMatch(/^pvc-[0-9a-f-]{36}$/);

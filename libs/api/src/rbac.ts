@@ -33,6 +33,7 @@ export const CONTROLLER_ACCOUNTS = [
   "disruption-controller",
   "endpoint-controller",
   "endpointslice-controller",
+  "ephemeral-volume-controller",
   "generic-garbage-collector",
   "horizontal-pod-autoscaler",
   "ingress-controller",

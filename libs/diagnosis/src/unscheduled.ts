@@ -1,5 +1,11 @@
 import type { Pod } from "@trireme/api";
-import { type NodeExplanation, type Remedy, claimNamesOf, explainScheduling } from "@trireme/scheduling";
+import {
+  type NodeExplanation,
+  type Remedy,
+  claimNamesOf,
+  explainScheduling,
+  isEphemeralClaim,
+} from "@trireme/scheduling";
 import { diagnoseClaim } from "./claim.ts";
 import { type Diagnosis, type Fix, problem } from "./diagnosis.ts";
 import { type Facts, conditionIn, named } from "./facts.ts";
@@ -59,6 +65,8 @@ function claimProblems(facts: Facts, pod: Pod): Diagnosis[] {
   return claimNamesOf(pod).flatMap((name) => {
     const claim = named(facts.claims, name);
     if (claim !== undefined) return [diagnoseClaim(facts, claim) ?? []].flat().filter(({ healthy }) => !healthy);
+    // A claim that the user creates would not belong to the pod.
+    if (isEphemeralClaim(pod, name)) return [];
     const spec = { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1Gi" } } };
     const missing = { apiVersion: "v1", kind: "PersistentVolumeClaim", metadata: { name }, spec };
     const fixes = [

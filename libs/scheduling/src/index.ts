@@ -23,9 +23,12 @@ export { tolerates, untoleratedTaint } from "./taints.ts";
 export {
   BIND_COMPLETED,
   canProvisionOn,
+  claimNameOf,
   claimNamesOf,
+  foreignClaimProblem,
   hostnameOf,
   isBound,
+  isEphemeralClaim,
   storageOf,
   nodeCanAccessVolume,
   volumeSatisfies,

@@ -58,6 +58,7 @@ function place(
   volumes: PersistentVolume[] = [],
   nodes?: Node[],
   other?: Pod,
+  pod = user,
 ): string {
   const cluster = clusterOf({
     nodes: nodes ?? [node("n1"), node("n2"), node("n3")],
@@ -66,10 +67,23 @@ function place(
     volumes,
     classes: CLASSES,
   });
-  const result = schedule(cluster, user, createPrng(1));
+  const result = schedule(cluster, pod, createPrng(1));
   if (result.kind === "unschedulable") return result.message.split(" preemption: ")[0]!;
   return [result.node, ...result.claims.map(({ metadata }) => metadata.name)].join(" ");
 }
+
+it("a pod with an ephemeral volume waits for a claim that it owns", () => {
+  const pod = {
+    metadata: { ...user.metadata, uid: "u" },
+    spec: { ...user.spec, volumes: [{ name: "v", ephemeral: {} }] },
+  };
+  const ownedBy = (uid: string) =>
+    claim({ storageClassName: "local-path" }, "Pending", { name: "p-v", ownerReferences: [{ uid, controller: true }] });
+  const placed = (of?: PersistentVolumeClaim): string => place(of, [], [node("n1")], undefined, pod);
+  expect(placed()).toContain('waiting for ephemeral volume controller to create the persistentvolumeclaim "p-v"');
+  expect(placed(ownedBy("other"))).toContain("PVC default/p-v was not created for pod default/p (pod is not owner)");
+  expect(placed(ownedBy("u"))).toBe("n1 p-v");
+});
 
 describe("a pod with a claim", () => {
   const none = "0/3 nodes are available:";

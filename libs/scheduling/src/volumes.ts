@@ -9,6 +9,8 @@ import {
   type Pod,
   SELECTED_NODE,
   type StorageClass,
+  type Volume,
+  controllerOf,
   labelSelectorMatches,
   parseQuantity,
 } from "@trireme/api";
@@ -37,9 +39,24 @@ interface UnboundClaim {
 
 /** Returns the names of the claims in a pod's volumes, in order. */
 export function claimNamesOf(pod: Pod): string[] {
-  return (pod.spec.volumes ?? []).flatMap(({ persistentVolumeClaim: source }) =>
-    source === undefined ? [] : [source.claimName],
-  );
+  return (pod.spec.volumes ?? []).flatMap((volume) => claimNameOf(pod, volume) ?? []);
+}
+
+/** Returns the claim that a volume mounts. That of a generic ephemeral volume is named after pod and volume. */
+export function claimNameOf({ metadata }: Pod, volume: Volume): string | undefined {
+  return volume.ephemeral === undefined ? volume.persistentVolumeClaim?.claimName : `${metadata.name}-${volume.name}`;
+}
+
+/** Whether the name is that of the claim of one of the pod's generic ephemeral volumes. */
+export function isEphemeralClaim(pod: Pod, name: string): boolean {
+  return (pod.spec.volumes ?? []).some((volume) => volume.ephemeral !== undefined && claimNameOf(pod, volume) === name);
+}
+
+/** Returns an error if an ephemeral volume of the pod would mount a claim that only happens to have its name. */
+export function foreignClaimProblem(pod: Pod, claim: PersistentVolumeClaim): string | undefined {
+  const { name, namespace } = claim.metadata;
+  if (!isEphemeralClaim(pod, name) || controllerOf(claim)?.uid === pod.metadata.uid) return undefined;
+  return `PVC ${namespace}/${name} was not created for pod ${namespace}/${pod.metadata.name} (pod is not owner)`;
 }
 
 /** Returns the scheduling constraints imposed by a pod's PVCs. */
@@ -55,7 +72,12 @@ export function volumeNeeds(pod: Pod, storage: ClusterView): VolumeNeeds {
       exclusive: [],
     });
     const claim = storage.claim(pod.metadata.namespace ?? "", name);
+    if (claim === undefined && isEphemeralClaim(pod, name)) {
+      return failed(`waiting for ephemeral volume controller to create the persistentvolumeclaim "${name}"`);
+    }
     if (claim === undefined) return failed(`persistentvolumeclaim "${name}" not found`);
+    const foreign = foreignClaimProblem(pod, claim);
+    if (foreign !== undefined) return failed(foreign);
     if (claim.metadata.deletionTimestamp !== undefined) {
       return failed(`persistentvolumeclaim "${name}" is being deleted`);
     }

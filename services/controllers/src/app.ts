@@ -27,6 +27,7 @@ import { DisruptionController } from "./disruption/controller.ts";
 import { EndpointsController } from "./endpoints/controller.ts";
 import { EndpointSliceController } from "./endpointslice/controller.ts";
 import { MAX_CACHE_LAG_MS } from "./freshness.ts";
+import { EphemeralVolumeController } from "./ephemeral/controller.ts";
 import { GarbageCollector } from "./garbage/controller.ts";
 import { AutoscalerController } from "./horizontalpodautoscaler/controller.ts";
 import { type Informers, createInformers } from "./informers.ts";
@@ -228,6 +229,7 @@ function createReconcilers(
       usage,
     }),
     ...createVolumeControllers(contextOf("persistent-volume-binder", "persistentvolume-controller"), informers),
+    new EphemeralVolumeController(contextOf("ephemeral-volume-controller", "ephemeral_volume"), claims),
     new ResourceQuotaController(contextOf("resourcequota-controller"), informers.quotas, informers.collected, custom),
     new AggregationController(contextOf("clusterrole-aggregation-controller"), informers.clusterRoles),
     createServiceAccountController(contextOf("service-account-controller"), informers.serviceAccounts),

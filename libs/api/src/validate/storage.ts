@@ -99,20 +99,28 @@ function validateDataSource(
   }
 }
 
-/** Rejects PVC spec changes, except for filling in an unset `volumeName` or `storageClassName` on an unbound claim. */
+/** Rejects PVC spec changes, except for setting `volumeName` and `storageClassName` once, and resizing a bound claim. */
 export function validatePersistentVolumeClaimUpdate(
   { spec }: PersistentVolumeClaim,
-  { spec: old }: PersistentVolumeClaim,
+  { spec: old, status }: PersistentVolumeClaim,
   problems: Problems,
 ): void {
   const next = { ...spec };
   if (old?.volumeName === undefined) delete next.volumeName;
   if (old?.storageClassName === undefined && old?.volumeName === undefined) delete next.storageClassName;
+  const [size, before] = [spec, old].map((one) => one?.resources?.requests?.["storage"]);
+  if (status?.phase === "Bound" && size !== undefined && isQuantity(size) && before !== undefined) {
+    next.resources = { ...next.resources, requests: { ...next.resources?.requests, storage: before } };
+    // A request may be lowered only to retry an expansion that has not succeeded.
+    const { nanos } = parseQuantity(size);
+    if (nanos < parseQuantity(before).nanos && nanos <= parseQuantity(status.capacity?.["storage"] ?? before).nanos) {
+      problems.forbidden("spec.resources.requests.storage", "field can not be less than status.capacity");
+    }
+  }
   if (jsonEqual(next, old ?? {})) return;
   problems.forbidden(
     "spec",
-    "spec is immutable after creation except resources.requests and volumeAttributesClassName for bound claims" +
-      "; this cluster cannot resize volumes",
+    "spec is immutable after creation except resources.requests and volumeAttributesClassName for bound claims",
   );
 }
 

@@ -23,7 +23,7 @@ import { resourceQuota } from "./resource-quota.ts";
 import { runtimeClass } from "./runtime-class.ts";
 import { serviceAccount } from "./service-account.ts";
 import { settings } from "./settings.ts";
-import { defaultStorageClass, storageObjectInUseProtection } from "./storage.ts";
+import { defaultStorageClass, persistentVolumeClaimResize, storageObjectInUseProtection } from "./storage.ts";
 import { unenforced } from "./unenforced.ts";
 
 export interface AdmissionParts extends PolicyParts {
@@ -50,6 +50,7 @@ export function createAdmission(parts: AdmissionParts): Admission {
     convertedProjects,
     storageObjectInUseProtection,
     defaultStorageClass,
+    persistentVolumeClaimResize,
     defaultIngressClass,
     ingressHosts(authorizer),
     hostPorts,

@@ -5,8 +5,10 @@ import {
   STORAGECLASSES,
   type StorageClass,
   defaultClassOf,
+  parseQuantity,
 } from "@trireme/api";
-import { type AdmissionPlugin, isCreateOf } from "./plugin.ts";
+import { forbidden } from "../registry/errors.ts";
+import { type AdmissionPlugin, isCore, isCreateOf } from "./plugin.ts";
 
 /** Adds the finalizers that block deletion of a PVC that is in use and of a PV that is bound. */
 export const storageObjectInUseProtection: AdmissionPlugin = {
@@ -30,5 +32,23 @@ export const defaultStorageClass: AdmissionPlugin = {
     const name = defaultClassOf(classes)?.metadata.name;
     if (name === undefined) return object;
     return { ...claim, spec: { ...claim.spec, storageClassName: name } } as KubeObject;
+  },
+};
+
+/** Rejects a larger request of a PVC unless its StorageClass has `allowVolumeExpansion`. */
+export const persistentVolumeClaimResize: AdmissionPlugin = {
+  name: "PersistentVolumeClaimResize",
+  appliesTo: ({ resource, subresource, old }) =>
+    isCore(resource, "persistentvolumeclaims") && subresource === undefined && old !== undefined,
+  validate({ cluster, object, old, resource }) {
+    const { spec } = object as PersistentVolumeClaim;
+    const sizeOf = (of: PersistentVolumeClaim["spec"]): bigint =>
+      parseQuantity(of?.resources?.requests?.["storage"] ?? "0").nanos;
+    if (sizeOf(spec) <= sizeOf((old as PersistentVolumeClaim).spec)) return [];
+    const classes = [...cluster.list(STORAGECLASSES as Resource)] as StorageClass[];
+    if (classes.find(({ metadata }) => metadata.name === spec.storageClassName)?.allowVolumeExpansion) return [];
+    const reason =
+      "only dynamically provisioned pvc can be resized and the storageclass that provisions the pvc must support resize";
+    throw forbidden(resource, object.metadata.name, reason);
   },
 };

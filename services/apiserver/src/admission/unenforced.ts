@@ -44,9 +44,17 @@ const isNot =
 const ofContainers = (path: string, applies = isSet): UnenforcedField[] =>
   ["containers", "initContainers"].map((list) => field(`${list}.${path}`, undefined, applies));
 
+const claimFields = (spec: string): UnenforcedField[] => [
+  field(`${spec}.volumeAttributesClassName`),
+  field(`${spec}.volumeMode`, undefined, is("Block")),
+  // Also covers `dataSource`, from which this field is defaulted.
+  field(`${spec}.dataSourceRef`, "the built-in provisioner creates no volume"),
+];
+
 /** Volume types that nodes can mount. */
 const POD_VOLUMES = new Set([
   ...["emptyDir", "hostPath", "configMap", "secret", "downwardAPI", "projected", "persistentVolumeClaim"],
+  "ephemeral",
 ]);
 const PERSISTENT_VOLUMES = new Set(["hostPath", "local"]);
 
@@ -91,15 +99,9 @@ const POD_FIELDS: readonly UnenforcedField[] = [
   ...Object.keys(VolumeSource.fields)
     .filter((source) => !POD_VOLUMES.has(source))
     .map((source) => field(`volumes.${source}`, NO_START, (value) => value !== undefined)),
+  ...claimFields("volumes.ephemeral.volumeClaimTemplate.spec"),
   field("volumes.projected.sources.clusterTrustBundle", NO_START),
   field("volumes.projected.sources.podCertificate", NO_START),
-];
-
-const claimFields = (spec: string): UnenforcedField[] => [
-  field(`${spec}.volumeAttributesClassName`),
-  field(`${spec}.volumeMode`, undefined, is("Block")),
-  // Also covers `dataSource`, from which this field is defaulted.
-  field(`${spec}.dataSourceRef`, "the built-in provisioner creates no volume"),
 ];
 
 const FIELDS: Readonly<Record<string, readonly UnenforcedField[]>> = {
@@ -132,7 +134,7 @@ const FIELDS: Readonly<Record<string, readonly UnenforcedField[]>> = {
       (path) => parseJsonPath(path as string) === undefined,
     ),
   ],
-  "storageclasses.storage.k8s.io": [field("mountOptions"), field("allowVolumeExpansion"), field("parameters")],
+  "storageclasses.storage.k8s.io": [field("mountOptions"), field("parameters")],
   "leases.coordination.k8s.io": [field("spec.preferredHolder"), field("spec.strategy")],
 };
 

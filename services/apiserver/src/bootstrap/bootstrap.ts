@@ -177,6 +177,7 @@ async function ensureSettings(options: BootstrapOptions): Promise<void> {
 const LOCAL_PATH: StorageClass = {
   metadata: { name: "local-path", annotations: { "storageclass.kubernetes.io/is-default-class": "true" } },
   provisioner: LOCAL_PATH_PROVISIONER,
+  allowVolumeExpansion: true,
   reclaimPolicy: "Delete",
   volumeBindingMode: "WaitForFirstConsumer",
 };

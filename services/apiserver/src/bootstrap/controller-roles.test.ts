@@ -39,6 +39,7 @@ const WORK: Readonly<Record<ControllerAccount, readonly string[]>> = {
     "update endpointslices.discovery.k8s.io",
     "update endpointslices.discovery.k8s.io @kube-system",
   ],
+  "ephemeral-volume-controller": ["create persistentvolumeclaims"],
   "generic-garbage-collector": [
     "delete pods",
     "patch pods",

@@ -55,6 +55,7 @@ const RULES: Readonly<Record<ClusterWide, readonly PolicyRule[]>> = {
   ],
   "endpoint-controller": [ruleFor("create delete get update", CORE, "endpoints")],
   "endpointslice-controller": [ruleFor("create delete get update", "discovery.k8s.io", "endpointslices")],
+  "ephemeral-volume-controller": [ruleFor("create", CORE, "persistentvolumeclaims")],
   // The garbage collector handles every resource, including those defined later.
   "generic-garbage-collector": [ruleFor("delete get patch", "*", "*")],
   "namespace-controller": [

@@ -375,6 +375,25 @@ describe("persistent volume claims", () => {
     return (await fixture.pipeline.create(ADMIN, target, claim(name, spec), {})).object as PersistentVolumeClaim;
   };
 
+  it("grow once they are bound, if their class allows it, and never shrink", async () => {
+    const at = (name: string) => ({ resource: PERSISTENTVOLUMECLAIMS as Resource, namespace: "default", name });
+    const resize = (name: string, storage: string) =>
+      fixture.pipeline.patch(ADMIN, at(name), {
+        type: "merge",
+        body: { spec: { resources: { requests: { storage } } } },
+      });
+    await create("grows");
+    await create("fixed", { storageClassName: "" });
+    await expect(resize("grows", "2Gi")).rejects.toThrow("spec is immutable");
+    for (const name of ["grows", "fixed"]) {
+      const body = { status: { phase: "Bound", capacity: { storage: "1Gi" } } };
+      await fixture.pipeline.patch(ADMIN, { ...at(name), subresource: "status" }, { type: "merge", body });
+    }
+    await resize("grows", "2Gi");
+    await expect(resize("grows", "500Mi")).rejects.toThrow("field can not be less than status.capacity");
+    await expect(resize("fixed", "2Gi")).rejects.toThrow("must support resize");
+  });
+
   it("are pending, protected and of the default class", async () => {
     const claim = await create("claim");
     expect(claim.spec.storageClassName).toBe("local-path");

@@ -24,7 +24,7 @@ import {
   combineSubscriptions,
 } from "../context.ts";
 import { Expectations, STALE_CACHE_REQUEUE_MS } from "../expectations.ts";
-import { withKind } from "../ownership.ts";
+import { controllerOf, withKind } from "../ownership.ts";
 import { ignoring } from "../parallel.ts";
 import type { ClaimAction } from "./claim-decision.ts";
 import { CLAIM_PROTECTION, decideClaim } from "./decide-claim.ts";
@@ -84,7 +84,7 @@ class ClaimController implements ReconcilerSpec {
       this.classes.onChange(pending),
       this.context.caches.nodes.onChange(({ type }) => type !== "modified" && pending()),
       this.context.caches.pods.onChange(({ type, object }) => {
-        if (type !== "deleted") return;
+        if (type !== "deleted" && !isShutDown(object)) return;
         for (const name of claimNamesOf(object)) enqueue(`${object.metadata.namespace ?? ""}/${name}`);
       }),
     );
@@ -100,7 +100,7 @@ class ClaimController implements ReconcilerSpec {
       volumes: this.volumes.list(),
       classes: this.classes.list(),
       node: (one) => this.context.caches.nodes.get("", one),
-      pods: this.context.caches.pods.byIndex(BY_CLAIM, key).filter(hasNode),
+      pods: this.context.caches.pods.byIndex(BY_CLAIM, key).filter((pod) => isUser(pod, claim)),
     });
     let written = claim;
     for (const action of decision.actions) written = (await this.act(key, claim, action)) ?? written;
@@ -169,9 +169,9 @@ class ClaimController implements ReconcilerSpec {
    * Removes the pvc-protection finalizer. Uses a live pod list, so that a stale cache cannot release a volume in use.
    */
   private async unprotect(key: string, claim: PersistentVolumeClaim): Promise<void> {
-    const { name, namespace = "" } = claim.metadata;
+    const { namespace = "" } = claim.metadata;
     const { items } = await this.context.client.resource<Pod>(PODS, namespace).list();
-    if (items.some((pod) => hasNode(pod) && claimNamesOf(pod).includes(name))) return;
+    if (items.some((pod) => isUser(pod, claim))) return;
     const written = await removeFinalizers(this.context, PERSISTENTVOLUMECLAIMS, claim, [CLAIM_PROTECTION]);
     if (written !== undefined) this.expectations.wrote(key, this.claims, written);
   }
@@ -274,8 +274,15 @@ async function removeFinalizers<T extends KubeObject>(
   return ignoring("NotFound", client.resource<T>(resource, namespace).patch(name, { type: "merge", body }));
 }
 
-function hasNode(pod: Pod): boolean {
-  return (pod.spec.nodeName ?? "") !== "";
+/** Whether a pod uses the claim. A pod in foreground deletion waits for the claims that it owns, so those are released. */
+function isUser(pod: Pod, claim: PersistentVolumeClaim): boolean {
+  if (!pod.spec.nodeName || !claimNamesOf(pod).includes(claim.metadata.name)) return false;
+  return !isShutDown(pod) || controllerOf(claim)?.uid !== pod.metadata.uid;
+}
+
+/** Whether only finalizers keep the pod. */
+function isShutDown({ metadata }: Pod): boolean {
+  return metadata.deletionTimestamp !== undefined && metadata.deletionGracePeriodSeconds === 0;
 }
 
 /** Whether the volume has this phase, reason and message. */

@@ -69,7 +69,22 @@ function checkBinding(observed: ClaimObserved): ClaimDecision {
     return lost(claim, "ClaimMisbound", "Two claims are bound to the same volume, this one is bound incorrectly");
   }
   const binding = bindTo(claim, volume);
-  return binding.actions.length > 0 ? binding : { ...binding, ...decideRequests(observed, volume) };
+  if (binding.actions.length > 0) return binding;
+  return { ...binding, ...(expansion(claim, volume) ?? decideRequests(observed, volume)) };
+}
+
+/** Raises the capacity of a local-path volume to its claim's request. Admission has checked the StorageClass. */
+function expansion({ spec }: PersistentVolumeClaim, volume: PersistentVolume): ClaimDecision | undefined {
+  const storage = spec.resources?.requests?.["storage"];
+  if (storage === undefined || volume.metadata.annotations?.[PROVISIONED_BY] !== LOCAL_PATH_PROVISIONER)
+    return undefined;
+  if (storageOf({ storage }) <= storageOf(volume.spec.capacity)) return undefined;
+  const expanded = { ...volume, spec: { ...volume.spec, capacity: { storage } } };
+  const message = `Resize volume ${volume.metadata.name} to ${storage} succeeded`;
+  return {
+    actions: [{ type: "writeVolume", volume: expanded }],
+    event: { type: "Normal", reason: "VolumeResizeSuccessful", message },
+  };
 }
 
 /** Returns the replacement volume for a claim that is being restored to another node. Reuses the old volume's name. */

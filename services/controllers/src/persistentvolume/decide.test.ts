@@ -75,6 +75,16 @@ function decide(of: PersistentVolumeClaim, volumes: PersistentVolume[] = [], mor
 }
 
 describe("a claim", () => {
+  it("that requests more expands its volume, unless another provisioner created it", () => {
+    const bound = { annotations: { "pv.kubernetes.io/bind-completed": "yes" } };
+    const larger = claim({ volumeName: "v", resources: { requests: { storage: "2Gi" } } }, bound);
+    const by = (provisioner: string) =>
+      volume("v", { claimRef: ref("c1") }, { annotations: { "pv.kubernetes.io/provisioned-by": provisioner } });
+    expect(decide(larger, [by(LOCAL)]).actions).toMatchObject([{ volume: { spec: { capacity: { storage: "2Gi" } } } }]);
+    expect(decide(claim({ volumeName: "v" }, bound), [by(LOCAL)]).actions).toEqual([]);
+    expect(decide(larger, [by("example.com/disks")]).actions).toEqual([]);
+  });
+
   it("binds to the smallest suitable volume, writes the volume first, and reports its capacity", () => {
     const volumes = [
       volume("large", { capacity: { storage: "9Gi" } }),

@@ -1,4 +1,5 @@
 import { HOSTNAME_LABEL, type PersistentVolume, type Pod, controllerOf, isPodTerminal } from "@trireme/api";
+import { claimNamesOf } from "@trireme/scheduling";
 import { tolerates } from "@trireme/scheduling";
 
 /** Pod annotation: "false" disables fencing, and "true" enables it for any pod, with any number of servers. */
@@ -31,10 +32,9 @@ export interface Surroundings {
 /** Whether to fence a pod. Killing a pod that cannot move gains nothing, so a claim with an unknown volume pins it. */
 export function needsFencing(pod: Pod, { servers, nodes, volumes }: Surroundings): boolean {
   if (nodes < 2 || isPodTerminal(pod) || !isCandidate(pod, servers)) return false;
-  return (pod.spec.volumes ?? []).every(({ persistentVolumeClaim: claim }) => {
-    if (claim === undefined) return true;
+  return claimNamesOf(pod).every((name) => {
     const bound = volumes.filter(
-      ({ spec: { claimRef } }) => claimRef?.namespace === pod.metadata.namespace && claimRef?.name === claim.claimName,
+      ({ spec: { claimRef } }) => claimRef?.namespace === pod.metadata.namespace && claimRef?.name === name,
     );
     return bound.length > 0 && bound.every(({ spec }) => !spec.nodeAffinity && !spec.local && !spec.hostPath);
   });

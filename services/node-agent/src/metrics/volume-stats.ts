@@ -1,5 +1,6 @@
 import { statfs } from "node:fs/promises";
 import type { Pod } from "@trireme/api";
+import { claimNameOf } from "@trireme/scheduling";
 import { type Family, Exposition } from "@trireme/telemetry";
 import type { Volumes } from "../volumes/volumes.ts";
 
@@ -40,12 +41,12 @@ async function claimsInUse(
   pods: readonly Pod[],
 ): Promise<ReadonlyMap<string, ClaimInUse>> {
   const out = new Map<string, ClaimInUse>();
-  for (const { metadata, spec } of pods) {
-    const { namespace = "default", uid = "" } = metadata;
-    for (const { name, persistentVolumeClaim } of spec.volumes ?? []) {
-      if (persistentVolumeClaim === undefined) continue;
-      const path = await volumes.claimPath(uid, name);
-      const { claimName } = persistentVolumeClaim;
+  for (const pod of pods) {
+    const { namespace = "default", uid = "" } = pod.metadata;
+    for (const volume of pod.spec.volumes ?? []) {
+      const claimName = claimNameOf(pod, volume);
+      if (claimName === undefined) continue;
+      const path = await volumes.claimPath(uid, volume.name);
       const labels = { namespace, persistentvolumeclaim: claimName };
       if (path !== undefined) out.set(`${namespace}/${claimName}`, { labels, path });
     }

@@ -16,8 +16,16 @@ it("lists volumes from the API only while the cache may lack a mounted one", asy
   const cache = { hasSynced: true, revision: 6, list: () => [] };
   const source = new ApiClaimSource({ resource: () => api } as unknown as ApiClient, () => undefined, cache);
   expect(await source.volumes()).toEqual([]);
-  await source.volumeOf("ns", "data");
+  await source.volumeOf({ metadata: { name: "p" }, spec: { containers: [] } }, "data");
   expect(await source.volumes()).toEqual([volume]);
   cache.revision = 7;
   expect(await source.volumes()).toEqual([]);
+});
+
+it("rejects the claim of an ephemeral volume that the pod does not own", async () => {
+  const api = { get: async () => ({ metadata: { name: "p-v", namespace: "ns" }, spec: {} }) };
+  const cache = { hasSynced: true, revision: 0, list: () => [] };
+  const source = new ApiClaimSource({ resource: () => api } as unknown as ApiClient, () => undefined, cache);
+  const pod = { metadata: { name: "p", uid: "u" }, spec: { containers: [], volumes: [{ name: "v", ephemeral: {} }] } };
+  await expect(source.volumeOf(pod, "p-v")).rejects.toThrow("pod is not owner");
 });

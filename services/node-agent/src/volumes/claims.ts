@@ -8,17 +8,18 @@ import {
   PERSISTENTVOLUMES,
   type PersistentVolume,
   type PersistentVolumeClaim,
+  type Pod,
   volumeBlockedReason,
 } from "@trireme/api";
 import { TriremeError, hasCode } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import type { Informer } from "@trireme/controller";
-import { isBound, nodeCanAccessVolume } from "@trireme/scheduling";
+import { foreignClaimProblem, isBound, nodeCanAccessVolume } from "@trireme/scheduling";
 
 /** Resolves PersistentVolumeClaims to their bound PersistentVolumes. */
 export interface ClaimSource {
   /** Returns the claim's volume. Throws the same error as kubelet if it has none that this node can access. */
-  volumeOf(namespace: string, claim: string): Promise<PersistentVolume>;
+  volumeOf(pod: Pod, claim: string): Promise<PersistentVolume>;
   /** Returns the cluster's PersistentVolumes, including all that pods of this node have mounted. */
   volumes(): Promise<readonly PersistentVolume[]>;
 }
@@ -40,7 +41,8 @@ export class ApiClaimSource implements ClaimSource {
     this.node = node;
   }
 
-  async volumeOf(namespace: string, name: string): Promise<PersistentVolume> {
+  async volumeOf(pod: Pod, name: string): Promise<PersistentVolume> {
+    const { namespace = "default" } = pod.metadata;
     const failed = (reason: string): TriremeError =>
       new TriremeError("NotFound", `error processing PVC ${namespace}/${name}: ${reason}`);
     const fetched = <T>(request: Promise<T>): Promise<T> =>
@@ -50,6 +52,8 @@ export class ApiClaimSource implements ClaimSource {
       });
     const claims = this.client.resource<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, namespace);
     const claim = await fetched(claims.get(name));
+    const foreign = foreignClaimProblem(pod, claim);
+    if (foreign !== undefined) throw failed(foreign);
     if (!isBound(claim)) throw failed("PVC is not bound");
     const volumes = this.client.resource<PersistentVolume>(PERSISTENTVOLUMES);
     const volume = await fetched(volumes.get(claim.spec.volumeName ?? ""));

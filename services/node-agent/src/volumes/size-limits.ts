@@ -11,6 +11,8 @@ import type { EventRecorder, Informer } from "@trireme/controller";
 import type { Logger } from "@trireme/telemetry";
 import { localPathOf } from "./claims.ts";
 import { diskUsage } from "./disk-usage.ts";
+import { limitSize } from "./quotas.ts";
+import type { Volumes } from "./volumes.ts";
 
 /** Minimum interval between measurements, as in kubelet. */
 const PAUSE_MS = 60_000;
@@ -20,7 +22,8 @@ const PAUSE_PER_DURATION = 20;
 export interface SizeLimitsOptions {
   /** The pods that are bound to this node. */
   readonly pods: Pick<Informer<Pod>, "list">;
-  readonly informer: Pick<Informer<PersistentVolume>, "list">;
+  readonly informer: Pick<Informer<PersistentVolume>, "list" | "onChange">;
+  readonly volumes: Pick<Volumes, "pathsInUse">;
   readonly evict: (pod: Pod, message: string) => void;
   readonly events: Pick<EventRecorder, "warning">;
   readonly node: string;
@@ -41,13 +44,14 @@ interface Limited {
 
 /**
  * Monitors volume disk usage. Evicts a pod whose emptyDir exceeds its `sizeLimit`, as kubelet does. A claim that
- * exceeds its requested size only triggers a Warning event.
+ * exceeds its requested size only triggers a Warning event. Raises the quota of a mounted volume that is expanded.
  */
 export class SizeLimits {
   private readonly options: SizeLimitsOptions;
   /** Volume paths for which a VolumeSizeExceeded event was already emitted. */
   private readonly reported = new Set<string>();
   private cancel: (() => void) | undefined;
+  private unsubscribe: (() => void) | undefined;
   private stopped = false;
 
   constructor(options: SizeLimitsOptions) {
@@ -56,11 +60,29 @@ export class SizeLimits {
 
   start(): void {
     this.schedule(PAUSE_MS);
+    // The first event of each volume covers an expansion while the agent was down.
+    this.unsubscribe = this.options.informer.onChange(({ type, object, old }) => {
+      const isResized = object.spec.capacity?.["storage"] !== old?.spec.capacity?.["storage"];
+      if (type !== "deleted" && isResized) void this.applyQuota(object);
+    });
   }
 
   stop(): void {
     this.stopped = true;
     this.cancel?.();
+    this.unsubscribe?.();
+  }
+
+  /** A volume that is not in use gets its quota when it is mounted. */
+  private async applyQuota(volume: PersistentVolume): Promise<void> {
+    const { localPathRoot, log, node, volumes } = this.options;
+    const path = localPathOf(volume, localPathRoot, node);
+    try {
+      if (path === undefined || !(await volumes.pathsInUse()).has(path)) return;
+      await limitSize(path, parseQuantity(volume.spec.capacity?.["storage"] ?? "0").value);
+    } catch (error) {
+      log.warn("failed to set volume quota", { path, err: errorFrom(error) });
+    }
   }
 
   private schedule(pauseMs: number): void {

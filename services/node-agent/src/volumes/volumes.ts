@@ -17,6 +17,7 @@ import { dirname, join } from "node:path";
 import type { Container, PersistentVolume, Pod, Volume } from "@trireme/api";
 import { parseQuantity } from "@trireme/api";
 import { TriremeError, errorFrom, hasCode } from "@trireme/base";
+import { claimNameOf } from "@trireme/scheduling";
 import type { EnvironmentSources, KeyValues } from "../pods/environment.ts";
 import { subPathOf } from "../pods/cri-config.ts";
 import { isWritten, writeAtomically } from "./atomic-files.ts";
@@ -239,8 +240,9 @@ export class Volumes {
       await setGroup(pod, path);
       return { path, readOnly: false };
     }
-    if (volume.persistentVolumeClaim !== undefined) {
-      const { claimName, readOnly = false } = volume.persistentVolumeClaim;
+    const claimName = claimNameOf(pod, volume);
+    if (claimName !== undefined) {
+      const readOnly = volume.persistentVolumeClaim?.readOnly ?? false;
       return { path: await this.prepareClaim(volume.name, claimName, readOnly, pod, dir), readOnly };
     }
     if (isProjected(volume)) {
@@ -250,14 +252,14 @@ export class Volumes {
     const kind = Object.keys(volume).find((key) => key !== "name") ?? "nothing";
     throw new TriremeError(
       "Invalid",
-      `volumes of kind ${kind} are not supported: use emptyDir, hostPath, configMap, secret, downwardAPI, projected or persistentVolumeClaim`,
+      `volumes of kind ${kind} are not supported: use emptyDir, hostPath, configMap, secret, downwardAPI, projected, ephemeral or persistentVolumeClaim`,
     );
   }
 
   private async prepareClaim(name: string, claim: string, readOnly: boolean, pod: Pod, dir: string): Promise<string> {
     let volume: PersistentVolume;
     try {
-      volume = await this.options.claims.volumeOf(pod.metadata.namespace ?? "default", claim);
+      volume = await this.options.claims.volumeOf(pod, claim);
     } catch (error) {
       // With no apiserver available, reuse the recorded path. A volume that is in use cannot have been deleted.
       const known = isUnavailable(error) ? await readClaimLink(dir, name) : undefined;
