@@ -57,6 +57,60 @@ describe.runIf(canRunPods)("the node's agent on a real containerd", () => {
     await expect.poll(log).toMatch(/ stdout F serving web\n/);
   });
 
+  it("resizes a pod in place, restarts a container only by its policy, and reports what it cannot do", async () => {
+    const resizePolicy = [{ resourceName: "cpu", restartPolicy: "RestartContainer" }];
+    let generation = 0;
+    const resize = (cpu: string, memory: string): Pod => {
+      const resources = { limits: { cpu, memory }, requests: { cpu, memory } };
+      const pod = podOf("sized", { command: ["/bin/sleep", "600"], resizePolicy, resources });
+      const spec = { ...pod.spec, terminationGracePeriodSeconds: 1 };
+      agent.send({ op: "put", pod: { metadata: { ...pod.metadata, generation: ++generation }, spec } });
+      return pod;
+    };
+    const status = (): PodStatus => agent.statuses.get("sized")!;
+    const container = () => status().containerStatuses![0]!;
+    const conditions = () => status().conditions!.filter(({ type }) => type.startsWith("PodResize"));
+    const settled = (reason?: string) =>
+      agent.until(`a resize that ends with ${reason}`, () => {
+        const reasons = conditions().map((one) => one.reason ?? "none");
+        return status().observedGeneration === generation && container().ready && reasons.join() === (reason ?? "");
+      });
+    const read = (group: string, controller: string, v1: string, v2: string): number => {
+      const path = `${host.cgroupParent}/poduid-sized/${group}`;
+      const file = [`/sys/fs/cgroup/${controller}${path}/${v1}`, `/sys/fs/cgroup${path}/${v2}`].find(existsSync)!;
+      return Number.parseInt(readFileSync(file, "utf8"), 10);
+    };
+    const mebibytes = (): number[] =>
+      [idOf(status()), "."].map((group) => read(group, "memory", "memory.limit_in_bytes", "memory.max") / 2 ** 20);
+    const pod = resize("500m", "64Mi");
+    await agent.podReady("sized");
+    for (const size of [128, 32]) {
+      resize("500m", `${size}Mi`);
+      await settled();
+      expect(mebibytes()).toEqual([size, size + 16]);
+      const memory = `${size}Mi`;
+      expect(container()).toMatchObject({ restartCount: 0, allocatedResources: { memory }, resources: { limits: { memory } } });
+    }
+    resize("500m", "8Ki");
+    await settled("Error");
+    expect(conditions()[0]!.message).toMatch(/memory limit \(8192\) below current usage/);
+    expect(container().resources!.limits).toMatchObject({ memory: "32Mi" });
+    for (const [index, cpu] of ["600m", "700m"].entries()) {
+      resize(cpu, "32Mi");
+      await settled();
+      expect(container().restartCount).toBe(index + 1);
+    }
+    resize("65", "32Mi");
+    await settled("Infeasible");
+    // The pod `web` has 500m.
+    resize("64", "32Mi");
+    await settled("Deferred");
+    expect(container()).toMatchObject({ restartCount: 2, allocatedResources: { cpu: "700m" } });
+    expect(read(idOf(status()), "cpu", "cpu.cfs_quota_us", "cpu.max")).toBe(70_000);
+    agent.send({ op: "remove", pod });
+    await agent.until("its removal", () => agent.messages.some((message) => message["removed"] === "uid-sized"));
+  });
+
   it("runs the sandbox with a seccomp filter", () => {
     const tasks = host.ctr("tasks", "ls").trim().split("\n").slice(1);
     const statuses = tasks.map((task) => readFileSync(`/proc/${task.split(/\s+/)[1]}/status`, "utf8"));

@@ -22,6 +22,7 @@ const secrets = new Map<string, Secret>();
 /** Cluster settings. No other object is watched. */
 const settings = new Map<string, Buffer>();
 let onSettings: () => void = () => undefined;
+const node = { metadata: { name: "n1" }, spec: {}, status: { allocatable: { cpu: "64", memory: "64Gi" } } };
 const listeners: Listener[] = [];
 const notify: Listener = (change) => listeners.forEach((listener) => listener(change));
 let listed: () => void = () => undefined;
@@ -55,7 +56,7 @@ const kubelet = new Kubelet({
       },
     },
     services: { hasSynced: true, list: () => [] },
-    nodes: { list: () => [], get: () => undefined },
+    nodes: { list: () => [], get: () => node },
     statuses: {
       report: (pod, status) => print({ at: Date.now(), name: pod.metadata.name, status }),
       delete: (uid) => print({ at: Date.now(), removed: uid }),

@@ -8,6 +8,7 @@ import {
   CreateContainerRequest,
   ExecRequest,
   ImageServiceClient,
+  LinuxContainerResources,
   PodSandboxConfig,
   PodSandboxFilter,
   RuntimeServiceClient,
@@ -137,6 +138,11 @@ function containerOperations(call: Call, method: Methods<RuntimeServiceClient>) 
     },
     startContainer: async (id: string) => {
       await call("start_container", OPERATION_TIMEOUT_MS, method("startContainer"), { containerId: id });
+    },
+    /** Changes the cgroup of a created or running container. Zero leaves a value unchanged, and -1 removes a limit. */
+    updateContainerResources: async (id: string, resources: DeepPartial<LinuxContainerResources>) => {
+      const request = { containerId: id, linux: LinuxContainerResources.fromPartial(resources as object), annotations: {} };
+      await call("update_container", OPERATION_TIMEOUT_MS, method("updateContainerResources"), request);
     },
     stopContainer: async (id: string, graceSeconds: number) => {
       const request = { containerId: id, timeout: BigInt(Math.max(0, Math.ceil(graceSeconds))) };

@@ -9,7 +9,7 @@ export type ClusterEvent =
   | { readonly type: "podAdded"; readonly pod: Pod }
   /** A pod on a node was relabelled or began to terminate. */
   | { readonly type: "podChanged" }
-  /** A pod left its node or lost its nomination. */
+  /** A pod left its node, lost its nomination or released resources in a resize. */
   | { readonly type: "podRemoved" }
   | { readonly type: "nodeChanged" }
   | { readonly type: "namespaceChanged" }
@@ -25,7 +25,7 @@ const READ_PODS: readonly FilterName[] = [
   "NodeVolumeLimits",
 ];
 
-/** Returns the cluster events for a change to one pod. A status update produces none. */
+/** Returns the cluster events for a change to one pod. Most status updates produce none. */
 export function eventsBetween(before: PlacedPod | undefined, after: PlacedPod | undefined): ClusterEvent[] {
   const added: ClusterEvent[] =
     after === undefined || after.status === "nominated" ? [] : [{ type: "podAdded", pod: after.info.pod }];
@@ -34,6 +34,8 @@ export function eventsBetween(before: PlacedPod | undefined, after: PlacedPod | 
   if (!isSame) return [{ type: "podRemoved" }, ...added];
   if (before.status === "nominated") return added;
   if (after.status === "nominated") return [{ type: "podRemoved" }];
+  const isSmaller = Object.entries(before.info.requests).some(([name, was]) => (after.info.requests[name] ?? 0) < was);
+  if (isSmaller) return [{ type: "podRemoved" }];
   const selected = ({ info }: PlacedPod): string => JSON.stringify([info.labels, info.isTerminating]);
   return selected(before) === selected(after) ? [] : [{ type: "podChanged" }];
 }

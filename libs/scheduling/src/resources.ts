@@ -1,4 +1,4 @@
-import { type Container, type Pod, parseQuantity } from "@trireme/api";
+import { type Container, type Pod, parseQuantity, withAccountedResources } from "@trireme/api";
 
 /** Amounts by resource name: `cpu` in millicores, all others in their base unit. */
 export type ResourceAmounts = Readonly<Record<string, number>>;
@@ -19,7 +19,7 @@ export function amountsOf(quantities: Readonly<Record<string, string>> | undefin
 
 /**
  * Returns a pod's effective requests: max(containers + sidecars, each init container + earlier sidecars) plus pod
- * overhead. Also requests 1 of the `pods` resource.
+ * overhead. Also requests 1 of the `pods` resource. During a resize, the larger of the old and new requests count.
  */
 export function podRequests(pod: Pod): ResourceAmounts {
   return combine(pod, containerRequests);
@@ -37,7 +37,8 @@ export function podRequestsForScoring(pod: Pod): ResourceAmounts {
   });
 }
 
-function combine(pod: Pod, requestsOf: (container: Container) => ResourceAmounts): ResourceAmounts {
+function combine(stored: Pod, requestsOf: (container: Container) => ResourceAmounts): ResourceAmounts {
+  const pod = withAccountedResources(stored);
   const running: Record<string, number> = {};
   for (const container of pod.spec.containers) addTo(running, requestsOf(container));
   const sidecars: Record<string, number> = {};

@@ -47,6 +47,7 @@ import { ContainerRunner } from "./runner/containers.ts";
 import { LifecycleHooks } from "./runner/hooks.ts";
 import { PodRunner } from "./runner/pod-runner.ts";
 import { PodVolumes } from "./runner/pod-volumes.ts";
+import { Resizer } from "./runner/resizer.ts";
 import { SandboxRunner } from "./runner/sandboxes.ts";
 import { ServiceLinks } from "./runner/service-links.ts";
 import { StartQueue } from "./runner/start-queue.ts";
@@ -308,6 +309,7 @@ export class Kubelet {
       hooks,
       volumes,
       cgroups,
+      resizer: new Resizer(cri, cgroups),
       admission: new PodAdmission({
         pods: () => api.pods.list(),
         node: () => ({

@@ -93,9 +93,11 @@ export class Writer {
 
   private async report(pod: Pod, message: string, nominatedNodeName: string | undefined): Promise<void> {
     const before = pod.status?.conditions?.find(({ type, status }) => type === "PodScheduled" && status === "False");
-    if (before?.message === message && pod.status?.nominatedNodeName === nominatedNodeName) return;
+    const observedGeneration = pod.metadata.generation;
+    const isReported = before?.message === message && before.observedGeneration === observedGeneration;
+    if (isReported && pod.status?.nominatedNodeName === nominatedNodeName) return;
     const lastTransitionTime = before?.lastTransitionTime ?? formatTime(this.options.clock.now());
-    const condition = { type: "PodScheduled", status: "False", reason: "Unschedulable", message, lastTransitionTime };
+    const condition = { type: "PodScheduled", status: "False", reason: "Unschedulable", message, lastTransitionTime, observedGeneration };
     const { name, namespace, uid, resourceVersion } = pod.metadata;
     // Use a resourceVersion precondition, or the condition could be written to a pod that has since been bound.
     const body = {
@@ -113,6 +115,7 @@ export class Writer {
       status: "True",
       reason: "PreemptionByScheduler",
       message: `${SCHEDULER_NAME}: preempting to accommodate a higher priority pod`,
+      observedGeneration: victim.metadata.generation,
       lastTransitionTime: formatTime(clock.now()),
     };
     try {

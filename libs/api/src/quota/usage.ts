@@ -1,5 +1,6 @@
 /** Computes ResourceQuota usage like Kubernetes' quota evaluators. Shared by the apiserver and the controller. */
 import { isPodTerminal } from "../pod-phase.ts";
+import { withAccountedResources } from "../pod-resize.ts";
 import type { PersistentVolumeClaim, Pod, Service } from "../kinds.ts";
 import { Quantity } from "../quantity.ts";
 import type { KubeObject, Resource } from "../resource.ts";
@@ -35,7 +36,8 @@ export function endOfQuotaUsage({ metadata }: Pod): number | undefined {
   return end === undefined ? undefined : end + (metadata.deletionGracePeriodSeconds ?? 0) * 1000;
 }
 
-function podUsage(pod: Pod): Amounts {
+function podUsage(stored: Pod): Amounts {
+  const pod = withAccountedResources(stored);
   const usage = new Map([["pods", ONE]]);
   for (const [name, amount] of podAmounts(pod, "requests")) {
     usage.set(`requests.${name}`, amount);

@@ -6,6 +6,7 @@ import type { Problems } from "./field-error.ts";
 import { validateIp } from "./ip.ts";
 import { validateAnnotations, validateLabels } from "./metadata.ts";
 import { dnsLabelProblems, dnsSubdomainProblems, qualifiedNameProblems } from "./names.ts";
+import { validateResizePolicy } from "./pod-resize.ts";
 import { validateTopology } from "./pod-topology.ts";
 import { validateContainerSecurity, validateSecurity } from "./security-context.ts";
 import { validateVolumes } from "./volume.ts";
@@ -50,6 +51,7 @@ export function validatePodSpec(spec: PodSpec, path: string, problems: Problems)
       if (container.name && names.has(container.name)) problems.duplicate(`${at}.name`, container.name);
       names.add(container.name);
       validateContainer(container, at, { volumes, hostNetwork, init: list === "initContainers" }, problems);
+      validateResizePolicy(container, spec, at, problems);
     }
   }
   validateHostPorts(spec, path, problems);

@@ -32,6 +32,7 @@ import {
   validateIngressCreate,
 } from "./networking.ts";
 import { validatePodDisruptionBudget } from "./policy.ts";
+import { validatePodResize } from "./pod-resize.ts";
 import { validatePod, validatePodCreate, validatePodUpdate } from "./pod.ts";
 import { validateResourceQuota, validateResourceQuotaUpdate } from "./quota.ts";
 import { validateBinding, validateBindingUpdate, validateClusterRole, validateRole } from "./rbac.ts";
@@ -104,6 +105,8 @@ function rules<T extends KubeObject>(
 ): Rules {
   return { always, ...(update && { update }), ...(create && { create }) } as unknown as Rules;
 }
+
+const POD_RESIZE = rules(validatePod, validatePodResize);
 
 const RULES: ReadonlyMap<string, Rules> = new Map([
   ["/Pod", rules(validatePod, validatePodUpdate, validatePodCreate)],
@@ -190,7 +193,7 @@ export function validateCreate<T extends KubeObject>(resource: Resource<T>, obje
  * changes to immutable fields. Errors already present in `old` are ignored, so that a new rule does not make stored
  * objects read-only (validation ratcheting).
  */
-export function validateUpdate<T extends KubeObject>(resource: Resource<T>, object: T, old: T): FieldError[] {
+export function validateUpdate<T extends KubeObject>(resource: Resource<T>, object: T, old: T, subresource?: string): FieldError[] {
   if (resource.custom !== undefined) {
     const problems = new Problems();
     validateMetadata(resource, object, problems);
@@ -201,7 +204,8 @@ export function validateUpdate<T extends KubeObject>(resource: Resource<T>, obje
   validateState(resource, object, state);
   const problems = new Problems();
   validateMetadataUpdate(object, old, problems);
-  validateChanges(resource, object, old, problems);
+  const { update } = (subresource === "resize" ? POD_RESIZE : rulesOf(resource)) ?? {};
+  validateChanges(resource, update, object, old, problems);
   if (state.list.length === 0) return problems.list;
   const before = new Problems();
   validateState(resource, old, before);
@@ -209,8 +213,7 @@ export function validateUpdate<T extends KubeObject>(resource: Resource<T>, obje
 }
 
 /** Checks immutable fields. Treats zero values as unset, since Go clients add or drop them on a round trip. */
-function validateChanges(resource: Resource, object: KubeObject, old: KubeObject, problems: Problems): void {
-  const update = rulesOf(resource)?.update;
+function validateChanges(resource: Resource, update: Rules["update"], object: KubeObject, old: KubeObject, problems: Problems): void {
   if (update === undefined) return;
   // Fast path: most updates pass without normalization, which copies both objects.
   const literal = new Problems();

@@ -18,18 +18,19 @@ import { type AdmissionPlugin, isCore, isCreateOf } from "./plugin.ts";
 const ANNOTATION = "kubernetes.io/limit-ranger";
 
 const isPodCreate = isCreateOf("pods");
+const setsResources: AdmissionPlugin["appliesTo"] = (request) => isPodCreate(request) || request.subresource === "resize";
 
 /** Enforces the namespace's LimitRanges and applies their default container requests and limits. */
 export const limitRanger: AdmissionPlugin = {
   name: "LimitRanger",
-  appliesTo: (request) => isPodCreate(request) || isCore(request.resource, "persistentvolumeclaims"),
+  appliesTo: (request) => setsResources(request) || isCore(request.resource, "persistentvolumeclaims"),
   mutate(request) {
-    if (!isPodCreate(request)) return request.object;
+    if (!setsResources(request)) return request.object;
     return limitRangesOf(request).reduce(withDefaults, request.object as Pod);
   },
   validate(request) {
     const { resource, subresource, object } = request;
-    if (subresource !== undefined) return [];
+    if (subresource !== undefined && subresource !== "resize") return [];
     const isPod = resource.resource === "pods";
     for (const { spec } of limitRangesOf(request)) {
       const errors = (spec.limits ?? []).flatMap((item) =>

@@ -92,7 +92,6 @@ const POD_FIELDS: readonly UnenforcedField[] = [
   field("schedulingGroup"),
   ...ofContainers("env.valueFrom.fileKeyRef"),
   ...ofContainers("lifecycle.stopSignal"),
-  ...ofContainers("resizePolicy"),
   ...ofContainers("restartPolicyRules"),
   ...ofContainers("volumeDevices"),
   ...ofContainers("volumeMounts.recursiveReadOnly", isNot("Disabled")),

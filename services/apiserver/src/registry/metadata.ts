@@ -231,14 +231,29 @@ function statusMetadata(resource: Resource, incoming: Metadata, current: Metadat
 
 type Metadata = KubeObject["metadata"];
 
-/** Ephemeral containers can be changed only through their subresource, which preserves the rest of the pod. */
+/** Ephemeral containers and resources change only through their subresources, which preserve the rest of the pod. */
 function withPodScope(incoming: Pod, current: Pod, subresource: string | undefined): Pod {
-  const [base, source] = subresource === "ephemeralcontainers" ? [current, incoming] : [incoming, current];
+  const changed = subresource === "resize" ? resized(current, incoming) : incoming;
+  const [base, source] = subresource === "ephemeralcontainers" ? [current, incoming] : [changed, current];
   const { ephemeralContainers: _, ...spec } = base.spec;
   const kept = source.spec.ephemeralContainers;
   const { managedFields } = incoming.metadata;
   const metadata = managedFields === undefined ? base.metadata : { ...base.metadata, managedFields };
   return { ...base, metadata, spec: { ...spec, ...(kept === undefined ? {} : { ephemeralContainers: kept }) } };
+}
+
+/** Takes the containers' resources and resize policies from `incoming`. Validation rejects other container names. */
+function resized(current: Pod, incoming: Pod): Pod {
+  const spec = { ...current.spec };
+  for (const list of ["containers", "initContainers"] as const) {
+    if (spec[list] === undefined && incoming.spec[list] === undefined) continue;
+    spec[list] = (incoming.spec[list] ?? []).map((container) => {
+      const before = current.spec[list]?.find(({ name }) => name === container.name);
+      const { resources: _r, resizePolicy: _p, ...rest } = before ?? container;
+      return { ...rest, ...pickDefined(container, ["resources", "resizePolicy"]) };
+    });
+  }
+  return { ...current, spec };
 }
 
 /** Only the `finalize` subresource changes `spec.finalizers`, so that a namespace is emptied before it is removed. */

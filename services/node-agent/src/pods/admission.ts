@@ -1,9 +1,10 @@
 import type { Pod } from "@trireme/api";
 import type { Clock } from "@trireme/base";
 import { controllerUid } from "@trireme/scheduling";
-import type { EndFact } from "./facts.ts";
+import type { EndFact, ResizeRefusal } from "./facts.ts";
 import type { PodEvents } from "./messages.ts";
-import { type AdmittingNode, rejectionOf } from "./rejection.ts";
+import { type AdmittingNode, rejectionOf, resizeRefusalOf } from "./rejection.ts";
+import { withReportedResources, withResourcesOf } from "./resize.ts";
 
 /**
  * How long admission is retried before a pod is rejected. Controllers replace rejected pods immediately, so without
@@ -28,7 +29,8 @@ export interface PodAdmissionOptions {
  */
 export class PodAdmission {
   private readonly options: PodAdmissionOptions;
-  private readonly admitted = new Set<string>();
+  /** Admitted pods with their allocated resources, by UID. */
+  private readonly admitted = new Map<string, Pod>();
 
   constructor(options: PodAdmissionOptions) {
     this.options = options;
@@ -43,8 +45,7 @@ export class PodAdmission {
     const since = clock.monotonic();
     let isReported = false;
     while (!runs) {
-      const others = pods().filter((other) => other.metadata.uid !== uid && this.holdsResources(other));
-      const rejection = rejectionOf(pod, { ...node(), others });
+      const rejection = rejectionOf(pod, { ...node(), others: this.othersThan(uid) });
       if (rejection === undefined) break;
       const isWanted = pods().some(({ metadata }) => metadata.uid === uid && !metadata.deletionTimestamp);
       const waited = clock.monotonic() - since;
@@ -58,12 +59,30 @@ export class PodAdmission {
       }
       await new Promise<void>((resolve) => clock.after(POLL_MS, resolve));
     }
-    this.admitted.add(uid);
+    this.admitted.set(uid, pod);
     return undefined;
+  }
+
+  /** Allocates the resources of a resized pod, or returns why they do not fit. */
+  resize(desired: Pod, allocated: Pod): ResizeRefusal | undefined {
+    const { uid = "" } = desired.metadata;
+    const refusal = resizeRefusalOf(desired, allocated, { ...this.options.node(), others: this.othersThan(uid) });
+    if (refusal === undefined) this.admitted.set(uid, desired);
+    return refusal;
   }
 
   release(uid: string): void {
     this.admitted.delete(uid);
+  }
+
+  /** Returns the other pods that hold resources, with the amounts that are allocated to them. */
+  private othersThan(uid: string): Pod[] {
+    const others = this.options.pods().filter((other) => other.metadata.uid !== uid && this.holdsResources(other));
+    return others.map((other) => {
+      const allocated = this.admitted.get(other.metadata.uid ?? "") ?? withReportedResources(other);
+      // Without the conditions, which may still report an earlier resize as infeasible.
+      return { ...withResourcesOf(other, allocated), status: { ...other.status, conditions: [] } };
+    });
   }
 
   private holdsResources({ metadata, status }: Pod): boolean {

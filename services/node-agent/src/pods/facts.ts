@@ -1,4 +1,4 @@
-import type { ContainerStatus, Pod } from "@trireme/api";
+import type { Container, ContainerStatus, Pod } from "@trireme/api";
 
 /** Observed state of one container. Times are epoch milliseconds, or 0 if the event has not happened yet. */
 export interface ContainerFact {
@@ -93,10 +93,31 @@ export interface Rejection {
   readonly message: string;
 }
 
+/** Requests and limits of a container. */
+export type Resources = NonNullable<Container["resources"]>;
+
+/** Why the node does not allocate the resources of a resize. Only a deferred resize is retried. */
+export interface ResizeRefusal {
+  readonly reason: "Deferred" | "Infeasible";
+  readonly message: string;
+}
+
+/** Progress of an in-place resize. */
+export interface ResizeFact {
+  /** The API object, while the resources in its spec differ from the allocated ones. */
+  readonly desired?: Pod | undefined;
+  readonly refusal?: (ResizeRefusal & { readonly at: number }) | undefined;
+  /** Generation of the pod whose resources are allocated, but not yet applied to the cgroups. */
+  readonly applying?: number | undefined;
+  /** Actual resources of the containers that were created before the last allocation, by container ID. */
+  readonly actual?: Readonly<Record<string, Resources>>;
+}
+
 /** Desired and observed state of one pod. */
 export interface PodFacts {
-  /** The API object; undefined for an orphaned pod, which exists only in the runtime. */
+  /** The API object with the allocated resources; undefined for an orphaned pod, which exists only in the runtime. */
   readonly pod: Pod | undefined;
+  readonly resize?: ResizeFact;
   /** Whether the pod has been deleted from the API and must be removed from the node. */
   readonly gone: boolean;
   readonly runtime: RuntimePod;

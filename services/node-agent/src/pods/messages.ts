@@ -2,7 +2,7 @@ import type { ActorRef } from "@trireme/actor";
 import type { Pod, PodStatus } from "@trireme/api";
 import type { EventRecorder } from "@trireme/controller";
 import type { StatusEvent } from "../status/status-events.ts";
-import type { ContainerFact, EndFact, ImageFact, PodFacts, ProbeFact, RuntimePod, SandboxFact } from "./facts.ts";
+import type { ContainerFact, EndFact, ImageFact, PodFacts, ProbeFact, ResizeRefusal, RuntimePod, SandboxFact } from "./facts.ts";
 import type { Step } from "./step.ts";
 
 /** Messages to a pod's actor. `at` is the send time in epoch milliseconds. */
@@ -39,6 +39,8 @@ export interface StepResult {
   readonly container?: ContainerFact;
   /** Set if the pod failed admission. */
   readonly ended?: EndFact;
+  /** Set if the resources of a resize were not allocated. */
+  readonly refusal?: ResizeRefusal;
 }
 
 /** Side effects that a pod's actor can request. */

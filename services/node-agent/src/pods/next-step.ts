@@ -6,6 +6,7 @@ import type { ContainerFact, EndFact, PodFacts } from "./facts.ts";
 import { PULL_FAILURE_SHOWN_MS, hasHadInstance, newestOf } from "./facts.ts";
 import { hookOf } from "./hooks.ts";
 import { DEFAULT_GRACE_SECONDS, graceOf, isSidecar, isRunning, killAll, killOne, ownGraceOf } from "./killing.ts";
+import { resizeStep } from "./resize.ts";
 import type { Step } from "./step.ts";
 
 /** Grace period of pods that were deleted from the API while the agent was down. */
@@ -31,9 +32,10 @@ export function nextStep(facts: PodFacts, now: number): Step {
 
 function advance(pod: Pod, facts: PodFacts, now: number): Step {
   if (!facts.prepared) return retry(facts, "", now) ?? { type: "prepare" };
-  const sandbox = facts.runtime.sandboxes[0];
-  if (sandbox === undefined || !sandbox.ready) return renewSandbox(facts, now);
-  return runContainers(pod, facts, now);
+  const resize = resizeStep(facts, now);
+  if (resize.type !== "wait") return resize;
+  const step = facts.runtime.sandboxes[0]?.ready ? runContainers(pod, facts, now) : renewSandbox(facts, now);
+  return step.type === "wait" && resize.until < step.until ? resize : step;
 }
 
 /** Returns when `activeDeadlineSeconds` expires, or `Infinity` if it is unset. */
@@ -42,19 +44,19 @@ function deadlineOf(pod: Pod, facts: PodFacts): number {
   return seconds === undefined ? NEVER : facts.acceptedAt + seconds * 1000;
 }
 
-type FactsOfPod = Pick<PodFacts, "killing" | "runtime"> & { readonly pod: Pod };
+type FactsOfPod = Pick<PodFacts, "killing" | "resize" | "runtime"> & { readonly pod: Pod };
 
 /** A container's role in its pod. */
 export type Role = "init" | "main" | "sidecar" | "ephemeral";
 
-/** Whether an exited container should restart, either under the restart policy or because its image was changed. */
+/** Whether an exited container should restart, either under the restart policy or because it is outdated. */
 export function restarts(facts: FactsOfPod, ended: ContainerFact, role: Role): boolean {
   const { killing, pod } = facts;
   if (role === "sidecar") return true;
   if (role === "ephemeral") return false;
   const policy = pod.spec.restartPolicy ?? "Always";
   if (role === "init") return ended.exitCode !== 0 && policy !== "Never";
-  if (killing[ended.id] !== undefined && isReplaced(pod, ended)) return true;
+  if (killing[ended.id] !== undefined && isReplaced(facts, ended)) return true;
   return policy === "Always" ? !staysEnded(facts, ended) : policy === "OnFailure" && ended.exitCode !== 0;
 }
 
@@ -186,7 +188,7 @@ function stepOf(pod: Pod, facts: PodFacts, container: Container, role: Role, now
   const sandbox = facts.runtime.sandboxes[0]!;
   const last = newestOf(facts.runtime, container.name);
   if (last?.state === "running" && last.sandboxId === sandbox.id) {
-    const isReplaced = (role === "main" || role === "sidecar") && isOutdated(container, last);
+    const isReplaced = (role === "main" || role === "sidecar") && isOutdated(facts, container, last);
     if (!isReplaced) return runningStep(pod, facts, container, last, now);
     const why = `Container ${container.name} definition changed, will be restarted`;
     return killOne(facts, last, ownGraceOf(pod), why, now);
@@ -198,7 +200,7 @@ function stepOf(pod: Pod, facts: PodFacts, container: Container, role: Role, now
   let next = { attempt: last === undefined ? firstAttempt(pod, container) : last.attempt + 1, crashStep: 0 };
   if (last?.state === "exited" && last.sandboxId === sandbox.id) {
     if (!restarts({ ...facts, pod }, last, role)) return undefined;
-    const again = restartOf(container, last);
+    const again = restartOf(facts, container, last);
     if (again.at > now) return { type: "wait", until: again.at };
     next = { ...next, crashStep: again.step };
   }

@@ -11,6 +11,7 @@ import { hookOf } from "./hooks.ts";
 import { graceOf, isRunning } from "./killing.ts";
 import type { PodEffect, PodMessage, StepResult } from "./messages.ts";
 import { nextStep, pullPolicyOf } from "./next-step.ts";
+import { ALLOCATE_FAILURE, RESIZE_FAILURE, withAllocation, withApplied, withDesired } from "./resize.ts";
 import type { Step } from "./step.ts";
 
 /** State of a pod's actor. */
@@ -139,7 +140,7 @@ function desired(state: PodState, pod: Pod, at: number): PodState {
   const ended = state.facts.ended ?? endedOf(pod);
   const endedAt = state.facts.endedAt || (ended === undefined ? 0 : at);
   const acceptedAt = state.facts.acceptedAt || Date.parse(pod.status?.startTime ?? "") || at;
-  const facts: PodFacts = { ...state.facts, pod, ended, endedAt, acceptedAt };
+  const facts: PodFacts = { ...state.facts, ...withDesired(state.facts, pod), ended, endedAt, acceptedAt };
   const ending = pod.metadata.deletionTimestamp !== undefined;
   if (!ending || facts.endingSince !== 0) return { ...state, facts };
   const drain = mayDrain(state, pod) ? (facts.drain ?? "due") : "over";
@@ -177,12 +178,14 @@ function pruned(facts: PodFacts, runtime: RuntimePod): Pick<PodFacts, "probes" |
   const keep = <T>(map: Readonly<Record<string, T>>, ids = running): Record<string, T> =>
     Object.fromEntries(Object.entries(map).filter(([id]) => ids.has(id)));
   const { pod } = facts;
-  const killed = runtime.containers.filter((c) => pod && (isReplaced(pod, c) || onSuccessOf(pod, c.name)));
+  const killed = runtime.containers.filter((c) => pod && (isReplaced(facts, c) || onSuccessOf(pod, c.name)));
   const killing = keep(facts.killing, new Set([...running, ...killed.map((c) => c.id)]));
   return { probes: keep(facts.probes), hooks: keep(facts.hooks), killing };
 }
 
 function subjectOf(step: Step): string {
+  if (step.type === "allocate") return ALLOCATE_FAILURE;
+  if (step.type === "resize") return RESIZE_FAILURE;
   return step.type === "startContainer" ? step.name : "";
 }
 
@@ -190,6 +193,8 @@ function finished(state: PodState, step: Step, result: StepResult, at: number): 
   const { facts } = state;
   if (step.type === "kill") return state;
   const { [subjectOf(step)]: _, ...failures } = facts.failures;
+  // A new allocation is applied without the backoff of the previous one.
+  if (step.type === "allocate" && result.refusal === undefined) delete failures[RESIZE_FAILURE];
   let runtime = facts.runtime;
   if (result.sandbox !== undefined) {
     const others = runtime.sandboxes.filter((s) => s.id !== result.sandbox?.id);
@@ -221,6 +226,8 @@ function finished(state: PodState, step: Step, result: StepResult, at: number): 
       images: imagesAfter(step, facts),
       prepared: step.type === "prepare" || (facts.prepared && step.type !== "discard"),
       finalized: facts.finalized || step.type === "finalize",
+      ...(step.type === "allocate" && withAllocation(facts, step.desired, result.refusal, at)),
+      ...(step.type === "resize" && withApplied(facts, step.containers)),
       ...(result.ended === undefined ? {} : { ended: result.ended, endedAt: at }),
     },
   };

@@ -1,6 +1,7 @@
 import { existsSync, mkdirSync, readFileSync, readdirSync, rmdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Pod } from "@trireme/api";
+import { type CgroupRoots, findCgroupRoots, readCounters } from "../usage/cgroup-files.ts";
 import { limitsOf, memoryLimitOf, overheadOf } from "./limits.ts";
 
 const PREFIX = "pod";
@@ -12,6 +13,12 @@ const MEMORY_LIMITS = ["memory.limit_in_bytes", "memory.max"];
 /** Returns the path of a pod's cgroup. */
 export function podCgroup(parent: string, uid: string): string {
   return `${parent}/${PREFIX}${uid}`;
+}
+
+/** Returns the memory limit of a pod's cgroup in bytes, or undefined if it has none. */
+export function podMemoryLimit(pod: Pod): number | undefined {
+  const containers = memoryLimitOf(pod);
+  return containers === undefined ? undefined : containers + SANDBOX_BYTES;
 }
 
 /** Returns the possible paths of a container's cgroup. Pods from older releases have no cgroup of their own. */
@@ -27,28 +34,50 @@ export class PodCgroups {
   private readonly parent: string;
   private readonly pidsLimit: () => number;
   private readonly roots: readonly Root[];
+  private readonly counters: CgroupRoots | undefined;
 
   /** `pidsLimit` returns the maximum number of processes per pod, or -1 for no limit. */
   constructor(parent: string, pidsLimit: () => number, mounts = readFileSync("/proc/self/mounts", "utf8")) {
     this.parent = parent;
     this.pidsLimit = pidsLimit;
     this.roots = rootsOf(mounts);
+    this.counters = findCgroupRoots(mounts);
   }
 
   /** Creates or updates the cgroup of a pod. */
   ensure(pod: Pod): void {
     const group = podCgroup(this.parent, pod.metadata.uid ?? "");
-    const memory = memoryLimitOf(pod);
+    const memory = podMemoryLimit(pod);
     const needed = ["pids", "cpu", ...(memory === undefined ? [] : ["memory"])];
     for (const { path, controllers } of this.roots) {
       if (controllers?.some((name) => needed.includes(name)) ?? true) createGroup(path, group);
     }
     // Files in a tmpfs outlive the container that wrote them, and then count only here.
-    if (memory !== undefined) for (const file of MEMORY_LIMITS) this.write(group, file, String(memory + SANDBOX_BYTES));
+    if (memory !== undefined) for (const file of MEMORY_LIMITS) this.write(group, file, String(memory));
     const shares = sharesOf(pod);
     this.write(group, "pids.max", this.limitText());
     this.write(group, "cpu.shares", String(shares));
     this.write(group, "cpu.weight", String(weightOf(shares)));
+  }
+
+  /** Raises the memory limit of a pod to the one that {@link ensure} sets, but never lowers it. */
+  raiseMemory(pod: Pod): void {
+    const group = podCgroup(this.parent, pod.metadata.uid ?? "");
+    const bytes = podMemoryLimit(pod) ?? Infinity;
+    for (const name of MEMORY_LIMITS) {
+      const file = this.roots.map(({ path }) => join(path, group, name)).find((one) => existsSync(one));
+      const unlimited = name === "memory.max" ? "max" : "-1";
+      // "max" is parsed as NaN, and so is never raised.
+      const isLower = file !== undefined && Number(readFileSync(file, "utf8")) < bytes;
+      if (isLower) writeFileSync(file, bytes === Infinity ? unlimited : String(bytes));
+    }
+  }
+
+  /** Returns the working set of a pod or of one of its containers in bytes, or 0 if it has no cgroup. */
+  workingSetOf(uid: string, containerId?: string): number {
+    const { counters, parent } = this;
+    const groups = containerId === undefined ? [podCgroup(parent, uid)] : containerCgroups(parent, uid, containerId);
+    return Math.max(...groups.map((group) => (counters && readCounters(counters, group)?.memoryBytes) ?? 0));
   }
 
   /** Limits the memory of all pods together. At the limit, the kernel kills a container and no other process. */

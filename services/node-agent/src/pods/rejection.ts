@@ -9,7 +9,7 @@ import {
   podRequests,
   untoleratedTaint,
 } from "@trireme/scheduling";
-import type { Rejection } from "./facts.ts";
+import type { Rejection, ResizeRefusal } from "./facts.ts";
 import { isCritical } from "./priority.ts";
 import { unsupported } from "./security.ts";
 
@@ -80,6 +80,31 @@ function shortage(pod: Pod, others: readonly Pod[], node: Node | undefined): Rej
     return { reason: `OutOf${name}`, message: `Node didn't have enough resource: ${name}, ${amounts}` };
   }
   return undefined;
+}
+
+/** Returns why the requests of a resized pod cannot replace those of `allocated`. Only requests that grow are checked. */
+export function resizeRefusalOf(
+  { metadata, spec }: Pod,
+  allocated: Pod,
+  { node, others }: Pick<AdmittingNode, "node" | "others">,
+): ResizeRefusal | undefined {
+  const allocatable = amountsOf(node?.status?.allocatable);
+  const before = podRequests({ metadata, spec: allocated.spec });
+  const grown = Object.entries(podRequests({ metadata, spec })).filter(([name, now]) => now > (before[name] ?? 0));
+  let deferred: ResizeRefusal | undefined;
+  for (const [name, requested] of grown) {
+    const capacity = allocatable[name];
+    if (capacity === undefined) return { reason: "Deferred", message: `Node has not reported its allocatable ${name}` };
+    if (requested > capacity) {
+      const message = `Node didn't have enough capacity: ${name}, requested: ${requested}, capacity: ${capacity}`;
+      return { reason: "Infeasible", message };
+    }
+    const used = others.reduce((sum, other) => sum + (podRequests(other)[name] ?? 0), 0);
+    if (requested + used <= capacity) continue;
+    const amounts = `requested: ${requested}, used: ${used}, capacity: ${capacity}`;
+    deferred ??= { reason: "Deferred", message: `Node didn't have enough resource: ${name}, ${amounts}` };
+  }
+  return deferred;
 }
 
 function predicate(name: string, why: string): Rejection {

@@ -1,3 +1,4 @@
+import type { Pod } from "@trireme/api";
 import type { ContainerFact, EndFact } from "./facts.ts";
 
 /** One idempotent action for a pod. `wait` means there is nothing to do until the given time or the next message. */
@@ -25,6 +26,10 @@ export type Step =
       /** Message for the Killing event. Unset when the whole pod is terminating. */
       readonly why?: string;
     }
+  /** Allocate the resources in the spec of a resized pod, if they fit on the node. */
+  | { readonly type: "allocate"; readonly desired: Pod }
+  /** Apply the allocated resources to the cgroups of the pod and of these containers. */
+  | { readonly type: "resize"; readonly containers: readonly ContainerFact[] }
   /** Run the hook, concurrently with other steps. */
   | { readonly type: "postStart"; readonly container: ContainerFact }
   /** Wait, concurrently with other steps, until no proxy sends new connections to the pod. */

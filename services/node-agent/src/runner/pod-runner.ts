@@ -12,6 +12,7 @@ import type { StatusSink } from "../status/status-writer.ts";
 import type { ContainerRunner } from "./containers.ts";
 import type { LifecycleHooks } from "./hooks.ts";
 import type { PodVolumes } from "./pod-volumes.ts";
+import type { Resizer } from "./resizer.ts";
 import type { SandboxRunner } from "./sandboxes.ts";
 import type { StartQueue } from "./start-queue.ts";
 
@@ -22,6 +23,7 @@ export interface PodRunnerOptions {
   readonly hooks: LifecycleHooks;
   readonly volumes: PodVolumes;
   readonly cgroups: PodCgroups;
+  readonly resizer: Resizer;
   readonly admission: PodAdmission;
   readonly starts: StartQueue;
   readonly drainer: Pick<Drainer, "drain">;
@@ -85,6 +87,11 @@ export class PodRunner {
         actor.send({ type: "hook", containerId: id, ok, at: clock.now() });
         return undefined;
       }
+      case "allocate":
+        return this.allocate(step.desired, pod);
+      case "resize":
+        await this.options.resizer.apply(pod, facts, step);
+        return {};
       case "drain":
         await this.options.drainer.drain(pod);
         actor.send({ type: "drained", at: clock.now() });
@@ -126,6 +133,14 @@ export class PodRunner {
     return {};
   }
 
+  private allocate(desired: Pod, allocated: Pod): StepResult {
+    const refusal = this.options.admission.resize(desired, allocated);
+    if (refusal !== undefined) return { refusal };
+    // Containers may start with the new resources before the `resize` step.
+    this.options.cgroups.raiseMemory(desired);
+    return {};
+  }
+
   private async cleanUp({ runtime }: PodFacts): Promise<void> {
     const { admission, cgroups, volumes } = this.options;
     await volumes.remove(runtime);
@@ -150,6 +165,7 @@ export class PodRunner {
 /** Kubelet's event reason for a failed step. */
 function eventReason(step: Step): string {
   if (step.type === "createSandbox") return "FailedCreatePodSandBox";
+  if (step.type === "resize") return "ResizeError";
   return step.type === "prepare" ? "FailedMount" : "Failed";
 }
 

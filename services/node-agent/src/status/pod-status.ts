@@ -5,6 +5,8 @@ import {
   type Pod,
   type PodCondition,
   type PodStatus,
+  RESIZE_IN_PROGRESS,
+  RESIZE_PENDING,
   onSuccessOf,
   qosClassOf,
 } from "@trireme/api";
@@ -17,6 +19,7 @@ import { hookOf } from "../pods/hooks.ts";
 import { isRunning, isSidecar } from "../pods/killing.ts";
 import type { Role } from "../pods/next-step.ts";
 import { restarts } from "../pods/next-step.ts";
+import { RESIZE_FAILURE, actualResources } from "../pods/resize.ts";
 
 /** Converts milliseconds since the epoch to the API's time format. */
 export function timeOf(ms: number): string {
@@ -107,7 +110,7 @@ function statusOf(
 ): ContainerStatus {
   const newest = newestOf(facts.runtime, container.name);
   const completion = role === "main" && newest?.state !== "running" && reportedCompletion(facts.pod, container.name);
-  if (completion) return completion;
+  if (completion) return { ...completion, ...resourcesOf(facts, container, undefined) };
   const known = statusesOf(last);
   const removed = newest === undefined ? known.find(({ name }) => name === container.name) : undefined;
   if (facts.ended !== undefined && removed?.state?.terminated !== undefined) return removed;
@@ -137,11 +140,24 @@ function statusOf(
     image: container.image ?? "",
     imageID: newest?.imageRef ?? "",
     started: running && (probe?.started ?? reported?.started ?? false),
+    ...(role !== "ephemeral" && resourcesOf(facts, container, newest)),
   };
   if (newest !== undefined) out.containerID = `containerd://${newest.id}`;
   return hasHadInstance(removed)
     ? { ...out, restartCount: removed.restartCount ?? 0, lastState: lostState(removed) }
     : out;
+}
+
+/** Returns a container's allocated requests and its actual resources, which are the allocated ones unless it runs. */
+function resourcesOf(
+  facts: PodFacts,
+  { resources = {} }: Container,
+  newest: ContainerFact | undefined,
+): Pick<ContainerStatus, "allocatedResources" | "resources"> {
+  return {
+    ...(resources.requests && { allocatedResources: resources.requests }),
+    resources: newest !== undefined && isRunning(newest) ? actualResources(facts, newest) : resources,
+  };
 }
 
 /** Returns the last state of a container that the runtime has lost. The reason and exit code are the kubelet's. */
@@ -186,7 +202,7 @@ function stateOf(
   const over = facts.ended !== undefined || facts.endingSince !== 0;
   if (newest?.state === "exited") {
     if (over || !restarts(facts, newest, role)) return { terminated: terminated(newest) };
-    const again = restartOf(container, newest);
+    const again = restartOf(facts, container, newest);
     if (again.at > now) {
       const seconds = Math.round((again.at - newest.finishedAt) / 1000);
       const message = `back-off ${seconds}s restarting failed container=${container.name} pod=${podNameOf(facts.pod)}`;
@@ -217,8 +233,8 @@ export function podNameOf({ metadata }: Pod): string {
   return `${metadata.name}_${metadata.namespace ?? "default"}(${metadata.uid ?? ""})`;
 }
 
-/** Condition types that the agent sets. */
-const OURS = new Set(["PodReadyToStartContainers", "Initialized", "Ready", "ContainersReady"]);
+/** Condition types that only the agent sets and removes. */
+export const AGENT_CONDITIONS: ReadonlySet<string> = new Set(["PodReadyToStartContainers", "Initialized", "Ready", "ContainersReady", RESIZE_PENDING, RESIZE_IN_PROGRESS]);
 
 function conditionsOf(
   facts: PodFacts & { readonly pod: Pod },
@@ -252,16 +268,18 @@ function conditionsOf(
     message: `containers with incomplete status: [${waiting.map((s) => s.name).join(" ")}]`,
   };
   const previous = last?.conditions ?? pod.status?.conditions ?? [];
-  const make = (type: string, reason: Pick<PodCondition, "reason" | "message"> | undefined, ok: boolean) => {
+  const { generation } = pod.metadata;
+  const observed = generation === undefined ? {} : { observedGeneration: generation };
+  const make = (type: string, reason: Details | undefined, ok: boolean) => {
     const status = ok ? "True" : "False";
     const old = previous.find((condition) => condition.type === type);
     const since = old?.status === status ? old.lastTransitionTime : undefined;
-    return { type, status, ...reason, lastTransitionTime: since ?? timeOf(now) };
+    return { type, status, ...observed, ...reason, lastTransitionTime: since ?? timeOf(now) };
   };
   const { graceSeconds, message = "" } = facts.ended ?? {};
   const disruption = { reason: "TerminationByKubelet", message };
   const disrupted = graceSeconds === undefined ? [] : [make("DisruptionTarget", disruption, true)];
-  const ours = new Set([...OURS, ...disrupted.map(({ type }) => type)]);
+  const ours = new Set([...AGENT_CONDITIONS, ...disrupted.map(({ type }) => type)]);
   const foreign = (pod.status?.conditions ?? []).filter((condition) => !ours.has(condition.type));
   return [
     make("PodReadyToStartContainers", undefined, sandboxed),
@@ -269,8 +287,28 @@ function conditionsOf(
     make("Ready", gated, gated === undefined),
     make("ContainersReady", why, why === undefined),
     ...disrupted,
-    ...foreign,
+    ...resizeConditions(facts).map(([type, details]) => make(type, details, true)),
+    // As in kubelet, the node confirms its binding for each generation.
+    ...foreign.map((condition) => (condition.type === "PodScheduled" ? { ...condition, ...observed } : condition)),
   ];
+}
+
+type Details = Pick<PodCondition, "reason" | "message" | "observedGeneration">;
+
+/** Returns the types and details of the resize conditions that are true. */
+function resizeConditions({ ended, endingSince, failures, resize = {} }: PodFacts): [string, Details][] {
+  if (ended !== undefined || endingSince !== 0) return [];
+  const { applying, desired, refusal } = resize;
+  const found: [string, Details][] = [];
+  if (desired !== undefined && refusal !== undefined) {
+    found.push([RESIZE_PENDING, { reason: refusal.reason, message: refusal.message }]);
+  }
+  const failure = failures[RESIZE_FAILURE];
+  const error = failure && { reason: "Error", message: failure.message };
+  if (applying !== undefined) found.push([RESIZE_IN_PROGRESS, { ...error, observedGeneration: applying }]);
+  // Without a condition, clients would take the new `observedGeneration` for the end of the resize.
+  else if (desired !== undefined && refusal === undefined) found.push([RESIZE_IN_PROGRESS, {}]);
+  return found;
 }
 
 /** Returns kubelet's message if the readiness gate is not true. */

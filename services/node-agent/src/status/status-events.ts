@@ -1,4 +1,4 @@
-import type { Container, Pod, PodStatus } from "@trireme/api";
+import { type Container, type Pod, type PodStatus, RESIZE_PENDING } from "@trireme/api";
 import { podNameOf } from "./pod-status.ts";
 
 /** An event about a status change. */
@@ -8,7 +8,7 @@ export interface StatusEvent {
   readonly message: string;
 }
 
-/** Returns the events that kubelet emits when a container enters CrashLoopBackOff or ImagePullBackOff. Pure. */
+/** Returns the events that kubelet emits when a container enters CrashLoopBackOff or ImagePullBackOff, or a resize is refused. Pure. */
 export function statusEvents(pod: Pod, before: PodStatus | undefined, after: PodStatus): StatusEvent[] {
   const out: StatusEvent[] = [];
   for (const container of [...(pod.spec.initContainers ?? []), ...pod.spec.containers]) {
@@ -24,6 +24,10 @@ export function statusEvents(pod: Pod, before: PodStatus | undefined, after: Pod
         { type: "warning", reason: "Failed", message: "Error: ImagePullBackOff" },
       );
     }
+  }
+  const [was, pending] = [before, after].map((one) => one?.conditions?.find(({ type }) => type === RESIZE_PENDING));
+  if (pending !== undefined && pending.reason !== was?.reason) {
+    out.push({ type: "warning", reason: `Resize${pending.reason}`, message: pending.message ?? "" });
   }
   return out;
 }

@@ -5,6 +5,7 @@ import { errorFrom, hasCode } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import type { Logger } from "@trireme/telemetry";
 import { Semaphore } from "../semaphore.ts";
+import { AGENT_CONDITIONS } from "./pod-status.ts";
 import { maxDelayMs } from "./urgency.ts";
 
 /** Maximum concurrent status writes. Enough for a burst of pod starts without overloading the apiserver. */
@@ -181,7 +182,7 @@ function newest(slot: Slot, cached: Pod | undefined): Pod | undefined {
 
 /** Merges in conditions owned by other components, such as PodScheduled and readiness gates. */
 function withForeign(status: PodStatus, current: PodStatus | undefined): PodStatus {
-  const ours = new Set((status.conditions ?? []).map((condition) => condition.type));
+  const ours = new Set([...AGENT_CONDITIONS, ...(status.conditions ?? []).map((condition) => condition.type)]);
   const foreign = (current?.conditions ?? []).filter((condition) => !ours.has(condition.type));
   return { ...status, conditions: [...(status.conditions ?? []), ...foreign] };
 }
