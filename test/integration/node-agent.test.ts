@@ -63,8 +63,7 @@ describe.runIf(canRunPods)("the node's agent on a real containerd", () => {
     const resize = (cpu: string, memory: string): Pod => {
       const resources = { limits: { cpu, memory }, requests: { cpu, memory } };
       const pod = podOf("sized", { command: ["/bin/sleep", "600"], resizePolicy, resources });
-      const spec = { ...pod.spec, terminationGracePeriodSeconds: 1 };
-      agent.send({ op: "put", pod: { metadata: { ...pod.metadata, generation: ++generation }, spec } });
+      agent.send({ op: "put", pod: { ...pod, metadata: { ...pod.metadata, generation: ++generation } } });
       return pod;
     };
     const status = (): PodStatus => agent.statuses.get("sized")!;
@@ -89,7 +88,11 @@ describe.runIf(canRunPods)("the node's agent on a real containerd", () => {
       await settled();
       expect(mebibytes()).toEqual([size, size + 16]);
       const memory = `${size}Mi`;
-      expect(container()).toMatchObject({ restartCount: 0, allocatedResources: { memory }, resources: { limits: { memory } } });
+      expect(container()).toMatchObject({
+        restartCount: 0,
+        allocatedResources: { memory },
+        resources: { limits: { memory } },
+      });
     }
     resize("500m", "8Ki");
     await settled("Error");
@@ -109,6 +112,32 @@ describe.runIf(canRunPods)("the node's agent on a real containerd", () => {
     expect(read(idOf(status()), "cpu", "cpu.cfs_quota_us", "cpu.max")).toBe(70_000);
     agent.send({ op: "remove", pod });
     await agent.until("its removal", () => agent.messages.some((message) => message["removed"] === "uid-sized"));
+  });
+
+  it("applies strict groups and recursively read-only mounts", async () => {
+    const volumeMounts = ["Disabled", "Enabled"].map((mode) => ({
+      name: "sys",
+      mountPath: `/tmp/${mode}`,
+      readOnly: true,
+      recursiveReadOnly: mode,
+    }));
+    // The mounts of the cgroups are below /sys.
+    const writable = (mode: string): string => `grep -q " /tmp/${mode}/[^ ]* rw" /proc/self/mountinfo && echo ${mode}`;
+    const script = `${writable("Disabled")}; ${writable("Enabled")}; grep Groups /proc/self/status; exec sleep 600`;
+    const pod = podOf(
+      "strict",
+      { command: ["/bin/sh", "-c", script], volumeMounts },
+      {
+        securityContext: { supplementalGroupsPolicy: "Strict", runAsUser: 1234, supplementalGroups: [6] },
+        volumes: [{ name: "sys", hostPath: { path: "/sys" } }],
+      },
+    );
+    agent.send({ op: "put", pod });
+    await agent.podReady("strict");
+    const log = (): string => readFileSync(`${host.dir}/pods/default_strict_uid-strict/c/0.log`, "utf8");
+    await expect.poll(() => log().replaceAll(/^\S+ stdout F /gm, "")).toMatch(/^Disabled\nGroups:\s+6 1234\s*$/);
+    agent.send({ op: "remove", pod });
+    await agent.until("its removal", () => agent.messages.some((message) => message["removed"] === "uid-strict"));
   });
 
   it("runs the sandbox with a seccomp filter", () => {

@@ -102,6 +102,8 @@ function busyboxImage(): Buffer {
     { name: "bin/", dir: true, mode: 0o755 },
     { name: "tmp/", dir: true, mode: 0o1777 },
     { name: "etc/", dir: true, mode: 0o755 },
+    { name: "etc/passwd", data: Buffer.from("root:x:0:0::/:/bin/sh\nmember:x:1234:1234::/:/bin/sh\n") },
+    { name: "etc/group", data: Buffer.from("root:x:0:\nextra:x:50000:member\n") },
     { name: "bin/busybox", data: readFileSync("/bin/busybox"), mode: 0o755 },
     ...names.filter((n) => n !== "busybox").map((n) => ({ name: `bin/${n}`, link: "busybox", mode: 0o777 })),
   ]);

@@ -89,7 +89,13 @@ export { AGENT_RESTARTING, NODE_SHUTTING_DOWN, isAgentRestarting, isShuttingDown
 export { FENCED_PODS, fencedPodsOf, fencedPodsValue, fencingPeriodOf, outageOf } from "./fencing.ts";
 export { controllerOf } from "./controller-of.ts";
 export { isPodReady, isPodTerminal } from "./pod-phase.ts";
-export { RESIZE_IN_PROGRESS, RESIZE_PENDING, containerStatusOf, withAccountedResources, withResources } from "./pod-resize.ts";
+export {
+  RESIZE_IN_PROGRESS,
+  RESIZE_PENDING,
+  containerStatusOf,
+  withAccountedResources,
+  withResources,
+} from "./pod-resize.ts";
 export { qosClassOf } from "./qos.ts";
 export * from "./priority.ts";
 export { accessValues } from "./rules/access-checks.ts";

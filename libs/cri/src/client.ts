@@ -141,7 +141,11 @@ function containerOperations(call: Call, method: Methods<RuntimeServiceClient>) 
     },
     /** Changes the cgroup of a created or running container. Zero leaves a value unchanged, and -1 removes a limit. */
     updateContainerResources: async (id: string, resources: DeepPartial<LinuxContainerResources>) => {
-      const request = { containerId: id, linux: LinuxContainerResources.fromPartial(resources as object), annotations: {} };
+      const request = {
+        containerId: id,
+        linux: LinuxContainerResources.fromPartial(resources as object),
+        annotations: {},
+      };
       await call("update_container", OPERATION_TIMEOUT_MS, method("updateContainerResources"), request);
     },
     stopContainer: async (id: string, graceSeconds: number) => {

@@ -97,7 +97,14 @@ export class Writer {
     const isReported = before?.message === message && before.observedGeneration === observedGeneration;
     if (isReported && pod.status?.nominatedNodeName === nominatedNodeName) return;
     const lastTransitionTime = before?.lastTransitionTime ?? formatTime(this.options.clock.now());
-    const condition = { type: "PodScheduled", status: "False", reason: "Unschedulable", message, lastTransitionTime, observedGeneration };
+    const condition = {
+      type: "PodScheduled",
+      status: "False",
+      reason: "Unschedulable",
+      message,
+      lastTransitionTime,
+      observedGeneration,
+    };
     const { name, namespace, uid, resourceVersion } = pod.metadata;
     // Use a resourceVersion precondition, or the condition could be written to a pod that has since been bound.
     const body = {

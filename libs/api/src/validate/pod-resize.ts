@@ -14,7 +14,10 @@ export function validateResizePolicy(container: Container, spec: PodSpec, path: 
   for (const [index, { resourceName = "", restartPolicy = "" }] of (container.resizePolicy ?? []).entries()) {
     if (seen.has(resourceName)) problems.duplicate(`${at}[${index}]`, resourceName);
     seen.add(resourceName);
-    for (const [value, supported] of [[resourceName, RESIZABLE], [restartPolicy, RESTART_POLICIES]] as const) {
+    for (const [value, supported] of [
+      [resourceName, RESIZABLE],
+      [restartPolicy, RESTART_POLICIES],
+    ] as const) {
       if (value === "") problems.required(at);
       else if (!supported.includes(value)) problems.notSupported(at, value, supported);
     }

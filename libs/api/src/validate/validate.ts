@@ -193,7 +193,12 @@ export function validateCreate<T extends KubeObject>(resource: Resource<T>, obje
  * changes to immutable fields. Errors already present in `old` are ignored, so that a new rule does not make stored
  * objects read-only (validation ratcheting).
  */
-export function validateUpdate<T extends KubeObject>(resource: Resource<T>, object: T, old: T, subresource?: string): FieldError[] {
+export function validateUpdate<T extends KubeObject>(
+  resource: Resource<T>,
+  object: T,
+  old: T,
+  subresource?: string,
+): FieldError[] {
   if (resource.custom !== undefined) {
     const problems = new Problems();
     validateMetadata(resource, object, problems);
@@ -213,7 +218,13 @@ export function validateUpdate<T extends KubeObject>(resource: Resource<T>, obje
 }
 
 /** Checks immutable fields. Treats zero values as unset, since Go clients add or drop them on a round trip. */
-function validateChanges(resource: Resource, update: Rules["update"], object: KubeObject, old: KubeObject, problems: Problems): void {
+function validateChanges(
+  resource: Resource,
+  update: Rules["update"],
+  object: KubeObject,
+  old: KubeObject,
+  problems: Problems,
+): void {
   if (update === undefined) return;
   // Fast path: most updates pass without normalization, which copies both objects.
   const literal = new Problems();

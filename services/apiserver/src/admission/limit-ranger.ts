@@ -18,7 +18,8 @@ import { type AdmissionPlugin, isCore, isCreateOf } from "./plugin.ts";
 const ANNOTATION = "kubernetes.io/limit-ranger";
 
 const isPodCreate = isCreateOf("pods");
-const setsResources: AdmissionPlugin["appliesTo"] = (request) => isPodCreate(request) || request.subresource === "resize";
+const setsResources: AdmissionPlugin["appliesTo"] = (request) =>
+  isPodCreate(request) || request.subresource === "resize";
 
 /** Enforces the namespace's LimitRanges and applies their default container requests and limits. */
 export const limitRanger: AdmissionPlugin = {

@@ -25,12 +25,13 @@ import { type AdmissionPlugin, isCore } from "./plugin.ts";
 export const resourceQuota: AdmissionPlugin = {
   name: "ResourceQuota",
   appliesTo: ({ resource, subresource, old }) =>
-    subresource === "resize" || (resource.namespaced &&
-    // Events do not count against quota, as in Kubernetes.
-    resource !== EVENTS &&
-    subresource === undefined &&
-    // Of other objects, only Services and PVCs can change their quota usage on update.
-    (old === undefined || isCore(resource, "services") || isCore(resource, "persistentvolumeclaims"))),
+    subresource === "resize" ||
+    (resource.namespaced &&
+      // Events do not count against quota, as in Kubernetes.
+      resource !== EVENTS &&
+      subresource === undefined &&
+      // Of other objects, only Services and PVCs can change their quota usage on update.
+      (old === undefined || isCore(resource, "services") || isCore(resource, "persistentvolumeclaims"))),
   validate(request) {
     const { cluster, object } = request;
     const { namespace } = object.metadata;

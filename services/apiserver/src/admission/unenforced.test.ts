@@ -45,7 +45,7 @@ describe("writes", () => {
     const container = {
       name: "c",
       image: "x:1",
-      volumeMounts: [{ name: "v", mountPath: "/v", recursiveReadOnly: "Enabled" }],
+      securityContext: { windowsOptions: { runAsUserName: "u" } },
     };
     const spec = {
       containers: [{ name: "d", image: "x:1" }, container],
@@ -55,7 +55,7 @@ describe("writes", () => {
     const metadata = { name: "d" };
     const selector = { matchLabels: { a: "b" } };
     expect(await write({ apiVersion: "apps/v1", kind: "Deployment", metadata, spec: { selector, template } })).toEqual([
-      `spec.template.spec.containers.volumeMounts.recursiveReadOnly: ${STORED}`,
+      `spec.template.spec.containers.securityContext.windowsOptions: ${STORED}`,
       `spec.template.spec.volumes.nfs: ${STORED} (nodes do not support it, and the pod will not start)`,
     ]);
   });

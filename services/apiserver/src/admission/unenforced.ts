@@ -75,11 +75,6 @@ const KINDS: ReadonlySet<string> = new Set([
 const POD_FIELDS: readonly UnenforcedField[] = [
   field("os.name", "no node runs Windows, and the pod will not start", is("windows")),
   field("hostUsers", "nodes do not support user namespaces yet, and the pod will not start", is(false)),
-  field(
-    "securityContext.supplementalGroupsPolicy",
-    "nodes cannot ignore the groups of the image, and the pod will not start",
-    is("Strict"),
-  ),
   field("securityContext.windowsOptions"),
   ...ofContainers("securityContext.windowsOptions"),
   field("securityContext.seLinuxChangePolicy"),
@@ -94,7 +89,6 @@ const POD_FIELDS: readonly UnenforcedField[] = [
   ...ofContainers("lifecycle.stopSignal"),
   ...ofContainers("restartPolicyRules"),
   ...ofContainers("volumeDevices"),
-  ...ofContainers("volumeMounts.recursiveReadOnly", isNot("Disabled")),
   ...Object.keys(VolumeSource.fields)
     .filter((source) => !POD_VOLUMES.has(source))
     .map((source) => field(`volumes.${source}`, NO_START, (value) => value !== undefined)),

@@ -99,6 +99,7 @@ export function nodeStatus(
       ...(machine.externalAddress === undefined ? [] : [{ type: "ExternalIP", address: machine.externalAddress }]),
       { type: "Hostname", address: machine.name },
     ],
+    features: { supplementalGroupsPolicy: true },
     daemonEndpoints: { kubeletEndpoint: { Port: AGENT_PORT } },
     nodeInfo: {
       machineID: machine.machineId,

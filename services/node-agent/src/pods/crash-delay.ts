@@ -27,7 +27,11 @@ export function isReplaced(facts: Spec, instance: ContainerFact): boolean {
 }
 
 /** Returns when an exited container may restart, and the CrashLoopBackOff step of its next instance. */
-export function restartOf(facts: Spec, container: Container, ended: ContainerFact): { readonly at: number; readonly step: number } {
+export function restartOf(
+  facts: Spec,
+  container: Container,
+  ended: ContainerFact,
+): { readonly at: number; readonly step: number } {
   // Restart without backoff, since the change may fix the crash.
   if (isOutdated(facts, container, ended)) return { at: ended.finishedAt, step: 0 };
   const from = ended.startedAt || ended.createdAt;

@@ -134,7 +134,8 @@ export function sandboxConfig(pod: Pod, attempt: number, settings: SandboxSettin
   };
 }
 
-function supplementalGroups(pod: Pod): bigint[] {
+/** Returns the groups that the pod adds to each of its processes. */
+export function supplementalGroups(pod: Pod): bigint[] {
   const { supplementalGroups: groups = [], fsGroup } = pod.spec.securityContext ?? {};
   return [...groups, ...(fsGroup === undefined ? [] : [fsGroup])].map(BigInt);
 }

@@ -2,7 +2,16 @@ import type { ActorRef } from "@trireme/actor";
 import type { Pod, PodStatus } from "@trireme/api";
 import type { EventRecorder } from "@trireme/controller";
 import type { StatusEvent } from "../status/status-events.ts";
-import type { ContainerFact, EndFact, ImageFact, PodFacts, ProbeFact, ResizeRefusal, RuntimePod, SandboxFact } from "./facts.ts";
+import type {
+  ContainerFact,
+  EndFact,
+  ImageFact,
+  PodFacts,
+  ProbeFact,
+  ResizeRefusal,
+  RuntimePod,
+  SandboxFact,
+} from "./facts.ts";
 import type { Step } from "./step.ts";
 
 /** Messages to a pod's actor. `at` is the send time in epoch milliseconds. */

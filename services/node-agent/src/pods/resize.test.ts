@@ -25,7 +25,10 @@ describe("a resize", () => {
 
   it("is retried while it is deferred, but not if it is infeasible", () => {
     const deferred = { ...waiting, ...withAllocation(waiting, second, DEFERRED, 0) };
-    expect([resizeStep(deferred, 1), resizeStep(deferred, 1000).type]).toEqual([{ type: "wait", until: 1000 }, "allocate"]);
+    expect([resizeStep(deferred, 1), resizeStep(deferred, 1000).type]).toEqual([
+      { type: "wait", until: 1000 },
+      "allocate",
+    ]);
     const infeasible = { ...waiting, ...withAllocation(waiting, second, { ...DEFERRED, reason: "Infeasible" }, 0) };
     expect(resizeStep(infeasible, 1000)).toEqual({ type: "wait", until: Infinity });
     expect(resizeStep({ ...infeasible, ...withDesired(infeasible, third) }, 0).type).toBe("allocate");

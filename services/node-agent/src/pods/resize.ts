@@ -31,7 +31,8 @@ export function withDesired(facts: Change, desired: Pod): Change {
     // The previous agent may have changed cgroups without reporting it.
     const { generation = 0 } = desired.metadata;
     const observed = desired.status?.observedGeneration ?? generation;
-    const isUnsure = observed < generation || desired.status?.conditions?.some(({ type }) => type === RESIZE_IN_PROGRESS);
+    const isUnsure =
+      observed < generation || desired.status?.conditions?.some(({ type }) => type === RESIZE_IN_PROGRESS);
     const resize = isUnsure ? { applying: observed } : {};
     return withDesired({ pod: withReportedResources(desired), resize }, desired);
   }
@@ -50,7 +51,9 @@ export function withAllocation(facts: PodFacts, tried: Pod, refusal: ResizeRefus
     const isCurrent = withResourcesOf(desired, tried) === desired;
     return { pod, resize: { ...resize, refusal: isCurrent ? { ...refusal, at } : undefined } };
   }
-  const actual = Object.fromEntries(runtime.containers.filter(isLive).map((one) => [one.id, actualResources(facts, one)]));
+  const actual = Object.fromEntries(
+    runtime.containers.filter(isLive).map((one) => [one.id, actualResources(facts, one)]),
+  );
   return withDesired({ pod: tried, resize: { applying: tried.metadata.generation ?? 0, actual } }, desired);
 }
 
@@ -85,7 +88,8 @@ export function resizeStep(facts: PodFacts, now: number): Step {
   }
   if (applying === undefined) return { type: "wait", until };
   const containers = facts.runtime.containers.filter(isLive);
-  if (containers.some((one) => one.state === "running" && restartsForResize(facts, one))) return { type: "wait", until };
+  if (containers.some((one) => one.state === "running" && restartsForResize(facts, one)))
+    return { type: "wait", until };
   const retryAt = facts.failures[RESIZE_FAILURE]?.retryAt ?? now;
   return retryAt <= now ? { type: "resize", containers } : { type: "wait", until: Math.min(until, retryAt) };
 }

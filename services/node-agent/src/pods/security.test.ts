@@ -36,11 +36,6 @@ describe("a pod that no node runs", () => {
     ["plain", {}, undefined],
     ["for Linux", { os: { name: "linux" } }, undefined],
     ["for Windows", { os: { name: "windows" } }, "PodOSNotSupported"],
-    [
-      "with strict groups",
-      { securityContext: { supplementalGroupsPolicy: "Strict" } },
-      "SupplementalGroupsPolicyNotSupported",
-    ],
     ["with safe sysctls", sysctls("kernel.shm_rmid_forced", "net/ipv4/tcp_syncookies"), undefined],
     ["with an unsafe sysctl", sysctls("kernel.shm_rmid_forced", "kernel.msgmax"), "SysctlForbidden"],
     ["with allowed sysctls", sysctls("net/core/somaxconn", "kernel.sem"), undefined],

@@ -40,13 +40,9 @@ export function sysctlsOf({ spec }: Pod): Record<string, string> {
  * as names or prefixes ending in `*`.
  */
 export function unsupported(pod: Pod, allowed: readonly string[]): Rejection | undefined {
-  const { os, securityContext } = pod.spec;
+  const { os } = pod.spec;
   if (os !== undefined && os.name !== "linux") {
     return { reason: "PodOSNotSupported", message: "Failed to admit pod as the OS field doesn't match node OS" };
-  }
-  if (securityContext?.supplementalGroupsPolicy === "Strict") {
-    const message = "SupplementalGroupsPolicy=Strict is not supported in this node";
-    return { reason: "SupplementalGroupsPolicyNotSupported", message };
   }
   const isAllowed = (name: string): boolean =>
     SAFE_SYSCTLS.has(name) ||

@@ -1,5 +1,6 @@
 /** Applies the annotation with a container's ulimits to its OCI specification. Pure. */
 import { ULIMIT_NAMES, type Ulimit, raisesHardLimit } from "@trireme/api";
+import { parseSpec, rawJSON } from "./oci-spec.ts";
 
 /** The limits that containers inherit from the node's processes. */
 export interface NodeLimits {
@@ -31,15 +32,11 @@ export function grantedLimit(wanted: Ulimit, node: NodeLimits): Ulimit {
   return { name, soft: Math.min(wanted.soft, hard), hard };
 }
 
-/** Keeps the 64-bit numbers of a specification exact. */
-const { rawJSON } = JSON as unknown as { rawJSON: (text: string) => unknown };
 const UNLIMITED = String(2n ** 64n - 1n);
 
 /** Returns an OCI runtime specification, given as JSON, with these limits. */
 export function withUlimits(json: string, limits: readonly Ulimit[]): string {
-  const spec = JSON.parse(json, (_key, value: unknown, context?: { source: string }) =>
-    typeof value === "number" ? rawJSON(context!.source) : value,
-  ) as { process: { rlimits?: { type: string }[] } };
+  const spec = parseSpec(json);
   const number = (value: number): unknown => (value === Infinity ? rawJSON(UNLIMITED) : value);
   const own = limits.map(({ hard, name, soft }) => ({
     type: `RLIMIT_${name.toUpperCase()}`,

@@ -1,4 +1,5 @@
 import { readFileSync } from "node:fs";
+import { release } from "node:os";
 import { join } from "node:path";
 import {
   type ClusterSettings,
@@ -17,6 +18,7 @@ import { type KeyValues, environmentNeeds, environmentOf } from "../pods/environ
 import { type ContainerFact, type PodFacts, newestOf } from "../pods/facts.ts";
 import { isRunning } from "../pods/killing.ts";
 import type { PodActor, PodEvents } from "../pods/messages.ts";
+import { securityEdit } from "../pods/oci-spec.ts";
 import type { PodHost } from "../pods/pod-host.ts";
 import { type ImageUser, nonRootError, userSettings } from "../pods/run-as.ts";
 import type { BridgePorts } from "../network/bridge-ports.ts";
@@ -65,10 +67,12 @@ export class ContainerRunner {
   async start(pod: Pod, facts: PodFacts, step: StepOf<"startContainer">): Promise<ContainerFact> {
     const { cri, events, index, policies, ports } = this.options;
     const { sandboxId } = step;
+    const edit = securityEdit(pod, findContainer(pod, step.name)!, release());
     const id = step.createdId ?? (await this.create(pod, facts, step));
     // Index the container before it starts, since it may exit before the runtime first lists it.
     index.add(id, { uid: pod.metadata.uid ?? "", sandboxId });
     await this.setUlimits(pod, step.name, id);
+    if (edit !== undefined) await cri.editSpec(id, edit);
     const sandbox = facts.runtime.sandboxes[0]!;
     if (pod.spec.hostNetwork !== true) await ports.bind(sandbox);
     await policies.enforced(pod, sandbox.ip);

@@ -234,7 +234,14 @@ export function podNameOf({ metadata }: Pod): string {
 }
 
 /** Condition types that only the agent sets and removes. */
-export const AGENT_CONDITIONS: ReadonlySet<string> = new Set(["PodReadyToStartContainers", "Initialized", "Ready", "ContainersReady", RESIZE_PENDING, RESIZE_IN_PROGRESS]);
+export const AGENT_CONDITIONS: ReadonlySet<string> = new Set([
+  "PodReadyToStartContainers",
+  "Initialized",
+  "Ready",
+  "ContainersReady",
+  RESIZE_PENDING,
+  RESIZE_IN_PROGRESS,
+]);
 
 function conditionsOf(
   facts: PodFacts & { readonly pod: Pod },
