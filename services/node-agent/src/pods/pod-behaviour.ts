@@ -192,7 +192,8 @@ function subjectOf(step: Step): string {
 function finished(state: PodState, step: Step, result: StepResult, at: number): PodState {
   const { facts } = state;
   if (step.type === "kill") return state;
-  const { [subjectOf(step)]: _, ...failures } = facts.failures;
+  const failures = { ...facts.failures };
+  delete failures[subjectOf(step)];
   // A new allocation is applied without the backoff of the previous one.
   if (step.type === "allocate" && result.refusal === undefined) delete failures[RESIZE_FAILURE];
   let runtime = facts.runtime;

@@ -1,3 +1,4 @@
+import type { Pod } from "@trireme/api";
 import { type Clock, errorFrom, hasCode } from "@trireme/base";
 import type { Logger } from "@trireme/telemetry";
 import type { Drainer } from "../drain/drainer.ts";
