@@ -82,7 +82,7 @@ function shortage(pod: Pod, others: readonly Pod[], node: Node | undefined): Rej
   return undefined;
 }
 
-/** Returns why the requests of a resized pod cannot replace those of `allocated`. Only requests that grow are checked. */
+/** Returns why the requests of a resized pod cannot replace those of `allocated`. Checks only those that grow. */
 export function resizeRefusalOf(
   { metadata, spec }: Pod,
   allocated: Pod,

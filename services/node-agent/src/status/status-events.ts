@@ -8,7 +8,7 @@ export interface StatusEvent {
   readonly message: string;
 }
 
-/** Returns the events that kubelet emits when a container enters CrashLoopBackOff or ImagePullBackOff, or a resize is refused. Pure. */
+/** Returns kubelet's events for CrashLoopBackOff, ImagePullBackOff and a pending resize. Pure. */
 export function statusEvents(pod: Pod, before: PodStatus | undefined, after: PodStatus): StatusEvent[] {
   const out: StatusEvent[] = [];
   for (const container of [...(pod.spec.initContainers ?? []), ...pod.spec.containers]) {
