@@ -85,6 +85,7 @@ const VIEW: readonly PolicyRule[] = [
     ...withStatus("resourcequotas"),
   ),
   ruleFor(READ_VERBS, CORE, "namespaces"),
+  ruleFor(READ_VERBS, "events.k8s.io", "events"),
   ruleFor(READ_VERBS, "discovery.k8s.io", "endpointslices"),
   ruleFor(
     READ_VERBS,
@@ -123,6 +124,7 @@ const EDIT: readonly PolicyRule[] = [
     "services/proxy",
   ),
   ruleFor("create", CORE, "serviceaccounts/token"),
+  ruleFor(WRITE, "events.k8s.io", "events"),
   ruleFor(
     WRITE,
     "apps",
@@ -174,7 +176,7 @@ const USER_ROLES: readonly ClusterRole[] = [
   clusterRole("system:public-info-viewer", [paths(...HEALTH, ...VERSION)]),
   clusterRole("system:monitoring", [paths(...HEALTH, ...HEALTH.map((path) => `${path}/*`), "/metrics", "/metrics/*")]),
   clusterRole("system:auth-delegator", DELEGATED_AUTH_RULES),
-  ...["kube-apiserver-client", "kube-apiserver-client-kubelet", "kubelet-serving"].map((signer) =>
+  ...["kube-apiserver-client", "kube-apiserver-client-kubelet", "kubelet-serving", "legacy-unknown"].map((signer) =>
     clusterRole(`system:certificates.k8s.io:${signer}-approver`, [
       { ...ruleFor("approve", "certificates.k8s.io", "signers"), resourceNames: [`kubernetes.io/${signer}`] },
     ]),
@@ -186,6 +188,47 @@ const USER_ROLES: readonly ClusterRole[] = [
 
 const EVENTS = ruleFor("create patch update", CORE, "events");
 const LEASES = "coordination.k8s.io";
+
+const EVENTS_OF_BOTH_GROUPS = { ...EVENTS, apiGroups: [CORE, "events.k8s.io"] };
+const CSRS = ["certificates.k8s.io", "certificatesigningrequests"] as const;
+
+/** Roles that no component of Trireme uses. The manifests of add-ons bind to them. */
+const ADD_ON_ROLES: readonly ClusterRole[] = [
+  ...["nodeclient", "selfnodeclient"].map((kind) =>
+    clusterRole(`system:${CSRS.join(":")}:${kind}`, [ruleFor("create", CSRS[0], `${CSRS[1]}/${kind}`)]),
+  ),
+  clusterRole("system:heapster", [ruleFor(READ_VERBS, CORE, "events", "namespaces", "nodes", "pods")]),
+  clusterRole("system:kube-aggregator", [ruleFor(READ_VERBS, CORE, "endpoints", "services")]),
+  clusterRole("system:kube-dns", [ruleFor("list watch", CORE, "endpoints", "services")]),
+  clusterRole("system:kubelet-api-admin", [
+    ruleFor(`${READ_VERBS} proxy`, CORE, "nodes"),
+    ruleFor(
+      "*",
+      CORE,
+      ...["configz", "healthz", "log", "metrics", "pods", "proxy", "stats"].map((one) => `nodes/${one}`),
+    ),
+  ]),
+  clusterRole("system:node-bootstrapper", [ruleFor(`create ${READ_VERBS}`, ...CSRS)]),
+  clusterRole("system:node-problem-detector", [
+    ruleFor("get", CORE, "nodes"),
+    ruleFor("patch", CORE, "nodes/status"),
+    EVENTS_OF_BOTH_GROUPS,
+  ]),
+  clusterRole("system:node-proxier", [
+    ruleFor("list watch", CORE, "endpoints", "services"),
+    ruleFor(READ_VERBS, CORE, "nodes"),
+    ruleFor("list watch", "networking.k8s.io", "servicecidrs"),
+    ruleFor("list watch", "discovery.k8s.io", "endpointslices"),
+    EVENTS_OF_BOTH_GROUPS,
+  ]),
+  clusterRole("system:persistent-volume-provisioner", [
+    ruleFor(`create delete ${READ_VERBS}`, CORE, "persistentvolumes"),
+    ruleFor(`${READ_VERBS} update`, CORE, "persistentvolumeclaims"),
+    ruleFor(READ_VERBS, "storage.k8s.io", "storageclasses"),
+    ruleFor("watch", CORE, "events"),
+    EVENTS_OF_BOTH_GROUPS,
+  ]),
+];
 
 const COMPONENT_ROLES: readonly ClusterRole[] = [
   clusterRole("system:node", NODE_RULES),
@@ -254,6 +297,10 @@ const BINDINGS: readonly ClusterRoleBinding[] = [
   bindingOf("system:volume-scheduler", user("system:kube-scheduler")),
   bindingOf("system:kube-controller-manager", user("system:kube-controller-manager")),
   ...CONTROLLER_RULES.map(([account]) => bindingOf(controllerRole(account), accountOf(account))),
+  // As in Kubernetes, this binding has no subjects: the node authorizer grants less.
+  bindingOf("system:node"),
+  bindingOf("system:kube-dns", accountOf("kube-dns")),
+  bindingOf("system:node-proxier", user("system:kube-proxy")),
   bindingOf("system:trireme-dns", group("system:dns")),
   // Older clusters identify the balancer as `system:dns:balancer`.
   bindingOf("system:trireme-balancer", user("system:trireme-balancer"), user("system:dns:balancer")),
@@ -266,29 +313,26 @@ const ELECTIONS: readonly (readonly [lease: string, user: string])[] = [
   ["relay", "system:trireme-relay"],
 ];
 
-function electionRole([lease]: readonly [string, string]): Role {
-  return {
-    metadata: {
-      name: `system::leader-locking-${lease}`,
-      namespace: KUBE_SYSTEM,
-      labels: LABELS,
-      annotations: { [AUTOUPDATE]: "true" },
-    },
-    rules: [
-      ruleFor(READ_VERBS, LEASES, "leases"),
-      // RBAC cannot restrict `create` by resource name. The apiserver itself restricts each Lease to its user.
-      ruleFor("create", LEASES, "leases"),
-      { ...ruleFor("delete patch update", LEASES, "leases"), resourceNames: [`trireme-${lease}`] },
-    ],
-  };
+function systemRole(name: string, rules: PolicyRule[]): Role {
+  return { metadata: { name, namespace: KUBE_SYSTEM, labels: LABELS, annotations: { [AUTOUPDATE]: "true" } }, rules };
 }
+
+function electionRole([lease]: readonly [string, string]): Role {
+  return systemRole(`system::leader-locking-${lease}`, [
+    ruleFor(READ_VERBS, LEASES, "leases"),
+    // RBAC cannot restrict `create` by resource name. The apiserver itself restricts each Lease to its user.
+    ruleFor("create", LEASES, "leases"),
+    { ...ruleFor("delete patch update", LEASES, "leases"), resourceNames: [`trireme-${lease}`] },
+  ]);
+}
+
+/** Roles for the leader elections of a second scheduler or controller manager. They are not bound. */
+const ADD_ON_ELECTION_ROLES = ["kube-controller-manager", "kube-scheduler"].map((component) =>
+  systemRole(`system::leader-locking-${component}`, [ruleFor(`create ${READ_VERBS} update`, LEASES, "leases")]),
+);
 
 /** Roles in kube-system and their subjects. */
 function grantsInKubeSystem(): (readonly [Role, Subject])[] {
-  const role = (name: string, rules: PolicyRule[]): Role => ({
-    metadata: { name, namespace: KUBE_SYSTEM, labels: LABELS, annotations: { [AUTOUPDATE]: "true" } },
-    rules,
-  });
   const clientAuthorities = {
     ...ruleFor(READ_VERBS, CORE, "configmaps"),
     resourceNames: ["extension-apiserver-authentication"],
@@ -296,11 +340,14 @@ function grantsInKubeSystem(): (readonly [Role, Subject])[] {
   const acting = { ...ruleFor("impersonate", CORE, "serviceaccounts"), resourceNames: [...CONTROLLER_ACCOUNTS] };
   return [
     ...ELECTIONS.map((election) => [electionRole(election), user(election[1])] as const),
-    [role("system::controller-accounts", [acting]), user("system:kube-controller-manager")],
+    [systemRole("system::controller-accounts", [acting]), user("system:kube-controller-manager")],
     // Extension API servers bind to this role to read their authentication configuration.
-    [role("extension-apiserver-authentication-reader", [clientAuthorities]), user("system:kube-controller-manager")],
+    [
+      systemRole("extension-apiserver-authentication-reader", [clientAuthorities]),
+      user("system:kube-controller-manager"),
+    ],
     ...OWN_SERVICES_ACCOUNTS.map((account) => {
-      return [role(controllerRole(account), [...OWN_SERVICES_RULES]), accountOf(account)] as const;
+      return [systemRole(controllerRole(account), [...OWN_SERVICES_RULES]), accountOf(account)] as const;
     }),
   ];
 }
@@ -323,9 +370,9 @@ function resolveAggregated(roles: readonly ClusterRole[]): ClusterRole[] {
 /** Returns the default roles and bindings. */
 export function defaultPolicy(): DefaultPolicy {
   return {
-    clusterRoles: resolveAggregated([...USER_ROLES, ...COMPONENT_ROLES]),
+    clusterRoles: resolveAggregated([...USER_ROLES, ...ADD_ON_ROLES, ...COMPONENT_ROLES]),
     clusterRoleBindings: BINDINGS,
-    roles: grantsInKubeSystem().map(([role]) => role),
+    roles: [...grantsInKubeSystem().map(([role]) => role), ...ADD_ON_ELECTION_ROLES],
     roleBindings: grantsInKubeSystem().map(boundInKubeSystem),
   };
 }
