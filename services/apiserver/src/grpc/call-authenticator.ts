@@ -75,7 +75,8 @@ export class CallAuthenticator {
       await this.parts.pacer.start(user, shed);
       if (user === ANONYMOUS) throw unauthenticated();
       const caller = { user, fence: parseFence(text("trireme-fence")), userAgent: origin.userAgent, audit };
-      const impersonated = requestedUser((name) => call.metadata.get(name).map(String));
+      const names = Object.keys(call.metadata.getMap());
+      const impersonated = requestedUser((name) => call.metadata.get(name).map(String), names);
       refusal.impersonated = impersonated;
       return impersonated === undefined ? caller : await this.parts.pipeline.access.impersonate(caller, impersonated);
     } catch (thrown) {

@@ -114,6 +114,20 @@ describe("access reviews", () => {
     });
     expect((await send("/api/v1/pods", { headers: { "impersonate-group": "x" } })).status).toBe(400);
   });
+
+  it("support impersonation of extra, except for that of node certificates", async () => {
+    const whoAmI = (key: string) =>
+      review(
+        "authentication.k8s.io",
+        "selfsubjectreviews",
+        {},
+        { headers: { "impersonate-user": "jane", [`impersonate-extra-${key}`]: "a" } },
+      );
+    expect((await whoAmI("example.com%2Fscopes")).json["status"]).toMatchObject({
+      userInfo: { extra: { "example.com/scopes": ["a"] } },
+    });
+    expect((await whoAmI("trireme.io%2Fhost-id")).status).toBe(400);
+  });
 });
 
 it("authorizes each request once", async () => {

@@ -212,7 +212,7 @@ export class RequestHandler {
     const { user } = received.caller;
     if (user === ANONYMOUS) throw unauthenticated();
     paceWrites(received.response, () => pacer.turn(user));
-    const impersonated = requestedUser(headersOf(received.request));
+    const impersonated = requestedUser(headersOf(received.request), Object.keys(received.request.headers));
     received.audit.impersonated = impersonated;
     const exchange =
       impersonated === undefined

@@ -69,7 +69,8 @@ export function stampRequest(
   if (current === undefined) {
     const { username: _n, uid: _u, groups: _g, extra: _e, ...spec } = next.spec;
     const uid = user.uid === undefined ? {} : { uid: user.uid };
-    return { ...next, spec: { ...spec, username: user.name, groups: [...user.groups], ...uid } };
+    const extra = user.extra === undefined ? {} : { extra: user.extra };
+    return { ...next, spec: { ...spec, username: user.name, groups: [...user.groups], ...uid, ...extra } };
   }
   const { conditions } = next.status ?? {};
   if (conditions === undefined) return next;
