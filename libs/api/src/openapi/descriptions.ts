@@ -55,6 +55,7 @@ const OBJECT: Readonly<Record<string, string>> = {
   metadata: "Standard object metadata.",
   spec: "Desired state of the object.",
   status: "Observed state of the object. Set by the cluster.",
+  items: "Objects in the list.",
 };
 
 /** Descriptions of the fields common to all condition types. */

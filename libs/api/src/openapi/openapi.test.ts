@@ -73,6 +73,7 @@ describe("OpenAPI v3", () => {
       "x-kubernetes-list-map-keys": ["name"],
     });
     expect(components.schemas["io.k8s.api.core.v1.Volume"]!.properties).toHaveProperty("emptyDir");
+    expect(components.schemas["io.k8s.api.core.v1.PodList"]!.properties).toHaveProperty("items");
   });
 });
 

@@ -16,7 +16,8 @@ import {
   TokenRequest,
 } from "../kinds.ts";
 import { type Resource, apiVersionOf } from "../resources.ts";
-import type { Message } from "../schema/message.ts";
+import { type Message, list, packageOf, ref } from "../schema/message.ts";
+import { ListMeta } from "../schema/meta.ts";
 import { pathsOf, rootPath } from "./paths.ts";
 import { type OpenApiObject, schemaName, schemasOf } from "./schema.ts";
 
@@ -129,7 +130,14 @@ function build(gv: GroupVersion, catalog: ResourceCatalog): Document {
     if (resource?.custom === undefined) messages.add(message);
     return message;
   };
-  const context = { status: Status, deleteOptions: DeleteOptions, messageOf };
+  const listOf = ({ schema, custom, group, version, kind, verbs }: Resource): Message => {
+    if (custom !== undefined || !verbs.includes("list")) return schema;
+    const fields = { metadata: ref(1, ListMeta), items: list(2, schema).required() };
+    const message = packageOf(schema.package, group, version).kind(`${kind}List`, fields);
+    messages.add(message);
+    return message;
+  };
+  const context = { status: Status, deleteOptions: DeleteOptions, messageOf, listOf };
   const paths = Object.assign({}, ...gv.resources.map((resource) => pathsOf(resource, context))) as OpenApiObject;
   for (const { schema, custom } of gv.resources) if (custom === undefined) messages.add(schema);
   const head = { openapi: "3.0.0", info: { title: "Trireme", version: gv.version }, paths };

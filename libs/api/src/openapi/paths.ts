@@ -7,6 +7,8 @@ export interface PathContext {
   readonly status: Message;
   readonly deleteOptions: Message;
   readonly messageOf: (kind: { group: string; version: string; kind: string }) => Message;
+  /** Returns the type of a resource's lists. */
+  readonly listOf: (resource: Resource) => Message;
 }
 
 const PATCH_TYPES = ["application/apply-patch+yaml", "application/json-patch+json", "application/merge-patch+json"];
@@ -56,7 +58,7 @@ export function pathsOf(resource: Resource, context: PathContext): OpenApiObject
   const scope = resource.namespaced ? "/namespaces/{namespace}" : "";
   const collection = `${root}${scope}/${resource.resource}`;
   const parameters = resource.namespaced ? [inPath("namespace")] : [];
-  const own = operations(resource, resource.schema, context, resource.custom !== undefined);
+  const own = operations(resource, resource.schema, context, resource.custom !== undefined, context.listOf(resource));
   const ofMany = allowed(own.collection, resource.verbs, { get: "list", post: "create", delete: "deletecollection" });
   const ofOne = allowed(own.object, resource.verbs, { get: "get", put: "update", patch: "patch", delete: "delete" });
   const result: OpenApiObject = { [collection]: { ...ofMany, parameters } };
@@ -93,6 +95,7 @@ function operations(
   schema: Message,
   { status, deleteOptions }: PathContext,
   isCustom: boolean,
+  list = schema,
 ): { collection: OpenApiObject; object: OpenApiObject } {
   const json = (message: Message): OpenApiObject => ({ "application/json": { schema: schemaRef(message) } });
   const operation = (action: string, parameters: OpenApiObject[], answer: Message, content?: OpenApiObject) => ({
@@ -107,7 +110,7 @@ function operations(
   );
   return {
     collection: {
-      get: operation("list", LIST_PARAMETERS, schema),
+      get: operation("list", LIST_PARAMETERS, list),
       post: operation("post", WRITE_PARAMETERS, schema, json(schema)),
       delete: operation("deletecollection", [...LIST_PARAMETERS, ...DELETE_PARAMETERS], status, json(deleteOptions)),
     },

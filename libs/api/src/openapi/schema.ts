@@ -78,7 +78,8 @@ function propertyOf(message: Message, name: string, field: Field<unknown, Presen
     ...about,
     type: "array",
     items: item,
-    "x-kubernetes-list-type": rule.type,
+    // As in Kubernetes, the items of a list kind have no list type.
+    ...(message.kind !== undefined && name === "items" ? {} : { "x-kubernetes-list-type": rule.type }),
     ...(rule.type === "map" ? { "x-kubernetes-list-map-keys": rule.keys } : {}),
     ...(rule.patchKey ? { "x-kubernetes-patch-merge-key": rule.patchKey } : {}),
     ...(strategies.length > 0 ? { "x-kubernetes-patch-strategy": strategies.join(",") } : {}),

@@ -51,8 +51,8 @@ export const autoscalerPrinter = printer<HorizontalPodAutoscaler>([
   ),
   text("Targets", "Current and target value of each metric.", targetsText),
   text("MinPods", "Minimum number of replicas.", ({ spec }: HorizontalPodAutoscaler) => String(spec.minReplicas ?? 1)),
-  count("MaxPods", "Maximum number of replicas.", ({ spec }: HorizontalPodAutoscaler) => spec.maxReplicas),
-  count(
+  text("MaxPods", "Maximum number of replicas.", ({ spec }: HorizontalPodAutoscaler) => spec.maxReplicas),
+  text(
     "Replicas",
     "Current number of replicas.",
     ({ status }: HorizontalPodAutoscaler) => status?.currentReplicas ?? 0,

@@ -1,7 +1,7 @@
 import type { CronJob, Job } from "../kinds.ts";
 import { parseTime } from "../time.ts";
 import { humanAge, humanDuration } from "./age.ts";
-import { AGE, type ColumnOf, NAME, count, printer, text } from "./column.ts";
+import { AGE, type ColumnOf, NAME, count, flag, printer, text } from "./column.ts";
 import { TEMPLATE } from "./workloads.ts";
 
 function jobState({ metadata, status }: Job): string {
@@ -50,7 +50,7 @@ export const cronJobPrinter = printer<CronJob>([
   NAME,
   text("Schedule", "Schedule in cron format.", ({ spec }: CronJob) => spec.schedule),
   text("Timezone", "Time zone of the schedule.", ({ spec }: CronJob) => spec.timeZone ?? "<none>"),
-  text("Suspend", "Whether the CronJob is suspended.", ({ spec }: CronJob) =>
+  flag("Suspend", "Whether the CronJob is suspended.", ({ spec }: CronJob) =>
     spec.suspend === true ? "True" : "False",
   ),
   count("Active", "Number of running Jobs.", ({ status }: CronJob) => status?.active?.length ?? 0),

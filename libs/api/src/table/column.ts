@@ -20,6 +20,10 @@ export function count<V>(name: string, description: string, cell: ColumnOf<V>["c
   return { name, type: "integer", format: "", description, priority: 0, cell };
 }
 
+export function flag<V>(name: string, description: string, cell: ColumnOf<V>["cell"]): ColumnOf<V> {
+  return { name, type: "boolean", format: "", description, priority: 0, cell };
+}
+
 /** Returns a copy of the column that is shown only with `-o wide`. */
 export function wide<V>(column: ColumnOf<V>): ColumnOf<V> {
   return { ...column, priority: 1 };
@@ -38,7 +42,7 @@ export const AGE: ColumnOf<KubeObject> = text("Age", "Time since creation.", (ob
 /** Creation timestamp column, for kinds that kubectl prints without an Age column. */
 export const CREATED_AT: ColumnOf<KubeObject> = {
   ...text("Created At", "Time of creation.", ({ metadata }: KubeObject) => metadata.creationTimestamp ?? ""),
-  format: "date-time",
+  type: "date",
 };
 
 /** Returns a printer whose cells are computed directly from the object. */

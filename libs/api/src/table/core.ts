@@ -10,7 +10,7 @@ import type {
   ServiceAccount,
 } from "../kinds.ts";
 import { humanAge } from "./age.ts";
-import { AGE, NAME, count, orNone, printer, text, wide } from "./column.ts";
+import { AGE, NAME, orNone, printer, text, wide } from "./column.ts";
 
 export const runtimeClassPrinter = printer<RuntimeClass>([
   NAME,
@@ -37,7 +37,7 @@ export const namespacePrinter = printer<Namespace>([
 
 export const configMapPrinter = printer<ConfigMap>([
   NAME,
-  count("Data", "Number of entries.", ({ data, binaryData }: ConfigMap) => sizeOf(data) + sizeOf(binaryData)),
+  text("Data", "Number of entries.", ({ data, binaryData }: ConfigMap) => sizeOf(data) + sizeOf(binaryData)),
   AGE,
 ]);
 
@@ -45,13 +45,13 @@ export const configMapPrinter = printer<ConfigMap>([
 export const secretPrinter = printer<Secret>([
   NAME,
   text("Type", "Type of the Secret.", ({ type }: Secret) => type ?? "Opaque"),
-  count("Data", "Number of entries.", ({ data }: Secret) => sizeOf(data)),
+  text("Data", "Number of entries.", ({ data }: Secret) => sizeOf(data)),
   AGE,
 ]);
 
 export const serviceAccountPrinter = printer<ServiceAccount>([
   NAME,
-  count("Secrets", "Number of secrets.", ({ secrets }: ServiceAccount) => secrets?.length ?? 0),
+  text("Secrets", "Number of secrets.", ({ secrets }: ServiceAccount) => secrets?.length ?? 0),
   AGE,
 ]);
 
@@ -131,7 +131,7 @@ export const eventPrinter = printer<Event>([
   wide(text("Source", "Component that reported the event.", eventSource)),
   text("Message", "Description of the event.", ({ message }: Event) => (message ?? "").trim()),
   wide(text("First Seen", "Time since the first occurrence.", firstSeen)),
-  wide(count("Count", "Number of occurrences.", ({ series, count: n }: Event) => series?.count ?? n ?? 1)),
+  wide(text("Count", "Number of occurrences.", ({ series, count: n }: Event) => series?.count ?? n ?? 1)),
   wide({ ...text("Name", "Name of the event.", (event: Event) => event.metadata.name), format: "name" }),
 ]);
 

@@ -1,21 +1,21 @@
 import type { CSIDriver, CSINode, CSIStorageCapacity, VolumeAttachment, VolumeAttributesClass } from "../kinds.ts";
-import { AGE, NAME, count, printer, text } from "./column.ts";
+import { AGE, NAME, count, flag, printer, text } from "./column.ts";
 
 export const csiDriverPrinter = printer<CSIDriver>([
   NAME,
-  text("AttachRequired", "Whether volumes must be attached.", ({ spec }: CSIDriver) => {
+  flag("AttachRequired", "Whether volumes must be attached.", ({ spec }: CSIDriver) => {
     return String(spec.attachRequired ?? true);
   }),
-  text("PodInfoOnMount", "Whether the driver receives properties of the Pod.", ({ spec }: CSIDriver) => {
+  flag("PodInfoOnMount", "Whether the driver receives properties of the Pod.", ({ spec }: CSIDriver) => {
     return String(spec.podInfoOnMount ?? false);
   }),
-  text("StorageCapacity", "Whether the driver reports capacity.", ({ spec }: CSIDriver) => {
+  flag("StorageCapacity", "Whether the driver reports capacity.", ({ spec }: CSIDriver) => {
     return String(spec.storageCapacity ?? false);
   }),
   text("TokenRequests", "Audiences of tokens for the driver.", ({ spec: { tokenRequests = [] } }: CSIDriver) => {
     return tokenRequests.length === 0 ? "<unset>" : tokenRequests.map(({ audience }) => audience).join(",");
   }),
-  text("RequiresRepublish", "Whether volumes are published periodically.", ({ spec }: CSIDriver) => {
+  flag("RequiresRepublish", "Whether volumes are published periodically.", ({ spec }: CSIDriver) => {
     return String(spec.requiresRepublish ?? false);
   }),
   text("Modes", "Supported volumes.", ({ spec }: CSIDriver) => (spec.volumeLifecycleModes ?? []).join(",")),
@@ -40,7 +40,7 @@ export const volumeAttachmentPrinter = printer<VolumeAttachment>([
   text("Attacher", "Driver of the volume.", ({ spec }: VolumeAttachment) => spec.attacher),
   text("PV", "Attached volume.", ({ spec }: VolumeAttachment) => spec.source?.persistentVolumeName ?? ""),
   text("Node", "Node of the attachment.", ({ spec }: VolumeAttachment) => spec.nodeName),
-  text("Attached", "Whether the volume is attached.", ({ status }: VolumeAttachment) => {
+  flag("Attached", "Whether the volume is attached.", ({ status }: VolumeAttachment) => {
     return String(status?.attached ?? false);
   }),
   AGE,

@@ -36,12 +36,12 @@ export const deploymentPrinter = printer<Deployment>([
   text("Ready", "Ready and desired replicas.", ({ spec, status }: Deployment) => {
     return `${status?.readyReplicas ?? 0}/${spec.replicas ?? 1}`;
   }),
-  count(
+  text(
     "Up-to-date",
     "Number of replicas with the current template.",
     ({ status }: Deployment) => status?.updatedReplicas ?? 0,
   ),
-  count(
+  text(
     "Available",
     "Number of replicas that are ready for at least minReadySeconds.",
     ({ status }: Deployment) => status?.availableReplicas ?? 0,
@@ -110,6 +110,6 @@ export const controllerRevisionPrinter = printer<ControllerRevision>([
       ? "<none>"
       : `${owner.kind.toLowerCase()}.${owner.apiVersion.split("/")[0]}/${owner.name}`;
   }),
-  count("Revision", "Revision number.", ({ revision }: ControllerRevision) => revision),
+  text("Revision", "Revision number.", ({ revision }: ControllerRevision) => revision),
   AGE,
 ]);

@@ -316,7 +316,10 @@ export class ResourceOperations {
     body: unknown,
     options: WriteOptions,
   ): Promise<Written> {
-    const decoded = api.decodeStrict(api.Eviction, body, options.fieldValidation ?? "Ignore", options.repeated);
+    // As in Kubernetes, the removed version is still accepted here. It has the same fields.
+    const isBeta = api.valueAt(body, ["apiVersion"]) === "policy/v1beta1";
+    const current = isBeta ? { ...(body as object), apiVersion: "policy/v1" } : body;
+    const decoded = api.decodeStrict(api.Eviction, current, options.fieldValidation ?? "Ignore", options.repeated);
     const kind = { group: "policy", version: "v1", kind: "Eviction", namespaced: true };
     const eviction = adoptPath(kind, decoded.object as api.Eviction, target.namespace, target.name);
     const deletion = toDeletionOptions(eviction.deleteOptions ?? {}, options.dryRun);

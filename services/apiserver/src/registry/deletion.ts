@@ -84,7 +84,10 @@ function defaultPolicy(resource: Resource, { metadata }: KubeObject): "Orphan" |
 /** Returns a warning if a Job is deleted without a propagation policy. */
 export function deletionWarnings(resource: Resource, options: DeletionOptions): string[] {
   if (groupResource(resource) !== "jobs.batch" || options.propagationPolicy !== undefined) return [];
-  return ["the pods of a deleted Job are orphaned by default; set propagationPolicy=Background to delete them"];
+  return [
+    "child pods are preserved by default when jobs are deleted; set propagationPolicy=Background to remove them " +
+      "or set propagationPolicy=Orphan to suppress this warning",
+  ];
 }
 
 function finalizersOfPolicy(current: KubeObject, policy: string | undefined): string[] {
