@@ -55,7 +55,7 @@ describe("a ConfigMap with 20,000 keys", () => {
     const updated = inLinearTime(() =>
       trackUpdate({ resource, live: created, updated: configMap(KEYS, "y"), manager: "two", now }),
     );
-    expect(updated.metadata.managedFields?.map(({ manager }) => manager)).toEqual(["two"]);
+    expect(updated.metadata.managedFields?.map(({ manager }) => manager)).toEqual(["one", "two"]);
     const apply = (live: ConfigMap | undefined, keys: number): ConfigMap =>
       inLinearTime(() =>
         serverSideApply({ resource, live, applied: configMap(keys), manager: "three", force: true, now }),

@@ -54,7 +54,10 @@ export { encodeProtobuf, protobufListHead, protobufListItem, protobufWatchEvent 
 export { jsonMergePatch } from "./patch/json.ts";
 export { jsonPatch } from "./patch/json-patch.ts";
 export { strategicMergePatch } from "./patch/strategic.ts";
-export { type ApplyRequest, serverSideApply, trackUpdate } from "./apply/apply.ts";
+export { type ApplyRequest, serverSideApply, trackScale, trackUpdate } from "./apply/apply.ts";
+export { ANNOTATIONS_BYTES } from "./validate/metadata.ts";
+export { validateStatus } from "./validate/status.ts";
+export { MAX_MANAGER_LENGTH } from "./apply/ownership.ts";
 export { customResourcesOf } from "./custom-resources/resources.ts";
 export { CLEANUP_FINALIZER, conditionOf, withDefinitionStatus, withTerminating } from "./custom-resources/status.ts";
 export { allAt, parseJsonPath, valueAt } from "./custom-resources/json-path.ts";

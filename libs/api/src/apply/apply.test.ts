@@ -145,6 +145,14 @@ describe("serverSideApply", () => {
     expect(two.spec.template.spec.containers[0]).not.toHaveProperty("readinessProbe");
   });
 
+  it("removes a list element in which another manager has only changed a field", () => {
+    const one = applyDeployment(undefined, deployment({ env: [{ name: "A", value: "1" }] }), "one");
+    const updated = structuredClone(one);
+    updated.spec.template.spec.containers[0]!.env![0]!.value = "2";
+    const live = trackUpdate({ resource: DEPLOYMENTS, live: one, updated, manager: "edit", now: T2 });
+    expect(applyDeployment(live, deployment({}), "one").spec.template.spec.containers[0]).not.toHaveProperty("env");
+  });
+
   it("keeps the object's name if no field of its metadata is owned", () => {
     const one = applyMap(undefined, configMap({ a: "1" }, { l: "x" }), "one");
     const two = applyMap(one, configMap({ a: "1" }), "one");
@@ -181,10 +189,22 @@ describe("trackUpdate", () => {
   it("transfers ownership of changed fields to the manager of the update", () => {
     const made = track(undefined, configMap({ a: "1", b: "1" }), "one");
     const next = track(made, configMap({ a: "2", b: "1" }), "two", T2);
-    expect(fieldsOf(next, "one")).toEqual({ "f:data": { "f:b": {} } });
+    expect(fieldsOf(next, "one")).toEqual({ "f:data": { ".": {}, "f:b": {} } });
     expect(fieldsOf(next, "two")).toEqual({ "f:data": { "f:a": {} } });
     const gone = track(next, configMap({ a: "2" }), "three", T2);
-    expect(managersOf(gone)).toEqual(["two Update"]);
+    expect(managersOf(gone)).toEqual(["one Update", "two Update"]);
+    expect(fieldsOf(gone, "one")).toEqual({ "f:data": {} });
+  });
+
+  it("ignores the values that Kubernetes omits", () => {
+    const updated = deployment({ args: [], tty: false, workingDir: "" }, { paused: false });
+    const made = trackUpdate({ resource: DEPLOYMENTS, live: undefined, updated, manager: "one", now: T1 });
+    const containers = { 'k:{"name":"c"}': { ".": {}, "f:name": {}, "f:image": {} } };
+    const template = {
+      "f:metadata": { "f:labels": { ".": {}, "f:app": {} } },
+      "f:spec": { "f:containers": containers },
+    };
+    expect(fieldsOf(made, "one")).toEqual({ "f:spec": { "f:selector": {}, "f:template": template } });
   });
 
   it("keeps managedFields if nothing changed, and clears them on request", () => {
@@ -206,7 +226,7 @@ describe("trackUpdate", () => {
     expect(managers[0]).toBe("ancient-changes Update");
     expect(managers.at(-1)).toBe("m29 Update");
     const all = live!.metadata.managedFields!.flatMap((entry) => [...pathsIn(treeOf(entry.fieldsV1))]);
-    expect(all).toHaveLength(30);
+    expect(all.filter((path) => path.length === 2)).toHaveLength(30);
   });
 });
 

@@ -1,11 +1,21 @@
 import { TriremeError } from "@trireme/base";
 import type { ManagedFieldsEntry } from "../kinds.ts";
+import { valueAt } from "../custom-resources/json-path.ts";
 import { COMPOSE_MANAGER, isConvertedOver } from "../converted.ts";
 import { type KubeObject, type Resource, apiVersionOf } from "../resources.ts";
+import type { Message } from "../schema/message.ts";
 import { compare } from "./compare.ts";
 import { type Shape, checkDistinct, fieldElement, fieldsWithin, formatPath, objectShape } from "./field-set.ts";
 import { type FieldTree, LEAF, difference, intersection, isEmpty, pathsIn, sameTree, union } from "./field-tree.ts";
-import { type Manager, readManagers, sameManager, writeManagers } from "./ownership.ts";
+import {
+  type Manager,
+  areWellFormed,
+  readManagers,
+  sameManager,
+  withOwner,
+  withoutFields,
+  writeManagers,
+} from "./ownership.ts";
 import { mergeApplied, prune } from "./merge.ts";
 
 /** A server-side apply request. `now` is an RFC 3339 timestamp. `live` is undefined if the object does not exist. */
@@ -16,18 +26,30 @@ export interface ApplyRequest<T extends KubeObject> {
   readonly manager: string;
   readonly force: boolean;
   readonly now: string;
-  readonly subresource?: string;
+  readonly subresource?: string | undefined;
+  /** The configuration of the last client-side apply. Its fields cause no conflicts while they have these values. */
+  readonly lastApplied?: T | undefined;
 }
 
-/** Any write request other than server-side apply. */
+/** Any write request other than server-side apply. `updated` has defaults, but not the changes of admission. */
 export interface UpdateRequest<T extends KubeObject> {
   readonly resource: Resource<T>;
   readonly live: T | undefined;
   readonly updated: T;
   readonly manager: string;
   readonly now: string;
-  readonly subresource?: string;
+  readonly subresource?: string | undefined;
 }
+
+/** A write to the `scale` subresource. `updated` is the object with the new number of replicas. */
+export interface ScaleRequest<T extends KubeObject> extends UpdateRequest<T> {
+  readonly live: T;
+  readonly operation: Manager["operation"];
+  readonly force: boolean;
+}
+
+/** The manager that receives the fields of an object without managedFields at its first apply, as in Kubernetes. */
+const BEFORE_FIRST_APPLY = "before-first-apply";
 
 /** The managers whose fields converted output takes over without a conflict. */
 const YIELDING = [COMPOSE_MANAGER, "kubectl-client-side-apply"];
@@ -35,7 +57,6 @@ const YIELDING = [COMPOSE_MANAGER, "kubectl-client-side-apply"];
 /** Metadata fields that managedFields does not track, because they identify the object or are set by the server. */
 const UNOWNED_METADATA: ReadonlySet<string> = new Set([
   "name",
-  "generateName",
   "namespace",
   "creationTimestamp",
   "selfLink",
@@ -54,7 +75,7 @@ const UNOWNED_METADATA: ReadonlySet<string> = new Set([
  * defaulted. If nothing changes, it equals `live`, including managedFields.
  */
 export function serverSideApply<T extends KubeObject>(request: ApplyRequest<T>): T {
-  const { resource, live, manager, subresource = "" } = request;
+  const { resource, live, manager, now, lastApplied, subresource = "" } = request;
   if ((request.applied.metadata.managedFields?.length ?? 0) > 0) {
     throw new TriremeError("BadRequest", "metadata.managedFields must be nil in an applied configuration");
   }
@@ -62,51 +83,106 @@ export function serverSideApply<T extends KubeObject>(request: ApplyRequest<T>):
   const applied = ownPart(request.applied, resource, subresource);
   checkDistinct(shape, applied);
   const self = { manager, operation: "Apply", apiVersion: apiVersionOf(resource), subresource } as const;
-  const managers = readManagers(live?.metadata.managedFields);
-  const previous = managers.find((other) => sameManager(other, self));
-  const others = managers.filter((other) => other !== previous);
-  const fields = fieldsWithin(shape, ownable(applied));
+  const fields = difference(fieldsWithin(shape, ownable(applied)), METADATA);
+  if (live === undefined) return withManagers(applied, [{ ...self, time: now, fields }]);
 
-  let merged = (live === undefined ? applied : mergeApplied(shape, live, applied)) as T;
-  if (previous !== undefined) {
-    const kept = [...others.map((other) => other.fields), fields, NEVER_PRUNED];
-    merged = prune(shape, merged, previous.fields, kept) as T;
+  const managers = readManagers(live.metadata.managedFields);
+  if (managers.length === 0) {
+    const part = writablePart(live, resource, subresource);
+    const existing = compare(shape, emptyObject(resource), part).changed;
+    managers.push({ ...self, manager: BEFORE_FIRST_APPLY, operation: "Update", time: now, fields: existing });
   }
-  const { changed, removed } = compare(shape, live === undefined ? undefined : ownable(live), ownable(merged));
-  // `tri apply` and converted output are two forms of one compose file, so the latter may take over its fields.
-  const conflicts = others
-    .filter((other) => !YIELDING.includes(other.manager) || !isConvertedOver(applied as T, live))
-    .map((other) => ({ other, fields: intersection(other.fields, changed) }))
-    .filter((conflict) => !isEmpty(conflict.fields));
-  if (conflicts.length > 0 && !request.force) throw conflictError(conflicts);
-
+  const previous = managers.find((other) => sameManager(other, self));
+  const others = managers.filter((other) => !sameManager(other, self));
+  let merged = mergeApplied(shape, live, applied) as T;
+  if (previous !== undefined) {
+    merged = prune(shape, merged, previous.fields, [...others.map((other) => other.fields), fields, METADATA]) as T;
+  }
+  const { changed, removed } = compare(shape, ownable(live), ownable(merged));
+  if (!request.force) {
+    // `tri apply` and converted output are two forms of one compose file, so the latter may take over its fields.
+    const rivals = others.filter((other) => !YIELDING.includes(other.manager) || !isConvertedOver(applied, live));
+    checkConflicts(rivals, lastApplied ? difference(changed, fieldsInEffect(shape, lastApplied, live)) : changed);
+  }
   const lost = union(changed, removed);
-  const rest = others.map((other) => ({ ...other, fields: difference(other.fields, lost) }));
   const unchanged = previous !== undefined && isEmpty(lost) && sameTree(previous.fields, fields);
-  const time = unchanged ? previous.time : request.now;
-  return withManagers(merged, [...rest, { ...self, time, fields }]);
+  const time = unchanged ? previous.time : now;
+  return withManagers(merged, [...withoutFields(others, lost), { ...self, time, fields }]);
 }
 
-/** Updates managedFields after a write: `manager` owns the fields that changed. Returns the object to store. */
+/** Returns the fields of a configuration that have the same value in the live object. */
+function fieldsInEffect(shape: Shape, configuration: KubeObject, live: KubeObject): FieldTree {
+  const { changed, removed } = compare(shape, ownable(configuration), ownable(live));
+  return difference(fieldsWithin(shape, ownable(configuration)), union(changed, removed));
+}
+
+/**
+ * Returns `updated` with the managedFields after a write: `manager` owns the fields that changed. As in Kubernetes, the
+ * request may replace or clear the entries, and an existing object without entries is not tracked until it is applied.
+ */
 export function trackUpdate<T extends KubeObject>(request: UpdateRequest<T>): T {
   const { resource, live, updated, manager, subresource = "" } = request;
-  const shape = shapeOf(resource);
-  // As in Kubernetes, an explicitly empty list resets managedFields.
-  const reset = updated.metadata.managedFields?.length === 0;
-  const managers = reset ? [] : readManagers(live?.metadata.managedFields);
-  const part = (object: KubeObject): object => writablePart(object, resource, subresource);
-  const { changed, removed } = compare(shape, live === undefined ? undefined : part(live), part(updated));
+  const entries = startingEntries(live, subresource === "" ? updated.metadata.managedFields : undefined);
+  if (live !== undefined && entries.length === 0) return withEntries(updated, entries);
+  const before = live === undefined ? emptyObject(resource) : writablePart(live, resource, subresource);
+  const { changed, removed } = compare(shapeOf(resource), before, writablePart(updated, resource, subresource));
   const lost = union(changed, removed);
-  if (live !== undefined && isEmpty(lost)) {
-    return reset ? withManagers(updated, []) : withEntries(updated, live.metadata.managedFields);
-  }
+  if (isEmpty(lost) && entries === live?.metadata.managedFields) return withEntries(updated, entries);
+  const managers = withoutFields(readManagers(entries), lost);
   const self = { manager, operation: "Update", apiVersion: apiVersionOf(resource), subresource } as const;
-  const previous = managers.find((other) => sameManager(other, self));
-  const rest = managers
-    .filter((other) => other !== previous)
-    .map((other) => ({ ...other, fields: difference(other.fields, lost) }));
-  const fields = union(difference(previous?.fields ?? LEAF, removed), changed);
-  return withManagers(updated, [...rest, { ...self, time: request.now, fields }]);
+  const owner = { ...self, time: request.now, fields: changed };
+  return withManagers(updated, isEmpty(changed) ? managers : withOwner(managers, owner));
+}
+
+/** Returns the entries to which an update's changes are added. `[]` and `[{}]` clear the stored ones. */
+function startingEntries(live: KubeObject | undefined, sent: ManagedFieldsEntry[] | undefined): ManagedFieldsEntry[] {
+  if (sent !== undefined && sent.length <= 1 && isEmpty(sent[0] ?? {})) return [];
+  return sent !== undefined && areWellFormed(sent) ? sent : (live?.metadata.managedFields ?? []);
+}
+
+/**
+ * Like {@link trackUpdate}, for the `scale` subresource. Throws Conflict for an apply. Kubernetes tracks the Scale,
+ * which omits zero replicas: an update to zero leaves the field without an owner, and an apply of zero is a change.
+ */
+export function trackScale<T extends KubeObject>(request: ScaleRequest<T>): T {
+  const { resource, live, updated, manager, operation, now } = request;
+  const path = resource.custom?.scale?.specReplicas ?? ["spec", "replicas"];
+  const fields = path.reduceRight((node, name): FieldTree => ({ [fieldElement(name)]: node }), LEAF);
+  const [before, after] = [valueAt(live, path) ?? 0, valueAt(updated, path) ?? 0];
+  const self = { manager, operation, apiVersion: apiVersionOf(resource), subresource: "scale", time: now, fields };
+  const managers = readManagers(live.metadata.managedFields);
+  const isOwned = managers.some((other) => !isEmpty(intersection(fields, other.fields)));
+  if (operation === "Update") {
+    if (!isOwned || before === after) return withEntries(updated, live.metadata.managedFields);
+    const rest = withoutFields(managers, fields);
+    return withManagers(updated, after === 0 ? rest : withOwner(rest, self));
+  }
+  if (!isOwned && before !== 0) managers.push({ ...self, manager: BEFORE_FIRST_APPLY, operation: "Update" });
+  const others = managers.filter((other) => !sameManager(other, self));
+  const changed = before === after && after !== 0 ? LEAF : fields;
+  if (!request.force) checkConflicts(others, changed);
+  return withManagers(updated, [...withoutFields(others, changed), self]);
+}
+
+/** Returns the object with which a new one is compared: the zero value of its Go type. */
+function emptyObject({ custom, schema }: Resource): object {
+  return custom === undefined ? { ...zeroValue(schema), status: undefined } : { metadata: {} };
+}
+
+/** Fields that are structs rather than pointers in Go. */
+const STRUCTS: ReadonlySet<string> = new Set(["metadata", "spec", "template", "jobTemplate", "podSelector"]);
+const ZEROS: Readonly<Record<string, unknown>> = { string: "", bool: false, int32: 0, int64: 0 };
+
+/** Returns the fields that Go serializes even if they are unset. They have no owner until they have content. */
+function zeroValue(message: Message): object {
+  const fields = Object.entries(message.fields).flatMap(([name, { definition, presence }]) => {
+    const { of, shape, neverOmitted } = definition;
+    const isStruct = shape === "one" && STRUCTS.has(name);
+    if (!neverOmitted && !isStruct && presence !== "required") return [];
+    if (shape !== "one") return [[name, shape === "list" ? [] : {}]];
+    return [[name, typeof of === "string" ? ZEROS[of] : zeroValue(of)]];
+  });
+  return Object.fromEntries(fields);
 }
 
 function shapeOf(resource: Resource): Shape {
@@ -140,14 +216,22 @@ function hasStatus(resource: Resource): boolean {
 function ownable(object: KubeObject): object {
   const { apiVersion: _a, kind: _k, metadata, ...rest } = object;
   const owned = Object.entries(metadata).filter(([key]) => !UNOWNED_METADATA.has(key));
-  return owned.length === 0 ? rest : { metadata: Object.fromEntries(owned), ...rest };
+  return { metadata: Object.fromEntries(owned), ...rest };
 }
 
-/** Metadata is never pruned, since it contains the object's name. */
-const NEVER_PRUNED: FieldTree = { [fieldElement("metadata")]: LEAF };
+/** Metadata itself is neither owned nor pruned, since it contains the object's name. */
+const METADATA: FieldTree = { [fieldElement("metadata")]: LEAF };
 
 /** Maximum number of fields listed in a conflict error. */
 const MAX_LISTED_FIELDS = 100;
+
+/** Throws Conflict if any of the managers owns a changed field. */
+function checkConflicts(managers: readonly Manager[], changed: FieldTree): void {
+  const conflicts = managers
+    .map((other) => ({ other, fields: intersection(other.fields, changed) }))
+    .filter((conflict) => !isEmpty(conflict.fields));
+  if (conflicts.length > 0) throw conflictError(conflicts);
+}
 
 function conflictError(conflicts: readonly { other: Manager; fields: FieldTree }[]): TriremeError {
   let count = 0;

@@ -1,18 +1,18 @@
 import { ownValue } from "@trireme/base";
-import { type JsonObject, jsonEqual } from "../patch/value.ts";
-import { type Shape, fieldElement, fieldsOf, fieldsWithin, keyElement, valueElement } from "./field-set.ts";
-import { type FieldTree, LEAF, nodeDifference, nodeOf } from "./field-tree.ts";
+import { type JsonObject, isObject, jsonEqual } from "../patch/value.ts";
+import { type Shape, childrenOf, fieldElement } from "./field-set.ts";
+import { type FieldTree, LEAF, nodeOf } from "./field-tree.ts";
 
 /** Fields that differ between two objects. */
 export interface Difference {
-  /** Added and modified fields. */
+  /** Added and modified fields. An added object or list is included along with its content. */
   readonly changed: FieldTree;
   readonly removed: FieldTree;
 }
 
 /** Diffs two objects of the same shape. Allocates tree nodes only for differences, since most writes change little. */
-export function compare(shape: Shape, before: unknown, after: unknown): Difference {
-  const { changed = LEAF, removed = LEAF } = valuesDiffer(shape, before, after, false) ?? {};
+export function compare(shape: Shape, before: object, after: object): Difference {
+  const { changed = LEAF, removed = LEAF } = valuesDiffer(shape, before, after) ?? {};
   return { changed, removed };
 }
 
@@ -22,56 +22,41 @@ interface NodePair {
   readonly removed?: FieldTree | undefined;
 }
 
-/**
- * Diffs two values. `isElement` is true for map entries and list elements, which are recorded in the field set along
- * with their nested fields.
- */
-function valuesDiffer(shape: Shape, before: unknown, after: unknown, isElement: boolean): NodePair | undefined {
+/** Diffs two values, of which one may be absent. */
+function valuesDiffer(shape: Shape, before: unknown, after: unknown): NodePair | undefined {
   if (before === after) return undefined;
-  const fields = isElement ? fieldsOf : fieldsWithin;
-  if (before === undefined) return { changed: fields(shape, after) };
-  if (after === undefined) return { removed: fields(shape, before) };
-  if (isEmptyOrLeaf(shape, before) || isEmptyOrLeaf(shape, after)) {
-    if (jsonEqual(before, after)) return undefined;
-    return {
-      changed: fieldsWithin(shape, after),
-      removed: nodeDifference(fields(shape, before), fields(shape, after)),
-    };
-  }
-  if (shape.type === "object") return objectsDiffer(shape, before as JsonObject, after as JsonObject);
-  if (jsonEqual(before, after)) return undefined;
-  if (shape.type === "set") return setsDiffer(before as unknown[], after as unknown[]);
-  return shape.type === "keyed" ? keyedDiffer(shape, before as JsonObject[], after as JsonObject[]) : undefined;
+  const isNested = (value: unknown): boolean =>
+    shape.type === "object" ? isObject(value) : shape.type !== "leaf" && Array.isArray(value);
+  const [wasNested, isNowNested] = [isNested(before), isNested(after)];
+  if (!(wasNested && shape.type === "object") && jsonEqual(before, after)) return undefined;
+  if (!wasNested && !isNowNested) return after === undefined ? { removed: LEAF } : { changed: LEAF };
+  const pairs =
+    shape.type === "object"
+      ? objectsDiffer(shape, wasNested ? (before as JsonObject) : {}, isNowNested ? (after as JsonObject) : {})
+      : listsDiffer(shape, before, after);
+  return pairs.nodes(after !== undefined && wasNested !== isNowNested, after === undefined);
 }
 
-function objectsDiffer(shape: Shape & { type: "object" }, before: JsonObject, after: JsonObject): NodePair {
+function objectsDiffer(shape: Shape & { type: "object" }, before: JsonObject, after: JsonObject): Pairs {
   const pairs = new Pairs();
-  for (const key of Object.keys(after)) {
-    const old = ownValue(before, key);
-    if (old !== after[key]) pairs.add(fieldElement(key), valuesDiffer(shape.child(key), old, after[key], shape.isMap));
-  }
-  for (const key of Object.keys(before)) {
-    if (Object.hasOwn(after, key)) continue;
-    pairs.add(fieldElement(key), valuesDiffer(shape.child(key), before[key], undefined, shape.isMap));
-  }
-  return pairs.nodes();
+  const present = (key: string, value: unknown): unknown => (shape.omits?.(key, value) ? undefined : value);
+  const add = (key: string, old: unknown, now: unknown): void => {
+    if (old === now) return;
+    pairs.add(fieldElement(key), valuesDiffer(shape.child(key), present(key, old), present(key, now)));
+  };
+  for (const key of Object.keys(after)) add(key, ownValue(before, key), after[key]);
+  for (const key of Object.keys(before)) if (!Object.hasOwn(after, key)) add(key, before[key], undefined);
+  return pairs;
 }
 
-function setsDiffer(before: readonly unknown[], after: readonly unknown[]): NodePair {
-  const [old, now] = [new Set(before.map(valueElement)), new Set(after.map(valueElement))];
+function listsDiffer(shape: Shape, before: unknown, after: unknown): Pairs {
+  const [old, now] = [childrenOf(shape, before), childrenOf(shape, after)];
   const pairs = new Pairs();
-  for (const item of now) if (!old.has(item)) pairs.add(item, { changed: LEAF });
-  for (const item of old) if (!now.has(item)) pairs.add(item, { removed: LEAF });
-  return pairs.nodes();
-}
-
-function keyedDiffer(shape: Shape & { type: "keyed" }, before: JsonObject[], after: JsonObject[]): NodePair {
-  const byKey = (items: JsonObject[]) => new Map(items.map((item) => [keyElement(item, shape.keys), item]));
-  const [old, now] = [byKey(before), byKey(after)];
-  const pairs = new Pairs();
-  for (const [key, item] of now) pairs.add(key, valuesDiffer(shape.item, old.get(key), item, true));
-  for (const [key, item] of old) if (!now.has(key)) pairs.add(key, valuesDiffer(shape.item, item, undefined, true));
-  return pairs.nodes();
+  for (const [key, [child, item]] of now ?? []) pairs.add(key, valuesDiffer(child, old?.get(key)?.[1], item));
+  for (const [key, [child, item]] of old ?? []) {
+    if (!now?.has(key)) pairs.add(key, valuesDiffer(child, item, undefined));
+  }
+  return pairs;
 }
 
 /** Accumulates the child nodes of the `changed` and `removed` trees. */
@@ -84,12 +69,8 @@ class Pairs {
     if (pair?.removed !== undefined) this.removed[element] = pair.removed;
   }
 
-  nodes(): NodePair {
-    return { changed: nodeOf(false, this.changed), removed: nodeOf(false, this.removed) };
+  /** The arguments determine whether the parent itself is in each tree. */
+  nodes(isChanged: boolean, isRemoved: boolean): NodePair {
+    return { changed: nodeOf(isChanged, this.changed), removed: nodeOf(isRemoved, this.removed) };
   }
-}
-
-function isEmptyOrLeaf(shape: Shape, value: unknown): boolean {
-  if (shape.type === "leaf" || typeof value !== "object" || value === null) return true;
-  return (shape.type === "object") === Array.isArray(value) || Object.keys(value).length === 0;
 }

@@ -2,7 +2,7 @@ import { TriremeError, ownValue } from "@trireme/base";
 import type { Field, Message, Presence } from "../schema/message.ts";
 import { type JsonObject, isObject } from "../patch/value.ts";
 import { shorten } from "../shorten.ts";
-import { type FieldTree, LEAF, nodeOf } from "./field-tree.ts";
+import { type FieldTree, LEAF, isEmpty, nodeOf } from "./field-tree.ts";
 
 /**
  * Field path elements, as in sigs.k8s.io/structured-merge-diff `fieldpath`: `f:spec` selects a field or map entry,
@@ -24,7 +24,13 @@ export function keyElement(item: JsonObject, keys: readonly string[]): string {
 /** Merge strategy for a value. Leaves are replaced, objects merge field by field, and lists element by element. */
 export type Shape =
   | { readonly type: "leaf" }
-  | { readonly type: "object"; readonly child: (key: string) => Shape; readonly isMap: boolean }
+  | {
+      readonly type: "object";
+      readonly child: (key: string) => Shape;
+      readonly isMap: boolean;
+      /** Whether Kubernetes omits a field with this value (`omitempty`). Comparisons treat such a field as absent. */
+      readonly omits?: (key: string, value: unknown) => boolean;
+    }
   | { readonly type: "set" }
   | { readonly type: "keyed"; readonly keys: readonly string[]; readonly item: Shape };
 
@@ -44,7 +50,14 @@ export function objectShape(message: Message): Shape {
     const field = ownValue(message.fields, key);
     return field === undefined ? LEAF_SHAPE : fieldShape(field);
   };
-  return { type: "object", child, isMap: false };
+  const omits = (key: string, value: unknown): boolean => {
+    const field = ownValue(message.fields, key);
+    if (field === undefined) return false;
+    const { shape, neverOmitted } = field.definition;
+    if (shape === "one") return field.omits(value);
+    return !neverOmitted && field.presence !== "required" && isEmpty(value as JsonObject);
+  };
+  return { type: "object", child, isMap: false, omits };
 }
 
 function fieldShape({ definition: { shape, of, rule, atomic } }: Field<unknown, Presence>): Shape {
@@ -55,30 +68,31 @@ function fieldShape({ definition: { shape, of, rule, atomic } }: Field<unknown, 
   return rule.type === "map" ? { type: "keyed", keys: rule.keys, item: inner } : LEAF_SHAPE;
 }
 
-/** Returns the fields of a value that a manager can own: leaves, map entries and list elements. */
-export function fieldsOf(shape: Shape, value: unknown): FieldTree {
-  return nodeOf(true, fieldsBelow(shape, value)) ?? LEAF;
-}
-
-/** Like {@link fieldsOf}, but only includes nested fields, not the value itself. Used for roots and structs. */
-export function fieldsWithin(shape: Shape, value: unknown): FieldTree {
-  return nodeOf(false, fieldsBelow(shape, value)) ?? LEAF;
-}
-
-function fieldsBelow(shape: Shape, value: unknown): JsonObject {
-  const children: JsonObject = {};
+/** Returns the nested values by path element, or undefined if the value is merged as a whole. */
+export function childrenOf(shape: Shape, value: unknown): Map<string, readonly [Shape, unknown]> | undefined {
   if (shape.type === "object" && isObject(value)) {
-    for (const key of Object.keys(value)) {
-      const child = shape.child(key);
-      // A map entry is itself added to the field set. For a struct, only its fields are added.
-      children[fieldElement(key)] = (shape.isMap ? fieldsOf : fieldsWithin)(child, value[key]);
-    }
-  } else if (shape.type === "set" && Array.isArray(value)) {
-    for (const item of value) children[valueElement(item)] = LEAF;
-  } else if (shape.type === "keyed" && Array.isArray(value)) {
-    for (const item of value as JsonObject[]) children[keyElement(item, shape.keys)] = fieldsOf(shape.item, item);
+    return new Map(Object.keys(value).map((key) => [fieldElement(key), [shape.child(key), value[key]]]));
   }
-  return children;
+  if (!Array.isArray(value)) return undefined;
+  if (shape.type === "set") return new Map(value.map((item) => [valueElement(item), [LEAF_SHAPE, true]]));
+  if (shape.type !== "keyed") return undefined;
+  return new Map(value.map((item: JsonObject) => [keyElement(item, shape.keys), [shape.item, item]]));
+}
+
+/** Returns the fields that an applied configuration owns: leaves, empty objects, map entries and list elements. */
+export function fieldsWithin(shape: Shape, value: unknown): FieldTree {
+  return appliedNode(shape, value, false) ?? LEAF;
+}
+
+function appliedNode(shape: Shape, value: unknown, isElement: boolean): FieldTree | undefined {
+  const nested = childrenOf(shape, value);
+  if (nested === undefined || (nested.size === 0 && shape.type === "object")) return LEAF;
+  const children: JsonObject = {};
+  for (const [element, [child, item]] of nested) {
+    const node = appliedNode(child, item, shape.type !== "object" || shape.isMap);
+    if (node !== undefined) children[element] = node;
+  }
+  return nodeOf(isElement, children);
 }
 
 /** Throws BadRequest if a keyed list contains two elements with the same key. */

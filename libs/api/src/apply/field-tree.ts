@@ -32,7 +32,8 @@ export function elementsOf(node: FieldTree): string[] {
   return Object.keys(node).filter((element) => element !== SELF && isObject(node[element]));
 }
 
-function isMember(node: FieldTree): boolean {
+/** Whether a node is itself in the set. */
+export function isMember(node: FieldTree): boolean {
   return isEmpty(node) || Object.hasOwn(node, SELF);
 }
 
@@ -56,7 +57,7 @@ export function difference(a: FieldTree, b: FieldTree): FieldTree {
 }
 
 /** Like {@link difference}, but for non-root nodes. Returns undefined if the result is empty. */
-export function nodeDifference(a: FieldTree, b: FieldTree): FieldTree | undefined {
+function nodeDifference(a: FieldTree, b: FieldTree): FieldTree | undefined {
   const children: JsonObject = {};
   for (const element of elementsOf(a)) {
     const [left, right] = [childOf(a, element)!, childOf(b, element)];

@@ -1,6 +1,6 @@
 import { type JsonObject, isObject } from "../patch/value.ts";
 import { type Shape, fieldElement, keyElement, valueElement } from "./field-set.ts";
-import { type FieldTree, childOf, elementsOf } from "./field-tree.ts";
+import { type FieldTree, childOf, elementsOf, isMember } from "./field-tree.ts";
 
 /** Merges an applied configuration into a live value. Fields absent from the configuration are preserved. */
 export function mergeApplied(shape: Shape, live: unknown, applied: unknown): unknown {
@@ -43,35 +43,41 @@ function mergeList(
   if (!Array.isArray(live) || !Array.isArray(applied)) return applied;
   const names = live.map(nameOf);
   const places = new Map(names.map((name, index) => [name, index]));
-  const wanted = new Set(applied.map(nameOf));
+  const appliedNames = applied.map(nameOf);
+  const wanted = new Set(appliedNames);
+  const shared = appliedNames.flatMap((name) => places.get(name) ?? []);
   const result: unknown[] = [];
-  let at = 0;
-  const addOthers = (): void => {
-    for (; at < live.length && !wanted.has(names[at]!); at++) result.push(live[at]);
+  let [at, nextShared] = [0, 0];
+  const addOthers = (end: number): void => {
+    for (; at < end; at++) if (!wanted.has(names[at]!)) result.push(live[at]);
   };
-  for (const item of applied) {
-    addOthers();
-    const place = places.get(nameOf(item));
+  for (const [index, item] of applied.entries()) {
+    // Add the other elements that precede the next shared one, or all of them if it has moved backward.
+    const end = shared[nextShared] ?? live.length;
+    addOthers(end < at ? live.length : end);
+    const place = places.get(appliedNames[index]!);
     result.push(place === undefined ? item : merge(live[place], item));
-    // If this element moved forward in the list, add the other elements that preceded it in the live list.
-    for (; place !== undefined && at <= place; at++) if (!wanted.has(names[at]!)) result.push(live[at]);
+    if (place !== undefined) nextShared++;
   }
-  for (; at < live.length; at++) if (!wanted.has(names[at]!)) result.push(live[at]);
+  addOthers(live.length);
   return result;
 }
 
 /**
- * Removes the previously `applied` fields, unless a set in `kept` contains the field or one of its descendants. Empty
- * objects are kept, empty lists are removed. Does not modify its inputs.
+ * Removes the previously `applied` fields, unless a set in `kept` contains the field. A struct field is also kept for
+ * the sake of its descendants; a list element or map entry is not. Empty objects are kept, empty lists are removed.
+ * Does not modify its inputs.
  */
 export function prune(shape: Shape, value: unknown, applied: FieldTree, kept: readonly FieldTree[]): unknown {
   if (elementsOf(applied).length === 0) return value;
-  const keptBelow = childrenOf(kept);
+  const keptBelow = indexChildren(kept);
   const below = (element: string, item: unknown, child: Shape): unknown => {
     const fields = childOf(applied, element);
     if (fields === undefined) return item;
     const owners = keptBelow.get(element);
-    return owners === undefined ? undefined : prune(child, item, fields, owners);
+    const isElement = shape.type !== "object" || shape.isMap;
+    if (owners === undefined || (isElement && isMember(fields) && !owners.some(isMember))) return undefined;
+    return prune(child, item, fields, owners);
   };
   if (shape.type === "object" && isObject(value)) {
     const entries = Object.entries(value).map(([key, item]) => [key, below(fieldElement(key), item, shape.child(key))]);
@@ -84,7 +90,7 @@ export function prune(shape: Shape, value: unknown, applied: FieldTree, kept: re
 }
 
 /** Indexes the trees' children by path element. Avoids repeated scans when an object has hundreds of managers. */
-function childrenOf(trees: readonly FieldTree[]): Map<string, FieldTree[]> {
+function indexChildren(trees: readonly FieldTree[]): Map<string, FieldTree[]> {
   const children = new Map<string, FieldTree[]>();
   for (const tree of trees) {
     for (const element of elementsOf(tree)) {

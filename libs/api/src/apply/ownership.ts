@@ -1,5 +1,5 @@
 import type { ManagedFieldsEntry } from "../kinds.ts";
-import { type FieldTree, LEAF, isEmpty, treeOf, union } from "./field-tree.ts";
+import { type FieldTree, LEAF, difference, isEmpty, treeOf, union } from "./field-tree.ts";
 
 /** A parsed managedFields entry: the fields that a manager owns for one operation and subresource. */
 export interface Manager {
@@ -15,6 +15,20 @@ export interface Manager {
 const MAX_UPDATE_MANAGERS = 10;
 /** Manager name given to the merged oldest entries, as in Kubernetes. */
 const ANCIENT = "ancient-changes";
+
+/** Maximum length of a manager's name, as in Kubernetes. */
+export const MAX_MANAGER_LENGTH = 128;
+
+/** Whether entries that a client has sent can replace the stored ones. */
+export function areWellFormed(entries: readonly ManagedFieldsEntry[]): boolean {
+  return entries.every(
+    ({ manager = "", operation, apiVersion, fieldsType }) =>
+      manager.length <= MAX_MANAGER_LENGTH &&
+      (operation === "Apply" || operation === "Update") &&
+      Boolean(apiVersion) &&
+      fieldsType === "FieldsV1",
+  );
+}
 
 export function readManagers(entries: readonly ManagedFieldsEntry[] | undefined): Manager[] {
   return (entries ?? []).map((entry) => ({
@@ -45,6 +59,18 @@ function byOperationThenTime(a: Manager, b: Manager): number {
   if (a.operation !== b.operation) return a.operation < b.operation ? -1 : 1;
   if (a.time !== b.time) return (a.time ?? "") < (b.time ?? "") ? -1 : 1;
   return a.manager < b.manager ? -1 : a.manager > b.manager ? 1 : 0;
+}
+
+/** Removes fields from all managers. */
+export function withoutFields(managers: readonly Manager[], lost: FieldTree): Manager[] {
+  return managers.map((manager) => ({ ...manager, fields: difference(manager.fields, lost) }));
+}
+
+/** Adds the fields of `owner` to its entry, or creates the entry. */
+export function withOwner(managers: readonly Manager[], owner: Manager): Manager[] {
+  const previous = managers.find((other) => sameManager(other, owner));
+  const fields = union(previous?.fields ?? LEAF, owner.fields);
+  return [...managers.filter((other) => !sameManager(other, owner)), { ...owner, fields }];
 }
 
 function capUpdates(managers: readonly Manager[]): readonly Manager[] {

@@ -66,7 +66,7 @@ describe("applyDefaults", () => {
       { name: "e", emptyDir: {} },
       { name: "s", secret: { secretName: "x", defaultMode: 420 } },
     ]);
-    expect(spec).toMatchObject({ enableServiceLinks: true, serviceAccountName: "default", serviceAccount: "default" });
+    expect(spec).toMatchObject({ enableServiceLinks: true });
   });
 
   it("sets defaults of Services by type", () => {
@@ -75,12 +75,10 @@ describe("applyDefaults", () => {
       type: "ClusterIP",
       sessionAffinity: "None",
       internalTrafficPolicy: "Cluster",
-      ipFamilyPolicy: "SingleStack",
-      ipFamilies: ["IPv4"],
       ports: [{ port: 80, protocol: "TCP", targetPort: 80 }],
     });
     const node = defaulted(SERVICES, { metadata: { name: "a" }, spec: { type: "NodePort", clusterIP: "10.96.0.9" } });
-    expect(node.spec).toMatchObject({ externalTrafficPolicy: "Cluster", clusterIPs: ["10.96.0.9"] });
+    expect(node.spec).toMatchObject({ externalTrafficPolicy: "Cluster" });
     const external = defaulted(SERVICES, { metadata: { name: "a" }, spec: { type: "ExternalName" } }).spec;
     expect(external).toEqual({ type: "ExternalName", sessionAffinity: "None" });
   });

@@ -5,9 +5,6 @@ export function defaultPod(pod: Pod): void {
   defaultPodSpec(pod.spec);
   const { spec } = pod;
   spec.enableServiceLinks ??= true;
-  // In Kubernetes the ServiceAccount admission plugin sets this default.
-  if (!spec.serviceAccountName) spec.serviceAccountName = "default";
-  spec.serviceAccount = spec.serviceAccountName;
   for (const container of [...spec.containers, ...(spec.initContainers ?? [])]) requestsFromLimits(container);
 }
 

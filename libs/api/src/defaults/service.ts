@@ -3,10 +3,7 @@ import type { Service } from "../kinds.ts";
 /** Default ClientIP session affinity timeout: three hours, as in Kubernetes. */
 const AFFINITY_TIMEOUT_SECONDS = 10_800;
 
-/**
- * Equivalent to SetDefaults_Service in Kubernetes. Also sets the single-stack IP family fields, which Kubernetes does
- * in its allocator.
- */
+/** Equivalent to SetDefaults_Service in Kubernetes. The allocator sets the IP families and `clusterIPs`. */
 export function defaultService(service: Service): void {
   const spec = (service.spec ??= {});
   if (!spec.type) spec.type = "ClusterIP";
@@ -29,8 +26,5 @@ export function defaultService(service: Service): void {
   const external = spec.type !== "ClusterIP" || (spec.externalIPs?.length ?? 0) > 0;
   if (external && !spec.externalTrafficPolicy) spec.externalTrafficPolicy = "Cluster";
   if (spec.type === "LoadBalancer") spec.allocateLoadBalancerNodePorts ??= true;
-  if (!spec.ipFamilyPolicy) spec.ipFamilyPolicy = "SingleStack";
-  if (!spec.ipFamilies?.length) spec.ipFamilies = ["IPv4"];
-  if (spec.clusterIP && !spec.clusterIPs?.length) spec.clusterIPs = [spec.clusterIP];
-  else if (!spec.clusterIP && spec.clusterIPs?.[0]) spec.clusterIP = spec.clusterIPs[0];
+  if (!spec.clusterIP && spec.clusterIPs?.[0]) spec.clusterIP = spec.clusterIPs[0];
 }

@@ -35,7 +35,7 @@ export const serviceAccount: AdmissionPlugin = {
       const reason = `error looking up service account ${namespace}/${account}: serviceaccount "${account}" not found`;
       throw forbidden(resource, name, reason);
     }
-    const named = { ...pod, spec: { ...pod.spec, serviceAccountName: account } };
+    const named = { ...pod, spec: { ...pod.spec, serviceAccountName: account, serviceAccount: account } };
     return withServiceAccount(
       named,
       found as ServiceAccount,

@@ -210,6 +210,7 @@ it("applies, patches and shows objects by the schema of the definition", async (
   // Status is writable only through its subresource, and status updates do not increment the generation.
   const status = { status: { size: 2, selector: "app=x" } };
   expect((await send("PATCH", `${path}/one`, status, MERGE)).body).not.toHaveProperty("status");
+  expect((await send("PATCH", `${path}/one/status`, {}, MERGE)).code, "without status").toBe(200);
   const reported = await send("PATCH", `${path}/one/status`, { ...status, spec: { size: 9 } }, MERGE);
   expect(reported.body).toMatchObject({ metadata: { generation: 2 }, spec: { size: 3 }, ...status });
   const scaled = { spec: { replicas: 3 }, status: { replicas: 2, selector: "app=x" } };

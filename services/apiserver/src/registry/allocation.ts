@@ -257,8 +257,8 @@ function assignService(
   if (spec.type !== "ExternalName") {
     if (needsAddress(service)) spec.clusterIP = addressFor(spec.clusterIP ?? "", claims, before, ranges, errors);
     spec.clusterIPs = [spec.clusterIP!];
-    spec.ipFamilies ??= ["IPv4"];
-    spec.ipFamilyPolicy ??= "SingleStack";
+    if (!spec.ipFamilies?.length) spec.ipFamilies = ["IPv4"];
+    spec.ipFamilyPolicy ||= "SingleStack";
   }
   const chosen = new Map<number, string>();
   if (spec.type === "NodePort" || spec.type === "LoadBalancer") {

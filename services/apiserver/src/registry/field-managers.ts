@@ -1,30 +1,94 @@
-import { type KubeObject, type Resource, trackUpdate } from "@trireme/api";
-import type { Caller, WriteOptions } from "../request/request.ts";
-import { rfc3339 } from "./metadata.ts";
+import {
+  ANNOTATIONS_BYTES,
+  type KubeObject,
+  MAX_MANAGER_LENGTH,
+  serverSideApply,
+  trackScale,
+  trackUpdate,
+  withEmptyFields,
+} from "@trireme/api";
+import { TriremeError, hasCode } from "@trireme/base";
+import type { Caller, PatchOptions, Target, WriteOptions } from "../request/request.ts";
+import { rfc3339, withScope } from "./metadata.ts";
+import { type WriteContext, readBody } from "./write-context.ts";
 
-/** Maximum length of a field manager name, as in Kubernetes. */
-const MAX_MANAGER_LENGTH = 128;
+/** Resources that `system:` users write so often that tracking would dominate the cost. It starts at the first apply. */
+const FREQUENTLY_WRITTEN = new Set(["leases", "events", "endpoints", "endpointslices"]);
 
-/** Resources without managedFields: they change often, are never applied, and tracking would dominate their cost. */
-const UNTRACKED = new Set(["leases", "events", "endpoints", "endpointslices"]);
+/** The annotation in which `kubectl apply` without `--server-side` stores its configuration. */
+const LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration";
 
 /** Returns the field manager: the requested one, else the first word of the User-Agent. */
-export function managerOf(caller: Caller, options: WriteOptions): string {
+function managerOf(caller: Caller, options: WriteOptions): string {
   const given = options.fieldManager ?? "";
   const fromAgent = (caller.userAgent ?? "").split(/[/\s]/)[0] ?? "";
   return (given || fromAgent || "unknown").slice(0, MAX_MANAGER_LENGTH);
 }
 
-/** Updates `managedFields` for a write. */
+/** Throws Invalid unless an apply names its field manager. */
+export function mustNameManager({ fieldManager }: WriteOptions): void {
+  if (fieldManager) return;
+  const problem = "fieldManager: Required value: is required for apply patch";
+  throw new TriremeError("Invalid", `PatchOptions.meta.k8s.io "" is invalid: ${problem}`);
+}
+
+/**
+ * Returns `next` with the managedFields of a create, update or patch. They are computed from `sent`, the defaulted
+ * object of the request, so the writer does not own what admission and allocation have added.
+ */
 export function tracked(
-  resource: Resource,
+  { at: { resource }, caller, subresource, nowMs }: WriteContext,
+  options: WriteOptions,
   live: KubeObject | undefined,
-  updated: KubeObject,
-  manager: string,
-  nowMs: number,
-  subresource?: string,
+  sent: KubeObject,
+  next: KubeObject,
 ): KubeObject {
-  if (resource.custom === undefined && UNTRACKED.has(resource.resource)) return updated;
-  const request = { resource, live, updated, manager, now: rfc3339(nowMs) };
-  return trackUpdate(subresource === undefined ? request : { ...request, subresource });
+  const isFrequent = resource.custom === undefined && FREQUENTLY_WRITTEN.has(resource.resource);
+  if (live === undefined && isFrequent && caller.user.name.startsWith("system:")) return next;
+  const updated = withEmptyFields(resource, live === undefined ? sent : withScope(resource, sent, live, subresource));
+  const request = { resource, live, updated, subresource, manager: managerOf(caller, options), now: rfc3339(nowMs) };
+  const { scale } = options;
+  const { managedFields } = (scale && live ? trackScale({ ...request, ...scale, live }) : trackUpdate(request))
+    .metadata;
+  const { managedFields: _, ...metadata } = next.metadata;
+  return { ...next, metadata: managedFields === undefined ? metadata : { ...metadata, managedFields } };
+}
+
+/**
+ * Merges an applied configuration into the live object. The manager `kubectl` takes over the fields of the last
+ * client-side apply, and keeps that annotation up to date so that users can switch back.
+ */
+export function applyTo(
+  { subresource, nowMs }: WriteContext,
+  target: Target,
+  options: PatchOptions,
+  live: KubeObject | undefined,
+  applied: KubeObject,
+): KubeObject {
+  const { fieldManager: manager = "", force = false } = options;
+  const request = { resource: target.resource, live, applied, manager, force, subresource, now: rfc3339(nowMs) };
+  if (manager !== "kubectl") return serverSideApply(request);
+  const merged = serverSideApply({ ...request, lastApplied: force ? undefined : lastAppliedOf(target, live) });
+  return merged.metadata.annotations?.[LAST_APPLIED] ? withLastApplied(merged, options.body as KubeObject) : merged;
+}
+
+/** Returns the configuration of the last client-side apply, or undefined if it is missing or malformed. */
+function lastAppliedOf(target: Target, live: KubeObject | undefined): KubeObject | undefined {
+  const text = live?.metadata.annotations?.[LAST_APPLIED];
+  try {
+    return text ? readBody(target, JSON.parse(text), {}).object : undefined;
+  } catch (thrown) {
+    if (thrown instanceof SyntaxError || hasCode(thrown, "BadRequest")) return undefined;
+    throw thrown;
+  }
+}
+
+/** Stores `body` in the annotation, or removes the annotation if it does not fit. */
+function withLastApplied(object: KubeObject, body: Partial<KubeObject>): KubeObject {
+  const { [LAST_APPLIED]: _sent, ...sent } = body.metadata?.annotations ?? {};
+  const metadata = { ...body.metadata, annotations: body.metadata?.annotations && sent };
+  const { [LAST_APPLIED]: _stored, ...others } = object.metadata.annotations!;
+  const all = { ...others, [LAST_APPLIED]: `${JSON.stringify({ ...body, metadata })}\n` };
+  const fits = Buffer.byteLength(Object.entries(all).flat().join("")) <= ANNOTATIONS_BYTES;
+  return { ...object, metadata: { ...object.metadata, annotations: fits ? all : others } };
 }

@@ -67,6 +67,8 @@ const STATUS_WITHOUT_METADATA: ReadonlySet<string> = new Set([
   "flowschemas.flowcontrol.apiserver.k8s.io",
   "prioritylevelconfigurations.flowcontrol.apiserver.k8s.io",
   "validatingadmissionpolicies.admissionregistration.k8s.io",
+  "servicecidrs.networking.k8s.io",
+  "volumeattachments.storage.k8s.io",
 ]);
 
 /** Whether `metadata.generation` is set and incremented when the spec changes. */
@@ -189,7 +191,7 @@ function specOf(resource: Resource, object: KubeObject): unknown {
 }
 
 /** Updates of the `status` subresource change only the status and metadata; all other updates preserve the status. */
-function withScope<T extends KubeObject>(
+export function withScope<T extends KubeObject>(
   resource: Resource,
   incoming: T,
   current: KubeObject,
@@ -201,11 +203,9 @@ function withScope<T extends KubeObject>(
   }
   if (subresource === "status") {
     const { status = resource.custom === undefined ? {} : undefined } = incoming as { status?: unknown };
-    return {
-      ...current,
-      status,
-      metadata: statusMetadata(resource, incoming.metadata, current.metadata),
-    } as unknown as T;
+    const { status: _, ...rest } = current as { status?: unknown };
+    const metadata = statusMetadata(resource, incoming.metadata, current.metadata);
+    return { ...rest, metadata, ...(status === undefined ? {} : { status }) } as unknown as T;
   }
   if (groupResource(resource) === "namespaces") return withNamespaceScope(incoming, current, subresource) as T;
   if (!hasStatus(resource)) return incoming;

@@ -4,9 +4,9 @@ import {
   applyDefaults,
   invalidObject,
   notFound,
-  serverSideApply,
   servedForm,
   validateCreate,
+  validateStatus,
   validateUpdate,
   validationSteps,
   withEmptyFields,
@@ -31,9 +31,9 @@ import { effectsOf } from "./effects.ts";
 import { withResults } from "./external-calls.ts";
 import { sameObject } from "./equality.ts";
 import { permitEviction } from "./eviction.ts";
-import { managerOf, tracked } from "./field-managers.ts";
+import { applyTo, mustNameManager, tracked } from "./field-managers.ts";
 import { withOwnSelector } from "./job-selector.ts";
-import { generateName, rfc3339, stampNew, stampUpdate } from "./metadata.ts";
+import { generateName, stampNew, stampUpdate } from "./metadata.ts";
 import { type Change, type Location, type ObjectStore, type Observed, mustNotExist } from "./object-store.ts";
 import { patched } from "./patching.ts";
 import { QuotaQueue } from "./quota-queue.ts";
@@ -108,9 +108,7 @@ export class Registry {
     if (at.name === "") throw invalidObject(target.resource, "", [NAME_REQUIRED]);
     const write = contextOf(this.clock, caller, at, options.dryRun);
     const known = await this.readForAdmission(write, named, undefined);
-    const fresh = await withResults(() => this.newObject(write, named, known));
-    await write.slice.pause();
-    const object = tracked(at.resource, undefined, fresh, managerOf(caller, options), this.clock.now());
+    const object = await withResults(() => this.newObject(write, named, known, options));
     await write.slice.pause();
     const guard = { fence: caller.fence, dryRun: options.dryRun, observed: known };
     const decide = (current: StoredObject | undefined, observed: Observed): Change => {
@@ -176,13 +174,7 @@ export class Registry {
     mayCreate: () => void,
   ): Promise<Written> {
     const { resource, subresource } = target;
-    const { fieldManager: manager = "", force = false } = options;
-    if (manager === "") {
-      throw new TriremeError(
-        "Invalid",
-        'PatchOptions.meta.k8s.io "" is invalid: fieldManager: Required value: is required for apply patch',
-      );
-    }
+    mustNameManager(options);
     const at = locate(target, target.name);
     // Convert to the storage version first, since field ownership is tracked in that version.
     const { fieldValidation = "Strict" } = options;
@@ -198,8 +190,7 @@ export class Registry {
     const decide = async (current: StoredObject | undefined, observed: Observed): Promise<Decision> => {
       const live = current === undefined ? undefined : servedForm(resource, current.object);
       await write.slice.pause();
-      const request = { resource, live, applied, manager, force, now: rfc3339(write.nowMs) };
-      const merged = serverSideApply(subresource === undefined ? request : { ...request, subresource });
+      const merged = applyTo(write, target, options, live, applied);
       await write.slice.pause();
       created = current === undefined;
       if (current !== undefined) {
@@ -208,7 +199,7 @@ export class Registry {
       }
       if (subresource !== undefined) throw notFound(resource, at.name);
       mayCreate();
-      return this.insertion(write, await this.newObject(write, merged, observed), observed);
+      return this.insertion(write, await this.newObject(write, merged, observed, undefined), observed);
     };
     const run = (): Promise<KubeObject> => this.change(write, options, decide, known);
     const object = await (this.objects.cached(at) === undefined ? this.quotas.run(at, run) : run());
@@ -315,8 +306,13 @@ export class Registry {
     return this.objects.observeMissing(this.admission.reads(requestOf(write, object, old, cluster)));
   }
 
-  /** Returns a new object as it will be stored. */
-  private async newObject(write: WriteContext, named: KubeObject, observed: Observed): Promise<KubeObject> {
+  /** Returns a new object as it will be stored. Omit `options` if managedFields is already up to date. */
+  private async newObject(
+    write: WriteContext,
+    named: KubeObject,
+    observed: Observed,
+    options: WriteOptions | undefined,
+  ): Promise<KubeObject> {
     const { resource } = write.at;
     write.slice.restart();
     const complete = applyDefaults(resource, structuredClone(named));
@@ -327,7 +323,8 @@ export class Registry {
     const prepared = prepareForCreate(resource, admitted);
     const object = withOwnSelector(resource, stampNew(resource, prepared, write.nowMs, write.newUid));
     await this.validate(write, object, undefined);
-    return withEmptyFields(resource, object);
+    const next = withEmptyFields(resource, object);
+    return options === undefined ? next : tracked(write, options, undefined, complete, next);
   }
 
   private async validate(
@@ -378,12 +375,10 @@ export class Registry {
     await slice.pause();
     const effects = this.effects(caller, at, stamped, live, observed);
     await this.validate(write, effects.next!, live);
+    if (subresource === "status") mustBeValid(resource, stamped, validateStatus(resource, stamped, live));
     const next = withEmptyFields(resource, effects.next!);
     const admittedEffects = this.validated(write, { ...effects, next }, live, observed);
-    const owned =
-      options === undefined
-        ? next
-        : tracked(resource, live, next, managerOf(caller, options), this.clock.now(), subresource);
+    const owned = options === undefined ? next : tracked(write, options, live, incoming, next);
     await slice.pause();
     if (sameObject(current.object, owned)) return "unchanged";
     if (isReadyToRemove(resource, owned)) {

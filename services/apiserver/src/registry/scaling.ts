@@ -9,6 +9,7 @@ import {
 } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
 import type { Caller, NamedTarget, PatchOptions, WriteOptions } from "../request/request.ts";
+import { mustNameManager } from "./field-managers.ts";
 import { patched } from "./patching.ts";
 import type { Registry } from "./registry.ts";
 
@@ -76,6 +77,7 @@ export async function replaceScale(
   const change = path.reduceRight<unknown>((value, name) => ({ [name]: value }), replicas) as object;
   const patch = { ...change, metadata };
   const { object } = await registry.patch(caller, withoutSubresource(target), {
+    scale: { operation: "Update", force: false },
     ...options,
     type: "merge",
     body: patch,
@@ -92,13 +94,16 @@ export async function patchScale(
   options: PatchOptions,
 ): Promise<Scale> {
   if (current === undefined) throw notFound(target.resource, target.name);
-  // A Scale has only one writable field, so treat an apply as a merge patch.
+  if (options.type === "apply") mustNameManager(options);
+  // A Scale has only one writable field, so an apply differs from a merge patch only in ownership.
   const type = options.type === "apply" ? "merge" : options.type;
   const view = scaleOf(target.resource, current);
   const { resourceVersion: _, ...metadata } = view.metadata;
   // Omit the resourceVersion, so that concurrent changes to other fields do not cause a conflict.
   const after = patched(Scale, { ...view, metadata }, type, options.body);
-  return replaceScale(registry, caller, target, after, options);
+  const isApplied = options.type === "apply" && valueAt(options.body, ["spec", "replicas"]) !== undefined;
+  const scale = { operation: isApplied ? "Apply" : "Update", force: options.force === true } as const;
+  return replaceScale(registry, caller, target, after, { ...options, scale });
 }
 
 function replicasOf(resource: Resource, scale: Scale): number {

@@ -53,6 +53,8 @@ export interface WriteOptions {
   readonly fieldValidation?: FieldValidation;
   /** Duplicate keys found in the request body. */
   readonly repeated?: RepeatedKeys | undefined;
+  /** Set if the write comes from the `scale` subresource, which has its own entries in managedFields. */
+  readonly scale?: { readonly operation: "Apply" | "Update"; readonly force: boolean };
 }
 
 export type PatchType = "json" | "merge" | "strategic" | "apply";
