@@ -46,6 +46,8 @@ export { type SchemaNode } from "./custom/schema-node.ts";
 export { validateCustom } from "./custom/validate.ts";
 export { applyDefaults } from "./defaults/defaults.ts";
 export { withEmptyFields } from "./defaults/empty-fields.ts";
+export { withoutOmittedFields } from "./defaults/omitted-fields.ts";
+export { warningsFor } from "./warnings/warnings.ts";
 export { type FieldError, Problems } from "./validate/field-error.ts";
 export { validateCreate, validateUpdate, validationSteps } from "./validate/validate.ts";
 export { HTTP_STATUS, alreadyExists, conflict, invalidObject, notFound, statusOf } from "./status.ts";

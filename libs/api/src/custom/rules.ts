@@ -42,7 +42,7 @@ function compileExpressions(rule: ValidationRule, self: Type | undefined): Compi
   ]);
   const environment: Environment = { variables, functions: RULE_FUNCTIONS };
   const program = expectType(
-    compile(rule.rule, environment),
+    compile(rule.rule ?? "", environment),
     "compilation failed: ",
     "bool",
     "cel expression must evaluate to a bool",

@@ -5,10 +5,6 @@ export function defaultDefinition({ spec }: CustomResourceDefinition): void {
   const { names } = spec;
   if (!names.singular) names.singular = (names.kind ?? "").toLowerCase();
   if (!names.listKind && names.kind) names.listKind = `${names.kind}List`;
-  for (const version of spec.versions ?? []) {
-    version.served ??= false;
-    version.storage ??= false;
-  }
   spec.conversion ??= { strategy: "None" };
   const { webhook } = spec.conversion;
   if (webhook?.clientConfig?.service !== undefined) webhook.clientConfig.service.port ??= 443;

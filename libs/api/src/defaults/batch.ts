@@ -10,7 +10,8 @@ export function defaultJob(job: Job): void {
   if (!spec) return;
   defaultJobSpec(spec);
   const { labels } = spec.template?.metadata ?? {};
-  if (labels !== undefined && job.metadata.labels === undefined) job.metadata.labels = { ...labels };
+  // Without a selector, the server adds labels to the template first.
+  if (labels !== undefined && spec.selector !== undefined) job.metadata.labels ??= { ...labels };
 }
 
 function defaultJobSpec(spec: JobSpec): void {
@@ -19,7 +20,7 @@ function defaultJobSpec(spec: JobSpec): void {
   if (spec.completions === undefined && spec.parallelism === undefined) spec.completions = 1;
   spec.parallelism ??= 1;
   spec.backoffLimit ??= spec.backoffLimitPerIndex === undefined ? 6 : NO_BACKOFF_LIMIT;
-  if (!spec.completionMode) spec.completionMode = "NonIndexed";
+  spec.completionMode ??= "NonIndexed";
   spec.suspend ??= false;
   spec.manualSelector ??= false;
   if (!spec.podReplacementPolicy) {

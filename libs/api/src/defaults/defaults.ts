@@ -5,11 +5,11 @@ import type {
   Endpoints,
   Namespace,
   Node,
-  Pod,
   PodTemplate,
   ReplicaSet,
   ReplicationController,
   Secret,
+  ServiceAccount,
 } from "../kinds.ts";
 import { defaultCronJob, defaultJob } from "./batch.ts";
 import type { KubeObject, Resource } from "../resource.ts";
@@ -19,6 +19,7 @@ import { defaultLimitRange } from "./limits.ts";
 import { defaultIngressClass, defaultNetworkPolicy } from "./networking.ts";
 import { defaultPod, defaultPodSpec } from "./pod.ts";
 import { defaultBinding } from "./rbac.ts";
+import { fillRequiredFields } from "./required-fields.ts";
 import { defaultPriorityClass } from "./scheduling.ts";
 import { defaultService } from "./service.ts";
 import {
@@ -36,36 +37,27 @@ import { defaultPersistentVolume, defaultPersistentVolumeClaim, defaultStorageCl
 
 /**
  * Applies Kubernetes defaults and returns the result. Built-in objects are mutated in place. Idempotent. Runs before
- * validation, so required fields may be missing.
+ * validation, so required fields may have their zero value.
  */
 export function applyDefaults<T extends KubeObject>(resource: Resource<T>, object: T): T {
   object.metadata ??= { name: "" };
+  object.metadata.name ??= "";
   if (resource.custom !== undefined) return resource.custom.withDefaults(object) as T;
-  if (OPTIONAL_SPEC.has(resource.kind)) (object as { spec?: object }).spec ??= {};
+  fillRequiredFields(resource.schema, object);
   SETTERS.get(`${resource.group}/${resource.kind}`)?.(object);
   return object;
 }
-
-/** Kinds whose `spec` may be omitted, because an empty spec is valid. */
-const OPTIONAL_SPEC: ReadonlySet<string> = new Set([
-  "CSIDriver",
-  "CSINode",
-  "Lease",
-  "LimitRange",
-  "NetworkPolicy",
-  "PodDisruptionBudget",
-  "ResourceQuota",
-]);
 
 type Setter = (object: KubeObject) => void;
 const setter = <T extends KubeObject>(set: (object: T) => void): Setter => set as unknown as Setter;
 
 const SETTERS: ReadonlyMap<string, Setter> = new Map([
-  ["/Pod", setter(defaultPodObject)],
+  ["/Pod", setter(defaultPod)],
   ["/Service", setter(defaultService)],
   ["/Namespace", setter(defaultNamespace)],
   ["/Node", setter(defaultNode)],
   ["/Secret", setter(defaultSecret)],
+  ["/ServiceAccount", setter(defaultServiceAccount)],
   ["/LimitRange", setter(defaultLimitRange)],
   ["scheduling.k8s.io/PriorityClass", setter(defaultPriorityClass)],
   ["/ReplicationController", setter(defaultReplicationController)],
@@ -96,11 +88,6 @@ const SETTERS: ReadonlyMap<string, Setter> = new Map([
   ["admissionregistration.k8s.io/ValidatingAdmissionPolicyBinding", setter(defaultAdmissionPolicyBinding)],
   ["apiregistration.k8s.io/APIService", setter(defaultApiService)],
 ]);
-
-function defaultPodObject(pod: Pod): void {
-  pod.spec ??= { containers: [] };
-  defaultPod(pod);
-}
 
 function defaultDeployment({ spec }: Deployment): void {
   if (!spec) return;
@@ -142,6 +129,7 @@ function defaultNamespace(namespace: Namespace): void {
 }
 
 function defaultNode(node: Node): void {
+  delete node.spec?.configSource;
   if (node.status?.capacity && !node.status.allocatable) node.status.allocatable = { ...node.status.capacity };
 }
 
@@ -154,6 +142,11 @@ function defaultSecret(secret: Secret): void {
   delete secret.stringData;
 }
 
+/** Only the name of a reference to a Secret is stored. */
+function defaultServiceAccount(account: ServiceAccount): void {
+  if (account.secrets) account.secrets = account.secrets.map(({ name }) => (name === undefined ? {} : { name }));
+}
+
 function defaultPodTemplate({ template }: PodTemplate): void {
   if (template?.spec) defaultPodSpec(template.spec);
 }
@@ -163,8 +156,9 @@ function defaultEndpoints({ subsets = [] }: Endpoints): void {
 }
 
 function defaultEndpointSlice(slice: EndpointSlice): void {
+  for (const endpoint of slice.endpoints ?? []) delete endpoint.deprecatedTopology;
   for (const port of slice.ports ?? []) {
     port.name ??= "";
-    if (!port.protocol) port.protocol = "TCP";
+    port.protocol ??= "TCP";
   }
 }

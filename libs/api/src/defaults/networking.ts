@@ -12,6 +12,6 @@ export function defaultNetworkPolicy({ spec }: NetworkPolicy): void {
   spec.podSelector ??= {};
   if (!spec.policyTypes?.length) spec.policyTypes = ["Ingress", ...(spec.egress?.length ? ["Egress"] : [])];
   for (const { ports = [] } of [...(spec.ingress ?? []), ...(spec.egress ?? [])]) {
-    for (const port of ports) if (!port.protocol) port.protocol = "TCP";
+    for (const port of ports) port.protocol ??= "TCP";
   }
 }

@@ -46,6 +46,8 @@ function defaultContainer(container: Container | EphemeralContainer, hostNetwork
 }
 
 function pullPolicyOf(image: string): string {
+  // As in Kubernetes, an invalid reference has no implicit tag.
+  if (!/^(?:[\w.:[\]-]+\/)?[a-z0-9][a-z0-9._/-]*(?::[\w.-]+)?(?:@.+)?$/.test(image)) return "IfNotPresent";
   // A digest overrides the tag. Look for the tag only after the last slash, to skip any registry port.
   if (image.includes("@")) return "IfNotPresent";
   const name = image.slice(image.lastIndexOf("/") + 1);
@@ -66,7 +68,6 @@ function defaultHttpGet(handler: LifecycleHandler | Probe): void {
   if (!handler.httpGet) return;
   handler.httpGet.path ||= "/";
   handler.httpGet.scheme ||= "HTTP";
-  for (const header of handler.httpGet.httpHeaders ?? []) header.value ??= "";
 }
 
 function requestsFromLimits(container: Container): void {

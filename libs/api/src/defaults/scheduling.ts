@@ -3,5 +3,5 @@ import { PREEMPT } from "../priority.ts";
 
 export function defaultPriorityClass(priorityClass: PriorityClass): void {
   priorityClass.value ??= 0;
-  if (!priorityClass.preemptionPolicy) priorityClass.preemptionPolicy = PREEMPT;
+  priorityClass.preemptionPolicy ??= PREEMPT;
 }

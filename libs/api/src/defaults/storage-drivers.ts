@@ -8,6 +8,6 @@ export function defaultCsiDriver({ spec }: CSIDriver): void {
   spec.storageCapacity ??= false;
   spec.requiresRepublish ??= false;
   spec.seLinuxMount ??= false;
-  if (!spec.fsGroupPolicy) spec.fsGroupPolicy = "ReadWriteOnceWithFSType";
+  spec.fsGroupPolicy ??= "ReadWriteOnceWithFSType";
   if (!spec.volumeLifecycleModes?.length) spec.volumeLifecycleModes = ["Persistent"];
 }

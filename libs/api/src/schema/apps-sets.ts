@@ -30,7 +30,7 @@ export const StatefulSetUpdateStrategy = apps("StatefulSetUpdateStrategy", {
 
 export const StatefulSetSpec = apps("StatefulSetSpec", {
   replicas: int32(1).explicit(),
-  selector: ref(2, LabelSelector).required(),
+  selector: ref(2, LabelSelector).explicit().required(),
   template: ref(3, PodTemplateSpec).required(),
   volumeClaimTemplates: list(4, PersistentVolumeClaim),
   serviceName: str(5).neverOmitted(),
@@ -83,7 +83,7 @@ export const DaemonSetUpdateStrategy = apps("DaemonSetUpdateStrategy", {
 });
 
 export const DaemonSetSpec = apps("DaemonSetSpec", {
-  selector: ref(1, LabelSelector).required(),
+  selector: ref(1, LabelSelector).explicit().required(),
   template: ref(2, PodTemplateSpec).required(),
   updateStrategy: ref(3, DaemonSetUpdateStrategy),
   minReadySeconds: int32(4),

@@ -17,7 +17,7 @@ export const DeploymentStrategy = apps("DeploymentStrategy", {
 
 export const DeploymentSpec = apps("DeploymentSpec", {
   replicas: int32(1).explicit(),
-  selector: ref(2, LabelSelector).required(),
+  selector: ref(2, LabelSelector).explicit().required(),
   template: ref(3, PodTemplateSpec).required(),
   strategy: ref(4, DeploymentStrategy).retainKeys(),
   minReadySeconds: int32(5),
@@ -59,7 +59,7 @@ export interface Deployment extends Infer<typeof Deployment> {}
 
 export const ReplicaSetSpec = apps("ReplicaSetSpec", {
   replicas: int32(1).explicit(),
-  selector: ref(2, LabelSelector).required(),
+  selector: ref(2, LabelSelector).explicit().required(),
   template: ref(3, PodTemplateSpec).always(),
   minReadySeconds: int32(4),
 });

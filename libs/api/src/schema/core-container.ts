@@ -140,12 +140,12 @@ export const ContainerResizePolicy = core("ContainerResizePolicy", {
 });
 
 export const ContainerRestartRuleOnExitCodes = core("ContainerRestartRuleOnExitCodes", {
-  operator: str(1).required(),
+  operator: str(1).oneOf("In", "NotIn").required(),
   values: list(2, "int32").set(),
 });
 
 export const ContainerRestartRule = core("ContainerRestartRule", {
-  action: str(1).required(),
+  action: str(1).oneOf("Restart", "RestartAllContainers").required(),
   exitCodes: ref(2, ContainerRestartRuleOnExitCodes),
 });
 
@@ -209,7 +209,7 @@ export const VolumeMount = core("VolumeMount", {
   subPath: str(4),
   mountPropagation: str(5).oneOf("None", "HostToContainer", "Bidirectional").explicit(),
   subPathExpr: str(6),
-  recursiveReadOnly: str(7).explicit(),
+  recursiveReadOnly: str(7).oneOf("Disabled", "Enabled", "IfPossible").explicit(),
 });
 export interface VolumeMount extends Infer<typeof VolumeMount> {}
 

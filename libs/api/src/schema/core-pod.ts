@@ -113,8 +113,8 @@ export const PodSecurityContext = core("PodSecurityContext", {
   fsGroupChangePolicy: str(9).oneOf("OnRootMismatch", "Always").explicit(),
   seccompProfile: ref(10, SeccompProfile),
   appArmorProfile: ref(11, AppArmorProfile),
-  supplementalGroupsPolicy: str(12).explicit(),
-  seLinuxChangePolicy: str(13).explicit(),
+  supplementalGroupsPolicy: str(12).oneOf("Merge", "Strict").explicit(),
+  seLinuxChangePolicy: str(13).oneOf("MountOption", "Recursive").explicit(),
 });
 
 export const Toleration = core("Toleration", {

@@ -8,7 +8,7 @@ const core = packageOf("io.k8s.api.core.v1", "", "v1");
 export const ReplicationControllerSpec = core("ReplicationControllerSpec", {
   replicas: int32(1).explicit(),
   selector: map(2, "string").atomic(),
-  template: ref(3, PodTemplateSpec).always(),
+  template: ref(3, PodTemplateSpec).explicit().always(),
   minReadySeconds: int32(4),
 });
 

@@ -36,10 +36,10 @@ export interface AWSElasticBlockStoreVolumeSource extends Infer<typeof AWSElasti
 export const AzureDiskVolumeSource = core("AzureDiskVolumeSource", {
   diskName: str(1).required(),
   diskURI: str(2).required(),
-  cachingMode: str(3).explicit(),
+  cachingMode: str(3).oneOf("None", "ReadOnly", "ReadWrite").explicit(),
   fsType: str(4).explicit(),
   readOnly: bool(5).explicit(),
-  kind: str(6).explicit(),
+  kind: str(6).oneOf("Dedicated", "Managed", "Shared").explicit(),
 });
 export interface AzureDiskVolumeSource extends Infer<typeof AzureDiskVolumeSource> {}
 
@@ -172,13 +172,13 @@ export const HostPathVolumeSource = core("HostPathVolumeSource", {
   path: str(1).required(),
   type: str(2)
     .explicit()
-    .oneOf("DirectoryOrCreate", "Directory", "FileOrCreate", "File", "Socket", "CharDevice", "BlockDevice"),
+    .oneOf("", "DirectoryOrCreate", "Directory", "FileOrCreate", "File", "Socket", "CharDevice", "BlockDevice"),
 });
 export interface HostPathVolumeSource extends Infer<typeof HostPathVolumeSource> {}
 
 export const ImageVolumeSource = core("ImageVolumeSource", {
   reference: str(1),
-  pullPolicy: str(2),
+  pullPolicy: str(2).oneOf("Always", "IfNotPresent", "Never"),
 });
 
 export const ISCSIVolumeSource = core("ISCSIVolumeSource", {

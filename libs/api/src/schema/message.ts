@@ -107,7 +107,7 @@ export class Field<T, N extends Presence = "optional"> {
     return this.with({ values });
   }
 
-  /** Marks the field as a Go pointer: 0, false and "" are distinct from unset, so protobuf decoding preserves them. */
+  /** Marks the field as a Go pointer: its zero value is distinct from unset, so decoding neither adds nor drops it. */
   explicit(): Field<T, N> {
     return this.with({ explicit: true });
   }

@@ -8,7 +8,7 @@ import { compilePolicy, expressionsOf } from "../rules/admission-rules.ts";
 import { isIdentifier } from "../rules/object-type.ts";
 import type { Problems } from "./field-error.ts";
 import { validateSelector } from "./metadata.ts";
-import { dnsSubdomainProblems, qualifiedNameProblems } from "./names.ts";
+import { dns1035LabelProblems, dnsSubdomainProblems, pathSegmentProblems, qualifiedNameProblems } from "./names.ts";
 import { validateConditions, validateExpressions, validateRule } from "./webhooks.ts";
 
 const ACTIONS = ["Audit", "Deny", "Warn"];
@@ -30,7 +30,15 @@ export function validateAdmissionPolicy({ metadata, spec }: ValidatingAdmissionP
   }
   if (paramKind !== undefined) {
     if (!paramKind.apiVersion) problems.required("spec.paramKind.apiVersion");
+    else if (!/^(?:[a-z0-9.-]+\/)?[a-z][a-z0-9-]*$/.test(paramKind.apiVersion)) {
+      problems.invalid(
+        "spec.paramKind.apiVersion",
+        paramKind.apiVersion,
+        "must be a version, or a group and a version",
+      );
+    }
     if (!paramKind.kind) problems.required("spec.paramKind.kind");
+    else problems.each("spec.paramKind.kind", paramKind.kind, dns1035LabelProblems(paramKind.kind.toLowerCase()));
   }
   validateConditions(spec.matchConditions, "spec.matchConditions", problems);
   validateVariables(spec, problems);
@@ -81,8 +89,11 @@ export function validateAdmissionPolicyBinding({ spec }: ValidatingAdmissionPoli
   if (policyName) problems.each("spec.policyName", policyName, dnsSubdomainProblems(policyName));
   if (matchResources !== undefined) validateMatch(matchResources, "spec.matchResources", problems);
   if (validationActions.length === 0) problems.required("spec.validationActions");
+  const seen = new Set<string>();
   for (const [index, action] of validationActions.entries()) {
     if (!ACTIONS.includes(action)) problems.notSupported(`spec.validationActions[${index}]`, action, ACTIONS);
+    else if (seen.has(action)) problems.duplicate(`spec.validationActions[${index}]`, action);
+    seen.add(action);
   }
   if (validationActions.includes("Deny") && validationActions.includes("Warn")) {
     const message =
@@ -94,6 +105,8 @@ export function validateAdmissionPolicyBinding({ spec }: ValidatingAdmissionPoli
   if ((paramRef.name === undefined) === (paramRef.selector === undefined)) {
     problems.required("spec.paramRef", "one of name or selector must be specified");
   }
+  if (paramRef.name) problems.each("spec.paramRef.name", paramRef.name, pathSegmentProblems(paramRef.name));
+  if (paramRef.selector) validateSelector(paramRef.selector, "spec.paramRef.selector", problems);
   if (paramRef.parameterNotFoundAction === undefined) problems.required("spec.paramRef.parameterNotFoundAction");
 }
 
@@ -102,6 +115,11 @@ function validateMatch(match: MatchResources, at: string, problems: Problems): v
     if (match[key] !== undefined) validateSelector(match[key], `${at}.${key}`, problems);
   }
   for (const key of ["resourceRules", "excludeResourceRules"] as const) {
-    for (const [index, rule] of (match[key] ?? []).entries()) validateRule(rule, `${at}.${key}[${index}]`, problems);
+    for (const [index, rule] of (match[key] ?? []).entries()) {
+      validateRule(rule, `${at}.${key}[${index}]`, problems);
+      for (const [i, name] of (rule.resourceNames ?? []).entries()) {
+        problems.each(`${at}.${key}[${index}].resourceNames[${i}]`, name, pathSegmentProblems(name));
+      }
+    }
   }
 }

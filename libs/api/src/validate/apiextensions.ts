@@ -1,6 +1,8 @@
+import { ownValue } from "@trireme/base";
 import { fieldsOfPath, parseJsonPath } from "../custom-resources/json-path.ts";
 import { schemaProblems } from "../custom/compile.ts";
 import { conditionOf } from "../custom-resources/status.ts";
+import type { JsonSchema } from "../custom/json-schema.ts";
 import { SERVED_RESOURCES } from "../resources.ts";
 import type {
   CustomResourceDefinition,
@@ -15,6 +17,13 @@ import { dns1035LabelProblems, dnsSubdomainProblems } from "./names.ts";
 type Version = Partial<CustomResourceDefinitionVersion>;
 
 const COLUMN_TYPES = ["boolean", "date", "integer", "number", "string"];
+const COLUMN_FORMATS = ["byte", "date", "date-time", "double", "float", "int32", "int64", "password"];
+const SELECTABLE_TYPES: readonly unknown[] = ["boolean", "integer", "string"];
+/** Keywords at the root of a schema that would not hold for the `status` subresource alone. */
+const NOT_WITH_STATUS = [
+  ...["allOf", "anyOf", "oneOf", "not", "default", "enum", "minProperties", "maxProperties"],
+  ...["x-kubernetes-embedded-resource", "x-kubernetes-int-or-string", "x-kubernetes-map-type"],
+];
 const MAX_SELECTABLE_FIELDS = 8;
 const APPROVAL = "api-approved.kubernetes.io";
 const BUILT_IN_GROUPS: ReadonlySet<string> = new Set(SERVED_RESOURCES.map(({ group }) => group));
@@ -101,6 +110,13 @@ function validateVersion(version: Version, path: string, problems: Problems): vo
   } else {
     problems.list.push(...schemaErrors(schema.openAPIV3Schema, `${path}.schema.openAPIV3Schema`));
   }
+  const root: JsonSchema = schema?.openAPIV3Schema ?? {};
+  for (const keyword of subresources?.status === undefined ? [] : NOT_WITH_STATUS) {
+    const value = root[keyword as keyof JsonSchema] ?? false;
+    if (value === false || (Array.isArray(value) && value.length === 0)) continue;
+    const detail = `${keyword} is not allowed at the root of the schema if the status subresource is enabled`;
+    problems.forbidden(`${path}.schema.openAPIV3Schema`, detail);
+  }
   const scale = subresources?.scale;
   if (scale !== undefined) {
     validateScalePath(scale.specReplicasPath, "spec", `${path}.subresources.scale.specReplicasPath`, problems);
@@ -110,9 +126,10 @@ function validateVersion(version: Version, path: string, problems: Problems): vo
       validateScalePath(scale.labelSelectorPath, undefined, at, problems);
     }
   }
-  for (const [index, { type, jsonPath }] of additionalPrinterColumns.entries()) {
+  for (const [index, { type, format, jsonPath }] of additionalPrinterColumns.entries()) {
     const at = `${path}.additionalPrinterColumns[${index}]`;
     if (type && !COLUMN_TYPES.includes(type)) problems.notSupported(`${at}.type`, type, COLUMN_TYPES);
+    if (format && !COLUMN_FORMATS.includes(format)) problems.notSupported(`${at}.format`, format, COLUMN_FORMATS);
     if (jsonPath && !jsonPath.startsWith(".") && parseJsonPath(jsonPath) === undefined) {
       problems.invalid(`${at}.jsonPath`, jsonPath, "must be a simple json path, such as .spec.replicas");
     }
@@ -126,9 +143,21 @@ function validateVersion(version: Version, path: string, problems: Problems): vo
     const fields = fieldsOfPath(parseJsonPath(jsonPath ?? ""));
     if (fields === undefined) problems.invalid(at, jsonPath, "must be a simple json path to a field of the schema");
     else if (fields[0] === "metadata") problems.invalid(at, jsonPath, "must not point to fields in metadata");
+    else if (!SELECTABLE_TYPES.includes(schemaAt(root, fields)?.type)) {
+      problems.invalid(at, jsonPath, "must point to a field of type string, boolean or integer");
+    }
     if (selectable.has(jsonPath)) problems.duplicate(at, jsonPath);
     selectable.add(jsonPath);
   }
+}
+
+function schemaAt(root: JsonSchema, fields: readonly string[]): JsonSchema | undefined {
+  let schema: JsonSchema | undefined = root;
+  for (const field of fields) {
+    const others: JsonSchema["additionalProperties"] = schema?.additionalProperties;
+    schema = ownValue(schema?.properties ?? {}, field) ?? (typeof others === "object" ? others : undefined);
+  }
+  return schema;
 }
 
 function validateScalePath(jsonPath: string, root: string | undefined, at: string, problems: Problems): void {

@@ -27,7 +27,11 @@ export function validateAutoscaler({ spec }: HorizontalPodAutoscaler, problems: 
     problems.invalid("spec.maxReplicas", maxReplicas, "must be greater than or equal to `minReplicas`");
   }
   for (const field of ["kind", "name"] as const) {
-    if (scaleTargetRef?.[field] === "") problems.required(`spec.scaleTargetRef.${field}`);
+    problems.each(`spec.scaleTargetRef.${field}`, scaleTargetRef[field], pathSegmentProblems(scaleTargetRef[field]));
+  }
+  const { apiVersion = "", kind } = scaleTargetRef;
+  if (!(kind === "ReplicationController" ? /^[^/]*(?:\/[^/]*)?$/ : /^[^/]+\/[^/]*$/).test(apiVersion)) {
+    problems.invalid("spec.scaleTargetRef.apiVersion", apiVersion, "apiVersion must specify API group");
   }
   for (const [i, metric] of (spec.metrics ?? []).entries()) validateMetric(metric, `spec.metrics[${i}]`, problems);
   for (const direction of ["scaleUp", "scaleDown"] as const) {
@@ -58,6 +62,8 @@ function validateMetric(metric: MetricSpec, at: string, problems: Problems): voi
   for (const [field, name] of Object.entries(names)) {
     if (name) problems.each(`${at}.${own}.${field}`, name, pathSegmentProblems(name));
   }
+  const kind = metric.object?.describedObject.kind;
+  if (kind) problems.each(`${at}.object.describedObject.kind`, kind, pathSegmentProblems(kind));
   if (source.metric?.selector) validateSelector(source.metric.selector, `${at}.${own}.metric.selector`, problems);
 }
 

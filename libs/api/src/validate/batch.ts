@@ -43,8 +43,7 @@ export function validateCronJob({ metadata, spec }: CronJob, problems: Problems)
   if (jobTemplate === undefined) return;
   validateLabels(jobTemplate.metadata?.labels, "spec.jobTemplate.metadata.labels", problems);
   validateAnnotations(jobTemplate.metadata?.annotations, "spec.jobTemplate.metadata.annotations", problems);
-  if (jobTemplate.spec === undefined) problems.required("spec.jobTemplate.spec");
-  else validateJobTemplate(jobTemplate.spec, "spec.jobTemplate.spec", problems);
+  validateJobTemplate(jobTemplate.spec, "spec.jobTemplate.spec", problems);
 }
 
 function validateSchedule(schedule: string, problems: Problems): void {
@@ -69,6 +68,7 @@ function validateTimeZone(zone: string, problems: Problems): void {
 /** Validates the spec of a Job template, which has no selector. */
 function validateJobTemplate(spec: JobSpec, path: string, problems: Problems): void {
   if (spec.selector !== undefined) problems.forbidden(`${path}.selector`, "`selector` will be auto-generated");
+  if (spec.manualSelector === true) problems.notSupported(`${path}.manualSelector`, true, ["nil", "false"]);
   if (spec.template !== undefined) validateTemplate(spec.template, `${path}.template`, problems, RESTART_POLICIES);
   validateCounts(spec, path, problems);
 }

@@ -129,3 +129,44 @@ describe("an update", () => {
     expect(rejected("Job", job(true, { hostPID: true }), job(true))).toEqual(["spec.template"]);
   });
 });
+
+describe("as in Kubernetes", () => {
+  const container = "spec.containers[0]";
+  const volume = (source: object) => pod({ volumes: [{ name: "v", ...source }] });
+  const service = (spec: object) => ({ spec: { ports: [{ port: 80 }], ...spec } });
+  const preferred = "preferredDuringSchedulingIgnoredDuringExecution";
+  const preference = { matchExpressions: [{ key: "a", operator: "In" }] };
+  const cases: [kind: string, field: string, body: object][] = [
+    [
+      "Pod",
+      `spec.affinity.nodeAffinity.${preferred}[0].preference.matchExpressions[0].values`,
+      pod({ affinity: { nodeAffinity: { [preferred]: [{ weight: 1, preference }] } } }),
+    ],
+    ["Pod", "spec.securityContext.fsGroupChangePolicy", pod({ securityContext: { fsGroupChangePolicy: "" } })],
+    ["Pod", "spec.runtimeClassName", pod({ runtimeClassName: "A" })],
+    ["Pod", "spec.resourceClaims[0]", pod({ resourceClaims: [{ name: "a" }] })],
+    ["Pod", `${container}.resources.limits`, pod({}, { resources: { requests: { "example.com/gpu": 1 } } })],
+    ["Pod", `${container}.envFrom[0].secretRef.name`, pod({}, { envFrom: [{ secretRef: { name: "A" } }] })],
+    ["Pod", `${container}.lifecycle.preStop.sleep`, pod({}, { lifecycle: { preStop: { sleep: { seconds: 31 } } } })],
+    ["Pod", "spec.volumes[0].downwardAPI", volume({ downwardAPI: { items: [{ path: "a" }] } })],
+    ["Pod", "spec.volumes[0].nfs.path", volume({ nfs: { server: "a", path: "b" } })],
+    ["Deployment", "spec.selector", workload({ selector: { matchExpressions: [{ key: "a", operator: "b" }] } })],
+    ["Service", "spec.ipFamilies[0]", service({ ipFamilies: ["IPv6"] })],
+    ["Service", "spec.externalTrafficPolicy", service({ externalTrafficPolicy: "Local" })],
+    [
+      "HorizontalPodAutoscaler",
+      "spec.scaleTargetRef.apiVersion",
+      { spec: { scaleTargetRef: { kind: "Deployment", name: "a" }, maxReplicas: 1 } },
+    ],
+    [
+      "CustomResourceDefinition",
+      "spec.versions[0].selectableFields[0].jsonPath",
+      definition({ selectableFields: [{ jsonPath: ".spec.a" }] }),
+    ],
+  ];
+
+  it.each(cases)("a %s is rejected at %s, unless the stored object has the same error", (kind, field, body) => {
+    expect(rejected(kind, body)).toContain(field);
+    expect(rejected(kind, body, body)).toEqual([]);
+  });
+});

@@ -4,13 +4,14 @@ import type { ConfigMap, Event, Lease, Namespace, Node, Secret } from "../kinds.
 import { jsonEqual } from "../patch/value.ts";
 import type { Problems } from "./field-error.ts";
 import { isCidr, isIp, validateIp } from "./ip.ts";
-import { immutable } from "./metadata.ts";
-import { configKeyProblems, dnsSubdomainProblems, qualifiedNameProblems } from "./names.ts";
+import { finalizerProblems, immutable } from "./metadata.ts";
+import { configKeyProblems, dnsSubdomainProblems, labelValueProblems, qualifiedNameProblems } from "./names.ts";
 
 /** Maximum data size of a ConfigMap or Secret: 1 MiB, as in Kubernetes. */
 const CONFIG_BYTES = 1024 * 1024;
 /** Maximum message size for Events that set `eventTime`, as in Kubernetes. */
 const EVENT_MESSAGE_BYTES = 1024;
+const EVENT_WORD_BYTES = 128;
 
 export function validateConfigMap({ data = {}, binaryData = {} }: ConfigMap, problems: Problems): void {
   // Encode all values in one call: the per-call overhead dominates for short values.
@@ -89,7 +90,7 @@ export function validateSecretUpdate(secret: Secret, old: Secret, problems: Prob
 
 export function validateNamespace({ spec }: Namespace, problems: Problems): void {
   for (const [index, finalizer] of (spec?.finalizers ?? []).entries()) {
-    problems.each(`spec.finalizers[${index}]`, finalizer, qualifiedNameProblems(finalizer));
+    problems.each(`spec.finalizers[${index}]`, finalizer, finalizerProblems(finalizer));
   }
 }
 
@@ -97,6 +98,7 @@ export function validateNode({ spec, status }: Node, problems: Problems): void {
   const seen = new Set<string>();
   for (const [index, taint] of (spec?.taints ?? []).entries()) {
     if (taint.key) problems.each(`spec.taints[${index}].key`, taint.key, qualifiedNameProblems(taint.key));
+    if (taint.value) problems.each(`spec.taints[${index}].value`, taint.value, labelValueProblems(taint.value));
     const key = `${taint.key}:${taint.effect}`;
     if (seen.has(key)) problems.duplicate(`spec.taints[${index}]`, key);
     seen.add(key);
@@ -144,7 +146,8 @@ export function validateLease({ spec }: Lease, problems: Problems): void {
 }
 
 /** Validates an Event, which must be in the same namespace as its involved object. */
-export function validateEvent({ metadata, involvedObject, eventTime, message = "" }: Event, problems: Problems): void {
+export function validateEvent(event: Event, problems: Problems): void {
+  const { metadata, involvedObject, eventTime, message = "", reportingComponent } = event;
   const about = involvedObject?.namespace;
   if (about && about !== metadata.namespace) {
     problems.invalid("involvedObject.namespace", about, "does not match event.namespace");
@@ -153,5 +156,24 @@ export function validateEvent({ metadata, involvedObject, eventTime, message = "
   if (!about && metadata.namespace !== "default" && metadata.namespace !== "kube-system") {
     problems.invalid("involvedObject.namespace", "", "does not match event.namespace");
   }
-  if (eventTime !== undefined && message.length > EVENT_MESSAGE_BYTES) problems.tooLong("message", EVENT_MESSAGE_BYTES);
+  if (eventTime === undefined) return;
+  if (message.length > EVENT_MESSAGE_BYTES) problems.tooLong("message", EVENT_MESSAGE_BYTES);
+  for (const key of ["reportingComponent", "reportingInstance", "action", "reason"] as const) {
+    if (!event[key]) problems.required(key);
+    else if (key !== "reportingComponent" && event[key].length > EVENT_WORD_BYTES)
+      problems.tooLong(key, EVENT_WORD_BYTES);
+  }
+  if (reportingComponent) {
+    problems.each("reportingComponent", reportingComponent, qualifiedNameProblems(reportingComponent));
+  }
+}
+
+const EVENT_IMMUTABLE = [
+  ...(["involvedObject", "related", "reason", "message", "type", "action", "eventTime"] as const),
+  ...(["reportingComponent", "reportingInstance"] as const),
+];
+
+/** An Event with `eventTime`, as written by clients of `events.k8s.io`, records repetitions only in `series`. */
+export function validateEventUpdate(event: Event, old: Event, problems: Problems): void {
+  if (old.eventTime !== undefined) for (const key of EVENT_IMMUTABLE) immutable(key, event[key], old[key], problems);
 }

@@ -76,6 +76,11 @@ export class Problems {
     else this.add(field, "FieldValueInvalid", "Invalid value", detail, ...quoted);
   }
 
+  /** Whether there is an error at or below `path`. */
+  has(path: string): boolean {
+    return this.list.some(({ field }) => field.startsWith(path) && /^(?:$|[.[])/.test(field.slice(path.length)));
+  }
+
   /** Appends `errors`, up to the per-object limit. */
   merge(errors: readonly FieldError[]): void {
     this.list.push(...errors.slice(0, MAX_ERRORS - this.list.length));

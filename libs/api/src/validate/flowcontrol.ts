@@ -1,7 +1,8 @@
 import type { APIService, FlowSchema, PriorityLevelConfiguration } from "../kinds.ts";
 import { SERVED_RESOURCES } from "../resources.ts";
 import type { Problems } from "./field-error.ts";
-import { dnsSubdomainProblems } from "./names.ts";
+import { dns1035LabelProblems, dnsSubdomainProblems } from "./names.ts";
+import { inRange } from "./numbers.ts";
 
 const MAX_PRECEDENCE = 10_000;
 
@@ -48,6 +49,7 @@ export function validatePriorityLevel({ spec }: PriorityLevelConfiguration, prob
   if (shares < 0) {
     problems.invalid("spec.limited.nominalConcurrencyShares", shares, "must be a non-negative integer");
   }
+  inRange("spec.limited.borrowingLimitPercent", limited.borrowingLimitPercent, 0, 2 ** 31 - 1, problems);
   inRange("spec.limited.lendablePercent", limited.lendablePercent, 0, 100, problems);
   const { handSize, queues = 0 } = limitResponse?.queuing ?? {};
   inRange("spec.limited.limitResponse.queuing.handSize", handSize, 1, queues, problems);
@@ -74,6 +76,7 @@ export function validateApiService({ metadata, spec }: APIService, problems: Pro
   }
   inRange("spec.groupPriorityMinimum", spec.groupPriorityMinimum, 1, 20_000, problems);
   inRange("spec.versionPriority", spec.versionPriority, 1, 1000, problems);
+  problems.each("spec.version", version, dns1035LabelProblems(version));
   if (group !== "") problems.each("spec.group", group, dnsSubdomainProblems(group));
   if (service === undefined && spec.insecureSkipTLSVerify === true) {
     problems.invalid("spec.insecureSkipTLSVerify", true, "local APIServices may not have insecureSkipTLSVerify");
@@ -82,10 +85,10 @@ export function validateApiService({ metadata, spec }: APIService, problems: Pro
   if (service !== undefined && BUILT_IN_GROUPS.has(group) && group !== "metrics.k8s.io") {
     problems.forbidden("spec.service", "the group is reserved for built-in resources");
   }
-  if (service !== undefined && (!service.name || !service.namespace)) problems.required("spec.service.name");
-}
-
-function inRange(path: string, value: number | undefined, min: number, max: number, problems: Problems): void {
-  if (value === undefined || (value >= min && value <= max)) return;
-  problems.invalid(path, value, `must be between ${min} and ${max}, inclusive`);
+  if (service === undefined) return;
+  for (const key of ["namespace", "name"] as const) if (!service[key]) problems.required(`spec.service.${key}`);
+  inRange("spec.service.port", service.port, 1, 65_535, problems);
+  if (spec.insecureSkipTLSVerify === true && spec.caBundle) {
+    problems.invalid("spec.insecureSkipTLSVerify", true, "may not be true if caBundle is present");
+  }
 }

@@ -1,6 +1,7 @@
 import { indexRanges } from "../index-ranges.ts";
 import type { JobSpec, PodFailurePolicyRule, SuccessPolicyRule } from "../kinds.ts";
 import type { Problems } from "./field-error.ts";
+import { qualifiedNameProblems } from "./names.ts";
 import { notNegative } from "./workloads.ts";
 
 /** Limits on Job policies, as in Kubernetes. */
@@ -83,7 +84,8 @@ function validateFailureRule(
   if (onPodConditions.length > MAX_CONDITIONS) {
     problems.tooMany(`${path}.onPodConditions`, onPodConditions.length, MAX_CONDITIONS);
   }
-  for (const [index, { status }] of onPodConditions.slice(0, MAX_CONDITIONS).entries()) {
+  for (const [index, { status, type }] of onPodConditions.slice(0, MAX_CONDITIONS).entries()) {
+    if (type) problems.each(`${path}.onPodConditions[${index}].type`, type, qualifiedNameProblems(type));
     if (status && !STATUSES.includes(status)) {
       problems.notSupported(`${path}.onPodConditions[${index}].status`, status, STATUSES);
     }

@@ -30,8 +30,17 @@ export function validateMetadata(resource: Resource, { metadata }: KubeObject, p
   validateAnnotations(metadata.annotations, "metadata.annotations", problems);
   validateOwners(metadata, problems);
   for (const [index, finalizer] of (metadata.finalizers ?? []).entries()) {
-    problems.each(`metadata.finalizers[${index}]`, finalizer, qualifiedNameProblems(finalizer));
+    const checkFinalizer =
+      resource.kind === "Namespace" && !resource.custom ? finalizerProblems : qualifiedNameProblems;
+    problems.each(`metadata.finalizers[${index}]`, finalizer, checkFinalizer(finalizer));
   }
+}
+
+/** Validates a finalizer of a Namespace. */
+export function finalizerProblems(name: string): string[] {
+  if (name.includes("/")) return qualifiedNameProblems(name);
+  const isStandard = ["kubernetes", "orphan", "foregroundDeletion"].includes(name);
+  return isStandard ? [] : ["name is neither a standard finalizer name nor is it fully qualified"];
 }
 
 function nameCheckOf({ group, kind }: Resource): (name: string) => string[] {
@@ -39,6 +48,7 @@ function nameCheckOf({ group, kind }: Resource): (name: string) => string[] {
   if (group === "rbac.authorization.k8s.io" || group === "certificates.k8s.io") return pathSegmentProblems;
   // Kind-specific validation checks that these names are an IP address or `<version>.<group>`.
   if (kind === "IPAddress" || kind === "APIService") return pathSegmentProblems;
+  if (group === "policy") return pathSegmentProblems;
   if (group !== "") return dnsSubdomainProblems;
   // Events are named after their involved object, which may be a role with colons in its name.
   if (kind === "Event") return pathSegmentProblems;
@@ -47,6 +57,10 @@ function nameCheckOf({ group, kind }: Resource): (name: string) => string[] {
 }
 
 function validateOwners({ ownerReferences }: ObjectMeta, problems: Problems): void {
+  for (const { apiVersion } of ownerReferences ?? []) {
+    if (apiVersion === "" || /^(?:[^/]*\/)?[^/]+$/.test(apiVersion)) continue;
+    problems.invalid("metadata.ownerReferences.apiVersion", apiVersion, "version must not be empty");
+  }
   const controllers = (ownerReferences ?? []).filter((owner) => owner.controller === true);
   if (controllers.length > 1) {
     problems.invalid(

@@ -72,12 +72,11 @@ function validatePeers(peers: readonly NetworkPolicyPeer[] = [], path: string, p
 
 function validateBlock({ cidr, except = [] }: IPBlock, path: string, problems: Problems): void {
   if (!cidr) return;
-  const isValid = isCidr(cidr);
-  if (!isValid) problems.invalid(`${path}.cidr`, cidr, NOT_A_CIDR);
+  if (!isCidr(cidr)) return problems.invalid(`${path}.cidr`, cidr, NOT_A_CIDR);
   for (const [index, excluded] of except.entries()) {
     const at = `${path}.except[${index}]`;
     if (!isCidr(excluded)) problems.invalid(at, excluded, NOT_A_CIDR);
-    else if (isValid && !isStrictSubset(excluded, cidr)) {
+    else if (!isStrictSubset(excluded, cidr)) {
       problems.invalid(at, excluded, "must be a strict subset of `cidr`");
     }
   }

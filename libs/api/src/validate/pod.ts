@@ -5,7 +5,9 @@ import { validateContainer } from "./container.ts";
 import type { Problems } from "./field-error.ts";
 import { validateIp } from "./ip.ts";
 import { validateAnnotations, validateLabels } from "./metadata.ts";
-import { dnsLabelProblems, dnsSubdomainProblems, qualifiedNameProblems } from "./names.ts";
+import { dnsLabelProblems, dnsSubdomainProblems, labelValueProblems, qualifiedNameProblems } from "./names.ts";
+import { validateNodeAffinity } from "./node-selector.ts";
+import { validateReferences } from "./pod-references.ts";
 import { validateResizePolicy } from "./pod-resize.ts";
 import { validateTopology } from "./pod-topology.ts";
 import { validateContainerSecurity, validateSecurity } from "./security-context.ts";
@@ -24,6 +26,9 @@ export function validatePodCreate(pod: Pod, problems: Problems): void {
   validateTopology(pod.spec, "spec", problems);
   if (pod.spec.ephemeralContainers?.length) {
     problems.forbidden("spec.ephemeralContainers", "cannot be set on create");
+  }
+  if (pod.spec.nodeName && pod.spec.schedulingGates?.length) {
+    problems.forbidden("spec.nodeName", "cannot be set until all schedulingGates have been cleared");
   }
 }
 
@@ -63,9 +68,8 @@ export function validatePodSpec(spec: PodSpec, path: string, problems: Problems)
   if (deadline !== undefined && (deadline < 1 || deadline > 2 ** 31 - 1)) {
     problems.invalid(`${path}.activeDeadlineSeconds`, deadline, "must be between 1 and 2147483647, inclusive");
   }
-  const subdomains = { nodeName: spec.nodeName, serviceAccountName: spec.serviceAccountName };
-  for (const [key, value] of Object.entries(subdomains)) {
-    if (value) problems.each(`${path}.${key}`, value, dnsSubdomainProblems(value));
+  for (const key of ["nodeName", "serviceAccountName", "priorityClassName", "runtimeClassName"] as const) {
+    if (spec[key]) problems.each(`${path}.${key}`, spec[key], dnsSubdomainProblems(spec[key]));
   }
   for (const key of ["hostname", "subdomain"] as const) {
     if (spec[key]) problems.each(`${path}.${key}`, spec[key], dnsLabelProblems(spec[key]));
@@ -80,7 +84,9 @@ export function validatePodSpec(spec: PodSpec, path: string, problems: Problems)
     }
   }
   validateDns(spec, path, problems);
-  validateAffinity(spec, path, problems);
+  const affinity = spec.affinity?.nodeAffinity;
+  if (affinity) validateNodeAffinity(affinity, `${path}.affinity.nodeAffinity`, problems);
+  validateReferences(spec, path, problems);
 }
 
 function validateHostPorts(spec: PodSpec, path: string, problems: Problems): void {
@@ -125,6 +131,7 @@ function validateToleration(toleration: Toleration, path: string, problems: Prob
   if (operator === "Exists" && value) {
     problems.invalid(`${path}.operator`, value, "value must be empty when `operator` is 'Exists'");
   }
+  if (value && (!operator || operator === "Equal")) problems.each(`${path}.operator`, value, labelValueProblems(value));
   if (tolerationSeconds !== undefined && effect !== "NoExecute") {
     problems.invalid(`${path}.effect`, effect ?? "", "effect must be 'NoExecute' when `tolerationSeconds` is set");
   }
@@ -134,7 +141,7 @@ function validateDns({ dnsConfig, dnsPolicy }: PodSpec, path: string, problems: 
   const nameservers = dnsConfig?.nameservers ?? [];
   if (dnsPolicy === "None" && nameservers.length === 0) {
     problems.required(
-      `${path}.dnsConfig.nameservers`,
+      dnsConfig ? `${path}.dnsConfig.nameservers` : `${path}.dnsConfig`,
       "must provide at least one DNS nameserver when `dnsPolicy` is None",
     );
   }
@@ -155,7 +162,7 @@ function validateDns({ dnsConfig, dnsPolicy }: PodSpec, path: string, problems: 
   }
   for (const [index, { name, value }] of (dnsConfig?.options ?? []).entries()) {
     const at = `${path}.dnsConfig.options[${index}]`;
-    if (!name) problems.required(`${at}.name`);
+    if (!name) problems.required(at, "must not be empty");
     for (const [key, text] of Object.entries({ name, value })) {
       if (text && !/^[!-~]+$/.test(text)) {
         problems.invalid(`${at}.${key}`, text, "must consist of printable ASCII characters without spaces");
@@ -169,16 +176,6 @@ function searchProblems(search: string): string[] {
   return dnsSubdomainProblems(search.replaceAll(/(^|\.)_/g, "$1").replaceAll("_", "-"));
 }
 
-function validateAffinity({ affinity }: PodSpec, path: string, problems: Problems): void {
-  const required = affinity?.nodeAffinity?.requiredDuringSchedulingIgnoredDuringExecution;
-  if (required && required.nodeSelectorTerms.length === 0) {
-    problems.required(
-      `${path}.affinity.nodeAffinity.requiredDuringSchedulingIgnoredDuringExecution.nodeSelectorTerms`,
-      "must have at least one node selector term",
-    );
-  }
-}
-
 /** Validates a pod template. Workloads other than Jobs require the restart policy Always. */
 export function validateTemplate(
   template: PodTemplateSpec,
@@ -186,12 +183,8 @@ export function validateTemplate(
   problems: Problems,
   restartPolicies: readonly string[] = ["Always"],
 ): void {
-  validateLabels(template.metadata?.labels, `${path}.metadata.labels`, problems);
-  validateAnnotations(template.metadata?.annotations, `${path}.metadata.annotations`, problems);
-  if (!template.spec) {
-    problems.required(`${path}.spec.containers`);
-    return;
-  }
+  validateLabels(template.metadata?.labels, `${path}.labels`, problems);
+  validateAnnotations(template.metadata?.annotations, `${path}.annotations`, problems);
   validatePodSpec(template.spec, `${path}.spec`, problems);
   validateTopology(template.spec, `${path}.spec`, problems);
   validateSecurity(template.spec, `${path}.spec`, problems);
@@ -208,6 +201,10 @@ export function validateTemplate(
 
 /** Validates a Pod update. Most of the spec is immutable. */
 export function validatePodUpdate(pod: Pod, old: Pod, problems: Problems): void {
+  for (const list of ["containers", "initContainers"] as const) {
+    if ((pod.spec[list]?.length ?? 0) === (old.spec[list]?.length ?? 0)) continue;
+    return problems.forbidden(`spec.${list}`, "pod updates may not add or remove containers");
+  }
   validateEphemeral(pod.spec, old.spec, problems);
   const kept = new Set((pod.spec.tolerations ?? []).map(tolerationKey));
   if ((old.spec.tolerations ?? []).some((toleration) => !kept.has(tolerationKey(toleration)))) {

@@ -40,22 +40,23 @@ export function validateResourceQuota({ spec }: ResourceQuota, problems: Problem
   const selected = spec?.scopeSelector?.matchExpressions ?? [];
   const path = "spec.scopeSelector.matchExpressions";
   const names = selected.map(({ scopeName }) => scopeName);
-  validateScopes(names, path, spec, problems);
-  for (const [index, { scopeName, operator, values = [] }] of selected.entries()) {
-    const at = `${path}[${index}]`;
-    if (scopeName !== "PriorityClass" && scopeName !== "VolumeAttributesClass" && operator !== "Exists") {
+  validateScopes(names.filter(isScope), path, spec, problems);
+  for (const { scopeName, operator, values = [] } of selected) {
+    // As in Kubernetes, the paths of these errors have no index.
+    if (!isScope(scopeName)) problems.invalid(`${path}.scopeName`, scopeName, "unsupported scope");
+    else if (scopeName !== "PriorityClass" && scopeName !== "VolumeAttributesClass" && operator !== "Exists") {
       problems.invalid(
-        `${at}.operator`,
+        `${path}.operator`,
         operator,
         "must be 'Exists' unless the scope is PriorityClass or VolumeAttributesClass",
       );
     } else if (operator === "In" || operator === "NotIn") {
       const detail = "must be at least one value when `operator` is 'In' or 'NotIn' for scope selector";
-      if (values.length === 0) problems.required(`${at}.values`, detail);
+      if (values.length === 0) problems.required(`${path}.values`, detail);
     } else if (operator === "Exists" || operator === "DoesNotExist") {
       const detail = "must be no value when `operator` is 'Exists' or 'DoesNotExist' for scope selector";
-      if (values.length > 0) problems.invalid(`${at}.values`, values, detail);
-    } else problems.invalid(`${at}.operator`, operator, "not a valid selector operator");
+      if (values.length > 0) problems.invalid(`${path}.values`, values, detail);
+    } else problems.invalid(`${path}.operator`, operator, "not a valid selector operator");
   }
 }
 
@@ -66,6 +67,8 @@ export function validateResourceQuotaUpdate(
 ): void {
   immutable("spec.scopes", (spec?.scopes ?? []).toSorted(), (old?.scopes ?? []).toSorted(), problems);
 }
+
+const isScope = (name: string): boolean => (QUOTA_SCOPES as readonly string[]).includes(name);
 
 function isQuotaResource(name: string): boolean {
   if (name.includes("/")) return true;
@@ -87,8 +90,7 @@ function validateScopes(
 ): void {
   const resources = Object.keys(spec?.hard ?? {});
   for (const scope of new Set(scopes)) {
-    const isSupported = (QUOTA_SCOPES as readonly string[]).includes(scope);
-    if (!isSupported) problems.invalid(at, scopes, "unsupported scope");
+    if (!isScope(scope)) problems.invalid(at, scopes, "unsupported scope");
     else if (resources.some((name) => !isInScope(name, scope))) {
       problems.invalid(at, scopes, "unsupported scope applied to resource");
     }

@@ -1,6 +1,16 @@
-import type { AppArmorProfile, Container, EphemeralContainer, PodSpec, SeccompProfile, Sysctl } from "../kinds.ts";
+import type {
+  AppArmorProfile,
+  Container,
+  EphemeralContainer,
+  PodSpec,
+  SeccompProfile,
+  Sysctl,
+  WindowsSecurityContextOptions,
+} from "../kinds.ts";
 import { validateId, validateRelativePath } from "./container.ts";
 import type { Problems } from "./field-error.ts";
+import { dnsSubdomainProblems } from "./names.ts";
+import { containersOf } from "./pod-references.ts";
 
 /** Maximum length of a sysctl name, as in Kubernetes. */
 const MAX_SYSCTL_NAME = 253;
@@ -20,18 +30,40 @@ export function validateSecurity(spec: PodSpec, path: string, problems: Problems
   validateProfile(context.appArmorProfile, "AppArmor", `${at}.appArmorProfile`, problems);
   if (spec.shareProcessNamespace === true && spec.hostPID === true) {
     const message = "ShareProcessNamespace and HostPID cannot both be enabled";
-    problems.invalid(`${path}.shareProcessNamespace`, true, message);
+    problems.invalid(`${at}.shareProcessNamespace`, true, message);
   }
   if (spec.hostUsers === false) {
     for (const key of ["hostNetwork", "hostPID", "hostIPC"] as const) {
       if (spec[key] === true) problems.forbidden(`${path}.${key}`, "when `hostUsers` is false");
     }
   }
-  for (const list of ["containers", "initContainers"] as const) {
-    for (const [index, container] of (spec[list] ?? []).entries()) {
-      validateContainerSecurity(container, spec, `${path}.${list}[${index}]`, problems);
-    }
+  validatePlatform(context, spec, at, problems);
+  for (const [where, container] of containersOf(spec, path))
+    validateContainerSecurity(container, spec, where, problems);
+}
+
+/** The fields of security contexts that apply to Windows pods. */
+const WINDOWS_FIELDS = new Set(["runAsNonRoot", "windowsOptions"]);
+
+/** Validates the Windows options of a security context, and that its fields match `spec.os`. */
+function validatePlatform(
+  context: { windowsOptions?: WindowsSecurityContextOptions },
+  { os, hostNetwork }: PodSpec,
+  path: string,
+  problems: Problems,
+): void {
+  for (const key of os?.name === "windows" ? Object.keys(context) : []) {
+    if (!WINDOWS_FIELDS.has(key)) problems.forbidden(`${path}.${key}`, "cannot be set for a windows pod");
   }
+  if (context.windowsOptions === undefined) return;
+  const at = `${path}.windowsOptions`;
+  const { gmsaCredentialSpecName: name, runAsUserName: user, hostProcess } = context.windowsOptions;
+  if (os?.name === "linux") problems.forbidden(at, "windows options cannot be set for a linux pod");
+  if (name !== undefined) problems.each(`${at}.gmsaCredentialSpecName`, name, dnsSubdomainProblems(name));
+  if (user !== undefined && !/^(?:[^\\]+\\)?[^"/\\:;|=,+*?<>@[\]]{1,104}$/.test(user)) {
+    problems.invalid(`${at}.runAsUserName`, user, "must be a Windows user name, as USER or DOMAIN\\USER");
+  }
+  if (hostProcess && !hostNetwork) problems.invalid(`${at}.hostProcess`, true, "requires hostNetwork to be true");
 }
 
 export function validateContainerSecurity(
@@ -43,6 +75,7 @@ export function validateContainerSecurity(
   const at = `${path}.securityContext`;
   validateProfile(securityContext?.seccompProfile, "seccomp", `${at}.seccompProfile`, problems);
   validateProfile(securityContext?.appArmorProfile, "AppArmor", `${at}.appArmorProfile`, problems);
+  validatePlatform(securityContext ?? {}, spec, at, problems);
   if (securityContext?.procMount === "Unmasked" && spec.hostUsers !== false) {
     problems.invalid(`${at}.procMount`, "Unmasked", "`hostUsers` must be false to use `Unmasked`");
   }

@@ -2,7 +2,13 @@ import type { EndpointSlice, Service } from "../kinds.ts";
 import type { Problems } from "./field-error.ts";
 import { NOT_A_CIDR, isCidr, isIp, isIpv4, isIpv6, validateEndpointIp, validateIp } from "./ip.ts";
 import { immutable, validateLabels } from "./metadata.ts";
-import { dnsLabelProblems, dnsSubdomainProblems, portNameProblems, portNumberProblems } from "./names.ts";
+import {
+  dnsLabelProblems,
+  dnsSubdomainProblems,
+  portNameProblems,
+  portNumberProblems,
+  qualifiedNameProblems,
+} from "./names.ts";
 
 /** Maximum ClientIP session affinity timeout: one day, as in Kubernetes. */
 const AFFINITY_SECONDS_MAX = 86_400;
@@ -50,11 +56,53 @@ export function validateService({ spec, status }: Service, problems: Problems): 
     }
   }
   validateLoadBalancer(status, problems);
+  validateFamilies(spec, problems);
+  validateTypeDependent(spec, problems);
   const timeout = spec.sessionAffinityConfig?.clientIP?.timeoutSeconds;
   if (timeout !== undefined && (timeout <= 0 || timeout > AFFINITY_SECONDS_MAX)) {
     const at = "spec.sessionAffinityConfig.clientIP.timeoutSeconds";
     problems.invalid(at, timeout, `must be greater than 0 and less than ${AFFINITY_SECONDS_MAX}`);
   }
+}
+
+/** Rejects IPv6, as a Kubernetes cluster with only IPv4 addresses does. */
+function validateFamilies(spec: Service["spec"], problems: Problems): void {
+  const { ipFamilies = [], ipFamilyPolicy, clusterIP, selector = {} } = spec;
+  if (spec.type === "ExternalName") {
+    if (ipFamilies.length > 0) problems.forbidden("spec.ipFamilies", "may not be set for ExternalName services");
+    if (ipFamilyPolicy) problems.forbidden("spec.ipFamilyPolicy", "may not be set for ExternalName services");
+    return;
+  }
+  // A headless Service without a selector uses no address of the cluster.
+  const isManual = clusterIP === "None" && Object.keys(selector).length === 0;
+  if (ipFamilyPolicy === "RequireDualStack" && !isManual) {
+    problems.invalid("spec.ipFamilyPolicy", ipFamilyPolicy, "this cluster is not configured for dual-stack services");
+  }
+  const seen = new Set<string>();
+  for (const [index, family] of ipFamilies.entries()) {
+    const at = `spec.ipFamilies[${index}]`;
+    if (family !== "IPv4" && family !== "IPv6") problems.notSupported(at, family, ["IPv4", "IPv6"]);
+    else if (family === "IPv6" && !isManual) problems.invalid(at, family, "not configured on this cluster");
+    else if (seen.has(family)) problems.duplicate(at, family);
+    seen.add(family);
+  }
+}
+
+/** Rejects fields that do not apply to the Service's type. */
+function validateTypeDependent(spec: Service["spec"], problems: Problems): void {
+  const { type, externalTrafficPolicy: policy, loadBalancerClass: name } = spec;
+  if (policy && (type === "ExternalName" || (type === "ClusterIP" && !spec.externalIPs?.length))) {
+    problems.invalid("spec.externalTrafficPolicy", policy, "may only be set for externally-accessible services");
+  }
+  if (type === "LoadBalancer") {
+    if (name !== undefined) problems.each("spec.loadBalancerClass", name, qualifiedNameProblems(name));
+    return;
+  }
+  const only = "may only be used when `type` is 'LoadBalancer'";
+  for (const key of ["allocateLoadBalancerNodePorts", "loadBalancerClass"] as const) {
+    if (spec[key] !== undefined) problems.forbidden(`spec.${key}`, only);
+  }
+  if (spec.loadBalancerSourceRanges?.length) problems.forbidden("spec.LoadBalancerSourceRanges", only);
 }
 
 /**
@@ -86,7 +134,8 @@ function validatePorts({ ports = [], type }: Service["spec"], problems: Problems
       names.add(port.name);
     }
     if (port.port !== undefined) problems.each(`${at}.port`, port.port, portNumberProblems(port.port));
-    const { targetPort, nodePort } = port;
+    const { targetPort, nodePort, appProtocol } = port;
+    if (appProtocol !== undefined) problems.each(`${at}.appProtocol`, appProtocol, qualifiedNameProblems(appProtocol));
     if (typeof targetPort === "number") problems.each(`${at}.targetPort`, targetPort, portNumberProblems(targetPort));
     else if (targetPort) problems.each(`${at}.targetPort`, targetPort, portNameProblems(targetPort));
     const number = `${port.port}/${port.protocol ?? "TCP"}`;
@@ -103,8 +152,14 @@ function validatePorts({ ports = [], type }: Service["spec"], problems: Problems
   }
 }
 
-/** Rejects changes to the cluster IP, except when the type changes to or from ExternalName. */
+/** Rejects changes to the cluster IP, health check port and load balancer class, while the type has them. */
 export function validateServiceUpdate({ spec }: Service, { spec: old }: Service, problems: Problems): void {
+  if (old.healthCheckNodePort && spec.healthCheckNodePort && old.healthCheckNodePort !== spec.healthCheckNodePort) {
+    problems.forbidden("spec.healthCheckNodePort", "field is immutable");
+  }
+  if (old.type === "LoadBalancer" && spec.type === "LoadBalancer") {
+    immutable("spec.loadBalancerClass", spec.loadBalancerClass, old.loadBalancerClass, problems);
+  }
   const hasAddress = (type: string | undefined): boolean => type !== "ExternalName";
   if (!hasAddress(spec.type) || !hasAddress(old.type) || !old.clusterIP) return;
   immutable("spec.clusterIP", spec.clusterIP, old.clusterIP, problems);
@@ -137,6 +192,10 @@ export function validateEndpointSlice(slice: EndpointSlice, problems: Problems):
     if (name !== "") problems.each(`ports[${index}].name`, name, dnsLabelProblems(name));
     if (names.has(name)) problems.duplicate(`ports[${index}].name`, name);
     names.add(name);
+    const { appProtocol } = port;
+    if (appProtocol !== undefined) {
+      problems.each(`ports[${index}].appProtocol`, appProtocol, qualifiedNameProblems(appProtocol));
+    }
     if (port.port !== undefined) problems.each(`ports[${index}].port`, port.port, portNumberProblems(port.port));
   }
 }

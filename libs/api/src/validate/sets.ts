@@ -84,6 +84,11 @@ export function validateStatefulSetUpdate({ spec }: StatefulSet, { spec: old }: 
   problems.forbidden("spec", `updates to statefulset spec for fields other than ${words} are forbidden`);
 }
 
+export function validateControllerRevision({ data, revision }: ControllerRevision, problems: Problems): void {
+  if (data === undefined) problems.required("data");
+  notNegative(revision, "revision", problems);
+}
+
 export function validateControllerRevisionUpdate(
   { data }: ControllerRevision,
   { data: old }: ControllerRevision,

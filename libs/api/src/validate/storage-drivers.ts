@@ -12,7 +12,7 @@ const NODE_ID_LENGTH = 192;
 /** Minimum token lifetime, the same as for ServiceAccount tokens. */
 const MIN_TOKEN_SECONDS = 600;
 
-function validateDriverName(name: string | undefined, path: string, problems: Problems): void {
+export function validateDriverName(name: string | undefined, path: string, problems: Problems): void {
   if (!name) return;
   if (name.length > DRIVER_NAME_LENGTH) problems.tooLong(path, DRIVER_NAME_LENGTH);
   problems.each(path, name, dnsSubdomainProblems(name.toLowerCase()));
@@ -85,6 +85,10 @@ export function validateCsiStorageCapacityUpdate(
 export function validateVolumeAttachment({ spec }: VolumeAttachment, problems: Problems): void {
   validateDriverName(spec?.attacher, "spec.attacher", problems);
   const { persistentVolumeName, inlineVolumeSpec } = spec?.source ?? {};
+  const names = { nodeName: spec.nodeName, "source.persistentVolumeName": persistentVolumeName };
+  for (const [key, name] of Object.entries(names)) {
+    if (name !== undefined) problems.each(`spec.${key}`, name, dnsSubdomainProblems(name));
+  }
   if (spec?.source !== undefined && (persistentVolumeName === undefined) === (inlineVolumeSpec === undefined)) {
     const message = "must specify exactly one of inlineVolumeSpec and persistentVolumeName";
     problems.invalid("spec.source", spec.source, message);

@@ -114,6 +114,7 @@ describe("a PersistentVolumeClaim", () => {
       expect.stringMatching(/^spec.dataSource: .*must match dataSourceRef$/),
     ]);
     expect(created(PERSISTENTVOLUMECLAIMS, claim({ dataSourceRef: { kind: "VolumeSnapshot", name: "s" } }))).toEqual([
+      expect.stringMatching(/^spec.dataSource: .*must be 'PersistentVolumeClaim'/),
       expect.stringMatching(/^spec.dataSourceRef: .*must be 'PersistentVolumeClaim'/),
     ]);
   });

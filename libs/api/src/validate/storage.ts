@@ -10,10 +10,13 @@ import { isQuantity, parseQuantity } from "../quantity.ts";
 import type { Problems } from "./field-error.ts";
 import { immutable, validateSelector } from "./metadata.ts";
 import { dnsSubdomainProblems, qualifiedNameProblems } from "./names.ts";
+import { validateNodeSelector } from "./node-selector.ts";
+import { validateDriverSource } from "./volume-drivers.ts";
 
 const ACCESS_MODES = ["ReadOnlyMany", "ReadWriteMany", "ReadWriteOnce", "ReadWriteOncePod"];
 const VOLUME_MODES = ["Block", "Filesystem"];
-const SOURCES = Object.keys(PersistentVolumeSource.fields);
+// As in Kubernetes, a second source is reported, not `hostPath`.
+const SOURCES = [...new Set(["hostPath", ...Object.keys(PersistentVolumeSource.fields)])];
 
 export function validatePersistentVolume({ spec }: PersistentVolume, problems: Problems): void {
   if (spec === undefined) return;
@@ -26,6 +29,10 @@ export function validatePersistentVolume({ spec }: PersistentVolume, problems: P
   for (const source of sources.slice(1)) {
     problems.forbidden(`spec.${source}`, "may not specify more than 1 volume type");
   }
+  if (sources.length === 1) validateDriverSource(spec, "spec", problems);
+  if (spec.volumeAttributesClassName !== undefined && spec.csi === undefined) {
+    problems.required("spec.csi", "has to be specified when using volumeAttributesClassName");
+  }
   for (const source of ["hostPath", "local"] as const) {
     const path = spec[source]?.path;
     if (path?.split("/").includes("..")) problems.invalid(`spec.${source}.path`, path, "must not contain '..'");
@@ -36,9 +43,9 @@ export function validatePersistentVolume({ spec }: PersistentVolume, problems: P
   if (spec.local !== undefined && spec.nodeAffinity?.required === undefined) {
     problems.required("spec.nodeAffinity", "Local volume requires node affinity");
   }
-  if (spec.nodeAffinity !== undefined && (spec.nodeAffinity.required?.nodeSelectorTerms ?? []).length === 0) {
-    problems.required("spec.nodeAffinity.required.nodeSelectorTerms", "must have at least one node selector term");
-  }
+  if (spec.nodeAffinity?.required)
+    validateNodeSelector(spec.nodeAffinity.required, "spec.nodeAffinity.required", problems);
+  else if (spec.nodeAffinity) problems.required("spec.nodeAffinity.required", "must specify required node constraints");
   validateClassAndMode(spec, problems);
 }
 
@@ -128,6 +135,13 @@ export function validateStorageClass(storageClass: StorageClass, problems: Probl
   const { provisioner, parameters } = storageClass;
   if (provisioner) problems.each("provisioner", provisioner, qualifiedNameProblems(provisioner.toLowerCase()));
   if (Object.hasOwn(parameters ?? {}, "")) problems.invalid("parameters", "", "field can not be empty.");
+  for (const [index, { matchLabelExpressions = [] }] of (storageClass.allowedTopologies ?? []).entries()) {
+    for (const [i, { key, values }] of matchLabelExpressions.entries()) {
+      const at = `allowedTopologies[${index}].matchLabelExpressions[${i}]`;
+      if (key) problems.each(`${at}.key`, key, qualifiedNameProblems(key));
+      if (values.length === 0) problems.required(`${at}.values`);
+    }
+  }
 }
 
 export function validateStorageClassUpdate(storageClass: StorageClass, old: StorageClass, problems: Problems): void {
@@ -150,12 +164,15 @@ function validateAccessModes(modes: readonly string[] | undefined, path: string,
 }
 
 function validateClassAndMode(
-  { storageClassName, volumeMode }: { storageClassName?: string; volumeMode?: string },
+  {
+    volumeMode,
+    ...names
+  }: Pick<PersistentVolumeClaimSpec, "storageClassName" | "volumeAttributesClassName" | "volumeMode">,
   problems: Problems,
   path = "spec",
 ): void {
-  if (storageClassName) {
-    problems.each(`${path}.storageClassName`, storageClassName, dnsSubdomainProblems(storageClassName));
+  for (const key of ["storageClassName", "volumeAttributesClassName"] as const) {
+    if (names[key]) problems.each(`${path}.${key}`, names[key], dnsSubdomainProblems(names[key]));
   }
   if (volumeMode !== undefined && !VOLUME_MODES.includes(volumeMode)) {
     problems.notSupported(`${path}.volumeMode`, volumeMode, VOLUME_MODES);

@@ -46,8 +46,8 @@ export function checkStructure(schema: Message, value: object, path: string, pro
 }
 
 function checkField({ definition }: Field<unknown, Presence>, given: unknown, path: string, problems: Problems): void {
-  const { shape, of, values } = definition;
-  if (values !== undefined && given !== "" && !values.includes(given as string)) {
+  const { shape, of, values, explicit } = definition;
+  if (values !== undefined && (given !== "" || explicit) && !values.includes(given as string)) {
     problems.notSupported(path, given, values);
   }
   if (typeof of === "string" || given === undefined) return;

@@ -107,7 +107,7 @@ describe("pods", () => {
       ],
       [{ resources: { requests: { mem: "1" } } }, 'Invalid value: "mem": must be a standard resource for containers'],
       [{ readinessProbe: {} }, "spec.containers[0].readinessProbe: Required value: must specify a handler type"],
-      [{ readinessProbe: { httpGet: {} } }, "spec.containers[0].readinessProbe.httpGet.port: Required value"],
+      [{ readinessProbe: { httpGet: {} } }, "spec.containers[0].readinessProbe.httpGet.port: Invalid value: 0"],
       [
         { livenessProbe: { exec: { command: ["x"] }, successThreshold: 2 } },
         "successThreshold: Invalid value: 2: must be 1",
@@ -200,10 +200,11 @@ describe("pods", () => {
 describe("workloads", () => {
   it("require a selector that matches their template", () => {
     expect(created(DEPLOYMENTS, deployment())).toEqual([]);
-    expect(created(DEPLOYMENTS, {})).toContain("spec: Required value");
+    expect(created(DEPLOYMENTS, {})).toContain("spec.selector: Required value");
     expect(created(DEPLOYMENTS, { spec: {} })).toEqual([
       "spec.selector: Required value",
-      "spec.template: Required value",
+      "spec.template.metadata.labels: Invalid value: {}: `selector` does not match template `labels`",
+      "spec.template.spec.containers: Required value",
     ]);
     expect(created(DEPLOYMENTS, deployment({ selector: { matchLabels: { app: "y" } } }))).toEqual([
       'spec.template.metadata.labels: Invalid value: {"app":"x"}: `selector` does not match template `labels`',

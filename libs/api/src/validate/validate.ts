@@ -1,7 +1,7 @@
 import { withEmptyFields } from "../defaults/empty-fields.ts";
+import { fillRequiredFields } from "../defaults/required-fields.ts";
 import type { KubeObject, Resource } from "../resource.ts";
 import type { CustomResourceDefinition } from "../schema/apiextensions.ts";
-import type { Message } from "../schema/message.ts";
 import { validateAdmissionPolicy, validateAdmissionPolicyBinding } from "./admission-policies.ts";
 import { checkSchemas, validateDefinition, validateDefinitionUpdate } from "./apiextensions.ts";
 import { validateAutoscaler } from "./autoscaling.ts";
@@ -9,6 +9,7 @@ import {
   validateConfigMap,
   validateConfigUpdate,
   validateEvent,
+  validateEventUpdate,
   validateLease,
   validateNamespace,
   validateNode,
@@ -43,6 +44,7 @@ import {
   validateServiceUpdate,
 } from "./service.ts";
 import {
+  validateControllerRevision,
   validateControllerRevisionUpdate,
   validateDaemonSet,
   validateStatefulSet,
@@ -115,7 +117,7 @@ const RULES: ReadonlyMap<string, Rules> = new Map([
   ["/Secret", rules(validateSecret, validateSecretUpdate)],
   ["/Namespace", rules(validateNamespace)],
   ["/Node", rules(validateNode, validateNodeUpdate)],
-  ["/Event", rules(validateEvent)],
+  ["/Event", rules(validateEvent, validateEventUpdate)],
   ["/LimitRange", rules(validateLimitRange)],
   ["/ResourceQuota", rules(validateResourceQuota, validateResourceQuotaUpdate)],
   ["scheduling.k8s.io/PriorityClass", rules(validatePriorityClass, validatePriorityClassUpdate)],
@@ -126,7 +128,7 @@ const RULES: ReadonlyMap<string, Rules> = new Map([
   ["apps/ReplicaSet", rules(validateReplicaSet, validateWorkloadUpdate)],
   ["apps/DaemonSet", rules(validateDaemonSet, validateWorkloadUpdate)],
   ["apps/StatefulSet", rules(validateStatefulSet, validateStatefulSetUpdate)],
-  ["apps/ControllerRevision", rules(() => {}, validateControllerRevisionUpdate)],
+  ["apps/ControllerRevision", rules(validateControllerRevision, validateControllerRevisionUpdate)],
   ["batch/Job", rules(validateJob, validateJobUpdate)],
   ["batch/CronJob", rules(validateCronJob)],
   ["autoscaling/HorizontalPodAutoscaler", rules(validateAutoscaler)],
@@ -213,7 +215,7 @@ export function validateUpdate<T extends KubeObject>(
   validateChanges(resource, update, object, old, problems);
   if (state.list.length === 0) return problems.list;
   const before = new Problems();
-  validateState(resource, old, before);
+  validateState(resource, completed(resource, old), before);
   return [...newErrors(object, state.list, old, before.list), ...problems.list];
 }
 
@@ -231,8 +233,15 @@ function validateChanges(
   update(object, old, literal);
   if (literal.list.length === 0) return;
   const normalized = (one: KubeObject): KubeObject =>
-    withoutZeroValues(resource.schema, withEmptyFields(resource, one));
+    withoutZeroValues(resource.schema, withEmptyFields(resource, completed(resource, one)));
   update(normalized(object), normalized(old), problems);
+}
+
+/** Returns a copy with all required fields, which an object stored by an earlier release may lack. */
+function completed<T extends KubeObject>({ schema }: Resource, object: T): T {
+  const copy = structuredClone(object);
+  fillRequiredFields(schema, copy);
+  return copy;
 }
 
 function rulesOf({ group, kind }: Resource): Rules | undefined {
@@ -241,17 +250,7 @@ function rulesOf({ group, kind }: Resource): Rules | undefined {
 
 function validateState<T extends KubeObject>(resource: Resource<T>, object: T, problems: Problems): void {
   validateMetadata(resource, object, problems);
-  validateBody(resource.schema, object, problems);
+  // Newer components may write values to the status that this version does not support.
+  checkStructure(resource.schema, object, "", problems, "status");
   rulesOf(resource)?.always(object, problems);
-}
-
-/**
- * Validates the structure of everything except `status`, where newer components may write values that this version does
- * not support.
- */
-function validateBody(schema: Message, object: KubeObject, problems: Problems): void {
-  if (schema.fields["spec"] !== undefined && schema.fields["spec"].presence !== "optional" && !("spec" in object)) {
-    problems.required("spec");
-  }
-  checkStructure(schema, object, "", problems, "status");
 }

@@ -1,13 +1,20 @@
-import { VolumeSource, type KeyToPath, type Volume } from "../kinds.ts";
+import { VolumeSource, type DownwardAPIVolumeFile, type KeyToPath, type Volume } from "../kinds.ts";
 import { parseQuantity } from "../quantity.ts";
-import { validateRelativePath } from "./container.ts";
+import { validateFieldRef, validateRelativePath, validateResourceRef } from "./container.ts";
 import type { Problems } from "./field-error.ts";
-import { configKeyProblems, dnsLabelProblems } from "./names.ts";
+import { dnsLabelProblems } from "./names.ts";
+import { validateClaimSpec } from "./storage.ts";
+import { validateDriverSource } from "./volume-drivers.ts";
 
 const SOURCES = Object.keys(VolumeSource.fields);
 const MODE_MAX = 0o777;
+/** Bounds of the lifetime of a projected token, as in Kubernetes. */
+const TOKEN_SECONDS_MIN = 600;
+const TOKEN_SECONDS_MAX = 2 ** 32;
+/** Pod fields that a downward API file can reference with `fieldRef`. */
+const FILE_FIELDS = ["annotations", "labels", "name", "namespace", "uid"].map((field) => `metadata.${field}`);
 
-/** Validates the volumes of a Pod or template, and returns their names. */
+/** Validates the volumes of a Pod or template, and returns the names of the valid ones, which can be mounted. */
 export function validateVolumes(volumes: readonly Volume[], path: string, problems: Problems): Set<string> {
   const names = new Set<string>();
   for (const [index, volume] of volumes.entries()) {
@@ -15,9 +22,9 @@ export function validateVolumes(volumes: readonly Volume[], path: string, proble
     if (volume.name) {
       problems.each(`${at}.name`, volume.name, dnsLabelProblems(volume.name));
       if (names.has(volume.name)) problems.duplicate(`${at}.name`, volume.name);
-      names.add(volume.name);
     }
     validateSource(volume, at, problems);
+    if (!problems.has(at)) names.add(volume.name);
   }
   return names;
 }
@@ -28,6 +35,7 @@ function validateSource(volume: Volume, path: string, problems: Problems): void 
   for (const source of sources.slice(1)) {
     problems.forbidden(`${path}.${source}`, "may not specify more than 1 volume type");
   }
+  if (sources.length > 1) return;
   if (volume.hostPath?.path?.split("/").includes("..")) {
     problems.invalid(`${path}.hostPath.path`, volume.hostPath.path, "must not contain '..'");
   }
@@ -42,27 +50,65 @@ function validateSource(volume: Volume, path: string, problems: Problems): void 
   }
   validateItems(volume.secret?.items, `${path}.secret.items`, problems);
   validateItems(volume.configMap?.items, `${path}.configMap.items`, problems);
-  validateItems(volume.downwardAPI?.items, `${path}.downwardAPI.items`, problems);
-  for (const [index, source] of (volume.projected?.sources ?? []).entries()) {
-    const at = `${path}.projected.sources[${index}]`;
+  validateDownwardItems(volume.downwardAPI?.items, `${path}.downwardAPI`, problems);
+  validateProjections(volume, `${path}.projected`, problems);
+  validateDriverSource(volume, path, problems);
+  if (volume.ephemeral === undefined) return;
+  const template = volume.ephemeral.volumeClaimTemplate;
+  if (template === undefined) problems.required(`${path}.ephemeral.volumeClaimTemplate`);
+  else validateClaimSpec(template.spec, `${path}.ephemeral.volumeClaimTemplate.spec`, problems);
+}
+
+function validateProjections({ projected }: Volume, path: string, problems: Problems): void {
+  const files = new Set<string>();
+  for (const [index, source] of (projected?.sources ?? []).entries()) {
+    const at = `${path}.sources[${index}]`;
     if (Object.keys(source).length > 1) problems.forbidden(at, "may not specify more than 1 volume type per source");
-    if (source.secret && !source.secret.name) problems.required(`${at}.secret.name`);
-    if (source.configMap && !source.configMap.name) problems.required(`${at}.configMap.name`);
-    validateItems(source.secret?.items, `${at}.secret.items`, problems);
-    validateItems(source.configMap?.items, `${at}.configMap.items`, problems);
-    validateItems(source.downwardAPI?.items, `${at}.downwardAPI.items`, problems);
-    const tokenPath = source.serviceAccountToken?.path;
-    if (tokenPath) validateRelativePath(tokenPath, `${at}.serviceAccountToken.path`, problems);
+    for (const kind of ["secret", "configMap"] as const) {
+      if (source[kind] && !source[kind].name) problems.required(`${at}.${kind}.name`);
+      validateItems(source[kind]?.items, `${at}.${kind}.items`, problems);
+    }
+    validateDownwardItems(source.downwardAPI?.items, `${at}.downwardAPI`, problems);
+    for (const item of [source.secret, source.configMap, source.downwardAPI].flatMap((one) => one?.items ?? [])) {
+      if (files.has(item.path)) problems.invalid(path, item.path, "conflicting duplicate paths");
+      files.add(item.path);
+    }
+    if (source.serviceAccountToken === undefined) continue;
+    const { path: file, expirationSeconds: seconds = TOKEN_SECONDS_MIN } = source.serviceAccountToken;
+    validateRelativePath(file, `${at}.serviceAccountToken.path`, problems);
+    if (seconds < TOKEN_SECONDS_MIN || seconds > TOKEN_SECONDS_MAX) {
+      const detail = "may not specify a duration less than 10 minutes or larger than 2^32 seconds";
+      problems.invalid(`${at}.serviceAccountToken.expirationSeconds`, seconds, detail);
+    }
   }
 }
 
-function validateItems(items: readonly Partial<KeyToPath>[] | undefined, path: string, problems: Problems): void {
-  for (const [index, item] of (items ?? []).entries()) {
-    const at = `${path}[${index}]`;
-    if (item.key) problems.each(`${at}.key`, item.key, configKeyProblems(item.key));
-    if (item.path) validateRelativePath(item.path, `${at}.path`, problems);
-    validateMode(item.mode, `${at}.mode`, problems);
+function validateItems(items: readonly KeyToPath[] | undefined, path: string, problems: Problems): void {
+  for (const [index, item] of (items ?? []).entries()) validateFile(item, `${path}[${index}]`, problems);
+}
+
+/** As in Kubernetes, the paths of these errors have no index. */
+function validateDownwardItems(items: readonly DownwardAPIVolumeFile[] = [], path: string, problems: Problems): void {
+  for (const item of items) {
+    const { fieldRef, resourceFieldRef } = item;
+    validateFile(item, path, problems);
+    if (fieldRef) {
+      validateFieldRef(fieldRef, FILE_FIELDS, `${path}.fieldRef`, problems);
+      if (resourceFieldRef) {
+        problems.invalid(path, "resource", "fieldRef and resourceFieldRef can not be specified simultaneously");
+      }
+    } else if (resourceFieldRef) {
+      if (!resourceFieldRef.containerName) problems.required(`${path}.resourceFieldRef.containerName`);
+      validateResourceRef(resourceFieldRef, `${path}.resourceFieldRef`, problems);
+    } else problems.required(path, "one of fieldRef and resourceFieldRef is required");
   }
+}
+
+function validateFile({ path: file, mode }: { path: string; mode?: number }, path: string, problems: Problems): void {
+  validateRelativePath(file, `${path}.path`, problems);
+  // Names such as `..data` are reserved for the atomic update of a volume's files.
+  if (/^\.\.[^/]/.test(file)) problems.invalid(`${path}.path`, file, "must not start with '..'");
+  validateMode(mode, `${path}.mode`, problems);
 }
 
 function validateMode(mode: number | undefined, path: string, problems: Problems): void {

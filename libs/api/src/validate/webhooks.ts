@@ -10,7 +10,7 @@ import type {
 import { type CompiledExpression, compileConditions } from "../rules/admission-rules.ts";
 import type { Problems } from "./field-error.ts";
 import { validateSelector } from "./metadata.ts";
-import { dnsSubdomainProblems, portNumberProblems, qualifiedNameProblems } from "./names.ts";
+import { dns1035LabelProblems, dnsSubdomainProblems, portNumberProblems, qualifiedNameProblems } from "./names.ts";
 
 const OPERATIONS = ["*", "CONNECT", "CREATE", "DELETE", "UPDATE"];
 const REVIEW_VERSIONS = ["v1", "v1beta1"];
@@ -51,6 +51,12 @@ function validateWebhook(webhook: ValidatingWebhook | MutatingWebhook, at: strin
     const message = `must include at least one of ${REVIEW_VERSIONS.join(", ")}`;
     problems.invalid(`${at}.admissionReviewVersions`, admissionReviewVersions, message);
   }
+  const versions = new Set<string>();
+  for (const [index, version] of admissionReviewVersions.entries()) {
+    const wrong = versions.has(version) ? ["duplicate version"] : dns1035LabelProblems(version);
+    problems.each(`${at}.admissionReviewVersions[${index}]`, version, wrong);
+    versions.add(version);
+  }
   for (const key of ["namespaceSelector", "objectSelector"] as const) {
     if (webhook[key] !== undefined) validateSelector(webhook[key], `${at}.${key}`, problems);
   }
@@ -64,6 +70,9 @@ export function validateRule(rule: RuleWithOperations, at: string, problems: Pro
   for (const key of ["operations", "apiGroups", "apiVersions", "resources"] as const) {
     const values = rule[key] ?? [];
     if (values.length === 0) problems.required(`${at}.${key}`);
+    for (const [index, value] of values.entries()) {
+      if (value === "" && (key === "apiVersions" || key === "resources")) problems.required(`${at}.${key}[${index}]`);
+    }
     if (key !== "resources" && values.length > 1 && values.includes("*")) {
       const what = key === "operations" ? "operations" : key === "apiGroups" ? "API groups" : "API versions";
       problems.invalid(`${at}.${key}`, values, `if '*' is present, must not specify other ${what}`);
@@ -99,12 +108,11 @@ export function validateConditions(
 
 function validateClient({ url, service }: WebhookClientConfig, at: string, problems: Problems): void {
   if ((url === undefined) === (service === undefined)) {
-    problems.required(at, "exactly one of url or service is required");
+    return problems.required(at, "exactly one of url or service is required");
   }
   if (url !== undefined) validateUrl(url, `${at}.url`, problems);
   const { path, port } = service ?? {};
-  if (path !== undefined && !path.startsWith("/"))
-    problems.invalid(`${at}.service.path`, path, "must start with a '/'");
+  if (path && !path.startsWith("/")) problems.invalid(`${at}.service.path`, path, "must start with a '/'");
   if (port !== undefined) {
     problems.each(
       `${at}.service.port`,

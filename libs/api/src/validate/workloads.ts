@@ -36,7 +36,6 @@ export function validateReplicaSet({ spec }: ReplicaSet, problems: Problems): vo
   validateSelectorAndTemplate(spec.selector, spec.template, problems);
   notNegative(spec.replicas, "spec.replicas", problems);
   notNegative(spec.minReadySeconds, "spec.minReadySeconds", problems);
-  if (spec.template === undefined) problems.required("spec.template");
 }
 
 export function validateReplicationController({ spec }: ReplicationController, problems: Problems): void {
@@ -79,17 +78,14 @@ export function validateSelectorAndTemplate(
   problems: Problems,
   restartPolicies?: readonly string[],
 ): void {
-  if (selector !== undefined) {
-    validateSelector(selector, "spec.selector", problems);
-    const empty = Object.keys(selector.matchLabels ?? {}).length + (selector.matchExpressions?.length ?? 0) === 0;
-    if (empty) problems.invalid("spec.selector", selector, "empty selector is invalid for deployment");
-    else if (template !== undefined && !labelSelectorMatches(selector, template.metadata?.labels ?? {})) {
-      problems.invalid(
-        "spec.template.metadata.labels",
-        template.metadata?.labels ?? {},
-        "`selector` does not match template `labels`",
-      );
-    }
+  const labels = template?.metadata?.labels ?? {};
+  if (selector !== undefined) validateSelector(selector, "spec.selector", problems);
+  if (selector !== undefined && problems.has("spec.selector")) {
+    problems.invalid("spec.selector", selector, "invalid label selector");
+  } else if (selector === undefined || !labelSelectorMatches(selector, labels)) {
+    problems.invalid("spec.template.metadata.labels", labels, "`selector` does not match template `labels`");
+  } else if (Object.keys(selector.matchLabels ?? {}).length + (selector.matchExpressions?.length ?? 0) === 0) {
+    problems.invalid("spec.selector", selector, "empty selector is invalid for deployment");
   }
   if (template !== undefined) validateTemplate(template, "spec.template", problems, restartPolicies);
 }

@@ -5,6 +5,7 @@ import { certificateApproval, certificateSigning } from "./certificates.ts";
 import { defaultTolerationSeconds } from "./default-tolerations.ts";
 import { convertedProjects } from "./converted.ts";
 import { dependsOn } from "./depends-on.ts";
+import { deprecations } from "./deprecations.ts";
 import { hostPorts } from "./host-ports.ts";
 import { limitRanger } from "./limit-ranger.ts";
 import { defaultIngressClass } from "./ingress-class.ts";
@@ -62,6 +63,7 @@ export function createAdmission(parts: AdmissionParts): Admission {
     runtimeClass,
     podSecurity(auditPodSecurity),
     unenforced,
+    deprecations,
     validatingPolicies(parts),
     // Runs last, so that quota is charged only for objects that all other plugins admit.
     resourceQuota,

@@ -98,11 +98,7 @@ const POD_FIELDS: readonly UnenforcedField[] = [
 ];
 
 const FIELDS: Readonly<Record<string, readonly UnenforcedField[]>> = {
-  services: [
-    field("spec.loadBalancerIP", "except for addresses in the setting services.load-balancer"),
-    field("spec.ipFamilyPolicy", "the cluster has only IPv4 addresses", is("RequireDualStack")),
-    field("spec.ipFamilies", "the cluster has only IPv4 addresses", (all) => (all as string[]).some(isNot("IPv4"))),
-  ],
+  services: [field("spec.loadBalancerIP", "except for addresses in the setting services.load-balancer")],
   persistentvolumes: [
     field("spec.mountOptions"),
     field("spec.volumeAttributesClassName"),

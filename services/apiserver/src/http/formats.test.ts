@@ -223,9 +223,9 @@ describe("typed clients", () => {
   });
 
   it("receive a warning for a Service that requests IPv6", async () => {
-    const body = { metadata: { name: "a" }, spec: { ipFamilies: ["IPv6"], ports: [{ port: 80 }] } };
+    const body = { metadata: { name: "a" }, spec: { loadBalancerIP: "192.0.2.1", ports: [{ port: 80 }] } };
     const { headers } = await send("/api/v1/namespaces/default/services", { method: "POST", body });
-    expect(headers["warning"]).toContain("spec.ipFamilies: stored, not enforced by this release");
+    expect(headers["warning"]).toContain("spec.loadBalancerIP: stored, not enforced by this release");
   });
 
   it("can create a namespace with their finalizer", async () => {

@@ -9,8 +9,7 @@ export function withOwnSelector(resource: Resource, object: KubeObject): KubeObj
   const job = object as Job;
   const { uid = "", name } = job.metadata;
   const { spec } = job;
-  // Validation reports the missing template.
-  if (spec?.template === undefined || spec.manualSelector === true || spec.selector !== undefined) return object;
+  if (spec.manualSelector === true || spec.selector !== undefined) return object;
   const labels = {
     ...spec.template.metadata?.labels,
     [CONTROLLER_UID]: uid,

@@ -5,11 +5,13 @@ import {
   invalidObject,
   notFound,
   servedForm,
+  serverSideApply,
   validateCreate,
   validateStatus,
   validateUpdate,
   validationSteps,
   withEmptyFields,
+  withoutOmittedFields,
 } from "@trireme/api";
 import { type Clock, TriremeError, hasCode } from "@trireme/base";
 import type {
@@ -37,7 +39,7 @@ import { generateName, stampNew, stampUpdate } from "./metadata.ts";
 import { type Change, type Location, type ObjectStore, type Observed, mustNotExist } from "./object-store.ts";
 import { patched } from "./patching.ts";
 import { QuotaQueue } from "./quota-queue.ts";
-import { prepareForCreate } from "./strategy.ts";
+import { prepareForCreate, prepareForUpdate } from "./strategy.ts";
 import {
   NAME_REQUIRED,
   VERSION_REQUIRED,
@@ -315,12 +317,12 @@ export class Registry {
   ): Promise<KubeObject> {
     const { resource } = write.at;
     write.slice.restart();
-    const complete = applyDefaults(resource, structuredClone(named));
+    const complete = withoutOmittedFields(resource, applyDefaults(resource, structuredClone(named)));
     await write.slice.pause();
     const cluster = new ClusterReads(this.objects, observed);
     const admitted = this.admission.mutate(requestOf(write, complete, undefined, cluster));
     // Must run after admission, which may set the resource requests that determine a pod's QoS class.
-    const prepared = prepareForCreate(resource, admitted);
+    const prepared = prepareForCreate(resource, admitted, write.nowMs);
     const object = withOwnSelector(resource, stampNew(resource, prepared, write.nowMs, write.newUid));
     await this.validate(write, object, undefined);
     const next = withEmptyFields(resource, object);
@@ -370,8 +372,10 @@ export class Registry {
     const live = servedForm(resource, current.object);
     await slice.pause();
     const cluster = new ClusterReads(this.objects, observed);
-    const admitted = this.admission.mutate(requestOf(write, incoming, live, cluster));
-    const stamped = stampUpdate(resource, admitted, live, subresource);
+    const admitted = this.admission.mutate(
+      requestOf(write, withoutOmittedFields(resource, incoming, live), live, cluster),
+    );
+    const stamped = prepareForUpdate(resource, stampUpdate(resource, admitted, live, subresource), live, write.nowMs);
     await slice.pause();
     const effects = this.effects(caller, at, stamped, live, observed);
     await this.validate(write, effects.next!, live);

@@ -1,0 +1,18 @@
+import { expect, it } from "vitest";
+import { PODS, type Pod, withoutOmittedFields } from "../index.ts";
+
+const mounts = (more: object) => [{ name: "c", volumeMounts: [{ name: "v", mountPath: "/v", ...more }] }];
+const plain: Pod = { metadata: { name: "a" }, spec: { enableServiceLinks: false, containers: mounts({}) } };
+const zeros: Pod = { ...plain, spec: { ...plain.spec, hostNetwork: false, containers: mounts({ readOnly: false }) } };
+
+it("drops false and 0, except where they differ from an unset field", () => {
+  expect(withoutOmittedFields(PODS, zeros)).toEqual(plain);
+  expect(withoutOmittedFields(PODS, zeros, plain)).toEqual(plain);
+});
+
+it("keeps them in objects of release 0.2.0, and in the copies that controllers make of those", () => {
+  expect(withoutOmittedFields(PODS, zeros, zeros)).toBe(zeros);
+  const owner = { apiVersion: "apps/v1", kind: "ReplicaSet", name: "r", uid: "1", controller: true };
+  const owned = { ...zeros, metadata: { name: "a", ownerReferences: [owner] } };
+  expect(withoutOmittedFields(PODS, owned)).toBe(owned);
+});
