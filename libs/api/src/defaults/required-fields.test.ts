@@ -4,18 +4,22 @@ import { PODS, RESOURCES, applyDefaults, decodeStrict, validateCreate, validateU
 import type { Message } from "../schema/message.ts";
 
 /** Yields, for each message at or below `message`, the smallest object in which it is present and empty. */
-function* skeletons(message: Message): Generator<object> {
+function* skeletons(message: Message, skipped?: string): Generator<object> {
   yield {};
+  if (message.name === skipped) return;
   for (const [name, { definition }] of Object.entries(message.fields)) {
     const { of, shape } = definition;
     if (typeof of === "string" || name === "status") continue;
-    for (const inner of skeletons(of)) yield { [name]: { one: inner, list: [inner], map: { a: inner } }[shape] };
+    for (const inner of skeletons(of, skipped))
+      yield { [name]: { one: inner, list: [inner], map: { a: inner } }[shape] };
   }
 }
 
 it.each(RESOURCES.map((resource) => [resource.kind, resource] as const))("%s with empty parts", (_, resource) => {
   const read = (body: object) => applyDefaults(resource, decodeStrict(resource, body).object);
-  for (const body of skeletons(resource.schema)) {
+  // All templates are validated like that of a Job.
+  const skipped = ["Pod", "Job"].includes(resource.kind) ? undefined : "PodSpec";
+  for (const body of skeletons(resource.schema, skipped)) {
     const object = read(body);
     expect(validateCreate(resource, object)).not.toEqual([]);
     validateUpdate(resource, object, read({}));

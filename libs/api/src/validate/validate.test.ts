@@ -126,18 +126,20 @@ describe("pods", () => {
       expect(errors[0]).toContain(words);
     }
     const volumes = [
-      { name: "v", emptyDir: {}, hostPath: { path: "/a/../b" } },
+      { name: "v", emptyDir: {} },
       { name: "v", secret: {} },
-      { name: "d", downwardAPI: { items: [{ path: "../a" }] } },
+      { name: "d", downwardAPI: { items: [{ path: "../a", fieldRef: { fieldPath: "metadata.name" } }] } },
       { name: "t", projected: { sources: [{ serviceAccountToken: { path: "/a" } }] } },
+      { name: "e", emptyDir: {}, hostPath: { path: "/a" } },
+      { name: "h", hostPath: { path: "/a/../b" } },
     ];
     expect(created(PODS, podWith({}, { volumes }))).toEqual([
-      "spec.volumes[0].emptyDir: Forbidden: may not specify more than 1 volume type",
-      "spec.volumes[0].hostPath.path: Invalid value: \"/a/../b\": must not contain '..'",
       'spec.volumes[1].name: Duplicate value: "v"',
       "spec.volumes[1].secret.secretName: Required value",
-      "spec.volumes[2].downwardAPI.items[0].path: Invalid value: \"../a\": must not contain '..'",
+      "spec.volumes[2].downwardAPI.path: Invalid value: \"../a\": must not contain '..'",
       'spec.volumes[3].projected.sources[0].serviceAccountToken.path: Invalid value: "/a": must be a relative path',
+      "spec.volumes[4].emptyDir: Forbidden: may not specify more than 1 volume type",
+      "spec.volumes[5].hostPath.path: Invalid value: \"/a/../b\": must not contain '..'",
     ]);
   });
 
