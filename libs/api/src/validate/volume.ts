@@ -69,7 +69,9 @@ function validateProjections({ projected }: Volume, path: string, problems: Prob
       validateItems(source[kind]?.items, `${at}.${kind}.items`, problems);
     }
     validateDownwardItems(source.downwardAPI?.items, `${at}.downwardAPI`, problems);
-    for (const item of [source.secret, source.configMap, source.downwardAPI].flatMap((one) => one?.items ?? [])) {
+    for (const item of [source.secret, source.configMap, source.downwardAPI].flatMap<{ path: string }>(
+      (one) => one?.items ?? [],
+    )) {
       if (files.has(item.path)) problems.invalid(path, item.path, "conflicting duplicate paths");
       files.add(item.path);
     }

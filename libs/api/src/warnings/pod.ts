@@ -142,7 +142,9 @@ function* fileWarnings({ name, configMap, secret, downwardAPI, projected }: Volu
   }
   const files: readonly { path: string }[] =
     (configMap ?? secret ?? downwardAPI)?.items ??
-    sources.flatMap((one) => (one.configMap ?? one.secret ?? one.downwardAPI)?.items ?? one.serviceAccountToken ?? []);
+    sources.flatMap<{ path: string }>(
+      (one) => (one.configMap ?? one.secret ?? one.downwardAPI)?.items ?? one.serviceAccountToken ?? [],
+    );
   const kind = configMap ? `ConfigMap "${configMap.name}"` : secret ? `Secret "${secret.secretName}"` : undefined;
   // After sorting, a path that contains others is directly before one of them.
   const paths = files.map(({ path }) => (path.endsWith("/") ? path : `${path}/`)).toSorted();
