@@ -7,6 +7,8 @@ import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import {
+  CONFIGMAPS,
+  type ConfigMap,
   DEPLOYMENTS,
   type Deployment,
   ENDPOINTSLICES,
@@ -391,7 +393,7 @@ describe("the control plane", () => {
     await used("3");
   });
 
-  it("deletes all dependents of a Deployment, and all objects of a namespace", async () => {
+  it("deletes all dependents of a Deployment, and all objects of a namespace, its pods first", async () => {
     await deployments().delete("web", { propagationPolicy: "Background" });
     await eventually("web's pods and sets gone", async () => {
       const sets = await admin.resource<ReplicaSet>(REPLICASETS, "default").list({ labelSelector: "app=web" });
@@ -414,7 +416,16 @@ describe("the control plane", () => {
     const inside = deployment("inside", 2);
     inside.metadata.namespace = "tmp";
     await admin.resource<Deployment>(DEPLOYMENTS, "tmp").create(inside);
+    const [pods, maps] = [admin.resource<Pod>(PODS, "tmp"), admin.resource<ConfigMap>(CONFIGMAPS, "tmp")];
+    await maps.create({ metadata: { name: "kept" } });
+    await pods.create({ metadata: { name: "held", finalizers: ["example.com/a"] }, spec: inside.spec.template.spec! });
     await admin.resource<Namespace>(NAMESPACES).delete("tmp");
+    await eventually("tmp waits for its pods", async () => {
+      const { status } = await admin.resource<Namespace>(NAMESPACES).get("tmp");
+      return status?.conditions?.some(({ reason }) => reason === "SomeFinalizersRemain");
+    });
+    await maps.get("kept");
+    await pods.patch("held", { type: "merge", body: { metadata: { finalizers: null } } });
     await eventually("tmp gone", async () => {
       const { items } = await admin.resource<Namespace>(NAMESPACES).list();
       return items.every((namespace) => namespace.metadata.name !== "tmp");

@@ -2,8 +2,10 @@ import {
   type KubeObject,
   NAMESPACES,
   type Namespace,
+  PODS,
   type Pod,
   RESOURCES,
+  type Resource,
   groupResource,
   splitKey,
 } from "@trireme/api";
@@ -50,9 +52,7 @@ export class NamespaceController implements ReconcilerSpec {
     const namespace = this.context.caches.namespaces.get("", name);
     if (namespace?.metadata.deletionTimestamp === undefined) return;
     if (!(namespace.spec?.finalizers ?? []).includes(FINALIZER)) return;
-    // Use live lists, since a stale cache cannot prove that the namespace is empty. Resources can be deleted
-    // concurrently because nothing can be created in a terminating namespace.
-    const remaining = await Promise.all((await this.resources()).map((resource) => this.deleteAll(resource, name)));
+    const remaining = await this.deleteContent(name);
     const failure = remaining.find((one) => one.failure !== undefined)?.failure;
     if (failure === undefined && remaining.every(({ objects }) => objects.length === 0)) {
       await this.finalize(name, namespace.metadata.uid);
@@ -62,6 +62,17 @@ export class NamespaceController implements ReconcilerSpec {
     await this.writeConditions(namespace, remaining);
     if (failure !== undefined) throw failure;
     return { requeueAfterMs: EMPTYING_REQUEUE_MS };
+  }
+
+  /**
+   * Deletes the pods, and everything else once they are gone, so that no pod runs without its NetworkPolicies. Uses
+   * live lists, since a stale cache cannot prove that the namespace is empty.
+   */
+  private async deleteContent(namespace: string): Promise<Remaining[]> {
+    const pods = await this.deleteAll(PODS as Resource, namespace);
+    if (pods.objects.length > 0 || pods.failure !== undefined) return [pods];
+    // Resources can be deleted concurrently because nothing can be created in a terminating namespace.
+    return Promise.all((await this.resources()).map((resource) => this.deleteAll(resource, namespace)));
   }
 
   /** Returns all namespaced resources, with a single version of each custom resource. */
