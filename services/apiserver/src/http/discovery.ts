@@ -10,7 +10,7 @@ import {
   openApiV3,
   openApiV3Index,
 } from "@trireme/api";
-import { VERSION } from "@trireme/base";
+import { KUBERNETES_MINOR, KUBERNETES_VERSION, VERSION } from "@trireme/base";
 import { type Exchange, headerOf, sendBytes, sendJson, sendPieces } from "./exchange.ts";
 import { DISCOVERY_MEDIA_TYPE, wantsAggregatedDiscovery } from "./negotiation.ts";
 import type { LiveCatalog } from "../storage/catalog.ts";
@@ -20,12 +20,12 @@ import { type Authorize, type Route, get } from "./routes.ts";
 /** The Kubernetes release that this server is compatible with, as shown by `kubectl version`. */
 const VERSION_INFO = {
   major: "1",
-  minor: "35",
+  minor: String(KUBERNETES_MINOR),
   emulationMajor: "1",
-  emulationMinor: "35",
+  emulationMinor: String(KUBERNETES_MINOR),
   minCompatibilityMajor: "1",
-  minCompatibilityMinor: "34",
-  gitVersion: `v1.35.0+trireme-${VERSION}`,
+  minCompatibilityMinor: String(KUBERNETES_MINOR - 1),
+  gitVersion: `${KUBERNETES_VERSION}+trireme-${VERSION}`,
   gitCommit: "",
   gitTreeState: "clean",
   buildDate: "1970-01-01T00:00:00Z",

@@ -1,4 +1,4 @@
-import { VERSION, ownValue } from "@trireme/base";
+import { KUBERNETES_VERSION, VERSION, ownValue } from "@trireme/base";
 import { type Resource, groupResource } from "@trireme/api";
 import { Exposition, type Registry } from "@trireme/telemetry";
 import type { PriorityLevel, Seat } from "../request/in-flight-limits.ts";
@@ -107,7 +107,7 @@ export function createApiMetrics(registry: Registry, cache: WatchCache, resource
   });
   registry
     .gauge("kubernetes_build_info", "Build information.", ["git_version"] as const)
-    .set(1, { git_version: `v1.35.0+trireme-${VERSION}` });
+    .set(1, { git_version: `${KUBERNETES_VERSION}+trireme-${VERSION}` });
   return {
     request({ dry_run, ...given }, code, seconds, isLong = false) {
       const labels = { ...given, verb: ownValue(VERBS, given.verb) ?? "other" };

@@ -1,13 +1,10 @@
 import { readFile, statfs } from "node:fs/promises";
 import { arch, availableParallelism, release, totalmem } from "node:os";
 import { join } from "node:path";
-import type { Clock } from "@trireme/base";
+import { type Clock, KUBERNETES_VERSION } from "@trireme/base";
 import { sleep } from "@trireme/base";
 import type { Cri } from "@trireme/cri";
 import type { MachineFacts, NodeHealth } from "./node-object.ts";
-
-/** Kubernetes version that the agent reports, for tools that check the kubelet version. */
-const KUBERNETES_VERSION = "v1.34.0";
 
 /** Retry budget for reaching containerd, which may still be starting. */
 const RUNTIME_ATTEMPTS = 50;

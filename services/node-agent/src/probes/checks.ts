@@ -3,7 +3,7 @@ import { request as httpRequest } from "node:http";
 import { request as httpsRequest } from "node:https";
 import { connect } from "node:net";
 import { type Container, type HTTPGetAction, type Probe, parsePort } from "@trireme/api";
-import { MAX_TIMEOUT_MS, TriremeError, errorFrom } from "@trireme/base";
+import { KUBERNETES_MINOR, MAX_TIMEOUT_MS, TriremeError, errorFrom } from "@trireme/base";
 import type { Cri } from "@trireme/cri";
 import { grpcCheck } from "./grpc-check.ts";
 import type { CheckResult } from "./probe-state.ts";
@@ -80,7 +80,13 @@ export async function httpCheck(
   let at = { action, host, port };
   for (let redirects = 0; ; redirects++) {
     const left = Math.max(1, until - performance.now());
-    const { status, headers } = await requestOnce(at.action, at.host, at.port, left, "kube-probe/1.34");
+    const { status, headers } = await requestOnce(
+      at.action,
+      at.host,
+      at.port,
+      left,
+      `kube-probe/1.${KUBERNETES_MINOR}`,
+    );
     const next = status >= 300 && status < 400 ? redirected(at, headers.location) : undefined;
     if (next === undefined) {
       const ok = status >= 200 && status < 400;

@@ -1,5 +1,5 @@
 import type { Container, LifecycleHandler, Pod } from "@trireme/api";
-import { type Clock, TriremeError, sleep } from "@trireme/base";
+import { type Clock, KUBERNETES_MINOR, TriremeError, sleep } from "@trireme/base";
 import type { Cri } from "@trireme/cri";
 import type { Logger } from "@trireme/telemetry";
 import { findContainer } from "../pods/containers.ts";
@@ -84,7 +84,7 @@ export class LifecycleHooks {
     }
     if (httpGet !== undefined) {
       const port = portOf(httpGet.port, container);
-      await requestOnce(httpGet, httpGet.host || podIP, port, timeoutMs, "kube-lifecycle/1.34");
+      await requestOnce(httpGet, httpGet.host || podIP, port, timeoutMs, `kube-lifecycle/1.${KUBERNETES_MINOR}`);
     } else if (tcpSocket !== undefined) {
       const port = portOf(tcpSocket.port, container);
       const { ok, message } = await tcpCheck(tcpSocket.host || podIP, port, timeoutMs);
