@@ -66,11 +66,16 @@ export function reviewBody(
     ...(namespace === undefined ? {} : { namespace }),
     operation,
     userInfo: { username: user.name, uid: user.uid, groups: user.groups, extra: user.extra },
-    object: shown(object),
+    // The options of a connection have metadata only inside the server, to identify their target.
+    object: operation === "CONNECT" ? withoutMetadata(object!) : shown(object),
     oldObject: shown(old),
     dryRun,
     ...(options === undefined ? {} : { options: { kind: options, apiVersion: "meta.k8s.io/v1" } }),
   };
+}
+
+function withoutMetadata({ metadata: _, ...options }: KubeObject): object {
+  return options;
 }
 
 /** Returns the object's GroupVersionKind. Subresource bodies, such as an Eviction, keep their own kind. */

@@ -36,7 +36,7 @@ import { bindAll, createBinding } from "./binding-requests.ts";
 import { checkCertificateRequest } from "./certificate-requests.ts";
 import { toDeletionOptions } from "./deletion-options.ts";
 import type { PodLogs } from "./pod-logs.ts";
-import type { PodStreams, StreamKind, Tunnel } from "./pod-streams.ts";
+import { type PodStreams, type StreamKind, type Tunnel, streamOptionsOf } from "./pod-streams.ts";
 import { answerReview } from "./reviews.ts";
 import { createToken } from "./token-requests.ts";
 
@@ -266,7 +266,7 @@ export class ResourceOperations {
     if (protocols === undefined) {
       throw new TriremeError("BadRequest", `Upgrade request required: ${kind} needs a WebSocket or SPDY/3.1`);
     }
-    await this.connect(caller, { ...target, subresource: kind }, Object.fromEntries(query));
+    await this.connect(caller, { ...target, subresource: kind }, streamOptionsOf(kind, query));
     return this.parts.streams.open(pod, kind, query, protocols, signal);
   }
 

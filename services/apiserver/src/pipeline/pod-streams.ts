@@ -120,6 +120,20 @@ export function tunnelOpenOf(
   return { ...open, exec: { container, command, streams: { ...streams, tty } } };
 }
 
+/** Returns the PodExecOptions, PodAttachOptions or PodPortForwardOptions of a request, without zero values. */
+export function streamOptionsOf(kind: StreamKind, query: URLSearchParams): object {
+  const options =
+    kind === "portforward"
+      ? { ports: portsOf(query) }
+      : {
+          ...Object.fromEntries(["stdin", "stdout", "stderr", "tty"].map((name) => [name, isTrue(query, name)])),
+          container: query.get("container"),
+          command: kind === "exec" && query.getAll("command"),
+        };
+  const isSet = (value: unknown): boolean => (Array.isArray(value) ? value.length > 0 : Boolean(value));
+  return Object.fromEntries(Object.entries(options).filter(([, value]) => isSet(value)));
+}
+
 function portsOf(query: URLSearchParams): number[] {
   const texts = query.getAll("ports").flatMap((value) => value.split(","));
   if (texts.length > MAX_PORTS)

@@ -56,7 +56,7 @@ export class ResourceProxy {
       return;
     }
     const { targets, tls } = await this.locate(target);
-    await this.operations.connect(caller, target, { path });
+    await this.operations.connect(caller, target, path === "" ? {} : { path });
     const release = this.admit(targets[0]!.node, flowOf(caller.actor ?? caller.user));
     let connection: Duplex | undefined;
     try {
