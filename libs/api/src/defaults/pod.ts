@@ -5,6 +5,8 @@ export function defaultPod(pod: Pod): void {
   defaultPodSpec(pod.spec);
   const { spec } = pod;
   spec.enableServiceLinks ??= true;
+  // As in Kubernetes, a template keeps a negative value.
+  if (spec.terminationGracePeriodSeconds! < 0) spec.terminationGracePeriodSeconds = 1;
   for (const container of [...spec.containers, ...(spec.initContainers ?? [])]) requestsFromLimits(container);
 }
 

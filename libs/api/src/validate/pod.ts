@@ -60,10 +60,6 @@ export function validatePodSpec(spec: PodSpec, path: string, problems: Problems)
     }
   }
   validateHostPorts(spec, path, problems);
-  const grace = spec.terminationGracePeriodSeconds;
-  if (grace !== undefined && grace < 0) {
-    problems.invalid(`${path}.terminationGracePeriodSeconds`, grace, "must be greater than or equal to 0");
-  }
   const deadline = spec.activeDeadlineSeconds;
   if (deadline !== undefined && (deadline < 1 || deadline > 2 ** 31 - 1)) {
     problems.invalid(`${path}.activeDeadlineSeconds`, deadline, "must be between 1 and 2147483647, inclusive");

@@ -1,15 +1,18 @@
 import type { Pod, Toleration } from "@trireme/api";
-import { type AdmissionPlugin, isCreateOf } from "./plugin.ts";
+import { type AdmissionPlugin, isCore } from "./plugin.ts";
 
 /** Much shorter than Kubernetes' 300 s, which leaves pods bound to a dead node for five minutes. */
 const DEFAULT_TOLERATION_SECONDS = 5;
 
 const TAINTS = ["node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable"];
 
-/** Adds default not-ready and unreachable tolerations to pods that do not already tolerate these taints. */
+/**
+ * Adds default not-ready and unreachable tolerations to pods that do not already tolerate these taints. Also applies to
+ * updates, which may replace the list with that of a manifest.
+ */
 export const defaultTolerationSeconds: AdmissionPlugin = {
   name: "DefaultTolerationSeconds",
-  appliesTo: isCreateOf("pods"),
+  appliesTo: ({ resource, subresource }) => isCore(resource, "pods") && subresource === undefined,
   mutate({ object }) {
     const pod = object as Pod;
     const own = pod.spec.tolerations ?? [];
