@@ -45,6 +45,8 @@ export { publishedSchema } from "./custom/publish.ts";
 export { type SchemaNode } from "./custom/schema-node.ts";
 export { validateCustom } from "./custom/validate.ts";
 export { applyDefaults } from "./defaults/defaults.ts";
+export { parseDuration } from "@trireme/cel";
+export { asGoMap, stringifyObject } from "./go-json.ts";
 export { withEmptyFields } from "./defaults/empty-fields.ts";
 export { withoutOmittedFields } from "./defaults/omitted-fields.ts";
 export { warningsFor } from "./warnings/warnings.ts";

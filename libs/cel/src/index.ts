@@ -12,3 +12,4 @@ export { Pattern, compilePattern } from "./pattern.ts";
 export { type Environment, type Evaluation, type Program, compile, evaluate, functionsWith } from "./program.ts";
 export { EvaluationError, Lazy, Opaque, Optional } from "./run/values.ts";
 export { parseUrl } from "./url.ts";
+export { parseDuration } from "./run/time.ts";

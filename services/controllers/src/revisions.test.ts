@@ -1,7 +1,7 @@
-import type { ControllerRevision, DaemonSet } from "@trireme/api";
+import { type ControllerRevision, type DaemonSet, stringifyObject } from "@trireme/api";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { type RevisionAction, decideRevisions, revisionName, templateOf } from "./revisions.ts";
+import { type RevisionAction, decideRevisions, revisionData, revisionName, templateOf } from "./revisions.ts";
 
 function daemonSet(image: string, limit?: number): DaemonSet {
   return {
@@ -18,7 +18,7 @@ function existing(image: string, revision: number, owner = "ds-1"): ControllerRe
   const of = daemonSet(image);
   return {
     metadata: {
-      name: revisionName(of),
+      name: revisionName(of, []),
       ownerReferences: [{ apiVersion: "apps/v1", kind: "DaemonSet", name: "agent", uid: owner, controller: true }],
     },
     data: { spec: { template: { ...of.spec.template, $patch: "replace" } } },
@@ -33,7 +33,7 @@ function summary(actions: readonly RevisionAction[]): string[] {
   });
 }
 
-const name = (image: string): string => revisionName(daemonSet(image));
+const name = (image: string): string => revisionName(daemonSet(image), []);
 
 describe("the template history", () => {
   it("adds each new template as the newest revision", () => {
@@ -86,4 +86,32 @@ it("keeps revisions in use, and has the current template last after any history 
       }
     }),
   );
+});
+
+describe("the data of a revision", () => {
+  const owner = daemonSet("a");
+  const env = [{ name: "A", value: "", valueFrom: { resourceFieldRef: { resource: "limits.cpu" } } }];
+  const container = { name: "c", image: "a", command: ["a && b"], args: [], env };
+  owner.spec.template.spec = { hostNetwork: false, containers: [container], automountServiceAccountToken: false };
+  const revision = { ...existing("a", 1), data: revisionData(owner.spec.template) };
+  revision.metadata.name = revisionName(owner, []);
+
+  it("is encoded as by Go", () => {
+    expect(stringifyObject({ ...revision, kind: "ControllerRevision" })).toContain(
+      '"data":{"spec":{"template":{"$patch":"replace","metadata":{"labels":{"app":"agent"}},"spec":{' +
+        '"automountServiceAccountToken":false,"containers":[{"command":["a \\u0026\\u0026 b"],"env":[{"name":"A",' +
+        '"valueFrom":{"resourceFieldRef":{"divisor":"0","resource":"limits.cpu"}}}],"image":"a","name":"c",' +
+        '"resources":{}}]}}}}',
+    );
+  });
+
+  it("restores a template that belongs to the same revision", () => {
+    const undone = { ...owner, spec: { ...owner.spec, template: templateOf(revision) } };
+    expect(revisionName(undone, [revision, existing("b", 2)])).toBe(revision.metadata.name);
+  });
+
+  it("may be that of an older release, without a new revision", () => {
+    const old = { ...revision, data: { spec: { template: { ...owner.spec.template, $patch: "replace" } } } };
+    expect(decideRevisions(owner, [old], new Set())).toEqual([]);
+  });
 });

@@ -4,12 +4,13 @@ import {
   type ControllerRevision,
   type KubeObject,
   type LabelSelector,
-  type PodTemplateSpec,
+  PodTemplateSpec,
   type Resource,
+  asGoMap,
 } from "@trireme/api";
 import { assert, hasCode } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
-import { templateHash } from "./deployment/template.ts";
+import { templateHash, templatesEqual } from "./deployment/template.ts";
 import { controllerOf, controllerReference } from "./ownership.ts";
 
 /** Pod label that identifies the revision the pod was created from. */
@@ -25,18 +26,48 @@ export type RevisionAction =
   | { readonly type: "renumber"; readonly existing: ControllerRevision; readonly revision: number }
   | { readonly type: "delete"; readonly existing: ControllerRevision };
 
-export function revisionHash({ spec }: Revised): string {
-  return templateHash(spec.template, undefined);
+/**
+ * Returns the hash of the current template's revision. An undo restores a template from a revision's data, which omits
+ * zero values and so has another hash. Such a template keeps the hash of that revision, and its pods keep running.
+ */
+export function revisionHash(owner: Revised, existing: readonly ControllerRevision[]): string {
+  const { metadata, spec } = owner;
+  const hash = templateHash(spec.template, undefined);
+  const prefix = `${metadata.name}-`;
+  const own = historyOf(owner, existing).filter((one) => one.metadata.name.startsWith(prefix));
+  if (own.some((one) => one.metadata.name === prefix + hash)) return hash;
+  const template = asGoMap(PodTemplateSpec, spec.template) as unknown as PodTemplateSpec;
+  const same = own.findLast((one) => patchOf(one) !== undefined && templatesEqual(templateOf(one), template));
+  return same?.metadata.name.slice(prefix.length) ?? hash;
 }
 
 /** Returns the name of the current template's revision. */
-export function revisionName(owner: Revised): string {
-  return `${owner.metadata.name}-${revisionHash(owner)}`;
+export function revisionName(owner: Revised, existing: readonly ControllerRevision[]): string {
+  return `${owner.metadata.name}-${revisionHash(owner, existing)}`;
+}
+
+/** Returns the revisions of `owner`, the oldest first. */
+function historyOf(owner: Revised, existing: readonly ControllerRevision[]): ControllerRevision[] {
+  return existing
+    .filter((one) => controllerOf(one)?.uid === owner.metadata.uid)
+    .toSorted((a, b) => a.revision - b.revision);
+}
+
+/**
+ * Returns the data of a revision: a strategic merge patch that replaces the template. kubectl applies it for an undo,
+ * and compares it byte for byte with its own encoding of the template.
+ */
+export function revisionData(template: PodTemplateSpec): Record<string, unknown> {
+  return { spec: { template: { $patch: "replace", ...asGoMap(PodTemplateSpec, template) } } };
+}
+
+function patchOf({ data }: ControllerRevision): PodTemplateSpec | undefined {
+  return (data as { spec?: { template?: PodTemplateSpec } } | undefined)?.spec?.template;
 }
 
 /** Returns the template stored in a revision. */
-export function templateOf({ data }: ControllerRevision): PodTemplateSpec {
-  const template = (data as { spec?: { template?: PodTemplateSpec } } | undefined)?.spec?.template;
+export function templateOf(revision: ControllerRevision): PodTemplateSpec {
+  const template = patchOf(revision);
   assert(template !== undefined, "a revision must contain a template");
   const { $patch: _, ...rest } = template as PodTemplateSpec & { $patch?: string };
   return rest;
@@ -51,10 +82,8 @@ export function decideRevisions(
   existing: readonly ControllerRevision[],
   used: ReadonlySet<string>,
 ): RevisionAction[] {
-  const name = revisionName(owner);
-  const own = existing
-    .filter((one) => controllerOf(one)?.uid === owner.metadata.uid)
-    .toSorted((a, b) => a.revision - b.revision);
+  const name = revisionName(owner, existing);
+  const own = historyOf(owner, existing);
   const newest = own.at(-1)?.revision ?? 0;
   // Cap the revision: the API rejects larger integers, and an unwritable history would block every rollout.
   const revision = Math.min(newest + 1, Number.MAX_SAFE_INTEGER);
@@ -118,8 +147,7 @@ function revisionOf(
       ...(annotations === undefined ? {} : { annotations }),
       ownerReferences: [controllerReference(resource, owner)],
     },
-    // The format that kubectl applies for an undo: a strategic merge patch that replaces the template.
-    data: { spec: { template: { ...owner.spec.template, $patch: "replace" } } },
+    data: revisionData(owner.spec.template),
     revision,
   };
 }

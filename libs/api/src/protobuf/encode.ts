@@ -1,5 +1,6 @@
 import { TriremeError } from "@trireme/base";
 import { fromBase64 } from "../base64.ts";
+import { withGoEscapes } from "../go-json.ts";
 import { messageForKind } from "../messages.ts";
 import { ListMeta, ObjectMeta } from "../schema/meta.ts";
 import { type Message, type Scalar, packageOf, ref } from "../schema/message.ts";
@@ -149,7 +150,7 @@ function writeValue(writer: BackwardWriter, number: number, of: Scalar | Message
         for (const item of (value as string[]).toReversed()) writer.bytesField(1, item);
       });
     case "any":
-      return writer.nested(number, () => writer.bytesField(1, JSON.stringify(value)));
+      return writer.nested(number, () => writer.bytesField(1, withGoEscapes(JSON.stringify(value))));
   }
 }
 

@@ -35,7 +35,7 @@ export interface ObjectFieldSelector extends Infer<typeof ObjectFieldSelector> {
 export const ResourceFieldSelector = core.atomic("ResourceFieldSelector", {
   containerName: str(1),
   resource: str(2).required(),
-  divisor: quantity(3),
+  divisor: quantity(3).neverOmitted(),
 });
 export interface ResourceFieldSelector extends Infer<typeof ResourceFieldSelector> {}
 

@@ -1,5 +1,5 @@
 /** Encodes objects, lists and watch events as JSON, YAML or protobuf. */
-import { encodeProtobuf, protobufListHead, protobufListItem, protobufWatchEvent } from "@trireme/api";
+import { encodeProtobuf, protobufListHead, protobufListItem, protobufWatchEvent, stringifyObject } from "@trireme/api";
 import { formatYaml } from "../yaml/format-yaml.ts";
 import type { Encoding } from "./negotiation.ts";
 
@@ -9,7 +9,7 @@ import type { Encoding } from "./negotiation.ts";
 export function encode(value: object, encoding: Encoding): Buffer {
   switch (encoding) {
     case "json":
-      return Buffer.from(JSON.stringify(value));
+      return Buffer.from(stringifyObject(value));
     case "yaml":
       return Buffer.from(formatYaml(value));
     case "protobuf":

@@ -234,3 +234,18 @@ describe("typed clients", () => {
     expect(json["spec"]).toEqual({ finalizers: ["example.com/a", "kubernetes"] });
   });
 });
+
+it("serves the data of a ControllerRevision with its key order and with Go's escapes", async () => {
+  const path = "/apis/apps/v1/namespaces/default/controllerrevisions";
+  const body = { metadata: { name: "a" }, revision: 1, data: { b: "<&>", a: 1 } };
+  const answers = [await send(path, { method: "POST", body }), await send(path), await get(`${path}/a`, PROTOBUF)];
+  for (const { bytes } of answers) expect(bytes.toString()).toContain(String.raw`{"b":"\u003c\u0026\u003e","a":1}`);
+});
+
+it.each(["/version", `${MAPS}/a`])("%s accepts only a duration as timeout", async (path) => {
+  for (const timeout of ["", "0s", "1m30s", "3m"]) expect((await send(`${path}?timeout=${timeout}`)).status).toBe(200);
+  expect((await send(`${path}?timeout=invalid`)).json).toMatchObject({
+    code: 400,
+    message: 'invalid timeout specified in the request URL - time: invalid duration "invalid"',
+  });
+});

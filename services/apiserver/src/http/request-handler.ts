@@ -10,7 +10,7 @@ import type { InFlightLimits } from "../request/in-flight-limits.ts";
 import type { RequestPacer } from "../request/request-pacer.ts";
 import type { Caller } from "../request/request.ts";
 import { unauthenticated } from "../request/policy.ts";
-import { isTrue } from "../request/query.ts";
+import { isTrue, timeoutOf } from "../request/query.ts";
 import { ANONYMOUS, type User } from "../request/user.ts";
 import type { AggregatedApi, AggregatedApis } from "./aggregation/aggregated-apis.ts";
 import { auditedPath } from "./audited-path.ts";
@@ -86,7 +86,7 @@ export class RequestHandler {
     const closed = new AbortController();
     response.on("close", () => closed.abort(CLOSED));
     response.on("error", () => closed.abort(CLOSED));
-    const resources = new RequestResources(clock, () => this.fail(request, response, timedOut(), closed.signal));
+    const resources = new RequestResources(clock, (ms) => this.fail(request, response, timedOut(ms), closed.signal));
     resources.limitTime(UNAUTHENTICATED_TIMEOUT_MS);
     const labels: { current: RequestLabels } = { current: { ...NO_RESOURCE, verb: request.method ?? "" } };
     const audit = this.beginAudit(request);
@@ -102,6 +102,7 @@ export class RequestHandler {
         await pacer.turn(exchange.caller.user);
       }
       closed.signal.throwIfAborted();
+      if (route !== undefined) resources.shortenTime(timeoutOf(exchange.query));
       if (route?.authorize === "public") await this.servePublic(route, exchange);
       else await this.serveAuthenticated(route, exchange, resources, labels);
       if (labels.current.resource === "") auditPath();
@@ -260,6 +261,8 @@ export class RequestHandler {
   ): Promise<void> {
     const { limits, resources: handler } = this.parts;
     const isLong = isLongRunning(verb, info);
+    // The query of a proxy request belongs to its target.
+    if (!isLong) resources.shortenTime(timeoutOf(exchange.query));
     const seat = isLong ? "longRunning" : verb === "get" || verb === "list" ? "readOnly" : "mutating";
     // Charge seats to the authenticated user, so that impersonation cannot bypass per-user limits.
     const user = exchange.caller.actor ?? exchange.caller.user;
@@ -309,12 +312,12 @@ function socketOf(request: Request): TLSSocket {
 /** The seats, memory reservations and timeout of a request, held until its response is complete. */
 class RequestResources {
   private readonly clock: Clock;
-  private readonly onTimeout: () => void;
+  private readonly onTimeout: (ms: number) => void;
   private readonly releases: (() => void)[] = [];
   private cancelTimeout: (() => void) | undefined;
   private isReleased = false;
 
-  constructor(clock: Clock, onTimeout: () => void) {
+  constructor(clock: Clock, onTimeout: (ms: number) => void) {
     this.clock = clock;
     this.onTimeout = onTimeout;
   }
@@ -327,7 +330,13 @@ class RequestResources {
   /** Resets the timeout to `ms` from now. `undefined` disables it. */
   limitTime(ms: number | undefined): void {
     this.cancelTimeout?.();
-    this.cancelTimeout = ms === undefined || this.isReleased ? undefined : this.clock.after(ms, this.onTimeout);
+    this.cancelTimeout =
+      ms === undefined || this.isReleased ? undefined : this.clock.after(ms, () => this.onTimeout(ms));
+  }
+
+  /** Adds the timeout that the client requested. The server's own timeout still applies. */
+  shortenTime(ms: number | undefined): void {
+    if (ms !== undefined && ms < REQUEST_TIMEOUT_MS) this.add(this.clock.after(ms, () => this.onTimeout(ms)));
   }
 
   release(): void {
@@ -364,6 +373,6 @@ const NO_RESOURCE: RequestLabels = {
   dry_run: "",
 };
 
-function timedOut(): TriremeError {
-  return new TriremeError("Timeout", `the request did not complete within ${REQUEST_TIMEOUT_MS / 1000} s`);
+function timedOut(ms: number): TriremeError {
+  return new TriremeError("Timeout", `the request did not complete within ${ms / 1000} s`);
 }

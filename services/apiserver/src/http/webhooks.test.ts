@@ -9,7 +9,7 @@ import { readKeyPair } from "@trireme/pki";
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from "vitest";
 import { type AgentFixture, serviceAt, startAgent } from "../agent-fixture.ts";
 import { podNamed } from "../fixture.ts";
-import { type ServerFixture, startServer } from "../server-fixture.ts";
+import { type ServerFixture, sendTo, startServer } from "../server-fixture.ts";
 
 // Goal: admission webhooks admit and deny writes as in Kubernetes. Method: an HTTPS server behind a Service returns
 // scripted responses.
@@ -385,6 +385,30 @@ describe("a validating webhook", () => {
     expect([code, body.message]).toEqual([400, expect.stringContaining("denied the request: no")]);
     const request = { operation: "CONNECT", name: "proxied", object: { kind: "PodProxyOptions", path: "/x" } };
     expect(calls.map((one) => one.request)).toMatchObject([request]);
+  });
+
+  it.each([
+    ["exec?command=a&command=b&stdout=1&tty=false", { kind: "PodExecOptions", command: ["a", "b"], stdout: true }],
+    ["attach?stdin=true&container=a&container=b&x=y", { kind: "PodAttachOptions", stdin: true, container: "a" }],
+    ["portforward?ports=80,81", { kind: "PodPortForwardOptions", ports: [80, 81] }],
+  ])("receives the typed options of %s", async (path, options) => {
+    decide = () => ({ allowed: false });
+    const name = path.split("?")[0]!;
+    const connects = [{ ...rule(`pods/${name}`).rules[0], operations: ["CONNECT"] }];
+    await configure("validating", { path: "/connect.x", rules: connects });
+    await send("POST", "/api/v1/namespaces/default/pods", podNamed(name, { nodeName: "node1" }));
+    const headers = { connection: "Upgrade", upgrade: "SPDY/3.1", "x-stream-protocol-version": "v4.channel.k8s.io" };
+    await sendTo(server.dir, server.ports.rest, `/api/v1/namespaces/default/pods/${name}/${path}`, { headers });
+    expect(calls.map(({ request }) => [request.name, request.object])).toEqual([
+      [name, { apiVersion: "v1", ...options }],
+    ]);
+  });
+
+  it("is not awaited beyond the timeout of the request", async () => {
+    decide = () => new Promise(() => undefined);
+    await configure("validating", { path: "/slow.x" });
+    const { code, body } = await send("POST", `${MAPS}?timeout=100ms`, { metadata: { name: "late" } });
+    expect([code, body.message]).toEqual([504, expect.stringContaining("within 0.1 s")]);
   });
 
   it("that fails is ignored or rejects the request", async () => {

@@ -2,6 +2,7 @@
  * Query parameters, read as Kubernetes does: the first value of a repeated parameter wins, and unknown ones are
  * ignored.
  */
+import { parseDuration } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
 
 /**
@@ -24,4 +25,14 @@ export function integerOf(query: URLSearchParams, name: string): number | undefi
   const value = /^[+-]?[0-9]{1,19}$/.test(text) ? Number(text) : Number.NaN;
   if (Number.isSafeInteger(value)) return value;
   throw new TriremeError("BadRequest", `${name}: Invalid value: ${JSON.stringify(text)}: must be an integer`);
+}
+
+/** Parses `timeout`, a duration such as `32s`, to milliseconds; undefined if absent or not positive. Throws BadRequest. */
+export function timeoutOf(query: URLSearchParams): number | undefined {
+  const text = query.get("timeout");
+  if (!text) return undefined;
+  const nanos = parseDuration(text);
+  if (nanos !== undefined) return nanos > 0n ? Number(nanos) / 1e6 : undefined;
+  const reason = `time: invalid duration ${JSON.stringify(text)}`;
+  throw new TriremeError("BadRequest", `invalid timeout specified in the request URL - ${reason}`);
 }

@@ -1,4 +1,4 @@
-import type { KubeObject } from "@trireme/api";
+import { type KubeObject, stringifyObject } from "@trireme/api";
 
 export type EventType = "ADDED" | "MODIFIED" | "DELETED";
 
@@ -52,7 +52,7 @@ export class StoredObject {
 
 /** Serializes to an unpooled buffer, since a long-lived pooled one would keep unrelated data alive. */
 function encode(object: KubeObject): Buffer {
-  const text = JSON.stringify(object);
+  const text = stringifyObject(object);
   const bytes = Buffer.allocUnsafeSlow(Buffer.byteLength(text));
   bytes.write(text);
   return bytes;

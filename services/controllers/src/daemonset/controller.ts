@@ -44,7 +44,7 @@ export class DaemonSetController extends PodController<DaemonSet> {
   }
 
   protected async sync(daemonSet: DaemonSet, pods: readonly Pod[]): Promise<SyncResult> {
-    const revision = revisionHash(daemonSet);
+    const revision = revisionHash(daemonSet, this.revisions.list(daemonSet.metadata.namespace));
     const nodes = this.context.caches.nodes.list();
     const observed = { daemonSet, revision, pods, nodes, isLost: this.isNodeLost };
     const { actions, status, requeueAfterMs } = decideDaemonSet(observed, this.context.clock.now());

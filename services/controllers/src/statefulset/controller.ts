@@ -59,7 +59,8 @@ export class StatefulSetController extends PodController<StatefulSet> {
   }
 
   protected async sync(set: StatefulSet, pods: readonly Pod[]): Promise<SyncResult> {
-    const observed = { set, updateRevision: revisionName(set), pods, isLost: this.isNodeLost };
+    const updateRevision = revisionName(set, this.revisions.list(set.metadata.namespace));
+    const observed = { set, updateRevision, pods, isLost: this.isNodeLost };
     const { actions, status, requeueAfterMs } = decideStatefulSet(observed, this.context.clock.now());
     if (set.metadata.deletionTimestamp === undefined) {
       await this.updateRevisions(set, pods);
@@ -76,8 +77,9 @@ export class StatefulSetController extends PodController<StatefulSet> {
   private async updateRevisions(set: StatefulSet, pods: readonly Pod[]): Promise<void> {
     const labels = pods.map((pod) => pod.metadata.labels?.[REVISION_LABEL]);
     const used = [...labels, set.status?.currentRevision].filter((one) => one !== undefined);
-    const history = decideRevisions(set, this.revisions.list(set.metadata.namespace), new Set(used));
-    const hash = { [HASH_LABEL]: revisionHash(set) };
+    const existing = this.revisions.list(set.metadata.namespace);
+    const history = decideRevisions(set, existing, new Set(used));
+    const hash = { [HASH_LABEL]: revisionHash(set, existing) };
     await applyRevisions(this.context.client, STATEFULSETS as Resource, set, hash, history);
   }
 
@@ -137,8 +139,8 @@ export class StatefulSetController extends PodController<StatefulSet> {
   }
 
   private async templateFor(set: StatefulSet, revision: string): Promise<PodTemplateSpec> {
-    if (revision === revisionName(set)) return set.spec.template;
     const { namespace = "" } = set.metadata;
+    if (revision === revisionName(set, this.revisions.list(namespace))) return set.spec.template;
     const existing = this.revisions.get(namespace, revision);
     return templateOf(
       existing ??
