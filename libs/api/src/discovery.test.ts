@@ -36,6 +36,7 @@ it("returns the core group at /api and named groups at /apis", () => {
     "flowcontrol.apiserver.k8s.io",
     "admissionregistration.k8s.io",
     "apiregistration.k8s.io",
+    "resource.k8s.io",
     "events.k8s.io",
     "authorization.k8s.io",
     "authentication.k8s.io",

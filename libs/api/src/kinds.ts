@@ -28,6 +28,7 @@ export * from "./schema/core-service.ts";
 export * from "./schema/core-storage.ts";
 export * from "./schema/core-template.ts";
 export * from "./schema/core-volume.ts";
+export * from "./schema/devices.ts";
 export * from "./schema/discovery.ts";
 export * from "./schema/events.ts";
 export * from "./schema/flowcontrol.ts";

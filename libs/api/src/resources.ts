@@ -37,6 +37,7 @@ import { ClusterRole, ClusterRoleBinding, Role, RoleBinding } from "./schema/rba
 
 import { CUSTOMRESOURCEDEFINITIONS } from "./resources/apiextensions.ts";
 import { CERTIFICATE_RESOURCES } from "./resources/certificates.ts";
+import { DEVICE_RESOURCES } from "./resources/devices.ts";
 import { NETWORKING_RESOURCES } from "./resources/networking.ts";
 import { NODE_RESOURCES } from "./resources/node.ts";
 import { POLICY_RESOURCES } from "./resources/policies.ts";
@@ -305,6 +306,7 @@ export const RESOURCES: readonly Resource[] = [
   ...CERTIFICATE_RESOURCES,
   ...DRIVER_RESOURCES,
   ...POLICY_RESOURCES,
+  ...DEVICE_RESOURCES,
 ];
 
 /**

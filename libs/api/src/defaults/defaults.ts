@@ -15,6 +15,7 @@ import { defaultCronJob, defaultJob } from "./batch.ts";
 import type { KubeObject, Resource } from "../resource.ts";
 import { defaultDefinition } from "./apiextensions.ts";
 import { defaultAutoscaler } from "./autoscaling.ts";
+import { defaultResourceClaim, defaultResourceClaimTemplate, defaultResourceSlice } from "./devices.ts";
 import { defaultLimitRange } from "./limits.ts";
 import { defaultIngressClass, defaultNetworkPolicy } from "./networking.ts";
 import { defaultPod, defaultPodSpec } from "./pod.ts";
@@ -87,6 +88,9 @@ const SETTERS: ReadonlyMap<string, Setter> = new Map([
   ["admissionregistration.k8s.io/ValidatingAdmissionPolicy", setter(defaultAdmissionPolicy)],
   ["admissionregistration.k8s.io/ValidatingAdmissionPolicyBinding", setter(defaultAdmissionPolicyBinding)],
   ["apiregistration.k8s.io/APIService", setter(defaultApiService)],
+  ["resource.k8s.io/ResourceClaim", setter(defaultResourceClaim)],
+  ["resource.k8s.io/ResourceClaimTemplate", setter(defaultResourceClaimTemplate)],
+  ["resource.k8s.io/ResourceSlice", setter(defaultResourceSlice)],
 ]);
 
 function defaultDeployment({ spec }: Deployment): void {

@@ -8,6 +8,7 @@ import { CERTIFICATE_TEXTS } from "./texts/certificates.ts";
 import { CLUSTER_TEXTS } from "./texts/cluster.ts";
 import { CONTAINER_TEXTS } from "./texts/container.ts";
 import { DETAIL_TEXTS } from "./texts/details.ts";
+import { DEVICE_TEXTS } from "./texts/devices.ts";
 import { META_TEXTS } from "./texts/meta.ts";
 import { NETWORKING_TEXTS } from "./texts/networking.ts";
 import { POD_TEXTS } from "./texts/pod.ts";
@@ -38,6 +39,7 @@ const texts: ReadonlyMap<Message, Text> = new Map(
     NETWORKING_TEXTS,
     REQUEST_POLICY_TEXTS,
     DRIVER_TEXTS,
+    DEVICE_TEXTS,
     CERTIFICATE_TEXTS,
     AUTHORIZATION_TEXTS,
     DETAIL_TEXTS,

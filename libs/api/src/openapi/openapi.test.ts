@@ -28,6 +28,7 @@ describe("OpenAPI v3", () => {
       "apis/flowcontrol.apiserver.k8s.io/v1",
       "apis/admissionregistration.k8s.io/v1",
       "apis/apiregistration.k8s.io/v1",
+      "apis/resource.k8s.io/v1",
       "apis/events.k8s.io/v1",
       "apis/authorization.k8s.io/v1",
       "apis/authentication.k8s.io/v1",
@@ -82,7 +83,7 @@ describe("OpenAPI v3", () => {
  * resource claims.
  */
 const UNSUPPORTED =
-  /^(gcePersistentDisk|awsElasticBlockStore|gitRepo|nfs|iscsi|glusterfs|rbd|flexVolume|cinder|cephfs|flocker|fc|azure\w+|vsphereVolume|quobyte|photonPersistentDisk|portworxVolume|scaleIO|storageos|csi|windowsOptions|clusterTrustBundle|podCertificate|schedulingGroup|fileKeyRef|hostnameOverride|dataSource(Ref)?|volumeAttributesClassName|swap|deprecatedTopology|\w*[rR]esourceClaim\w*)$/;
+  /^(gcePersistentDisk|awsElasticBlockStore|gitRepo|nfs|iscsi|glusterfs|rbd|flexVolume|cinder|cephfs|flocker|fc|azure\w+|vsphereVolume|quobyte|photonPersistentDisk|portworxVolume|scaleIO|storageos|csi|windowsOptions|clusterTrustBundle|podCertificate|workloadRef|fileKeyRef|hostnameOverride|dataSource(Ref)?|volumeAttributesClassName|swap|deprecatedTopology|\w*[rR]esourceClaim\w*)$/;
 
 /** Deprecated and alpha fields. */
 const UNUSED = new Set([
@@ -102,7 +103,7 @@ it("describes all served kinds and their supported fields", () => {
     seen.add(message);
     for (const [name, { definition }] of Object.entries(message.fields)) {
       const id = `${message.name}.${name}`;
-      if (UNSUPPORTED.test(name) || UNUSED.has(id)) continue;
+      if (definition.unpublished || UNSUPPORTED.test(name) || UNUSED.has(id)) continue;
       // A message without a description is either entirely unsupported or has self-explanatory field names.
       const isPart = message.kind === undefined && describeMessage(message) === undefined;
       if (!isPart && describeField(message, name) === undefined) missing.push(id);

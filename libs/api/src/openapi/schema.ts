@@ -19,7 +19,7 @@ export function schemasOf(roots: readonly Message[]): OpenApiObject {
   const visit = (message: Message): void => {
     if (seen.has(schemaName(message))) return;
     seen.set(schemaName(message), message);
-    for (const { definition } of Object.values(message.fields)) {
+    for (const [, { definition }] of publishedFields(message)) {
       if (typeof definition.of !== "string") visit(definition.of);
     }
   };
@@ -45,7 +45,7 @@ const NAMED: Readonly<Record<"quantity" | "intOrString", [name: string, schema: 
 };
 
 function schemaOf(message: Message): OpenApiObject {
-  const fields = Object.entries(message.fields);
+  const fields = publishedFields(message);
   const required = fields.filter(([, { presence }]) => presence === "required").map(([name]) => name);
   const description = describeMessage(message);
   return {
@@ -114,4 +114,8 @@ function scalarSchema(of: Scalar): OpenApiObject {
     case "any":
       return { type: "object" };
   }
+}
+
+function publishedFields({ fields }: Message): [string, Message["fields"][string]][] {
+  return Object.entries(fields).filter(([, { definition }]) => !definition.unpublished);
 }

@@ -18,7 +18,6 @@ export interface PodCondition extends Infer<typeof PodCondition> {}
 export const ResourceHealth = core("ResourceHealth", {
   resourceID: str(1).required(),
   health: str(2),
-  message: str(6).explicit(),
 });
 
 export const ResourceStatus = core("ResourceStatus", {
@@ -62,20 +61,11 @@ export const ContainerUser = core("ContainerUser", {
   linux: ref(1, LinuxContainerUser),
 });
 
-export const ImageVolumeStatus = core("ImageVolumeStatus", {
-  imageRef: str(1).required(),
-});
-
-export const VolumeStatus = core("VolumeStatus", {
-  image: ref(1, ImageVolumeStatus),
-});
-
 export const VolumeMountStatus = core("VolumeMountStatus", {
   name: str(1).required(),
   mountPath: str(2).required(),
   readOnly: bool(3),
   recursiveReadOnly: str(4).explicit(),
-  volumeStatus: ref(5, VolumeStatus),
 });
 
 export const ContainerStatus = core("ContainerStatus", {
@@ -112,12 +102,6 @@ export const HostIP = core("HostIP", {
   ip: str(1).required(),
 });
 
-export const NodeAllocatableResourceClaimStatus = core("NodeAllocatableResourceClaimStatus", {
-  resources: map(0, "quantity").required(),
-  resourceClaimName: str(1).required(),
-  containers: list(2, "string").set(),
-});
-
 export const PodIP = core("PodIP", {
   ip: str(1).required(),
 });
@@ -148,6 +132,5 @@ export const PodStatus = core("PodStatus", {
   extendedResourceClaimStatus: ref(18, PodExtendedResourceClaimStatus),
   allocatedResources: map(19, "quantity"),
   resources: ref(20, ResourceRequirements),
-  nodeAllocatableResourceClaimStatuses: list(21, NodeAllocatableResourceClaimStatus),
 });
 export interface PodStatus extends Infer<typeof PodStatus> {}

@@ -91,6 +91,12 @@ export const PodSchedulingGate = core("PodSchedulingGate", {
   name: str(1).required(),
 });
 
+export const WorkloadReference = core("WorkloadReference", {
+  name: str(1).required(),
+  podGroup: str(2).required(),
+  podGroupReplicaKey: str(3),
+});
+
 export const PodSchedulingGroup = core("PodSchedulingGroup", {
   podGroupName: str(1).explicit(),
 });
@@ -179,7 +185,8 @@ export const PodSpec = core("PodSpec", {
   resourceClaims: list(39, PodResourceClaim).by("name").retainKeys(),
   resources: ref(40, ResourceRequirements),
   hostnameOverride: str(41).explicit(),
-  schedulingGroup: ref(43, PodSchedulingGroup),
+  workloadRef: ref(42, WorkloadReference),
+  schedulingGroup: ref(43, PodSchedulingGroup).unpublished(),
 });
 export interface PodSpec extends Infer<typeof PodSpec> {}
 

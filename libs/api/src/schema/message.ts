@@ -77,6 +77,7 @@ interface FieldDefinition {
   readonly embedded: { readonly number: number; readonly message: Message } | undefined;
   /** The type in protobuf, if it differs from the type in JSON. */
   readonly wire?: Message;
+  readonly unpublished?: boolean;
 }
 
 const ATOMIC: ListRule = { type: "atomic", keys: [] };
@@ -160,6 +161,11 @@ export class Field<T, N extends Presence = "optional"> {
   /** Encodes the field's value as this message in protobuf. */
   encodedAs(wire: Message): Field<T, N> {
     return this.with({ wire });
+  }
+
+  /** Omits the field from OpenAPI. For fields of a later Kubernetes version that stored objects may contain. */
+  unpublished(): Field<T, N> {
+    return this.with({ unpublished: true });
   }
 
   /** Whether `value` is a zero value that Go's JSON encoder would omit (`omitempty`). */

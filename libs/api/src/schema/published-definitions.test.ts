@@ -36,6 +36,18 @@ function publishedFolder(): string | undefined {
   return undefined;
 }
 
+/** The definitions may be those of 1.36, which has these fields in addition to those of 1.35. */
+const ADDED_LATER: ReadonlySet<string> = new Set([
+  ...["ListMeta.shardInfo", "ResourceHealth.message", "VolumeMountStatus.volumeStatus"],
+  ...["PodStatus.nodeAllocatableResourceClaimStatuses", "Device.nodeAllocatableResourceMappings"],
+  ...["bools", "ints", "strings", "versions"].map((name) => `DeviceAttribute.${name}`),
+]);
+/** Messages and fields of 1.35 that 1.36 lacks. */
+const REMOVED_LATER: ReadonlySet<string> = new Set(["WorkloadReference", "PodSpec.workloadRef"]);
+
+const fieldsOf = (message: Message): string[] =>
+  Object.keys(message.fields).filter((name) => !REMOVED_LATER.has(`${message.name}.${name}`));
+
 const META = "apimachinery.pkg.apis.meta.v1";
 /** Types that have their own OpenAPI definition upstream but are modeled as scalars here. */
 const SPECIAL: Record<string, Scalar> = {
@@ -135,7 +147,7 @@ if (folder !== undefined) {
   const { definitions } = read("kubernetes-definitions.json") as { definitions: Record<string, Definition> };
   const protobuf = read("kubernetes-protobuf-fields.json") as Record<string, ProtobufFields>;
   // The metrics API is published separately.
-  const core = messages.filter((m) => !m.package.startsWith("io.k8s.metrics."));
+  const core = messages.filter((m) => !m.package.startsWith("io.k8s.metrics.") && !REMOVED_LATER.has(m.name));
   // Protobuf field numbers are not published for kube-aggregator and apiextensions.
   const numbered = core.filter((m) => !/^io\.k8s\.(?:kube-aggregator|apiextensions-apiserver)\./.test(m.package));
   const published = core.filter((m) => definitions[`${m.package}.${m.name}`] !== undefined);
@@ -145,6 +157,7 @@ if (folder !== undefined) {
       // Messages that JSON inlines exist only in protobuf.
       const inline = core.filter((m) => !published.includes(m)).map((m) => m.name);
       expect(inline.toSorted()).toEqual([
+        "DeviceConfiguration",
         "EphemeralContainerCommon",
         "IngressRuleValue",
         "NodeProxyOptions",
@@ -164,8 +177,8 @@ if (folder !== undefined) {
     it.each(published.map((message) => [message.name, message] as const))("say the same of %s", (_, message) => {
       const definition = definitions[`${message.package}.${message.name}`]!;
       const properties = definition.properties ?? {};
-      const declared = Object.keys(properties);
-      expect(Object.keys(message.fields).toSorted()).toEqual(declared.toSorted());
+      const declared = Object.keys(properties).filter((name) => !ADDED_LATER.has(`${message.name}.${name}`));
+      expect(fieldsOf(message).toSorted()).toEqual(declared.toSorted());
       expect(message.atomic).toBe(definition["x-kubernetes-map-type"] === "atomic");
       expect(message.kind !== undefined).toBe(definition["x-kubernetes-group-version-kind"] !== undefined);
       for (const name of declared) {
@@ -189,7 +202,8 @@ if (folder !== undefined) {
       const byNumber = new Map(
         Object.values(numbers!).map(([number, type]) => [number, protobufType(type, inPackage)]),
       );
-      for (const [name, own] of Object.entries(message.fields)) {
+      for (const name of fieldsOf(message)) {
+        const own = field(message, name);
         const { embedded, number } = own.definition;
         if (embedded !== undefined) expect(byNumber.get(embedded.number), name).toBe(nameOf(embedded.message));
         else if (number !== 0) {

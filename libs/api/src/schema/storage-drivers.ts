@@ -21,7 +21,7 @@ export const CSIDriverSpec = storage("CSIDriverSpec", {
   seLinuxMount: bool(8).explicit(),
   nodeAllocatableUpdatePeriodSeconds: int64(9).explicit(),
   serviceAccountTokenInSecrets: bool(10).explicit(),
-  preventPodSchedulingIfMissing: bool(11).explicit(),
+  preventPodSchedulingIfMissing: bool(11).explicit().unpublished(),
 });
 
 export const CSIDriver = storage.kind("CSIDriver", {

@@ -17,6 +17,7 @@ import {
   secretPrinter,
   serviceAccountPrinter,
 } from "./core.ts";
+import { nameAndAgePrinter, resourceClaimPrinter, resourceSlicePrinter } from "./devices.ts";
 import {
   endpointSlicePrinter,
   endpointsPrinter,
@@ -130,6 +131,10 @@ const PRINTERS: Readonly<Record<string, Printer>> = {
   "storage.k8s.io/VolumeAttachment": volumeAttachmentPrinter,
   "storage.k8s.io/VolumeAttributesClass": volumeAttributesClassPrinter,
   "certificates.k8s.io/CertificateSigningRequest": certificateSigningRequestPrinter,
+  "resource.k8s.io/DeviceClass": nameAndAgePrinter,
+  "resource.k8s.io/ResourceClaim": resourceClaimPrinter,
+  "resource.k8s.io/ResourceClaimTemplate": nameAndAgePrinter,
+  "resource.k8s.io/ResourceSlice": resourceSlicePrinter,
 };
 
 /** Converts objects to a Table. Also supports subresource kinds such as Scale. */

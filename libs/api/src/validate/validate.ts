@@ -18,6 +18,15 @@ import {
   validateSecretUpdate,
 } from "./core.ts";
 import { validateCronJob, validateJob, validateJobUpdate } from "./batch.ts";
+import {
+  validateDeviceClass,
+  validateResourceClaim,
+  validateResourceClaimTemplate,
+  validateResourceClaimTemplateUpdate,
+  validateResourceClaimUpdate,
+  validateResourceSlice,
+  validateResourceSliceUpdate,
+} from "./devices.ts";
 import { validateEndpoints } from "./endpoints.ts";
 import { validateCertificateSigningRequest } from "./certificates.ts";
 import { type FieldError, Problems } from "./field-error.ts";
@@ -168,6 +177,10 @@ const RULES: ReadonlyMap<string, Rules> = new Map([
   ["admissionregistration.k8s.io/ValidatingAdmissionPolicyBinding", rules(validateAdmissionPolicyBinding)],
   ["apiregistration.k8s.io/APIService", rules(validateApiService)],
   ["node.k8s.io/RuntimeClass", rules(validateRuntimeClass, validateRuntimeClassUpdate)],
+  ["resource.k8s.io/DeviceClass", rules(validateDeviceClass)],
+  ["resource.k8s.io/ResourceClaim", rules(validateResourceClaim, validateResourceClaimUpdate)],
+  ["resource.k8s.io/ResourceClaimTemplate", rules(validateResourceClaimTemplate, validateResourceClaimTemplateUpdate)],
+  ["resource.k8s.io/ResourceSlice", rules(validateResourceSlice, validateResourceSliceUpdate)],
 ]);
 
 /**

@@ -304,3 +304,33 @@ describe("start dependencies", () => {
     await expect(dependent("db=well")).rejects.toThrow("must be a list such as");
   });
 });
+
+describe("a pod", () => {
+  it("keeps the default tolerations if an update replaces the list", async () => {
+    const { object } = await create(pod("p"), "default");
+    const own = { key: "a", operator: "Exists" };
+    const updated = await patch(at(PODS, "p", "default"), { spec: { tolerations: [own] } });
+    expect((updated.object as Pod).spec.tolerations).toEqual([own, ...(object as Pod).spec.tolerations!]);
+  });
+
+  it("has a grace period of one second instead of a negative one", async () => {
+    const spec = { terminationGracePeriodSeconds: -1 };
+    const expected = { object: { spec: { terminationGracePeriodSeconds: 1 } } };
+    expect(await create(pod("p", {}, spec), "default")).toMatchObject(expected);
+    expect(await patch(at(PODS, "p", "default"), { spec })).toMatchObject(expected);
+  });
+});
+
+it("admin access to devices requires a label on the namespace", async () => {
+  const spec = { devices: { requests: [{ name: "a", exactly: { deviceClassName: "gpu", adminAccess: true } }] } };
+  const createIn = (namespace: string, kind: string, content: object): Promise<KubeObject> =>
+    fixture.create({ apiVersion: "resource.k8s.io/v1", kind, metadata: { name: "c", namespace }, ...content });
+  await labelled("admins", { "resource.kubernetes.io/admin-access": "true" });
+  for (const [kind, content] of Object.entries({
+    ResourceClaim: { spec },
+    ResourceClaimTemplate: { spec: { spec } },
+  })) {
+    await expect(createIn("default", kind, content)).rejects.toThrow("requests[0].adminAccess: Forbidden");
+    await createIn("admins", kind, content);
+  }
+});

@@ -6,6 +6,7 @@ import { defaultTolerationSeconds } from "./default-tolerations.ts";
 import { convertedProjects } from "./converted.ts";
 import { dependsOn } from "./depends-on.ts";
 import { deprecations } from "./deprecations.ts";
+import { deviceAdminAccess } from "./device-admin-access.ts";
 import { hostPorts } from "./host-ports.ts";
 import { limitRanger } from "./limit-ranger.ts";
 import { defaultIngressClass } from "./ingress-class.ts";
@@ -61,6 +62,7 @@ export function createAdmission(parts: AdmissionParts): Admission {
     settings,
     podSecurityLabels,
     runtimeClass,
+    deviceAdminAccess,
     podSecurity(auditPodSecurity),
     unenforced,
     deprecations,

@@ -69,6 +69,10 @@ const KINDS: ReadonlySet<string> = new Set([
   "volumeattributesclasses.storage.k8s.io",
   "flowschemas.flowcontrol.apiserver.k8s.io",
   "prioritylevelconfigurations.flowcontrol.apiserver.k8s.io",
+  "deviceclasses.resource.k8s.io",
+  "resourceclaims.resource.k8s.io",
+  "resourceclaimtemplates.resource.k8s.io",
+  "resourceslices.resource.k8s.io",
 ]);
 
 /** Fields of pods and pod templates, relative to the pod's spec. */
@@ -85,6 +89,7 @@ const POD_FIELDS: readonly UnenforcedField[] = [
   field("volumes.emptyDir.medium", undefined, isNot("Memory")),
   field("hostnameOverride"),
   field("schedulingGroup"),
+  field("workloadRef"),
   ...ofContainers("env.valueFrom.fileKeyRef"),
   ...ofContainers("lifecycle.stopSignal"),
   ...ofContainers("restartPolicyRules"),

@@ -26,6 +26,7 @@ afterAll(async () => {
   await server.stop();
 });
 
+const devices = { requests: [{ name: "a", exactly: { deviceClassName: "gpu" } }] };
 const labels = { app: "a" };
 const selector = { matchLabels: labels };
 const containers = [{ name: "c", image: "x:1" }];
@@ -165,6 +166,14 @@ const OBJECTS: readonly [string, string, object, object?][] = [
     "networking.k8s.io/v1",
     "IPAddress",
     { metadata: { name: "192.0.2.9" }, spec: { parentRef: { resource: "services", namespace: "default", name: "s" } } },
+  ],
+  ["resource.k8s.io/v1", "DeviceClass", { spec: { selectors: [{ cel: { expression: "false" } }] } }],
+  ["resource.k8s.io/v1", "ResourceClaim", { spec: { devices } }, { allocation: {} }],
+  ["resource.k8s.io/v1", "ResourceClaimTemplate", { spec: { spec: { devices } } }],
+  [
+    "resource.k8s.io/v1",
+    "ResourceSlice",
+    { spec: { driver: "example.com", pool: { name: "p", generation: 1, resourceSliceCount: 1 }, nodeName: "n" } },
   ],
   ["node.k8s.io/v1", "RuntimeClass", { handler: "runc" }],
   ["flowcontrol.apiserver.k8s.io/v1", "FlowSchema", { spec: flows }],

@@ -75,6 +75,9 @@ const RETURNED_ON_DELETE: ReadonlySet<string> = new Set([
   ...["csidrivers", "csinodes", "storageclasses", "volumeattachments", "volumeattributesclasses"].map(
     (name) => `${name}.storage.k8s.io`,
   ),
+  ...["deviceclasses", "resourceclaims", "resourceclaimtemplates", "resourceslices"].map(
+    (name) => `${name}.resource.k8s.io`,
+  ),
 ]);
 
 /** Serves requests for resources. */

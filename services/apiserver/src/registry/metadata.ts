@@ -52,6 +52,8 @@ const RESOURCES_WITH_GENERATION: ReadonlySet<string> = new Set([
   "ingresses.networking.k8s.io",
   "ingressclasses.networking.k8s.io",
   "networkpolicies.networking.k8s.io",
+  "deviceclasses.resource.k8s.io",
+  "resourceslices.resource.k8s.io",
   "flowschemas.flowcontrol.apiserver.k8s.io",
   "prioritylevelconfigurations.flowcontrol.apiserver.k8s.io",
   "validatingwebhookconfigurations.admissionregistration.k8s.io",

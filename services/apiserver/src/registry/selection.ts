@@ -71,6 +71,7 @@ const FIELDS: Readonly<Record<string, Readonly<Record<string, Getter>>>> = {
   "jobs.batch": { "status.successful": (object) => at("status", "succeeded")(object) ?? "0" },
   replicationcontrollers: { "status.replicas": (object) => at("status", "replicas")(object) ?? "0" },
   "certificatesigningrequests.certificates.k8s.io": { "spec.signerName": at("spec", "signerName") },
+  "resourceslices.resource.k8s.io": { "spec.nodeName": at("spec", "nodeName"), "spec.driver": at("spec", "driver") },
   events: {
     ...INVOLVED_OBJECT,
     reason: at("reason"),

@@ -70,9 +70,11 @@ async function findOtherContent(client: ApiClient, namespace: string): Promise<s
   for (const resource of [...RESOURCES, ...custom].filter(
     ({ namespaced, kind }) => namespaced && !AUTOMATIC.has(kind),
   )) {
-    const list = await ignoreForbidden(client.resource<KubeObject>(resource, namespace).list());
-    if (list === undefined) return "only an administrator can delete it";
-    const found = list.items
+    // A server of an older release does not serve every resource.
+    const listed = ignoreNotFound(client.resource<KubeObject>(resource, namespace).list());
+    const items = await ignoreForbidden(listed.then((list) => list?.items ?? []));
+    if (items === undefined) return "only an administrator can delete it";
+    const found = items
       .map((object): Target => ({ resource, object }))
       .find((one) => {
         const { ownerReferences = [], deletionTimestamp } = one.object.metadata;

@@ -25,7 +25,6 @@ export const DRIVER_TEXTS: readonly Text[] = [
     fsGroupPolicy: "Volumes whose files get the Pod's fsGroup: None, File or ReadWriteOnceWithFSType.",
     nodeAllocatableUpdatePeriodSeconds: "Interval at which nodes update the number of volumes that they support.",
     podInfoOnMount: "Whether the driver receives the Pod's name, namespace and ServiceAccount.",
-    preventPodSchedulingIfMissing: "Whether Pods wait for a node with the driver.",
     requiresRepublish: "Whether mounted volumes are published periodically, to update their content.",
     seLinuxMount: "Whether volumes support the SELinux mount option.",
     serviceAccountTokenInSecrets: "Whether the driver receives tokens as secrets.",
