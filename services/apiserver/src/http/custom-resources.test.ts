@@ -287,7 +287,7 @@ async function startWebhook(): Promise<{ readonly reviews: unknown[]; stop(): Pr
       const convertedObjects = review.objects.map(({ host, hosts, ...rest }: { host?: string; hosts?: string[] }) => ({
         ...rest,
         apiVersion: review.desiredAPIVersion,
-        ...(hosts === undefined ? { hosts: [host] } : { host: hosts[0] }),
+        ...(hosts === undefined ? { hosts: [host], first: host } : { host: hosts[0] }),
       }));
       response.end(JSON.stringify({ response: { uid: review.uid, result: { status: "Success" }, convertedObjects } }));
     });
@@ -314,7 +314,11 @@ it("converts objects with the webhook of a definition", async () => {
   const [v1, v2] = given.spec.versions;
   const versions = [
     { ...v1, schema: schemaOf({ host: { type: "string" } }) },
-    { ...v2, schema: schemaOf({ hosts: { type: "array", items: { type: "string" } } }) },
+    {
+      ...v2,
+      schema: schemaOf({ hosts: { type: "array", items: { type: "string" } }, first: { type: "string" } }),
+      selectableFields: [{ jsonPath: ".first" }],
+    },
   ];
   await send("POST", CRDS, { ...given, spec: { ...given.spec, conversion, versions } });
   const at = (version: string): string => `/apis/f.example.com/${version}/namespaces/default/backups`;
@@ -333,6 +337,13 @@ it("converts objects with the webhook of a definition", async () => {
   const since = list.metadata.resourceVersion;
   const event = await send("GET", `${at("v2")}?watch=true&timeoutSeconds=1&resourceVersion=${since}`);
   expect(event.body).toMatchObject({ type: "MODIFIED", object: { hosts: ["z"] } });
+  const selected = async (first: string, query = ""): Promise<Body> =>
+    (await send("GET", `${at("v2")}?fieldSelector=first%3D${first}${query}`)).body;
+  expect((await selected("y")).items).toMatchObject([{ hosts: ["y"] }]);
+  expect((await selected("x", `&resourceVersionMatch=Exact&resourceVersion=${since}`)).items).toHaveLength(1);
+  const watch = "&watch=true&timeoutSeconds=1";
+  expect(await selected("z", watch)).toMatchObject({ type: "ADDED", object: { hosts: ["z"] } });
+  expect(await selected("x", `${watch}&resourceVersion=${since}`)).toMatchObject({ type: "DELETED" });
   await webhook.stop();
   await send("POST", at("v1"), backup("c", { host: "w" }, "f.example.com/v1"));
   expect(await send("GET", `${at("v2")}/c`)).toMatchObject({

@@ -11,7 +11,7 @@ import { type ObjectStore, parseRevision } from "../registry/object-store.ts";
 import { viewFor, visibleTo } from "../registry/pod-addresses.ts";
 import type { Registry } from "../registry/registry.ts";
 import { patchScale, replaceScale, scaleOf } from "../registry/scaling.ts";
-import { selectionOf } from "../registry/selection.ts";
+import { type Selection, selectionOf } from "../registry/selection.ts";
 import { WatchSession } from "../registry/watch-session.ts";
 import type {
   Caller,
@@ -126,9 +126,19 @@ export class ResourceOperations {
     return scaleOf(resource, api.servedForm(resource, object));
   }
 
+  private selectionOf(target: Target, { labelSelector, fieldSelector }: ListOptions | WatchOptions): Selection {
+    const version = target.served?.custom === undefined ? target.resource : target.served;
+    return selectionOf(version, labelSelector, fieldSelector, (states) => this.prepare(target, states));
+  }
+
   async list(caller: Caller, target: Target, options: ListOptions): Promise<ListResult> {
     const view = viewFor(caller.user, target.resource, options.fieldSelector);
-    const result = await this.parts.lists.list(target.resource, target.namespace, options);
+    const result = await this.parts.lists.list(
+      target.resource,
+      target.namespace,
+      options,
+      this.selectionOf(target, options),
+    );
     await this.prepare(target, result.items);
     return view === undefined ? result : { ...result, items: result.items.map(view) };
   }
@@ -136,7 +146,7 @@ export class ResourceOperations {
   async watch(caller: Caller, target: Target, options: WatchOptions): Promise<WatchSession> {
     const { resource, namespace } = target;
     const prepare = (states: readonly StoredObject[]): Promise<void> => this.prepare(target, states);
-    const selection = selectionOf(resource, options.labelSelector, options.fieldSelector);
+    const selection = this.selectionOf(target, options);
     const { cache, reads, clock } = this.parts;
     const view = viewFor(caller.user, resource, options.fieldSelector);
     const scope = { resource, namespace, selection, prepare, ...(view === undefined ? {} : { view }) };

@@ -36,8 +36,12 @@ export class Lists {
     this.reads = reads;
   }
 
-  async list(resource: Resource, namespace: string | undefined, options: ListOptions): Promise<ListResult> {
-    const selection = selectionOf(resource, options.labelSelector, options.fieldSelector);
+  async list(
+    resource: Resource,
+    namespace: string | undefined,
+    options: ListOptions,
+    selection = selectionOf(resource, options.labelSelector, options.fieldSelector),
+  ): Promise<ListResult> {
     const limit = options.limit ?? 0;
     const prefix = namespace === undefined || namespace === "" ? "" : `${namespace}/`;
     if (options.continueToken !== undefined && options.continueToken !== "") {
@@ -64,13 +68,24 @@ export class Lists {
     return this.cache.synced;
   }
 
-  private fromCache(resource: Resource, prefix: string, selection: Selection, limit: number): ListResult {
-    const cache = this.cache.of(resource);
+  private async fromCache(
+    resource: Resource,
+    prefix: string,
+    selection: Selection,
+    limit: number,
+  ): Promise<ListResult> {
     const revision = this.cache.revision;
+    let states: Iterable<StoredObject> = this.cache.of(resource).range(prefix);
+    if (selection.prepare !== undefined) {
+      // Copied, since the cache changes during the conversion.
+      const copy = [...states];
+      await selection.prepare(copy);
+      states = copy;
+    }
     const items: StoredObject[] = [];
     let rest = 0;
     let last: StoredObject | undefined;
-    for (const state of cache.range(prefix)) {
+    for (const state of states) {
       if (!isSelected(selection, state)) continue;
       if (limit > 0 && items.length >= limit) {
         rest += 1;
@@ -102,9 +117,11 @@ export class Lists {
         throw hasCode(thrown, "Expired") ? expired(thrown, after) : thrown;
       });
       revision ??= page.revision;
-      for (const [i, kv] of page.kvs.entries()) {
-        const path = parseKey(kv.key)!.path;
-        const state = new StoredObject(path, decodeObject(kv.value, kv.modRevision), kv.modRevision);
+      const states = page.kvs.map(
+        (kv) => new StoredObject(parseKey(kv.key)!.path, decodeObject(kv.value, kv.modRevision), kv.modRevision),
+      );
+      await selection.prepare?.(states);
+      for (const [i, state] of states.entries()) {
         if (!selection.matches(state.object)) continue;
         if (limit > 0 && items.length >= limit) {
           const remaining = selection.matchesAll ? page.count - i : undefined;

@@ -9,6 +9,7 @@ import {
   parseFieldSelector,
   parseLabelSelector,
   requirementsMatch,
+  servedForm,
 } from "@trireme/api";
 import type { StoredObject } from "../request/stored-object.ts";
 
@@ -17,8 +18,12 @@ export interface Selection {
   readonly matchesAll: boolean;
   /** The name in a field selector `metadata.name=<name>`. */
   readonly name: string | undefined;
+  /** Set if objects must pass a conversion webhook before `matches`, which throws otherwise. */
+  readonly prepare: Prepare | undefined;
   matches(object: KubeObject): boolean;
 }
+
+type Prepare = (states: readonly StoredObject[]) => Promise<void>;
 
 /** Whether a stored object matches. An empty selector does not decode the object. */
 export function isSelected(selection: Selection, state: StoredObject): boolean {
@@ -82,11 +87,15 @@ const FIELDS: Readonly<Record<string, Readonly<Record<string, Getter>>>> = {
   },
 };
 
-/** Parses a label and a field selector. Throws BadRequest for unsupported fields. */
+/**
+ * Parses a label and a field selector. The fields of a custom resource are those of the version `resource`, to which
+ * `prepare` converts stored objects. Throws BadRequest for unsupported fields.
+ */
 export function selectionOf(
   resource: Resource,
   labelSelector: string | undefined,
   fieldSelector: string | undefined,
+  prepare?: Prepare,
 ): Selection {
   const labels: readonly LabelRequirement[] = parseLabelSelector(labelSelector ?? "");
   const fields: readonly FieldRequirement[] =
@@ -103,11 +112,13 @@ export function selectionOf(
     throw new TriremeError("BadRequest", `field label not supported: ${field}; supported fields: ${known}`);
   }
   const name = fields.find((one) => one.field === "metadata.name" && one.op === "=")?.value;
+  const isVersioned = fields.some(({ field }) => selectable?.has(field));
   return {
     matchesAll: labels.length === 0 && fields.length === 0,
     name,
+    prepare: isVersioned && resource.custom?.webhook !== undefined ? prepare : undefined,
     matches: (object) =>
       requirementsMatch(labels, object.metadata.labels) &&
-      fieldsMatch(fields, (field) => ownValue(getters, field)?.(object)),
+      fieldsMatch(fields, (field) => ownValue(getters, field)?.(isVersioned ? servedForm(resource, object) : object)),
   };
 }

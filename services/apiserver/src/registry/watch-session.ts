@@ -5,7 +5,7 @@ import { parseRevision } from "./object-store.ts";
 import type { View } from "./pod-addresses.ts";
 import { type Selection, isSelected } from "./selection.ts";
 import type { ConsistentReads } from "../storage/consistent-reads.ts";
-import { type EventType, type StoredEvent, type StoredObject } from "../request/stored-object.ts";
+import { type EventType, StoredEvent, type StoredObject } from "../request/stored-object.ts";
 import type { WatchCache } from "../storage/watch-cache.ts";
 
 /** Approximate size of a batch of events. Bounds the memory held for a slow client. */
@@ -43,6 +43,8 @@ export class WatchSession {
   private readonly prefix: string;
   /** Initial-state objects that have not been sent yet, in reverse order. */
   private initial: StoredObject[] = [];
+  /** Consumed events that need a conversion before the selector can be applied to them. */
+  private unselected: readonly StoredEvent[] = [];
   private marksInitialEnd = false;
   /** The cursor: all matching events up to this revision have been consumed. */
   private after = 0;
@@ -99,7 +101,11 @@ export class WatchSession {
     for (;;) {
       // Created before the state is read, so that every later change resolves it, whatever is awaited in between.
       const changed = new Promise<void>((resolve) => (this.wake = resolve));
-      const items = this.take();
+      let items = this.take();
+      if (this.unselected.length > 0) {
+        items = await this.selectConverted();
+        if (items.length === 0) continue;
+      }
       if (items.length > 0) {
         await this.scope.prepare?.(items.flatMap((item) => ("state" in item ? [item.state] : [])));
         return items;
@@ -107,6 +113,14 @@ export class WatchSession {
       if (this.ended) return undefined;
       await changed;
     }
+  }
+
+  private async selectConverted(): Promise<WatchItem[]> {
+    const events = this.unselected;
+    this.unselected = [];
+    const states = events.flatMap(({ current, previous }) => [current ?? [], previous ?? []].flat());
+    await this.scope.selection.prepare?.(states);
+    return events.flatMap((event) => this.itemOf(event) ?? []);
   }
 
   /** Registers a callback to run when the watch ends. */
@@ -138,7 +152,8 @@ export class WatchSession {
     this.after = this.cache.revision;
     if (sendInitialEvents === false) return;
     for (const state of this.cache.of(this.scope.resource).range(this.prefix)) {
-      if (isSelected(this.scope.selection, state)) this.initial.push(state);
+      const { selection } = this.scope;
+      if (selection.prepare !== undefined || isSelected(selection, state)) this.initial.push(state);
     }
     this.initial.reverse();
     this.marksInitialEnd = sendInitialEvents === true;
@@ -148,7 +163,10 @@ export class WatchSession {
   private take(): WatchItem[] {
     if (this.initial.length > 0) {
       const states = this.initial.splice(-INITIAL_BATCH).toReversed();
-      return states.map((state) => ({ type: "ADDED", state: this.shown(state) }));
+      if (this.scope.selection.prepare === undefined)
+        return states.map((state) => ({ type: "ADDED", state: this.shown(state) }));
+      this.unselected = states.map((state) => new StoredEvent(this.after, state.path, state, undefined, 0));
+      return [];
     }
     if (this.marksInitialEnd) {
       this.marksInitialEnd = false;
@@ -169,6 +187,11 @@ export class WatchSession {
       const events = history.eventsAfter(this.after, BATCH_BYTES);
       this.after = events.at(-1)?.revision ?? this.after;
       this.hasEvents = events.length > 0;
+      if (this.scope.selection.prepare !== undefined) {
+        this.unselected = this.unsent(events).filter(({ path }) => path.startsWith(this.prefix));
+        if (this.unselected.length > 0) return [];
+        continue;
+      }
       const items = this.unsent(events).flatMap((event) => this.itemOf(event) ?? []);
       if (items.length > 0) return items;
     }
