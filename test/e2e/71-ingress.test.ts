@@ -175,7 +175,7 @@ it("a faulty Ingress is closed and has events", async () => {
   await eventually("the proxy and the controller have processed it", async () => {
     expect(await overTls(nodes[0]!, "a.faulty.example")).toMatch(/^503 default/);
     const events = await kubectl("get", "events", "-n", NS, "--field-selector=involvedObject.name=faulty");
-    for (const text of ["auth-url is not supported", "status 503", "Secret missing: not found"]) {
+    for (const text of ["auth-url has an invalid or unsupported value", "status 503", "Secret missing: not found"]) {
       expect(events).toContain(text);
     }
   });

@@ -80,7 +80,9 @@ export {
   PROXY_PREFIX,
   type Rewrite,
   parseIngressOptions,
+  parseSourceRange,
 } from "./ingress/options.ts";
+export { MAX_REQUEST_PATH } from "./ingress/regex.ts";
 export {
   ANY_HOST,
   type CookieName,
@@ -89,6 +91,7 @@ export {
   OTHER_HOSTS,
   type PlainPath,
   type UrlPath,
+  type UrlVariable,
   wildcardOf,
 } from "./ingress/text.ts";
 export { indexRanges } from "./index-ranges.ts";

@@ -2,15 +2,18 @@ import { type Ipv4Cidr, type Ipv6Cidr, ipv4RangeOf, ipv6RangeOf } from "../addre
 import {
   type CookieName,
   type Header,
+  type HeaderName,
   type HeaderValue,
   type Origin,
-  type PlainPath,
+  type PathTemplate,
+  type UrlTemplate,
   parseCookieName,
   parseHeader,
   parseHeaderValue,
   parseHostPattern,
   parseOrigin,
-  parsePlainPath,
+  parsePathTemplate,
+  parseUrlTemplate,
 } from "./text.ts";
 
 export const NGINX_PREFIX = "nginx.ingress.kubernetes.io/";
@@ -19,15 +22,27 @@ export const PROXY_PREFIX = "ingress.trireme.dev/";
 
 /** A parsed `rewrite-target` annotation. */
 export interface Rewrite {
-  readonly path: PlainPath;
+  readonly path: PathTemplate;
   /** Regex capture group to append to `path`: 2 for `/v2/$2`. */
   readonly group?: 1 | 2;
+}
+
+/** A parsed `auth-url` annotation. */
+interface AuthUrl {
+  readonly service: string;
+  readonly namespace: string;
+  readonly port: number;
+  readonly host: HeaderValue;
+  /** Includes the query. */
+  readonly path: HeaderValue;
 }
 
 /** Options parsed from the annotations of an Ingress. */
 export interface IngressOptions {
   readonly protocol?: "HTTP" | "HTTPS" | "GRPC" | "GRPCS";
   readonly rewrite?: Rewrite;
+  /** Whether `+` and `$` make a path a regular expression. Other metacharacters always do. */
+  readonly usesRegex?: boolean;
   /** Whether to redirect HTTP to HTTPS for hosts that have TLS configured. Defaults to true. */
   readonly redirectsTls?: boolean;
   /** Whether to redirect HTTP to HTTPS even for hosts without TLS configured. */
@@ -46,6 +61,8 @@ export interface IngressOptions {
   readonly deniedSources?: readonly (Ipv4Cidr | Ipv6Cidr)[];
   /** Redirects all requests. With `keepsPath`, the request's path and query are appended to the URL. */
   readonly redirect?: { readonly url: HeaderValue; readonly code: 301 | 302; readonly keepsPath: boolean };
+  readonly permanentCode?: number;
+  readonly temporalCode?: number;
   /** Redirect target for requests to `/`. */
   readonly appRoot?: HeaderValue;
   readonly upstreamHost?: HeaderValue;
@@ -61,6 +78,20 @@ export interface IngressOptions {
   /** Name of the Secret with the users for basic authentication. */
   readonly authSecret?: string;
   readonly authRealm?: HeaderValue;
+  /** The Service that allows or denies each request. */
+  readonly authUrl?: AuthUrl;
+  readonly authMethod?: (typeof AUTH_METHODS)[number];
+  /** Headers that are copied from that Service's response to the request. */
+  readonly authHeaders?: readonly HeaderName[];
+  /** Redirect target for requests to which that Service responds with 401. */
+  readonly signInUrl?: UrlTemplate;
+  readonly signInParameter?: CookieName;
+  /** Limits per client address. 0 means no limit. */
+  readonly maxConnections?: number;
+  readonly requestsPerSecond?: number;
+  readonly requestsPerMinute?: number;
+  readonly burstMultiplier?: number;
+  readonly unlimitedSources?: readonly (Ipv4Cidr | Ipv6Cidr)[];
   readonly requestHeaders?: readonly Header[];
   readonly responseHeaders?: readonly Header[];
   readonly compresses?: boolean;
@@ -81,8 +112,34 @@ const MAX_HEADERS_LENGTH = 3000;
 const MAX_HEADERS = 32;
 const BACKEND_PROTOCOLS = ["HTTP", "HTTPS", "GRPC", "GRPCS"] as const;
 
+const AUTH_METHODS = ["GET", "HEAD", "POST"] as const;
+/** Only Services are allowed: the proxy runs in the node's network, from which a URL could reach anything. */
+const SERVICE_URL =
+  /^http:\/\/(([a-z\d-]{1,63})\.([a-z\d-]{1,63})\.svc(?:\.cluster\.local\.?)?(?::(\d{1,5}))?)(\/[^ #]*)?$/;
+const MAX_LIMIT = 1_000_000;
+const MAX_BURST_MULTIPLIER = 100;
+
+const count =
+  (key: "maxConnections" | "requestsPerSecond" | "requestsPerMinute" | "burstMultiplier", max = MAX_LIMIT): Parser =>
+  (text) =>
+    /^\d{1,9}$/.test(text) ? { [key]: Math.min(max, Number(text)) } : undefined;
+
+const redirectCode =
+  (key: "permanentCode" | "temporalCode"): Parser =>
+  (text) =>
+    /^30[12378]$/.test(text) ? { [key]: Number(text) } : undefined;
+
 const flag =
-  (key: "redirectsTls" | "redirectsAll" | "hasCors" | "corsCredentials" | "compresses" | "hasPartialPaths"): Parser =>
+  (
+    key:
+      | "usesRegex"
+      | "redirectsTls"
+      | "redirectsAll"
+      | "hasCors"
+      | "corsCredentials"
+      | "compresses"
+      | "hasPartialPaths",
+  ): Parser =>
   (text) =>
     text === "true" || text === "false" ? { [key]: text === "true" } : undefined;
 
@@ -140,8 +197,8 @@ const PARSERS: Readonly<Record<string, Parser>> = {
     return protocol && { protocol };
   },
   "rewrite-target": (text) => {
-    const group = text.endsWith("$1") ? 1 : text.endsWith("$2") ? 2 : undefined;
-    const path = parsePlainPath(group === undefined ? text : text.slice(0, -2));
+    const group = /.\$1$/.test(text) ? 1 : /.\$2$/.test(text) ? 2 : undefined;
+    const path = parsePathTemplate(group === undefined ? text : text.slice(0, -2));
     return path && { rewrite: { path, ...(group === undefined ? {} : { group }) } };
   },
   "ssl-redirect": flag("redirectsTls"),
@@ -168,6 +225,14 @@ const PARSERS: Readonly<Record<string, Parser>> = {
   },
   "permanent-redirect": redirect(301),
   "temporal-redirect": redirect(302),
+  "permanent-redirect-code": redirectCode("permanentCode"),
+  "temporal-redirect-code": redirectCode("temporalCode"),
+  "limit-connections": count("maxConnections"),
+  "limit-rps": count("requestsPerSecond"),
+  "limit-rpm": count("requestsPerMinute"),
+  "limit-burst-multiplier": count("burstMultiplier", MAX_BURST_MULTIPLIER),
+  "limit-whitelist": parseUnlimitedSources,
+  "limit-allowlist": parseUnlimitedSources,
   "app-root": (text) => (/^\/./.test(text) ? header("appRoot")(text) : undefined),
   "upstream-vhost": header("upstreamHost"),
   "x-forwarded-prefix": header("forwardedPrefix"),
@@ -188,17 +253,45 @@ const PARSERS: Readonly<Record<string, Parser>> = {
   "auth-secret": (text) => (parseHostPattern(text) && !text.startsWith("*") ? { authSecret: text } : undefined),
   "auth-secret-type": (text) => (text === "auth-file" ? {} : undefined),
   "auth-realm": header("authRealm"),
+  "auth-url": (text) => {
+    const [, authority = "", service = "", namespace = "", port = "80", rest = "/"] = SERVICE_URL.exec(text) ?? [];
+    const [host, path] = [parseHeaderValue(authority), parseHeaderValue(rest)];
+    return host && path && { authUrl: { service, namespace, port: Number(port), host, path } };
+  },
+  "auth-method": (text) => {
+    const authMethod = AUTH_METHODS.find((one) => one === text);
+    return authMethod && { authMethod };
+  },
+  "auth-response-headers": (text) => {
+    const names = text
+      .split(",")
+      .map((name) => (name.includes(":") ? undefined : parseHeader(`${name.trim()}:`)?.name));
+    return names.length <= MAX_HEADERS && names.every((name) => name !== undefined)
+      ? { authHeaders: names }
+      : undefined;
+  },
+  "auth-signin": (text) => {
+    const signInUrl = parseUrlTemplate(text);
+    return signInUrl && { signInUrl };
+  },
+  "auth-signin-redirect-param": (text) => {
+    const signInParameter = parseCookieName(text);
+    return signInParameter && { signInParameter };
+  },
   // No-op. Marks an open route that would receive protected paths without `partial-paths`. Releases that lack that
   // option reject the route's requests, as for any unknown `auth-` annotation.
   "auth-partial-paths": () => ({}),
   // No-op: there is no global authentication to disable.
   "enable-global-auth": (text) => (text === "false" ? {} : undefined),
-  // No-op: unsupported regular expressions are reported when the paths are parsed.
-  "use-regex": () => ({}),
+  "use-regex": flag("usesRegex"),
 };
 
 /** Annotations that restrict access. Ignoring them would expose the application. */
 const RESTRICTS = /^(?:(?:basic-)?auth-|enable-global-auth$|(?:white|allow|deny)-?list)/;
+/** Annotations that only make external authentication faster. */
+const AUTH_TUNING = /^auth-(?:cache-|keepalive)/;
+/** Annotations that show that an Ingress relies on external authentication. */
+const NEEDS_AUTH_URL = /^auth-(?:cache-|keepalive|method|response-headers|signin)/;
 /** Directives of nginx that require authentication. */
 const AUTH_DIRECTIVE = /\bauth_(?:basic|request)\s/;
 /** Annotation prefixes of ingress controllers that use these names. */
@@ -231,8 +324,9 @@ export function parseIngressOptions(annotations: Readonly<Record<string, string>
     const found = parse?.(text.trim());
     options = { ...options, ...found };
     if (found !== undefined) continue;
-    ignored.push(parse === undefined ? `${key} is not supported` : `${key} has an invalid or unsupported value`);
-    isUnsafe ||= restricts;
+    const hint = name === "auth-url" ? "; use http://SERVICE.NAMESPACE.svc.cluster.local:PORT/PATH" : "";
+    ignored.push(parse === undefined ? `${key} is not supported` : `${key} has an invalid or unsupported value${hint}`);
+    isUnsafe ||= restricts && !(parsers === PARSERS && AUTH_TUNING.test(name));
     // Fail closed: the default would allow all origins.
     if (name === "cors-allow-origin") options = { ...options, corsOrigins: [] };
   }
@@ -240,15 +334,35 @@ export function parseIngressOptions(annotations: Readonly<Record<string, string>
     ignored.push(`${NGINX_PREFIX}auth-type needs auth-secret`);
     isUnsafe = true;
   }
+  const dependent = Object.keys(annotations).find(
+    (key) => key.startsWith(NGINX_PREFIX) && NEEDS_AUTH_URL.test(key.slice(NGINX_PREFIX.length)),
+  );
+  if (!isUnsafe && dependent !== undefined && options.authUrl === undefined) {
+    ignored.push(`${dependent} needs auth-url`);
+    isUnsafe = true;
+  }
   return { options, ignored, isUnsafe };
+}
+
+/** Whether an Ingress denies some clients. */
+export function isRestricted({ isUnsafe, options }: ParsedOptions): boolean {
+  return isUnsafe || (options.authSecret ?? options.authUrl ?? options.sources ?? options.deniedSources) !== undefined;
+}
+
+/** Parses an IPv4 or IPv6 address or CIDR. */
+export function parseSourceRange(text: string): Ipv4Cidr | Ipv6Cidr | undefined {
+  return ipv4RangeOf(text.includes("/") ? text : `${text}/32`) ?? ipv6RangeOf(text);
+}
+
+function parseUnlimitedSources(text: string): IngressOptions | undefined {
+  const unlimitedSources = parseSources(text)?.sources;
+  return unlimitedSources && { unlimitedSources };
 }
 
 /** Parses comma-separated source ranges. */
 function parseSources(text: string): IngressOptions | undefined {
   const parts = text.split(",").map((part) => part.trim());
   if (parts.length > MAX_SOURCES) return undefined;
-  const sources = parts.flatMap(
-    (part) => ipv4RangeOf(part.includes("/") ? part : `${part}/32`) ?? ipv6RangeOf(part) ?? [],
-  );
+  const sources = parts.flatMap((part) => parseSourceRange(part) ?? []);
   return sources.length === parts.length ? { sources } : undefined;
 }

@@ -1,18 +1,16 @@
 import type { HTTPIngressPath } from "../kinds.ts";
+import type { IngressOptions } from "./options.ts";
 import { type PlainPath, ROOT, type UrlPath, parsePlainPath, parseUrlPath } from "./text.ts";
 
-/** A parsed Ingress path. */
-export interface MatchedPath {
+/** An Ingress path that needs no regular expression. */
+export interface LiteralPath {
   readonly path: UrlPath;
   readonly isExact: boolean;
-  /**
-   * Set for regex paths. `prefix` is the literal part, and `group` is the capture group that matches the remainder: 2
-   * for `/api(/|$)(.*)`, 1 for `/api/(.*)`.
-   */
-  readonly rest?: { readonly prefix: PlainPath; readonly group: 1 | 2 };
+  /** Set if the path ends with a group that captures the remainder after this prefix. */
+  readonly prefix?: PlainPath;
 }
 
-/** Supported regex suffixes, each with the index of the group that captures the rest of the path. */
+/** Regex suffixes that make a path a prefix, each with the index of the group that captures the rest of the path. */
 const REST: readonly (readonly [end: string, group: 1 | 2])[] = [
   ["(/|$)(.*)", 2],
   ["/()(.*)", 2],
@@ -22,25 +20,26 @@ const REST: readonly (readonly [end: string, group: 1 | 2])[] = [
 /** Regex metacharacters, which are rare in URL paths. */
 const EXPRESSION = /[()[\]{}*?|^\\]/;
 
-/** Parses a path, or returns the reason why the proxy does not support it. */
-export function parseIngressPath({ path: text = "", pathType }: HTTPIngressPath): MatchedPath | string {
-  if (pathType === "Exact") {
-    const path = parseUrlPath(text);
-    return path === undefined ? invalid(text) : { path, isExact: true };
-  }
-  for (const [end, group] of REST) {
-    if (!text.endsWith(end)) continue;
+/** Parses a path. Returns undefined if it is a regular expression, and the reason if it is invalid. */
+export function parseLiteralPath(
+  { path: text = "", pathType }: HTTPIngressPath,
+  { rewrite, usesRegex }: IngressOptions,
+): LiteralPath | string | undefined {
+  const isExact = pathType === "Exact";
+  for (const [end, group] of isExact ? [] : REST) {
+    if (!text.endsWith(end) || rewrite?.path.includes("$") || (rewrite?.group ?? group) !== group) continue;
     const prefix = parsePlainPath(text.slice(0, -end.length) || "/");
-    if (prefix !== undefined) return { path: prefix, isExact: false, rest: { prefix, group } };
+    if (prefix !== undefined) return { path: prefix, isExact, prefix };
   }
-  const plain = text.replace(/\/\.?\*$/, "/");
-  if (EXPRESSION.test(plain)) {
-    return `path ${JSON.stringify(text)} is ignored: the only supported expressions are a path and (/|$)(.*) or /(.*)`;
-  }
-  const path = text === "" ? ROOT : parseUrlPath(plain);
-  return path === undefined ? invalid(text) : { path, isExact: false };
+  const plain = isExact ? text : text.replace(/\/\.?\*$/, "/") || ROOT;
+  if (!isExact && (EXPRESSION.test(plain) || (usesRegex && /[+$]/.test(plain)))) return undefined;
+  const path = parseUrlPath(plain);
+  return path === undefined ? 'it must start with "/" and have only printable ASCII characters' : { path, isExact };
 }
 
-function invalid(text: string): string {
-  return `path ${JSON.stringify(text)} is ignored: it must start with "/" and have only printable ASCII characters`;
+/** Returns a prefix of all paths that a regular expression matches. */
+export function literalStartOf(text: string): PlainPath {
+  const hasOuterAlternative = /(?:^|\))[^()]*\|/.test(text);
+  const [start = ""] = /^[\w/-]*(?![*?{])/.exec(text) ?? [];
+  return (hasOuterAlternative ? undefined : parsePlainPath(start)) ?? ROOT;
 }

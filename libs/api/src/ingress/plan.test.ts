@@ -56,9 +56,8 @@ describe("routes", () => {
   it.each<[what: string, given: Given]>([
     ["a line break in a path", { path: "/a\n*/ evil" }],
     ["a space in a path", { path: "/a other:backend" }],
-    ["an expression", { path: "/(a|b)/.*", type: "ImplementationSpecific" }],
+    ["an expression with a repeated group", { path: "/(a|b)+/.*", type: "ImplementationSpecific" }],
     ["a host with a slash", { host: "a.example/x" }],
-    ["a rewrite to another group", { path: "/a(/|$)(.*)", annotations: { "rewrite-target": "/$1" } }],
   ])("ignores and reports %s, and serves other Ingresses", (_, given) => {
     const other = ingress("other", { host: "b.example" });
     expect(routesOf(ingress("x", given), other)).toEqual(["b.example/ n:other:web:80"]);
@@ -138,6 +137,9 @@ describe("annotations", () => {
     ["auth-type", "basic"],
     ["configuration-snippet", "auth_request /check;"],
     ["auth-url", "https://auth.example"],
+    ["auth-url", "http://web.n.svc/' if FALSE"],
+    ["auth-signin", "https://auth.example"],
+    ["auth-signin", "https://$remote_user"],
     ["whitelist-source-range", "10.0.0.0/8; deny"],
   ])("serves no Ingress whose access would be unrestricted without %s", (key, text) => {
     const plan = planOf(ingress("x", { annotations: { [key]: text } }));
@@ -160,6 +162,27 @@ it.each([
   const { problems, targets } = planOf({ ...one, metadata: { ...one.metadata, annotations: { [key]: text } } });
   expect(targets[0]?.backend !== undefined).toBe(isServed);
   expect(problems.map(({ reason }) => reason)).toEqual(isServed ? [] : ["AnnotationIgnored", "AccessNotRestricted"]);
+});
+
+it.each([
+  [undefined, false],
+  ["a, b", false],
+  ["a, n", true],
+  ["*", true],
+])("auth-url with a Service of another namespace that allows %s: served %s", (allowed, isServed) => {
+  const annotations = allowed === undefined ? {} : { "ingress.trireme.dev/auth-namespaces": allowed };
+  const one = ingress("x", { annotations: { "auth-url": "http://web.sso.svc/check", "auth-cache-key": "$cookie" } });
+  const { targets } = planIngresses([one], () => ({ ...web, metadata: { ...web.metadata, annotations } }));
+  expect(targets.filter(({ backend }) => backend !== undefined)).toHaveLength(isServed ? 2 : 0);
+});
+
+it.each([
+  ["/admin/(a|b)+", "/admin/"],
+  ["/admins?/(a)+", "/admin"],
+  ["/a(b)+|/c", "/"],
+])("closes the start of the ignored path %s of a restricted Ingress", (path, start) => {
+  const restricted = ingress("x", { path, annotations: { "auth-secret": "users" } });
+  expect(routesOf(ingress("open"), restricted)).toContain(`a.example${start} n:closed`);
 });
 
 it("selects the TCP port of a Service that has the same number for UDP", () => {
@@ -211,6 +234,13 @@ describe("limits", () => {
     const rules = Array.from({ length: 50_000 }, (_, i) => ({ host: `h${i}.example` }));
     const spec = { rules, tls: [{}], defaultBackend: { service: { name: "web", port: { number: 80 } } } };
     expect(inLinearTime(() => planOf({ ...ingress("x"), spec })).hosts.size).toBe(rules.length);
+  });
+
+  it("a namespace has 200 regular expressions, and fewer that backtrack", () => {
+    const countOf = (end: string): number =>
+      planOf(...Array.from({ length: 201 }, (_, i) => ingress(`i${i}`, { path: `/${i}${end}` }))).regexRoutes.length;
+    expect(countOf("(a|b)")).toBe(200);
+    expect(countOf(".*abcdefghij")).toBeLessThan(25);
   });
 
   it("a namespace has 250 Secrets with certificates", () => {

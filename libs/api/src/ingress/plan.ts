@@ -1,12 +1,22 @@
 import type { HTTPIngressPath, Ingress, IngressBackend, Service, ServicePort } from "../kinds.ts";
-import { type IngressOptions, NGINX_PREFIX, PROXY_PREFIX, isCanary, parseIngressOptions } from "./options.ts";
-import { parseIngressPath } from "./paths.ts";
+import {
+  type IngressOptions,
+  NGINX_PREFIX,
+  PROXY_PREFIX,
+  type ParsedOptions,
+  isCanary,
+  isRestricted,
+  parseIngressOptions,
+} from "./options.ts";
+import { literalStartOf, parseLiteralPath } from "./paths.ts";
+import { type PathRegex, parsePathRegex } from "./regex.ts";
 import {
   ANY_HOST,
   type HostPattern,
   OTHER_HOSTS,
   type PlainPath,
   ROOT,
+  type RegexSource,
   type UrlPath,
   parseHostPattern,
   wildcardOf,
@@ -22,6 +32,13 @@ export interface IngressRoute {
   readonly isPartial?: true;
   /** Name of an {@link IngressTarget}. */
   readonly target: string;
+  /** Length of the path as written. As in ingress-nginx, the longer of a prefix and a regular expression wins. */
+  readonly rank: number;
+}
+
+/** A route for the paths whose start matches a regular expression, in either case. */
+export interface RegexRoute extends Pick<IngressRoute, "host" | "rank" | "target"> {
+  readonly regex: RegexSource;
 }
 
 /**
@@ -35,6 +52,12 @@ export interface IngressTarget {
   readonly options: IngressOptions;
   /** The prefix that a rewrite removes. */
   readonly prefix?: PlainPath;
+  /** The expression to whose groups a rewrite refers. */
+  readonly regex?: RegexSource;
+  /** Name of the target that `auth-url` refers to. */
+  readonly authTarget?: string;
+  /** Set if the Ingress has rate limits. Its targets share them. */
+  readonly limitKey?: string;
   /** The Secret with the users for basic authentication. */
   readonly users?: { readonly namespace: string; readonly secret: string };
 }
@@ -76,11 +99,21 @@ const MAX_TARGETS_SIZE = 1024 * 1024;
 /** The size of a target without its options. */
 const TARGET_SIZE = 512;
 
+/** Maximum steps to match a path against all regular expressions of a namespace. */
+const MAX_REGEX_STEPS = 2_000_000;
+/** Each expression counts as at least this many steps, which limits a namespace to 200. */
+const MIN_REGEX_STEPS = 10_000;
+
+/** Annotation of a Service: the other namespaces whose Ingresses may name it in `auth-url`, or `*`. */
+const AUTH_NAMESPACES = `${PROXY_PREFIX}auth-namespaces`;
+
 /** Desired routing and TLS configuration of the ingress proxies. */
 export interface IngressPlan {
   /** All hosts with routes, and whether each has TLS. */
   readonly hosts: ReadonlyMap<HostPattern, boolean>;
   readonly routes: readonly IngressRoute[];
+  /** In the order of precedence. */
+  readonly regexRoutes: readonly RegexRoute[];
   readonly targets: readonly IngressTarget[];
   readonly certificates: readonly IngressCertificate[];
   /** Problems found in the Ingresses. The unaffected parts are still served. */
@@ -103,12 +136,17 @@ export function planIngresses(
 }
 
 /**
- * Returns an Ingress that rejects the requests of one with basic authentication, or undefined for any other. Without it,
+ * Returns an Ingress that rejects the requests of a restricted one, or undefined for any other. Without it,
  * these requests would follow the open rules of their host.
  */
 export function closedIngress({ metadata, spec }: Ingress): Ingress | undefined {
-  if (parseIngressOptions(metadata.annotations).options.authSecret === undefined) return undefined;
-  const annotations = { [`${NGINX_PREFIX}auth-type`]: "basic", [`${PROXY_PREFIX}partial-paths`]: "true" };
+  const parsed = parseIngressOptions(metadata.annotations);
+  if (!isRestricted(parsed)) return undefined;
+  const annotations = {
+    [`${NGINX_PREFIX}auth-type`]: "basic",
+    [`${NGINX_PREFIX}use-regex`]: String(parsed.options.usesRegex ?? false),
+    [`${PROXY_PREFIX}partial-paths`]: "true",
+  };
   return { metadata: { ...metadata, annotations }, spec: { rules: spec?.rules ?? [] } };
 }
 
@@ -117,6 +155,13 @@ class Planner {
   private readonly routes = new Map<string, IngressRoute & { readonly owner: string }>();
   /** Routes to default backends. Added last, so that explicit rules of any Ingress take precedence. */
   private readonly defaults: (IngressRoute & { readonly owner: string })[] = [];
+  /** Routes that reject the requests for the ignored expressions of restricted Ingresses. They replace other routes. */
+  private readonly closed: (IngressRoute & { readonly owner: string })[] = [];
+  private readonly regexRoutes = new Map<string, RegexRoute & { readonly owner: string }>();
+  /** Numbers for the names of targets with a regular expression. */
+  private readonly regexNumbers = new Map<Ingress, Map<string, number>>();
+  /** Total steps of the regular expressions, by namespace. */
+  private readonly steps = new Map<string, number>();
   private readonly targets = new Map<string, IngressTarget>();
   /** Targets keyed by content, for deduplication. */
   private readonly shared = new Map<string, IngressTarget>();
@@ -134,18 +179,25 @@ class Planner {
 
   plan(): IngressPlan {
     for (const route of this.defaults) this.route(route);
+    for (const route of this.closed) this.routes.set(routeKeyOf(route), route);
     const routes = [...this.routes.values()];
+    const regexRoutes = [...this.regexRoutes.values()].toSorted(
+      (a, b) => b.rank - a.rank || (a.regex < b.regex ? -1 : Number(a.regex > b.regex)),
+    );
     const hosts = new Map(
-      routes.map(({ host }) => [host, this.tlsHosts.has(host) || this.tlsHosts.has(wildcardOf(host))] as const),
+      [...routes, ...regexRoutes].map(
+        ({ host }) => [host, this.tlsHosts.has(host) || this.tlsHosts.has(wildcardOf(host))] as const,
+      ),
     );
     hosts.delete(OTHER_HOSTS);
     const [targets, certificates] = [[...this.shared.values()], [...this.certificates.values()]];
-    return { hosts, routes, targets, certificates, problems: this.problems };
+    return { hosts, routes, regexRoutes, targets, certificates, problems: this.problems };
   }
 
   add(ingress: Ingress): void {
     const { defaultBackend, rules = [] } = ingress.spec ?? {};
-    const { ignored, isUnsafe, options } = parseIngressOptions(ingress.metadata.annotations);
+    const parsed = parseIngressOptions(ingress.metadata.annotations);
+    const { ignored, isUnsafe } = parsed;
     for (const message of ignored) this.report(ingress, "AnnotationIgnored", message);
     if (isUnsafe) {
       const message =
@@ -160,53 +212,82 @@ class Planner {
         continue;
       }
       hosts.push(host);
-      for (const path of http?.paths ?? []) this.addPath(ingress, host, path, options, isUnsafe);
+      for (const path of http?.paths ?? []) this.addPath(ingress, host, path, parsed);
     }
     this.addTls(ingress, hosts);
     if (defaultBackend === undefined) return;
-    const target = this.target(ingress, defaultBackend, ROOT, options, isUnsafe);
+    const target = this.target(ingress, defaultBackend, ROOT, parsed);
     if (target === undefined) return;
     const unknown = ingress.metadata.annotations?.[OWN_HOSTS_ONLY] === "true" ? [] : [OTHER_HOSTS];
     for (const host of rules.length === 0 ? [ANY_HOST] : [...hosts, ...unknown]) {
-      this.defaults.push({ host, path: ROOT, isExact: false, target: target.name, owner: keyOf(ingress) });
+      this.defaults.push({ host, path: ROOT, isExact: false, target: target.name, rank: 0, owner: keyOf(ingress) });
     }
   }
 
-  private addPath(
-    ingress: Ingress,
-    host: HostPattern,
-    item: HTTPIngressPath,
-    options: IngressOptions,
-    isUnsafe: boolean,
-  ): void {
-    const matched = parseIngressPath(item);
-    if (typeof matched === "string") return this.report(ingress, "PathIgnored", matched);
-    const { isExact, path, rest } = matched;
-    const group = options.rewrite?.group;
-    if (group !== undefined && rest !== undefined && group !== rest.group) {
-      return this.report(
-        ingress,
-        "PathIgnored",
-        `path ${item.path} is ignored: the rewrite target must end with $${rest.group}`,
-      );
+  private addPath(ingress: Ingress, host: HostPattern, item: HTTPIngressPath, parsed: ParsedOptions): void {
+    const { options } = parsed;
+    const matched = parseLiteralPath(item, options);
+    if (matched === undefined) return this.addRegex(ingress, host, item, parsed);
+    if (typeof matched === "string") {
+      return this.report(ingress, "PathIgnored", `path ${JSON.stringify(item.path)} is ignored: ${matched}`);
     }
-    const prefix = group === undefined ? undefined : rest?.prefix;
-    const target = this.target(ingress, item.backend, item.path || ROOT, options, isUnsafe, prefix);
+    const { isExact, path, prefix } = matched;
+    const text = item.path || ROOT;
+    const captures = options.rewrite?.group === undefined || prefix === undefined ? {} : { prefix };
+    const target = this.target(ingress, item.backend, text, parsed, captures);
     if (target === undefined) return;
-    const owner = keyOf(ingress);
     const partial = options.hasPartialPaths && !isExact ? { isPartial: true as const } : {};
-    const older = this.route({ host, path, isExact, ...partial, target: target.name, owner });
-    if (older === owner) return;
-    this.report(
-      ingress,
-      "PathIgnored",
-      `path ${path} of host ${host} is ignored: it conflicts with the older Ingress ${older}`,
-    );
+    const route = { host, path, isExact, ...partial, target: target.name, rank: text.length, owner: keyOf(ingress) };
+    this.reportConflict(ingress, host, path, this.route(route));
+  }
+
+  private addRegex(ingress: Ingress, host: HostPattern, item: HTTPIngressPath, parsed: ParsedOptions): void {
+    const { path: text = "" } = item;
+    const common = { host, rank: text.length, owner: keyOf(ingress) };
+    const found = this.regexOf(ingress, text);
+    if (typeof found === "string") {
+      this.report(ingress, "PathIgnored", `path ${JSON.stringify(text)} is ignored: ${found}`);
+      if (!isRestricted(parsed)) return;
+      // Otherwise its requests would follow the open rules of the host.
+      const path = literalStartOf(text);
+      this.closed.push({
+        ...common,
+        path,
+        isExact: false,
+        isPartial: true,
+        target: this.closedTarget(ingress, "closed").name,
+      });
+      const message = `requests for ${path}* of host ${host} are rejected with status 503 because a restricted path is ignored`;
+      return this.report(ingress, "AccessNotRestricted", message);
+    }
+    const regex = found.source;
+    const target = this.target(ingress, item.backend, text, parsed, parsed.options.rewrite ? { regex } : {});
+    if (target === undefined) return;
+    const key = `${host} ${regex}`;
+    if (!this.regexRoutes.has(key)) this.regexRoutes.set(key, { ...common, regex, target: target.name });
+    this.reportConflict(ingress, host, text, this.regexRoutes.get(key)!.owner);
+  }
+
+  /** Parses an expression and charges it to the namespace. Invalid ones count too, which bounds the time for parsing. */
+  private regexOf({ metadata: { namespace = "" } }: Ingress, text: string): PathRegex | string {
+    const exceeded = "the namespace has more than 200 regular expressions, or too many that backtrack; use prefixes";
+    const before = this.steps.get(namespace) ?? 0;
+    if (before >= MAX_REGEX_STEPS) return exceeded;
+    const found = parsePathRegex(text);
+    const steps = before + Math.max(MIN_REGEX_STEPS, typeof found === "string" ? 0 : found.steps);
+    this.steps.set(namespace, steps);
+    return steps > MAX_REGEX_STEPS ? exceeded : found;
+  }
+
+  private reportConflict(ingress: Ingress, host: HostPattern, path: string, owner: string): void {
+    if (owner === keyOf(ingress)) return;
+    const message = `path ${path} of host ${host} is ignored: it conflicts with the older Ingress ${owner}`;
+    this.report(ingress, "PathIgnored", message);
   }
 
   /** Adds a route unless its host and path are already taken. Returns the key of the owning Ingress. */
   private route(route: IngressRoute & { readonly owner: string }): string {
-    const key = `${route.host} ${route.isExact} ${route.isExact ? route.path : route.path.replace(/\/$/, "")}`;
+    const key = routeKeyOf(route);
     const present = this.routes.get(key);
     if (present === undefined) this.routes.set(key, route);
     return present?.owner ?? route.owner;
@@ -216,9 +297,8 @@ class Planner {
     ingress: Ingress,
     { service: wanted }: IngressBackend,
     path: string,
-    annotated: IngressOptions,
-    isUnsafe: boolean,
-    prefix?: PlainPath,
+    { isUnsafe, options: annotated }: ParsedOptions,
+    captures: Pick<IngressTarget, "prefix" | "regex"> = {},
   ): IngressTarget | undefined {
     if (wanted === undefined) {
       this.report(ingress, "BackendIgnored", "backends other than Services are not supported");
@@ -226,7 +306,14 @@ class Planner {
     }
     const { namespace = "", name } = ingress.metadata;
     const wantedPort = wanted.port?.name || String(wanted.port?.number);
+    const { prefix, regex } = captures;
     const parts = [namespace, name, wanted.name, wantedPort, ...(prefix?.split("/").filter(Boolean) ?? [])];
+    if (regex !== undefined) {
+      const numbers = this.regexNumbers.get(ingress) ?? new Map<string, number>();
+      this.regexNumbers.set(ingress, numbers.set(regex, numbers.get(regex) ?? numbers.size));
+      // The empty part distinguishes the number from a prefix.
+      parts.push("", String(numbers.get(regex)));
+    }
     // As in ingress-nginx, skip the rewrite if the rule's path equals the rewrite target.
     const { rewrite, ...others } = annotated;
     const keepsPath = rewrite?.path === path && rewrite.group === undefined;
@@ -234,32 +321,66 @@ class Planner {
     const id = parts.join(":") + (keepsPath ? ":" : "");
     const known = this.targets.get(id);
     if (known !== undefined) return known;
-    const service = this.serviceOf(namespace, wanted.name);
-    const ports = service?.spec.ports?.filter((one) => one.name === wantedPort || String(one.port) === wantedPort);
-    const port = ports?.find(({ protocol = "TCP" }) => protocol === "TCP") ?? ports?.[0];
-    const problem =
-      service === undefined
-        ? "not found"
-        : service.spec.type === "ExternalName"
-          ? "has the type ExternalName, which is not supported"
-          : port === undefined
-            ? `has no port ${wantedPort}`
-            : undefined;
-    if (problem !== undefined) this.report(ingress, "BackendUnavailable", `Service ${wanted.name}: ${problem}`);
-    const secret = options.authSecret;
-    const isAllowed = !isUnsafe && (secret === undefined || this.addSecret(ingress, secret, "AccessNotRestricted"));
-    const isServed = problem === undefined && isAllowed && service !== undefined && port !== undefined;
+    const backend = this.backendOf(ingress, namespace, wanted.name, wantedPort);
+    const { authSecret: secret, authUrl } = options;
+    const authTarget = authUrl && this.authTarget(ingress, authUrl);
+    const isAllowed =
+      !isUnsafe &&
+      (authUrl === undefined || authTarget !== undefined) &&
+      (secret === undefined || this.addSecret(ingress, secret, "AccessNotRestricted"));
+    const isServed = backend !== undefined && isAllowed;
+    const isLimited = Boolean(options.maxConnections || options.requestsPerMinute || options.requestsPerSecond);
+    const limit = isLimited ? { limitKey: `${namespace}:${name}` } : {};
     const target: IngressTarget = {
       name: id,
       options,
-      ...(isServed ? { backend: { service, port } } : {}),
-      ...(prefix === undefined ? {} : { prefix }),
+      ...captures,
+      ...limit,
+      ...(isServed ? { backend } : {}),
       ...(isServed && secret !== undefined ? { users: { namespace, secret } } : {}),
+      ...(isServed && authTarget !== undefined ? { authTarget } : {}),
     };
-    const content = JSON.stringify([namespace, wanted.name, wantedPort, isServed, options, prefix]);
+    const content = JSON.stringify([namespace, wanted.name, wantedPort, isServed, options, captures, limit]);
     const shared = this.shared.get(content) ?? this.addTarget(ingress, content, target);
     this.targets.set(id, shared);
     return shared;
+  }
+
+  /** Returns a port of a Service, or reports why it is not available. */
+  private backendOf(ingress: Ingress, namespace: string, name: string, wantedPort: string): IngressTarget["backend"] {
+    const service = this.serviceOf(namespace, name);
+    const ports = service?.spec.ports?.filter((one) => one.name === wantedPort || String(one.port) === wantedPort);
+    const port = ports?.find(({ protocol = "TCP" }) => protocol === "TCP") ?? ports?.[0];
+    const isExternal = service?.spec.type === "ExternalName";
+    if (service !== undefined && !isExternal && port !== undefined) return { service, port };
+    const problem =
+      service === undefined
+        ? "not found"
+        : isExternal
+          ? "has the type ExternalName, which is not supported"
+          : `has no port ${wantedPort}`;
+    this.report(ingress, "BackendUnavailable", `Service ${name}: ${problem}`);
+    return undefined;
+  }
+
+  /** Returns the name of the target for an `auth-url`, or reports why it is not available. */
+  private authTarget(
+    ingress: Ingress,
+    { namespace, port, service }: NonNullable<IngressOptions["authUrl"]>,
+  ): string | undefined {
+    const { namespace: own = "" } = ingress.metadata;
+    // NetworkPolicies admit the proxy, so without consent a tenant could send requests to the Services of others.
+    const allowed = this.serviceOf(namespace, service)?.metadata.annotations?.[AUTH_NAMESPACES] ?? "";
+    if (namespace !== own && !allowed.split(",").some((one) => [own, "*"].includes(one.trim()))) {
+      const message = `auth-url: Service ${namespace}/${service} must exist and have the annotation ${AUTH_NAMESPACES}=${own}`;
+      this.report(ingress, "BackendUnavailable", message);
+      return undefined;
+    }
+    const backend = this.backendOf(ingress, namespace, service, String(port));
+    if (backend === undefined) return undefined;
+    const name = `${namespace}::${service}:${port}`;
+    const target = this.shared.get(name) ?? this.addTarget(ingress, name, { name, backend, options: {} });
+    return target.backend && name;
   }
 
   /** Adds a target. If the namespace's targets would be too large, returns one that rejects all requests instead. */
@@ -273,7 +394,12 @@ class Planner {
     }
     const reason = "the backends of a namespace, each with its annotations, may take at most 1 MiB";
     this.report(ingress, "BackendUnavailable", `${reason}; use fewer rewritten paths, source ranges or origins`);
-    const closed = { name: `${namespace}:too-large`, options: {} };
+    return this.closedTarget(ingress, "too-large");
+  }
+
+  /** Returns a target that rejects all requests. */
+  private closedTarget({ metadata }: Ingress, reason: string): IngressTarget {
+    const closed = { name: `${metadata.namespace}:${reason}`, options: {} };
     this.shared.set(closed.name, closed);
     return closed;
   }
@@ -307,5 +433,8 @@ class Planner {
     this.problems.push({ ingress, reason, message });
   }
 }
+
+const routeKeyOf = ({ host, isExact, path }: IngressRoute): string =>
+  `${host} ${isExact} ${isExact ? path : path.replace(/\/$/, "")}`;
 
 const keyOf = ({ metadata }: Ingress): string => `${metadata.namespace}/${metadata.name}`;

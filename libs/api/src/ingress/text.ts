@@ -9,6 +9,13 @@ export type HostPattern = Parsed<"HostPattern">;
 export type UrlPath = Parsed<"UrlPath">;
 /** A path without characters that are special in the proxy configuration. */
 export type PlainPath = UrlPath & Parsed<"PlainPath">;
+/** A plain path in which `$1` to `$9` refer to the groups of a regular expression. It may start with one. */
+export type PathTemplate = Parsed<"PathTemplate">;
+/** A regular expression without quotes and spaces, whose cost is bounded. */
+export type RegexSource = Parsed<"RegexSource">;
+/** A URL of the characters of a {@link HeaderValue}, and variables such as `$host`. */
+export type UrlTemplate = Parsed<"UrlTemplate">;
+export type HeaderName = Parsed<"HeaderName">;
 export type CookieName = Parsed<"CookieName">;
 /** An HTTP header value that contains no quotes, backslashes, variables or brackets. */
 export type HeaderValue = Parsed<"HeaderValue">;
@@ -18,7 +25,7 @@ export type UserName = Parsed<"UserName">;
 /** A hash in one of the formats of htpasswd. */
 export type PasswordHash = Parsed<"PasswordHash">;
 /** An HTTP header. The value is printable ASCII, and must be quoted. An empty value removes the header. */
-export type Header = { readonly name: Parsed<"HeaderName">; readonly value: Parsed<"HeaderText"> };
+export type Header = { readonly name: HeaderName; readonly value: Parsed<"HeaderText"> };
 
 export const ANY_HOST = "*" as HostPattern;
 /** Catch-all for hosts that match no rule. */
@@ -45,6 +52,28 @@ const PASSWORD_HASHES = [
 const HEADER = /^([A-Za-z][\w-]{0,63}):([ -~]*)$/;
 /** Headers that delimit messages. Changing them would allow request smuggling. */
 const FRAMING = /^(?:connection|content-length|te|transfer-encoding|upgrade)$/i;
+
+/** The variables of nginx that a {@link UrlTemplate} may contain. */
+const URL_VARIABLES = [
+  "scheme",
+  "pass_access_scheme",
+  "host",
+  "http_host",
+  "best_http_host",
+  "request_method",
+  "request_uri",
+  "escaped_request_uri",
+] as const;
+export type UrlVariable = (typeof URL_VARIABLES)[number];
+
+export function parseUrlTemplate(text: string): UrlTemplate | undefined {
+  const plain = text.replaceAll(/\$(\w+)/g, (all, name: UrlVariable) => (URL_VARIABLES.includes(name) ? "x" : all));
+  return text.length <= MAX_PATH && HEADER_VALUE.test(plain) ? (text as UrlTemplate) : undefined;
+}
+
+export function parsePathTemplate(text: string): PathTemplate | undefined {
+  return parsePlainPath(text.replaceAll(/\$[1-9]/g, "//")) && (text as PathTemplate);
+}
 
 export function parseUserName(text: string): UserName | undefined {
   return USER_NAME.test(text) ? (text as UserName) : undefined;

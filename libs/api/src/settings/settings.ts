@@ -3,6 +3,7 @@
  * takes its default value.
  */
 import { ownValue } from "@trireme/base";
+import { parseSourceRange } from "../ingress/options.ts";
 import type { ConfigMap } from "../kinds.ts";
 import { POD_SECURITY_LEVELS, type PodSecurityPolicy, isPodSecurityVersion } from "../pod-security/policy.ts";
 import type { KubeObject } from "../resource.ts";
@@ -128,6 +129,16 @@ export const CLUSTER_SETTINGS = {
     "PEM certificates",
     "",
     "CAs of the ACME directory's URL, for private issuers.",
+  ),
+  "ingress.trusted-proxies": names(
+    (text) => parseSourceRange(text) !== undefined,
+    "IP addresses or CIDRs",
+    "Proxies and load balancers in front of the Ingresses, which may report the address and scheme of their clients.",
+  ),
+  "ingress.trusted-proxy-protocol": choice(
+    ["x-forwarded", "proxy"],
+    "x-forwarded",
+    "How ingress.trusted-proxies report their clients: with X-Forwarded-* headers, or with the PROXY protocol.",
   ),
   "audit.policy": yamlFile("An audit.k8s.io/v1 Policy that replaces the default: writes, and reads of Secrets."),
   "authentication.config": yamlFile("An AuthenticationConfiguration with the OIDC issuers whose tokens are accepted."),

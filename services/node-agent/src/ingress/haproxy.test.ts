@@ -4,9 +4,9 @@
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
-import { type Server, createServer, request } from "node:http";
+import { type IncomingMessage, type Server, type ServerResponse, createServer, request } from "node:http";
 import { request as secureRequest } from "node:https";
-import type { AddressInfo } from "node:net";
+import { type AddressInfo, createConnection } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { connect } from "node:tls";
@@ -23,6 +23,7 @@ import {
 import { createCa } from "@trireme/pki";
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
 import { userListsOf } from "./basic-auth.ts";
+import type { TrustSettings } from "./client.ts";
 import { ConfigFiles } from "./config-files.ts";
 import { Haproxy } from "./haproxy.ts";
 import { type CertificateFile, type ProxyFiles, proxyFiles } from "./render.ts";
@@ -37,9 +38,32 @@ let ports: { http: Port; https: Port; app: Port; other: Port };
 let process: ChildProcess;
 let certificate = "";
 
+const MAX_HEADER_SIZE = 65_536;
+const COOKIES = Array.from({ length: 7 }, (_, index) => `c${index}=${"x".repeat(4000)}`);
+/** Responses that stay open until a test ends them. */
+const held: ServerResponse[] = [];
+
+/** An authentication service. The request's header `verdict` selects the response. */
+function authorize({ headers, method, socket }: IncomingMessage, response: ServerResponse): void {
+  const { host, verdict = "401" } = headers;
+  if (verdict === "reset") return void socket.destroy();
+  if (verdict === "endless") return void socket.write(`HTTP/1.1 200 OK\r\nA: ${"x".repeat(100_000)}`);
+  response.writeHead(Number(verdict), {
+    "x-user": `${method} ${host} ${headers["x-original-method"]} ${headers["x-original-url"]}`,
+    "x-private": "1",
+    "set-cookie": ["a=1", "b=2"],
+    "www-authenticate": "Bearer",
+  });
+  response.end("verdict");
+}
+
 /** Starts a server that returns its name, the request's path and one header. */
 async function listen(name: string): Promise<Port> {
-  const server = createServer(({ headers, url }, response) =>
+  const server = createServer({ maxHeaderSize: MAX_HEADER_SIZE }, (received, response) => {
+    const { headers, url } = received;
+    if (url === "/check?a=%20") return authorize(received, response);
+    if (url === "/held") return void held.push(response);
+    if (url === "/login") response.setHeader("set-cookie", COOKIES);
     response
       .setHeader("received", `${headers.host} ${headers["x-forwarded-prefix"]}`)
       .setHeader("request", JSON.stringify(headers))
@@ -48,8 +72,8 @@ async function listen(name: string): Promise<Port> {
         url === "/large"
           ? "x".repeat(100_000)
           : `${name} ${url} ${headers["x-forwarded-proto"]} ${headers["x-forwarded-for"]}`,
-      ),
-  );
+      );
+  });
   servers.push(server);
   await new Promise<void>((resolve) => server.listen(0, LOCAL, resolve));
   return (server.address() as AddressInfo).port as Port;
@@ -114,7 +138,26 @@ const SECRETS: Readonly<Record<string, string>> = {
 };
 const POLICY = `default-src 'self' "a" \\ #b %[src] $HOME \${HOME} ${"x".repeat(2500)}`;
 
+const AUTH_URL = "http://web.n.svc.cluster.local/check?a=%20";
+const CLOSED = { "whitelist-source-range": "192.0.2.0/24" };
+
 const INGRESSES = [
+  ingress("regex", "regex.test", ["/(api|auth)/.*", "/users/[0-9]+/posts$", String.raw`/.*\.(css|js)$`]),
+  ingress("regex-admin", "regex.test", ["/api/administration", "/(api|auth)/v[12]/keys"], CLOSED),
+  ingress("regex-strip", "regex.test", ["/svc(.*)"], { "rewrite-target": "/v1/$1" }),
+  ingress("regex-swap", "regex.test", ["/swap/([^/]+)/(x)?(.*)"], { "rewrite-target": "/$3/$2of/$1.json" }),
+  ingress("regex-bare", "regex.test", ["/bare(/.*)?"], { "rewrite-target": "$1" }),
+  ingress("regex-greedy", "regex.te", ["/?.*"], CLOSED),
+  ingress("unsupported", "admin.example", ["/private/(a+)+"], CLOSED),
+  ingress("forced", "forced.test", ["/"], { "force-ssl-redirect": "true" }),
+  ingress("code", "code.test", ["/"], { "permanent-redirect": "https://b.test", "permanent-redirect-code": "308" }),
+  ...["rpm", "rpm2"].map((name) => ingress(name, `${name}.test`, ["/"], { "limit-rpm": "1" })),
+  ingress("rps", "rps.test", ["/"], { "limit-rps": "2", "limit-burst-multiplier": "1" }),
+  ingress("exempt", "exempt.test", ["/"], { "limit-rpm": "1", "limit-whitelist": "127.0.0.0/8" }),
+  ingress("single", "single.test", ["/"], { "limit-connections": "1" }),
+  ingress("sso", "sso.test", ["/"], { "auth-url": AUTH_URL, "auth-response-headers": "X-User, X-Groups" }),
+  ingress("signin", "signin.test", ["/"], { "auth-url": AUTH_URL, "auth-signin": "https://$host/start" }),
+  ingress("outside", "outside.test", ["/"], { "auth-url": "http://169.254.169.254/" }),
   ...["users", "others", "plain", "missing"].map((secret) =>
     ingress(secret, `${secret}.example`, ["/"], { "auth-type": "basic", "auth-secret": secret, "auth-realm": "A b" }),
   ),
@@ -159,6 +202,7 @@ function filesFor(
   app: Port,
   certificates: readonly CertificateFile[] = [],
   thumbprint = "t".repeat(43),
+  trust: TrustSettings = { "ingress.trusted-proxies": [], "ingress.trusted-proxy-protocol": "x-forwarded" },
 ): ProxyFiles {
   const plan = planIngresses(ingresses, () => web);
   const slots = new Map(plan.targets.map(({ name }) => [name, assignSlots([], [{ ip: LOCAL, port: app }])]));
@@ -176,6 +220,7 @@ function filesFor(
       socket,
       root,
       thumbprint,
+      trust,
     },
     userListsOf(plan.targets, (_, secret) => SECRETS[secret]),
   );
@@ -222,6 +267,7 @@ function send(host: string, path: string, { secure = false, headers = {}, method
       path,
       headers: { host, connection: "close", ...headers },
       agent: false as const,
+      maxHeaderSize: MAX_HEADER_SIZE,
     };
     const sent = secure
       ? secureRequest({ ...options, port: ports.https, servername: host, rejectUnauthorized: false })
@@ -238,6 +284,27 @@ function send(host: string, path: string, { secure = false, headers = {}, method
 it.each([
   ["a.example", "/shop", 200, "/shop"],
   ["A.Example:8080", "/shop/cart?x=1", 200, "/shop/cart?x=1"],
+  ["a.example.", "/shop", 200, "/shop"],
+  ["a.example.:80", "/shop", 200, "/shop"],
+  ["regex.test", "/auth/x?y", 200, "/auth/x?y"],
+  ["regex.test", "/API/x", 200, "/API/x"],
+  ["regex.test", "/other/x", 404, undefined],
+  ["regex.test", "/users/12/posts", 200, "/users/12/posts"],
+  ["regex.test", "/users/12/posts/1", 404, undefined],
+  ["regex.test", "/a/b.css", 200, "/a/b.css"],
+  ["regex.test", "/api/administration/x", 403, undefined],
+  ["regex.test", "/API/administration/x", 404, undefined],
+  ["regex.test", "/auth/x/../v2/%6beys", 400, undefined],
+  ["regex.test", "/auth//v2/%6beys", 403, undefined],
+  ["regex.test", "/auth/v2%2Fkeys", 400, undefined],
+  ["regex.test", "/svcx/y?z", 200, "/v1/x/y?z"],
+  ["regex.test", "/svc../secret", 400, undefined],
+  ["regex.test", "/swap/a/b", 200, "/b/of/a.json"],
+  ["regex.test", "/bare/a", 200, "/a"],
+  ["regex.test", "/bare", 200, "/"],
+  ["admin.example", "/private/aa", 503, undefined],
+  ["outside.test", "/", 503, undefined],
+  ["b.example/,sso.test", "/", 400, undefined],
   ["a.example", "/shopping", 404, undefined],
   ["a.example", "/shop/old/item", 200, "/new/item"],
   ["a.example", "/shop/old", 200, "/new/"],
@@ -283,6 +350,9 @@ it.each([
 it.each([
   ["root.example", "/", 302, { location: "/app" }],
   ["gone.example", "/x?y", 301, { location: "https://b.example/a%20b/x?y" }],
+  ["code.test", "/", 308, { location: "https://b.test" }],
+  ["sso.test", "/", 401, { "www-authenticate": "Bearer" }],
+  ["signin.test", "/a?b&c", 302, { location: "https://signin.test/start?rd=http://signin.test%2Fa%3Fb%26c" }],
   ["away.example", "/x", 302, { location: "https://b.example/?a=b#c" }],
   ["vhost.example", "/", 200, { received: "inner:81 /p" }],
   ["users.example", "/", 401, { "www-authenticate": 'Basic realm="A b"' }],
@@ -344,6 +414,76 @@ it("sets and removes headers literally, also in a response that fills the buffer
   expect([received["x-added"], received["x-removed"]]).toEqual(["it's 100%", undefined]);
 });
 
+const receivedOf = ({ headers }: Answer): Record<string, string> => JSON.parse(String(headers["request"]));
+
+it("accepts 32 kB of headers in both directions, and paths of 8 kB", async () => {
+  const cookie = "x".repeat(32_000);
+  expect(receivedOf(await send("b.example", "/", { headers: { cookie } }))["cookie"]).toBe(cookie);
+  expect((await send("b.example", "/login")).headers["set-cookie"]).toEqual(COOKIES);
+  expect((await send("b.example", "/", { headers: { cookie: cookie + cookie } })).status).toBe(400);
+  expect((await send("b.example", `/${"x".repeat(8192)}`)).status).toBe(414);
+});
+
+const FORWARDED = { "x-forwarded-for": "192.0.2.7", "x-forwarded-proto": "https", "x-forwarded-host": "outer.test" };
+
+it("replaces the headers about the client, and removes the header Proxy", async () => {
+  const received = receivedOf(await send("b.example", "/", { headers: { ...FORWARDED, proxy: "http://evil" } }));
+  expect(received).not.toHaveProperty("proxy");
+  expect(received).toMatchObject({
+    "x-forwarded-for": LOCAL,
+    "x-forwarded-host": "b.example",
+    "x-forwarded-port": "80",
+    "x-forwarded-proto": "http",
+    "x-request-id": expect.stringMatching(/^[\da-f]{32}$/),
+  });
+});
+
+async function statusesOf(host: string, count: number, headers = {}): Promise<number[]> {
+  const statuses: number[] = [];
+  while (statuses.length < count) statuses.push((await send(host, "/", { headers })).status);
+  return statuses;
+}
+
+it("limits the rate of a client for each Ingress, after a burst", async () => {
+  const burst = [200, 200, 200, 200, 200, 200, 503, 503];
+  expect([await statusesOf("rpm.test", 8), await statusesOf("rpm2.test", 8)]).toEqual([burst, burst]);
+  expect(await statusesOf("exempt.test", 8)).not.toContain(503);
+  expect(await statusesOf("rps.test", 30)).toContain(503);
+  await vi.waitFor(async () => expect(await statusesOf("rps.test", 1)).toEqual([200]), { timeout: 5000 });
+});
+
+it("limits the concurrent requests of a client", async () => {
+  const first = send("single.test", "/held");
+  await vi.waitFor(() => expect(held).toHaveLength(1), { timeout: 5000 });
+  expect(await statusesOf("single.test", 1)).toEqual([503]);
+  held.pop()!.end();
+  await first;
+  await vi.waitFor(async () => expect(await statusesOf("single.test", 1)).toEqual([200]), { timeout: 5000 });
+});
+
+it.each([
+  ["204", 200],
+  ["403", 403],
+  ["302", 500],
+  ["503", 500],
+  ["reset", 500],
+  ["endless", 500],
+])("responds to the verdict %s of an authentication service with %i", async (verdict, status) => {
+  expect(await statusesOf("sso.test", 1, { verdict })).toEqual([status]);
+});
+
+it("passes on the listed headers of an authentication service, which a client cannot forge", async () => {
+  const forged = { "x-user": "root", x_user: "root", "x-groups": "root", "x-original-url": "/public" };
+  const answer = await send("sso.test", "/a?b", { method: "DELETE", headers: { verdict: "200", ...forged } });
+  const received = receivedOf(answer);
+  expect(received["x-user"]).toBe("GET web.n.svc.cluster.local DELETE http://sso.test/a?b");
+  expect([received["x_user"], received["x-groups"], received["x-private"]]).toEqual([undefined, undefined, undefined]);
+  expect(answer.headers["set-cookie"]).toEqual(["a=1", "b=2"]);
+  const head = "POST /form HTTP/1.0\r\nHost: sso.test\r\nVerdict: 200\r\nContent-Length: 4\r\n\r\n";
+  expect(await exchange(LOCAL, `${head}body`)).toContain("app /form");
+  expect(await statusesOf("sso.test", 1, { verdict: "200", cookie: "x".repeat(30_000) })).toEqual([200]);
+});
+
 it("compresses responses if the Ingress enables it", async () => {
   const encodingOf = async (host: string): Promise<unknown> =>
     (await send(host, "/large", { headers: { "accept-encoding": "gzip" } })).headers["content-encoding"];
@@ -391,6 +531,8 @@ it("changes hosts, paths and certificates without a reload", async () => {
   await change([...INGRESSES, ingress("new", "new.test", [path, ...many])], "first");
   expect([(await send("new.test", path)).status, (await send("new.test", many[299]!)).status]).toEqual([200, 200]);
   expect([await issuerOf("new.test"), await issuerOf("tls.example")]).toEqual(["first", "test"]);
+  await change([...INGRESSES, ingress("new", "new.test", [String.raw`/v\d+\.x;`])]);
+  expect([(await send("new.test", "/v1.x;")).status, (await send("new.test", "/v1ax;")).status]).toEqual([200, 404]);
   await change(INGRESSES, "second");
   expect([(await send("new.test", path)).status, await issuerOf("new.test")]).toEqual([404, "second"]);
   await change(INGRESSES);
@@ -404,6 +546,9 @@ it("changes endpoints without a reload, and backends with one", async () => {
   );
   await haproxy.run(serverCommands(present, new Map(slots)));
   expect((await send("a.example", "/shop")).body).toMatch(/^other /);
+  expect(await statusesOf("sso.test", 1, { verdict: "200" })).toEqual([200]);
+  await haproxy.run(["set server n::web:80/s1 state maint"]);
+  expect(await statusesOf("sso.test", 1, { verdict: "200" }), "no endpoint for auth-url").toEqual([500]);
   const files = filesFor([...INGRESSES, ingress("new", "new.test", ["/"], { "proxy-read-timeout": "9" })], ports.other);
   await configFiles.replace(files, (path) => haproxy.check(path));
   await haproxy.reload();
@@ -418,6 +563,48 @@ it("changes maps of a cluster without an ACME account", async () => {
   await isServing(files);
   await haproxy.change(filesFor([...INGRESSES, ingress("later", "later.test", ["/"])], ports.app, [], ""));
   expect((await send("later.test", "/")).status).toBe(200);
+});
+
+async function trust(ranges: string[], protocol: "x-forwarded" | "proxy"): Promise<void> {
+  const settings = { "ingress.trusted-proxies": ranges, "ingress.trusted-proxy-protocol": protocol };
+  const files = filesFor(INGRESSES, ports.app, [], "", settings);
+  await configFiles.replace(files, (path) => haproxy.check(path));
+  await haproxy.reload();
+  await isServing(files);
+}
+
+/** Sends text from a source address. Returns all that the proxy responds. */
+async function exchange(localAddress: string, text: string): Promise<string> {
+  const socket = createConnection({ host: LOCAL, port: ports.http, localAddress });
+  socket.write(text);
+  return (await socket.toArray().catch(() => [])).join("");
+}
+
+it("takes client and scheme from the headers of a trusted proxy", async () => {
+  await trust([LOCAL, "10.0.0.0/8", "2001:db8::/32"], "x-forwarded");
+  const clientOf = async (chain: string): Promise<unknown> =>
+    receivedOf(await send("b.example", "/", { headers: { "x-forwarded-for": chain } }))["x-real-ip"];
+  expect(await clientOf("192.0.2.1, 198.51.100.1, 2001:db8::1, 10.0.0.1")).toBe("198.51.100.1");
+  expect(await clientOf("192.0.2.1, 10.0.0.1, unknown")).toBe(LOCAL);
+  expect(receivedOf(await send("forced.test", "/", { headers: FORWARDED }))).toMatchObject({
+    ...FORWARDED,
+    "x-forwarded-port": "443",
+  });
+  expect([await statusesOf("forced.test", 1), await statusesOf("closed.example", 1, FORWARDED)]).toEqual([
+    [308],
+    [200],
+  ]);
+  expect([(await statusesOf("rpm.test", 7, FORWARDED)).at(-1), await statusesOf("rpm.test", 1)]).toEqual([503, [200]]);
+  const forged = "GET / HTTP/1.0\r\nHost: closed.example\r\nX-Forwarded-For: 192.0.2.7\r\n\r\n";
+  expect(await exchange("127.0.0.2", forged)).toContain(" 403 ");
+});
+
+it("takes client and scheme from the PROXY protocol of a trusted proxy", async () => {
+  await trust(["127.0.0.2"], "proxy");
+  const text = "PROXY TCP4 192.0.2.7 192.0.2.1 1234 443\r\nGET / HTTP/1.0\r\nHost: forced.test\r\n\r\n";
+  expect(await exchange("127.0.0.2", text)).toContain("app / https 192.0.2.7");
+  expect(await exchange(LOCAL, text)).toContain(" 400 ");
+  expect(await statusesOf("closed.example", 1, FORWARDED)).toEqual([403]);
 });
 
 it("keeps the current files if haproxy rejects new ones", async () => {

@@ -13,7 +13,7 @@ it("frequent changes do not postpone an update", async () => {
   const listeners: (() => void)[] = [];
   const informer = { list: vi.fn<() => []>(() => []), onChange: (listener: () => void) => listeners.push(listener) };
   const informers = { ingresses: informer, ingressClasses: informer, services: informer, slices: informer };
-  const proxy = new IngressProxy({ dir, clock, informers, log: silentLogger } as never);
+  const proxy = new IngressProxy({ dir, clock, informers, settings: informer, log: silentLogger } as never);
   await proxy.start();
   for (let change = 0; change < 10; change++) {
     for (const listener of listeners) listener();

@@ -3,6 +3,7 @@ import { join } from "node:path";
 import {
   ACME_THUMBPRINT,
   ANY_HOST,
+  type ClusterSettings,
   type EndpointSlice,
   INGRESS_PORTS,
   INGRESSES,
@@ -21,6 +22,7 @@ import type { EventRecorder, Informer } from "@trireme/controller";
 import { createCa, writePrivateFile } from "@trireme/pki";
 import type { Logger } from "@trireme/telemetry";
 import { searchAccepted } from "../network/search-accepted.ts";
+import type { LiveConfig } from "../node/live-config.ts";
 import { endpointsOf } from "../proxy/endpoints.ts";
 import { ingressIpv6Ports } from "../proxy/ipv6-ports.ts";
 import { ipv6ListenError, reportListenError } from "../proxy/relay.ts";
@@ -60,6 +62,7 @@ export interface IngressProxyOptions {
     readonly slices: Informer<EndpointSlice>;
   };
   readonly network: () => NodeNetwork;
+  readonly settings: Pick<LiveConfig<ClusterSettings>, "current" | "onChange" | "synced">;
   readonly watcher: ConfigWatcher;
   readonly events: Pick<EventRecorder, "warning">;
   readonly clock: Clock;
@@ -100,10 +103,12 @@ export class IngressProxy {
 
   async start(): Promise<void> {
     const { ingressClasses, ingresses, services, slices } = this.options.informers;
-    await Promise.all([ingresses, ingressClasses, services, slices].map(({ synced }) => synced));
+    const { settings } = this.options;
+    await Promise.all([ingresses, ingressClasses, services, slices, settings].map(({ synced }) => synced));
     if (this.stopped) return;
     ingresses.onChange(() => this.requestUpdate());
     ingressClasses.onChange(() => this.requestUpdate());
+    settings.onChange(() => this.plan !== undefined && this.requestUpdate());
     services.onChange(() => this.plan !== undefined && this.requestUpdate());
     this.requestUpdate();
   }
@@ -222,6 +227,7 @@ export class IngressProxy {
       ipv6Ports: [...this.ipv6].flatMap(([port, isAvailable]) => (isAvailable ? [port] : [])),
       socket: this.haproxy.socket,
       root: this.haproxy.root,
+      trust: this.options.settings.current,
       thumbprint: annotations?.[ACME_THUMBPRINT] ?? "",
     };
     const users = userListsOf(plan.targets, (namespace, secret) => this.secrets.htpasswd(namespace, secret));
@@ -231,7 +237,7 @@ export class IngressProxy {
 
   /**
    * Finds the Ingresses that make haproxy reject its files. The next update omits or closes them. The only known cause
-   * is an apr1 hash with a haproxy that lacks Lua.
+   * is an apr1 hash or `auth-url` with a haproxy that lacks Lua.
    */
   private async findRejected(managed: readonly Ingress[], present: ServerState): Promise<void> {
     const found = await searchAccepted(managed, (some) =>

@@ -6,13 +6,17 @@ import {
   type IngressPlan,
   type IngressRoute,
   type IngressTarget,
+  MAX_REQUEST_PATH,
   NO_INGRESS_TEXT,
   OTHER_HOSTS,
   type UrlPath,
   prefersLeastBusy,
 } from "@trireme/api";
 import { APR1_FILE, APR1_SCRIPT, type UserList, authentication, needsScript, userSections } from "./basic-auth.ts";
+import { SCHEME, type TrustSettings, clientConditions, clientRules } from "./client.ts";
+import { AUTH_FILE, AUTH_SCRIPT, externalAuthentication } from "./external-auth.ts";
 import { PROXY_GID } from "./identity.ts";
+import { limitSections, rateLimits } from "./rate-limits.ts";
 import { type ServerState, type Slots, serverName } from "./slots.ts";
 
 /** Settings of the proxy itself, independent of any Ingress. */
@@ -26,6 +30,7 @@ export interface ProxyAddress {
   readonly socket: string;
   /** Empty directory that the workers chroot into. */
   readonly root: string;
+  readonly trust: TrustSettings;
   /** Thumbprint of the cluster's ACME account. */
   readonly thumbprint?: string;
 }
@@ -66,8 +71,10 @@ export function proxyFiles(
   proxy: ProxyAddress,
   users: ReadonlyMap<string, UserList>,
 ): ProxyFiles {
-  // Only apr1 hashes need a haproxy with Lua.
-  const hasScript = needsScript(users.values());
+  // Only apr1 hashes and external authentication need a haproxy with Lua.
+  const scripts = new Map<string, string>();
+  if (needsScript(users.values())) scripts.set(APR1_FILE, APR1_SCRIPT);
+  if (plan.targets.some(({ authTarget }) => authTarget !== undefined)) scripts.set(AUTH_FILE, AUTH_SCRIPT);
   // Files are named by content hash, so a changed certificate can be added without a reload.
   const named = certificates.map(({ pem, hosts }) => ({ file: `${digestOf(pem)}.pem`, pem, hosts }));
   // Without a filter, haproxy would serve a certificate for all names in it, which its owner chooses.
@@ -78,21 +85,24 @@ export function proxyFiles(
     ["tls.map", linesOf([...plan.hosts].flatMap(([host, hasTls]) => (hasTls ? [`${host} 1`] : [])))],
     ["exact.map", linesOf(plan.routes.filter(({ isExact }) => isExact).map(exactEntry))],
     ["prefix.map", linesOf(plan.routes.filter(({ isExact }) => !isExact).map(prefixEntry))],
+    ["regex.map", linesOf(plan.regexRoutes.map(regexEntry))],
+    ["ranks.map", linesOf(rankEntries(plan))],
     // Haproxy loads a map only if a rule references it.
     ...(challenges(proxy.thumbprint).length === 0 ? [] : [["acme.map", linesOf(automatic)] as const]),
-    ...(hasScript ? [[APR1_FILE, APR1_SCRIPT] as const] : []),
+    ...scripts,
     [CERTIFICATE_LIST, linesOf(list)],
     ...named.map(({ file, pem }) => [file, pem] as const),
   ]);
   const configOf = (structure: string, state: (name: string) => Slots): string =>
     linesOf([
-      ...globalSection(structure, proxy, hasScript),
+      ...globalSection(structure, proxy, [...scripts.keys()]),
       ...userSections(users.values()),
+      ...limitSections(plan.targets),
       ...frontend(proxy),
-      ...plan.targets.flatMap((target) => backend(target, state(target.name), users.get(target.name))),
+      ...plan.targets.flatMap((target) => backend(target, state, users.get(target.name))),
     ]);
   const withoutEndpoints = configOf("", (name) => (slots.get(name) ?? []).map(() => undefined));
-  const structure = digestOf(withoutEndpoints + list[0]);
+  const structure = digestOf([withoutEndpoints, list[0], ...scripts.values()].join(""));
   const version = digestOf(JSON.stringify([withoutEndpoints, ...files]));
   files.set(
     CONFIG_FILE,
@@ -108,12 +118,30 @@ const linesOf = (lines: readonly string[]): string => lines.map((line) => `${lin
 const exactEntry = ({ host, path, target }: IngressRoute): string => `${host}${path} ${target}`;
 
 /** Both sides of the comparison end with a slash, so that `/a` matches `/ab` only if it is partial. */
-const prefixEntry = ({ host, isPartial, path, target }: IngressRoute): string =>
-  `${host}${isPartial ? path : withSlash(path)} ${target}`;
+const prefixKey = ({ host, isPartial, path }: IngressRoute): string => `${host}${isPartial ? path : withSlash(path)}`;
+
+const prefixEntry = (route: IngressRoute): string => `${prefixKey(route)} ${route.target}`;
+
+/** The lookahead ends the host, which an expression such as `/?.*` could otherwise extend to that of another tenant. */
+const regexEntry = ({ host, rank, regex, target }: IngressPlan["regexRoutes"][number]): string =>
+  `(?i)^${host.replaceAll(/[.*]/g, "[$&]")}(?=/)${regex} ${rank}|${target}`;
+
+/**
+ * Returns the ranks of the prefixes, for the hosts with regular expressions. They are in lower case, so that `/API/admin`
+ * does not reach an open expression instead of the longer, restricted prefix.
+ */
+function rankEntries({ regexRoutes, routes }: IngressPlan): string[] {
+  const ranks = new Map(regexRoutes.map(({ host }) => [`${host}/`, 0]));
+  for (const route of routes.filter(({ host, isExact }) => !isExact && ranks.has(`${host}/`))) {
+    const key = prefixKey(route).toLowerCase();
+    ranks.set(key, Math.max(route.rank, ranks.get(key) ?? 0));
+  }
+  return [...ranks].map((entry) => entry.join(" "));
+}
 
 const withSlash = (path: UrlPath): string => (path.endsWith("/") ? path : `${path}/`);
 
-function globalSection(structure: string, { root, socket }: ProxyAddress, hasScript: boolean): string[] {
+function globalSection(structure: string, { root, socket }: ProxyAddress, scripts: readonly string[]): string[] {
   return [
     "global",
     "  default-path config",
@@ -128,10 +156,12 @@ function globalSection(structure: string, { root, socket }: ProxyAddress, hasScr
     `  chroot "${root}"`,
     // Cap file descriptors, because haproxy reserves memory for every possible connection.
     "  fd-hard-limit 20000",
-    // Reserve space for the headers that Ingresses add. Messages keep the default of 15 KiB.
-    "  tune.bufsize 20480",
-    "  tune.maxrewrite 5120",
-    ...(hasScript ? [`  lua-load ${APR1_FILE}`] : []),
+    // Messages may have 32 KiB of headers, as in ingress-nginx. The rest is for the headers that the proxy adds.
+    "  tune.bufsize 45056",
+    "  tune.maxrewrite 10240",
+    // Caps the buffers at about 400 MB. Idle connections have none.
+    "  tune.buffers.limit 9000",
+    ...scripts.map((file) => `  lua-load ${file}`),
     ...LIMITS.map((line) => `  ${line}`),
     "  ssl-default-bind-options ssl-min-ver TLSv1.2 no-tls-tickets",
     "defaults",
@@ -172,12 +202,21 @@ const NORMALIZED_PATH = [
 
 /** Renders the rules that set a variable to the target for a path, if there is one. */
 function lookup(variable: string, path: string, condition = ""): string[] {
-  return [SITE, "str(*)"].flatMap((host) =>
-    [`concat(,${path}),map_str(exact.map)`, `concat(,${path},/),map_beg(prefix.map)`].map(
-      (find) => `  http-request set-var(${variable}) "${host},${find}" if !{ var(${variable}) -m found }${condition}`,
-    ),
-  );
+  const isOpen = `if !{ var(${variable}) -m found }${condition}`;
+  // Only the hosts with regular expressions have ranks, so other hosts do not pay for the linear search.
+  const hasRegex = `{ var(txn.rank) -m int ge 0 } !{ var(${variable}) -m found }${condition}`;
+  return [SITE, "str(*)"]
+    .flatMap((host) => [
+      `set-var(${variable}) "${host},concat(,${path}),map_str(exact.map)" ${isOpen}`,
+      `set-var(txn.rank) "${host},concat(,${path},/),lower,map_beg_int(ranks.map,-1)" ${isOpen}`,
+      `set-var(txn.match) "${host},concat(,${path}),map_reg(regex.map,0)" if ${hasRegex}`,
+      `set-var(${variable}) var(txn.match),field(2,|) if ${hasRegex} { var(txn.match),field(1,|),sub(txn.rank) gt 0 }`,
+      `set-var(${variable}) "${host},concat(,${path},/),map_beg(prefix.map)" ${isOpen}`,
+    ])
+    .map((rule) => `  http-request ${rule}`);
 }
+
+const AMBIGUOUS = '  http-request return status 400 content-type text/plain string "the path is ambiguous" if';
 
 /**
  * Rejects a path that a backend may read as one of another target, whose access rules it would bypass. Backends differ:
@@ -185,23 +224,22 @@ function lookup(variable: string, path: string, condition = ""): string[] {
  * not resolve it.
  */
 const UNAMBIGUOUS_PATH = ((): string[] => {
-  const reject = '  http-request return status 400 content-type text/plain string "the path is ambiguous" if';
   const hasParent = String.raw`{ var(txn.loose) -m reg '/\.\.(/|$)' }`;
   return [
     String.raw`  http-request set-var(txn.loose) 'var(txn.decoded),regsub("%2f|%5c|\\\\",/,gi),regsub(";[^/]*",,g)'`,
-    `${reject} ${hasParent} !{ var(txn.loose),strcmp(txn.decoded) eq 0 }`,
-    String.raw`${reject} { var(txn.loose) -m reg '//(.*/)?\.\.(/|$)' }`,
+    `${AMBIGUOUS} ${hasParent} !{ var(txn.loose),strcmp(txn.decoded) eq 0 }`,
+    String.raw`${AMBIGUOUS} { var(txn.loose) -m reg '//(.*/)?\.\.(/|$)' }`,
     `  http-request set-var(txn.loose) 'var(txn.loose),regsub("/([.]?/)+",/,g)'`,
     ...lookup("txn.other", "txn.loose", " !{ var(txn.loose),strcmp(txn.path) eq 0 }"),
-    `${reject} { var(txn.other) -m found } !{ var(txn.other),strcmp(txn.target) eq 0 }`,
+    `${AMBIGUOUS} { var(txn.other) -m found } !{ var(txn.other),strcmp(txn.target) eq 0 }`,
   ];
 })();
 
 /**
  * Renders the frontend, which selects a backend by host (exact, then wildcard) and then by path (exact, then longest
- * prefix). Unmatched requests fall back to rules without a host and, for unknown hosts, to the default backend.
+ * prefix or expression). Unmatched requests fall back to rules without a host and, for unknown hosts, to the default backend.
  */
-function frontend({ address, httpPort, httpsPort, ipv6Ports = [], thumbprint }: ProxyAddress): string[] {
+function frontend({ address, httpPort, httpsPort, ipv6Ports = [], thumbprint, trust }: ProxyAddress): string[] {
   const tls = `ssl crt-list ${CERTIFICATE_LIST} alpn h2,http/1.1`;
   const unless = (name: string): string => `if !{ ${name} -m found }`;
   return [
@@ -209,7 +247,9 @@ function frontend({ address, httpPort, httpsPort, ipv6Ports = [], thumbprint }: 
     `  bind ${address}:${httpPort}`,
     `  bind ${address}:${httpsPort} ${tls}`,
     ...ipv6Ports.map((port) => `  bind [::]:${port} v6only${port === 443 ? ` ${tls}` : ""}`),
-    `  http-request set-var(txn.host) req.hdr(host),host_only,lower`,
+    ...clientRules(trust),
+    `  http-request return status 414 content-type text/plain string "the path is too long" if { path,length gt ${MAX_REQUEST_PATH} }`,
+    "  http-request set-var(txn.host) req.hdr(host),host_only,lower,rtrim(.)",
     ...challenges(thumbprint),
     ...NORMALIZED_PATH,
     `  http-request set-var(txn.site) ${HOST},map_str(hosts.map)`,
@@ -219,11 +259,6 @@ function frontend({ address, httpPort, httpsPort, ipv6Ports = [], thumbprint }: 
     `  http-request set-var(txn.target) str(${OTHER_HOSTS}/),map_beg(prefix.map) ${unless(TARGET)} { ${SITE} -m str * }`,
     `  http-request return status 404 content-type text/plain string "${NO_INGRESS_TEXT}" ${unless(TARGET)}`,
     ...UNAMBIGUOUS_PATH,
-    "  http-request set-header X-Forwarded-For %[src]",
-    "  http-request set-header X-Real-IP %[src]",
-    "  http-request set-header X-Forwarded-Host %[req.hdr(host)]",
-    "  http-request set-header X-Forwarded-Proto %[ssl_fc,iif(https,http)]",
-    "  http-request set-header X-Forwarded-Port %[ssl_fc,iif(443,80)]",
     `  use_backend %[${TARGET}]`,
   ];
 }
@@ -244,11 +279,8 @@ const SERVER_OPTIONS: Readonly<Record<NonNullable<IngressOptions["protocol"]>, s
   GRPCS: " ssl verify none alpn h2",
 };
 
-function backend(
-  { backend: served, name, options, prefix }: IngressTarget,
-  slots: Slots,
-  users: UserList | undefined,
-): string[] {
+function backend(target: IngressTarget, slotsOf: (name: string) => Slots, users: UserList | undefined): string[] {
+  const { authTarget, backend: served, limitKey, name, options } = target;
   if (served === undefined || (options.authSecret !== undefined && users === undefined)) {
     const text = `string "the ${served === undefined ? "Service" : "auth-secret"} of this Ingress is not available"`;
     return [
@@ -258,7 +290,7 @@ function backend(
       `  http-request return status 503 content-type text/plain ${text}`,
     ];
   }
-  const servers = slots.map((slot, index) => {
+  const servers = slotsOf(name).map((slot, index) => {
     const address = slot === undefined ? "0.0.0.0:0" : `${slot.ip}:${slot.port}`;
     return `  server ${serverName(index)} ${address}${SERVER_OPTIONS[options.protocol ?? "HTTP"]}${slot === undefined ? " disabled" : ""}`;
   });
@@ -270,35 +302,25 @@ function backend(
     ...redirect(options),
     ...locations(options),
     ...cors(options),
+    ...(limitKey === undefined ? [] : rateLimits(options, limitKey)),
     ...(users === undefined ? [] : authentication(users, options.authRealm ?? "Authentication required")),
+    ...(authTarget === undefined ? [] : externalAuthentication(options, authTarget, slotsOf(authTarget).length)),
     ...requestHeaders(options),
     ...customHeaders("http-request", options.requestHeaders),
     ...customHeaders("http-after-response", options.responseHeaders),
     ...(options.compresses ? COMPRESSION : []),
     ...timeouts(options),
     ...cookie(options),
-    ...rewrite(options, prefix),
+    ...rewrite(target),
     ...(prefersLeastBusy(served.service) ? ["  balance leastconn"] : []),
     ...servers,
   ];
 }
 
-/** A rule takes far more memory than a range, and haproxy accepts 64 words per line. */
-const RANGES_PER_RULE = 40;
-
-/** Returns conditions of which one holds if the client is in one of the ranges. */
-function sourceConditions(ranges: readonly string[]): string[] {
-  const groups = Map.groupBy(ranges, (range, index) => `${range.includes(":")} ${Math.floor(index / RANGES_PER_RULE)}`);
-  // Haproxy maps an IPv4 client to ::ffff:0:0/96 before it compares it with an IPv6 range such as ::/0.
-  return [...groups.values()].map(
-    (some) => `{ src ${some.join(" ")} }${some[0]!.includes(":") ? " !{ src 0.0.0.0/0 }" : ""}`,
-  );
-}
-
 function access({ deniedSources = [], maxBodyBytes = 0, sources }: IngressOptions): string[] {
   return [
-    ...sourceConditions(deniedSources).map((matches) => `  http-request deny status 403 if ${matches}`),
-    ...sourceConditions(sources ?? []).map((matches) => `  http-request set-var(txn.allowed) bool(1) if ${matches}`),
+    ...clientConditions(deniedSources).map((matches) => `  http-request deny status 403 if ${matches}`),
+    ...clientConditions(sources).map((matches) => `  http-request set-var(txn.allowed) bool(1) if ${matches}`),
     ...(sources === undefined ? [] : ["  http-request deny status 403 unless { var(txn.allowed) -m found }"]),
     ...(maxBodyBytes === 0
       ? []
@@ -309,17 +331,18 @@ function access({ deniedSources = [], maxBodyBytes = 0, sources }: IngressOption
 function redirect({ redirectsAll = false, redirectsTls = true }: IngressOptions): string[] {
   if (!redirectsAll && !redirectsTls) return [];
   const condition = redirectsAll ? "" : ` { ${SITE},map_str(tls.map) -m found }`;
-  return [`  http-request redirect prefix https://%[${HOST}] code 308 if !{ ssl_fc }${condition}`];
+  return [`  http-request redirect prefix https://%[${HOST}] code 308 if { ${SCHEME} -m str http }${condition}`];
 }
 
 /** Quotes a value for use in a log-format argument, escaping `%`. */
 const quoted = (value: string): string => `'${value.replaceAll("%", "%%").replaceAll("'", String.raw`'\''`)}'`;
 
-function locations({ appRoot, redirect: to }: IngressOptions): string[] {
+function locations({ appRoot, permanentCode = 301, redirect: to, temporalCode = 302 }: IngressOptions): string[] {
+  const code = to?.code === 301 ? permanentCode : temporalCode;
   const rule = "  http-request redirect location";
   return [
     ...(appRoot === undefined ? [] : [`${rule} ${quoted(appRoot)} code 302 if { path / }`]),
-    ...(to === undefined ? [] : [`${rule} ${quoted(to.url)}${to.keepsPath ? "%[pathq]" : ""} code ${to.code}`]),
+    ...(to === undefined ? [] : [`${rule} ${quoted(to.url)}${to.keepsPath ? "%[pathq]" : ""} code ${code}`]),
   ];
 }
 
@@ -392,9 +415,26 @@ function cookie({ cookieName, cookieSeconds, isSticky = false }: IngressOptions)
   ];
 }
 
-function rewrite({ hasPartialPaths, rewrite: target }: IngressOptions, prefix: string | undefined): string[] {
+/** Renders a rewrite with the groups of a regular expression. */
+function regexRewrite(regex: string, template: string): string[] {
+  const replacement = template.replaceAll("$", "\\");
+  return [
+    "  http-request set-path %[var(txn.path)]",
+    `  http-request replace-path '(?i)^${regex}' '${template.startsWith("/") ? "" : "/"}${replacement}'`,
+    ...(template.startsWith("/") ? [] : [String.raw`  http-request replace-path '^/(/.*)' '\1'`]),
+    // A group may start within a segment: `/api(.*)` and `/v1/$1` would turn `/api../x` into `/v1/../x`.
+    String.raw`${AMBIGUOUS} { path -i -m reg '(/|%2f|%5c|\\)\.\.(/|%2f|%5c|\\|;|$)' }`,
+  ];
+}
+
+function rewrite({ options: { hasPartialPaths, rewrite: target }, prefix, regex }: IngressTarget): string[] {
   if (target === undefined) return [];
-  if (target.group === undefined || prefix === undefined) return [`  http-request set-path ${target.path}`];
+  if (regex !== undefined)
+    return regexRewrite(regex, target.path + (target.group === undefined ? "" : `$${target.group}`));
+  if (target.group === undefined || prefix === undefined) {
+    // Without an expression, all groups are empty.
+    return [`  http-request set-path ${target.path.replaceAll(/\$\d/g, "").replace(/^(?!\/)/, "/")}`];
+  }
   // The captured remainder of the path starts after the prefix and the slash that follows it, if any.
   const start = prefix.replace(/\/$/, "").length;
   const rest = `var(txn.path),bytes(${start})`;

@@ -115,6 +115,7 @@ export class Network {
       address: config.address,
       informers,
       network: () => this.nodeNetwork(),
+      settings,
       watcher,
       events,
       clock,

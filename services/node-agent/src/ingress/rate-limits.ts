@@ -1,0 +1,48 @@
+/** Renders the limits for the requests of one client to one Ingress. */
+import type { IngressOptions, IngressTarget } from "@trireme/api";
+import { CLIENT, clientConditions } from "./client.ts";
+
+/**
+ * All Ingresses share one table of about 15 MB, so its size does not depend on their number. A full table evicts its
+ * oldest entries, which resets their limits.
+ */
+export function limitSections(targets: readonly IngressTarget[]): string[] {
+  if (targets.every(({ limitKey }) => limitKey === undefined)) return [];
+  return ["backend limits", "  stick-table type binary len 20 size 100k expire 10m store conn_cur,gpt(2)"];
+}
+
+/** Times are in ticks of 10 µs, modulo 2^32 to fit the table. They wrap after 12 hours, long after an entry expires. */
+const TICKS_PER_SECOND = 100_000;
+const WRAP = `and(${2 ** 32 - 1})`;
+/** The default of ingress-nginx. */
+const BURST_MULTIPLIER = 5;
+
+/** Renders the rules of a backend. The status 503 is that of ingress-nginx. */
+export function rateLimits(options: IngressOptions, key: string): string[] {
+  const { burstMultiplier, maxConnections, requestsPerMinute, requestsPerSecond, unlimitedSources } = options;
+  const isLimited = "!{ var(txn.unlimited) -m found }";
+  const reject = `return status 503 content-type text/plain string "too many requests" if ${isLimited}`;
+  // A leaky bucket (GCRA): the table has the time at which the bucket is empty. Rejected requests do not fill it.
+  const bucket = (index: number, seconds: number, requests = 0): string[] => {
+    if (requests === 0) return [];
+    const cost = Math.max(1, Math.round((seconds * TICKS_PER_SECOND) / requests));
+    const capacity = cost * requests * (burstMultiplier || BURST_MULTIPLIER);
+    const emptyAt = `sc_get_gpt(${index},2)`;
+    // A level that no request can have caused is a time in the past, or follows a step of the clock.
+    const isEmpty = `{ ${emptyAt} eq 0 } || { var(txn.level) -m int gt ${capacity + cost + TICKS_PER_SECOND} }`;
+    return [
+      `set-var(txn.level) ${emptyAt},sub(txn.now),${WRAP}`,
+      `set-var(txn.level) int(0) if ${isEmpty}`,
+      `${reject} { var(txn.level) -m int gt ${capacity} }`,
+      `sc-set-gpt(${index},2) var(txn.level),add(txn.now),add(${cost}),${WRAP} if ${isLimited}`,
+    ];
+  };
+  return [
+    ...clientConditions(unlimitedSources).map((matches) => `set-var(txn.unlimited) bool(1) if ${matches}`),
+    `track-sc2 ${CLIENT},concat(@${key}),sha1 table limits if ${isLimited}`,
+    ...(maxConnections ? [`${reject} { sc_conn_cur(2) gt ${maxConnections} }`] : []),
+    `set-var(txn.now) date(0,us),div(${1_000_000 / TICKS_PER_SECOND})`,
+    ...bucket(0, 60, requestsPerMinute),
+    ...bucket(1, 1, requestsPerSecond),
+  ].map((rule) => `  http-request ${rule}`);
+}
