@@ -180,6 +180,7 @@ it.each([
   ["/admin/(a|b)+", "/admin/"],
   ["/admins?/(a)+", "/admin"],
   ["/a(b)+|/c", "/"],
+  ["/my files", "/my"],
 ])("closes the start of the ignored path %s of a restricted Ingress", (path, start) => {
   const restricted = ingress("x", { path, annotations: { "auth-secret": "users" } });
   expect(routesOf(ingress("open"), restricted)).toContain(`a.example${start} n:closed`);

@@ -155,7 +155,7 @@ class Planner {
   private readonly routes = new Map<string, IngressRoute & { readonly owner: string }>();
   /** Routes to default backends. Added last, so that explicit rules of any Ingress take precedence. */
   private readonly defaults: (IngressRoute & { readonly owner: string })[] = [];
-  /** Routes that reject the requests for the ignored expressions of restricted Ingresses. They replace other routes. */
+  /** Routes that reject the requests for the ignored paths of restricted Ingresses. They replace other routes. */
   private readonly closed: (IngressRoute & { readonly owner: string })[] = [];
   private readonly regexRoutes = new Map<string, RegexRoute & { readonly owner: string }>();
   /** Numbers for the names of targets with a regular expression. */
@@ -228,9 +228,7 @@ class Planner {
     const { options } = parsed;
     const matched = parseLiteralPath(item, options);
     if (matched === undefined) return this.addRegex(ingress, host, item, parsed);
-    if (typeof matched === "string") {
-      return this.report(ingress, "PathIgnored", `path ${JSON.stringify(item.path)} is ignored: ${matched}`);
-    }
+    if (typeof matched === "string") return this.ignorePath(ingress, host, item.path ?? "", parsed, matched);
     const { isExact, path, prefix } = matched;
     const text = item.path || ROOT;
     const captures = options.rewrite?.group === undefined || prefix === undefined ? {} : { prefix };
@@ -243,29 +241,31 @@ class Planner {
 
   private addRegex(ingress: Ingress, host: HostPattern, item: HTTPIngressPath, parsed: ParsedOptions): void {
     const { path: text = "" } = item;
-    const common = { host, rank: text.length, owner: keyOf(ingress) };
     const found = this.regexOf(ingress, text);
-    if (typeof found === "string") {
-      this.report(ingress, "PathIgnored", `path ${JSON.stringify(text)} is ignored: ${found}`);
-      if (!isRestricted(parsed)) return;
-      // Otherwise its requests would follow the open rules of the host.
-      const path = literalStartOf(text);
-      this.closed.push({
-        ...common,
-        path,
-        isExact: false,
-        isPartial: true,
-        target: this.closedTarget(ingress, "closed").name,
-      });
-      const message = `requests for ${path}* of host ${host} are rejected with status 503 because a restricted path is ignored`;
-      return this.report(ingress, "AccessNotRestricted", message);
-    }
+    if (typeof found === "string") return this.ignorePath(ingress, host, text, parsed, found);
     const regex = found.source;
     const target = this.target(ingress, item.backend, text, parsed, parsed.options.rewrite ? { regex } : {});
     if (target === undefined) return;
     const key = `${host} ${regex}`;
-    if (!this.regexRoutes.has(key)) this.regexRoutes.set(key, { ...common, regex, target: target.name });
-    this.reportConflict(ingress, host, text, this.regexRoutes.get(key)!.owner);
+    const route = this.regexRoutes.get(key) ?? {
+      host,
+      regex,
+      target: target.name,
+      rank: text.length,
+      owner: keyOf(ingress),
+    };
+    this.regexRoutes.set(key, route);
+    this.reportConflict(ingress, host, text, route.owner);
+  }
+
+  /** Reports a path. Closes it if it is restricted, because its requests would follow the open rules of the host. */
+  private ignorePath(ingress: Ingress, host: HostPattern, text: string, parsed: ParsedOptions, reason: string): void {
+    this.report(ingress, "PathIgnored", `path ${JSON.stringify(text)} is ignored: ${reason}`);
+    if (!isRestricted(parsed)) return;
+    const [path, target] = [literalStartOf(text), this.closedTarget(ingress, "closed").name];
+    this.closed.push({ host, path, isExact: false, isPartial: true, target, rank: text.length, owner: keyOf(ingress) });
+    const message = `requests for ${path}* of host ${host} are rejected with status 503 because a restricted path is ignored`;
+    this.report(ingress, "AccessNotRestricted", message);
   }
 
   /** Parses an expression and charges it to the namespace. Invalid ones count too, which bounds the time for parsing. */
