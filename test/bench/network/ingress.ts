@@ -3,7 +3,7 @@
 import { spawn } from "node:child_process";
 import { existsSync } from "node:fs";
 import { join } from "node:path";
-import { type Ingress, parseIpv4 } from "@trireme/api";
+import { type Ingress, clusterSettings, parseIpv4 } from "@trireme/api";
 import { systemClock } from "@trireme/base";
 import { IngressProxy, type IngressProxyOptions } from "@trireme/node-agent";
 import { silentLogger } from "@trireme/telemetry";
@@ -31,6 +31,7 @@ const proxy = new IngressProxy({
   address: parseIpv4(node)!,
   informers,
   network: () => ({ podCidrs: [], servers: [], nodes: [] }),
+  settings: { current: clusterSettings({}), onChange: () => undefined, synced: Promise.resolve() },
   watcher: {} as never,
   events: { warning: (_, reason, message) => console.error(reason, message) },
   clock: systemClock,

@@ -108,10 +108,11 @@ export function externalAuthentication(options: IngressOptions, target: string, 
 }
 
 /** Returns the sign-in URL in haproxy's log format. It gets the request's URL as a parameter, unless it has that. */
-function signInLocation({ signInParameter = "rd", signInUrl: url }: IngressOptions): string | undefined {
+function signInLocation({ signInParameter, signInUrl: url }: IngressOptions): string | undefined {
   if (url === undefined) return undefined;
-  const hasParameter = ["?", "&"].some((mark) => url.includes(`${mark}${signInParameter}=`));
-  const parameter = `${url.includes("?") ? "&" : "?"}${signInParameter}=$scheme://$http_host$escaped_request_uri`;
+  const key = signInParameter ?? "rd";
+  const hasParameter = ["?", "&"].some((mark) => url.includes(`${mark}${key}=`));
+  const parameter = `${url.includes("?") ? "&" : "?"}${key}=$scheme://$http_host$escaped_request_uri`;
   return (hasParameter ? url : url + parameter)
     .replaceAll("%", "%%")
     .replaceAll(/\$(\w+)/g, (_, name: UrlVariable) => `%[${VARIABLES[name]}]`);
