@@ -1,4 +1,5 @@
 import type { TLSSocket } from "node:tls";
+import { isDeepStrictEqual } from "node:util";
 import { TriremeError, hasCode } from "@trireme/base";
 import { beforeEach, describe, expect, it } from "vitest";
 import { delegatedAuthorizer } from "./delegated-authorizer.ts";
@@ -58,6 +59,28 @@ describe("delegatedAuthorizer", () => {
     expect(reviews).toEqual([{ kind: "SubjectAccessReview", spec: { ...spec, nonResourceAttributes } }]);
     api = allows(false);
     expect(await outcomeOf(socketOf(SCRAPER))).toBe("Forbidden");
+  });
+
+  it.each([
+    ["metrics", ["/metrics", "/metrics/cadvisor", "/metrics/resource"]],
+    ["stats", ["/stats/summary"]],
+    ["pods", ["/pods"]],
+    ["proxy", ["/pods", "/metricsx"]],
+  ])("grants nodes/%s the paths that a kubelet does", async (subresource, expected) => {
+    authorize = delegatedAuthorizer(client, () => (now += 1000), "n1");
+    const granted = { verb: "get", version: "v1", resource: "nodes", subresource, name: "n1" };
+    api = (_, { resourceAttributes }) => ({ allowed: isDeepStrictEqual(resourceAttributes, granted) });
+    const paths: string[] = [];
+    for (const path of ["/metrics", "/metrics/cadvisor", "/metrics/resource", "/stats/summary", "/pods", "/metricsx"]) {
+      if ((await outcomeOf(socketOf(SCRAPER), undefined, path)) === "allowed") paths.push(path);
+    }
+    expect(paths).toEqual(expected);
+  });
+
+  it("accepts the permission for the path on a node too", async () => {
+    authorize = delegatedAuthorizer(client, () => now, "n1");
+    api = (_, { nonResourceAttributes }) => ({ allowed: nonResourceAttributes !== undefined });
+    expect(await outcomeOf(socketOf(SCRAPER))).toBe("allowed");
   });
 
   it("rejects requests without a valid certificate or token, without a review", async () => {

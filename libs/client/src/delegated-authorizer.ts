@@ -15,7 +15,7 @@ const STALE_MS = 600_000;
 const MAX_CACHED = 256;
 
 /**
- * Maximum reviews per second per source, for callers without a cached allow decision. Each review costs two requests,
+ * Maximum reviews per second per source, for callers without a cached allow decision. A review costs several requests,
  * and a client can send a new token each time. The source is the user name for certificate authentication, or the
  * client address for token authentication.
  */
@@ -33,6 +33,7 @@ interface User {
   readonly username: string;
   readonly uid?: string;
   readonly groups?: readonly string[];
+  readonly extra?: Readonly<Record<string, readonly string[]>>;
 }
 
 interface Decision {
@@ -42,9 +43,9 @@ interface Decision {
 
 /**
  * Authorizes requests with a TokenReview and a SubjectAccessReview, like the kubelet, and caches the results. `now`
- * returns monotonic milliseconds.
+ * returns monotonic milliseconds. The caller must be allowed to get the path, or the subresource of `node` for it.
  */
-export function delegatedAuthorizer(client: ApiClient, now: () => number): MetricsAuthorizer {
+export function delegatedAuthorizer(client: ApiClient, now: () => number, node?: string): MetricsAuthorizer {
   // Separate maps, so that rejected callers cannot evict allowed ones.
   const allowed = new Map<string, Decision>();
   const rejected = new Map<string, Decision>();
@@ -66,12 +67,19 @@ export function delegatedAuthorizer(client: ApiClient, now: () => number): Metri
   async function reviewAccess(user: User | string, path: string): Promise<TriremeError | undefined> {
     const found = typeof user === "string" ? await userOfToken(client, user) : user;
     if (found === undefined) return new TriremeError("Unauthorized", "Unauthorized: invalid token");
-    const nonResourceAttributes = { verb: "get", path };
-    const { username, uid, groups = [] } = found;
-    const spec = { user: username, groups, ...(uid === undefined ? {} : { uid }), nonResourceAttributes };
-    const { status } = await review<{ allowed?: boolean }>(client, "authorization.k8s.io", "SubjectAccessReview", spec);
-    if (status.allowed === true) return undefined;
-    return new TriremeError("Forbidden", `forbidden: User "${username}" cannot get path "${path}"`);
+    const { username, uid, groups = [], extra } = found;
+    const subresources = node === undefined ? [] : nodeSubresourcesOf(path);
+    const alternatives = [
+      ...subresources.map((subresource) => ({
+        resourceAttributes: { verb: "get", version: "v1", resource: "nodes", subresource, name: node },
+      })),
+      { nonResourceAttributes: { verb: "get", path } },
+    ];
+    for (const attributes of alternatives) {
+      if (await isAllowed(client, { user: username, groups, uid, extra, ...attributes })) return undefined;
+    }
+    const denied = [...subresources.map((name) => `resource "nodes/${name}"`), `path "${path}"`].join(" or ");
+    return new TriremeError("Forbidden", `forbidden: User "${username}" cannot get ${denied}`);
   }
 
   return async ({ socket, authorization, path }) => {
@@ -101,6 +109,18 @@ export function delegatedAuthorizer(client: ApiClient, now: () => number): Metri
     }
     if (decision?.error !== undefined) throw decision.error;
   };
+}
+
+/** Returns the subresources of a Node that each grant access to a path of its kubelet. */
+function nodeSubresourcesOf(path: string): string[] {
+  const first = path.split("/")[1];
+  if (first === "metrics" || first === "stats") return [first];
+  return first === "pods" ? [first, "proxy"] : ["proxy"];
+}
+
+async function isAllowed(client: ApiClient, spec: object): Promise<boolean> {
+  const { status } = await review<{ allowed?: boolean }>(client, "authorization.k8s.io", "SubjectAccessReview", spec);
+  return status.allowed === true;
 }
 
 /** Identifies the caller: returns the user from a verified client certificate, or else the bearer token. */
