@@ -1,9 +1,12 @@
 import { existsSync, mkdirSync, readFileSync } from "node:fs";
 import { TriremeError } from "@trireme/base";
 import { type ServerAddress, createSigningKey, mkdirPrivate, writePrivateFile } from "@trireme/pki";
+import { signalProcess } from "./cgroups.ts";
 import type { HostFile } from "./host-file.ts";
 import { type Machine, isNode } from "./machine.ts";
 import { containerdConfig, findRuntime } from "./processes/containerd-config.ts";
+import { withDropIns } from "./processes/containerd-drop-ins.ts";
+import { readLivePid } from "./processes/process-id.ts";
 import { type Programs, childrenBeforeJoin, childrenOf, serversFileOf } from "./processes/processes.ts";
 import type { SupervisorSpec } from "./processes/supervisor-spec.ts";
 
@@ -44,12 +47,21 @@ export async function ensureHostKey(dir: string): Promise<string> {
 export function writeRunFiles(host: Machine, file: HostFile | undefined, programs: Programs): boolean {
   for (const dir of ["run", "log"]) mkdirPrivate(`${host.dir}/${dir}`);
   if (isNode(host)) {
-    for (const dir of ["containerd/certs.d", "cni"]) mkdirSync(`${host.dir}/${dir}`, { recursive: true });
-    writeIfChanged(`${host.dir}/containerd/config.toml`, containerdConfig(host, findRuntime()));
+    for (const dir of ["containerd/certs.d", "containerd/conf.d", "cni"])
+      mkdirSync(`${host.dir}/${dir}`, { recursive: true });
+    configureContainerd(host);
   }
   const children = file === undefined ? childrenBeforeJoin(host) : childrenOf(file, host, programs);
   const spec: SupervisorSpec = { name: host.name, children };
   return writeIfChanged(specFileOf(host), `${JSON.stringify(spec, null, 2)}\n`);
+}
+
+/** containerd reads its configuration only at start, so a change terminates it. Its containers keep running. */
+function configureContainerd(host: Machine): void {
+  const config = withDropIns(containerdConfig(host, findRuntime()), `${host.dir}/containerd/conf.d`);
+  if (!writeIfChanged(`${host.dir}/containerd/config.toml`, config)) return;
+  const running = readLivePid(`${host.dir}/run/containerd.pid`);
+  if (running !== undefined) signalProcess(running.pid, "SIGTERM");
 }
 
 export function readSupervisorSpec(host: Machine): SupervisorSpec {

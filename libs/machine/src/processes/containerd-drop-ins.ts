@@ -1,0 +1,73 @@
+/**
+ * The administrator's additions to containerd's configuration. They are merged here, because the `imports` of
+ * containerd 1.x replace the whole section of a plugin.
+ */
+import { spawnSync } from "node:child_process";
+import { readFileSync, readdirSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import { isDeepStrictEqual } from "node:util";
+import { TriremeError, errorFrom } from "@trireme/base";
+import { writePrivateFile } from "@trireme/pki";
+import { parse, stringify } from "smol-toml";
+
+const CHECK_TIMEOUT_MS = 60_000;
+
+/** TOML distinguishes integers from floats, and containerd rejects the wrong one. */
+const PARSE_OPTIONS = { integersAsBigInt: true };
+
+type Table = Record<string, unknown>;
+
+export interface DropIn {
+  readonly path: string;
+  readonly text: string;
+}
+
+/**
+ * Returns `config` with the `*.toml` files of a directory, in the order of their names. Throws Invalid if a file is
+ * malformed, changes a value of `config`, or containerd rejects the result.
+ */
+export function withDropIns(config: string, dir: string): string {
+  const names = readdirSync(dir).filter((name) => name.endsWith(".toml"));
+  if (names.length === 0) return config;
+  const dropIns = names.toSorted().map((name) => join(dir, name));
+  const merged = mergeDropIns(
+    config,
+    dropIns.map((path) => ({ path, text: readFileSync(path, "utf8") })),
+  );
+  const candidate = `${dir}.check`;
+  writePrivateFile(candidate, merged);
+  const options = { encoding: "utf8", timeout: CHECK_TIMEOUT_MS } as const;
+  const { error, status, stderr } = spawnSync("containerd", ["-c", candidate, "config", "dump"], options);
+  rmSync(candidate);
+  if (status === 0) return merged;
+  throw new TriremeError("Invalid", `containerd rejects the files in ${dir}: ${error?.message ?? stderr.trim()}`);
+}
+
+/** Merges tables key by key. A later drop-in overrides an earlier one, but none may change `config`. Pure. */
+export function mergeDropIns(config: string, dropIns: readonly DropIn[]): string {
+  const own = parse(config, PARSE_OPTIONS);
+  let merged: Table = own;
+  for (const { path, text } of dropIns) {
+    try {
+      merged = merge(merged, parse(text, PARSE_OPTIONS), own, []);
+    } catch (cause) {
+      throw new TriremeError("Invalid", `${path}: ${errorFrom(cause).message}`, { cause });
+    }
+  }
+  return `${stringify(merged, { numbersAsFloat: true })}\n`;
+}
+
+function merge(base: Table, added: Table, own: Table, parents: readonly string[]): Table {
+  const entries = Object.entries(added).map(([key, value]) => {
+    const [present, fixed] = [base[key], own[key]];
+    const keys = [...parents, key.includes(".") ? `"${key}"` : key];
+    if (isTable(present) && isTable(value)) return [key, merge(present, value, isTable(fixed) ? fixed : {}, keys)];
+    if (fixed === undefined || isDeepStrictEqual(fixed, value)) return [key, value];
+    throw new TriremeError("Invalid", `${keys.join(".")} is set by Trireme and cannot be changed; remove it`);
+  });
+  return { ...base, ...(Object.fromEntries(entries) as Table) };
+}
+
+function isTable(value: unknown): value is Table {
+  return typeof value === "object" && value !== null && !Array.isArray(value) && !(value instanceof Date);
+}
