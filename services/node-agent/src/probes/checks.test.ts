@@ -11,7 +11,8 @@ const HOST = "127.0.0.1";
 const web = createServer((request, response) => {
   const { url = "", headers } = request;
   if (url === "/moved") return response.writeHead(302, { location: "/there?x=1" }).end();
-  if (url === "/other-host") return response.writeHead(302, { location: "http://192.0.2.1/" }).end();
+  if (url === "/other-host") return response.writeHead(302, { location: "http://192.0.2.1/" }).end("Found");
+  if (url === "/endless") return response.writeHead(302, { location: "http://192.0.2.1/" }).write("x".repeat(9000));
   if (url === "/loop") return response.writeHead(302, { location: "/loop" }).end();
   if (url === "/slow") return undefined;
   if (url === "/headers") {
@@ -56,7 +57,9 @@ const http = (path: string, more: object = {}, timeoutSeconds = 30) =>
 describe("an HTTP probe", () => {
   it("follows redirects to the same host and accepts those to another one", async () => {
     expect(await http("/moved")).toEqual({ ok: true, message: "" });
-    expect((await http("/other-host")).ok).toBe(true);
+    const warning = "Probe terminated redirects, Response body: ";
+    expect(await http("/other-host")).toEqual({ ok: true, message: "", warning: `${warning}Found` });
+    expect((await http("/endless")).warning).toBe(warning + "x".repeat(512));
     expect(await http("/loop")).toEqual({ ok: false, message: "stopped after 10 redirects" });
   });
 

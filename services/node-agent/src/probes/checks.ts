@@ -18,10 +18,15 @@ export function portOf(port: number | string, container: Container): number {
   return named;
 }
 
+/** Number of characters of a redirect's body that are reported in an event. */
+const MAX_REDIRECT_BODY = 512;
+
 /** Status code and headers of an HTTP response. */
 interface ResponseHead {
   readonly status: number;
   readonly headers: IncomingHttpHeaders;
+  /** The beginning of the body of a redirect that probes do not follow. Other bodies are not read. */
+  readonly body: string;
 }
 
 /** Sends one HTTP request without following redirects or verifying certificates. Error messages match kubelet's. */
@@ -50,23 +55,34 @@ export function requestOnce(
       reject(new TriremeError("ServiceUnavailable", `Get "${url}": ${reason}`));
     };
     const request = secure ? httpsRequest({ ...options, rejectUnauthorized: false }) : httpRequest(options);
-    const timer = setTimeout(
-      () => fail("context deadline exceeded (Client.Timeout exceeded while awaiting headers)"),
-      timeoutMs,
-    );
+    let onTimeout = (): void => fail("context deadline exceeded (Client.Timeout exceeded while awaiting headers)");
+    const timer = setTimeout(() => onTimeout(), timeoutMs);
     request.on("response", (response) => {
-      clearTimeout(timer);
-      resolve({ status: response.statusCode ?? 0, headers: response.headers });
-      // The body does not matter.
-      response.on("error", () => undefined);
-      request.destroy();
+      const status = response.statusCode ?? 0;
+      let body = "";
+      const finish = (): void => {
+        clearTimeout(timer);
+        resolve({ status, headers: response.headers, body: body.slice(0, MAX_REDIRECT_BODY) });
+        request.destroy();
+      };
+      response.on("error", finish);
+      const isFollowed = redirected({ action, host, port }, response.headers.location) !== undefined;
+      if (!isRedirect(status) || isFollowed) return finish();
+      onTimeout = finish;
+      response.setEncoding("utf8").on("end", finish);
+      response.on("data", (text: string) => {
+        body += text;
+        if (body.length >= MAX_REDIRECT_BODY) finish();
+      });
     });
     request.on("error", (error) => fail(dialError(error, host, port)));
     request.end();
   });
 }
 
-/** Maximum number of redirects to the same host, as in kubelet. A redirect to another host is a success. */
+const isRedirect = (status: number): boolean => status >= 300 && status < 400;
+
+/** Maximum number of redirects to the same host, as in kubelet. Any other redirect is a success with a warning. */
 const MAX_REDIRECTS = 10;
 
 /** Runs an HTTP probe. As in kubelet, 200 to 399 is a success. */
@@ -80,16 +96,13 @@ export async function httpCheck(
   let at = { action, host, port };
   for (let redirects = 0; ; redirects++) {
     const left = Math.max(1, until - performance.now());
-    const { status, headers } = await requestOnce(
-      at.action,
-      at.host,
-      at.port,
-      left,
-      `kube-probe/1.${KUBERNETES_MINOR}`,
-    );
-    const next = status >= 300 && status < 400 ? redirected(at, headers.location) : undefined;
+    const userAgent = `kube-probe/1.${KUBERNETES_MINOR}`;
+    const { status, headers, body } = await requestOnce(at.action, at.host, at.port, left, userAgent);
+    const next = isRedirect(status) ? redirected(at, headers.location) : undefined;
     if (next === undefined) {
-      const ok = status >= 200 && status < 400;
+      if (isRedirect(status))
+        return { ok: true, message: "", warning: `Probe terminated redirects, Response body: ${body}` };
+      const ok = status >= 200 && status < 300;
       return { ok, message: ok ? "" : `HTTP probe failed with statuscode: ${status}` };
     }
     if (redirects === MAX_REDIRECTS) return { ok: false, message: `stopped after ${MAX_REDIRECTS} redirects` };

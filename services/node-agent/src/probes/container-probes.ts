@@ -111,10 +111,10 @@ export class ContainerProbes {
     const result = await check(probe, { cri, container, containerId: running.id, ip, ports });
     if (this.stopped || (this.isTerminating && kind !== "readiness")) return;
     this.count(kind, result.ok);
+    const name = `${kind[0]!.toUpperCase()}${kind.slice(1)} probe`;
     // A terminating container is expected to fail its probe.
-    if (!result.ok && !this.isTerminating) {
-      events.warning(pod, "Unhealthy", `${kind[0]!.toUpperCase()}${kind.slice(1)} probe failed: ${result.message}`);
-    }
+    if (!result.ok && !this.isTerminating) events.warning(pod, "Unhealthy", `${name} failed: ${result.message}`);
+    if (result.warning !== undefined) events.warning(pod, "ProbeWarning", `${name} warning: ${result.warning}`);
     const next = afterCheck(state, probe, result.ok, clock.monotonic());
     if (kind !== "startup" || next.result === "unknown") {
       this.schedule(kind, probe, next);

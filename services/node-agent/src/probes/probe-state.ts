@@ -7,6 +7,8 @@ export type ProbeKind = "startup" | "readiness" | "liveness";
 export interface CheckResult {
   readonly ok: boolean;
   readonly message: string;
+  /** Message of an event that is emitted although the probe succeeded. */
+  readonly warning?: string;
 }
 
 /** State of one container probe. Times are monotonic milliseconds. */
