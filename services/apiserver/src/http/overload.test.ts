@@ -252,7 +252,8 @@ describe("unusual requests", () => {
 
   it("with very long paths get 404, or 431 above the header limit", async () => {
     expect((await raw(`GET /${"a".repeat(10_000)}`)).status).toBe(404);
-    expect((await raw(`GET /${"a".repeat(20_000)}`)).status).toBe(431);
+    expect((await raw(`GET /version?command=${"a".repeat(128 * 1024)}`)).status).toBe(200);
+    expect((await raw(`GET /${"a".repeat(257 * 1024)}`)).status).toBe(431);
   });
 
   it.each([

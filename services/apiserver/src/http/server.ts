@@ -28,6 +28,12 @@ const MAX_STREAMS_PER_CONNECTION = 250;
 /** Maximum pipelined requests per HTTP/1.1 connection. Kubernetes clients do not pipeline. */
 const MAX_PIPELINED = 16;
 
+/**
+ * Limit on the request line and headers of HTTP/1.1. The command of an exec request is in its URL, and Linux allows
+ * 128 KiB per argument. Kubernetes allows 1 MiB, but each unauthenticated connection may buffer this much.
+ */
+const MAX_HEADER_BYTES = 256 * 1024;
+
 const STATUS_OF_CLIENT_ERROR: Readonly<Record<string, number>> = {
   HPE_HEADER_OVERFLOW: 431,
   ERR_HTTP_REQUEST_TIMEOUT: 408,
@@ -63,8 +69,8 @@ export class HttpsServer {
       headersTimeout: HEADERS_TIMEOUT_MS,
       requestTimeout: 0,
       connectionsCheckingInterval: TIMEOUT_CHECK_MS,
-      // Unlike the other HTTP/1.1 options, Node.js reads this one from `http1Options`.
-      http1Options: { keepAliveTimeout: KEEP_ALIVE_MS },
+      // Unlike the other HTTP/1.1 options, Node.js reads these from `http1Options`.
+      http1Options: { keepAliveTimeout: KEEP_ALIVE_MS, maxHeaderSize: MAX_HEADER_BYTES },
     } as Parameters<typeof createSecureServer>[0];
     const answer = (request: Request, response: Response, upgrade?: Upgrade): void => {
       handle(request, response, upgrade).catch((thrown: unknown) =>
