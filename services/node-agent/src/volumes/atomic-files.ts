@@ -1,4 +1,4 @@
-import { chmod, lstat, mkdir, readFile, readdir, rename, rm, stat, symlink, writeFile } from "node:fs/promises";
+import { chmod, chown, lstat, mkdir, readFile, readdir, rename, rm, stat, symlink, writeFile } from "node:fs/promises";
 import { dirname, join, normalize } from "node:path";
 import { TriremeError } from "@trireme/base";
 import type { ProjectedFile } from "./payload.ts";
@@ -30,9 +30,10 @@ export async function writeAtomically(
   const version = `..${process.hrtime.bigint()}`;
   const fresh = join(dir, version);
   await mkdir(fresh);
-  for (const [path, { data, mode }] of wanted) {
+  for (const [path, { data, mode, owner }] of wanted) {
     await mkdir(dirname(join(fresh, path)), { recursive: true });
     await writeFile(join(fresh, path), data, { mode });
+    if (owner !== undefined) await chown(join(fresh, path), owner, -1);
     // The umask may have removed permissions.
     await chmod(join(fresh, path), mode);
   }

@@ -1,7 +1,9 @@
 import type { DownwardAPIVolumeFile, KeyToPath, Pod, ServiceAccountTokenProjection, Volume } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
+import { containersOf } from "../pods/containers.ts";
 import type { EnvironmentSources, KeyValues } from "../pods/environment.ts";
 import { fieldOf, resourceFieldOf } from "../pods/environment.ts";
+import { userSettings } from "../pods/run-as.ts";
 
 /** A reference to a ConfigMap or Secret. */
 export interface ConfigRef {
@@ -14,9 +16,12 @@ export interface ProjectedFile {
   readonly path: string;
   readonly mode: number;
   readonly data: Buffer;
+  /** UID of the owner, if it is not root. */
+  readonly owner?: number;
 }
 
 const DEFAULT_MODE = 0o644;
+const PRIVATE_MODE = 0o600;
 
 /**
  * Maximum total file size per volume, equal to 32 maximum-size ConfigMaps. Without a limit, a small manifest could
@@ -108,12 +113,22 @@ function* filesOf(
       yield* fromPod(source.downwardAPI.items ?? [], mode, pod, sources);
     } else if (source.serviceAccountToken !== undefined) {
       const { path } = source.serviceAccountToken;
-      yield { path, mode, data: Buffer.from(tokenOf(source.serviceAccountToken)) };
+      yield { path, ...tokenAccess(pod, mode), data: Buffer.from(tokenOf(source.serviceAccountToken)) };
     } else {
       const kind = Object.keys(source)[0] ?? "nothing";
       throw new TriremeError("Invalid", `projected sources of kind ${kind} are not supported`);
     }
   }
+}
+
+/**
+ * As in kubelet, a token is private if the pod can still read it: all containers run as one user, who becomes the
+ * owner, or the pod has an fsGroup, which is granted read access later.
+ */
+function tokenAccess(pod: Pod, defaultMode: number): Pick<ProjectedFile, "mode" | "owner"> {
+  const [owner, ...others] = new Set(containersOf(pod).map((container) => userSettings(pod, container).user));
+  if (owner !== undefined && others.length === 0) return { mode: PRIVATE_MODE, owner };
+  return { mode: pod.spec.securityContext?.fsGroup === undefined ? defaultMode : PRIVATE_MODE };
 }
 
 function* fromConfig(

@@ -225,3 +225,24 @@ describe("a folder inside of another volume", () => {
     expect(readdirSync(await mount("disk"))).toEqual(["key"]);
   });
 });
+
+it.runIf(process.getuid?.() === 0).each([
+  [{}, {}, "644 0:0"],
+  [{ runAsUser: 1000 }, {}, "600 1000:0"],
+  [{ fsGroup: 2000 }, {}, "640 0:2000"],
+  [{ runAsUser: 1000, fsGroup: 2000 }, {}, "640 1000:2000"],
+  [{ runAsUser: 1000 }, { runAsUser: 1001 }, "644 0:0"],
+  [{}, { runAsUser: 1001 }, "644 0:0"],
+])("gives the token of a pod with %j and a container with %j the access %s", async (shared, own, expected) => {
+  const pod: Pod = {
+    metadata: { name: "p", namespace: "ns", uid: "uid-1" },
+    spec: {
+      securityContext: shared,
+      containers: [{ name: "a" }, { name: "b", securityContext: own }],
+      volumes: [{ name: "v", projected: { sources: [{ serviceAccountToken: { path: "token" } }] } }],
+    },
+  };
+  const { mode, uid, gid } = statSync(join((await volumes.prepare(pod, sources)).get("v")!.path, "token"));
+  await volumes.remove("uid-1");
+  expect(`${(mode & 0o777).toString(8)} ${uid}:${gid}`).toBe(expected);
+});
