@@ -93,6 +93,12 @@ beforeAll(async () => {
     pod("sysctl-forbidden", sysctl("net.core.somaxconn")),
     pod("elsewhere", { nodeName: first, nodeSelector: { "kubernetes.io/hostname": "other" } }),
     pod("dongle-a", {}, dongle),
+    pod("logging", { nodeName: first }, {}, `echo shipped; ${FOREVER}`),
+    pod(
+      "shipper",
+      { nodeName: first, volumes: [{ name: "logs", hostPath: { path: "/var/log" } }] },
+      { volumeMounts: [{ name: "logs", mountPath: "/var/log" }] },
+    ),
     pod("orphans", { shareProcessNamespace: true }, {}, `${orphan}; echo checked; ${FOREVER}`),
   ]);
 });
@@ -155,6 +161,15 @@ describe("a node", () => {
   it("removes orphans in a shared process namespace", async () => {
     await eventually("the check of processes", async () => {
       expect(await kubectl("logs", "orphans", "-n", NS)).toBe("checked\n");
+    });
+  });
+
+  it("provides the logs of its pods in /var/log", async () => {
+    await running("shipper");
+    const script = `busybox cat /var/log/containers/logging_${NS}_c-*.log /var/log/pods/${NS}_logging_*/c/0.log`;
+    await eventually("the shipper reads the log", async () => {
+      const text = await kubectl("exec", "shipper", "-n", NS, "--", "busybox", "sh", "-c", script);
+      expect(text.match(/ stdout F shipped$/gm)).toHaveLength(2);
     });
   });
 

@@ -205,6 +205,13 @@ function imageOperations(call: Call, method: Methods<ImageServiceClient>) {
     imageStatus: async (name: string) =>
       (await call("image_status", READ_TIMEOUT_MS, method("imageStatus"), { image: imageSpec(name), verbose: false }))
         .image,
+    /** Returns the `USER` of an image as `user[:group]`, or "" if it has none. `imageStatus` omits the group. */
+    imageUser: async (name: string) => {
+      const request = { image: imageSpec(name), verbose: true };
+      const { info } = await call("image_status", READ_TIMEOUT_MS, method("imageStatus"), request);
+      const details = JSON.parse(info["info"] ?? "{}") as { imageSpec?: { config?: { User?: string } } };
+      return details.imageSpec?.config?.User ?? "";
+    },
     removeImage: async (name: string) => {
       await call("remove_image", OPERATION_TIMEOUT_MS, method("removeImage"), { image: imageSpec(name) });
     },

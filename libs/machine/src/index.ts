@@ -61,6 +61,7 @@ export {
   isNode,
 } from "./machine.ts";
 export type { BalancerConfig } from "./processes/balancer-config.ts";
+export { findVarLog, mapLogPath, mountLogs, unmountLogs } from "./log-mounts.ts";
 export { containerdConfig, findRuntime } from "./processes/containerd-config.ts";
 export { restartOutdated, stopProcesses } from "./processes/outdated.ts";
 export { isAlive, processIdOf, readLivePid, readPidFile, writePidFile } from "./processes/process-id.ts";

@@ -7,6 +7,7 @@ import { errorFrom, systemClock as clock } from "@trireme/base";
 import { delegatedAuthorizer } from "@trireme/client";
 import { decisionPublisher } from "@trireme/controller";
 import { type Cri, createCri } from "@trireme/cri";
+import { findVarLog, mountLogs } from "@trireme/machine";
 import { type Logger, MetricsServer, type Registry, createRegistry } from "@trireme/telemetry";
 import { ClusterConnection } from "./cluster-connection.ts";
 import type { AgentConfig } from "./config.ts";
@@ -57,6 +58,7 @@ interface Component<T = unknown> {
 export class Agent {
   private readonly config: AgentConfig;
   private readonly log: Logger;
+  private readonly varLog: string;
   private readonly cri: Cri;
   private readonly cluster: ClusterConnection;
   private readonly peerIdentity: PeerIdentity;
@@ -102,8 +104,10 @@ export class Agent {
     this.images = new ImageSharing({ ...shared, ...informers, node, criSocket, cri, tls, watcher, file, resolve });
     const { images } = this.images;
     const permit = (pod: Pod): Promise<void> => this.fencer.permit(pod);
+    this.varLog = findVarLog(dir);
     this.kubelet = new Kubelet({
       ...shared,
+      varLog: this.varLog,
       permit,
       config,
       api,
@@ -138,6 +142,7 @@ export class Agent {
     const { host, index, volumes } = kubelet;
     await mkdir(dir, { recursive: true });
     await metricsServer.listen(config.httpsPort, address);
+    await mountLogs(dir, this.varLog).catch((err: unknown) => log.warn("failed to mount container logs", { err }));
     const { policies, ports, warn } = this;
     const kernel = new NodeKernel({ dir, warn, clock, log });
     this.run(new PacketFilter({ dir, informers, policies, ports, network, index, warn, clock, log }));
@@ -281,7 +286,7 @@ export class Agent {
         now: () => clock.now(),
       }),
       problems: () => (this.isReady ? [] : ["not ready yet"]),
-      authorize: rejectPeers(delegatedAuthorizer(client, () => clock.monotonic())),
+      authorize: rejectPeers(delegatedAuthorizer(client, () => clock.monotonic(), name)),
       log,
     });
   }

@@ -25,6 +25,7 @@ import type { PushedImages } from "./images/pushed-images.ts";
 import { PullRecords } from "./images/pull-records.ts";
 import { type SecretReader, nodeCredentials } from "./images/pull-secrets.ts";
 import { writeRegistryConfig } from "./images/registry-config.ts";
+import { LogFiles } from "./logs/log-files.ts";
 import { LogRotation } from "./logs/rotation.ts";
 import type { AgentMetrics } from "./metrics.ts";
 import { UsageReader } from "./metrics/measured.ts";
@@ -91,6 +92,8 @@ export interface KubeletOptions {
     "name" | "address" | "dir" | "criSocket" | "cgroupParent" | "clusterDnsDomain" | "parallelStarts" | "shutdownFile"
   > &
     Partial<Pick<AgentConfig, "withServer">>;
+  /** The directory that pods get for the hostPath /var/log, if it is another one. */
+  readonly varLog?: string;
   readonly api: KubeletApi;
   readonly cri: Cri;
   readonly drainer: Pick<Drainer, "drain">;
@@ -121,6 +124,7 @@ export class Kubelet {
   private readonly pullRecords: PullRecords;
   private readonly collector: ImageCollector;
   private readonly live: LiveFiles;
+  private readonly logFiles: LogFiles;
   private readonly rotation: LogRotation;
   private readonly pods: PodSet;
   private readonly shutdown: NodeShutdown;
@@ -172,11 +176,13 @@ export class Kubelet {
       root: join(dir, "volumes"),
       node: name,
       localPathRoot: join(dir, "local-path"),
+      varLog: options.varLog,
     });
     this.live = new LiveFiles({ watcher: api.watcher, volumes: this.volumes, host: this.host, clock, log });
     this.index = new RuntimeIndex(cri, this.volumes);
     this.prober = new Prober({ cri, events, clock });
-    this.rotation = new LogRotation({ cri, index: this.index, host: this.host, clock, log });
+    this.logFiles = new LogFiles({ host: this.host, linkRoot: join(dir, "containers"), log });
+    this.rotation = new LogRotation({ cri, index: this.index, files: this.logFiles, clock, log });
     this.pods = new PodSet({
       ...options,
       node,
@@ -298,6 +304,7 @@ export class Kubelet {
         ...shared,
         hooks,
         links,
+        logs: this.logFiles,
         settings,
         permit,
         policies,

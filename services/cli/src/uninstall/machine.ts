@@ -10,6 +10,7 @@ import {
   signalProcess,
   stopProcesses,
   terminateGroups,
+  unmountLogs,
 } from "@trireme/machine";
 import { unmountBelow } from "../local/hosts.ts";
 import { removeCniResults, removeDeadShimSockets } from "../local/runtime-leftovers.ts";
@@ -71,6 +72,7 @@ export async function stopMachine({ dir, cgroup }: Installation): Promise<void> 
   removeEmptyCgroup(cgroup);
   await removeDeadShimSockets(dir);
   await removeCniResults(dir);
+  await unmountLogs(dir);
   // Other mounts in the data directory are the user's, such as a disk for volumes.
   for (const folder of ["containerd/state", "containerd/root/tmpmounts", "volumes"])
     await unmountBelow(`${dir}/${folder}`);

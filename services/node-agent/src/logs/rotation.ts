@@ -3,8 +3,8 @@ import { basename, dirname, join } from "node:path";
 import type { Clock } from "@trireme/base";
 import type { Cri } from "@trireme/cri";
 import type { Logger } from "@trireme/telemetry";
-import type { PodHost } from "../pods/pod-host.ts";
 import type { RuntimeIndex } from "../pods/runtime-index.ts";
+import type { LogFiles } from "./log-files.ts";
 
 /** Kubelet's defaults for `containerLogMaxSize` and `containerLogMaxFiles`. */
 const MAX_BYTES = 10 * 1024 * 1024;
@@ -14,12 +14,12 @@ const CHECK_MS = 10_000;
 export interface LogRotationOptions {
   readonly cri: Cri;
   readonly index: RuntimeIndex;
-  readonly host: PodHost;
+  readonly files: LogFiles;
   readonly clock: Clock;
   readonly log: Logger;
 }
 
-/** Rotates the logs of running containers. */
+/** Rotates the logs of running containers, and keeps their links up to date. */
 export class LogRotation {
   private readonly options: LogRotationOptions;
   private stopped = false;
@@ -39,16 +39,18 @@ export class LogRotation {
   }
 
   private async check(): Promise<void> {
-    const { host, index, log } = this.options;
+    const { files, index, log } = this.options;
     for (const { pod, container } of index.running()) {
-      const directory = join(host.logDirectory(pod.namespace, pod.name, pod.uid), container.name);
-      const path = join(directory, `${container.attempt}.log`);
+      const path = files.pathOf(pod, container);
+      // The container may have been started by an older release.
+      await files.link(pod, container);
       try {
         if ((await stat(path)).size > MAX_BYTES) await this.rotate(container.id, path);
       } catch (error) {
         if ((error as NodeJS.ErrnoException).code !== "ENOENT") log.warn("failed to rotate log", { path, err: error });
       }
     }
+    await files.pruneLinks().catch((err: unknown) => log.warn("failed to remove links of container logs", { err }));
     if (!this.stopped) this.start();
   }
 

@@ -10,7 +10,7 @@ import { TERMINATION_POLICY } from "./labels.ts";
 import { limitsOf, overheadOf } from "./limits.ts";
 import { oomScoreOf } from "./oom-score.ts";
 import { portMappingsOf } from "./port-mappings.ts";
-import { type ImageUser, namedUser } from "./run-as.ts";
+import { type ImageUser, runAs } from "./run-as.ts";
 import { RUNTIME_DEFAULT, containerSecurity, selinuxOf, sysctlsOf } from "./security.ts";
 
 /** Host-specific settings of a pod's sandbox. */
@@ -165,11 +165,6 @@ export function containerConfig(
   settings: InstanceSettings,
 ): DeepPartial<ContainerConfig> {
   const own = container.securityContext;
-  const shared = pod.spec.securityContext;
-  const user = own?.runAsUser ?? shared?.runAsUser;
-  const group = own?.runAsGroup ?? shared?.runAsGroup;
-  // The runtime rejects runAsGroup without a user, so fall back to the image's user.
-  const imageUser = namedUser(pod, container) ?? (group === undefined ? undefined : settings.imageUser);
   const privileged = own?.privileged ?? false;
   const bare = privileged || own?.procMount === "Unmasked";
   const limits = limitsOf(container);
@@ -208,8 +203,7 @@ export function containerConfig(
         },
         privileged,
         namespaceOptions: ownNamespaces(pod, settings.targetId),
-        ...(user === undefined ? imageUserOf(imageUser) : { runAsUser: { value: BigInt(user) } }),
-        ...(group === undefined ? {} : { runAsGroup: { value: BigInt(group) } }),
+        ...runAs(pod, container, settings.imageUser),
         readonlyRootfs: own?.readOnlyRootFilesystem ?? false,
         supplementalGroups: supplementalGroups(pod),
         ...containerSecurity(pod, container, settings.seccompDefault),
@@ -219,11 +213,6 @@ export function containerConfig(
       },
     },
   };
-}
-
-function imageUserOf(user: InstanceSettings["imageUser"]) {
-  if (user === undefined) return {};
-  return user.name === "" ? { runAsUser: { value: user.id ?? 0n } } : { runAsUsername: user.name };
 }
 
 /** Strips the `CAP_` prefix, which manifests may include but the runtime does not expect. */

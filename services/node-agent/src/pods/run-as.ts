@@ -4,27 +4,53 @@ import { type Container, type Pod, RUN_AS_USERNAME } from "@trireme/api";
 export interface ImageUser {
   readonly id?: bigint;
   readonly name: string;
+  /** Name or GID, if the image sets a group. */
+  readonly group?: string;
 }
 
 /** User settings of a container's security context. */
 export interface UserSettings {
   readonly user: number | undefined;
   readonly nonRoot: boolean;
-  /** Whether the image's user must be looked up to apply these settings. */
-  readonly needsImage: boolean;
 }
 
 /** Returns a container's effective user settings. Container-level values override pod-level ones. */
 export function userSettings(pod: Pod, container: Container): UserSettings {
   const [own, shared] = [container.securityContext, pod.spec.securityContext];
   const user = own?.runAsUser ?? shared?.runAsUser;
-  const group = own?.runAsGroup ?? shared?.runAsGroup;
   const nonRoot = own?.runAsNonRoot ?? shared?.runAsNonRoot ?? false;
-  return { user, nonRoot, needsImage: nonRoot || (user === undefined && group !== undefined) };
+  return { user, nonRoot };
+}
+
+/** Parses the `USER` of an image: `user[:group]`, each a name or a number. */
+export function parseImageUser(text: string): ImageUser {
+  const [user = "", group] = text.split(":");
+  return { ...(/^\d+$/.test(user) ? { id: BigInt(user), name: "" } : { name: user }), ...(group ? { group } : {}) };
+}
+
+/**
+ * Returns the CRI user and group of a container. The image's user is passed explicitly, as by kubelet: the runtime
+ * rejects a group without a user, and containerd 1.6.20 would add the supplementary groups of root instead of its own.
+ */
+export function runAs(
+  pod: Pod,
+  container: Container,
+  image: ImageUser | undefined,
+): { runAsUser?: { value: bigint }; runAsUsername?: string; runAsGroup?: { value: bigint } } {
+  const { user } = userSettings(pod, container);
+  const group = container.securityContext?.runAsGroup ?? pod.spec.securityContext?.runAsGroup;
+  const chosen = user === undefined ? (namedUser(pod, container) ?? image) : { id: BigInt(user), name: "" };
+  const gid = String(group ?? chosen?.group ?? "");
+  // CRI has no field for the name of a group, so the runtime has to apply the image's `USER` itself.
+  if (!/^\d*$/.test(gid)) return {};
+  const runAsGroup = gid === "" ? {} : { runAsGroup: { value: BigInt(gid) } };
+  if (chosen === undefined) return runAsGroup;
+  if (chosen.name !== "") return { runAsUsername: chosen.name, ...runAsGroup };
+  return chosen.id === undefined && gid === "" ? {} : { runAsUser: { value: chosen.id ?? 0n }, ...runAsGroup };
 }
 
 /** Returns the user that an annotation names. It does not apply with `runAsNonRoot`, since any name may have UID 0. */
-export function namedUser(pod: Pod, container: Container): ImageUser | undefined {
+function namedUser(pod: Pod, container: Container): ImageUser | undefined {
   const name = pod.metadata.annotations?.[RUN_AS_USERNAME + container.name];
   return name && !userSettings(pod, container).nonRoot ? { name } : undefined;
 }

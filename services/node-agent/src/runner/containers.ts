@@ -12,6 +12,7 @@ import {
 } from "@trireme/api";
 import { type Clock, TriremeError } from "@trireme/base";
 import type { Cri } from "@trireme/cri";
+import type { LogFiles } from "../logs/log-files.ts";
 import { findContainer } from "../pods/containers.ts";
 import { containerConfig } from "../pods/cri-config.ts";
 import { type KeyValues, environmentNeeds, environmentOf } from "../pods/environment.ts";
@@ -20,7 +21,7 @@ import { isRunning } from "../pods/killing.ts";
 import type { PodActor, PodEvents } from "../pods/messages.ts";
 import { securityEdit } from "../pods/oci-spec.ts";
 import type { PodHost } from "../pods/pod-host.ts";
-import { type ImageUser, nonRootError, userSettings } from "../pods/run-as.ts";
+import { type ImageUser, nonRootError, parseImageUser, userSettings } from "../pods/run-as.ts";
 import type { BridgePorts } from "../network/bridge-ports.ts";
 import type { PolicyGate } from "../policy/enforcer.ts";
 import type { RuntimeIndex } from "../pods/runtime-index.ts";
@@ -43,6 +44,7 @@ export interface ContainerRunnerOptions {
   readonly hooks: LifecycleHooks;
   readonly config: ConfigSource;
   readonly links: ServiceLinks;
+  readonly logs: LogFiles;
   readonly policies: PolicyGate;
   readonly ports: Pick<BridgePorts, "bind">;
   /** Throws if fencing forbids the start of the pod's containers. */
@@ -82,6 +84,8 @@ export class ContainerRunner {
     const started = await index.readContainer(id, sandboxId);
     if (started === undefined)
       throw new TriremeError("NotFound", `container ${step.name} was removed after it started`);
+    const { namespace = "default", name, uid = "" } = pod.metadata;
+    await this.options.logs.link({ namespace, name, uid }, started);
     return started;
   }
 
@@ -96,8 +100,10 @@ export class ContainerRunner {
     );
   }
 
-  async remove(id: string): Promise<void> {
+  async remove({ runtime }: PodFacts, id: string): Promise<void> {
     await this.options.cri.removeContainer(id);
+    const container = runtime.containers.find((one) => one.id === id);
+    if (container !== undefined) await this.options.logs.remove(runtime, container);
   }
 
   private async stop({ pod, runtime }: PodFacts, step: StepOf<"kill">, running: ContainerFact): Promise<ContainerFact> {
@@ -136,7 +142,7 @@ export class ContainerRunner {
       logPath: join(container.name, `${attempt}.log`),
       memoryBytes: sources.allocatable.memoryBytes,
       seccompDefault: settings.current["pods.seccomp-default"],
-      ...(imageUser === undefined ? {} : { imageUser }),
+      imageUser,
       ...targetOf(container, facts),
     });
     const sandbox = host.sandboxConfig(pod, step.sandboxAttempt);
@@ -169,12 +175,10 @@ export class ContainerRunner {
     return data;
   }
 
-  /** Looks up the image's user if the security context needs it. Throws if the container violates `runAsNonRoot`. */
-  private async imageUserOf(pod: Pod, container: Container, imageRef: string): Promise<ImageUser | undefined> {
+  /** Looks up the image's user, unless `runAsUser` overrides it. Throws if the container violates `runAsNonRoot`. */
+  private async imageUserOf(pod: Pod, container: Container, imageRef: string): Promise<ImageUser> {
     const settings = userSettings(pod, container);
-    if (!settings.needsImage) return undefined;
-    const image = await this.options.cri.imageStatus(imageRef);
-    const user = { name: image?.username ?? "", ...(image?.uid === undefined ? {} : { id: image.uid.value }) };
+    const user = parseImageUser(settings.user === undefined ? await this.options.cri.imageUser(imageRef) : "");
     const error = nonRootError(settings, user, container.name);
     if (error !== undefined) throw new TriremeError("Invalid", error);
     return user;

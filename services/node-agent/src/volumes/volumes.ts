@@ -17,6 +17,7 @@ import { dirname, join } from "node:path";
 import type { Container, PersistentVolume, Pod, Volume } from "@trireme/api";
 import { parseQuantity } from "@trireme/api";
 import { TriremeError, errorFrom, hasCode } from "@trireme/base";
+import { mapLogPath } from "@trireme/machine";
 import { claimNameOf } from "@trireme/scheduling";
 import type { EnvironmentSources, KeyValues } from "../pods/environment.ts";
 import { subPathOf } from "../pods/cri-config.ts";
@@ -60,6 +61,8 @@ export interface VolumesOptions {
   readonly node: string;
   /** Parent directory of local-path volumes. */
   readonly localPathRoot: string;
+  /** The directory that pods get for the hostPath /var/log, if it is another one. */
+  readonly varLog?: string | undefined;
 }
 
 /** Creates and removes the volumes of pods. A pod's volumes and files are in `<root>/<uid>`. */
@@ -233,7 +236,8 @@ export class Volumes {
         if (!isUnavailable(error)) throw error;
         return [];
       });
-      return { path: await bindHostPath(volume.hostPath, others, folderTarget(dir, volume.name)), readOnly: false };
+      const source = { ...volume.hostPath, path: mapLogPath(volume.hostPath.path, this.options.varLog ?? "/var/log") };
+      return { path: await bindHostPath(source, others, folderTarget(dir, volume.name)), readOnly: false };
     }
     if (volume.emptyDir !== undefined) {
       await emptyDir(path, volume.emptyDir.medium === "Memory", volume.emptyDir.sizeLimit);

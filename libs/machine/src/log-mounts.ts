@@ -1,0 +1,78 @@
+/**
+ * Container logs are stored in the data directory. Log shippers expect them in /var/log, so two directories are
+ * bind-mounted there. Links would not resolve in a pod that mounts only /var/log.
+ */
+import { type Stats, existsSync, mkdirSync, readdirSync, readlinkSync, rmdirSync, statSync } from "node:fs";
+import { join } from "node:path";
+import { TriremeError } from "@trireme/base";
+import { runTool } from "./tool.ts";
+
+const VAR_LOG = "/var/log";
+
+/** Names of the directories, in both the data directory and /var/log. */
+const FOLDERS = ["pods", "containers"];
+
+const privateVarLog = (dir: string): string => join(dir, "var-log");
+
+/**
+ * Returns the /var/log of the node that this process runs in. A node in a network namespace of its own, as in a local
+ * cluster, shares the machine with other nodes and gets a private one.
+ */
+export function findVarLog(dir: string): string {
+  try {
+    if (readlinkSync("/proc/1/ns/net") === readlinkSync("/proc/self/ns/net")) return VAR_LOG;
+  } catch {
+    // A process that may not inspect the init process does not own the machine.
+  }
+  return privateVarLog(dir);
+}
+
+/** Returns the machine's path for a pod's hostPath. Other directories in /var/log stay those of the machine. */
+export function mapLogPath(path: string, varLog: string): string {
+  const match = /^\/var\/log(\/?$|\/(?:pods|containers)(?:\/|$).*)/.exec(path);
+  return match === null ? path : `${varLog}${match[1]}`;
+}
+
+/** Mounts the log directories in `varLog`. Idempotent. Throws Conflict if that would hide the files of another program. */
+export async function mountLogs(dir: string, varLog: string): Promise<void> {
+  for (const folder of FOLDERS) {
+    const [source, target] = [join(dir, folder), join(varLog, folder)];
+    for (const path of [source, target]) if (!existsSync(path)) mkdirSync(path, { recursive: true });
+    if (isSameFile(source, target)) continue;
+    if (isStaleMount(target)) await runTool("umount", ["--lazy", target]);
+    if (readdirSync(target).length > 0) {
+      const fix = "if they are obsolete, delete them and restart the agent";
+      throw new TriremeError("Conflict", `${target} contains files of another program; ${fix}`);
+    }
+    await runTool("mount", ["--bind", source, target]);
+  }
+}
+
+/** Removes the mounts of {@link mountLogs} and their mount points. The logs stay in the data directory. */
+export async function unmountLogs(dir: string, varLogs = [VAR_LOG, privateVarLog(dir)]): Promise<void> {
+  for (const varLog of varLogs) {
+    for (const folder of FOLDERS) {
+      const target = join(varLog, folder);
+      if (!isSameFile(join(dir, folder), target) && !isStaleMount(target)) continue;
+      await runTool("umount", ["--lazy", target]);
+      try {
+        rmdirSync(target);
+      } catch (thrown) {
+        // The administrator had mounted or linked the directory before.
+        if (!["EBUSY", "ENOTDIR", "ENOTEMPTY"].includes((thrown as NodeJS.ErrnoException).code ?? "")) throw thrown;
+      }
+    }
+  }
+}
+
+const statOf = (path: string): Stats | undefined => statSync(path, { throwIfNoEntry: false });
+
+function isSameFile(a: string, b: string): boolean {
+  const [first, second] = [statOf(a), statOf(b)];
+  return first !== undefined && first.dev === second?.dev && first.ino === second.ino;
+}
+
+/** Whether a directory is the mount of a deleted one, for example after the data directory was deleted by hand. */
+function isStaleMount(path: string): boolean {
+  return statOf(path)?.nlink === 0;
+}

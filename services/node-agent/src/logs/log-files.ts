@@ -1,0 +1,72 @@
+import { mkdir, readdir, rm, stat, symlink } from "node:fs/promises";
+import { basename, dirname, join, relative } from "node:path";
+import type { Logger } from "@trireme/telemetry";
+import type { ContainerFact, RuntimePod } from "../pods/facts.ts";
+import type { PodHost } from "../pods/pod-host.ts";
+
+/** The longest file name on Linux, less the extension. */
+const MAX_STEM = 255 - ".log".length;
+
+type PodName = Pick<RuntimePod, "namespace" | "name" | "uid">;
+type Instance = Pick<ContainerFact, "id" | "name" | "attempt">;
+
+export interface LogFilesOptions {
+  readonly host: Pick<PodHost, "logDirectory">;
+  /** The directory that appears as /var/log/containers. */
+  readonly linkRoot: string;
+  readonly log: Logger;
+}
+
+/** The log files of container instances, and their links in /var/log/containers. */
+export class LogFiles {
+  private readonly options: LogFilesOptions;
+
+  constructor(options: LogFilesOptions) {
+    this.options = options;
+  }
+
+  pathOf({ namespace, name, uid }: PodName, container: Omit<Instance, "id">): string {
+    return join(this.options.host.logDirectory(namespace, name, uid), container.name, `${container.attempt}.log`);
+  }
+
+  /**
+   * Links a log under kubelet's name, from which log shippers parse the pod and container. The link is relative, so it
+   * resolves wherever /var/log is mounted. Idempotent. Logs errors, which must not fail the container.
+   */
+  async link(pod: PodName, container: Instance): Promise<void> {
+    const { linkRoot, log } = this.options;
+    const stem = `${pod.name}_${pod.namespace}_${container.name}-${container.id}`.slice(0, MAX_STEM);
+    try {
+      await mkdir(linkRoot, { recursive: true });
+      await symlink(relative(linkRoot, this.pathOf(pod, container)), join(linkRoot, `${stem}.log`));
+    } catch (error) {
+      if (!hasErrno(error, "EEXIST")) log.warn("failed to link container log", { pod: pod.name, err: error });
+    }
+  }
+
+  /** Removes the log of a container instance with its rotated files. */
+  async remove(pod: PodName, container: Instance): Promise<void> {
+    const path = this.pathOf(pod, container);
+    for (const name of await namesIn(dirname(path))) {
+      if (name.startsWith(basename(path))) await rm(join(dirname(path), name), { force: true });
+    }
+  }
+
+  /** Removes the links whose log has been removed. */
+  async pruneLinks(): Promise<void> {
+    const { linkRoot } = this.options;
+    for (const name of await namesIn(linkRoot)) {
+      const link = join(linkRoot, name);
+      await stat(link).catch((error: unknown) => (hasErrno(error, "ENOENT") ? rm(link, { force: true }) : undefined));
+    }
+  }
+}
+
+const hasErrno = (error: unknown, code: string): boolean => (error as NodeJS.ErrnoException).code === code;
+
+function namesIn(dir: string): Promise<string[]> {
+  return readdir(dir).catch((error: unknown) => {
+    if (!hasErrno(error, "ENOENT")) throw error;
+    return [];
+  });
+}
