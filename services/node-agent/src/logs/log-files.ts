@@ -1,5 +1,5 @@
 import { mkdir, readdir, rm, stat, symlink } from "node:fs/promises";
-import { basename, dirname, join, relative } from "node:path";
+import { dirname, join, relative } from "node:path";
 import type { Logger } from "@trireme/telemetry";
 import type { ContainerFact, RuntimePod } from "../pods/facts.ts";
 import type { PodHost } from "../pods/pod-host.ts";
@@ -44,11 +44,15 @@ export class LogFiles {
     }
   }
 
-  /** Removes the log of a container instance with its rotated files. */
-  async remove(pod: PodName, container: Instance): Promise<void> {
-    const path = this.pathOf(pod, container);
-    for (const name of await namesIn(dirname(path))) {
-      if (name.startsWith(basename(path))) await rm(join(dirname(path), name), { force: true });
+  /** Removes the logs of instances before the previous one, which `logs --previous` cannot return. Logs errors. */
+  async removeOlder(pod: PodName, container: Instance): Promise<void> {
+    const dir = dirname(this.pathOf(pod, container));
+    try {
+      for (const name of await namesIn(dir)) {
+        if (Number.parseInt(name, 10) < container.attempt - 1) await rm(join(dir, name), { force: true });
+      }
+    } catch (err) {
+      this.options.log.warn("failed to remove old container logs", { pod: pod.name, err });
     }
   }
 

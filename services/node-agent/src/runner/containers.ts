@@ -67,7 +67,7 @@ export class ContainerRunner {
   }
 
   async start(pod: Pod, facts: PodFacts, step: StepOf<"startContainer">): Promise<ContainerFact> {
-    const { cri, events, index, policies, ports } = this.options;
+    const { cri, events, index, logs, policies, ports } = this.options;
     const { sandboxId } = step;
     const edit = securityEdit(pod, findContainer(pod, step.name)!, release());
     const id = step.createdId ?? (await this.create(pod, facts, step));
@@ -85,7 +85,8 @@ export class ContainerRunner {
     if (started === undefined)
       throw new TriremeError("NotFound", `container ${step.name} was removed after it started`);
     const { namespace = "default", name, uid = "" } = pod.metadata;
-    await this.options.logs.link({ namespace, name, uid }, started);
+    await logs.link({ namespace, name, uid }, started);
+    await logs.removeOlder({ namespace, name, uid }, started);
     return started;
   }
 
@@ -100,10 +101,8 @@ export class ContainerRunner {
     );
   }
 
-  async remove({ runtime }: PodFacts, id: string): Promise<void> {
+  async remove(id: string): Promise<void> {
     await this.options.cri.removeContainer(id);
-    const container = runtime.containers.find((one) => one.id === id);
-    if (container !== undefined) await this.options.logs.remove(runtime, container);
   }
 
   private async stop({ pod, runtime }: PodFacts, step: StepOf<"kill">, running: ContainerFact): Promise<ContainerFact> {

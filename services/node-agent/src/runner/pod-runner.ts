@@ -101,7 +101,7 @@ export class PodRunner {
         await containers.kill(facts, step, actor);
         return {};
       case "removeContainer":
-        await containers.remove(facts, step.id);
+        await containers.remove(step.id);
         return {};
       case "stopSandbox":
         await sandboxes.stop(step.id);
