@@ -74,7 +74,8 @@ export function reviewBody(
   };
 }
 
-function withoutMetadata({ metadata: _, ...options }: KubeObject): object {
+function withoutMetadata(object: KubeObject): object {
+  const { metadata: _, ...options } = object;
   return options;
 }
 

@@ -86,6 +86,7 @@ const VIEW: readonly PolicyRule[] = [
   ),
   ruleFor(READ_VERBS, CORE, "namespaces"),
   ruleFor(READ_VERBS, "events.k8s.io", "events"),
+  ruleFor(READ_VERBS, "resource.k8s.io", ...withStatus("resourceclaims"), "resourceclaimtemplates"),
   ruleFor(READ_VERBS, "discovery.k8s.io", "endpointslices"),
   ruleFor(
     READ_VERBS,
@@ -125,6 +126,7 @@ const EDIT: readonly PolicyRule[] = [
   ),
   ruleFor("create", CORE, "serviceaccounts/token"),
   ruleFor(WRITE, "events.k8s.io", "events"),
+  ruleFor(WRITE, "resource.k8s.io", "resourceclaims", "resourceclaimtemplates"),
   ruleFor(
     WRITE,
     "apps",
@@ -232,7 +234,6 @@ const ADD_ON_ROLES: readonly ClusterRole[] = [
 
 const COMPONENT_ROLES: readonly ClusterRole[] = [
   clusterRole("system:node", NODE_RULES),
-  // Fewer permissions than in Kubernetes: this scheduler does not read workloads for spreading.
   clusterRole("system:kube-scheduler", [
     // To discover the servers.
     ruleFor("get", "discovery.k8s.io", "endpointslices"),
@@ -243,7 +244,12 @@ const COMPONENT_ROLES: readonly ClusterRole[] = [
     // For preemption.
     ruleFor("delete", CORE, "pods"),
     ruleFor(READ_VERBS, "policy", "poddisruptionbudgets"),
-    EVENTS,
+    EVENTS_OF_BOTH_GROUPS,
+    // Only kube-scheduler, which runs with this role as a second scheduler, reads these.
+    ruleFor(READ_VERBS, CORE, "replicationcontrollers"),
+    ruleFor(READ_VERBS, "apps", "replicasets", "statefulsets"),
+    ruleFor(READ_VERBS, "storage.k8s.io", "csidrivers", "csistoragecapacities", "volumeattachments"),
+    ruleFor(READ_VERBS, "resource.k8s.io", "deviceclasses", "resourceclaims", "resourceslices"),
   ]),
   clusterRole("system:volume-scheduler", [
     ruleFor(READ_VERBS, CORE, "persistentvolumes"),

@@ -5,7 +5,6 @@ import {
   invalidObject,
   notFound,
   servedForm,
-  serverSideApply,
   validateCreate,
   validateStatus,
   validateUpdate,
