@@ -61,7 +61,7 @@ it.each([
   ["spec.devices.constraints[0].matchAttribute", claim({ constraints: [{ matchAttribute: "a" }] })],
   ["status.reservedFor", claim({}, { reservedFor: [{ resource: "pods", name: "p", uid: "u" }] })],
   ["spec", slice({ allNodes: true })],
-  ["spec.pool", objectOf("ResourceSlice", { driver: "example.com", allNodes: true })],
+  ["spec.pool.name", slice({ pool: { generation: 0, resourceSliceCount: 1 } })],
   ["spec.devices[0].attributes[a]", slice({ devices: [{ name: "d", attributes: { a: {} } }] })],
 ])("rejects an invalid %s", (field, object) => {
   expect(validateCreate(resourceOf(object), object)).toMatchObject([{ field }]);

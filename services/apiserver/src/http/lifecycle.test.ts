@@ -278,6 +278,8 @@ const ONLY_STATUS = [
   "FlowSchema",
   "PriorityLevelConfiguration",
   "ValidatingAdmissionPolicy",
+  "ServiceCIDR",
+  "VolumeAttachment",
 ];
 
 async function changeStatus(path: string, kind: string, status: object): Promise<void> {
