@@ -87,7 +87,8 @@ export function serverSideApply<T extends KubeObject>(request: ApplyRequest<T>):
   if (live === undefined) return withManagers(applied, [{ ...self, time: now, fields }]);
 
   const managers = readManagers(live.metadata.managedFields);
-  if (managers.length === 0) {
+  // A configuration without fields, such as a bare Namespace, leaves no entry. Applying it again must change nothing.
+  if (managers.length === 0 && !isEmpty(fields)) {
     const part = writablePart(live, resource, subresource);
     const existing = compare(shape, emptyObject(resource), part).changed;
     managers.push({ ...self, manager: BEFORE_FIRST_APPLY, operation: "Update", time: now, fields: existing });
