@@ -183,6 +183,12 @@ describe("serverSideApply", () => {
 });
 
 describe("trackUpdate", () => {
+  it("sorts the keys of fieldsV1, which Go clients compare as bytes", () => {
+    const updated = configMap({ b: "1", a: "2" });
+    const tracked = trackUpdate({ resource: CONFIGMAPS, live: undefined, updated, manager: "m", now: T1 });
+    expect(JSON.stringify(fieldsOf(tracked, "m"))).toBe('{"f:data":{".":{},"f:a":{},"f:b":{}}}');
+  });
+
   const track = (live: ConfigMap | undefined, updated: ConfigMap, manager: string, now = T1): ConfigMap =>
     trackUpdate({ resource: CONFIGMAPS, live, updated, manager, now });
 

@@ -90,6 +90,14 @@ export function nodeOf(isMember: boolean, children: JsonObject): FieldTree | und
   return children;
 }
 
+/** Returns the tree with sorted keys. Go clients hold `fieldsV1` as bytes, and compare them with their own encoding. */
+export function sorted(tree: FieldTree): FieldTree {
+  if (isEmpty(tree)) return LEAF;
+  const result: JsonObject = Object.hasOwn(tree, SELF) ? { [SELF]: LEAF } : {};
+  for (const element of elementsOf(tree).toSorted()) result[element] = sorted(childOf(tree, element)!);
+  return result;
+}
+
 export function sameTree(a: FieldTree, b: FieldTree): boolean {
   return isEmpty(difference(a, b)) && isEmpty(difference(b, a));
 }

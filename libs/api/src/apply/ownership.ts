@@ -1,5 +1,5 @@
 import type { ManagedFieldsEntry } from "../kinds.ts";
-import { type FieldTree, LEAF, difference, isEmpty, treeOf, union } from "./field-tree.ts";
+import { type FieldTree, LEAF, difference, isEmpty, sorted, treeOf, union } from "./field-tree.ts";
 
 /** A parsed managedFields entry: the fields that a manager owns for one operation and subresource. */
 export interface Manager {
@@ -50,7 +50,7 @@ export function writeManagers(managers: readonly Manager[]): ManagedFieldsEntry[
     apiVersion,
     ...(time === undefined ? {} : { time }),
     fieldsType: "FieldsV1",
-    fieldsV1: fields,
+    fieldsV1: sorted(fields),
     ...(subresource === "" ? {} : { subresource }),
   }));
 }
