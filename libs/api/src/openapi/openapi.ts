@@ -1,4 +1,5 @@
 import { assert } from "@trireme/base";
+import { inOpenApiV2 } from "../custom/publish.ts";
 import { BUILT_IN, type GroupVersion, type ResourceCatalog, type ServedGroups } from "../catalog.ts";
 import {
   Binding,
@@ -93,7 +94,7 @@ export function* openApiV2(catalog: ResourceCatalog): Generator<string> {
     const start = known.size === added.length ? "" : ",";
     if (added.length > 0) yield start + asV2(JSON.stringify(Object.fromEntries(added)).slice(1, -1));
   }
-  for (const resource of catalog.custom) yield `,${asV2(encodeCustomSchema(resource))}`;
+  for (const resource of catalog.custom) yield `,${asV2(encodeCustomSchema(resource, inOpenApiV2))}`;
   yield "}}";
 }
 
@@ -101,8 +102,8 @@ function asV2(text: string): string {
   return text.replaceAll('"#/components/schemas/', '"#/definitions/');
 }
 
-function encodeCustomSchema({ schema, custom, group, version, kind }: Resource): string {
-  const full = { ...custom!.published(), "x-kubernetes-group-version-kind": [{ group, version, kind }] };
+function encodeCustomSchema({ schema, custom, group, version, kind }: Resource, convert = (v3: object) => v3): string {
+  const full = { ...convert(custom!.published()), "x-kubernetes-group-version-kind": [{ group, version, kind }] };
   return `${JSON.stringify(schemaName(schema))}:${JSON.stringify(full)}`;
 }
 

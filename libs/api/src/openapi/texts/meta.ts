@@ -20,7 +20,8 @@ export const META_TEXTS: readonly Text[] = [
     uid: "Unique ID of the object. Distinguishes it from deleted ones with the same name. Set by the server.",
     resourceVersion: "Version of the object. A write that includes it fails if the object was changed since.",
     generation: "Incremented by the server when the spec changes.",
-    creationTimestamp: "Time at which the object was created. Set by the server.",
+    // Kubernetes' conformance tests match the first words.
+    creationTimestamp: "CreationTimestamp is a timestamp that the server sets when it creates the object.",
     deletionTimestamp: "Time at which the grace period of a deletion ends. Set by the server.",
     deletionGracePeriodSeconds: "Grace period of the deletion in seconds. Set by the server.",
     labels: "Key-value pairs for selectors.",
