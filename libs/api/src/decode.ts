@@ -65,7 +65,7 @@ export function decodeStrict<T extends KubeObject>(
     const causes = decoder.wrong.map((w) => ({ reason: "FieldValueTypeInvalid", ...w }));
     throw new TriremeError("BadRequest", `${what}: ${list}`, { details: { causes } });
   }
-  const { ignored, suggested, undeclared } = decoder;
+  const { gated, ignored, suggested, undeclared } = decoder;
   if (mode === "Apply" && undeclared.length > 0) {
     const paths = undeclared.map((path) => `.${path}: field not declared in schema`);
     throw new TriremeError("BadRequest", `failed to create typed patch object (${what}): ${paths.join(", ")}`);
@@ -78,7 +78,7 @@ export function decodeStrict<T extends KubeObject>(
       `${what}: strict decoding error: ${[...inYaml, ...ignored].join(", ")}${hint}`,
     );
   }
-  return { object: object as unknown as T, warnings: mode === "Warn" ? [...lines, ...ignored] : [] };
+  return { object: object as unknown as T, warnings: [...(mode === "Warn" ? [...lines, ...ignored] : []), ...gated] };
 }
 
 function checkKind(schema: Message, value: Record<string, unknown>): void {
@@ -102,6 +102,8 @@ class Decoder {
   readonly wrong: { field: string; message: string }[] = [];
   /** Messages for unknown and duplicate fields, in document order and in Kubernetes' wording. */
   readonly ignored: string[] = [];
+  /** Warnings about fields of disabled feature gates. */
+  readonly gated: string[] = [];
   /** Paths of the unknown fields. */
   readonly undeclared: string[] = [];
   /** Spelling suggestions for unknown fields. */
@@ -128,6 +130,11 @@ class Decoder {
       if (given === null || given === undefined) continue;
       const read = this.field(field, given, fieldPath, depth + 1);
       if (read !== undefined) result[key] = read;
+      const gate = field.gateOf(read);
+      if (gate === undefined || this.gated.length >= MAX_PROBLEMS) continue;
+      this.gated.push(
+        `${shorten(fieldPath)}: ignored, not enforced by this release (feature gate ${gate} is disabled)`,
+      );
     }
     return result;
   }

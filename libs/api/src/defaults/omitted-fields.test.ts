@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { PODS, type Pod, withoutOmittedFields } from "../index.ts";
+import { PODS, type Pod, decodeStrict, withoutOmittedFields } from "../index.ts";
 
 const mounts = (more: object) => [{ name: "c", volumeMounts: [{ name: "v", mountPath: "/v", ...more }] }];
 const plain: Pod = { metadata: { name: "a" }, spec: { enableServiceLinks: false, containers: mounts({}) } };
@@ -15,4 +15,16 @@ it("keeps them in objects of release 0.2.0, and in the copies that controllers m
   const owner = { apiVersion: "apps/v1", kind: "ReplicaSet", name: "r", uid: "1", controller: true };
   const owned = { ...zeros, metadata: { name: "a", ownerReferences: [owner] } };
   expect(withoutOmittedFields(PODS, owned)).toBe(owned);
+});
+
+it("drops the fields of disabled feature gates, for which decoding warns", () => {
+  const sidecar = { name: "s", restartPolicy: "Always" };
+  const initContainers = [sidecar, { name: "i", restartPolicy: "Never" }];
+  const pod: Pod = { ...plain, spec: { ...plain.spec, hostnameOverride: "h", initContainers } };
+  expect(withoutOmittedFields(PODS, pod).spec).toEqual({ ...plain.spec, initContainers: [sidecar, { name: "i" }] });
+  expect(withoutOmittedFields(PODS, pod, pod)).toBe(pod);
+  expect(decodeStrict(PODS, pod, "Ignore").warnings).toEqual([
+    "spec.hostnameOverride: ignored, not enforced by this release (feature gate HostnameOverride is disabled)",
+    "spec.initContainers[1].restartPolicy: ignored, not enforced by this release (feature gate ContainerRestartRules is disabled)",
+  ]);
 });

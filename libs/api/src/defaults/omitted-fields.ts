@@ -6,7 +6,8 @@ import type { Message } from "../schema/message.ts";
 type Value = Readonly<Record<string, unknown>>;
 
 /**
- * Returns a written object without the `false` and `0` that Go's JSON encoding omits, such as `hostNetwork: false`.
+ * Returns a written object without the `false` and `0` that Go's JSON encoding omits, such as `hostNetwork: false`,
+ * and without the fields of disabled feature gates.
  *
  * Release 0.2.0 stored these values, and they are part of the hash of a pod template. So that no pods are replaced, they
  * are kept in an update of an object that has some, and in a new object that a controller has copied from its owner.
@@ -24,9 +25,9 @@ function omit<T extends object>(message: Message, object: T): T {
     const field = ownValue(message.fields, name);
     if (field === undefined || name === "status") continue;
     const { of, shape } = field.definition;
-    if (typeof of === "string") {
-      if (value !== "" && field.omits(value)) delete (copy ??= { ...(object as Value) })[name];
-    } else if (shape !== "map" && value !== undefined) {
+    if (field.gateOf(value) !== undefined || (value !== "" && field.omits(value))) {
+      delete (copy ??= { ...(object as Value) })[name];
+    } else if (typeof of !== "string" && shape !== "map" && value !== undefined) {
       const items = shape === "one" ? [value as Value] : (value as Value[]);
       const next = items.map((item) => omit(of, item));
       if (next.every((item, index) => item === items[index])) continue;

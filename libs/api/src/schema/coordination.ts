@@ -10,8 +10,8 @@ export const LeaseSpec = coordination("LeaseSpec", {
   acquireTime: microTime(3),
   renewTime: microTime(4),
   leaseTransitions: int32(5).explicit(),
-  strategy: str(6).explicit(),
-  preferredHolder: str(7).explicit(),
+  strategy: str(6).explicit().gatedBy("CoordinatedLeaderElection"),
+  preferredHolder: str(7).explicit().gatedBy("CoordinatedLeaderElection"),
 });
 export interface LeaseSpec extends Infer<typeof LeaseSpec> {}
 

@@ -33,7 +33,7 @@ export const EnvVarSource = core("EnvVarSource", {
   resourceFieldRef: ref(2, ResourceFieldSelector),
   configMapKeyRef: ref(3, ConfigMapKeySelector),
   secretKeyRef: ref(4, SecretKeySelector),
-  fileKeyRef: ref(5, FileKeySelector),
+  fileKeyRef: ref(5, FileKeySelector).gatedBy("EnvFiles"),
 });
 export interface EnvVarSource extends Infer<typeof EnvVarSource> {}
 
@@ -98,7 +98,7 @@ export interface LifecycleHandler extends Infer<typeof LifecycleHandler> {}
 export const Lifecycle = core("Lifecycle", {
   postStart: ref(1, LifecycleHandler),
   preStop: ref(2, LifecycleHandler),
-  stopSignal: str(3).explicit(),
+  stopSignal: str(3).explicit().gatedBy("ContainerStopSignals"),
 });
 
 export const GRPCAction = core("GRPCAction", {
@@ -238,8 +238,8 @@ const CONTAINER_FIELDS = {
   volumeDevices: list(21, VolumeDevice).by("devicePath"),
   startupProbe: ref(22, Probe),
   resizePolicy: list(23, ContainerResizePolicy),
-  restartPolicy: str(24).explicit(),
-  restartPolicyRules: list(25, ContainerRestartRule),
+  restartPolicy: str(24).explicit().gatedBy("ContainerRestartRules", "Always"),
+  restartPolicyRules: list(25, ContainerRestartRule).gatedBy("ContainerRestartRules"),
 };
 
 export const Container = core("Container", CONTAINER_FIELDS);

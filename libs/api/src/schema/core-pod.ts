@@ -184,9 +184,9 @@ export const PodSpec = core("PodSpec", {
   schedulingGates: list(38, PodSchedulingGate).by("name"),
   resourceClaims: list(39, PodResourceClaim).by("name").retainKeys(),
   resources: ref(40, ResourceRequirements),
-  hostnameOverride: str(41).explicit(),
-  workloadRef: ref(42, WorkloadReference),
-  schedulingGroup: ref(43, PodSchedulingGroup).unpublished(),
+  hostnameOverride: str(41).explicit().gatedBy("HostnameOverride"),
+  workloadRef: ref(42, WorkloadReference).gatedBy("GenericWorkload"),
+  schedulingGroup: ref(43, PodSchedulingGroup).unpublished().gatedBy("GenericWorkload"),
 });
 export interface PodSpec extends Infer<typeof PodSpec> {}
 

@@ -266,8 +266,8 @@ export const VolumeProjection = core("VolumeProjection", {
   downwardAPI: ref(2, DownwardAPIProjection),
   configMap: ref(3, ConfigMapProjection),
   serviceAccountToken: ref(4, ServiceAccountTokenProjection),
-  clusterTrustBundle: ref(5, ClusterTrustBundleProjection),
-  podCertificate: ref(6, PodCertificateProjection),
+  clusterTrustBundle: ref(5, ClusterTrustBundleProjection).gatedBy("ClusterTrustBundleProjection"),
+  podCertificate: ref(6, PodCertificateProjection).gatedBy("PodCertificateRequest"),
 });
 
 export const ProjectedVolumeSource = core("ProjectedVolumeSource", {

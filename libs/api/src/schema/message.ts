@@ -78,6 +78,7 @@ interface FieldDefinition {
   /** The type in protobuf, if it differs from the type in JSON. */
   readonly wire?: Message;
   readonly unpublished?: boolean;
+  readonly gate?: { readonly name: string; readonly except: unknown };
 }
 
 const ATOMIC: ListRule = { type: "atomic", keys: [] };
@@ -166,6 +167,20 @@ export class Field<T, N extends Presence = "optional"> {
   /** Omits the field from OpenAPI. For fields of a later Kubernetes version that stored objects may contain. */
   unpublished(): Field<T, N> {
     return this.with({ unpublished: true });
+  }
+
+  /**
+   * Marks a field of a Kubernetes feature that Trireme lacks. As with a disabled feature gate, writes drop the field,
+   * unless its value is `except`.
+   */
+  gatedBy(name: string, except?: unknown): Field<T, N> {
+    return this.with({ gate: { name, except } });
+  }
+
+  /** Returns the name of the disabled feature gate that `value` requires, if any. */
+  gateOf(value: unknown): string | undefined {
+    const { gate } = this.definition;
+    return value === gate?.except ? undefined : gate?.name;
   }
 
   /** Whether `value` is a zero value that Go's JSON encoder would omit (`omitempty`). */

@@ -73,7 +73,7 @@ describe("writes", () => {
     };
     expect(await fields("Always", {}, {})).toEqual([]);
     expect(await fields("Never", { maxSurge: 1, maxUnavailable: 0 }, { limits: { cpu: "1" } })).toEqual([
-      "spec.template.spec.initContainers.restartPolicy",
+      "spec.template.spec.initContainers[0].restartPolicy",
       "spec.template.spec.resources",
     ]);
   });

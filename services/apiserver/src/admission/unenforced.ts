@@ -84,22 +84,13 @@ const POD_FIELDS: readonly UnenforcedField[] = [
   field("securityContext.seLinuxChangePolicy"),
   field("resourceClaims", "no devices are allocated"),
   field("resources", "only the requests and limits of containers apply"),
-  field("containers.restartPolicy"),
-  field("initContainers.restartPolicy", undefined, isNot("Always")),
+  field("containers.restartPolicy", undefined, is("Always")),
   field("volumes.emptyDir.medium", undefined, isNot("Memory")),
-  field("hostnameOverride"),
-  field("schedulingGroup"),
-  field("workloadRef"),
-  ...ofContainers("env.valueFrom.fileKeyRef"),
-  ...ofContainers("lifecycle.stopSignal"),
-  ...ofContainers("restartPolicyRules"),
   ...ofContainers("volumeDevices"),
   ...Object.keys(VolumeSource.fields)
     .filter((source) => !POD_VOLUMES.has(source))
     .map((source) => field(`volumes.${source}`, NO_START, (value) => value !== undefined)),
   ...claimFields("volumes.ephemeral.volumeClaimTemplate.spec"),
-  field("volumes.projected.sources.clusterTrustBundle", NO_START),
-  field("volumes.projected.sources.podCertificate", NO_START),
 ];
 
 const FIELDS: Readonly<Record<string, readonly UnenforcedField[]>> = {
@@ -129,7 +120,6 @@ const FIELDS: Readonly<Record<string, readonly UnenforcedField[]>> = {
     ),
   ],
   "storageclasses.storage.k8s.io": [field("mountOptions"), field("parameters")],
-  "leases.coordination.k8s.io": [field("spec.preferredHolder"), field("spec.strategy")],
 };
 
 /** A trie of field paths, so that a check visits only the fields that are present in an object. */
@@ -159,7 +149,7 @@ const TREES: ReadonlyMap<string, FieldTree> = new Map(
 
 /**
  * Warns about kinds and fields that are stored and served but not implemented. Remove an entry from the tables above
- * once it is implemented.
+ * once it is implemented. Fields that have a feature gate in Kubernetes are marked with `gatedBy` in the schema instead.
  */
 export const unenforced: AdmissionPlugin = {
   name: "Unenforced",

@@ -316,16 +316,16 @@ export class Registry {
   ): Promise<KubeObject> {
     const { resource } = write.at;
     write.slice.restart();
-    const complete = withoutOmittedFields(resource, applyDefaults(resource, structuredClone(named)));
+    const sent = applyDefaults(resource, structuredClone(named));
     await write.slice.pause();
     const cluster = new ClusterReads(this.objects, observed);
-    const admitted = this.admission.mutate(requestOf(write, complete, undefined, cluster));
+    const admitted = this.admission.mutate(requestOf(write, withoutOmittedFields(resource, sent), undefined, cluster));
     // Must run after admission, which may set the resource requests that determine a pod's QoS class.
     const prepared = prepareForCreate(resource, admitted, write.nowMs);
     const object = withOwnSelector(resource, stampNew(resource, prepared, write.nowMs, write.newUid));
     await this.validate(write, object, undefined);
     const next = withEmptyFields(resource, object);
-    return options === undefined ? next : tracked(write, options, undefined, complete, next);
+    return options === undefined ? next : tracked(write, options, undefined, sent, next);
   }
 
   private async validate(
