@@ -32,8 +32,8 @@ export function defaultStatefulSet({ spec }: StatefulSet): void {
   if (!retention.whenDeleted) retention.whenDeleted = "Retain";
   if (!retention.whenScaled) retention.whenScaled = "Retain";
   for (const template of spec.volumeClaimTemplates ?? []) {
-    template.apiVersion ??= "v1";
-    template.kind ??= "PersistentVolumeClaim";
+    template.apiVersion = "v1";
+    template.kind = "PersistentVolumeClaim";
     if (template.spec) defaultClaimSpec(template.spec);
     template.status ??= {};
     template.status.phase ??= "Pending";

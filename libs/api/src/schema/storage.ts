@@ -9,7 +9,7 @@ export const StorageClass = storage.kind("StorageClass", {
   metadata: ref(1, ObjectMeta).always(),
   provisioner: str(2).required(),
   parameters: map(3, "string"),
-  reclaimPolicy: str(4).oneOf("Retain", "Recycle", "Delete").explicit(),
+  reclaimPolicy: str(4).oneOf("Delete", "Retain").explicit(),
   mountOptions: list(5, "string"),
   allowVolumeExpansion: bool(6).explicit(),
   volumeBindingMode: str(7).oneOf("Immediate", "WaitForFirstConsumer").explicit(),

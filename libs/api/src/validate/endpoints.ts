@@ -1,7 +1,7 @@
 import type { Endpoints } from "../kinds.ts";
 import type { Problems } from "./field-error.ts";
 import { isIp, validateEndpointIp } from "./ip.ts";
-import { dnsLabelProblems, dnsSubdomainProblems, portNumberProblems } from "./names.ts";
+import { dnsLabelProblems, dnsSubdomainProblems, portNumberProblems, qualifiedNameProblems } from "./names.ts";
 
 export function validateEndpoints({ metadata, subsets = [] }: Endpoints, problems: Problems): void {
   // Allow loopback addresses for the `kubernetes` Service: a single-server cluster may listen only on loopback.
@@ -19,11 +19,13 @@ export function validateEndpoints({ metadata, subsets = [] }: Endpoints, problem
         if (nodeName) problems.each(`${path}.nodeName`, nodeName, dnsSubdomainProblems(nodeName));
       }
     }
-    for (const [position, { name = "", port }] of ports.entries()) {
+    for (const [position, { appProtocol, name = "", port }] of ports.entries()) {
       const path = `${at}.ports[${position}]`;
       if (name !== "") problems.each(`${path}.name`, name, dnsLabelProblems(name));
       else if (ports.length > 1) problems.required(`${path}.name`);
       if (port !== undefined) problems.each(`${path}.port`, port, portNumberProblems(port));
+      if (appProtocol !== undefined)
+        problems.each(`${path}.appProtocol`, appProtocol, qualifiedNameProblems(appProtocol));
     }
   }
 }

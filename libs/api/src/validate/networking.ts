@@ -120,7 +120,7 @@ function validateReference(
   path: string,
   problems: Problems,
 ): void {
-  if (apiGroup) problems.each(`${path}.apiGroup`, apiGroup, dnsSubdomainProblems(apiGroup));
+  if (apiGroup !== undefined) problems.each(`${path}.apiGroup`, apiGroup, dnsSubdomainProblems(apiGroup));
   if (kind) problems.each(`${path}.kind`, kind, pathSegmentProblems(kind));
   if (name) problems.each(`${path}.name`, name, pathSegmentProblems(name));
 }

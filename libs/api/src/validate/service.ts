@@ -1,10 +1,11 @@
 import type { EndpointSlice, Service } from "../kinds.ts";
 import type { Problems } from "./field-error.ts";
-import { NOT_A_CIDR, isCidr, isIp, isIpv4, isIpv6, validateEndpointIp, validateIp } from "./ip.ts";
+import { NOT_A_CIDR, isCidr, isIp, isIpv4, isIpv6, validateEndpointIp } from "./ip.ts";
 import { immutable, validateLabels } from "./metadata.ts";
 import {
   dnsLabelProblems,
   dnsSubdomainProblems,
+  labelValueProblems,
   portNameProblems,
   portNumberProblems,
   qualifiedNameProblems,
@@ -43,10 +44,12 @@ export function validateService({ spec, status }: Service, problems: Problems): 
   if (spec.clusterIP && spec.clusterIPs?.[0] && spec.clusterIPs[0] !== spec.clusterIP) {
     problems.invalid("spec.clusterIPs", spec.clusterIPs, "first value must match `clusterIP`");
   }
+  if ((spec.clusterIPs?.length ?? 0) > 1) {
+    problems.invalid("spec.clusterIPs", spec.clusterIPs, "this cluster is not configured for dual-stack services");
+  }
   for (const [index, ip] of (spec.externalIPs ?? []).entries()) {
     validateEndpointIp(ip, `spec.externalIPs[${index}]`, problems);
   }
-  if (spec.loadBalancerIP) validateIp(spec.loadBalancerIP, "spec.loadBalancerIP", problems);
   const ranges = spec.loadBalancerSourceRanges ?? [];
   const maxRanges = Math.floor(SOURCE_RULES_MAX / Math.max(1, ports.length));
   if (ranges.length > maxRanges) problems.tooMany("spec.loadBalancerSourceRanges", ranges.length, maxRanges);
@@ -182,8 +185,14 @@ export function validateEndpointSlice(slice: EndpointSlice, problems: Problems):
       const path = `${at}.addresses[${addressIndex}]`;
       if (!isApi || !isIp(address)) validateAddress(slice.addressType, address, path, problems);
     }
-    const { hostname, nodeName } = endpoint;
-    if (hostname) problems.each(`${at}.hostname`, hostname, dnsLabelProblems(hostname));
+    const { hints, hostname, nodeName } = endpoint;
+    for (const [i, { name }] of (hints?.forZones ?? []).entries()) {
+      problems.each(`${at}.hints.forZones[${i}].name`, name, labelValueProblems(name));
+    }
+    for (const [i, { name }] of (hints?.forNodes ?? []).entries()) {
+      problems.each(`${at}.hints.forNodes[${i}].name`, name, dnsSubdomainProblems(name));
+    }
+    if (hostname !== undefined) problems.each(`${at}.hostname`, hostname, dnsLabelProblems(hostname));
     if (nodeName) problems.each(`${at}.nodeName`, nodeName, dnsSubdomainProblems(nodeName));
   }
   const names = new Set<string>();

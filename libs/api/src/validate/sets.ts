@@ -28,6 +28,7 @@ export function validateStatefulSet({ spec }: StatefulSet, problems: Problems): 
   for (const key of ["replicas", "minReadySeconds", "revisionHistoryLimit"] as const) {
     notNegative(spec[key], `spec.${key}`, problems);
   }
+  if (spec.serviceName) problems.each("spec.serviceName", spec.serviceName, dnsLabelProblems(spec.serviceName));
   notNegative(spec.ordinals?.start, "spec.ordinals.start", problems);
   const rolling = spec.updateStrategy?.rollingUpdate;
   notNegative(rolling?.partition, "spec.updateStrategy.rollingUpdate.partition", problems);

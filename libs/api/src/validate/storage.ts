@@ -136,6 +136,7 @@ export function validateStorageClass(storageClass: StorageClass, problems: Probl
   if (provisioner) problems.each("provisioner", provisioner, qualifiedNameProblems(provisioner.toLowerCase()));
   if (Object.hasOwn(parameters ?? {}, "")) problems.invalid("parameters", "", "field can not be empty.");
   for (const [index, { matchLabelExpressions = [] }] of (storageClass.allowedTopologies ?? []).entries()) {
+    if (matchLabelExpressions.length === 0) problems.required(`allowedTopologies[${index}].matchLabelExpressions`);
     for (const [i, { key, values }] of matchLabelExpressions.entries()) {
       const at = `allowedTopologies[${index}].matchLabelExpressions[${i}]`;
       if (key) problems.each(`${at}.key`, key, qualifiedNameProblems(key));

@@ -12,8 +12,9 @@ export function validateDriverSource(
   path: string,
   problems: Problems,
 ): void {
-  const { azureDisk, csi, fc, flocker, iscsi, nfs, quobyte } = source;
+  const { azureDisk, cinder, csi, fc, flocker, iscsi, nfs, quobyte } = source;
   validateDriverName(csi?.driver, `${path}.csi.driver`, problems);
+  if (cinder?.secretRef && !cinder.secretRef.name) problems.required(`${path}.cinder.secretRef.name`);
   if (nfs && !nfs.path.startsWith("/")) problems.invalid(`${path}.nfs.path`, nfs.path, "must be an absolute path");
   for (const kind of ["cephfs", "rbd"] as const) {
     if (source[kind]?.monitors.length === 0) problems.required(`${path}.${kind}.monitors`);

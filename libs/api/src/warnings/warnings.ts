@@ -14,6 +14,7 @@ import type {
   Service,
 } from "../kinds.ts";
 import type { KubeObject, Resource } from "../resource.ts";
+import { isIp } from "../validate/ip.ts";
 import { dnsLabelProblems } from "../validate/names.ts";
 import { byteWarnings, podWarnings, sourceWarnings } from "./pod.ts";
 
@@ -77,6 +78,7 @@ function* cronJobWarnings(cronJob: CronJob, old: KubeObject | undefined): Genera
 
 function* serviceWarnings({ spec }: Service): Generator<string> {
   const hasExternalIps = (spec.externalIPs ?? []).length > 0;
+  if (spec.loadBalancerIP && !isIp(spec.loadBalancerIP)) yield "spec.loadBalancerIP: must be a valid IP address";
   if (spec.clusterIP === "None") {
     if (spec.loadBalancerIP) yield "spec.loadBalancerIP is ignored for headless services";
     if (hasExternalIps) yield "spec.externalIPs is ignored for headless services";

@@ -22,6 +22,7 @@ import {
   invalidAddress,
   machinePortKeys,
 } from "./external-addresses.ts";
+import { deepEqual } from "./equality.ts";
 import { parseAddress } from "./ipv4.ts";
 import type { Observed } from "./object-store.ts";
 
@@ -256,7 +257,9 @@ function assignService(
   const errors: FieldError[] = [];
   if (spec.type !== "ExternalName") {
     if (needsAddress(service)) spec.clusterIP = addressFor(spec.clusterIP ?? "", claims, before, ranges, errors);
-    spec.clusterIPs = [spec.clusterIP!];
+    // A list that the request has changed is left to validation.
+    if (!spec.clusterIPs?.length || deepEqual(spec.clusterIPs, current?.spec.clusterIPs))
+      spec.clusterIPs = [spec.clusterIP!];
     if (!spec.ipFamilies?.length) spec.ipFamilies = ["IPv4"];
     spec.ipFamilyPolicy ||= "SingleStack";
   }
