@@ -22,7 +22,7 @@ export function defaultService(service: Service): void {
   service.status ??= {};
   service.status.loadBalancer ??= {};
   if (spec.type === "ExternalName") return;
-  if (!spec.internalTrafficPolicy) spec.internalTrafficPolicy = "Cluster";
+  spec.internalTrafficPolicy ??= "Cluster";
   const external = spec.type !== "ClusterIP" || (spec.externalIPs?.length ?? 0) > 0;
   if (external && !spec.externalTrafficPolicy) spec.externalTrafficPolicy = "Cluster";
   if (spec.type === "LoadBalancer") spec.allocateLoadBalancerNodePorts ??= true;

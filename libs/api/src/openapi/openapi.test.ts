@@ -50,6 +50,12 @@ describe("OpenAPI v3", () => {
     expect(patch.parameters.map((p) => p.name)).toContain("fieldValidation");
   });
 
+  it("has no empty lists or maps, which do not survive a round trip through Go's types", () => {
+    for (const path of Object.keys(openApiV3Index(BUILT_IN)["paths"] as object)) {
+      expect(JSON.stringify(documentOf(path)), path).not.toMatch(/"(parameters|required)":\[\]|"properties":\{\}/);
+    }
+  });
+
   it("has no dangling references, and has merge keys of lists", () => {
     for (const gv of [
       "api/v1",

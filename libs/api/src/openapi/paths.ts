@@ -61,7 +61,7 @@ export function pathsOf(resource: Resource, context: PathContext): OpenApiObject
   const own = operations(resource, resource.schema, context, resource.custom !== undefined, context.listOf(resource));
   const ofMany = allowed(own.collection, resource.verbs, { get: "list", post: "create", delete: "deletecollection" });
   const ofOne = allowed(own.object, resource.verbs, { get: "get", put: "update", patch: "patch", delete: "delete" });
-  const result: OpenApiObject = { [collection]: { ...ofMany, parameters } };
+  const result: OpenApiObject = { [collection]: { ...ofMany, ...(resource.namespaced && { parameters }) } };
   if (Object.keys(ofOne).length > 0) {
     result[`${collection}/{name}`] = { ...ofOne, parameters: [inPath("name"), ...parameters] };
   }

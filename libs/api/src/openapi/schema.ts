@@ -48,11 +48,12 @@ function schemaOf(message: Message): OpenApiObject {
   const fields = publishedFields(message);
   const required = fields.filter(([, { presence }]) => presence === "required").map(([name]) => name);
   const description = describeMessage(message);
+  const properties = Object.fromEntries(fields.map(([name, field]) => [name, propertyOf(message, name, field)]));
   return {
     ...(description === undefined ? {} : { description }),
     type: "object",
     ...(required.length > 0 ? { required } : {}),
-    properties: Object.fromEntries(fields.map(([name, field]) => [name, propertyOf(message, name, field)])),
+    ...(fields.length > 0 ? { properties } : {}),
     ...(message.kind === undefined ? {} : { "x-kubernetes-group-version-kind": [message.kind] }),
     ...(message.atomic ? { "x-kubernetes-map-type": "atomic" } : {}),
   };

@@ -1,7 +1,6 @@
 import type { HPAScalingRules, HorizontalPodAutoscaler, MetricSpec, MetricTarget } from "../kinds.ts";
 import { parseQuantity, isQuantity } from "../quantity.ts";
 import type { Problems } from "./field-error.ts";
-import { validateSelector } from "./metadata.ts";
 import { pathSegmentProblems } from "./names.ts";
 
 const MAX_PERIOD_SECONDS = 1800;
@@ -64,7 +63,6 @@ function validateMetric(metric: MetricSpec, at: string, problems: Problems): voi
   }
   const kind = metric.object?.describedObject.kind;
   if (kind) problems.each(`${at}.object.describedObject.kind`, kind, pathSegmentProblems(kind));
-  if (source.metric?.selector) validateSelector(source.metric.selector, `${at}.${own}.metric.selector`, problems);
 }
 
 function validateTarget(source: Source, target: MetricTarget, at: string, problems: Problems): void {

@@ -58,6 +58,7 @@ describe("a create", () => {
       pod({ initContainers: [{ name: "i", image: "x:1", restartPolicy: "Never" }] }),
     ],
     ["Event", "of a role", { metadata: { name: "system:a.1", namespace: "default" }, involvedObject: {} }],
+    ["Service", "with a name as loadBalancerIP", { spec: { ports: [{ port: 80 }], loadBalancerIP: "a" } }],
     ["Event", "with a long message", { involvedObject: {}, message: "x".repeat(2000) }],
     [
       "Ingress",
@@ -88,6 +89,19 @@ describe("a create", () => {
     ],
   ])("of a %s %s is accepted", (kind, _, body) => {
     expect(rejected(kind, body)).toEqual([]);
+  });
+
+  const ports = [{ port: 80 }];
+  const slice = (more: object) => ({ addressType: "IPv4", endpoints: [{ addresses: ["10.0.0.1"], ...more }] });
+  it.each([
+    ["StatefulSet", "spec.serviceName", workload({ serviceName: "Web" })],
+    ["Service", "spec.clusterIPs", { spec: { ports, clusterIPs: ["10.96.0.5", "10.96.0.6"] } }],
+    ["Service", "spec.internalTrafficPolicy", { spec: { ports, internalTrafficPolicy: "" } }],
+    ["EndpointSlice", "endpoints[0].hostname", slice({ hostname: "" })],
+    ["EndpointSlice", "endpoints[0].hints.forNodes[0].name", slice({ hints: { forNodes: [{ name: "a b" }] } })],
+    ["StorageClass", "reclaimPolicy", { provisioner: "a", reclaimPolicy: "Recycle" }],
+  ])("of a %s with an invalid %s is rejected", (kind, field, body) => {
+    expect(rejected(kind, body)).toEqual([field]);
   });
 });
 

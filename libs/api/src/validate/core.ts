@@ -145,11 +145,11 @@ export function validateLease({ spec }: Lease, problems: Problems): void {
   }
 }
 
-/** Validates an Event, which must be in the same namespace as its involved object. */
+/** Validates an Event. Without `eventTime`, it must be in the namespace of its involved object. */
 export function validateEvent(event: Event, problems: Problems): void {
   const { metadata, involvedObject, eventTime, message = "", reportingComponent } = event;
   const about = involvedObject?.namespace;
-  if (about && about !== metadata.namespace) {
+  if (about && about !== metadata.namespace && eventTime === undefined) {
     problems.invalid("involvedObject.namespace", about, "does not match event.namespace");
   }
   // Events about cluster-scoped objects must be in `default` or `kube-system`.

@@ -66,11 +66,9 @@ export function validateCsiStorageCapacity(capacity: CSIStorageCapacity, problem
   const { nodeTopology, storageClassName } = capacity;
   if (nodeTopology !== undefined) validateSelector(nodeTopology, "nodeTopology", problems);
   if (storageClassName) problems.each("storageClassName", storageClassName, dnsSubdomainProblems(storageClassName));
-  for (const key of ["capacity", "maximumVolumeSize"] as const) {
-    const size = capacity[key];
-    if (size !== undefined && parseQuantity(size).nanos < 0n) {
-      problems.invalid(key, size, "must be greater than or equal to 0");
-    }
+  const size = capacity.capacity;
+  if (size !== undefined && parseQuantity(size).nanos < 0n) {
+    problems.invalid("capacity", size, "must be greater than or equal to 0");
   }
 }
 

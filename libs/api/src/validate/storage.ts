@@ -26,7 +26,8 @@ export function validatePersistentVolume({ spec }: PersistentVolume, problems: P
   else mustBePositive(size, "spec.capacity[storage]", problems);
   const sources = SOURCES.filter((source) => Object.hasOwn(spec, source));
   if (sources.length === 0) problems.required("spec", "must specify a volume type");
-  for (const source of sources.slice(1)) {
+  // Kubernetes accepts a flexVolume beside another source.
+  for (const source of sources.slice(1).filter((name) => name !== "flexVolume")) {
     problems.forbidden(`spec.${source}`, "may not specify more than 1 volume type");
   }
   if (sources.length === 1) validateDriverSource(spec, "spec", problems);

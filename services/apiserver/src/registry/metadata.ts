@@ -119,29 +119,25 @@ export function adoptPath<T extends KubeObject>(
   };
 }
 
-/** Sets uid, creation time and generation. Throws BadRequest if the object has a resourceVersion. */
+/** Sets uid, creation time and generation. */
 export function stampNew<T extends KubeObject>(
   resource: Resource,
   object: T,
   nowMs: number,
   uid: string = randomUUID(),
 ): T {
-  const given = object.metadata;
-  if ((given.resourceVersion ?? "") !== "") {
-    throw new TriremeError("BadRequest", "resourceVersion should not be set on objects to be created");
-  }
   const {
-    resourceVersion: _,
+    resourceVersion,
     selfLink: _s,
     generation: _g,
     deletionTimestamp: _d,
     deletionGracePeriodSeconds: _p,
     ...metadata
-  } = given;
+  } = object.metadata;
   const generation = countsGenerations(resource) ? { generation: 1 } : {};
   return {
     ...object,
-    metadata: { ...metadata, uid, ...generation, creationTimestamp: rfc3339(nowMs) },
+    metadata: { ...metadata, ...(resourceVersion && { resourceVersion }), uid, ...generation, creationTimestamp: rfc3339(nowMs) },
   };
 }
 

@@ -38,7 +38,7 @@ import { generateName, stampNew, stampUpdate } from "./metadata.ts";
 import { type Change, type Location, type ObjectStore, type Observed, mustNotExist } from "./object-store.ts";
 import { patched } from "./patching.ts";
 import { QuotaQueue } from "./quota-queue.ts";
-import { prepareForCreate, prepareForUpdate } from "./strategy.ts";
+import { ownedByCreator, prepareForCreate, prepareForUpdate } from "./strategy.ts";
 import {
   NAME_REQUIRED,
   VERSION_REQUIRED,
@@ -325,7 +325,7 @@ export class Registry {
     const object = withOwnSelector(resource, stampNew(resource, prepared, write.nowMs, write.newUid));
     await this.validate(write, object, undefined);
     const next = withEmptyFields(resource, object);
-    return options === undefined ? next : tracked(write, options, undefined, sent, next);
+    return options === undefined ? next : tracked(write, options, undefined, ownedByCreator(resource, sent), next);
   }
 
   private async validate(
@@ -343,7 +343,10 @@ export class Registry {
 
   private insertion(write: WriteContext, object: KubeObject, observed: Observed): Change & object {
     const effects = this.effects(write.caller, write.at, object, undefined, observed);
-    return this.validated(write, effects, undefined, observed);
+    const admitted = this.validated(write, effects, undefined, observed);
+    // As in Kubernetes, a denial by admission takes precedence.
+    if (object.metadata.resourceVersion === undefined) return admitted;
+    throw new TriremeError("BadRequest", "resourceVersion should not be set on objects to be created");
   }
 
   /** Runs validating admission, and adds the plugins' preconditions and object updates to the transaction. */

@@ -1,5 +1,6 @@
 import {
   type DaemonSet,
+  type Job,
   type KubeObject,
   type Namespace,
   type PersistentVolume,
@@ -30,6 +31,20 @@ export function prepareForCreate(resource: Resource, object: KubeObject, nowMs: 
       return object;
     default:
       return hasStatus(resource) ? withStatus(object, undefined) : object;
+  }
+}
+
+/** Adds the derived fields that Kubernetes attributes to the creator of an object in managedFields. */
+export function ownedByCreator(resource: Resource, sent: KubeObject): KubeObject {
+  switch (groupResource(resource)) {
+    case "daemonsets.apps":
+      return withTemplateGeneration(sent, 1);
+    case "jobs.batch": {
+      const labels = sent.metadata.labels ?? (sent as Job).spec.template.metadata?.labels;
+      return labels === undefined ? sent : { ...sent, metadata: { ...sent.metadata, labels } };
+    }
+    default:
+      return sent;
   }
 }
 
