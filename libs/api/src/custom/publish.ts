@@ -36,29 +36,3 @@ function publish(schema: JsonSchema, isRoot: boolean): JsonSchema {
     ...(isEmbedded ? { required: [...new Set([...(schema.required ?? []), "kind", "apiVersion"])] } : {}),
   } as JsonSchema;
 }
-
-/**
- * Converts a published schema to OpenAPI v2, which cannot express alternatives, null or unknown fields. As in Kubernetes,
- * such parts lose their constraints, so that a client that validates against the result rejects no valid object.
- */
-export function inOpenApiV2(published: object): object {
-  const root = published as JsonSchema;
-  return root["x-kubernetes-preserve-unknown-fields"] ? { type: "object" } : loosened(root);
-}
-
-function loosened(schema: JsonSchema): JsonSchema {
-  if (schema === (RESOURCE_FIELDS.metadata as JsonSchema)) return schema;
-  const { allOf: _all, anyOf: _any, oneOf: _one, not: _not, nullable, ...plain } = schema;
-  const { type: _type, items, properties, ...untyped } = plain;
-  if (nullable || schema["x-kubernetes-preserve-unknown-fields"]) return untyped;
-  const { additionalProperties: values, required } = plain;
-  return {
-    ...plain,
-    ...(items && { items: loosened(items) }),
-    ...(properties && {
-      properties: Object.fromEntries(Object.entries(properties).map(([name, field]) => [name, loosened(field)])),
-    }),
-    ...(typeof values === "object" && values !== null && { additionalProperties: loosened(values) }),
-    ...(required && { required: required.filter((name) => !properties?.[name]?.nullable) }),
-  };
-}

@@ -1,5 +1,4 @@
 import { assert } from "@trireme/base";
-import { inOpenApiV2 } from "../custom/publish.ts";
 import { BUILT_IN, type GroupVersion, type ResourceCatalog, type ServedGroups } from "../catalog.ts";
 import {
   Binding,
@@ -78,33 +77,26 @@ function* encode(gv: GroupVersion, catalog: ResourceCatalog): Generator<string> 
   const { head, schemas } = custom.length === 0 ? builtInDocument(gv) : build(gv, catalog);
   yield JSON.stringify(head).slice(0, -1);
   yield `,"components":{"schemas":${JSON.stringify(schemas).slice(0, -1)}`;
-  for (const resource of custom) yield `,${encodeCustomSchema(resource)}`;
+  for (const resource of custom) {
+    yield `,${JSON.stringify(schemaName(resource.schema))}:${JSON.stringify(customSchema(resource))}`;
+  }
   yield "}}}";
 }
 
-/** Streams `/openapi/v2` in chunks. Contains only definitions, for schema lookups. Code generators use v3. */
-export function* openApiV2(catalog: ResourceCatalog): Generator<string> {
-  yield `{"swagger":"2.0","info":{"title":"Trireme","version":"v1"},"paths":{},"definitions":{`;
+/** Yields every named schema once: those of a built-in group version, or of one custom resource, at a time. */
+export function* allSchemas(catalog: ResourceCatalog): Generator<readonly (readonly [string, unknown])[]> {
   const known = new Set<string>();
   for (const gv of [...catalog.groups.values()].flat()) {
     if (gv.resources.some(({ custom }) => custom !== undefined)) continue;
-    const { schemas } = builtInDocument(gv);
-    const added = Object.entries(schemas).filter(([name]) => !known.has(name));
+    const added = Object.entries(builtInDocument(gv).schemas).filter(([name]) => !known.has(name));
     for (const [name] of added) known.add(name);
-    const start = known.size === added.length ? "" : ",";
-    if (added.length > 0) yield start + asV2(JSON.stringify(Object.fromEntries(added)).slice(1, -1));
+    if (added.length > 0) yield added;
   }
-  for (const resource of catalog.custom) yield `,${asV2(encodeCustomSchema(resource, inOpenApiV2))}`;
-  yield "}}";
+  for (const resource of catalog.custom) yield [[schemaName(resource.schema), customSchema(resource)]];
 }
 
-function asV2(text: string): string {
-  return text.replaceAll('"#/components/schemas/', '"#/definitions/');
-}
-
-function encodeCustomSchema({ schema, custom, group, version, kind }: Resource, convert = (v3: object) => v3): string {
-  const full = { ...convert(custom!.published()), "x-kubernetes-group-version-kind": [{ group, version, kind }] };
-  return `${JSON.stringify(schemaName(schema))}:${JSON.stringify(full)}`;
+function customSchema({ custom, group, version, kind }: Resource): OpenApiObject {
+  return { ...custom!.published(), "x-kubernetes-group-version-kind": [{ group, version, kind }] };
 }
 
 function hashOf(gv: GroupVersion): string {

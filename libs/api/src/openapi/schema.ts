@@ -72,7 +72,9 @@ function propertyOf(message: Message, name: string, field: Field<unknown, Presen
     // OpenAPI 3.0 ignores siblings of `$ref`, so wrap the reference in `allOf`.
     if (typeof of !== "string") return { ...about, allOf: [item], default: {}, ...mapType(atomic), ...strategy };
     if (Object.hasOwn(NAMED, of)) return { ...about, allOf: [item] };
-    return { ...about, ...item, ...(values === undefined ? {} : { enum: values }) };
+    // Clients that merge a list of ports need the default of its key.
+    const key = name === "protocol" && /^(?:Container|Service)Port$/.test(message.name) ? { default: "TCP" } : {};
+    return { ...about, ...item, ...key, ...(values === undefined ? {} : { enum: values }) };
   }
   const strategies = [...(rule.patchKey === undefined ? [] : ["merge"]), ...(retainKeys ? ["retainKeys"] : [])];
   return {

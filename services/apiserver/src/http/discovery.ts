@@ -7,6 +7,7 @@ import {
   apiResourceList,
   apiVersions,
   openApiV2,
+  openApiV2Protobuf,
   openApiV3,
   openApiV3Index,
 } from "@trireme/api";
@@ -34,22 +35,7 @@ const VERSION_INFO = {
   platform: `${process.platform}/${process.arch === "x64" ? "amd64" : process.arch}`,
 };
 
-/**
- * An empty OpenAPI v2 document in protobuf (gnostic's `openapi.v2.Document`), with only `swagger` (field 1) and `info`
- * (field 2). kubectl falls back to v2 for kinds that are missing from v3. On a 404 it would report a server error
- * instead of an unknown kind.
- */
-const OPENAPI_V2_PROTOBUF = Buffer.concat([
-  field(1, "2.0"),
-  field(2, Buffer.concat([field(1, "Trireme"), field(2, "v3 has it all")])),
-]);
 const OPENAPI_V2_PROTOBUF_TYPE = "application/com.github.proto-openapi.spec.v2";
-
-/** Encodes a length-delimited protobuf field of fewer than 128 bytes. */
-function field(number: number, value: string | Buffer): Buffer {
-  const bytes = Buffer.from(value);
-  return Buffer.concat([Buffer.from([(number << 3) | 2, bytes.length]), bytes]);
-}
 
 /** Serves discovery and OpenAPI documents for the current catalog. Each document is encoded on first use. */
 export class Discovery {
@@ -142,11 +128,12 @@ export class Discovery {
 
   private async sendOpenApiV2({ request, response }: Exchange): Promise<void> {
     const isProtobuf = (headerOf(request, "accept") ?? "").includes(OPENAPI_V2_PROTOBUF_TYPE);
-    if (isProtobuf) sendBytes(response, 200, OPENAPI_V2_PROTOBUF, `${OPENAPI_V2_PROTOBUF_TYPE}.v1.0+protobuf`);
-    else await sendPieces(response, encodeParts(openApiV2(await this.live.newest())));
+    const catalog = await this.live.newest();
+    const type = isProtobuf ? `${OPENAPI_V2_PROTOBUF_TYPE}.v1.0+protobuf` : "application/json";
+    await sendPieces(response, encodeParts(isProtobuf ? openApiV2Protobuf(catalog) : openApiV2(catalog)), type);
   }
 }
 
-function* encodeParts(parts: Iterable<string>): Generator<Buffer> {
+function* encodeParts(parts: Iterable<string | Uint8Array>): Generator<Buffer> {
   for (const part of parts) yield Buffer.from(part);
 }

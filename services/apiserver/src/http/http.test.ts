@@ -225,11 +225,13 @@ describe("discovery", () => {
     expect((await send("/openapi/v3")).json["paths"]).toHaveProperty("apis/apps/v1");
   });
 
-  it("serves an empty OpenAPI v2 document, so that kubectl reports unknown kinds", async () => {
+  it("serves OpenAPI v2 as JSON and as protobuf", async () => {
     expect((await send("/openapi/v2")).json).toMatchObject({ swagger: "2.0", paths: {} });
     const accept = "application/com.github.proto-openapi.spec.v2@v1.0+protobuf";
+    const { text } = await send("/openapi/v2", { headers: { accept } });
     // The document starts with field 1, the string "2.0".
-    expect((await send("/openapi/v2", { headers: { accept } })).text.slice(0, 5)).toBe("\n\u00032.0");
+    expect(text.slice(0, 5)).toBe("\n\u00032.0");
+    expect(text).toContain("#/definitions/io.k8s.api.core.v1.PodSpec");
   });
 
   it("returns 404 for unknown paths, and 405 for other methods of known ones", async () => {
