@@ -17,7 +17,11 @@ function customDefinition(schema: object): Definitions[string] {
   const spec = { group: "example.com", scope: "Cluster", names, versions };
   const given = { metadata: { name: "as.example.com" }, spec } as CustomResourceDefinition;
   const definition = withDefinitionStatus(given, [], "2026-01-01T00:00:00Z");
-  const resources = customResourcesOf(definition, () => ({ type: "object", ...schema }), expect.unreachable);
+  const resources = customResourcesOf(
+    definition,
+    () => ({ type: "object", ...schema }),
+    () => expect.unreachable(),
+  );
   return definitionsOf(new ResourceCatalog(resources))["com.example.v1.A"]!;
 }
 

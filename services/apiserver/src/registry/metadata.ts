@@ -137,7 +137,13 @@ export function stampNew<T extends KubeObject>(
   const generation = countsGenerations(resource) ? { generation: 1 } : {};
   return {
     ...object,
-    metadata: { ...metadata, ...(resourceVersion && { resourceVersion }), uid, ...generation, creationTimestamp: rfc3339(nowMs) },
+    metadata: {
+      ...metadata,
+      ...(resourceVersion && { resourceVersion }),
+      uid,
+      ...generation,
+      creationTimestamp: rfc3339(nowMs),
+    },
   };
 }
 
