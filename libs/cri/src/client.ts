@@ -163,6 +163,11 @@ function containerOperations(call: Call, method: Methods<RuntimeServiceClient>) 
       const request = { containerId: id, verbose: false };
       return (await call("container_status", READ_TIMEOUT_MS, method("containerStatus"), request)).status!;
     },
+    /** Returns the runtime's own description of a container, as JSON. containerd includes the OCI specification. */
+    containerInfo: async (id: string) => {
+      const request = { containerId: id, verbose: true };
+      return (await call("container_status", READ_TIMEOUT_MS, method("containerStatus"), request)).info["info"] ?? "{}";
+    },
     execSync: (id: string, command: readonly string[], timeoutSeconds: number) => {
       const request = { containerId: id, cmd: [...command], timeout: BigInt(Math.ceil(timeoutSeconds)) };
       // The runtime enforces the timeout; this deadline covers a runtime that does not respond.

@@ -19,6 +19,8 @@ export interface ContainerFact {
   readonly imageRef: string;
   /** CrashLoopBackOff step that this instance was started with. Stored in a container annotation. */
   readonly crashStep: number;
+  /** Identity of the first process. Unset until the container has started. */
+  readonly user?: ContainerStatus["user"];
 }
 
 /** Observed state of one sandbox. */

@@ -1,6 +1,6 @@
 /** Edits of a container's OCI runtime specification, for pod fields that the CRI of containerd 1.x lacks. Pure. */
 import { posix } from "node:path";
-import type { Container, Pod } from "@trireme/api";
+import type { Container, ContainerStatus, Pod } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
 import { supplementalGroups } from "./cri-config.ts";
 
@@ -18,6 +18,15 @@ export function parseSpec(json: string): OciSpec {
   return JSON.parse(json, (_key, value: unknown, context?: { source: string }) =>
     typeof value === "number" ? rawJSON(context!.source) : value,
   ) as OciSpec;
+}
+
+/** Returns the identity of a container's first process from the runtime's description, if that has a specification. */
+export function userIn(info: string): ContainerStatus["user"] {
+  type User = { uid: number; gid: number; additionalGids?: number[] };
+  const user = (JSON.parse(info) as { runtimeSpec?: { process?: { user?: User } } }).runtimeSpec?.process?.user;
+  if (user === undefined) return undefined;
+  const groups = [...new Set([user.gid, ...(user.additionalGids ?? [])])].toSorted((a, b) => a - b);
+  return { linux: { uid: user.uid, gid: user.gid, supplementalGroups: groups } };
 }
 
 /**

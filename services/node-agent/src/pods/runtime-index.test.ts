@@ -10,7 +10,7 @@ const labels = {
 };
 const sandbox = { id: "s", labels, createdAt: 0n, state: PodSandboxState.SANDBOX_READY } as unknown as PodSandbox;
 
-it("lists pods, and reads addresses and exited containers only once", async () => {
+it("lists pods, and reads addresses, users and exited containers only once", async () => {
   const calls: string[] = [];
   let containers = [
     { id: "c1", podSandboxId: "s", state: ContainerState.CONTAINER_RUNNING, metadata: { name: "c", attempt: 1 } },
@@ -26,15 +26,22 @@ it("lists pods, and reads addresses and exited containers only once", async () =
       if (found === undefined) throw new TriremeError("NotFound", "no such container");
       return { ...found, labels, annotations: {}, createdAt: 0n, startedAt: 0n, finishedAt: 0n, exitCode: 0 };
     },
+    containerInfo: async (id: string) => {
+      calls.push(`${id} info`);
+      return JSON.stringify({ runtimeSpec: { process: { user: { uid: 1, gid: 2, additionalGids: [60, 5, 2] } } } });
+    },
   } as unknown as Cri;
   const index = new RuntimeIndex(cri, { readFile: async () => "bye" });
   for (let i = 0; i < 2; i++) await index.relist();
-  expect(calls).toEqual(["s", "c1", "c0", "c1"]);
+  expect(calls).toEqual(["s", "c1", "c1 info", "c0", "c0 info", "c1"]);
   expect(index.get("u")).toMatchObject({
     namespace: "default",
     name: "web",
     sandboxes: [{ id: "s", ip: "10.0.0.1", ready: true }],
-    containers: [{ id: "c1" }, { id: "c0", state: "exited", message: "bye" }],
+    containers: [
+      { id: "c1", user: { linux: { uid: 1, gid: 2, supplementalGroups: [2, 5, 60] } } },
+      { id: "c0", state: "exited", message: "bye" },
+    ],
   });
   expect(index.running().map(({ container }) => container.id)).toEqual(["c1"]);
   expect(index.counts()).toMatchObject({ pods: 1, containers: { running: 1, exited: 1 } });

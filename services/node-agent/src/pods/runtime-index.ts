@@ -4,6 +4,7 @@ import { ContainerState, PodSandboxState } from "@trireme/cri";
 import { type PodFileReader, readTerminationMessage } from "../logs/termination-message.ts";
 import type { ContainerFact, RuntimePod, SandboxFact } from "./facts.ts";
 import { CRASH_STEP, IMAGE, POD_NAME, POD_NAMESPACE, POD_UID, TERMINATION_POLICY } from "./labels.ts";
+import { userIn } from "./oci-spec.ts";
 
 const STATES = {
   [ContainerState.CONTAINER_CREATED]: "created",
@@ -25,7 +26,7 @@ export interface RunningContainer {
 }
 
 /**
- * Indexes this node's sandboxes and containers by pod and by ID. Caches immutable data (sandbox IPs and exited
+ * Indexes this node's sandboxes and containers by pod and by ID. Caches immutable data (sandbox IPs, users and exited
  * containers' statuses) to reduce the number of CRI calls per relist.
  */
 export class RuntimeIndex {
@@ -35,6 +36,7 @@ export class RuntimeIndex {
   private readonly owners = new Map<string, Owner>();
   private readonly addresses = new Map<string, string>();
   private readonly exited = new Map<string, ContainerFact>();
+  private readonly users = new Map<string, ContainerFact["user"]>();
 
   constructor(cri: Cri, files: PodFileReader) {
     this.cri = cri;
@@ -47,8 +49,9 @@ export class RuntimeIndex {
     const ids = new Set(
       [...this.pods.values()].flatMap((pod) => [...pod.sandboxes, ...pod.containers].map((x) => x.id)),
     );
-    for (const id of this.exited.keys()) if (!ids.has(id)) this.exited.delete(id);
-    for (const id of this.addresses.keys()) if (!ids.has(id)) this.addresses.delete(id);
+    for (const cache of [this.addresses, this.exited, this.users]) {
+      for (const id of cache.keys()) if (!ids.has(id)) cache.delete(id);
+    }
     return this.pods;
   }
 
@@ -62,11 +65,15 @@ export class RuntimeIndex {
     let status: ContainerStatus;
     try {
       status = await this.cri.containerStatus(id);
+      // The specification is edited until the container starts.
+      if (STATES[status.state] !== "created" && !this.users.has(id)) {
+        this.users.set(id, userIn(await this.cri.containerInfo(id)));
+      }
     } catch (error) {
       if (hasCode(error, "NotFound")) return undefined;
       throw error;
     }
-    const fact = factOf(status, sandboxId);
+    const fact = { ...factOf(status, sandboxId), user: this.users.get(id) };
     if (fact.state !== "exited") return fact;
     const usesLog = fact.exitCode !== 0 && status.annotations[TERMINATION_POLICY] === "FallbackToLogsOnError";
     const uid = status.labels[POD_UID] ?? "";

@@ -141,6 +141,7 @@ function statusOf(
     imageID: newest?.imageRef ?? "",
     started: running && (probe?.started ?? reported?.started ?? false),
     ...(role !== "ephemeral" && resourcesOf(facts, container, newest)),
+    ...(newest?.user && { user: newest.user }),
   };
   if (newest !== undefined) out.containerID = `containerd://${newest.id}`;
   return hasHadInstance(removed)
