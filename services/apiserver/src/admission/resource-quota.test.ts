@@ -1,6 +1,7 @@
 /** Goal: writes never exceed a quota, even across multiple apiservers. Method: pipelines over one in-memory store. */
 import {
   type KubeObject,
+  PODS,
   type Pod,
   RESOURCEQUOTAS,
   type Resource,
@@ -58,6 +59,18 @@ describe("a quota", () => {
     await expect(fixture.create(pod("b", { limits: { cpu: "1m" } }))).rejects.toThrow(
       'pods "b" is forbidden: failed quota: q: must specify limits.memory for: c',
     );
+  });
+
+  it("counts a pod that an update moves into its scope, and only once", async () => {
+    await limit({ hard: { pods: "1" }, scopes: ["Terminating"] });
+    const setDeadline = (name: string, activeDeadlineSeconds: number): Promise<unknown> => {
+      const at = { resource: PODS as Resource, namespace: "default", name };
+      return fixture.pipeline.patch(ADMIN, at, { type: "merge", body: { spec: { activeDeadlineSeconds } } });
+    };
+    for (const name of ["a", "b"]) await fixture.create(pod(name));
+    for (const seconds of [60, 30]) await setDeadline("a", seconds);
+    expect(await used()).toEqual({ pods: "1" });
+    await expect(setDeadline("b", 60)).rejects.toThrow("exceeded quota: q");
   });
 
   it("counts Services and their ports, also when an update changes them", async () => {

@@ -18,6 +18,9 @@ import type { AdmissionRequest } from "../registry/admission.ts";
 import { forbidden } from "../registry/errors.ts";
 import { type AdmissionPlugin, isCore } from "./plugin.ts";
 
+/** The resources whose usage or scope an update can change. */
+const CHANGE_ON_UPDATE = ["pods", "services", "persistentvolumeclaims"];
+
 /**
  * Charges the quotas of the namespace in the transaction that writes the object, so concurrent writes cannot exceed
  * them. The controller computes the initial usage and releases quota when objects are deleted.
@@ -30,28 +33,31 @@ export const resourceQuota: AdmissionPlugin = {
       // Events do not count against quota, as in Kubernetes.
       resource !== EVENTS &&
       subresource === undefined &&
-      // Of other objects, only Services and PVCs can change their quota usage on update.
-      (old === undefined || isCore(resource, "services") || isCore(resource, "persistentvolumeclaims"))),
+      (old === undefined || CHANGE_ON_UPDATE.some((name) => isCore(resource, name)))),
   validate(request) {
     const { cluster, object } = request;
     const { namespace } = object.metadata;
-    const names = [...cluster.list(RESOURCEQUOTAS as Resource, namespace)].map(({ metadata }) => metadata.name);
-    if (names.length === 0) return [];
-    const requested = requestedUsage(request);
-    if (requested.size === 0) return [];
+    // A quota that the write does not affect is not read, since reading adds a precondition.
+    const names = ([...cluster.list(RESOURCEQUOTAS as Resource, namespace)] as ResourceQuota[])
+      .filter((quota) => requestedUsage(request, quota).size > 0)
+      .map(({ metadata }) => metadata.name);
     for (const name of names) {
       const quota = cluster.get(RESOURCEQUOTAS as Resource, namespace, name) as ResourceQuota | undefined;
-      const charged = quota === undefined ? undefined : charge(request, quota, requested);
+      const charged = quota === undefined ? undefined : charge(request, quota, requestedUsage(request, quota));
       if (charged !== undefined) cluster.update(RESOURCEQUOTAS as Resource, charged);
     }
     return [];
   },
 };
 
-/** Returns the usage delta of a write, which is negative if an update releases resources. */
-function requestedUsage({ resource, object, old }: AdmissionRequest): Amounts {
+/**
+ * Returns the usage delta of a write, which is negative if an update releases resources. An object that an update
+ * moves into the scope of the quota counts in full.
+ */
+function requestedUsage({ resource, object, old }: AdmissionRequest, { spec }: ResourceQuota): Amounts {
   const usage = quotaUsage(resource, object);
-  const before = old === undefined ? new Map<string, Quantity>() : quotaUsage(resource, old);
+  const isNew = old === undefined || (!quotaSelects(spec, resource, old) && quotaSelects(spec, resource, object));
+  const before = isNew ? new Map<string, Quantity>() : quotaUsage(resource, old);
   const names = new Set([...usage.keys(), ...before.keys()]);
   const changes = [...names].map((name) => {
     const now = usage.get(name) ?? Quantity.zero;
