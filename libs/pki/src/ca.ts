@@ -39,6 +39,8 @@ export interface CertRequest {
   readonly client?: boolean;
   /** Validity period in days. May be fractional. */
   readonly days?: number;
+  /** How long before now the certificate becomes valid. Default: ten minutes. */
+  readonly backdateMs?: number;
 }
 
 /** Ten years, since replacing a CA requires access to every machine. */
@@ -160,7 +162,7 @@ export async function sign(request: CertRequest, publicKey: Uint8Array): Promise
   ];
   const subject = distinguishedName(x509, request.cn, listOf(request.o), request.ou);
   const leaf = { subject, publicKey: new x509.PublicKey(Uint8Array.from(publicKey)), extensions };
-  return signLeaf(request.ca, leaf, request.days ?? LEAF_DAYS);
+  return signLeaf(request.ca, leaf, request.days ?? LEAF_DAYS, request.backdateMs);
 }
 
 /** The part of a certificate that a renewal keeps. */
@@ -171,7 +173,7 @@ interface Leaf {
 }
 
 /** Signs a leaf certificate, and adds the key identifiers of RFC 5280, sections 4.2.1.1 and 4.2.1.2. */
-async function signLeaf(ca: Ca, leaf: Leaf, days: number): Promise<string> {
+async function signLeaf(ca: Ca, leaf: Leaf, days: number, backdateMs?: number): Promise<string> {
   const x509 = await loadX509();
   const { issuer, key, keyId } = await signerOf(x509, ca);
   const cert = await x509.X509CertificateGenerator.create({
@@ -180,7 +182,7 @@ async function signLeaf(ca: Ca, leaf: Leaf, days: number): Promise<string> {
     issuer,
     signingKey: key,
     signingAlgorithm: SIGNING,
-    ...validity(days),
+    ...validity(days, backdateMs),
     extensions: [...leaf.extensions, await x509.SubjectKeyIdentifierExtension.create(leaf.publicKey), keyId],
   });
   return pem(cert);

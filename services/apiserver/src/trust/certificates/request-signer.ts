@@ -15,6 +15,8 @@ import { usesNodeAuthority } from "../join/decide.ts";
 import { type Signing, decideSigning, isObsolete, needsSigning } from "./decide.ts";
 
 const RESOURCE = CERTIFICATESIGNINGREQUESTS as Resource;
+/** As in Kubernetes, whose clients expect no more than this beyond the requested lifetime. */
+const BACKDATE_MS = 5 * 60_000;
 const CALLER = { user: APISERVER, userAgent: "trireme-signer" };
 const SWEEP_EVERY_MS = 10 * 60_000;
 
@@ -107,7 +109,8 @@ export class RequestSigner {
     const isNode = authority === "node-ca";
     const file = isNode && !usesNodeAuthority(cachedHosts(this.options.cache)) ? "ca" : authority;
     const ca = readCa(sharedFolderOf(this.options.pkiDir), file);
-    return { certificate: Buffer.from(await sign({ ...subject, ca }, publicKey)).toString("base64") };
+    const certificate = await sign({ ...subject, ca, backdateMs: BACKDATE_MS }, publicKey);
+    return { certificate: Buffer.from(certificate).toString("base64") };
   }
 
   private scheduleSweep(): void {
