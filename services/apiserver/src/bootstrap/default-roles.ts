@@ -245,15 +245,18 @@ const COMPONENT_ROLES: readonly ClusterRole[] = [
     ruleFor("delete", CORE, "pods"),
     ruleFor(READ_VERBS, "policy", "poddisruptionbudgets"),
     EVENTS_OF_BOTH_GROUPS,
-    // Only kube-scheduler, which runs with this role as a second scheduler, reads these.
+    // Only kube-scheduler, which runs with this role as a second scheduler, needs these.
+    ruleFor("create", LEASES, "leases"),
+    { ...ruleFor(`${READ_VERBS} update`, LEASES, "leases"), resourceNames: ["kube-scheduler"] },
     ruleFor(READ_VERBS, CORE, "replicationcontrollers"),
     ruleFor(READ_VERBS, "apps", "replicasets", "statefulsets"),
     ruleFor(READ_VERBS, "storage.k8s.io", "csidrivers", "csistoragecapacities", "volumeattachments"),
     ruleFor(READ_VERBS, "resource.k8s.io", "deviceclasses", "resourceclaims", "resourceslices"),
   ]),
   clusterRole("system:volume-scheduler", [
-    ruleFor(READ_VERBS, CORE, "persistentvolumes"),
-    ruleFor(`${READ_VERBS} patch`, CORE, "persistentvolumeclaims"),
+    // Only kube-scheduler uses `update`.
+    ruleFor(`${READ_VERBS} update`, CORE, "persistentvolumes"),
+    ruleFor(`${READ_VERBS} patch update`, CORE, "persistentvolumeclaims"),
     ruleFor(READ_VERBS, "storage.k8s.io", "storageclasses"),
   ]),
   // For shared informers and events. Each controller acts as its own ServiceAccount (controller-roles.ts).
