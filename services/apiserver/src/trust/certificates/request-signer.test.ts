@@ -1,6 +1,7 @@
 /**
  * Goal: an approved CertificateSigningRequest gets a certificate that the API accepts. Method: a complete apiserver.
  */
+import { X509Certificate } from "node:crypto";
 import { createRequest, createSigningKey, writeKeyPair } from "@trireme/pki";
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
 import { type ServerFixture, sendTo, startServer } from "../../server-fixture.ts";
@@ -54,6 +55,8 @@ describe("a certificate request", () => {
       expect(certificate).toBeDefined();
       return Buffer.from(certificate!, "base64").toString();
     }, 30_000);
+    const { validFrom, validTo } = new X509Certificate(cert);
+    expect(Date.parse(validTo) - Date.parse(validFrom), "is backdated by five minutes").toBe(65 * 60_000);
     const review = { apiVersion: "authentication.k8s.io/v1", kind: "SelfSubjectReview" };
     const path = "/apis/authentication.k8s.io/v1/selfsubjectreviews";
     writeKeyPair(server.dir, "jane", { cert, key });
