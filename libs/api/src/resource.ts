@@ -1,3 +1,4 @@
+import type { Type } from "@trireme/cel";
 import type { Shape } from "./apply/field-set.ts";
 import type { ObjectMeta } from "./schema/meta.ts";
 import type { Message } from "./schema/message.ts";
@@ -62,6 +63,8 @@ export interface CustomKind {
   /** Returns the object with schema defaults applied. */
   withDefaults(object: KubeObject): KubeObject;
   validate(object: KubeObject, old?: KubeObject): readonly FieldError[];
+  /** Returns the CEL type of the objects. */
+  type(): Type | undefined;
   /** Returns the merge strategy for server-side apply. */
   shape(): Shape;
   readonly printer: PrinterOf<KubeObject>;

@@ -134,5 +134,6 @@ function rangesOf(
     machines: () => machineAddresses(cache),
     hostPorts: () => hostPortsOf(cache),
     definitions: () => catalog.definitions(),
+    customResources: () => catalog.current.custom,
   };
 }

@@ -6,6 +6,7 @@ import { applySchemaDefaults } from "../custom/defaults.ts";
 import { pruneUnknown } from "../custom/prune.ts";
 import { publishedSchema } from "../custom/publish.ts";
 import type { SchemaNode } from "../custom/schema-node.ts";
+import { ruleType } from "../custom/rule-types.ts";
 import { validateCustom } from "../custom/validate.ts";
 import { jsonEqual } from "../patch/value.ts";
 import {
@@ -169,6 +170,7 @@ function customKindOf(definition: Definition, version: Version, schemaOf: () => 
     },
     withDefaults: (object) => applySchemaDefaults(schema(), object) as KubeObject,
     validate: (object, old) => validateCustom(schema(), object, old),
+    type: () => ruleType(schema().source, true),
     shape: () => rootShape(schema()),
     printer: printerOf(version.additionalPrinterColumns),
     selectable: new Map(

@@ -20,20 +20,26 @@ interface ExpressionWarning {
 
 /**
  * Type-checks the policy's expressions against the kinds that it matches, and returns the policy with the warnings in
- * `status.typeChecking`. No-op if the current generation was already checked.
+ * `status.typeChecking`. `custom` lists the served custom resources. No-op if the current generation was already checked.
  */
-export function withTypeChecking(policy: ValidatingAdmissionPolicy): ValidatingAdmissionPolicy {
+export function withTypeChecking(
+  policy: ValidatingAdmissionPolicy,
+  custom: readonly Resource[] = [],
+): ValidatingAdmissionPolicy {
   const { metadata, spec, status } = policy;
   const { generation = 0 } = metadata;
   if (spec === undefined || status?.observedGeneration === generation) return policy;
-  const expressionWarnings = typeWarnings(spec);
+  const expressionWarnings = typeWarnings(spec, custom);
   const typeChecking = expressionWarnings.length === 0 ? {} : { expressionWarnings };
   return { ...policy, status: { ...status, observedGeneration: generation, typeChecking } };
 }
 
-function typeWarnings(spec: ValidatingAdmissionPolicySpec): ExpressionWarning[] {
+function typeWarnings(spec: ValidatingAdmissionPolicySpec, custom: readonly Resource[]): ExpressionWarning[] {
   const length = JSON.stringify(spec).length;
-  const kinds = matchedKinds(spec.matchConstraints).slice(0, Math.min(MAX_KINDS, Math.floor(MAX_LENGTH / length)));
+  const kinds = matchedKinds(spec.matchConstraints, custom).slice(
+    0,
+    Math.min(MAX_KINDS, Math.floor(MAX_LENGTH / length)),
+  );
   const warnings = new Map<string, string[]>();
   for (const resource of kinds) {
     for (const { path, program } of expressionsOf(compilePolicy(spec, typeOf(resource)))) {
@@ -45,10 +51,10 @@ function typeWarnings(spec: ValidatingAdmissionPolicySpec): ExpressionWarning[] 
   return [...warnings].map(([fieldRef, texts]) => ({ fieldRef, warning: texts.join("\n") }));
 }
 
-/** Returns the built-in kinds that the rules match. As in Kubernetes, wildcards are skipped. */
-function matchedKinds(match: MatchResources | undefined): Resource[] {
+/** Returns the kinds that the rules match. As in Kubernetes, wildcards are skipped. */
+function matchedKinds(match: MatchResources | undefined, custom: readonly Resource[]): Resource[] {
   const rules = match?.resourceRules ?? [];
-  return SERVED_RESOURCES.filter(({ group, version, resource }) =>
+  return [...SERVED_RESOURCES, ...custom].filter(({ group, version, resource }) =>
     rules.some(
       ({ apiGroups = [], apiVersions = [], resources = [] }) =>
         apiGroups.includes(group) && apiVersions.includes(version) && resources.includes(resource),
@@ -56,8 +62,8 @@ function matchedKinds(match: MatchResources | undefined): Resource[] {
   );
 }
 
-function typeOf({ schema }: Resource): Type {
-  const fields = messageType(schema);
+function typeOf({ custom, schema }: Resource): Type {
+  const [fields, content] = [messageType(schema), custom?.type()];
   const head = { apiVersion: STRING, kind: STRING };
-  return objectType((key) => ownValue(head, key) ?? fields.field?.(key)?.type);
+  return objectType((key) => ownValue(head, key) ?? (fields.field?.(key) ?? content?.field?.(key))?.type);
 }

@@ -54,6 +54,7 @@ export interface AllocationRanges extends ClusterAddresses {
   claims(kind: RangeKind): ReadonlySet<string>;
   /** All CustomResourceDefinitions, without their schemas. */
   definitions(): Iterable<CustomResourceDefinition>;
+  customResources(): readonly Resource[];
 }
 
 /** An object to write, plus the additional preconditions and operations for its transaction. */

@@ -79,7 +79,7 @@ export function effectsOf(
       return { ...unchanged, next: withAvailability(next as APIService, rfc3339(context.nowMs)) };
     case "validatingadmissionpolicies.admissionregistration.k8s.io":
       if (next === undefined) return unchanged;
-      return { ...unchanged, next: withTypeChecking(next as ValidatingAdmissionPolicy) };
+      return { ...unchanged, next: withTypeChecking(next as ValidatingAdmissionPolicy, ranges.customResources()) };
     case "certificatesigningrequests.certificates.k8s.io": {
       if (next === undefined) return unchanged;
       const [request, before] = [next, current] as [CertificateSigningRequest, CertificateSigningRequest | undefined];
