@@ -166,6 +166,7 @@ describe("the default policy", () => {
     ["the controller manager cannot delete pods", controllers, want("delete pods x"), false],
     ["the controller manager cannot exec into pods", controllers, want("create pods/exec x"), false],
     ["the controller manager cannot create roles", controllers, want(`create clusterroles.${GROUP}`), false],
+    ["a second scheduler updates its election Lease", scheduler, lease("update", "any", "kube-scheduler"), true],
     ["the scheduler deletes pods for preemption", scheduler, want("delete pods x"), true],
     ["the scheduler cannot update volumes", scheduler, want("patch persistentvolumes x"), false],
     ["the scheduler patches claims", scheduler, want("patch persistentvolumeclaims x"), true],

@@ -254,8 +254,8 @@ const COMPONENT_ROLES: readonly ClusterRole[] = [
     ruleFor(READ_VERBS, "resource.k8s.io", "deviceclasses", "resourceclaims", "resourceslices"),
   ]),
   clusterRole("system:volume-scheduler", [
+    ruleFor(READ_VERBS, CORE, "persistentvolumes"),
     // Only kube-scheduler uses `update`.
-    ruleFor(`${READ_VERBS} update`, CORE, "persistentvolumes"),
     ruleFor(`${READ_VERBS} patch update`, CORE, "persistentvolumeclaims"),
     ruleFor(READ_VERBS, "storage.k8s.io", "storageclasses"),
   ]),
