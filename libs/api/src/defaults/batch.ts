@@ -11,7 +11,7 @@ export function defaultJob(job: Job): void {
   defaultJobSpec(spec);
   const { labels } = spec.template?.metadata ?? {};
   // Without a selector, the server adds labels to the template first.
-  if (labels !== undefined && spec.selector !== undefined) job.metadata.labels ??= { ...labels };
+  if (labels !== undefined && Object.keys(spec.selector ?? {}).length > 0) job.metadata.labels ??= { ...labels };
 }
 
 function defaultJobSpec(spec: JobSpec): void {

@@ -9,7 +9,7 @@ export function withOwnSelector(resource: Resource, object: KubeObject): KubeObj
   const job = object as Job;
   const { uid = "", name } = job.metadata;
   const { spec } = job;
-  if (spec.manualSelector === true || spec.selector !== undefined) return object;
+  if (spec.manualSelector === true || Object.keys(spec.selector ?? {}).length > 0) return object;
   const labels = {
     ...spec.template.metadata?.labels,
     [CONTROLLER_UID]: uid,
