@@ -404,7 +404,10 @@ it("publishes the schema of each served version of each definition", async () =>
   const others = ["i.v1.Restore", "j.v1.Backup"];
   expect(new Set(await published())).toEqual(new Set(["i.v1.Backup", "i.v2.Backup", ...others]));
   const { definitions } = (await send("GET", "/openapi/v2")).body as unknown as { definitions: Record<string, object> };
-  expect(definitions["com.example.i.v1.Restore"]).toMatchObject(anything);
+  expect(definitions["com.example.i.v1.Restore"], "allows any field").toEqual({
+    type: "object",
+    "x-kubernetes-group-version-kind": [{ group: "i.example.com", version: "v1", kind: "Restore" }],
+  });
 
   const [first, second] = backups.spec.versions;
   const change = (version: object): Promise<Answer> =>
