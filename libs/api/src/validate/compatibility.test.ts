@@ -94,6 +94,8 @@ describe("a create", () => {
   const ports = [{ port: 80 }];
   const slice = (more: object) => ({ addressType: "IPv4", endpoints: [{ addresses: ["10.0.0.1"], ...more }] });
   it.each([
+    // The server does not drop gated fields from objects that have a controller.
+    ["Pod", "spec.containers[0].restartPolicy", pod({}, { restartPolicy: "Sometimes" })],
     ["StatefulSet", "spec.serviceName", workload({ serviceName: "Web" })],
     ["Service", "spec.clusterIPs", { spec: { ports, clusterIPs: ["10.96.0.5", "10.96.0.6"] } }],
     ["Service", "spec.internalTrafficPolicy", { spec: { ports, internalTrafficPolicy: "" } }],

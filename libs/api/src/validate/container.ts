@@ -29,6 +29,8 @@ export interface ContainerContext {
   readonly init: boolean;
 }
 
+const RESTART_POLICIES = ["Always", "Never", "OnFailure"];
+
 export function validateContainer(c: Container, path: string, context: ContainerContext, problems: Problems): void {
   if (c.name) problems.each(`${path}.name`, c.name, dnsLabelProblems(c.name));
   if (!c.image) problems.required(`${path}.image`);
@@ -40,6 +42,7 @@ export function validateContainer(c: Container, path: string, context: Container
   validateMounts(c, path, context, problems);
   validateResources(c.resources, `${path}.resources`, problems);
   validateProbes(c, path, context, problems);
+  validateRestarts(c, path, problems);
   const security = c.securityContext;
   for (const key of ["runAsUser", "runAsGroup"] as const) {
     validateId(security?.[key], `${path}.securityContext.${key}`, problems);
@@ -50,6 +53,22 @@ export function validateContainer(c: Container, path: string, context: Container
       { allowPrivilegeEscalation: false, privileged: true },
       "cannot set `allowPrivilegeEscalation` to false and `privileged` to true",
     );
+  }
+}
+
+function validateRestarts(
+  { restartPolicy, restartPolicyRules = [] }: Container,
+  path: string,
+  problems: Problems,
+): void {
+  if (restartPolicy !== undefined && !RESTART_POLICIES.includes(restartPolicy)) {
+    problems.notSupported(`${path}.restartPolicy`, restartPolicy, RESTART_POLICIES);
+  }
+  if (restartPolicy === undefined && restartPolicyRules.length > 0) {
+    problems.required(`${path}.restartPolicy`, "must specify restartPolicy when restart rules are used");
+  }
+  for (const [index, { exitCodes }] of restartPolicyRules.entries()) {
+    if (exitCodes === undefined) problems.required(`${path}.restartPolicyRules[${index}].exitCodes`);
   }
 }
 

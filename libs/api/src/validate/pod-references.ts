@@ -44,6 +44,11 @@ export function validateReferences(spec: PodSpec, path: string, problems: Proble
       const detail = "can only use volume source type of PersistentVolumeClaim or Ephemeral for block mode";
       problems.invalid(`${at}.volumeDevices[${index}].name`, name, detail);
     }
+    for (const [index, { valueFrom }] of (container.env ?? []).entries()) {
+      const name = valueFrom?.fileKeyRef?.volumeName;
+      if (!name || volumes.get(name)?.emptyDir) continue;
+      problems.invalid(`${at}.env[${index}].valueFrom.fileKeyRef.volumeName`, name, "must name an emptyDir volume");
+    }
     validateAgainstPod(container, spec, at, problems);
   }
 }

@@ -37,13 +37,14 @@ export const resourceQuota: AdmissionPlugin = {
   validate(request) {
     const { cluster, object } = request;
     const { namespace } = object.metadata;
-    // A quota that the write does not affect is not read, since reading adds a precondition.
-    const names = ([...cluster.list(RESOURCEQUOTAS as Resource, namespace)] as ResourceQuota[])
-      .filter((quota) => requestedUsage(request, quota).size > 0)
-      .map(({ metadata }) => metadata.name);
-    for (const name of names) {
-      const quota = cluster.get(RESOURCEQUOTAS as Resource, namespace, name) as ResourceQuota | undefined;
-      const charged = quota === undefined ? undefined : charge(request, quota, requestedUsage(request, quota));
+    for (const cached of cluster.list(RESOURCEQUOTAS as Resource, namespace)) {
+      const requested = requestedUsage(request, cached as ResourceQuota);
+      // Reading a quota adds a precondition, so skip those that the write does not affect.
+      if (requested.size === 0) continue;
+      const quota = cluster.get(RESOURCEQUOTAS as Resource, namespace, cached.metadata.name) as
+        | ResourceQuota
+        | undefined;
+      const charged = quota === undefined ? undefined : charge(request, quota, requested);
       if (charged !== undefined) cluster.update(RESOURCEQUOTAS as Resource, charged);
     }
     return [];

@@ -149,7 +149,7 @@ const TREES: ReadonlyMap<string, FieldTree> = new Map(
 
 /**
  * Warns about kinds and fields that are stored and served but not implemented. Remove an entry from the tables above
- * once it is implemented. Fields that have a feature gate in Kubernetes are marked with `gatedBy` in the schema instead.
+ * once it is implemented. Fields that writes drop are marked with `gatedBy` in the schema instead.
  */
 export const unenforced: AdmissionPlugin = {
   name: "Unenforced",
