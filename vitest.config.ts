@@ -19,7 +19,7 @@ class ByName extends BaseSequencer {
 /** Tests that can run without isolation, because they use no servers, module mocks or memory measurements. */
 const PURE = globSync(
   [
-    "libs/{api,base,cel,compose,controller,mvcc,raft,scheduling}/{src,testing}/**/*.test.ts",
+    "libs/{api,base,cel,compose,controller,history,mvcc,raft,scheduling}/{src,testing}/**/*.test.ts",
     "services/{controllers,node-agent,scheduler}/src/**/*.test.ts",
     "services/apiserver/src/{admission,auth,bootstrap,registry,relay,request,storage}/**/*.test.ts",
   ],

@@ -1,7 +1,7 @@
 import type { RepoFile, Violation } from "./repo.ts";
 
 /** The package layers, lowest first. A package may import its own layer's and lower packages. */
-const PURE = new Set(["api", "cel", "compose", "diagnosis", "raft", "mvcc", "scheduling"]);
+const PURE = new Set(["api", "cel", "compose", "diagnosis", "history", "raft", "mvcc", "scheduling"]);
 const RUNTIMES = new Set([
   "actor",
   "bus",

@@ -206,3 +206,4 @@ export type { StubDomain } from "./settings/stub-domains.ts";
 export { YAML_OPTIONS, repeatedKeys } from "./yaml.ts";
 export { closest } from "./suggest.ts";
 export * from "./converted.ts";
+export * from "./web.ts";

@@ -1,0 +1,98 @@
+/** The endpoints that the web interface needs besides the Kubernetes API. Times are milliseconds since the epoch. */
+
+/** The pages of the web interface. Public: they contain no data. */
+export const UI_PATH = "/ui";
+
+/** POST returns a {@link LoginCode} for the caller. The link is `/ui/login#code=CODE`. */
+export const LOGIN_CODES_PATH = "/trireme/v1/login-codes";
+
+/** Public. POST `{code}` returns a {@link Session}, once per code. */
+export const SESSIONS_PATH = "/trireme/v1/sessions";
+
+/** Public. GET returns {@link LoginOptions}. */
+export const LOGIN_OPTIONS_PATH = "/trireme/v1/login-options";
+
+export interface LoginCode {
+  readonly code: string;
+  readonly expiresAt: number;
+}
+
+/** A bearer token with the identity of the user who requested the code. */
+export interface Session {
+  readonly token: string;
+  readonly expiresAt: number;
+}
+
+/** The OpenID Connect issuers at which the browser can log in, by the authorization code flow with PKCE. */
+export interface LoginOptions {
+  readonly issuers: readonly { readonly url: string; readonly clientId: string }[];
+}
+
+/**
+ * A WebSocket with the protocol {@link WATCH_PROTOCOL} that carries many watches. Browsers send their token as the further
+ * protocol `base64url.bearer.authorization.k8s.io.TOKEN`. Messages are JSON text.
+ */
+export const WATCHES_PATH = "/trireme/v1/watches";
+export const WATCH_PROTOCOL = "v1.watches.trireme.dev";
+
+/** Starts or stops a watch. `path` is that of a list, with the query of a watch. Each is authorized like a plain watch. */
+export type WatchRequest =
+  | { readonly id: number; readonly path: string; readonly table?: boolean }
+  | { readonly id: number; readonly stop: true };
+
+/**
+ * An event as in a plain watch, with bookmarks. `ERROR` has a Status and ends the watch. So does `END`, after which the
+ * client resumes. A message with the id 0 and the type `PING` is sent every 5 s.
+ */
+export interface WatchMessage {
+  readonly id: number;
+  readonly type: "ADDED" | "MODIFIED" | "DELETED" | "BOOKMARK" | "ERROR" | "END" | "PING";
+  readonly object?: unknown;
+}
+
+/**
+ * GET with `namespace` and one or more `object=RESOURCE.GROUP/NAME` returns `{items}`, the diagnoses of `tri why`, with the
+ * caller's permissions. Objects that do not exist are left out.
+ */
+export const WHY_PATH = "/trireme/v1/why";
+
+/** GET returns a {@link ClusterStatus}, also without a quorum. For administrators and `system:monitoring`. */
+export const CLUSTER_PATH = "/trireme/v1/cluster";
+
+export interface ClusterStatus {
+  /** The server that responded. */
+  readonly server: string;
+  readonly servers: readonly ServerStatus[];
+}
+
+export interface ServerStatus {
+  readonly name: string;
+  readonly address: string;
+  readonly isLearner: boolean;
+  /** Why the server or its store did not respond. The fields below are then missing. */
+  readonly problem?: string | undefined;
+  readonly version?: string | undefined;
+  readonly raft?:
+    | {
+        /** `candidate` while the member knows no leader. */
+        readonly role: "leader" | "follower" | "candidate" | "learner";
+        readonly term: number;
+        readonly commitIndex: number;
+        readonly appliedIndex: number;
+        readonly revision: number;
+        readonly sizeBytes: number;
+      }
+    | undefined;
+  readonly certificates?: readonly { readonly name: string; readonly notAfter: number }[] | undefined;
+  readonly actors?:
+    | readonly {
+        readonly component: string;
+        readonly behaviour: string;
+        readonly id: string;
+        readonly mailboxDepth: number;
+        readonly restarts: number;
+      }[]
+    | undefined;
+  /** The backups of the cluster's state on this server, newest first. */
+  readonly backups?: readonly { readonly time: number; readonly sizeBytes: number }[] | undefined;
+}

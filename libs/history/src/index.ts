@@ -1,0 +1,11 @@
+/**
+ * The APIs that read the past: changes and events, logs of ended pods, post-mortems and usage. Also plans and runs the undo
+ * of a change. Pure: callers provide a function that sends requests.
+ *
+ * Times are milliseconds since the epoch. The query parameters of each path are the fields of its query type.
+ */
+export * from "./changes.ts";
+
+export * from "./node-records.ts";
+
+export * from "./undo.ts";
