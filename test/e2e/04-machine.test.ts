@@ -2,7 +2,7 @@
  * Goal: a single machine survives a full disk, a dead webhook and a new address, and its application keeps its data.
  * Method: a bare host whose data directory is a loop file system; the commands are read from docs/recovery.md.
  */
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, statfsSync } from "node:fs";
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, statfsSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { BUSYBOX_IMAGE, SETTINGS_CONFIGMAP } from "@trireme/api";
@@ -124,6 +124,8 @@ it("follows a new address by itself", { timeout: 2 * WAIT_MS }, async () => {
 it("survives a full disk, deletes on it, and continues when there is room", { timeout: 3 * WAIT_MS }, async () => {
   const before = PROCESSES.map(pidOf);
   expect(before).not.toContain(undefined);
+  const reserveBytes = (): number => statSync(`${DIR}/store/reserve`).size;
+  const reserved = reserveBytes();
   let attempt = 0;
   await within(WAIT_MS, "a rejected creation", async () => {
     // Repeated, because the node frees some space.
@@ -147,7 +149,8 @@ it("survives a full disk, deletes on it, and continues when there is room", { ti
 
   await must("sh", ["-c", `rm ${DIR}/filler*`]);
   await within(WAIT_MS, "a creation", () => ok("tri apply -f -", namespace("room")));
-  expect(readFileSync(`${DIR}/log/store.log`, "utf8")).toContain("disk is no longer full");
+  // The restarted store logs nothing about the disk if the node has freed enough space for its writes.
+  await expect.poll(reserveBytes).toBe(reserved);
   expect(PROCESSES.map(pidOf)).toEqual(after);
   await hasData();
 });
