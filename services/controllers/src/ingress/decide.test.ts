@@ -16,6 +16,10 @@ it("the Service leads to the proxies of the nodes", () => {
     ["192.0.2.21", true],
     ["192.0.2.22", false],
   ]);
+  expect(slice.endpoints?.[1]?.conditions, "its own node still uses it").toMatchObject({
+    serving: true,
+    terminating: true,
+  });
   expect(ingressSlice(service, nodes, slice), "nothing to write").toBeUndefined();
 });
 

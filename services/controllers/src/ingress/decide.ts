@@ -38,6 +38,12 @@ export function ingressService(): Service {
   };
 }
 
+/**
+ * Proxies use such an endpoint only if they have no ready one. So a node that is not Ready, for example because its agent is
+ * slow, still serves the connections that arrive at its own address.
+ */
+const LAST_RESORT = { ready: false, serving: true, terminating: true };
+
 /** Returns the EndpointSlice that lists the nodes' ingress proxies, or undefined if `present` is up to date. */
 export function ingressSlice(
   service: Service,
@@ -58,7 +64,7 @@ export function ingressSlice(
     },
     addressType: "IPv4",
     ports: PORTS.map(({ name, target }) => ({ name, protocol: "TCP", port: target })),
-    endpoints: nodeEndpoints(nodes),
+    endpoints: nodeEndpoints(nodes).map((one) => (one.conditions?.ready ? one : { ...one, conditions: LAST_RESORT })),
   };
   return sliceUpdate(slice, present);
 }
