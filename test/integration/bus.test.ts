@@ -75,6 +75,7 @@ beforeAll(async () => {
       apiServers: [`${ADDRESS}:6443`],
       serversFile: undefined,
       auditDir: undefined,
+      historyDir: undefined,
       natsUrls: [],
       serviceCidr: "10.96.0.0/16",
       podCidr: "10.244.0.0/16",

@@ -218,6 +218,7 @@ beforeAll(async () => {
       apiServers: [SERVER],
       serversFile: undefined,
       auditDir: undefined,
+      historyDir: undefined,
       natsUrls: [],
       serviceCidr: "10.96.0.0/16",
       podCidr: "10.244.0.0/16",

@@ -41,7 +41,7 @@ const FOLDER_LAYERS: Readonly<Record<string, readonly (readonly string[])[]>> = 
     ["errors.ts", "metrics.ts", "tls.ts", "config.ts", "entry-memory.ts"],
   ],
   "services/apiserver": [
-    ["bootstrap"],
+    ["bootstrap", "history"],
     ["grpc", "trust", "relay"],
     ["http"],
     ["pipeline"],

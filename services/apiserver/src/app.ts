@@ -21,6 +21,8 @@ import { bootstrap } from "./bootstrap/bootstrap.ts";
 import type { ApiserverConfig } from "./config.ts";
 import { type Core, createCore } from "./core.ts";
 import { GrpcServer } from "./grpc/grpc-server.ts";
+import { History } from "./history/history.ts";
+import { historyRoutes } from "./history/routes.ts";
 import { AggregatedApis } from "./http/aggregation/aggregated-apis.ts";
 import { Availability } from "./http/aggregation/availability.ts";
 import { ProxyCertificate } from "./http/aggregation/proxy-certificate.ts";
@@ -123,6 +125,7 @@ interface Context {
   readonly authorities: AuthorityRotation;
   readonly certificate: ProxyCertificate;
   readonly core: Core;
+  readonly history: History;
   readonly readiness: Readiness;
   readonly registry: MetricsRegistry;
   readonly aggregated: AggregatedApis;
@@ -148,6 +151,7 @@ export async function createApiserver(config: ApiserverConfig, deps: ApiserverDe
   const aggregated = new AggregatedApis({ cache, access: pipeline.access, connections: core.webhooks, certificate });
   const availability = new Availability({ apis: aggregated, pipeline, cache, clock, log });
   const aggregation = { aggregated, availability, certificate };
+  const history = new History({ ...core, ...encryption, dir: config.historyDir, registry, clock, log });
   const context: Context = {
     config,
     deps,
@@ -157,6 +161,7 @@ export async function createApiserver(config: ApiserverConfig, deps: ApiserverDe
     tokenKeys,
     authorities,
     core,
+    history,
     readiness,
     registry,
     ...aggregation,
@@ -183,6 +188,7 @@ export async function createApiserver(config: ApiserverConfig, deps: ApiserverDe
       // Before the first request to the store, which fails while the certificates are invalid.
       await renewal.start();
       await encryption.keys.begin(stopping.signal);
+      await history.start();
       await cache.start();
       const { serviceCidr, apiServers } = config;
       const { rootCa } = authorities;
@@ -204,6 +210,7 @@ export async function createApiserver(config: ApiserverConfig, deps: ApiserverDe
       core.agents.close();
       readiness.stop();
       cache.stop();
+      await history.stop();
       log.info("apiserver stopped");
     },
   };
@@ -292,6 +299,7 @@ function createRoutes(
     ...tokenKeyRoutes(authorize, tokenKeys, new TokenKeyRotator(tokenKeys, tokenKeyPeers(servers), log)),
     ...context.authorities.routes(core.pipeline, connections, context.certificate),
     ...auditRoutes(authorize, audit, servers),
+    ...historyRoutes(context.history, core),
     ...imageRoutes(access, images),
     emptyResourcesRoute(authorize, core.catalog, core.cache),
     metricsRoute(authorize, metrics),

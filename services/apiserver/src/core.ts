@@ -1,4 +1,4 @@
-import { type AuditPolicy, DEFAULT_AUDIT_POLICY, type FieldError, RESOURCES } from "@trireme/api";
+import { type AuditPolicy, type ClusterSettings, DEFAULT_AUDIT_POLICY, type FieldError, RESOURCES } from "@trireme/api";
 import type { Clock } from "@trireme/base";
 import type { StoreClient } from "@trireme/store-client";
 import type { Logger } from "@trireme/telemetry";
@@ -58,6 +58,7 @@ export interface Core {
   readonly authorizer: Authorizer;
   readonly tokens: TokenAuthority;
   readonly pipeline: RequestPipeline;
+  readonly settings: () => ClusterSettings;
   readonly auditPolicy: () => AuditPolicy;
 }
 
@@ -116,6 +117,7 @@ export function createCore({ config, store, tokenKeys, rootCa, clock, log }: Cor
     authorizer,
     tokens,
     pipeline,
+    settings,
     auditPolicy: () => auditPolicy() ?? DEFAULT_AUDIT_POLICY,
   };
 }

@@ -64,6 +64,7 @@ export async function startServer(bus?: Bus): Promise<ServerFixture> {
       natsUrls: [],
       serversFile: undefined,
       auditDir: join(dir, "audit"),
+      historyDir: join(dir, "history"),
       serviceCidr: "10.96.0.0/16",
       podCidr: "10.244.0.0/16",
       nodePortRange: "30000-32767",

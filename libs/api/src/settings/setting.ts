@@ -54,6 +54,10 @@ export function limit(min: number, max: number, fallback: number, help: string):
 
 /** Defines a setting that holds a duration in whole seconds. */
 export function seconds(max: number, fallback: number, help: string, min = 0): Setting<number> {
+  return integer(min, max, fallback, help);
+}
+
+export function integer(min: number, max: number, fallback: number, help: string): Setting<number> {
   return {
     default: fallback,
     help,

@@ -14,7 +14,7 @@ import { BACKUP_KEEP_DAYS, BACKUP_REPOSITORY, BACKUP_SCHEDULE } from "./backup.t
 import { EVICTION_SETTING } from "./eviction.ts";
 import { LOAD_BALANCER_SETTING } from "./load-balancer.ts";
 import { registries } from "./registries.ts";
-import { type Setting, choice, limit, names, pattern, seconds } from "./setting.ts";
+import { type Setting, choice, integer, limit, names, pattern, seconds } from "./setting.ts";
 import { stubDomains } from "./stub-domains.ts";
 
 export const SETTINGS_CONFIGMAP = { namespace: "kube-system", name: "trireme-settings" } as const;
@@ -141,6 +141,9 @@ export const CLUSTER_SETTINGS = {
     "How ingress.trusted-proxies report their clients: with X-Forwarded-* headers, or with the PROXY protocol.",
   ),
   "audit.policy": yamlFile("An audit.k8s.io/v1 Policy that replaces the default: writes, and reads of Secrets."),
+  "history.keep-days": integer(1, 365, 7, "Days for which changes and events are kept in the history."),
+  "history.changes-mib": integer(1, 4096, 256, "Disk space for the history of changes on each server, in MiB."),
+  "history.events-mib": integer(1, 4096, 64, "Disk space for the history of events on each server, in MiB."),
   "authentication.config": yamlFile("An AuthenticationConfiguration with the OIDC issuers whose tokens are accepted."),
   "images.registries": registries("Mirrors and private CAs of image registries."),
   "backup.repository": BACKUP_REPOSITORY,

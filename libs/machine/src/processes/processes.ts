@@ -70,6 +70,7 @@ function serverChildren(file: HostFile, host: Machine, programs: Programs): Chil
     `--nats-urls=${endpointsFor(file.servers, host, PORTS.natsClient)}`,
     `--servers-file=${serversFileOf(host)}`,
     `--audit-dir=${host.dir}/audit`,
+    `--history-dir=${host.dir}/history`,
     `--service-cidr=${file.serviceCidr}`,
     `--pod-cidr=${file.podCidr}`,
     `--node-port-range=${file.nodePortRange}`,

@@ -4,6 +4,7 @@ import type { Compare, KeyValue, StoreClient, TxnOp, TxnResult } from "@trireme/
 import { withResults } from "./external-calls.ts";
 import { fenceCompare, fencedError } from "./fence.ts";
 import type { Fence } from "../request/request.ts";
+import type { Author, AuthoredTxn } from "../storage/authors.ts";
 import { FORMAT_GZIP, FORMAT_MSGPACK, decodeObject, encodeObject } from "../storage/codec.ts";
 import { fenceKey, keyOfObject, pathOf } from "../storage/keys.ts";
 import { StoredObject } from "../request/stored-object.ts";
@@ -48,6 +49,7 @@ export type Decide = (current: StoredObject | undefined, observed: Observed) => 
 export interface WriteGuard {
   readonly fence?: Fence | undefined;
   readonly dryRun?: boolean | undefined;
+  readonly author?: Author | undefined;
   /** Objects prefetched from the store for the first attempt. */
   readonly observed?: Observed;
 }
@@ -133,7 +135,7 @@ export class ObjectStore {
       assert(change !== undefined, "decide must return a change or throw after a fresh read");
       if (change === "unchanged") return { before: current, after: current, changed: false };
       if (!writes) return { before: current, after: toDryRunResult(at, change.next, current), changed: true };
-      const result = await this.commit(at, current, guard.fence, change);
+      const result = await this.commit(at, current, guard, change);
       if (typeof result === "number") {
         return { before: current, after: toWritten(at, change.next, result), changed: true };
       }
@@ -152,7 +154,7 @@ export class ObjectStore {
   private async commit(
     at: Location,
     current: StoredObject | undefined,
-    fence: Fence | undefined,
+    { fence, author }: WriteGuard,
     change: Exclude<Change, "unchanged">,
   ): Promise<number | Found> {
     const key = keyOfObject(at.resource, at.namespace, at.name);
@@ -165,7 +167,8 @@ export class ObjectStore {
       ...(fence === undefined ? [] : [fenceKey(fence.election)]),
       ...preconditions.map((one) => one.key),
     ];
-    const result = await this.store.txn({
+    const request: AuthoredTxn = {
+      author,
       compare: [
         { key, target: "mod", result: "=", value: current?.revision ?? 0 },
         ...(fence === undefined ? [] : [fenceCompare(fence)]),
@@ -173,7 +176,8 @@ export class ObjectStore {
       ],
       success: [own, ...(change.also ?? [])],
       failure: observedKeys.map((one) => ({ range: { key: one } })),
-    });
+    };
+    const result = await this.store.txn(request);
     return result.succeeded ? result.revision : readFailure(result, key, preconditions, fence);
   }
 }

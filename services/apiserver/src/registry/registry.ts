@@ -44,6 +44,7 @@ import {
   VERSION_REQUIRED,
   type WriteContext,
   contextOf,
+  guardOf,
   locate,
   mustBeValid,
   readBody,
@@ -111,7 +112,7 @@ export class Registry {
     const known = await this.readForAdmission(write, named, undefined);
     const object = await withResults(() => this.newObject(write, named, known, options));
     await write.slice.pause();
-    const guard = { fence: caller.fence, dryRun: options.dryRun, observed: known };
+    const guard = { ...guardOf(write), observed: known };
     const decide = (current: StoredObject | undefined, observed: Observed): Change => {
       // Run admission first, so that a rejected caller cannot find out whether the object exists.
       const insertion = this.insertion(write, object, observed);
@@ -129,7 +130,7 @@ export class Registry {
     const { object, warnings } = readBody(target, body, options);
     const incoming = applyDefaults(resource, object);
     await write.slice.pause();
-    const result = await this.change(write, options, (current, observed) => {
+    const result = await this.change(write, (current, observed) => {
       if (current === undefined) throw notFound(resource, at.name);
       // As in Kubernetes, custom resources have no unconditional updates.
       if (resource.custom !== undefined && !object.metadata.resourceVersion)
@@ -153,7 +154,7 @@ export class Registry {
     const at = locate(target, target.name);
     let warnings: readonly string[] = [];
     const write = contextOf(this.clock, caller, at, options.dryRun, subresource);
-    const object = await this.change(write, options, async (current, observed) => {
+    const object = await this.change(write, async (current, observed) => {
       if (current === undefined) throw notFound(resource, at.name);
       const live = servedForm(served, current.object);
       await write.slice.pause();
@@ -202,7 +203,7 @@ export class Registry {
       mayCreate();
       return this.insertion(write, await this.newObject(write, merged, observed, undefined), observed);
     };
-    const run = (): Promise<KubeObject> => this.change(write, options, decide, known);
+    const run = (): Promise<KubeObject> => this.change(write, decide, known);
     const object = await (this.objects.cached(at) === undefined ? this.quotas.run(at, run) : run());
     return { object, created, warnings: [...warnings, ...write.admissionWarnings] };
   }
@@ -255,12 +256,12 @@ export class Registry {
   ): Promise<Deleted> {
     const at = locate(target, target.name);
     const { resource } = at;
-    const { calls, dryRun } = contextOf(this.clock, caller, at, options.dryRun);
+    const write = contextOf(this.clock, caller, at, options.dryRun);
+    const { calls, dryRun } = write;
     const admitted = { resource, user: caller.user, calls, dryRun, isEviction: target.subresource === "eviction" };
     let warnings: readonly string[] = [];
     let gone = false;
-    const guard = { fence: caller.fence, dryRun: options.dryRun };
-    const outcome = await this.objects.write(at, guard, (current, observed) => {
+    const outcome = await this.objects.write(at, guardOf(write), (current, observed) => {
       if (current === undefined) throw notFound(resource, at.name);
       const cluster = new ClusterReads(this.objects, observed);
       warnings = this.admission.validateDeletion({ ...admitted, object: current.object, cluster });
@@ -285,13 +286,13 @@ export class Registry {
 
   /** Writes and returns the object, or its last state if the write removed it. */
   private async change(
-    { caller, at, slice }: WriteContext,
-    options: WriteOptions,
+    write: WriteContext,
     decide: (current: StoredObject | undefined, observed: Observed) => Promise<Decision>,
     known: Observed = new Map(),
   ): Promise<KubeObject> {
+    const { caller, at, slice } = write;
     let last: KubeObject | undefined;
-    const guard = { fence: caller.fence, dryRun: options.dryRun, observed: known };
+    const guard = { ...guardOf(write), observed: known };
     const outcome = await this.objects.write(at, guard, async (current, observed) => {
       slice.restart();
       if (current !== undefined) this.admission.checkAccess(caller.user, at.resource, current.object);

@@ -12,10 +12,13 @@ import {
 import { type Clock, errorFrom, hasCode } from "@trireme/base";
 import type { Caller, Target, WriteOptions } from "../request/request.ts";
 import { TimeSlice } from "../request/time-slice.ts";
+import { isComponent } from "../request/user.ts";
+import { UNRECORDED } from "../storage/authors.ts";
+import { resourceId } from "../storage/keys.ts";
 import type { AdmissionRequest, ClusterReads } from "./admission.ts";
 import { ExternalResults } from "./external-calls.ts";
 import { adoptPath } from "./metadata.ts";
-import type { Location } from "./object-store.ts";
+import type { Location, WriteGuard } from "./object-store.ts";
 
 /** Per-request state of a write. `admissionWarnings` holds the warnings from the latest attempt. */
 export interface WriteContext {
@@ -49,6 +52,14 @@ export function contextOf(
     nowMs: clock.now(),
     slice: new TimeSlice(clock, caller.user),
   };
+}
+
+/** Returns the guard of a write. Routine writes have no author, which saves every server a watch event. */
+export function guardOf({ caller, at, subresource, dryRun, nowMs }: WriteContext): WriteGuard {
+  const bySystem = isComponent(caller.actor ?? caller.user);
+  const isRoutine = (bySystem && subresource === "status") || UNRECORDED.has(resourceId(at.resource));
+  const author = isRoutine ? undefined : { user: caller.user.name, bySystem, time: nowMs };
+  return { fence: caller.fence, dryRun, author };
 }
 
 export function requestOf(

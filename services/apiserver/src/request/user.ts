@@ -45,6 +45,11 @@ export function accountNamespace(name: string): string | undefined {
   return ACCOUNT.exec(name)?.[1];
 }
 
+/** Whether an authenticated user is one of Trireme's components. Their names are reserved. */
+export function isComponent({ name }: User): boolean {
+  return name.startsWith("system:") && !ACCOUNT.test(name);
+}
+
 /**
  * Returns the flow key that per-user limits are tracked by. All ServiceAccounts of a namespace share one, since a user
  * with write access to the namespace can create any number of them. Users of projects have one each.

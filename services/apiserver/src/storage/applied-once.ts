@@ -1,6 +1,7 @@
 import { randomBytes } from "node:crypto";
 import { TriremeError, assert, errorFrom, hasCode } from "@trireme/base";
 import type { Compare, StoreClient, TxnOp, TxnOpResult, TxnRequest, TxnResult } from "@trireme/store-client";
+import { AUTHORED_RECEIPT_PREFIX, type AuthoredTxn, RECEIPT_ID_BYTES, withAuthor } from "./authors.ts";
 
 /** Every transaction compares this key's revision, so writing it invalidates all transactions in flight. */
 export const EPOCH_KEY = "/requests/epoch";
@@ -62,10 +63,10 @@ class Writer {
     return revision;
   }
 
-  async txn(request: TxnRequest): Promise<TxnResult> {
+  async txn({ author, ...request }: AuthoredTxn): Promise<TxnResult> {
     const { compare, success, failure = [] } = request;
     assert(failure.every(isRead), "the failure branch of a transaction must be read-only");
-    const receipt = this.nextReceipt();
+    const receipt = this.nextReceipt(author);
     let interruptions = 0;
     for (let attempt = 0; attempt < MAX_ATTEMPTS && interruptions < MAX_INTERRUPTIONS; attempt++) {
       const { epoch, committed } = this;
@@ -91,11 +92,13 @@ class Writer {
     throw new TriremeError("ServiceUnavailable", "the write was interrupted repeatedly");
   }
 
-  private nextReceipt(): Receipt {
+  private nextReceipt(author: AuthoredTxn["author"]): Receipt {
     const counter = ++this.counter;
-    const value = Buffer.alloc(14, this.instance);
+    const value = Buffer.alloc(RECEIPT_ID_BYTES, this.instance);
     value.writeUIntBE(counter, 8, 6);
-    return { key: `${RECEIPT_PREFIX}${counter % RECEIPT_KEYS}`, value };
+    const slot = counter % RECEIPT_KEYS;
+    if (author === undefined) return { key: `${RECEIPT_PREFIX}${slot}`, value };
+    return { key: `${AUTHORED_RECEIPT_PREFIX}${slot}`, value: withAuthor(value, author) };
   }
 
   /** Returns the result of an interrupted transaction, or undefined if it was not applied and never will be. */

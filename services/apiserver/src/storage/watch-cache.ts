@@ -1,7 +1,8 @@
 import { type Clock, assert, errorFrom, sleep } from "@trireme/base";
 import { CUSTOMRESOURCEDEFINITIONS, type Resource } from "@trireme/api";
-import { type StoreClient, type Watch, type WatchEvent, prefixEnd } from "@trireme/store-client";
+import { type KeyValue, type StoreClient, type Watch, type WatchEvent, prefixEnd } from "@trireme/store-client";
 import type { Logger } from "@trireme/telemetry";
+import { type Author, authorsOf } from "./authors.ts";
 import { decodeObject, uncompressedBytes } from "./codec.ts";
 import { type ParsedKey, REGISTRY_PREFIX, type RangeKind, isCustomId, parseKey, resourceId } from "./keys.ts";
 import { ResourceCache } from "./resource-cache.ts";
@@ -15,6 +16,9 @@ const SNAPSHOT_PAGE = 500;
  * restart.
  */
 const START_BEHIND_REVISIONS = 1000;
+
+/** Maximum revisions that are replayed for a {@link CacheObserver}. They delay the start by about a second. */
+const MAX_REPLAYED_REVISIONS = 10_000;
 
 /** Interval at which old events are removed. */
 const EXPIRY_MS = 30_000;
@@ -32,6 +36,20 @@ const PROGRESS_DELAY_MS = 20;
 export interface CacheListener {
   onEvent(event: StoredEvent): void;
   onReset(): void;
+}
+
+/** Receives the events of all resources in order. */
+export interface CacheObserver {
+  /** Returns the revision after which the observer needs events. The cache replays them if the store has them. */
+  position(): number;
+  onEvent(resourceId: string, event: StoredEvent, author: Author | undefined): void;
+  /** Events continue after `revision`. The store is at `newest`. */
+  onReset(revision: number, newest: number): void;
+}
+
+interface Snapshot {
+  readonly revision: number;
+  readonly items: readonly KeyValue[];
 }
 
 interface Waiter {
@@ -60,6 +78,7 @@ export class WatchCache {
   private caches = new Map<string, ResourceCache>();
   private claimed = new Map<string, Set<string>>();
   private readonly listeners = new Map<string, Set<CacheListener>>();
+  private observer: CacheObserver | undefined;
   private waiters: Waiter[] = [];
   /** The history floor that newly created custom resource caches start with. */
   private customFloor = 0;
@@ -171,6 +190,11 @@ export class WatchCache {
     return () => set.delete(listener);
   }
 
+  /** Sets the only observer. Must be called before `start`. */
+  observe(observer: CacheObserver): void {
+    this.observer = observer;
+  }
+
   private expire(): void {
     const [sent = 0] = this.pastRevisions;
     const expired = this.pastRevisions[EXPIRY_INTERVALS - 1] ?? 0;
@@ -189,25 +213,34 @@ export class WatchCache {
 
   private async fill(): Promise<void> {
     const newest = await this.store.readRevision();
-    const kvs = await this.snapshot(Math.max(1, newest - START_BEHIND_REVISIONS)).catch((thrown: unknown) => {
-      if (errorFrom(thrown).code !== "Expired") throw thrown;
-      return this.snapshot(newest);
-    });
+    const kvs = await this.oldestSnapshot(newest);
     this.reset(kvs.revision);
     for (const { key, value, modRevision } of kvs.items) this.addSnapshot(key, value, modRevision);
     for (const cache of this.caches.values()) cache.finishSnapshot();
     for (const set of this.listeners.values()) for (const listener of [...set]) listener.onReset();
+    this.observer?.onReset(kvs.revision, newest);
     this.log.info("watch cache filled", { revision: kvs.revision, newest, keys: kvs.items.length });
     this.follow();
     if (this.applied >= newest) this.markSynced();
     else await this.catchUp(newest);
   }
 
-  private async snapshot(revision: number): Promise<{
-    revision: number;
-    items: { key: string; value: Uint8Array; modRevision: number }[];
-  }> {
-    const items: { key: string; value: Uint8Array; modRevision: number }[] = [];
+  /** Returns the snapshot at the oldest useful revision that is not compacted. */
+  private async oldestSnapshot(newest: number): Promise<Snapshot> {
+    const wanted = [Math.max(1, newest - START_BEHIND_REVISIONS), this.observer?.position() ?? 0];
+    const usable = wanted.filter((one) => one > 0 && one < newest && one >= newest - MAX_REPLAYED_REVISIONS);
+    for (const revision of usable.toSorted((a, b) => a - b)) {
+      try {
+        return await this.snapshot(revision);
+      } catch (thrown) {
+        if (errorFrom(thrown).code !== "Expired") throw thrown;
+      }
+    }
+    return this.snapshot(newest);
+  }
+
+  private async snapshot(revision: number): Promise<Snapshot> {
+    const items: KeyValue[] = [];
     const rangeEnd = prefixEnd(REGISTRY_PREFIX);
     for (let key = REGISTRY_PREFIX; ;) {
       const page = await this.store.range({ key, rangeEnd, limit: SNAPSHOT_PAGE, revision });
@@ -257,6 +290,7 @@ export class WatchCache {
   }
 
   private apply(events: readonly WatchEvent[], revision: number): void {
+    const authors = authorsOf(events);
     for (const { type, kv } of events) {
       const parsed = parseKey(kv.key);
       if (parsed === undefined) continue;
@@ -269,6 +303,7 @@ export class WatchCache {
       const event = cache.apply(parsed.path, kv.modRevision, next, uncompressedBytes(kv.value));
       if (event === undefined) continue;
       for (const listener of this.listeners.get(parsed.resourceId) ?? []) listener.onEvent(event);
+      this.observer?.onEvent(parsed.resourceId, event, authors.get(kv.modRevision));
     }
     this.advance(revision);
   }

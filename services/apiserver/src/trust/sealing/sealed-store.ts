@@ -67,6 +67,7 @@ async function writeSealed(store: StoreClient, keys: SealingKeys, request: TxnRe
       "the failure branch of an encrypted write must be read-only",
     );
     const result = await store.txn({
+      ...request,
       compare: [...request.compare, { key: WRITE_KEY_PATH, target: "mod", result: "=", value: writeKey.revision }],
       success: request.success.map(seal),
       failure: [...(request.failure ?? []), { range: { key: WRITE_KEY_PATH } }],

@@ -40,6 +40,7 @@ export class SealingKeys {
   private readonly log: Logger;
   private readonly fetchPeerKeys: FetchPeerKeys;
   private cached: WriteKey | undefined;
+  private onChange = (): void => {};
   private searching: Promise<void> | undefined;
 
   /** Throws if the key file is missing. `store` is the underlying store, which returns ciphertext. */
@@ -133,6 +134,11 @@ export class SealingKeys {
     );
   }
 
+  /** Calls `listener` after each change of the ring. If it throws, the rotation fails before the old key is removed. */
+  whenChanged(listener: () => void): void {
+    this.onChange = listener;
+  }
+
   /** Adds keys to the ring, persisting them before they are used. */
   add(keys: readonly SealingKey[]): SealingRing {
     return this.change(withSealingKeys(this.sealer.keys, keys));
@@ -150,10 +156,13 @@ export class SealingKeys {
   private change(ring: SealingRing): SealingRing {
     const before = this.sealer.keys.keys.map((key) => key.id);
     const after = ring.keys.map((key) => key.id);
-    if (before.join() === after.join()) return ring;
-    writeRingFile(this.file, ring);
-    this.sealer.use(ring);
-    this.log.info("encryption keys changed", { before, after, file: this.file });
+    if (before.join() !== after.join()) {
+      writeRingFile(this.file, ring);
+      this.sealer.use(ring);
+      this.log.info("encryption keys changed", { before, after, file: this.file });
+    }
+    // Also without a change, since a repeated rotation must repeat a failed call.
+    this.onChange();
     return ring;
   }
 

@@ -1,0 +1,123 @@
+/**
+ * The format of segment files. A file is a sequence of frames, each with the records of one append.
+ *
+ *   0   CRC-32 of the rest of the frame                   4
+ *   4   the numbers of `HEADER`                       8 x 6
+ *   52  the rows, one line of JSON each                   n
+ *       the objects of each row, one line each            m
+ *
+ * Rows and objects are compressed and encrypted separately, so that a search does not decrypt objects.
+ */
+import { promisify } from "node:util";
+import { brotliCompress, brotliDecompressSync, constants, crc32 } from "node:zlib";
+import type { DataKeys } from "./data-keys.ts";
+import type { HistoryRecord, Row } from "./records.ts";
+
+/** Describes the records of a frame or a segment. */
+export interface Extent {
+  readonly count: number;
+  /** Size of the records before compression. */
+  readonly characters: number;
+  readonly minRevision: number;
+  readonly maxRevision: number;
+  readonly minTime: number;
+  readonly maxTime: number;
+}
+
+export interface Frame extends Extent {
+  readonly bytes: number;
+  readonly rows: Buffer;
+  readonly objects: Buffer;
+}
+
+export const EMPTY: Extent = {
+  count: 0,
+  characters: 0,
+  minRevision: Infinity,
+  maxRevision: 0,
+  minTime: Infinity,
+  maxTime: 0,
+};
+
+const HEADER = ["rows", "objects", "count", "characters", "minRevision", "maxRevision", "minTime", "maxTime"] as const;
+const CRC_BYTES = 4;
+const NUMBER_BYTES = 6;
+const HEADER_BYTES = CRC_BYTES + HEADER.length * NUMBER_BYTES;
+
+/** Shorter texts are not compressed. Compressed ones start with a byte that JSON cannot contain. */
+const MIN_COMPRESSED_CHARACTERS = 1024;
+const COMPRESSED = Buffer.of(1);
+
+/** Unlike gzip's, Brotli's window covers both versions of a large object. Quality 1 compresses about 300 MB/s. */
+const BROTLI = { params: { [constants.BROTLI_PARAM_QUALITY]: 1 } };
+const compress = promisify(brotliCompress);
+
+export function union(a: Extent, b: Extent): Extent {
+  return {
+    count: a.count + b.count,
+    characters: a.characters + b.characters,
+    minRevision: Math.min(a.minRevision, b.minRevision),
+    maxRevision: Math.max(a.maxRevision, b.maxRevision),
+    minTime: Math.min(a.minTime, b.minTime),
+    maxTime: Math.max(a.maxTime, b.maxTime),
+  };
+}
+
+export async function encodeFrame(
+  records: readonly HistoryRecord[],
+  keys: DataKeys,
+): Promise<{ readonly frame: Buffer; readonly extent: Extent }> {
+  const rowText = records.map(({ row }) => JSON.stringify(row)).join("\n");
+  const objectText = records.map(({ objects }) => objects).join("\n");
+  const [rows, objects] = await Promise.all([seal(rowText, keys), seal(objectText, keys)]);
+  const revisions = records.map(({ row }) => row.entry.revision);
+  const times = records.map(({ row }) => row.entry.time);
+  const extent: Extent = {
+    count: records.length,
+    characters: rowText.length + objectText.length,
+    minRevision: Math.min(...revisions),
+    maxRevision: Math.max(...revisions),
+    minTime: Math.min(...times),
+    maxTime: Math.max(...times),
+  };
+  const header = { ...extent, rows: rows.length, objects: objects.length };
+  const frame = Buffer.concat([Buffer.alloc(HEADER_BYTES), rows, objects]);
+  for (const [i, name] of HEADER.entries()) frame.writeUIntBE(header[name], CRC_BYTES + i * NUMBER_BYTES, NUMBER_BYTES);
+  frame.writeUInt32BE(crc32(frame.subarray(CRC_BYTES)));
+  return { frame, extent };
+}
+
+/** Yields the frames up to the first one that is incomplete or damaged. */
+export function* framesOf(data: Buffer): Generator<Frame> {
+  for (let rest = data; rest.length >= HEADER_BYTES;) {
+    const header = {} as Record<(typeof HEADER)[number], number>;
+    for (const [i, name] of HEADER.entries())
+      header[name] = rest.readUIntBE(CRC_BYTES + i * NUMBER_BYTES, NUMBER_BYTES);
+    const objectsAt = HEADER_BYTES + header.rows;
+    const bytes = objectsAt + header.objects;
+    if (bytes > rest.length || crc32(rest.subarray(CRC_BYTES, bytes)) !== rest.readUInt32BE()) return;
+    yield { ...header, bytes, rows: rest.subarray(HEADER_BYTES, objectsAt), objects: rest.subarray(objectsAt, bytes) };
+    rest = rest.subarray(bytes);
+  }
+}
+
+/** Returns the rows of a frame, and the length of their JSON. */
+export function decodeRows({ rows }: Frame, keys: DataKeys): { readonly rows: Row[]; readonly characters: number } {
+  const text = unseal(rows, keys);
+  return { rows: text.split("\n").map((line) => JSON.parse(line) as Row), characters: text.length };
+}
+
+export function decodeRecords(frame: Frame, keys: DataKeys): HistoryRecord[] {
+  const objects = unseal(frame.objects, keys).split("\n");
+  return decodeRows(frame, keys).rows.map((row, i) => ({ row, objects: objects[i]! }));
+}
+
+async function seal(text: string, keys: DataKeys): Promise<Buffer> {
+  if (text.length < MIN_COMPRESSED_CHARACTERS) return keys.encrypt(Buffer.from(text));
+  return keys.encrypt(Buffer.concat([COMPRESSED, await compress(text, BROTLI)]));
+}
+
+function unseal(sealed: Buffer, keys: DataKeys): string {
+  const plain = keys.decrypt(sealed);
+  return (plain[0] === COMPRESSED[0] ? brotliDecompressSync(plain.subarray(1)) : plain).toString();
+}

@@ -1,0 +1,32 @@
+import { type Row, qualifiedResource } from "./records.ts";
+
+/** With two bits for each of a segment's 256 ids and 256 names, one lookup in 20 is a false positive. */
+const BITS = 4096;
+
+/** Summarizes the rows of a segment, so that searches can skip it without reading it. */
+export class Summary {
+  /** The qualified resources of the rows' objects. Empty for events, whose authors can invent any number of them. */
+  readonly resources = new Set<string>();
+  /** A Bloom filter of ids, names and resources. */
+  private readonly bits = new Uint8Array(BITS / 8);
+
+  add({ entry }: Row): void {
+    const resource = qualifiedResource(entry.object);
+    if (entry.type === "change") this.resources.add(resource);
+    for (const key of [entry.id, entry.object.name, resource]) {
+      for (const bit of bitsOf(key)) this.bits[bit >> 3]! |= 1 << (bit & 7);
+    }
+  }
+
+  /** Whether a row may have this id, name or qualified resource. */
+  mayHave(key: string): boolean {
+    return bitsOf(key).every((bit) => (this.bits[bit >> 3]! & (1 << (bit & 7))) !== 0);
+  }
+}
+
+/** Returns two parts of the key's FNV-1a hash. */
+function bitsOf(key: string): readonly number[] {
+  let hash = 0x81_1c_9d_c5;
+  for (let i = 0; i < key.length; i++) hash = Math.imul(hash ^ key.charCodeAt(i), 0x01_00_01_93);
+  return [(hash >>> 0) % BITS, (hash >>> 16) % BITS];
+}

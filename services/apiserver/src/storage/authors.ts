@@ -1,0 +1,55 @@
+import type { TxnRequest, WatchEvent } from "@trireme/store-client";
+import { REGISTRY_PREFIX } from "./keys.ts";
+
+/** The user and time of a write. Its transaction stores them, so that all servers record the same. */
+export interface Author {
+  readonly user: string;
+  readonly bySystem: boolean;
+  readonly time: number;
+}
+
+/** A transaction whose receipt (see `applied-once.ts`) contains its author. */
+export interface AuthoredTxn extends TxnRequest {
+  readonly author?: Author | undefined;
+}
+
+/** Prefix of the receipts with an author. The watch cache receives them, and no release parses them as objects. */
+export const AUTHORED_RECEIPT_PREFIX = `${REGISTRY_PREFIX}receipt-`;
+
+/** A receipt is a request ID. An author follows as time (6 bytes), `bySystem` (1 byte) and user name. */
+export const RECEIPT_ID_BYTES = 14;
+const SYSTEM_AT = RECEIPT_ID_BYTES + 6;
+const USER_AT = SYSTEM_AT + 1;
+
+const MAX_USER_CHARACTERS = 256;
+
+/** Resources that hold no desired state. The history omits them. */
+export const UNRECORDED: ReadonlySet<string> = new Set([
+  "coordination.k8s.io/leases",
+  "core/endpoints",
+  "discovery.k8s.io/endpointslices",
+  "networking.k8s.io/ipaddresses",
+]);
+
+/** Returns the value of a receipt with an author. */
+export function withAuthor(id: Uint8Array, { user, bySystem, time }: Author): Buffer {
+  const name = user.slice(0, MAX_USER_CHARACTERS);
+  const value = Buffer.allocUnsafe(USER_AT + Buffer.byteLength(name));
+  value.set(id);
+  value.writeUIntBE(Math.floor(time), RECEIPT_ID_BYTES, 6);
+  value[SYSTEM_AT] = Number(bySystem);
+  value.write(name, USER_AT);
+  return value;
+}
+
+/** Returns the authors of watch events by revision. */
+export function authorsOf(events: readonly WatchEvent[]): ReadonlyMap<number, Author> {
+  const authors = new Map<number, Author>();
+  for (const { kv } of events) {
+    if (!kv.key.startsWith(AUTHORED_RECEIPT_PREFIX) || kv.value.length < USER_AT) continue;
+    const value = Buffer.from(kv.value.buffer, kv.value.byteOffset, kv.value.length);
+    const time = value.readUIntBE(RECEIPT_ID_BYTES, 6);
+    authors.set(kv.modRevision, { user: value.toString("utf8", USER_AT), bySystem: value[SYSTEM_AT] === 1, time });
+  }
+  return authors;
+}
