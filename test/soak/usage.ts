@@ -1,5 +1,6 @@
 import { readdirSync } from "node:fs";
 import { dirname } from "node:path";
+import { clusterSettings } from "@trireme/api";
 import { memoryOf } from "../bench/memory/readings.ts";
 import { MIB } from "../bounds/report.ts";
 import type { ClusterStatus } from "../e2e/cluster.ts";
@@ -22,6 +23,14 @@ const descriptorLimit = (earlier: number): number => Math.ceil(earlier * 1.25) +
 /** The WAL grows and shrinks by segments of 64 MiB. */
 const SERVER_DISK_SLACK = 72 * MIB;
 const NODE_DISK_SLACK = 8 * MIB;
+const DEFAULTS = clusterSettings(undefined);
+/** The history grows up to its default limits. Its keys, checkpoint and directory are not part of them. */
+const HISTORY_BYTES = (DEFAULTS["history.changes-mib"] + DEFAULTS["history.events-mib"] + 2) * MIB;
+
+async function diskBytes(dir: string): Promise<number> {
+  // `du` prints the total even if a file disappears while it runs.
+  return Number.parseInt((await run("du", ["-sxB1", dir])).stdout, 10);
+}
 
 /** Reads the resource usage of the measured hosts. Throws if one of their processes has exited. */
 export async function readUsage({ servers, nodes, kubeconfig }: ClusterStatus): Promise<Usage[]> {
@@ -34,10 +43,12 @@ export async function readUsage({ servers, nodes, kubeconfig }: ClusterStatus): 
         { name: `${name} descriptors`, unit: "", value: readdirSync(`/proc/${pid}/fd`).length, limit: descriptorLimit },
       );
     }
-    // `du` prints the total even if a file disappears while it runs.
-    const { stdout } = await run("du", ["-sxB1", `${dirname(kubeconfig)}/hosts/${host.name}`]);
+    const dir = `${dirname(kubeconfig)}/hosts/${host.name}`;
     const slack = "leader" in host ? SERVER_DISK_SLACK : NODE_DISK_SLACK;
-    const value = Number.parseInt(stdout, 10);
+    const history = "leader" in host ? await diskBytes(`${dir}/history`) : 0;
+    if (history > 0)
+      usages.push({ name: `${host.name} history`, unit: "MB", value: history, limit: () => HISTORY_BYTES });
+    const value = (await diskBytes(dir)) - history;
     usages.push({ name: `${host.name} disk`, unit: "MB", value, limit: (earlier) => earlier + slack });
   }
   return usages;

@@ -3,7 +3,7 @@ import { HISTORY_PATH } from "@trireme/history";
 import type { Logger } from "@trireme/telemetry";
 import type { ServerPeers } from "../trust/server-peers.ts";
 import type { Archive, Eviction } from "./archive.ts";
-import { type Coverage, type Gap, withCopied } from "./coverage.ts";
+import { type Coverage, type Gap, lacksRevisions, withCopied } from "./coverage.ts";
 import type { HistoryRecord } from "./records.ts";
 import { SEGMENT_CHARACTERS } from "./segments.ts";
 
@@ -83,7 +83,7 @@ export class Backfill {
     this.isRequested = false;
     const isComplete = await this.copyFromAll().catch((err: unknown) => this.failed(err));
     this.running = undefined;
-    this.isPending = this.isRequested || (!isComplete && this.archive.coverage.gaps.some(({ until }) => until > 1));
+    this.isPending = this.isRequested || (!isComplete && lacksRevisions(this.archive.coverage));
     if (!this.isPending) this.delayMs = RETRY_MIN_MS;
     if (!this.isPending || this.isStopped) return;
     this.cancelRetry = this.clock.after(this.delayMs, () => {

@@ -23,6 +23,11 @@ export interface Coverage {
 
 export const NOTHING: Coverage = { revision: 0, time: 0, gaps: [] };
 
+/** Whether a gap contains a write. Revision 1 is the empty store. */
+export function lacksRevisions({ gaps }: Coverage): boolean {
+  return gaps.some(({ until }) => until > 1);
+}
+
 /** Advances to `revision` without the records up to it. */
 export function skipTo(coverage: Coverage, revision: number, time: number): Coverage {
   if (revision <= coverage.revision) return coverage;

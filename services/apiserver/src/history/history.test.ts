@@ -1,5 +1,6 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
+import { controllerUser } from "@trireme/api";
 import { CHANGE_PATH, type Change, HISTORY_PATH, type HistoryPage } from "@trireme/history";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { type Answer, type SendOptions, type ServerFixture, sendTo, startServer } from "../server-fixture.ts";
@@ -145,23 +146,31 @@ describe("the history", () => {
       );
   });
 
-  it("hides a deleted namespace from the users of a new one with its name", async () => {
+  it("shows a deleted namespace only to those users of its successor who were users of both", async () => {
+    const path = "/api/v1/namespaces/reused";
     await createNamespace("reused");
     await createSecret("reused", "old");
-    await write("DELETE", "/api/v1/namespaces/reused");
-    await write("DELETE", "/api/v1/namespaces/reused/secrets/old");
-    await write("DELETE", "/api/v1/namespaces/reused/serviceaccounts/default");
-    await write("PUT", "/api/v1/namespaces/reused/finalize", {
-      metadata: { name: "reused" },
-      spec: { finalizers: [] },
-    });
+    for (const user of ["veteran", "departed", "revoked"]) await grant("reused", user);
+    await write("DELETE", `${RBAC}/reused/rolebindings/revoked`);
+    await write("DELETE", path);
+    await write("DELETE", `${RBAC}/reused/rolebindings`, undefined, as(controllerUser("namespace-controller")));
+    await write("DELETE", `${path}/secrets/old`);
+    await write("DELETE", `${path}/serviceaccounts/default`);
+    await write("PUT", `${path}/finalize`, { metadata: { name: "reused" }, spec: { finalizers: [] } });
     await createNamespace("reused");
-    await grant("reused", "newcomer");
+    for (const user of ["veteran", "newcomer", "revoked"]) await grant("reused", user);
     await createSecret("reused", "new");
+
     const all = await changes("namespace=reused&resource=secrets");
     expect(all.map(({ object }) => object.name)).toEqual(["new", "old", "old"]);
-    expect(await changes("resource=secrets", as("newcomer"))).toEqual(all.slice(0, 1));
-    expect((await send(`${CHANGE_PATH}?id=${all[1]!.id}`, as("newcomer"))).status).toBe(404);
+    const access = async (user: string) => [
+      (await changes("resource=secrets", as(user))).length,
+      (await send(`${CHANGE_PATH}?id=${all[1]!.id}`, as(user))).status,
+    ];
+    expect(await access("veteran")).toEqual([3, 200]);
+    expect(await access("newcomer")).toEqual([1, 404]);
+    expect(await access("revoked")).toEqual([1, 404]);
+    expect(await access("departed")).toEqual([0, 404]);
   });
 
   it.each(["limit=0", "limit=5001", "type=pod", "continue=x", "since=today"])("rejects %s", async (query) => {

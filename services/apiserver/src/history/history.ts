@@ -8,6 +8,7 @@ import type { SealingKeys } from "../trust/sealing/sealing-keys.ts";
 import type { ServerPeers } from "../trust/server-peers.ts";
 import { Archive } from "./archive.ts";
 import { Backfill } from "./backfill.ts";
+import { lacksRevisions } from "./coverage.ts";
 import { Recorder } from "./recorder.ts";
 import { type Segment, diskBytesOf } from "./segments.ts";
 
@@ -16,6 +17,8 @@ const CHECKPOINT_MS = 30_000;
 
 /** How long a search waits for the store and for a copy from another server. */
 const CATCH_UP_MS = 1500;
+
+const STOPPING = "it is stopping";
 
 export interface HistoryParts {
   readonly dir: string | undefined;
@@ -80,6 +83,7 @@ export class History {
       this.disabled = `${errorFrom(err).message}; repair or remove ${dir}, and restart the server`;
       return;
     }
+    if (this.disabled === STOPPING) return;
     this.disabled = undefined;
     keys.whenChanged(() => this.archive.keys.save());
     cache.observe(this.recorder);
@@ -89,8 +93,9 @@ export class History {
 
   /** Must be called after the cache has stopped. */
   async stop(): Promise<void> {
-    if (this.disabled !== undefined) return;
-    this.disabled = "it is stopping";
+    const wasRecording = this.disabled === undefined;
+    this.disabled = STOPPING;
+    if (!wasRecording) return;
     this.backfill.stop();
     this.cancelCheckpoint?.();
     await this.checkpointing;
@@ -115,7 +120,7 @@ export class History {
     await Promise.race([this.backfill.settled(), timeout]);
     cancel();
     const { failure } = this.recorder;
-    const isCopying = this.backfill.isPending && this.archive.coverage.gaps.some(({ until }) => until > 1);
+    const isCopying = this.backfill.isPending && lacksRevisions(this.archive.coverage);
     return [
       ...(isFresh ? [] : ["the newest entries may be missing: this server has not caught up with the store"]),
       ...(failure === undefined ? [] : [`this server cannot write its history: ${failure}`]),

@@ -1,11 +1,12 @@
-import { NAMESPACES } from "@trireme/api";
+import { NAMESPACES, type PolicyRule } from "@trireme/api";
 import type { Authorizer } from "../auth/authorizer.ts";
 import { ruleAllows } from "../auth/rbac/rules.ts";
 import type { Attributes } from "../request/policy.ts";
 import { type User, nodeOf } from "../request/user.ts";
 import type { WatchCache } from "../storage/watch-cache.ts";
+import { formerRules } from "./former-rules.ts";
 import { type Row, qualifiedResource } from "./records.ts";
-import type { Segment } from "./segments.ts";
+import type { Segment, Segments } from "./segments.ts";
 
 /** Events are served in two groups. */
 const EVENTS = ["events", "events.events.k8s.io"];
@@ -15,26 +16,36 @@ export class Reader {
   private readonly user: User;
   private readonly authorizer: Authorizer;
   private readonly cache: WatchCache;
+  private readonly segments: Segments;
   private readonly decisions = new Map<string, boolean>();
+  /** The user's rules in deleted namespaces, by their uid. */
+  private readonly former = new Map<string, readonly PolicyRule[]>();
 
-  constructor(user: User, authorizer: Authorizer, cache: WatchCache) {
+  constructor(user: User, authorizer: Authorizer, cache: WatchCache, segments: Segments) {
     this.user = user;
     this.authorizer = authorizer;
     this.cache = cache;
+    this.segments = segments;
   }
 
-  /** Whether the user may see an entry: with `list` on its resource, or `get` on its object. */
-  maySee(row: Row): boolean {
-    if (row.entry.type === "event") return this.mayListEvents(this.scopeOf(row));
-    return this.may("list", this.scopeOf(row), qualifiedResource(row.entry.object)) || this.mayGet(row);
+  /** Returns the rows that the user may see: with `list` on their resource, or `get` on their object. */
+  async visible(rows: readonly Row[]): Promise<Row[]> {
+    const visible: Row[] = [];
+    for (const row of rows) {
+      if (this.maySee(row)) visible.push(row);
+      else if (this.isReplaced(row) && !this.former.has(row.namespaceUid)) {
+        this.former.set(row.namespaceUid, await formerRules(this.segments, this.authorizer.source, this.user, row));
+        if (this.maySee(row)) visible.push(row);
+      }
+    }
+    return visible;
   }
 
-  /** Whether the user may read the objects of a change. */
+  /** Whether the user may read the objects of a change that {@link visible} has returned. */
   mayGet(row: Row): boolean {
     const { object } = row.entry;
-    const [scope, resource] = [this.scopeOf(row), qualifiedResource(object)];
-    if (this.may("get", scope, resource)) return true;
-    return this.mayReadSome(scope, resource) && this.isAllowed(attributesOf("get", scope, resource, object.name));
+    const resource = qualifiedResource(object);
+    return this.mayReadSome(row.namespace, resource) && this.mayOn(row, "get", resource, object.name);
   }
 
   /** Returns false if the user may see no entry of a segment. */
@@ -47,29 +58,40 @@ export class Reader {
     return EVENTS.some((resource) => this.may("list", namespace, resource));
   }
 
-  /**
-   * Returns the namespace whose RoleBindings apply to an entry. A new namespace with the name of a deleted one may
-   * belong to another tenant, so the entries of the deleted one need cluster-wide permissions.
-   */
-  private scopeOf({ namespace, namespaceUid }: Row): string {
-    return this.cache.of(NAMESPACES).get(namespace)?.object.metadata.uid === namespaceUid ? namespace : "";
+  private maySee(row: Row): boolean {
+    if (row.entry.type === "event") return EVENTS.some((resource) => this.mayOn(row, "list", resource));
+    return this.mayOn(row, "list", qualifiedResource(row.entry.object)) || this.mayGet(row);
   }
 
-  private may(verb: string, namespace: string, resource: string): boolean {
-    return this.once(`${verb}/${namespace}/${resource}`, () => this.isAllowed(attributesOf(verb, namespace, resource)));
+  /** A new namespace with the name of a deleted one may belong to another tenant, so its RoleBindings do not suffice. */
+  private mayOn(row: Row, verb: string, resource: string, name?: string): boolean {
+    if (!this.may(verb, row.namespace, resource, name)) return false;
+    if (!this.isReplaced(row) || this.may(verb, "", resource, name)) return true;
+    const attributes = attributesOf(verb, row.namespace, resource, name);
+    return this.former.get(row.namespaceUid)?.some((rule) => ruleAllows(rule, attributes)) === true;
+  }
+
+  private isReplaced({ namespace, namespaceUid }: Row): boolean {
+    return namespace !== "" && this.cache.of(NAMESPACES).get(namespace)?.object.metadata.uid !== namespaceUid;
+  }
+
+  private may(verb: string, namespace: string, resource: string, name?: string): boolean {
+    // A node's permissions follow from the pods that it runs now, and do not extend to the past.
+    if (nodeOf(this.user) !== undefined) return false;
+    const decide = (): boolean =>
+      this.authorizer.authorize(this.user, attributesOf(verb, namespace, resource, name)).allowed;
+    return name === undefined ? this.once(`${verb}/${namespace}/${resource}`, decide) : decide();
   }
 
   /** Whether a rule allows reading at least one object. */
   private mayReadSome(namespace: string, resource: string): boolean {
-    const { rules } = this.authorizer.rulesOf(this.user, namespace);
-    const allows = (verb: string): boolean =>
-      rules.some((rule) => ruleAllows(rule, attributesOf(verb, namespace, resource, rule.resourceNames?.[0])));
-    return this.once(`some/${namespace}/${resource}`, () => allows("get") || allows("list"));
-  }
-
-  /** A node's permissions follow from the pods that it runs now, and do not extend to the past. */
-  private isAllowed(attributes: Attributes): boolean {
-    return nodeOf(this.user) === undefined && this.authorizer.authorize(this.user, attributes).allowed;
+    const allows = (rule: PolicyRule): boolean =>
+      ["get", "list"].some((verb) =>
+        ruleAllows(rule, attributesOf(verb, namespace, resource, rule.resourceNames?.[0])),
+      );
+    return this.once(`some/${namespace}/${resource}`, () =>
+      this.authorizer.rulesOf(this.user, namespace).rules.some(allows),
+    );
   }
 
   private once(key: string, decide: () => boolean): boolean {

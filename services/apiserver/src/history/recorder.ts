@@ -38,7 +38,8 @@ export class Recorder implements CacheObserver {
   /** The store's revision when this history began. Earlier writes without an author have no known time. */
   private began = 0;
   private last = { revision: 0, ordinal: 0 };
-  private reset: { readonly revision: number; readonly newest: number } | undefined;
+  /** Records after this revision must be removed before the next append. */
+  private rewind: number | undefined;
   private running: Promise<void> = Promise.resolve();
   private next: Promise<void> | undefined;
   private cancelFlush: (() => void) | undefined;
@@ -52,10 +53,14 @@ export class Recorder implements CacheObserver {
   }
 
   onReset(revision: number, newest: number): void {
-    if (this.position() === 0) this.began = newest;
-    this.dropQueue(revision);
+    const { archive } = this.parts;
+    const recorded = this.position();
+    // A restored store may assign revisions again. Old and new records would then have the same ids.
+    const isRewound = newest < recorded || archive.segments.all().some(({ extent }) => newest < extent.maxRevision);
+    if (isRewound) this.rewind = revision;
+    if (recorded === 0) this.began = newest;
+    this.dropQueue(isRewound ? revision : Math.max(revision, recorded));
     this.last = { revision: 0, ordinal: 0 };
-    this.reset = { revision, newest };
     void this.flush();
   }
 
@@ -99,15 +104,14 @@ export class Recorder implements CacheObserver {
 
   private async writeQueue(): Promise<void> {
     const { archive, cache, clock, log, onDropped } = this.parts;
-    const { queue, skipped, reset } = this;
+    const { queue, skipped, rewind } = this;
     const [revision, time] = [cache.revision, clock.now()];
     this.dropQueue(skipped);
-    this.reset = undefined;
+    this.rewind = undefined;
     this.cancelFlush?.();
     this.cancelFlush = undefined;
     try {
-      // A restored store assigns revisions again. Records of both would have the same ids.
-      if (reset !== undefined && reset.newest < archive.coverage.revision) await archive.truncate(reset.revision);
+      if (rewind !== undefined) await archive.truncate(rewind);
       this.skip(skipped, queue[0]?.author.time ?? time);
       await this.append(queue);
       if (revision > archive.coverage.revision) archive.coverage = { ...archive.coverage, revision, time };
@@ -126,14 +130,26 @@ export class Recorder implements CacheObserver {
     onGap();
   }
 
+  /** An object that cannot be described must not cost the other records of its batch. */
+  private describe(write: Write): HistoryRecord | undefined {
+    const { catalog, log, onDropped } = this.parts;
+    try {
+      return recordOf(write, catalog);
+    } catch (err) {
+      log.error("failed to record a write", { resource: write.resourceId, key: write.event.path, err });
+      onDropped(1);
+      return undefined;
+    }
+  }
+
   /** Encodes and appends in slices, so that requests are served in between. */
   private async append(writes: readonly Write[]): Promise<void> {
-    const { archive, catalog } = this.parts;
+    const { archive } = this.parts;
     for (let at = 0; at < writes.length;) {
       const records: HistoryRecord[] = [];
       const end = Math.min(writes.length, at + SEGMENT_RECORDS);
       for (let characters = 0; at < end && characters < SEGMENT_CHARACTERS; at++) {
-        const record = recordOf(writes[at]!, catalog);
+        const record = this.describe(writes[at]!);
         if (record === undefined) continue;
         records.push(record);
         characters += record.objects.length;

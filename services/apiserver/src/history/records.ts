@@ -139,25 +139,23 @@ function isTerminating({ metadata }: KubeObject): boolean {
 
 /** Adds the paths of the innermost fields that differ. An added or removed item of a list is one field. */
 function addChangedFields(fields: string[], path: string, before: unknown, after: unknown): void {
-  if (fields.length === MAX_FIELDS || before === after || BOOKKEEPING.has(path)) return;
-  if (Array.isArray(before) && Array.isArray(after)) {
-    for (let i = 0; i < Math.max(before.length, after.length); i++) {
-      if (!deepEqual(before[i], after[i])) addChangedFields(fields, `${path}[${i}]`, before[i], after[i]);
-    }
-    return;
-  }
+  if (fields.length === MAX_FIELDS || BOOKKEEPING.has(path)) return;
   // The first annotation adds the whole map, and may be bookkeeping.
   const [left, right] = path === "metadata.annotations" ? [before ?? {}, after ?? {}] : [before, after];
-  if (!isMap(left) || !isMap(right) || path.length > MAX_NAME_CHARACTERS) {
-    if (!deepEqual(left, right)) fields.push(clip(path));
-    return;
-  }
-  for (const key of Object.keys({ ...left, ...right })) {
-    if (left[key] === right[key]) continue;
-    const inner = /^[\w-]+$/.test(key) ? `${path}${path === "" ? "" : "."}${key}` : `${path}[${key}]`;
-    // Most writes are status updates, so compare the spec without building paths.
-    if (inner !== "spec" || !deepEqual(left[key], right[key])) addChangedFields(fields, inner, left[key], right[key]);
-  }
+  const isShort = path.length < MAX_NAME_CHARACTERS;
+  if (isShort && Array.isArray(left) && Array.isArray(right)) {
+    for (let i = 0; i < Math.max(left.length, right.length); i++) {
+      if (left[i] !== right[i]) addChangedFields(fields, `${path}[${i}]`, left[i], right[i]);
+    }
+  } else if (isShort && isMap(left) && isMap(right)) {
+    for (const key of Object.keys({ ...left, ...right })) {
+      if (left[key] === right[key]) continue;
+      // Most writes are status updates, so compare the spec without building paths.
+      if (path === "" && key === "spec" && deepEqual(left[key], right[key])) continue;
+      const inner = /^[\w-]+$/.test(key) ? `${path}${path === "" ? "" : "."}${key}` : `${path}[${key}]`;
+      addChangedFields(fields, inner, left[key], right[key]);
+    }
+  } else if (!deepEqual(left, right)) fields.push(clip(path));
 }
 
 function isMap(value: unknown): value is Readonly<Record<string, unknown>> {

@@ -29,7 +29,7 @@ export function historyRoutes(
   const { archive } = history;
   const searchOf = ({ caller, response, signal }: Exchange): Search => ({
     archive,
-    reader: new Reader(caller.user, authorizer, cache),
+    reader: new Reader(caller.user, authorizer, cache, archive.segments),
     pause: () => nextTurn(response).then(() => signal.throwIfAborted()),
   });
   return [

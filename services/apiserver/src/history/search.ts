@@ -43,7 +43,8 @@ export async function searchEntries({ archive, reader, pause }: Search, query: Q
       problems.add(`this server cannot read a part of its history: ${errorFrom(thrown).code}`);
       return [];
     });
-    const added = rows.filter((row) => row.entry.revision >= oldest && matches(row, bounded) && reader.maySee(row));
+    const matching = rows.filter((row) => row.entry.revision >= oldest && matches(row, bounded));
+    const added = await reader.visible(matching);
     if (added.length > 0) found = [...found, ...added].toSorted(newestFirst).slice(0, limit + 1);
   }
   const entries = found.slice(0, limit).map(({ entry }) => entry);
@@ -67,7 +68,7 @@ export async function findChange({ archive, reader, pause }: Search, id: string)
     await pause();
     const row = (await archive.segments.rows(segment)).find(({ entry }) => entry.id === id);
     if (row === undefined) continue;
-    if (row.entry.time < archive.cutoff || !reader.maySee(row)) return undefined;
+    if (row.entry.time < archive.cutoff || (await reader.visible([row])).length === 0) return undefined;
     return (await archive.segments.records(segment, revision - 1, revision)).find((one) => one.row.entry.id === id);
   }
   return undefined;

@@ -17,11 +17,12 @@ import {
 } from "@trireme/pki";
 import type { Compare, StoreClient, TxnOp } from "@trireme/store-client";
 import { stampNew } from "../../registry/metadata.ts";
-import type { Location, ObjectStore } from "../../registry/object-store.ts";
+import type { Location, ObjectStore, WriteGuard } from "../../registry/object-store.ts";
 import { encodeObject } from "../../storage/codec.ts";
 import type { ConsistentReads } from "../../storage/consistent-reads.ts";
 import { JOINS_KEY, keyOfObject } from "../../storage/keys.ts";
 import type { StoredObject } from "../../request/stored-object.ts";
+import { APISERVER } from "../../request/user.ts";
 import type { WatchCache } from "../../storage/watch-cache.ts";
 import { type Grants, type Joiner, checkHost, checkMove, checkToken } from "./decide.ts";
 import { type HostRecord, JOIN_NAMESPACE, freshHosts, hostObject } from "../../auth/node/host-records.ts";
@@ -103,7 +104,7 @@ export class JoinAdmission {
     const hosts = await freshHosts(cache, reads);
     checkMove(mover, hosts, reserved);
     const signed = await sign(hosts);
-    await objects.write(recordAt(mover.name), {}, (current, observed) => {
+    await objects.write(recordAt(mover.name), this.guard(), (current, observed) => {
       if (observed.size > 0 || current === undefined) {
         throw new TriremeError("Conflict", "other machines are joining or being removed; please try again");
       }
@@ -152,6 +153,10 @@ export class JoinAdmission {
     return checkToken(id, secret, read, joiner, this.parts.clock.now());
   }
 
+  private guard(): WriteGuard {
+    return { author: { user: APISERVER.name, bySystem: true, time: this.parts.clock.now() } };
+  }
+
   /** Atomically writes the host record, marks the token as used and bumps {@link JOINS_KEY}. False on conflict. */
   private async write(record: ConfigMap, joiner: Joiner, token: StoredObject, joins: number): Promise<boolean> {
     const at = recordAt(joiner.name);
@@ -165,7 +170,7 @@ export class JoinAdmission {
     const { data = {}, metadata } = record;
     const typed: ConfigMap = { ...record, apiVersion: apiVersionOf(at.resource), kind: at.resource.kind };
     try {
-      await objects.write(at, {}, (current, observed) => {
+      await objects.write(at, this.guard(), (current, observed) => {
         if (observed.size > 0) throw new TriremeError("Conflict", "another machine joined concurrently");
         if (current === undefined) return { next: stampNew(at.resource, typed, clock.now()), preconditions, also };
         const next: ConfigMap = { ...current.object, metadata: { ...current.object.metadata, ...metadata }, data };
