@@ -9,7 +9,7 @@
  * Rows and objects are compressed and encrypted separately, so that a search does not decrypt objects.
  */
 import { promisify } from "node:util";
-import { brotliCompress, brotliDecompressSync, constants, crc32 } from "node:zlib";
+import { brotliCompress, brotliCompressSync, brotliDecompressSync, constants, crc32 } from "node:zlib";
 import type { DataKeys } from "./data-keys.ts";
 import type { HistoryRecord, Row } from "./records.ts";
 
@@ -51,6 +51,9 @@ const COMPRESSED = Buffer.of(1);
 /** Unlike gzip's, Brotli's window covers both versions of a large object. Quality 1 compresses about 300 MB/s. */
 const BROTLI = { params: { [constants.BROTLI_PARAM_QUALITY]: 1 } };
 const compress = promisify(brotliCompress);
+
+/** Shorter texts take about a millisecond to compress, which costs less than passing them to the thread pool. */
+const MIN_POOLED_CHARACTERS = 256 * 1024;
 
 export function union(a: Extent, b: Extent): Extent {
   return {
@@ -114,7 +117,8 @@ export function decodeRecords(frame: Frame, keys: DataKeys): HistoryRecord[] {
 
 async function seal(text: string, keys: DataKeys): Promise<Buffer> {
   if (text.length < MIN_COMPRESSED_CHARACTERS) return keys.encrypt(Buffer.from(text));
-  return keys.encrypt(Buffer.concat([COMPRESSED, await compress(text, BROTLI)]));
+  const packed = text.length < MIN_POOLED_CHARACTERS ? brotliCompressSync(text, BROTLI) : await compress(text, BROTLI);
+  return keys.encrypt(Buffer.concat([COMPRESSED, packed]));
 }
 
 function unseal(sealed: Buffer, keys: DataKeys): string {

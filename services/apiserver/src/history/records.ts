@@ -199,7 +199,8 @@ function countOf({ series, count }: Event): number {
 
 function jsonOf(object: KubeObject): string {
   const { managedFields: _, ...metadata } = object.metadata;
-  return stringifyObject({ ...object, metadata });
+  const kept: KubeObject = { ...object, metadata };
+  return stringifyObject(kept);
 }
 
 function clip(text = "", characters = MAX_NAME_CHARACTERS): string {
