@@ -117,7 +117,7 @@ describe("the history", () => {
       { ...occurrence, count: 2 },
       { ...occurrence, count: 1 },
     ]);
-    expect((await page("type=event", as("stranger"))).entries).toEqual([]);
+    expect((await page("type=event", as("unbound"))).entries).toEqual([]);
   });
 
   it("shows users only what they may read, and audits the read of a Secret", async () => {
@@ -129,7 +129,7 @@ describe("the history", () => {
     const [b, a] = await changes("namespace=vault&resource=secrets");
     expect(await changes("", as("lister"))).toEqual([b, a]);
     expect(await changes("", as("getter"))).toEqual([a]);
-    expect(await page("", as("stranger"))).toMatchObject({ entries: [], problems: [] });
+    expect(await page("", as("unbound"))).toMatchObject({ entries: [], problems: [] });
     expect((await page("", { as: "node" })).entries).toEqual([]);
 
     const status = async (change: Change, user: string) =>
