@@ -20,7 +20,7 @@ const CATCH_UP_MS = 1500;
 
 const STOPPING = "it is stopping";
 
-export interface HistoryParts {
+interface HistoryParts {
   readonly dir: string | undefined;
   readonly cache: WatchCache;
   readonly reads: ConsistentReads;

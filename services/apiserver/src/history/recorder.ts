@@ -16,7 +16,7 @@ const FLUSH_MS = 1000;
 const MAX_QUEUED_WRITES = 20_000;
 const MAX_QUEUED_BYTES = 64 * 1024 * 1024;
 
-export interface RecorderParts {
+interface RecorderParts {
   readonly archive: Archive;
   readonly cache: WatchCache;
   readonly catalog: () => ResourceCatalog;
