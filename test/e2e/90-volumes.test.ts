@@ -291,14 +291,16 @@ describe("volumes", () => {
     expect(read("environ").split("\0")).toContain("PASSWORD=second");
   });
 
-  it("are deleted after their release, but not while a pod uses them", async () => {
+  it("are kept after their release until they are deleted, and are not released while a pod uses them", async () => {
     const { volumeName } = (await get("pvc", "data")).spec;
     const { path } = (await getJson("pv", volumeName)).spec.local;
     await kubectl("delete", "pvc", "data", "-n", NS, "--wait=false");
     expect(await kubectl("get", "pvc", "data", "-n", NS)).toMatch(/^data +Terminating /m);
     expect(readdirSync(path)).toContain("file");
     await remove("third");
-    await kubectl("wait", "--for=delete", `pv/${volumeName}`, "--timeout=90s");
+    await kubectl("wait", "--for=jsonpath={.status.phase}=Released", `pv/${volumeName}`, "--timeout=90s");
+    expect(readdirSync(path)).toContain("file");
+    await kubectl("delete", `pv/${volumeName}`, "--timeout=90s");
     expect(existsSync(path)).toBe(false);
     expect((await tryKubectl(["get", "pvc", "data", "-n", NS])).code).toBe(1);
   });

@@ -154,6 +154,8 @@ export { nextStart, passedStarts } from "./schedule/next-start.ts";
 export { type OffsetAt, formatTimeIn, timeZoneOffsets } from "./schedule/time-zone.ts";
 export * from "./storage-class.ts";
 export * from "./volume-task.ts";
+export * from "./deleted-volumes.ts";
+export { UNDO_MANAGER } from "./undo-manager.ts";
 export { formatMicroTime, formatTime, parseTime } from "./time.ts";
 export { fromBase64, toBase64 } from "./base64.ts";
 export * from "./compose.ts";

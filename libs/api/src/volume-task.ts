@@ -1,3 +1,4 @@
+import { VOLUME_DISCARDED } from "./deleted-volumes.ts";
 import type { PersistentVolume } from "./kinds.ts";
 import { parseTime } from "./time.ts";
 
@@ -25,7 +26,7 @@ export const RESTORE_SOURCE = "backup.trireme.dev/restore-source";
 export const BACKUP_FOLDER = "backup.trireme.dev/folder";
 
 /** Volume annotations that are written by the node agent. */
-export const AGENT_VOLUME_ANNOTATIONS: readonly string[] = [VOLUME_TASK_DONE, SNAPSHOTS];
+export const AGENT_VOLUME_ANNOTATIONS: readonly string[] = [VOLUME_TASK_DONE, SNAPSHOTS, VOLUME_DISCARDED];
 
 /** An operation that the node agent performs on a volume. */
 export type VolumeTask =

@@ -72,6 +72,7 @@ export class Agent {
   private readonly ports: BridgePorts;
   private readonly metricsServer: MetricsServer;
   private readonly running: Component[] = [];
+  private reclaimer: Reclaimer | undefined;
   private isReady = false;
 
   constructor(config: AgentConfig, log: Logger, registry: Registry) {
@@ -109,6 +110,7 @@ export class Agent {
       ...shared,
       varLog: this.varLog,
       permit,
+      discardVolumes: async (isEnough) => this.reclaimer?.discardKept(isEnough),
       config,
       api,
       cri,
@@ -160,7 +162,8 @@ export class Agent {
     this.run(this.drainer);
     this.run(this.fencer);
     const local = { client, informer: informers.volumes, volumes, node: name, localPathRoot, clock, log };
-    this.run(new Reclaimer(local));
+    this.reclaimer = new Reclaimer(local);
+    this.run(this.reclaimer);
     const { pods } = informers;
     const evict = (pod: Pod, message: string): void => kubelet.evictions.end(pod, "emptydirfs.limit", message);
     this.run(new SizeLimits({ ...local, pods, events, evict, podsRoot: join(dir, "volumes") }));

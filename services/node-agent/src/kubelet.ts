@@ -100,6 +100,8 @@ export interface KubeletOptions {
   readonly images: Pick<PushedImages, "includes" | "names" | "provide">;
   readonly policies: PolicyGate;
   readonly ports: Pick<BridgePorts, "bind">;
+  /** Removes the data of deleted claims until `isEnough` returns true. */
+  readonly discardVolumes?: (isEnough: () => Promise<boolean>) => Promise<void>;
   /** Throws if fencing forbids the start of the pod's containers. */
   readonly permit?: (pod: Pod) => Promise<void>;
   readonly actors: Pick<ActorSystem, "spawn">;
@@ -229,6 +231,7 @@ export class Kubelet {
       readSignals: () => readSignals(config.dir),
       usage: new PodUsage({ cri, index, memory, cgroups, host, volumeRoot, log: this.options.log }),
       collectImages: () => collector.collect(),
+      discardVolumes: async (isEnough) => this.options.discardVolumes?.(isEnough),
     });
   }
 

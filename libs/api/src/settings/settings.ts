@@ -26,7 +26,8 @@ const MAX_PIDS = 4_194_304;
 /** Default PID limit. Enough for heavily threaded JVMs and databases, but only 1/8 of a small node's 32,768 PIDs. */
 const DEFAULT_PIDS = 4096;
 
-const MAX_TRANSITION_SECONDS = 86_400;
+const DAY_SECONDS = 86_400;
+const MAX_TRANSITION_SECONDS = DAY_SECONDS;
 
 /** The minimum outlasts the failover from a dead server. The default also outlasts a crash of a busy agent. */
 const FENCING_SECONDS = { min: 8, default: 15, max: 600 };
@@ -107,6 +108,11 @@ export const CLUSTER_SETTINGS = {
     FENCING_SECONDS.default,
     "How long a node without the control plane keeps running the pods that must run at most once.",
     FENCING_SECONDS.min,
+  ),
+  "volumes.keep-deleted-seconds": seconds(
+    7 * DAY_SECONDS,
+    DAY_SECONDS,
+    "How long the local volume of a deleted claim is kept for an undo, unless its node needs the disk.",
   ),
   "services.load-balancer": LOAD_BALANCER_SETTING,
   "dns.stub-domains": stubDomains(

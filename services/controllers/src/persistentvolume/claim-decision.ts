@@ -1,4 +1,5 @@
 import type {
+  Namespace,
   Node,
   PersistentVolume,
   PersistentVolumeClaim,
@@ -14,6 +15,7 @@ export const PROVISIONED_BY = "pv.kubernetes.io/provisioned-by";
 /** Observed state of a claim, reflecting all of the controller's own writes. */
 export interface ClaimObserved {
   readonly claim: PersistentVolumeClaim;
+  readonly namespace?: Namespace | undefined;
   readonly volumes: readonly PersistentVolume[];
   readonly classes: readonly StorageClass[];
   readonly node: (name: string) => Node | undefined;

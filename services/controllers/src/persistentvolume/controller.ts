@@ -1,4 +1,5 @@
 import {
+  type ConfigMap,
   HOSTNAME_LABEL,
   type KubeObject,
   PERSISTENTVOLUMECLAIMS,
@@ -8,8 +9,12 @@ import {
   type PersistentVolumeClaim,
   type Pod,
   type Resource,
+  SETTINGS_CONFIGMAP,
   type StorageClass,
+  clusterSettings,
   formatTime,
+  isKeptForUndo,
+  isSettingsConfigMap,
   keyOf,
   splitKey,
 } from "@trireme/api";
@@ -36,11 +41,15 @@ const WAITING_REQUEUE_MS = 1_000;
 /** Indexes pods by the claims they use. */
 const BY_CLAIM = "claim";
 
+/** Indexes the volumes that are kept for an undo by the namespace of their deleted claim. */
+const KEPT_IN = "kept";
+
 /** Informers used by the volume controllers. */
 export interface StorageCaches {
   readonly claims: Informer<PersistentVolumeClaim>;
   readonly volumes: Informer<PersistentVolume>;
   readonly classes: Informer<StorageClass>;
+  readonly configMaps: Informer<ConfigMap>;
 }
 
 /** Creates the controllers that bind claims, provision local-path volumes and delete released volumes. */
@@ -51,6 +60,7 @@ export function createVolumeControllers(
   context.caches.pods.addIndex(BY_CLAIM, (pod) =>
     claimNamesOf(pod).map((name) => `${pod.metadata.namespace ?? ""}/${name}`),
   );
+  storage.volumes.addIndex(KEPT_IN, (volume) => (isKeptForUndo(volume) ? [volume.spec.claimRef?.namespace ?? ""] : []));
   return [new ClaimController(context, storage), new VolumeController(context, storage)];
 }
 
@@ -82,6 +92,7 @@ class ClaimController implements ReconcilerSpec {
         else if (type !== "deleted" && object.status?.phase === "Available") pending();
       }),
       this.classes.onChange(pending),
+      this.context.caches.namespaces.onChange(pending),
       this.context.caches.nodes.onChange(({ type }) => type !== "modified" && pending()),
       this.context.caches.pods.onChange(({ type, object }) => {
         if (type !== "deleted" && !isShutDown(object)) return;
@@ -97,6 +108,7 @@ class ClaimController implements ReconcilerSpec {
     if (!this.expectations.met(key)) return { requeueAfterMs: STALE_CACHE_REQUEUE_MS };
     const decision = decideClaim({
       claim,
+      namespace: this.context.caches.namespaces.get("", namespace),
       volumes: this.volumes.list(),
       classes: this.classes.list(),
       node: (one) => this.context.caches.nodes.get("", one),
@@ -183,9 +195,11 @@ class VolumeController implements ReconcilerSpec {
   private readonly context: ControllerContext;
   private readonly claims: Informer<PersistentVolumeClaim>;
   private readonly volumes: Informer<PersistentVolume>;
+  private readonly configMaps: Informer<ConfigMap>;
   private readonly expectations = new Expectations();
 
-  constructor(context: ControllerContext, { claims, volumes }: StorageCaches) {
+  constructor(context: ControllerContext, { claims, volumes, configMaps }: StorageCaches) {
+    this.configMaps = configMaps;
     this.context = context;
     this.claims = claims;
     this.volumes = volumes;
@@ -193,7 +207,14 @@ class VolumeController implements ReconcilerSpec {
 
   watch(enqueue: (key: string) => void): () => void {
     return combineSubscriptions(
-      this.volumes.onChange(({ key }) => enqueue(key)),
+      this.volumes.onChange(({ key, type, object }) => {
+        enqueue(key);
+        if (type === "deleted" || !isKeptForUndo(object)) return;
+        for (const other of this.volumes.byIndex(KEPT_IN, object.spec.claimRef?.namespace ?? "")) enqueue(keyOf(other));
+      }),
+      this.configMaps.onChange(({ object }) => {
+        if (isSettingsConfigMap(object)) for (const volume of this.volumes.list()) enqueue(keyOf(volume));
+      }),
       this.claims.onChange(({ object, old }) => {
         for (const { spec } of old === undefined ? [object] : [object, old]) {
           if (spec.volumeName) enqueue(`/${spec.volumeName}`);
@@ -217,7 +238,18 @@ class VolumeController implements ReconcilerSpec {
     const claim = claimRef === undefined ? undefined : this.claims.get(claimRef.namespace ?? "", claimRef.name ?? "");
     const node = volume.metadata.labels?.[HOSTNAME_LABEL];
     const hasNodeObject = node === undefined || this.context.caches.nodes.get("", node) !== undefined;
-    const { action, status, event } = decideVolume({ volume, claim, hasNode: hasNodeObject });
+    const settings = clusterSettings(this.configMaps.get(SETTINGS_CONFIGMAP.namespace, SETTINGS_CONFIGMAP.name)?.data);
+    const { action, status, event, requeueAfterMs } = decideVolume({
+      volume,
+      claim,
+      hasNode: hasNodeObject,
+      namespace: this.context.caches.namespaces.get("", claimRef?.namespace ?? ""),
+      retention: {
+        now: this.context.clock.now(),
+        keepMs: settings["volumes.keep-deleted-seconds"] * 1000,
+        kept: () => this.volumes.byIndex(KEPT_IN, claimRef?.namespace ?? ""),
+      },
+    });
     const api = this.context.client.resource<PersistentVolume>(PERSISTENTVOLUMES);
     if (event !== undefined) recordEvent(this.context.events, withKind(PERSISTENTVOLUMES, volume), event);
     let present = volume;
@@ -228,15 +260,21 @@ class VolumeController implements ReconcilerSpec {
       this.expectations.wrote(key, this.volumes, present);
     }
     if (action !== undefined) await this.act(key, present, action);
+    return requeueAfterMs === undefined ? undefined : { requeueAfterMs };
   }
 
   private async act(key: string, volume: PersistentVolume, action: VolumeAction): Promise<void> {
     const api = this.context.client.resource<PersistentVolume>(PERSISTENTVOLUMES);
     const { name, uid = "", resourceVersion = "" } = volume.metadata;
     switch (action.type) {
-      case "write":
-        this.expectations.wrote(key, this.volumes, await api.update(withKind(PERSISTENTVOLUMES, action.volume)));
+      case "keep":
+      case "write": {
+        if (action.type === "keep" && (await this.isClaimed(volume))) return;
+        // The update of the status may have changed the resourceVersion.
+        const next = { ...action.volume, metadata: { ...action.volume.metadata, resourceVersion } };
+        this.expectations.wrote(key, this.volumes, await api.update(withKind(PERSISTENTVOLUMES, next)));
         return;
+      }
       case "delete":
         if (await this.isClaimed(volume)) return;
         // Use a resourceVersion precondition, in case the reclaim policy has just been changed to Retain.

@@ -9,11 +9,16 @@ import {
   type Node,
   type PersistentVolume,
   type PersistentVolumeClaim,
+  RESTORED_FROM,
   RESTORE_REQUEST,
   SELECTED_NODE,
   type StorageClass,
+  VOLUME_NAMESPACE,
+  VOLUME_RELEASED_AT,
   VOLUME_TASK,
   defaultClassOf,
+  isDiscarded,
+  namespaceIdentity,
 } from "@trireme/api";
 import {
   BIND_COMPLETED,
@@ -52,7 +57,29 @@ export function decideClaim(observed: ClaimObserved): ClaimDecision {
       return { actions: [{ type: "writeClaim", claim: { ...claim, spec: { ...claim.spec, storageClassName } } }] };
     }
   }
-  return bindOrProvision(observed);
+  return bindDeleted(observed) ?? bindOrProvision(observed);
+}
+
+/**
+ * Binds a restored claim to the volume of the deleted one. Returns undefined if there is no such volume any more. A
+ * tenant can write the claim's annotation, so only the volume and the Namespace are trusted.
+ */
+function bindDeleted({ claim, namespace, volumes }: ClaimObserved): ClaimDecision | undefined {
+  const deleted = claim.metadata.annotations?.[RESTORED_FROM];
+  if (!deleted) return undefined;
+  const previous = { ...claim, metadata: { ...claim.metadata, uid: deleted } };
+  const volume = volumes.find((one) => one.spec.claimRef?.uid === deleted && isClaimOf(one, previous));
+  if (volume === undefined || isDiscarded(volume)) return undefined;
+  const { [VOLUME_RELEASED_AT]: _, ...annotations } = volume.metadata.annotations ?? {};
+  const isSameNamespace = namespace !== undefined && annotations[VOLUME_NAMESPACE] === namespaceIdentity(namespace);
+  // Quotas charge the claim's class and request.
+  const isCharged =
+    claim.spec.storageClassName === volume.spec.storageClassName &&
+    storageOf(claim.spec.resources?.requests) >= storageOf(volume.spec.capacity);
+  if (isSameNamespace && isCharged) return bindTo(claim, { ...volume, metadata: { ...volume.metadata, annotations } });
+  const reason = isSameNamespace ? "has another class or is larger" : "is not reserved for this namespace";
+  const message = `the volume of the deleted claim ${reason}: remove the annotation ${RESTORED_FROM} to get an empty one`;
+  return { actions: [], status: { phase: "Pending" }, event: { type: "Warning", reason: "FailedBinding", message } };
 }
 
 /** Verifies that a bound claim's volume still exists and is still bound to it. */
@@ -93,13 +120,21 @@ function restoredVolume({ claim, classes, node }: ClaimObserved): PersistentVolu
   const storageClass = classes.find(({ metadata }) => metadata.name === claim.spec.storageClassName);
   const home = target === undefined ? undefined : node(target);
   if (snapshot === undefined || home === undefined || storageClass === undefined) return undefined;
-  const volume = localPathVolume(claim, storageClass, home);
-  return volume.metadata.name === claim.spec.volumeName ? volume : undefined;
+  const { volumeName } = claim.spec;
+  const isOwn = volumeName === `pvc-${claim.metadata.uid}` || wasBoundAfterUndo(claim);
+  return isOwn ? localPathVolume(claim, storageClass, home, volumeName) : undefined;
+}
+
+/** Whether the claim's volume is named after a deleted claim. The status proves the binding, since tenants cannot write it. */
+function wasBoundAfterUndo({ metadata, spec, status }: PersistentVolumeClaim): boolean {
+  const isRestored = metadata.annotations?.[RESTORED_FROM] !== undefined;
+  return isRestored && status?.capacity !== undefined && /^pvc-[0-9a-f-]{36}$/.test(spec.volumeName ?? "");
 }
 
 function lost(claim: PersistentVolumeClaim, reason: string, message: string): ClaimDecision {
   const event = claim.status?.phase === "Lost" ? {} : { event: { type: "Warning", reason, message } as const };
-  return { actions: [], status: { phase: "Lost" }, ...event };
+  const proof = wasBoundAfterUndo(claim) ? claim.status : {};
+  return { actions: [], status: { ...proof, phase: "Lost" }, ...event };
 }
 
 /** Binds a claim to the volume named in its `spec.volumeName`. */
@@ -191,9 +226,13 @@ function localPathProblem({ spec }: PersistentVolumeClaim, storageClass: Storage
 }
 
 /** Builds a local-path volume for a claim. The node agent creates its directory on first mount. */
-function localPathVolume(claim: PersistentVolumeClaim, storageClass: StorageClass, node: Node): PersistentVolume {
+function localPathVolume(
+  claim: PersistentVolumeClaim,
+  storageClass: StorageClass,
+  node: Node,
+  volumeName = `pvc-${claim.metadata.uid}`,
+): PersistentVolume {
   const { uid = "", name, namespace = "" } = claim.metadata;
-  const volumeName = `pvc-${uid}`;
   const { [MOVED_FROM]: previous, [RESTORE_REQUEST]: snapshot } = claim.metadata.annotations ?? {};
   const hostname = { key: HOSTNAME_LABEL, operator: "In", values: [hostnameOf(node)] };
   return {

@@ -3,6 +3,7 @@ import {
   HOSTNAME_LABEL,
   type PersistentVolume,
   type VolumeTask,
+  isKeptForUndo,
   isVolumeTaskDone,
   nextStart,
   parseTime,
@@ -20,7 +21,8 @@ export function dueTask(
 ): VolumeTask | undefined {
   const { creationTimestamp = "", deletionTimestamp, labels } = volume.metadata;
   if (labels?.[HOSTNAME_LABEL] !== node || deletionTimestamp !== undefined) return undefined;
-  if (volume.spec.claimRef?.uid === undefined) return undefined;
+  // Snapshots are stored by the name of the claim, which a new claim may have by now.
+  if (volume.spec.claimRef?.uid === undefined || isKeptForUndo(volume)) return undefined;
   const task = volumeTaskOf(volume);
   if (task !== undefined && !isVolumeTaskDone(volume)) return task;
   // Skip scheduled backups of an archived volume, since the controller is about to replace it.

@@ -8,7 +8,7 @@ import type { Signals } from "./pressure.ts";
 const MI = 1024 ** 2;
 
 /** Sets up an eviction manager for a node with the given eviction signals and running pods. */
-function nodeWith(signals: { current: Signals }, names: readonly string[]) {
+function nodeWith(signals: { current: Signals }, names: readonly string[], afterDiscard?: Signals) {
   const clock = new ManualClock();
   const evicted: string[] = [];
   const pods = names.map((name): Pod => ({ metadata: { name }, spec: { containers: [] } }));
@@ -21,6 +21,9 @@ function nodeWith(signals: { current: Signals }, names: readonly string[]) {
     end: ({ metadata }) => evicted.push(metadata.name),
     collectImages: async () => {
       signals.current = { "nodefs.available": { available: 500 * MI, capacity: 1000 * MI } };
+    },
+    discardVolumes: async () => {
+      signals.current = afterDiscard ?? signals.current;
     },
     events: { normal: () => undefined, warning: () => undefined },
     metrics: { podEvicted: () => undefined },
@@ -47,6 +50,13 @@ describe("EvictionManager", () => {
     clock.advance(60_000);
     await evictions.check();
     expect([...evictions.pressures]).toEqual([]);
+  });
+
+  it("discards deleted volumes before it evicts a pod", async () => {
+    const signals: { current: Signals } = { current: { "nodefs.inodesFree": { available: 1, capacity: 1000 } } };
+    const { evicted, evictions } = nodeWith(signals, ["a"], {});
+    await evictions.check();
+    expect(evicted).toEqual([]);
   });
 
   it("removes images first if the disk is full", async () => {

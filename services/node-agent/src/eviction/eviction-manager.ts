@@ -35,6 +35,8 @@ export interface EvictionManagerOptions {
   readonly end: (pod: Pod, end: EndFact) => void;
   /** Removes unused images if the disk is almost full. */
   readonly collectImages: () => Promise<void>;
+  /** Removes the data of deleted claims until `isEnough` returns true. */
+  readonly discardVolumes: (isEnough: () => Promise<boolean>) => Promise<void>;
   readonly events: PodEvents;
   readonly metrics: Pick<AgentMetrics, "podEvicted">;
   readonly clock: Clock;
@@ -96,13 +98,15 @@ export class EvictionManager {
   }
 
   private async evictUnderPressure(): Promise<void> {
-    const { clock, collectImages } = this.options;
+    const { clock, collectImages, discardVolumes } = this.options;
     const [first] = await this.readShortages();
     if (first === undefined || clock.monotonic() - this.evictedAt < EVICTION_INTERVAL_MS) return;
-    if (first.signal === "nodefs.available") {
-      await collectImages();
-      const isResolved = (await this.readShortages()).every(({ signal }) => signal !== first.signal);
-      if (isResolved) return;
+    if (first.signal.startsWith("nodefs.")) {
+      const isResolved = async (): Promise<boolean> =>
+        (await this.readShortages()).every(({ signal }) => signal !== first.signal);
+      if (first.signal === "nodefs.available") await collectImages();
+      await discardVolumes(isResolved);
+      if (await isResolved()) return;
     }
     await this.evict(first);
     this.evictedAt = clock.monotonic();

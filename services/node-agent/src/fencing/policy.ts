@@ -1,4 +1,11 @@
-import { HOSTNAME_LABEL, type PersistentVolume, type Pod, controllerOf, isPodTerminal } from "@trireme/api";
+import {
+  HOSTNAME_LABEL,
+  type PersistentVolume,
+  type Pod,
+  controllerOf,
+  isKeptForUndo,
+  isPodTerminal,
+} from "@trireme/api";
 import { claimNamesOf } from "@trireme/scheduling";
 import { tolerates } from "@trireme/scheduling";
 
@@ -33,9 +40,9 @@ export interface Surroundings {
 export function needsFencing(pod: Pod, { servers, nodes, volumes }: Surroundings): boolean {
   if (nodes < 2 || isPodTerminal(pod) || !isCandidate(pod, servers)) return false;
   return claimNamesOf(pod).every((name) => {
-    const bound = volumes.filter(
-      ({ spec: { claimRef } }) => claimRef?.namespace === pod.metadata.namespace && claimRef?.name === name,
-    );
+    const bound = volumes
+      .filter(({ spec: { claimRef } }) => claimRef?.namespace === pod.metadata.namespace && claimRef?.name === name)
+      .filter((volume) => !isKeptForUndo(volume));
     return bound.length > 0 && bound.every(({ spec }) => !spec.nodeAffinity && !spec.local && !spec.hostPath);
   });
 }

@@ -6,6 +6,8 @@ import {
   MOVED_FROM,
   PERSISTENTVOLUMES,
   type PersistentVolume,
+  VOLUME_DISCARDED,
+  isKeptForUndo,
   volumeBlockedReason,
 } from "@trireme/api";
 import type { Clock } from "@trireme/base";
@@ -14,6 +16,7 @@ import type { ApiClient } from "@trireme/client";
 import type { Informer } from "@trireme/controller";
 import type { Logger } from "@trireme/telemetry";
 import { localPathOf } from "./claims.ts";
+import { diskUsage } from "./disk-usage.ts";
 import { mountsBelow, removeTree } from "./mounts.ts";
 import type { Volumes } from "./volumes.ts";
 
@@ -77,6 +80,34 @@ export class Reclaimer {
     this.stopped = true;
     this.unsubscribe?.();
     for (const cancel of this.retries.values()) cancel();
+  }
+
+  /**
+   * Removes the data of volumes that are kept for an undo until `isEnough` returns true. Takes the largest first, so
+   * that a tenant who fills the disk loses its own volumes before others do.
+   */
+  async discardKept(isEnough: () => Promise<boolean>): Promise<void> {
+    const { client, informer, localPathRoot, log, node } = this.options;
+    if (await isEnough()) return;
+    const kept: { volume: PersistentVolume; path: string; bytes: number }[] = [];
+    for (const volume of informer.list().filter(isKeptForUndo)) {
+      const path = localPathOf(volume, localPathRoot, node);
+      if (path !== undefined) kept.push({ volume, path, bytes: await diskUsage([path], "bytes").catch(() => 0) });
+    }
+    for (const { volume, path, bytes } of kept.toSorted((a, b) => b.bytes - a.bytes)) {
+      const { name, uid, resourceVersion } = volume.metadata;
+      // The precondition excludes a concurrent undo, and the annotation a later one.
+      const body = { metadata: { uid, resourceVersion, annotations: { [VOLUME_DISCARDED]: "true" } } };
+      try {
+        await client.resource<PersistentVolume>(PERSISTENTVOLUMES).patch(name, { type: "merge", body });
+        await this.removeDirectory(path);
+        log.warn("discarded deleted volume to free the disk", { volume: name, bytes });
+      } catch (thrown) {
+        log.warn("failed to discard deleted volume", { volume: name, err: errorFrom(thrown) });
+        if (!hasCode(thrown, "Conflict") && !hasCode(thrown, "NotFound")) return;
+      }
+      if (await isEnough()) return;
+    }
   }
 
   private check(name: string, failures: number): void {

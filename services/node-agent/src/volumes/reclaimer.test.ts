@@ -1,0 +1,41 @@
+import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { HOSTNAME_LABEL, LOCAL_PATH_PROVISIONER, type PersistentVolume, VOLUME_RELEASED_AT } from "@trireme/api";
+import { ManualClock, TriremeError } from "@trireme/base";
+import { silentLogger } from "@trireme/telemetry";
+import { expect, it, onTestFinished } from "vitest";
+import { Reclaimer, type ReclaimerOptions } from "./reclaimer.ts";
+
+it("discards the largest kept volumes until the disk has room, and none that a claim has", async () => {
+  const root = mkdtempSync(join(tmpdir(), "reclaimer-"));
+  onTestFinished(() => rmSync(root, { recursive: true }));
+  const sizes = { small: 1, large: 20, rebound: 40, bound: 60 };
+  const volumes = Object.entries(sizes).map(([name, blocks]): PersistentVolume => {
+    const path = join(root, name);
+    mkdirSync(path);
+    writeFileSync(join(path, "file"), "x".repeat(blocks * 4096));
+    const released = name === "bound" ? {} : { [VOLUME_RELEASED_AT]: "2026-01-01T00:00:00Z" };
+    const annotations = { "pv.kubernetes.io/provisioned-by": LOCAL_PATH_PROVISIONER, ...released };
+    return {
+      metadata: { name, labels: { [HOSTNAME_LABEL]: "n1" }, annotations },
+      spec: { local: { path }, persistentVolumeReclaimPolicy: "Delete" },
+      status: { phase: "Released" },
+    };
+  });
+  const patch = async (name: string): Promise<void> => {
+    if (name === "rebound") throw new TriremeError("Conflict", "the object has been modified");
+  };
+  const reclaimer = new Reclaimer({
+    client: { resource: () => ({ patch }) },
+    informer: { list: () => volumes },
+    volumes: { pathsInUse: async () => new Set() },
+    node: "n1",
+    localPathRoot: root,
+    clock: new ManualClock(),
+    log: silentLogger,
+  } as unknown as ReclaimerOptions);
+  const left = (): string[] => Object.keys(sizes).filter((name) => existsSync(join(root, name)));
+  await reclaimer.discardKept(async () => left().length < 4);
+  expect(left()).toEqual(["small", "rebound", "bound"]);
+});
