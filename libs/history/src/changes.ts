@@ -1,4 +1,4 @@
-import type { KubeObject } from "@trireme/api";
+import type { KubeObject, ManagedFieldsEntry } from "@trireme/api";
 
 /** GET with a {@link HistoryQuery} returns a {@link HistoryPage} of the entries whose objects the caller may read. */
 export const HISTORY_PATH = "/trireme/v1/history";
@@ -89,4 +89,6 @@ export interface ChangeObjects {
   readonly change: Change;
   readonly before?: KubeObject | undefined;
   readonly after?: KubeObject | undefined;
+  /** The `managedFields` of `before`, which an undo restores. */
+  readonly managedFields?: readonly ManagedFieldsEntry[] | undefined;
 }

@@ -8,4 +8,9 @@ export * from "./changes.ts";
 
 export * from "./node-records.ts";
 
-export * from "./undo.ts";
+export { readChange, readHistory } from "./read.ts";
+
+export { planUndo } from "./undo/plan.ts";
+export { runUndo } from "./undo/run.ts";
+export { describeObject, desiredState } from "./undo/state.ts";
+export type * from "./undo/types.ts";

@@ -4,6 +4,7 @@ import { valueAt } from "../custom-resources/json-path.ts";
 import { COMPOSE_MANAGER, isConvertedOver } from "../converted.ts";
 import { type KubeObject, type Resource, apiVersionOf } from "../resources.ts";
 import type { Message } from "../schema/message.ts";
+import { UNDO_MANAGER } from "../undo-manager.ts";
 import { compare } from "./compare.ts";
 import { type Shape, checkDistinct, fieldElement, fieldsWithin, formatPath, objectShape } from "./field-set.ts";
 import { type FieldTree, LEAF, difference, intersection, isEmpty, pathsIn, sameTree, union } from "./field-tree.ts";
@@ -124,7 +125,7 @@ function fieldsInEffect(shape: Shape, configuration: KubeObject, live: KubeObjec
 export function trackUpdate<T extends KubeObject>(request: UpdateRequest<T>): T {
   const { resource, live, updated, manager, subresource = "" } = request;
   const entries = startingEntries(live, subresource === "" ? updated.metadata.managedFields : undefined);
-  if (live !== undefined && entries.length === 0) return withEntries(updated, entries);
+  if (manager === UNDO_MANAGER || (live !== undefined && entries.length === 0)) return withEntries(updated, entries);
   const before = live === undefined ? emptyObject(resource) : writablePart(live, resource, subresource);
   const { changed, removed } = compare(shapeOf(resource), before, writablePart(updated, resource, subresource));
   const lost = union(changed, removed);

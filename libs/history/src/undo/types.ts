@@ -1,6 +1,5 @@
-import type { KubeObject } from "@trireme/api";
-import { TriremeError } from "@trireme/base";
-import type { Change, ObjectRef } from "./changes.ts";
+import type { KubeObject, ManagedFieldsEntry } from "@trireme/api";
+import type { Change, ObjectRef } from "../changes.ts";
 
 /** Sends a JSON request with the caller's credentials and returns the JSON response. Throws the Status as a TriremeError. */
 export type Send = (method: "GET" | "POST" | "PUT" | "DELETE", path: string, body?: unknown) => Promise<unknown>;
@@ -11,6 +10,8 @@ export interface UndoStep {
   readonly object: ObjectRef;
   readonly current?: KubeObject | undefined;
   readonly desired?: KubeObject | undefined;
+  /** The field managers before the change, which the write restores. */
+  readonly managedFields?: readonly ManagedFieldsEntry[] | undefined;
 }
 
 export interface UndoPlan {
@@ -20,14 +21,6 @@ export interface UndoPlan {
   readonly losses: readonly string[];
   /** Sentences on why the undo is refused, such as a later change of the object. Empty if it can run. */
   readonly conflicts: readonly string[];
-}
-
-/** Returns the writes that revert a change. Sends only reads. */
-export function planUndo(_send: Send, id: string): Promise<UndoPlan> {
-  throw new TriremeError("NotFound", id);
-}
-
-/** Runs the steps of a plan, with preconditions. Throws Conflict if an object has changed since the plan. */
-export function runUndo(_send: Send, plan: UndoPlan, _onStep?: (step: UndoStep) => void): Promise<void> {
-  throw new TriremeError("NotFound", plan.change.id);
+  /** Whether the only conflicts are objects that are still terminating, so that a later plan may succeed. */
+  readonly isWaiting?: boolean;
 }

@@ -1,0 +1,171 @@
+/** Reads the facts on which `revert.ts` and `restore.ts` decide. */
+import type { CustomResourceDefinition, KubeObject, PersistentVolume, PersistentVolumeClaim } from "@trireme/api";
+import { hasCode } from "@trireme/base";
+import type { Change, ChangeObjects, HistoryQuery, ObjectRef } from "../changes.ts";
+import { readChange, readHistory } from "../read.ts";
+import { collectionPath, objectPath, read, versionPath } from "./requests.ts";
+import {
+  type Deleted,
+  contains,
+  decideRestore,
+  dependentsOf,
+  groupResourceOf,
+  isReplacedByController,
+  isSameName,
+  volumeRef,
+} from "./restore.ts";
+import { type Decision, decideRevert, refusal } from "./revert.ts";
+import { builtInKind, describeObject } from "./state.ts";
+import type { Send, UndoPlan } from "./types.ts";
+
+/** Later changes whose objects are read. A difference that none of them explains refuses the undo. */
+const MAX_LATER_CHANGES = 20;
+/** The servers that recorded two changes may have different clocks. */
+const CLOCK_SKEW_MS = 60_000;
+/** How long after the deletion of a cluster-scoped owner its dependents are searched for in all namespaces. */
+const COLLECTION_MS = 600_000;
+const PARALLEL_READS = 8;
+
+/** Returns the writes that revert a change. Sends only reads. */
+export async function planUndo(send: Send, id: string): Promise<UndoPlan> {
+  const objects = await readChange(send, id);
+  const { change } = objects;
+  return { change, ...(await (change.verb === "delete" ? planRestore : planRevert)(send, objects)) };
+}
+
+async function planRevert(send: Send, objects: ChangeObjects): Promise<Decision> {
+  const { change } = objects;
+  const { object } = change;
+  const live = await read(send, objectPath(object));
+  const query = { namespace: object.namespace, resource: groupResourceOf(object), name: object.name };
+  const { changes } = await changesSince(send, change, query);
+  const updates = changes.filter((one) => one.verb === "update" && isSameName(one.object, object));
+  // An autoscaler repeats the same change, so only the newest of each sort is read.
+  const sorts = Map.groupBy(updates, ({ bySystem, fields }) => `${bySystem} ${fields.join(" ")}`);
+  const newest = [...sorts.values()].slice(0, MAX_LATER_CHANGES).map(([first]) => first!);
+  const decision = decideRevert(objects, live, await inBatches(newest, (one) => readChange(send, one.id)));
+  const content = decision.steps[0]?.verb === "delete" ? await findContent(send, change, live!) : undefined;
+  if (content === undefined) return decision;
+  return refusal(`${describeObject(object)} now has content, such as ${describeObject(content)}. Delete that first.`);
+}
+
+/** Returns an object that a user has created in a Namespace or of a definition, and that would be deleted with it. */
+async function findContent(
+  send: Send,
+  change: Change,
+  live: KubeObject,
+): Promise<Parameters<typeof describeObject>[0] | undefined> {
+  const kind = builtInKind(live);
+  if (kind === "CustomResourceDefinition") {
+    const { group, names, versions } = (live as CustomResourceDefinition).spec;
+    const apiVersion = `${group}/${versions.find(({ served }) => served)?.name}`;
+    const path = `${collectionPath({ apiVersion, resource: names.plural })}?limit=1`;
+    const [first] = (await read<{ items: KubeObject[] }>(send, path))?.items ?? [];
+    return first && { kind: names.kind, namespace: first.metadata.namespace, name: first.metadata.name };
+  }
+  if (kind !== "Namespace") return undefined;
+  const { changes } = await changesSince(send, change, { namespace: change.object.name });
+  const deleted = new Set(changes.filter(({ verb }) => verb === "delete").map(({ object }) => object.uid));
+  return changes.find(
+    ({ verb, bySystem, object }) =>
+      verb === "create" && !bySystem && contains(change.object, object) && !deleted.has(object.uid),
+  )?.object;
+}
+
+async function planRestore(send: Send, objects: ChangeObjects): Promise<Decision> {
+  const { change } = objects;
+  const { object } = change;
+  const root = await observe(send, objects);
+  if (object.namespace && builtInKind(object) !== "Namespace") {
+    const path = objectPath({ apiVersion: "v1", resource: "namespaces", name: object.namespace });
+    const namespace = await orForbidden(read(send, path));
+    if (namespace !== "forbidden" && (namespace === undefined || namespace.metadata.deletionTimestamp !== undefined)) {
+      return refusal(`Namespace ${object.namespace} has been deleted. Undo its deletion first.`);
+    }
+  }
+  const results = await inBatches(dependentQueries(change), (query) => changesSince(send, change, query));
+  const deletions = dependentsOf(
+    change,
+    results.flatMap(({ changes }) => changes),
+  );
+  const recorded = await inBatches(deletions, ({ id }) => readChange(send, id));
+  const dependents = await inBatches(
+    recorded.filter(({ before }) => !isReplacedByController(before!)),
+    (one) => observe(send, one),
+  );
+  const decision = decideRestore(root, dependents, await readOwners(send, [root, ...dependents]));
+  if (decision.steps.length === 0) return decision;
+  const problems = new Set(results.flatMap((one) => one.problems));
+  return { ...decision, losses: [...decision.losses, ...[...problems].map((one) => `Objects may be missing: ${one}`)] };
+}
+
+function dependentQueries({ object, time }: Change): HistoryQuery[] {
+  const anywhere = { until: time + COLLECTION_MS };
+  const kind = builtInKind(object);
+  if (kind === "Namespace") return [{ namespace: object.name }, anywhere];
+  if (kind === "CustomResourceDefinition") return [{ resource: object.name }, anywhere];
+  return [object.namespace ? { namespace: object.namespace } : anywhere];
+}
+
+/** Returns the changes after `change`, newest first. */
+async function changesSince(
+  send: Send,
+  change: Change,
+  query: HistoryQuery,
+): Promise<{ changes: Change[]; problems: readonly string[] }> {
+  const page = await readHistory(send, { ...query, type: "change", since: change.time - CLOCK_SKEW_MS });
+  return {
+    changes: (page.entries as Change[]).filter(({ id, revision }) => revision >= change.revision && id !== change.id),
+    problems: [...page.problems, ...(page.continue === undefined ? [] : ["too many changes have followed"])],
+  };
+}
+
+async function observe(send: Send, objects: ChangeObjects): Promise<Deleted> {
+  const before = objects.before!;
+  const live = await read(send, objectPath(objects.change.object));
+  const name = builtInKind(before) === "PersistentVolumeClaim" && (before as PersistentVolumeClaim).spec.volumeName;
+  const volume = name ? await orForbidden(read<PersistentVolume>(send, objectPath(volumeRef(name)))) : undefined;
+  return { ...objects, before, live, volume };
+}
+
+/** Maps the uids of owners that are not restored to those of the objects that have their names now. */
+async function readOwners(send: Send, all: readonly Deleted[]): Promise<Map<string, string>> {
+  const seen = new Set(all.map(({ change }) => change.object.uid));
+  const uids = new Map<string, string>();
+  for (const { metadata } of all.map(({ before }) => before)) {
+    for (const owner of metadata.ownerReferences ?? []) {
+      if (seen.has(owner.uid)) continue;
+      seen.add(owner.uid);
+      const live = await orForbidden(readByKind(send, { ...owner, namespace: metadata.namespace }));
+      if (live === "forbidden") uids.set(owner.uid, owner.uid);
+      else if (live !== undefined && !live.metadata.deletionTimestamp) uids.set(owner.uid, live.metadata.uid ?? "");
+    }
+  }
+  return uids;
+}
+
+async function readByKind(send: Send, object: Omit<ObjectRef, "resource">): Promise<KubeObject | undefined> {
+  type Discovery = { resources: { name: string; kind: string; namespaced: boolean }[] };
+  const { resources = [] } = (await read<Discovery>(send, versionPath(object.apiVersion))) ?? {};
+  const found = resources.find(({ name, kind }) => kind === object.kind && !name.includes("/"));
+  if (found === undefined) return undefined;
+  const namespace = found.namespaced ? object.namespace : undefined;
+  return read(send, objectPath({ ...object, resource: found.name, namespace }));
+}
+
+async function orForbidden<T>(request: Promise<T>): Promise<T | "forbidden"> {
+  try {
+    return await request;
+  } catch (thrown) {
+    if (hasCode(thrown, "Forbidden")) return "forbidden";
+    throw thrown;
+  }
+}
+
+async function inBatches<T, R>(items: readonly T[], work: (item: T) => Promise<R>): Promise<R[]> {
+  const results: R[] = [];
+  for (let i = 0; i < items.length; i += PARALLEL_READS) {
+    results.push(...(await Promise.all(items.slice(i, i + PARALLEL_READS).map(work))));
+  }
+  return results;
+}

@@ -1,0 +1,264 @@
+/** Decides the undo of a deletion. */
+import {
+  COMPOSE_MANAGER,
+  type Job,
+  type KubeObject,
+  type PersistentVolume,
+  type Pod,
+  type Service,
+  VOLUME_NAMESPACE,
+  controllerOf,
+  isDiscarded,
+  isPodTerminal,
+} from "@trireme/api";
+import type { Change, ChangeObjects, ObjectRef } from "../changes.ts";
+import { fieldAt, withField, without } from "./fields.ts";
+import { type Decision, refusal } from "./revert.ts";
+import { builtInKind, describeObject, desiredState, hasProvisionedVolume, isRestored, replacementOf } from "./state.ts";
+import type { UndoStep } from "./types.ts";
+
+/** A deleted object and the present state of what it refers to. */
+export interface Deleted extends ChangeObjects {
+  readonly before: KubeObject;
+  /** The object that has its name now. */
+  readonly live: KubeObject | undefined;
+  /** The volume of a claim. */
+  readonly volume?: PersistentVolume | "forbidden" | undefined;
+}
+
+/** Kinds that their controller creates again. */
+const REPLACEABLE = new Set(["Pod", "ReplicaSet", "ControllerRevision", "Job", "EndpointSlice"]);
+const NEVER_RESTORED = new Set(["Event", "Lease", "Endpoints"]);
+
+/**
+ * The order of creation; "" stands for all other kinds. Pods start after their configuration and their policies. A
+ * quota comes last, because it rejects objects until its usage is computed.
+ */
+const ORDER = [
+  ["Namespace", "CustomResourceDefinition"],
+  ["ServiceAccount", "Role", "ClusterRole"],
+  ["Secret", "ConfigMap", "PersistentVolumeClaim", "Service", "NetworkPolicy", "RoleBinding"],
+  ["LimitRange"],
+  [""],
+  ["Deployment", "StatefulSet", "DaemonSet", "ReplicaSet", "ReplicationController", "CronJob", "Job", "Pod"],
+  ["HorizontalPodAutoscaler", "ResourceQuota"],
+];
+
+export function groupResourceOf({ apiVersion, resource }: ObjectRef): string {
+  return apiVersion.includes("/") ? `${resource}.${apiVersion.split("/")[0]}` : resource;
+}
+
+export function isSameName(a: ObjectRef, b: ObjectRef): boolean {
+  return groupResourceOf(a) === groupResourceOf(b) && a.namespace === b.namespace && a.name === b.name;
+}
+
+/** Whether an object is in the Namespace, or is a custom resource of the definition. */
+export function contains(container: ObjectRef, object: ObjectRef): boolean {
+  const kind = builtInKind(container);
+  if (kind === "Namespace") return object.namespace === container.name;
+  return kind === "CustomResourceDefinition" && groupResourceOf(object) === container.name;
+}
+
+/** Returns the deletions that followed from `root`: its content, and what the garbage collector deleted. */
+export function dependentsOf(root: Change, changes: readonly Change[]): Change[] {
+  const later = changes.filter(({ revision }) => revision >= root.revision).toSorted((a, b) => a.revision - b.revision);
+  const successor = later.find(({ verb, object }) => verb === "create" && isSameName(object, root.object));
+  const found = new Map([[root.object.uid, root]]);
+  // The deletion of an owner is requested before that of its dependents, so one pass finds all levels.
+  for (const change of later) {
+    if (change.verb !== "delete" || found.has(change.object.uid)) continue;
+    const isContent = contains(root.object, change.object) && change.revision < (successor?.revision ?? Infinity);
+    if (isContent || (change.bySystem && change.owners.some((uid) => found.has(uid)))) {
+      found.set(change.object.uid, change);
+    }
+  }
+  // An operator may have created an object again while its namespace was emptied.
+  const key = ({ object }: Change): string => `${groupResourceOf(object)}/${object.namespace}/${object.name}`;
+  const firsts = [...Map.groupBy(found.values(), key).values()].map(([first]) => first!);
+  return firsts.filter((one) => one !== root && !NEVER_RESTORED.has(builtInKind(one.object)));
+}
+
+/** Whether the cluster creates the object again by itself. */
+export function isReplacedByController(object: KubeObject): boolean {
+  const kind = builtInKind(object);
+  const controller = controllerOf(object);
+  if (kind === "ConfigMap") return object.metadata.name === "kube-root-ca.crt";
+  if (kind === "PersistentVolumeClaim") return controller?.kind === "Pod";
+  return controller !== undefined && REPLACEABLE.has(kind);
+}
+
+/**
+ * Returns the steps that create `root` and its dependents again. `owners` maps the uids of other owners to those of the
+ * objects that have their names now; an owner that no longer exists has no entry.
+ */
+export function decideRestore(
+  root: Deleted,
+  dependents: readonly Deleted[],
+  owners: ReadonlyMap<string, string>,
+): Decision {
+  const name = describeObject(root.change.object);
+  const obstacle = obstacleOf(root);
+  if (obstacle !== undefined) return refusal(`${name} ${obstacle}.`);
+  const terminating = [root, ...dependents].filter(({ live }) => live?.metadata.deletionTimestamp !== undefined);
+  if (terminating.length > 0) {
+    const conflicts = terminating.map(({ change }) => `${describeObject(change.object)} is still terminating.`);
+    return { ...refusal(...conflicts), isWaiting: true };
+  }
+  const finished = dependents.filter(isFinished);
+  const restored = inCreationOrder([root, ...dependents.filter((one) => !finished.includes(one))]);
+  // The run replaces the uids of the owners that it creates.
+  const uids = new Map(owners);
+  for (const { change, live } of restored) uids.set(change.object.uid, live?.metadata.uid ?? change.object.uid);
+  const decisions = restored.map((one) => restoreOne(one, uids));
+  const steps = decisions.flatMap((one) => one.steps);
+  if (steps.length === 0) return refusal(`${name} has already been restored.`);
+  const losses = [
+    ...decisions.flatMap((one) => one.losses),
+    ...finished.map(({ change }) => `${describeObject(change.object)} had finished, and is not run again.`),
+  ];
+  return { steps, losses: [...new Set(losses)], conflicts: [] };
+}
+
+function obstacleOf(root: Deleted): string | undefined {
+  const { before, live } = root;
+  if (builtInKind(before) === "Node") return "can only come back by joining the cluster again";
+  if (isReplacedByController(before)) return "is managed by a controller, which replaces it if it is needed";
+  if (live === undefined || live.metadata.deletionTimestamp !== undefined) return undefined;
+  if (isRestored(replacementOf(root), live) || isDefaultAccount(live)) return undefined;
+  return "has been created again since. Delete that one first";
+}
+
+/** Whether the object is a task that has run. One-shot services of compose are excepted: others wait for them. */
+function isFinished({ before, managedFields = [] }: Deleted): boolean {
+  const kind = builtInKind(before);
+  if (kind === "Pod") return isPodTerminal(before as Pod);
+  if (kind !== "Job" || managedFields.some(({ manager }) => manager === COMPOSE_MANAGER)) return false;
+  const conditions = (before as Job).status?.conditions ?? [];
+  return conditions.some(({ type, status }) => ["Complete", "Failed"].includes(type) && status === "True");
+}
+
+/** Whether the object is a ServiceAccount as the cluster creates it in each namespace. */
+export function isDefaultAccount(object: KubeObject): boolean {
+  const { apiVersion: _a, kind: _k, metadata, ...rest } = desiredState(object);
+  const isPlain = Object.keys(rest).length === 0 && !metadata.annotations && !metadata.labels;
+  return builtInKind(object) === "ServiceAccount" && metadata.name === "default" && isPlain;
+}
+
+/** Sorts by {@link ORDER}, with owners before their dependents. Claims do not wait: their owner would create empty ones. */
+function inCreationOrder(all: readonly Deleted[]): Deleted[] {
+  const byUid = new Map(all.map((one) => [one.change.object.uid, one]));
+  const indexOf = (kind: string): number => ORDER.findIndex((kinds) => kinds.includes(kind));
+  const rankOf = ({ before }: Deleted): number => {
+    const index = indexOf(builtInKind(before));
+    return index < 0 ? indexOf("") : index;
+  };
+  const seen = new Set<Deleted>();
+  const visit = (one: Deleted | undefined): Deleted[] => {
+    if (one === undefined || seen.has(one)) return [];
+    seen.add(one);
+    const owners = isClaim(one) ? [] : one.change.owners;
+    return [...owners.flatMap((uid) => visit(byUid.get(uid))), one];
+  };
+  const isClaim = ({ before }: Deleted): boolean => builtInKind(before) === "PersistentVolumeClaim";
+  const sorted = all.toSorted((a, b) => rankOf(a) - rankOf(b));
+  const isEarly = (one: Deleted): boolean => rankOf(one) === 0 || isClaim(one);
+  const hasOwner = ({ change }: Deleted): boolean => change.owners.some((uid) => byUid.has(uid));
+  // An owned object must not move its owner, such as a Deployment, ahead of the owner's configuration.
+  const rest = [...sorted.filter((one) => !hasOwner(one)), ...sorted];
+  return [...sorted.filter(isEarly), ...rest].flatMap(visit);
+}
+
+function restoreOne(deleted: Deleted, uids: ReadonlyMap<string, string>): Pick<Decision, "steps" | "losses"> {
+  const { change, before, live, managedFields } = deleted;
+  const { object } = change;
+  const name = describeObject(object);
+  const references = before.metadata.ownerReferences ?? [];
+  const owners = references.flatMap((owner) => (uids.has(owner.uid) ? [{ ...owner, uid: uids.get(owner.uid) }] : []));
+  const desired = desiredState(withField(replacementOf(deleted), ["metadata", "ownerReferences"], owners));
+  if (isDefaultAccount(desired)) return { steps: [], losses: lossesOf(before, name) };
+  if (live !== undefined && isDefaultAccount(live)) {
+    const current = desiredState(live);
+    const present = { ...object, uid: live.metadata.uid ?? "" };
+    return { steps: [{ verb: "update", object: present, current, desired, managedFields }], losses: [] };
+  }
+  if (live !== undefined) {
+    return { steps: [], losses: isRestored(desired, live) ? [] : [`${name} exists again, and stays as it is.`] };
+  }
+  const orphaned = references
+    .filter(({ uid }) => !uids.has(uid))
+    .map((owner) => `${name} comes back without its owner ${describeObject(owner)}, which no longer exists.`);
+  const data = restoreData(deleted, desired);
+  return {
+    steps: [...data.steps, { verb: "create", object, desired: data.desired, managedFields }],
+    losses: [...orphaned, ...data.losses, ...lossesOf(before, name)],
+  };
+}
+
+/** Decides how a claim gets its volume back. The volume controller binds a local volume again, also for a tenant. */
+function restoreData(
+  { change, before, volume }: Deleted,
+  desired: KubeObject,
+): { steps: UndoStep[]; losses: string[]; desired: KubeObject } {
+  const volumeName = fieldAt(before, ["spec", "volumeName"]) as string | undefined;
+  if (builtInKind(before) !== "PersistentVolumeClaim" || !volumeName) return { steps: [], losses: [], desired };
+  const name = describeObject(change.object);
+  const loss = (text: string): ReturnType<typeof restoreData> => ({ steps: [], losses: [`${name} ${text}.`], desired });
+  const isProvisioned = hasProvisionedVolume(before);
+  if (volume === "forbidden") {
+    return isProvisioned
+      ? loss("starts empty if its volume has been removed. By default that happens after a day, or if the disk is full")
+      : loss(`stays pending until an administrator makes the volume ${volumeName} available`);
+  }
+  const holder = volume?.spec.claimRef?.uid;
+  if (volume === undefined || isDiscarded(volume) || (holder !== undefined && holder !== change.object.uid)) {
+    const result = isProvisioned ? "starts empty" : "stays pending";
+    return loss(`${result}: its volume ${volumeName} has been removed or bound to another claim`);
+  }
+  if (holder !== undefined && isProvisioned && volume.metadata.annotations?.[VOLUME_NAMESPACE] !== undefined) {
+    return { steps: [], losses: [], desired };
+  }
+  const current = desiredState(volume);
+  const reserved = without(current, [
+    ["spec", "claimRef", "uid"],
+    ["spec", "claimRef", "resourceVersion"],
+  ]);
+  const object = { ...volumeRef(volumeName), uid: volume.metadata.uid ?? "" };
+  return {
+    steps: holder === undefined ? [] : [{ verb: "update", object, current, desired: reserved }],
+    losses: [],
+    desired: withField(desired, ["spec", "volumeName"], volumeName),
+  };
+}
+
+export function volumeRef(name: string): Omit<ObjectRef, "uid"> {
+  return { apiVersion: "v1", kind: "PersistentVolume", resource: "persistentvolumes", name };
+}
+
+function lossesOf(object: KubeObject, name: string): string[] {
+  const pods = "Pods start anew: their memory and their files outside of claims, as in emptyDir volumes, are lost.";
+  switch (builtInKind(object)) {
+    case "Namespace":
+      return [`Images that were pushed to ${name} may have to be pushed again.`];
+    case "Deployment":
+    case "StatefulSet":
+    case "DaemonSet":
+      return [pods, "The earlier revisions of workloads, which `tri rollout undo` uses, are lost."];
+    case "Pod":
+    case "ReplicaSet":
+    case "ReplicationController":
+      return [pods];
+    case "Job":
+      return [`${name} runs again from the start.`];
+    case "CronJob":
+      return [`The past Jobs of ${name} are lost, and missed runs are skipped.`];
+    case "ServiceAccount":
+      return ["Tokens of deleted ServiceAccounts stay invalid. New pods receive new ones."];
+    case "Service": {
+      const { selector, type } = (object as Service).spec ?? {};
+      if (type === "LoadBalancer") return [`${name} may receive another external address.`];
+      return selector === undefined && type !== "ExternalName" ? [`The endpoints of ${name} are lost.`] : [];
+    }
+    default:
+      return [];
+  }
+}

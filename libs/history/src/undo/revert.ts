@@ -1,0 +1,71 @@
+/** Decides the undo of a create or an update. */
+import type { KubeObject } from "@trireme/api";
+import type { ChangeObjects } from "../changes.ts";
+import { type Path, differences, fieldAt, formatPaths, overlaps, withFieldsOf } from "./fields.ts";
+import { builtInKind, describeObject, desiredState, driftOf } from "./state.ts";
+import type { UndoPlan } from "./types.ts";
+
+export type Decision = Omit<UndoPlan, "change">;
+
+export function refusal(...conflicts: string[]): Decision {
+  return { steps: [], losses: [], conflicts };
+}
+
+/** `later` has the changes of the object since, newest first. */
+export function decideRevert(
+  { change, before, after, managedFields }: ChangeObjects,
+  live: KubeObject | undefined,
+  later: readonly ChangeObjects[],
+): Decision {
+  const name = describeObject(change.object);
+  if (live === undefined || live.metadata.deletionTimestamp !== undefined) {
+    return refusal(`${name} has been deleted since.${before === undefined ? "" : " Undo the deletion first."}`);
+  }
+  const current = desiredState(live);
+  const object = { ...change.object, uid: live.metadata.uid ?? "" };
+  if (before === undefined && object.uid !== change.object.uid) {
+    return refusal(`${name} has been deleted and created again since.`);
+  }
+  if (before !== undefined && changedFields(before, live).length === 0) {
+    return refusal(`${name} is already as it was before this change.`);
+  }
+  // The comparison decides, not the history: the history may lag, and a later change may have been undone.
+  const drift = driftOf(after!, live);
+  const authorOf = (path: Path): ChangeObjects["change"] | undefined =>
+    later.find((one) => changedFields(one.before, one.after).some((other) => overlaps(path, other)))?.change;
+  const edited = drift.filter((path) => !authorOf(path)?.bySystem);
+  if (edited.length > 0) {
+    const author = edited.map(authorOf).find(Boolean);
+    const fix = author === undefined ? "" : ` Undo change ${author.id} of ${author.user || "an unknown user"} first.`;
+    return refusal(`${name} has changed since, in ${formatPaths(edited)}.${fix}`);
+  }
+  if (before === undefined) {
+    const losses = builtInKind(live) === "PersistentVolumeClaim" ? [`${name} is deleted with its data.`] : [];
+    return { steps: [{ verb: "delete", object, current }], losses, conflicts: [] };
+  }
+  const changed = changedFields(before, after);
+  const kept = changed.filter((path) => drift.some((other) => overlaps(path, other)));
+  const reverted = changed.filter((path) => !kept.includes(path));
+  const desired = desiredState(withFieldsOf(current, before, reverted));
+  const losses = kept.length === 0 ? [] : [`A controller has since set ${formatPaths(kept)} of ${name}, which stays.`];
+  if (differences(current, desired).length === 0) return refusal(...losses, `Nothing is left to undo in ${name}.`);
+  const obstacle = irreversible(current, reverted);
+  if (obstacle !== undefined) return refusal(`${name} ${obstacle}.`);
+  return { steps: [{ verb: "update", object, current, desired, managedFields }], losses, conflicts: [] };
+}
+
+function changedFields(before: KubeObject | undefined, after: KubeObject | undefined): Path[] {
+  return before === undefined || after === undefined ? [] : differences(desiredState(before), desiredState(after));
+}
+
+/** Explains the common changes that the API accepts in one direction only. The server rejects the others. */
+function irreversible(current: KubeObject, reverted: readonly Path[]): string | undefined {
+  const kind = builtInKind(current);
+  const touches = (...path: string[]): boolean => reverted.some((other) => overlaps(path, other));
+  if (kind === "PersistentVolumeClaim" && touches("spec", "resources")) return "cannot shrink";
+  const isImmutable = ["ConfigMap", "Secret"].includes(kind) && fieldAt(current, ["immutable"]) === true;
+  if (isImmutable && (touches("immutable") || touches("data") || touches("binaryData"))) {
+    return "is immutable: delete it and create it again";
+  }
+  return undefined;
+}

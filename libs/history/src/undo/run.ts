@@ -1,0 +1,179 @@
+import { type KubeObject, UNDO_MANAGER } from "@trireme/api";
+import { TriremeError, errorFrom, hasCode } from "@trireme/base";
+import { differences, overlaps, withField, withFieldsOf } from "./fields.ts";
+import { collectionPath, objectPath, read } from "./requests.ts";
+import { isDefaultAccount } from "./restore.ts";
+import { builtInKind, describeObject, desiredState, driftOf, isRestored, withoutAddresses } from "./state.ts";
+import type { Send, UndoPlan, UndoStep } from "./types.ts";
+
+const AS_UNDO = `?fieldManager=${UNDO_MANAGER}`;
+const OWNERS = ["metadata", "ownerReferences"];
+/** Attempts of a write that races with a status update, or that needs a new definition or namespace to be ready. */
+const MAX_ATTEMPTS = 50;
+const RETRY_MS = 200;
+
+/**
+ * Runs the steps of a plan, with preconditions. Throws Conflict if an object has changed since the plan. After a
+ * failure, a new plan has the remaining steps. Returns sentences on losses that the plan could not foresee.
+ *
+ * `onStep` is called after each step. Without `sleep`, retries are not delayed.
+ */
+export async function runUndo(
+  send: Send,
+  plan: UndoPlan,
+  onStep?: (step: UndoStep) => void,
+  sleep: (ms: number) => Promise<unknown> = async () => undefined,
+): Promise<readonly string[]> {
+  if (plan.conflicts.length > 0) throw new TriremeError("Conflict", plan.conflicts.join(" "));
+  const run = new UndoRun(send, sleep, plan);
+  for (const step of plan.steps) {
+    await (step.verb === "create" ? run.create(step) : run.modify(step));
+    onStep?.(step);
+  }
+  await run.addLateOwners();
+  return run.losses;
+}
+
+class UndoRun {
+  readonly losses: string[] = [];
+  private readonly send: Send;
+  private readonly sleep: (ms: number) => Promise<unknown>;
+  /** The new uid of each object to create, by its old one. Undefined until it is created. */
+  private readonly uids: Map<string, string | undefined>;
+  /** Objects that were created before one of their owners. */
+  private readonly early: UndoStep[] = [];
+
+  constructor(send: Send, sleep: (ms: number) => Promise<unknown>, { steps }: UndoPlan) {
+    this.send = send;
+    this.sleep = sleep;
+    this.uids = new Map(steps.filter(({ verb }) => verb === "create").map(({ object }) => [object.uid, undefined]));
+  }
+
+  async create(step: UndoStep): Promise<void> {
+    const { object } = step;
+    const owners = this.ownersOf(step);
+    if (owners?.length !== step.desired!.metadata.ownerReferences?.length) this.early.push(step);
+    const desired = withField(step.desired!, OWNERS, owners);
+    const post = (body: KubeObject): Promise<unknown> =>
+      this.send("POST", collectionPath(object) + AS_UNDO, withManagers(body, step));
+    let created: KubeObject;
+    try {
+      // A definition is served, a namespace has its default ServiceAccount and a quota its usage a moment after its creation.
+      const isNotReady = (thrown: unknown): boolean =>
+        hasCode(thrown, "NotFound") ||
+        /service ?account.* not found|status unknown for quota/.test(errorFrom(thrown).message);
+      created = await this.retry(isNotReady, () => this.withFreeAddresses(step, desired, post));
+    } catch (thrown) {
+      const live = hasCode(thrown, "AlreadyExists") ? await read(this.send, objectPath(object)) : undefined;
+      if (live === undefined) throw thrown;
+      created = live;
+      await this.acceptExisting({ ...step, desired }, live);
+    }
+    this.uids.set(object.uid, created.metadata.uid);
+  }
+
+  /** Handles an object that was created after the plan. Only the cluster or a restored owner may have done that. */
+  private async acceptExisting(step: UndoStep, live: KubeObject): Promise<void> {
+    const { uid = "", ownerReferences = [], deletionTimestamp } = live.metadata;
+    if (deletionTimestamp !== undefined) throw changedSincePlan(step);
+    if (isRestored(step.desired!, live)) return;
+    if (isDefaultAccount(live)) {
+      return this.modify({ ...step, verb: "update", object: { ...step.object, uid }, current: desiredState(live) });
+    }
+    const restored = new Set(this.uids.values());
+    if (!ownerReferences.some((owner) => restored.has(owner.uid))) throw changedSincePlan(step);
+    this.losses.push(`${describeObject(step.object)} was created again by its owner, and stays as it is.`);
+  }
+
+  /** Updates or deletes. The plan has no resourceVersion, because a status update must not fail the undo. */
+  async modify(step: UndoStep): Promise<void> {
+    const path = objectPath(step.object);
+    await this.retryConflicts(async () => {
+      const live = await read(this.send, path);
+      const { uid, resourceVersion, deletionTimestamp } = live?.metadata ?? {};
+      if (live === undefined || uid !== step.object.uid || deletionTimestamp !== undefined) {
+        throw changedSincePlan(step);
+      }
+      if (driftOf(step.current!, live).length > 0) throw changedSincePlan(step);
+      if (step.desired === undefined) {
+        return this.send("DELETE", path, { preconditions: { uid, resourceVersion }, propagationPolicy: "Background" });
+      }
+      const paths = differences(step.current, step.desired);
+      const moved = differences(step.current, desiredState(live));
+      if (moved.some((one) => paths.some((other) => overlaps(one, other)))) throw changedSincePlan(step);
+      const next = withFieldsOf(live, step.desired, paths);
+      return this.withFreeAddresses(step, next, (body) => this.send("PUT", path + AS_UNDO, withManagers(body, step)));
+    });
+  }
+
+  async addLateOwners(): Promise<void> {
+    for (const step of this.early) {
+      const path = objectPath(step.object);
+      await this.retryConflicts(async () => {
+        const live = await read(this.send, path);
+        if (live === undefined || live.metadata.uid !== this.uids.get(step.object.uid)) throw changedSincePlan(step);
+        await this.send("PUT", path + AS_UNDO, withField(live, OWNERS, this.ownersOf(step)));
+      });
+    }
+  }
+
+  /** Leaves out owners that do not exist yet: the garbage collector would delete the object. */
+  private ownersOf({ desired }: UndoStep): KubeObject["metadata"]["ownerReferences"] {
+    return desired?.metadata.ownerReferences?.flatMap((owner) => {
+      const uid = this.uids.has(owner.uid) ? this.uids.get(owner.uid) : owner.uid;
+      return uid === undefined ? [] : [{ ...owner, uid }];
+    });
+  }
+
+  /** Writes an object. A Service whose cluster IP or node ports have been taken receives new ones. */
+  private async withFreeAddresses(
+    step: UndoStep,
+    body: KubeObject,
+    write: (body: KubeObject) => Promise<unknown>,
+  ): Promise<KubeObject> {
+    try {
+      return (await write(body)) as KubeObject;
+    } catch (thrown) {
+      const { message } = errorFrom(thrown);
+      if (builtInKind(body) !== "Service" || !message.includes("already allocated")) throw thrown;
+      const which = message.includes("clusterIP") ? "clusterIP" : "nodePort";
+      const next = withoutAddresses(body, which);
+      if (differences(body, next).length === 0) throw thrown;
+      const written = await this.withFreeAddresses(step, next, write);
+      this.losses.push(`${describeObject(step.object)} has a new ${which}, because another Service has the old one.`);
+      return written;
+    }
+  }
+
+  private retryConflicts<T>(work: () => Promise<T>): Promise<T> {
+    return this.retry((thrown) => hasCode(thrown, "Conflict") && !(thrown instanceof ChangedSincePlan), work);
+  }
+
+  private async retry<T>(isTransient: (thrown: unknown) => boolean, work: () => Promise<T>): Promise<T> {
+    for (let attempt = 1; ; attempt++) {
+      try {
+        return await work();
+      } catch (thrown) {
+        if (attempt === MAX_ATTEMPTS || !isTransient(thrown)) throw thrown;
+      }
+      await this.sleep(RETRY_MS);
+    }
+  }
+}
+
+/** A conflict that a retry does not resolve. */
+class ChangedSincePlan extends TriremeError {}
+
+function changedSincePlan({ object }: UndoStep): TriremeError {
+  return new ChangedSincePlan("Conflict", `${describeObject(object)} has changed since the undo was planned`);
+}
+
+/** Restores the field managers, so that a later apply conflicts and prunes as if the change had not happened. */
+function withManagers(object: KubeObject, { managedFields }: UndoStep): KubeObject {
+  if (managedFields === undefined) return object;
+  const entries = [
+    ...managedFields.filter(({ subresource }) => subresource !== "status"),
+    ...(object.metadata.managedFields ?? []).filter(({ subresource }) => subresource === "status"),
+  ];
+  return withField(object, ["metadata", "managedFields"], entries);
+}

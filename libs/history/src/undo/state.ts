@@ -1,0 +1,153 @@
+/** The part of an object that an undo compares and writes. */
+import {
+  type Job,
+  type KubeObject,
+  MOVED_FROM,
+  MOVE_REQUEST,
+  type PersistentVolumeClaim,
+  RESTORED_FROM,
+  RESTORE_REQUEST,
+  SELECTED_NODE,
+  type Secret,
+  type Service,
+  namespaceIdentity,
+} from "@trireme/api";
+import type { ChangeObjects, ObjectRef } from "../changes.ts";
+import { type Path, differences, fieldAt, withField, without } from "./fields.ts";
+
+const annotation = (key: string): Path => ["metadata", "annotations", key];
+
+const SET_BY_SERVER: readonly Path[] = [
+  ["status"],
+  ...[
+    "uid",
+    "resourceVersion",
+    "generation",
+    "creationTimestamp",
+    "deletionTimestamp",
+    "deletionGracePeriodSeconds",
+    "managedFields",
+    "selfLink",
+  ].map((key) => ["metadata", key]),
+  ...[
+    "deployment.kubernetes.io/revision",
+    "deprecated.daemonset.template.generation",
+    "pv.kubernetes.io/bind-completed",
+    "pv.kubernetes.io/bound-by-controller",
+    "volume.kubernetes.io/storage-provisioner",
+    "trireme.dev/stable-replica-set",
+    SELECTED_NODE,
+  ].map(annotation),
+];
+
+/** Finalizers that belong to one deletion or to one run of a pod. */
+const TRANSIENT_FINALIZERS = new Set([
+  "foregroundDeletion",
+  "orphan",
+  "batch.kubernetes.io/job-tracking",
+  "customresourcecleanup.apiextensions.k8s.io",
+]);
+
+const JOB_UID_LABELS = ["controller-uid", "batch.kubernetes.io/controller-uid"];
+
+/** Fields that are assigned after the creation, by kind. The history does not record each of these writes. */
+const ASSIGNED: Readonly<Record<string, readonly Path[]>> = {
+  Pod: [["spec", "nodeName"]],
+  PersistentVolumeClaim: [["spec", "volumeName"]],
+  PersistentVolume: [["spec", "claimRef"]],
+};
+
+/** Returns the kind of a built-in object, and "" for a custom resource, whose kind may have the same name. */
+export function builtInKind({ apiVersion = "", kind = "" }: Pick<KubeObject, "apiVersion" | "kind">): string {
+  const [group = "", version] = apiVersion.split("/");
+  return version === undefined || !group.includes(".") || /^(?:[a-z]+\.){1,2}k8s\.io$/.test(group) ? kind : "";
+}
+
+/** Returns a name such as `Deployment shop/web`. */
+export function describeObject({ kind, namespace, name }: Pick<ObjectRef, "kind" | "namespace" | "name">): string {
+  return `${kind} ${namespace ? `${namespace}/` : ""}${name}`;
+}
+
+/** Returns an object without its status and without the fields that the server and its controllers maintain. */
+export function desiredState(object: KubeObject): KubeObject {
+  return withoutEmpty(without(object, SET_BY_SERVER));
+}
+
+function withoutEmpty(object: KubeObject): KubeObject {
+  const paths = ["annotations", "labels", "finalizers", "ownerReferences"].map((key) => ["metadata", key]);
+  return without(
+    object,
+    paths.filter((path) => Object.keys(fieldAt(object, path) ?? {}).length === 0),
+  );
+}
+
+/** Returns the fields in which two states differ, except those that change in the normal life of an object. */
+export function driftOf(expected: KubeObject, current: KubeObject): Path[] {
+  const ignored = [["metadata", "finalizers"], ...(ASSIGNED[builtInKind(current)] ?? [])];
+  return differences(without(desiredState(expected), ignored), without(desiredState(current), ignored));
+}
+
+/** Whether `current` is the result of creating `desired`, apart from the values that each new object receives. */
+export function isRestored(desired: KubeObject, current: KubeObject): boolean {
+  const kind = builtInKind(desired);
+  if (kind === "Namespace") return namespaceIdentity(desired) === namespaceIdentity(current);
+  const comparable = (object: KubeObject): KubeObject =>
+    without(withoutAddresses(withoutGenerated(object), "all"), [["metadata", "ownerReferences"]]);
+  return driftOf(comparable(desired), comparable(current)).length === 0;
+}
+
+/** Returns the object that replaces a deleted one. */
+export function replacementOf({ before, managedFields = [] }: ChangeObjects): KubeObject {
+  const deleted = before!;
+  const finalizers = deleted.metadata.finalizers?.filter((one) => !TRANSIENT_FINALIZERS.has(one));
+  const object = desiredState(withField(withoutGenerated(deleted), ["metadata", "finalizers"], finalizers));
+  switch (builtInKind(deleted)) {
+    case "Namespace":
+      return withField(object, annotation(RESTORED_FROM), namespaceIdentity(deleted));
+    case "PersistentVolumeClaim": {
+      const claim = without(object, [MOVE_REQUEST, MOVED_FROM, RESTORE_REQUEST].map(annotation));
+      if (!hasProvisionedVolume(deleted)) return withoutEmpty(claim);
+      // With `volumeName` the claim would stay pending for ever if the volume is gone.
+      return withField(without(claim, [["spec", "volumeName"]]), annotation(RESTORED_FROM), deleted.metadata.uid);
+    }
+    case "Pod": {
+      const isPinned = managedFields.some(
+        ({ subresource, fieldsV1 }) => !subresource && fieldAt(fieldsV1, ["f:spec", "f:nodeName"]) !== undefined,
+      );
+      return without(object, [["spec", "ephemeralContainers"], ...(isPinned ? [] : [["spec", "nodeName"]])]);
+    }
+    default:
+      return object;
+  }
+}
+
+/** Whether a provisioner has created the claim's volume. */
+export function hasProvisionedVolume(claim: KubeObject): boolean {
+  return /^pvc-[0-9a-f-]{36}$/.test((claim as PersistentVolumeClaim).spec.volumeName ?? "");
+}
+
+/** Removes the fields that are derived from a uid. */
+function withoutGenerated(object: KubeObject): KubeObject {
+  const kind = builtInKind(object);
+  if (kind === "Job" && !(object as Job).spec.manualSelector) {
+    const labels = JOB_UID_LABELS.flatMap((key) => [
+      ["metadata", "labels", key],
+      ["spec", "template", "metadata", "labels", key],
+    ]);
+    return without(object, [["spec", "selector"], ...labels]);
+  }
+  const isToken = kind === "Secret" && (object as Secret).type === "kubernetes.io/service-account-token";
+  return isToken ? without(object, [["data"], annotation("kubernetes.io/service-account.uid")]) : object;
+}
+
+/** Removes allocated values from a Service, so that the server allocates new ones. Returns other objects unchanged. */
+export function withoutAddresses(object: KubeObject, which: "clusterIP" | "nodePort" | "all"): KubeObject {
+  if (builtInKind(object) !== "Service") return object;
+  let { spec = {} } = object as Service;
+  if (which !== "nodePort" && spec.clusterIP !== "None") spec = without(spec, [["clusterIP"], ["clusterIPs"]]);
+  if (which !== "clusterIP") {
+    const ports = spec.ports?.map((port) => without(port, [["nodePort"]]));
+    spec = withField(without(spec, [["healthCheckNodePort"]]), ["ports"], ports);
+  }
+  return withField(object, ["spec"], spec);
+}
