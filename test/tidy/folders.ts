@@ -19,7 +19,7 @@ const FOLDER_LAYERS: Readonly<Record<string, readonly (readonly string[])[]>> = 
   "services/cli": [
     ["commands"],
     ["watch"],
-    ["stack", "uninstall"],
+    ["history", "stack", "uninstall"],
     ["backup", "cluster", "forecast", "images", "manifests", "testing", "users", "volumes"],
     ["pods"],
     ["objects"],

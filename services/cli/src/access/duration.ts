@@ -1,4 +1,5 @@
 import { MAX_TIMEOUT_MS, TriremeError } from "@trireme/base";
+import { InvalidArgumentError } from "commander";
 
 const UNITS: Readonly<Record<string, number>> = { s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 };
 const PART = /(\d{1,6})([smhd])/g;
@@ -11,6 +12,13 @@ export function parseDuration(text: string): number {
   );
   if (ms > 0 && text.replaceAll(PART, "") === "") return ms;
   throw new TriremeError("BadRequest", `"${text}" must be a duration such as 90s, 30m, 1h or 2d`);
+}
+
+/** Parses a date, or a duration before now, into milliseconds since the epoch. */
+export function parseMoment(text: string): number {
+  const time = /^\d{4}-/.test(text) ? Date.parse(text) : Date.now() - parseDuration(text);
+  if (Number.isNaN(time)) throw new InvalidArgumentError("must be a time such as 2026-01-31T12:00:00Z");
+  return time;
 }
 
 /** Returns a signal that aborts after a `--timeout`. As in kubectl, zero means no timeout. */

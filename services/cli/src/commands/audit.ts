@@ -1,6 +1,6 @@
 import { AUDIT_PATH, type AuditEvent, type AuditSearchResult } from "@trireme/api";
-import { Command, InvalidArgumentError, Option } from "commander";
-import { parseDuration } from "../access/duration.ts";
+import { Command, Option } from "commander";
+import { parseMoment } from "../access/duration.ts";
 import { parseResponse } from "../local/api.ts";
 import { printNote } from "../objects/output.ts";
 import { formatTable } from "../table.ts";
@@ -66,11 +66,4 @@ function rowOf(event: AuditEvent): string[] {
     objectRef?.namespace ?? "",
     `${object ?? path}${objectRef?.subresource === "exec" ? `: ${command}` : ""}`,
   ];
-}
-
-/** Parses a date, or a duration before now, into milliseconds since the epoch. */
-function parseMoment(text: string): number {
-  const time = /^\d{4}-/.test(text) ? Date.parse(text) : Date.now() - parseDuration(text);
-  if (Number.isNaN(time)) throw new InvalidArgumentError("must be a time such as 2026-01-31T12:00:00Z");
-  return time;
 }

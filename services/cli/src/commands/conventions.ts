@@ -25,6 +25,8 @@ const GROUPS: Readonly<Record<string, readonly string[]>> = {
     "logs",
     "top",
     "events",
+    "history",
+    "diff",
     "get",
     "describe",
     "why",
@@ -33,7 +35,7 @@ const GROUPS: Readonly<Record<string, readonly string[]>> = {
     "cp",
     "port-forward",
   ],
-  "Change applications:": ["stop", "start", "scale", "restart", "rollout", "rollback", "delete", "volume"],
+  "Change applications:": ["stop", "start", "scale", "restart", "rollout", "rollback", "undo", "delete", "volume"],
   "Work with others:": ["user", "secret", "audit"],
   "Local cluster:": ["status", "kubeconfig", "host"],
   "Machines:": [

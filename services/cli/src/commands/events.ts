@@ -1,5 +1,7 @@
 import { EVENTS, type Event } from "@trireme/api";
-import { Command, InvalidArgumentError } from "commander";
+import { Command, InvalidArgumentError, Option } from "commander";
+import { parseMoment } from "../access/duration.ts";
+import { eventsSince } from "../history/events.ts";
 import { eventRows, isAbout, isAboutDependent, sortEvents } from "../objects/events.ts";
 import { follow } from "../objects/follow.ts";
 import {
@@ -19,6 +21,7 @@ interface EventsOptions extends ScopeOptions, OutputOptions {
   readonly for?: string;
   readonly types?: string[];
   readonly watch?: boolean;
+  readonly since?: number;
 }
 
 export function eventsCommand(): Command {
@@ -31,6 +34,11 @@ export function eventsCommand(): Command {
       if (types.every((type) => type === "normal" || type === "warning")) return types;
       throw new InvalidArgumentError("must be Normal or Warning");
     })
+    .addOption(
+      new Option("--since <time>", "events of the history after a time, such as 24h")
+        .argParser(parseMoment)
+        .conflicts("watch"),
+    )
     .option("-w, --watch", "print new events until interrupted")
     .option("--no-headers", "omit the header of the table")
     .addOption(outputOption());
@@ -48,7 +56,10 @@ async function events(scope: Scope, words: readonly string[], options: EventsOpt
     if (options.types?.includes(event.type?.toLowerCase() ?? "") === false) return false;
     return targets?.some((target) => isAbout(target, event) || isAboutDependent(target, event)) ?? true;
   };
-  const listed = (await listIn<Event>(scope, EVENTS)).filter(matches);
+  const { since } = options;
+  const listed = (await (since === undefined ? listIn<Event>(scope, EVENTS) : eventsSince(scope, since))).filter(
+    matches,
+  );
   const printRows = rowPrinter(options);
   const print = (found: readonly Event[]): void => {
     const sorted = sortEvents(found.filter(matches));

@@ -1,7 +1,9 @@
 import type { KubeObject } from "@trireme/api";
 import { hasCode } from "@trireme/base";
-import { Command } from "commander";
+import { Command, Option } from "commander";
+import { parseMoment } from "../access/duration.ts";
 import { cliError } from "../errors/problem.ts";
+import { objectsAt } from "../history/past.ts";
 import { follow } from "../objects/follow.ts";
 import { compilePath } from "../objects/json-template.ts";
 import {
@@ -21,6 +23,7 @@ import { type ScopeOptions, inScope, withScope } from "./scope-options.ts";
 
 interface GetOptions extends ScopeOptions, OutputOptions {
   readonly watch?: boolean;
+  readonly at?: number;
   readonly showLabels?: boolean;
   readonly sortBy?: string;
   readonly ignoreNotFound?: boolean;
@@ -32,6 +35,11 @@ export function getCommand(): Command {
     .argument("<objects...>", "KIND[,KIND...] [NAME...] or KIND/NAME..., e.g. pods, deploy/web, all")
     .addOption(outputOption())
     .option("-w, --watch", "print changes until interrupted")
+    .addOption(
+      new Option("--at <time>", "as they were at a time, such as 10m or 2026-01-31T12:00:00Z")
+        .argParser(parseMoment)
+        .conflicts("watch"),
+    )
     .option("--field-selector <fields>", "only objects with these fields, e.g. status.phase=Running")
     .option("--sort-by <jsonpath>", "sort by a field, e.g. .metadata.creationTimestamp")
     .option("--show-labels", "add a column with the labels")
@@ -45,7 +53,10 @@ export function getCommand(): Command {
 }
 
 async function get(scope: Scope, references: readonly Reference[], options: GetOptions): Promise<void> {
-  const results = await Promise.allSettled(references.map((reference) => resolveReference(scope, reference)));
+  const { at } = options;
+  const results = await Promise.allSettled(
+    references.map((one) => (at === undefined ? resolveReference(scope, one) : objectsAt(scope, one, at))),
+  );
   const targets = sorted(
     results.flatMap((result) => (result.status === "fulfilled" ? result.value : [])),
     options.sortBy,
@@ -110,11 +121,11 @@ async function watch(scope: Scope, [reference, ...others]: readonly Reference[],
   });
 }
 
-function columnsOf(scope: Scope, targets: readonly Target[], { output, showLabels = false }: GetOptions): Columns {
+function columnsOf(scope: Scope, targets: readonly Target[], { output, showLabels = false, at }: GetOptions): Columns {
   const isElsewhere = targets.some(
     ({ resource, object }) => resource.namespaced && object.metadata.namespace !== scope.namespace,
   );
-  return { wide: output === "wide", labels: showLabels, namespace: scope.namespace === undefined || isElsewhere };
+  return { wide: output === "wide", labels: showLabels, namespace: scope.namespace === undefined || isElsewhere, at };
 }
 
 function sorted(targets: Target[], path: string | undefined): Target[] {

@@ -29,6 +29,7 @@ export const FAMILIES: readonly Family[] = [
   { names: ["stop", "start"], load: async () => (await import("./stop.ts")).stopCommands() },
   { names: ["pull"], load: async () => [(await import("./pull.ts")).pullCommand()] },
   { names: ["rollback"], load: async () => [(await import("./rollback.ts")).rollbackCommand()] },
+  { names: ["history", "diff", "undo"], load: async () => (await import("./history.ts")).historyCommands() },
   { names: ["compose"], load: async () => [(await import("./compose.ts")).composeCommand()] },
   { names: ["user"], load: async () => [(await import("./user.ts")).userCommand()] },
   { names: ["secret"], load: async () => [(await import("./secret.ts")).secretCommand()] },

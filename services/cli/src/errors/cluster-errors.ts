@@ -167,6 +167,14 @@ export const CLUSTER_ERRORS = {
       "The name is already in use, another client changed the object at the same time, or the operation is not " +
       "possible in the current state.",
   },
+  "undo-refused": {
+    code: "Conflict",
+    title: "the change cannot be undone",
+    fix: "see the later changes with `tri history KIND/NAME`, and undo those first",
+    details:
+      "An undo never overwrites a later change by a user, or an object that has taken the name of a deleted one. " +
+      "Changes by controllers, such as the replicas that an autoscaler sets, do not prevent it. Nothing was changed.",
+  },
   "not-ready": {
     code: "Timeout",
     title: "an application did not become ready",

@@ -17,9 +17,7 @@ export function formatPlan(changes: readonly Change[], paint: Paint): string {
     const { manifest, result } = change;
     if (result === "unchanged") return [];
     const scope = manifest.resource.namespaced ? ` (${namespaceOf(manifest.object)})` : "";
-    const lines = differences(change).map((line) =>
-      /^[+-]/.test(line) ? paint(line.startsWith("+") ? "green" : "red", line) : printable(line),
-    );
+    const lines = plannedLines(change, paint);
     return [paint("bold", `${VERBS[result]} ${nameOf(manifest)}${scope}`), ...lines, ""];
   });
   if (sections.length === 0) return "No changes.\n";
@@ -28,24 +26,32 @@ export function formatPlan(changes: readonly Change[], paint: Paint): string {
   return `${sections.join("\n")}\nPlan: ${counts.join(", ")}, ${count("unchanged")} unchanged.\n`;
 }
 
-function differences({ manifest, before, after }: Change): string[] {
-  if (after === undefined) return [];
-  const old = before === undefined ? "" : toYaml(before, after, "before");
+function plannedLines({ manifest, before, after }: Change, paint: Paint): string[] {
   // A new object is shown as written, because its defaults would triple the length.
-  const next = toYaml(before === undefined ? manifest.object : after, before, "after");
-  const { hunks } = structuredPatch("", "", old, next, "", "", { context: 3 });
-  return hunks.flatMap(({ lines }, i) => [
-    ...(i > 0 ? ["  ..."] : []),
-    ...lines.map((one) => `${one[0]} ${one.slice(1)}`),
-  ]);
+  return after === undefined ? [] : differenceLines(before, before === undefined ? manifest.object : after, paint);
 }
 
-/** Formats an object as YAML. Masks Secret values like `kubectl diff`; `side` labels those that differ from `other`. */
-function toYaml(object: KubeObject, other: KubeObject | undefined, side: string): string {
+/** Returns the difference of two objects as lines of YAML. */
+export function differenceLines(
+  before: KubeObject | undefined,
+  after: KubeObject | undefined,
+  paint: Paint,
+  showSecrets = false,
+): string[] {
+  const old = before === undefined ? "" : toYaml(before, after, showSecrets ? undefined : "before");
+  const next = after === undefined ? "" : toYaml(after, before, showSecrets ? undefined : "after");
+  const { hunks } = structuredPatch("", "", old, next, "", "", { context: 3 });
+  return hunks
+    .flatMap(({ lines }, i) => [...(i > 0 ? ["  ..."] : []), ...lines.map((one) => `${one[0]} ${one.slice(1)}`)])
+    .map((line) => (/^[+-]/.test(line) ? paint(line.startsWith("+") ? "green" : "red", line) : printable(line)));
+}
+
+/** Formats an object as YAML. With `side` it masks Secret values like `kubectl diff`, and labels those that differ from `other`. */
+function toYaml(object: KubeObject, other: KubeObject | undefined, side: string | undefined): string {
   const shown = desiredState(object);
   Reflect.deleteProperty(shown.metadata.annotations ?? {}, LAST_APPLIED);
   if (Object.keys(shown.metadata.annotations ?? {}).length === 0) Reflect.deleteProperty(shown.metadata, "annotations");
-  for (const field of object.kind === "Secret" ? (["data", "stringData"] as const) : []) {
+  for (const field of object.kind === "Secret" && side !== undefined ? (["data", "stringData"] as const) : []) {
     const values = (shown as Secret)[field] ?? {};
     for (const [key, value] of Object.entries(values)) {
       const isSame = ((other as Secret | undefined)?.[field]?.[key] ?? value) === value;

@@ -1,4 +1,4 @@
-import { type KubeObject, RESOURCES, type Table, keyOf, tableFor } from "@trireme/api";
+import { type KubeObject, RESOURCES, ROLES, type Table, keyOf, tableFor } from "@trireme/api";
 import { type ApiClient, collectionPath, queryString } from "@trireme/client";
 import { parseResponse } from "../local/api.ts";
 import { type ResourceType, nameOf } from "./resolve.ts";
@@ -9,6 +9,8 @@ export interface Columns {
   readonly labels?: boolean;
   /** Whether names are prefixed with their kind. */
   readonly kind?: boolean;
+  /** The time of past objects. The server has no table of those, so custom resources get only the default columns. */
+  readonly at?: number | undefined;
 }
 
 /** Returns kubectl's header, and a row for each object. */
@@ -19,8 +21,10 @@ export async function rowsOf(
   columns: Columns,
 ): Promise<string[][]> {
   const builtIn = RESOURCES.find((known) => known === resource);
-  const table = builtIn
-    ? tableFor(builtIn, objects, { now: Date.now() })
+  // The table of Roles has only the name and the creation time.
+  const printed = builtIn ?? (columns.at === undefined ? undefined : ROLES);
+  const table = printed
+    ? tableFor(printed, objects, { now: columns.at ?? Date.now() })
     : await serverTable(client, resource, objects);
   const shown = [...table.columnDefinitions.entries()].filter(([, { priority }]) => columns.wide || !priority);
   const cells = new Map(table.rows.map((row) => [keyOf(row.object as KubeObject), row.cells]));

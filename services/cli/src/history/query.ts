@@ -1,0 +1,70 @@
+import { NAMESPACES } from "@trireme/api";
+import { hasCode } from "@trireme/base";
+import type { ApiClient } from "@trireme/client";
+import { type Change, type HistoryEntry, type HistoryQuery, type Send, readHistory } from "@trireme/history";
+import { ignoreNotFound } from "../access/access.ts";
+import { cliError } from "../errors/problem.ts";
+import { parseResponse } from "../local/api.ts";
+import { printNote } from "../objects/output.ts";
+import { type Reference, parseReferences } from "../objects/resolve.ts";
+import type { Scope } from "../objects/scope.ts";
+
+export function sender(client: ApiClient): Send {
+  return async (method, path, body) => parseResponse(await client.raw(method, path, { body }));
+}
+
+/** Whether the arguments are the id of a change. An object whose name starts with a digit needs its kind. */
+export function isChangeId(words: readonly string[]): boolean {
+  return words.length === 1 && /^\d[^/]*$/.test(words[0]!);
+}
+
+/** Returns the matching entries, newest first. Prints why some may be missing. */
+export async function search<T extends HistoryEntry = Change>(client: ApiClient, query: HistoryQuery): Promise<T[]> {
+  const page = await readHistory(sender(client), { type: "change", ...query }).catch((cause: unknown) => {
+    if (!hasCode(cause, "NotFound")) throw cause;
+    throw cliError("not-found", "this server keeps no history", { cause, fix: "upgrade it with `tri upgrade`" });
+  });
+  for (const problem of page.problems) printNote(`Entries may be missing: ${problem}`);
+  if (query.since !== undefined && query.since < page.keptSince) {
+    printNote(`The history starts at ${new Date(page.keptSince).toISOString().replace(/\.\d+/, "")}.`);
+  }
+  if (page.continue !== undefined && query.limit === undefined)
+    printNote("Too many entries match: older ones are left out.");
+  return page.entries as T[];
+}
+
+/** Returns the selected namespace or project, or undefined for all: a deleted project is in no list of projects. */
+export async function searchedNamespace(scope: Scope): Promise<string | undefined> {
+  return scope.isExplicit || scope.namespace !== "default" ? scope.namespace : scope.currentProject();
+}
+
+export function queryFor({ resource, name }: Reference, namespace: string | undefined): HistoryQuery {
+  const qualified = resource.group === "" ? resource.resource : `${resource.resource}.${resource.group}`;
+  const own = qualified === NAMESPACES.resource ? name : undefined;
+  return { resource: qualified, name, namespace: resource.namespaced ? namespace : own };
+}
+
+/** Returns the changes of the objects that the arguments name, newest first. The objects need not exist. */
+export async function changesOf(scope: Scope, words: readonly string[], query: HistoryQuery): Promise<Change[]> {
+  const { client } = scope;
+  const namespace = await searchedNamespace(scope);
+  const isBare = words.length === 1 && !words[0]!.includes("/");
+  if (words.length === 0 || isBare) {
+    const named = await search(client, { ...query, namespace, name: words[0] });
+    if (named.length > 0 || !isBare) return named;
+  }
+  const request = parseReferences(client, words);
+  const references = (await (isBare ? ignoreNotFound(request) : request)) ?? [];
+  const found = await Promise.all(references.map((one) => search(client, { ...query, ...queryFor(one, namespace) })));
+  return found
+    .flat()
+    .toSorted((a, b) => b.revision - a.revision)
+    .slice(0, query.limit);
+}
+
+/** Groups changes by the name of their object, keeping their order. */
+export function byObject(changes: readonly Change[]): Change[][] {
+  const key = ({ object: { apiVersion, resource, namespace, name } }: Change): string =>
+    [apiVersion.replace(/[^/]*$/, ""), resource, namespace, name].join(" ");
+  return [...Map.groupBy(changes, key).values()];
+}
