@@ -1,0 +1,235 @@
+/** Undo against a real apiserver. The tests make the writes of the controllers themselves. */
+import { RESTORED_FROM } from "@trireme/api";
+import { type ErrorCode, TriremeError } from "@trireme/base";
+import { type Change, type Send, type UndoPlan, planUndo, readHistory, runUndo } from "@trireme/history";
+import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
+import { type ServerFixture, sendTo, startServer } from "../server-fixture.ts";
+
+// oxlint-disable-next-line typescript/no-explicit-any -- objects of many kinds
+type Any = any;
+
+let server: ServerFixture;
+beforeAll(async () => {
+  server = await startServer();
+});
+afterAll(() => server.stop());
+
+async function request(
+  method: string,
+  path: string,
+  body?: unknown,
+  headers: Record<string, string> = {},
+): Promise<Any> {
+  const { status, json } = await sendTo(server.dir, server.ports.rest, path, { method, body, headers });
+  if (status >= 400) throw new TriremeError(json["reason"] as ErrorCode, String(json["message"]));
+  return json;
+}
+
+const SYSTEM = { "impersonate-user": "system:kube-controller-manager", "impersonate-group": "system:masters" };
+const send: Send = request;
+const get = (path: string): Promise<Any> => request("GET", path);
+const post = (path: string, body: object): Promise<Any> => request("POST", path, body);
+const patch = (path: string, body: object, headers = {}): Promise<Any> =>
+  request("PATCH", path, body, { "content-type": "application/merge-patch+json", ...headers });
+const apply = (path: string, body: object): Promise<Any> =>
+  request("PATCH", `${path}?fieldManager=helm`, body, { "content-type": "application/apply-patch+yaml" });
+const collect = (path: string): Promise<Any> =>
+  request("DELETE", `${path}?propagationPolicy=Background`, undefined, SYSTEM);
+
+const core = (resource: string, namespace = "default"): string => `/api/v1/namespaces/${namespace}/${resource}`;
+const apps = (resource: string, namespace = "default"): string => `/apis/apps/v1/namespaces/${namespace}/${resource}`;
+const ownedBy = ({ apiVersion, kind, metadata: { name, uid } }: Any, controller = false) => [
+  { apiVersion, kind, name, uid, controller },
+];
+const configMap = (name: string, data: object) => ({ apiVersion: "v1", kind: "ConfigMap", metadata: { name }, data });
+const CLAIM = { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1Gi" } } };
+
+function workload(name: string, image = "web:1", metadata: object = {}): Any {
+  const labels = { app: name };
+  const template = { metadata: { labels }, spec: { containers: [{ name: "c", image }] } };
+  return { metadata: { name, ...metadata }, spec: { selector: { matchLabels: labels }, template } };
+}
+
+async function lastId(name: string): Promise<string> {
+  const { entries } = await readHistory(send, { type: "change", name, system: false, limit: 1 });
+  return (entries[0] as Change).id;
+}
+
+const planLast = async (name: string): Promise<UndoPlan> => planUndo(send, await lastId(name));
+const undoLast = async (name: string) => runUndo(send, await planLast(name));
+const stepsOf = ({ steps }: UndoPlan): string[] =>
+  steps.map(({ verb, object }) => `${verb} ${object.kind}/${object.name}`);
+
+describe("the undo of an update", () => {
+  it("keeps what controllers have changed since", async () => {
+    await post(apps("deployments"), workload("web"));
+    const path = apps("deployments/web");
+    await patch(path, { spec: { ...workload("web", "web:2").spec, replicas: 2 } });
+    await patch(path, { metadata: { annotations: { "deployment.kubernetes.io/revision": "2" } } }, SYSTEM);
+    await patch(`${path}/scale`, { spec: { replicas: 5 } }, SYSTEM);
+    const plan = await planLast("web");
+    expect(plan.losses).toEqual([expect.stringContaining("spec.replicas")]);
+    await patch(`${path}/status`, { status: { replicas: 5 } }, SYSTEM);
+    await runUndo(send, plan);
+    expect(await get(path)).toMatchObject({
+      metadata: { annotations: { "deployment.kubernetes.io/revision": "2" } },
+      spec: { ...workload("web").spec, replicas: 5 },
+    });
+  });
+
+  it("is refused after a later change until that is undone, also one after the plan", async () => {
+    const path = core("configmaps/steps");
+    await post(core("configmaps"), configMap("steps", { a: "1" }));
+    await patch(path, { data: { a: "2" } });
+    const early = await planLast("steps");
+    await patch(path, { data: { b: "3" } });
+    await expect(runUndo(send, early)).rejects.toThrow("has changed since the undo was planned");
+    expect((await planUndo(send, early.change.id)).conflicts).toEqual([
+      `ConfigMap default/steps has changed since, in data.b. Undo change ${await lastId("steps")} of admin first.`,
+    ]);
+    await undoLast("steps");
+    await runUndo(send, await planUndo(send, early.change.id));
+    expect((await get(path)).data).toEqual({ a: "1" });
+    expect((await planUndo(send, early.change.id)).conflicts).toEqual([expect.stringContaining("already")]);
+  });
+
+  it("is refused for an immutable object", async () => {
+    await post(core("configmaps"), configMap("sealed", { a: "1" }));
+    await patch(core("configmaps/sealed"), { immutable: true });
+    expect((await planLast("sealed")).conflicts).toEqual([expect.stringContaining("is immutable")]);
+  });
+});
+
+it.each([
+  ["apply", (path: string) => apply(path, configMap("owned-apply", { a: "9" }))],
+  ["patch", (path: string) => patch(path, { data: { a: "9", b: "9" } })],
+  ["delete", (path: string) => request("DELETE", path)],
+])("a server-side apply after the undo of %s has no conflict, and prunes", async (verb, change) => {
+  const name = `owned-${verb}`;
+  const path = core(`configmaps/${name}`);
+  await apply(path, configMap(name, { a: "1", b: "1" }));
+  await change(path);
+  await undoLast(name);
+  expect((await get(path)).data).toEqual({ a: "1", b: "1" });
+  expect((await apply(path, configMap(name, { a: "2" }))).data).toEqual({ a: "2" });
+});
+
+it("the undo of a create deletes the object, but no Namespace with content", async () => {
+  await post("/api/v1/namespaces", { metadata: { name: "fresh" } });
+  await post(core("configmaps", "fresh"), configMap("inside", {}));
+  expect((await planLast("fresh")).conflicts).toEqual([expect.stringContaining("ConfigMap fresh/inside")]);
+  await undoLast("inside");
+  expect(stepsOf(await planLast("fresh"))).toEqual(["delete Namespace/fresh"]);
+});
+
+describe("the undo of a deletion", () => {
+  it("restores collected objects with their new owner, and continues after a failure", async () => {
+    const owner = await post(apps("deployments"), workload("api"));
+    await post(apps("replicasets"), workload("api-1", "web:1", { ownerReferences: ownedBy(owner, true) }));
+    const map = await post(core("configmaps"), { metadata: { name: "api-map", ownerReferences: ownedBy(owner) } });
+    await post(core("secrets"), { metadata: { name: "api-key", ownerReferences: ownedBy(map) } });
+    await request("DELETE", apps("deployments/api"));
+    for (const path of [apps("replicasets/api-1"), core("configmaps/api-map"), core("secrets/api-key")])
+      await collect(path);
+    const plan = await planLast("api");
+    expect(stepsOf(plan)).toEqual(["create Deployment/api", "create ConfigMap/api-map", "create Secret/api-key"]);
+    const failing: Send = (method, path, body) =>
+      path.includes("secrets") ? Promise.reject(new Error("cut")) : send(method, path, body);
+    await expect(runUndo(failing, plan)).rejects.toThrow("cut");
+    const rest = await planUndo(send, plan.change.id);
+    expect(stepsOf(rest)).toEqual(["create Secret/api-key"]);
+    await runUndo(send, rest);
+    const restored = await get(core("configmaps/api-map"));
+    expect(restored.metadata.ownerReferences).toEqual(ownedBy(await get(apps("deployments/api"))));
+    expect((await get(core("secrets/api-key"))).metadata.ownerReferences).toEqual(ownedBy(restored));
+  });
+
+  it("restores a Namespace with its content once it is gone", async () => {
+    const namespace = await post("/api/v1/namespaces", { metadata: { name: "shop" } });
+    const set = await post(apps("statefulsets", "shop"), workload("db"));
+    const volumeName = "pvc-00000000-0000-0000-0000-000000000001";
+    const metadata = { name: "data", ownerReferences: ownedBy(set, true) };
+    const claim = await post(core("persistentvolumeclaims", "shop"), { metadata, spec: { ...CLAIM, volumeName } });
+    await patch(core("persistentvolumeclaims/data", "shop"), { metadata: { finalizers: null } }, SYSTEM);
+    await post(core("secrets", "shop"), { metadata: { name: "key" } });
+    await patch(core("serviceaccounts/default", "shop"), { imagePullSecrets: [{ name: "key" }] });
+    await request("DELETE", "/api/v1/namespaces/shop");
+    expect(await planLast("shop")).toMatchObject({ isWaiting: true, steps: [] });
+    await collect(apps("statefulsets/db", "shop"));
+    for (const path of ["persistentvolumeclaims/data", "secrets/key", "serviceaccounts/default"])
+      await collect(core(path, "shop"));
+    await request(
+      "PUT",
+      "/api/v1/namespaces/shop/finalize",
+      { ...(await get("/api/v1/namespaces/shop")), spec: {} },
+      SYSTEM,
+    );
+    expect((await planLast("key")).conflicts).toEqual([expect.stringContaining("deleted")]);
+
+    const plan = await planLast("shop");
+    expect(stepsOf(plan)).toEqual([
+      "create Namespace/shop",
+      "create PersistentVolumeClaim/data",
+      "create ServiceAccount/default",
+      "create Secret/key",
+      "create StatefulSet/db",
+    ]);
+    expect(plan.losses).toContainEqual(expect.stringContaining("shop/data starts empty"));
+    await runUndo(send, plan);
+    expect((await get("/api/v1/namespaces/shop")).metadata.annotations[RESTORED_FROM]).toBe(namespace.metadata.uid);
+    expect((await get(core("serviceaccounts/default", "shop"))).imagePullSecrets).toEqual([{ name: "key" }]);
+    expect((await get(core("persistentvolumeclaims/data", "shop"))).metadata).toMatchObject({
+      annotations: { [RESTORED_FROM]: claim.metadata.uid },
+      ownerReferences: ownedBy(await get(apps("statefulsets/db", "shop")), true),
+    });
+    expect((await planUndo(send, plan.change.id)).conflicts).toEqual(["Namespace shop has already been restored."]);
+  });
+
+  it("restores a definition with its custom resources", async () => {
+    const definitions = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
+    const schema = { openAPIV3Schema: { type: "object", "x-kubernetes-preserve-unknown-fields": true } };
+    const versions = [{ name: "v1", served: true, storage: true, schema }];
+    const spec = { group: "example.com", scope: "Namespaced", names: { plural: "jobs", kind: "Job" }, versions };
+    await post(definitions, { metadata: { name: "jobs.example.com" }, spec });
+    const jobs = "/apis/example.com/v1/namespaces/default/jobs";
+    const job = { apiVersion: "example.com/v1", kind: "Job", metadata: { name: "custom" }, spec: { selector: "a" } };
+    await vi.waitFor(() => post(jobs, job), 10_000);
+    expect((await planLast("jobs.example.com")).conflicts).toEqual([expect.stringContaining("Job default/custom")]);
+    await request("DELETE", `${definitions}/jobs.example.com`);
+    await collect(`${jobs}/custom`);
+    await patch(`${definitions}/jobs.example.com`, { metadata: { finalizers: null } }, SYSTEM);
+    await undoLast("jobs.example.com");
+    expect(await get(`${jobs}/custom`)).toMatchObject(job);
+  });
+
+  it("gives a Service the addresses that are still free", async () => {
+    const service = (name: string, spec = {}) => ({
+      metadata: { name },
+      spec: { type: "NodePort", ports: [{ port: 80 }], ...spec },
+    });
+    const { spec } = await post(core("services"), service("front"));
+    await request("DELETE", core("services/front"));
+    await post(core("services"), service("thief", { type: "ClusterIP", clusterIP: spec.clusterIP }));
+    expect(await undoLast("front")).toEqual([expect.stringContaining("new clusterIP")]);
+    expect((await get(core("services/front"))).spec.ports).toEqual(spec.ports);
+  });
+
+  it("gives a Job a new selector", async () => {
+    const jobs = "/apis/batch/v1/namespaces/default/jobs";
+    const template = { spec: { restartPolicy: "Never", containers: [{ name: "c", image: "x" }] } };
+    await post(jobs, { metadata: { name: "once" }, spec: { template } });
+    await request("DELETE", `${jobs}/once?propagationPolicy=Background`);
+    await undoLast("once");
+    const { metadata, spec } = await get(`${jobs}/once`);
+    expect(Object.values(spec.selector.matchLabels)).toEqual([metadata.uid]);
+  });
+
+  it("is refused if the name has been taken", async () => {
+    await post(core("configmaps"), configMap("taken", { a: "1" }));
+    await request("DELETE", core("configmaps/taken"));
+    const plan = await planLast("taken");
+    await post(core("configmaps"), configMap("taken", { a: "2" }));
+    await expect(runUndo(send, plan)).rejects.toThrow("has changed since");
+    expect((await planUndo(send, plan.change.id)).conflicts).toEqual([expect.stringContaining("created again")]);
+  });
+});
