@@ -75,9 +75,9 @@ describe("the history", () => {
     const object = { apiVersion: "apps/v1", kind: "Deployment", resource: "deployments", namespace: "shop" };
     expect(found[0]).toMatchObject({ object, labels, bySystem: false });
     const deletion = await send(`${CHANGE_PATH}?id=${found[0]!.id}`);
-    expect(Object.keys(deletion.json)).toEqual(["change", "before"]);
+    expect(Object.keys(deletion.json)).toEqual(["change", "before", "managedFields"]);
     expect(deletion.json).toMatchObject({ before: { spec: { replicas: 3 }, status: { replicas: 1 } } });
-    expect(deletion.text).not.toContain("managedFields");
+    expect(deletion.json).not.toHaveProperty("before.metadata.managedFields");
     expect((await page("")).problems).toEqual([]);
   });
 

@@ -35,7 +35,7 @@ export interface Row {
 
 export interface HistoryRecord {
   readonly row: Row;
-  /** The JSON members `before` and `after`, without braces or line breaks. Empty for events. */
+  /** The JSON members `before`, `after` and `managedFields`, without braces or line breaks. Empty for events. */
   readonly objects: string;
 }
 
@@ -71,6 +71,8 @@ export function recordOf(write: Write, catalog: () => ResourceCatalog): HistoryR
   if (entry.type === "event") return { row, objects: "" };
   const members = before === undefined ? [] : [`"before":${jsonOf(before)}`];
   if (entry.verb !== "delete") members.push(`"after":${jsonOf(after!)}`);
+  const managedFields = before?.metadata.managedFields;
+  if (managedFields !== undefined) members.push(`"managedFields":${JSON.stringify(managedFields)}`);
   return { row, objects: members.join(",") };
 }
 

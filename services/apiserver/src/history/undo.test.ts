@@ -3,7 +3,7 @@ import { RESTORED_FROM } from "@trireme/api";
 import { type ErrorCode, TriremeError } from "@trireme/base";
 import { type Change, type Send, type UndoPlan, planUndo, readHistory, runUndo } from "@trireme/history";
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
-import { type ServerFixture, sendTo, startServer } from "../server-fixture.ts";
+import { type SendOptions, type ServerFixture, sendTo, startServer } from "../server-fixture.ts";
 
 // oxlint-disable-next-line typescript/no-explicit-any -- objects of many kinds
 type Any = any;
@@ -11,28 +11,35 @@ type Any = any;
 let server: ServerFixture;
 beforeAll(async () => {
   server = await startServer();
+  await post("/apis/rbac.authorization.k8s.io/v1/clusterrolebindings", {
+    metadata: { name: "controllers" },
+    roleRef: { apiGroup: "rbac.authorization.k8s.io", kind: "ClusterRole", name: "cluster-admin" },
+    subjects: [{ kind: "User", name: "system:kube-scheduler" }],
+  });
 });
 afterAll(() => server.stop());
 
-async function request(
-  method: string,
-  path: string,
-  body?: unknown,
-  headers: Record<string, string> = {},
-): Promise<Any> {
-  const { status, json } = await sendTo(server.dir, server.ports.rest, path, { method, body, headers });
+async function request(method: string, path: string, body?: unknown, options: SendOptions = {}): Promise<Any> {
+  const { status, json } = await sendTo(server.dir, server.ports.rest, path, { method, body, ...options });
   if (status >= 400) throw new TriremeError(json["reason"] as ErrorCode, String(json["message"]));
   return json;
 }
 
-const SYSTEM = { "impersonate-user": "system:kube-controller-manager", "impersonate-group": "system:masters" };
-const send: Send = request;
+const SYSTEM = { as: "scheduler" };
+/** Node sends the body of a DELETE without a length unless it is set. */
+const send: Send = (method, path, body) =>
+  request(
+    method,
+    path,
+    body,
+    body === undefined ? {} : { headers: { "content-length": String(JSON.stringify(body).length) } },
+  );
 const get = (path: string): Promise<Any> => request("GET", path);
 const post = (path: string, body: object): Promise<Any> => request("POST", path, body);
-const patch = (path: string, body: object, headers = {}): Promise<Any> =>
-  request("PATCH", path, body, { "content-type": "application/merge-patch+json", ...headers });
+const patch = (path: string, body: object, options = {}): Promise<Any> =>
+  request("PATCH", path, body, { headers: { "content-type": "application/merge-patch+json" }, ...options });
 const apply = (path: string, body: object): Promise<Any> =>
-  request("PATCH", `${path}?fieldManager=helm`, body, { "content-type": "application/apply-patch+yaml" });
+  request("PATCH", `${path}?fieldManager=helm`, body, { headers: { "content-type": "application/apply-patch+yaml" } });
 const collect = (path: string): Promise<Any> =>
   request("DELETE", `${path}?propagationPolicy=Background`, undefined, SYSTEM);
 
@@ -196,8 +203,7 @@ describe("the undo of a deletion", () => {
     await vi.waitFor(() => post(jobs, job), 10_000);
     expect((await planLast("jobs.example.com")).conflicts).toEqual([expect.stringContaining("Job default/custom")]);
     await request("DELETE", `${definitions}/jobs.example.com`);
-    await collect(`${jobs}/custom`);
-    await patch(`${definitions}/jobs.example.com`, { metadata: { finalizers: null } }, SYSTEM);
+    await vi.waitFor(() => expect(get(`${definitions}/jobs.example.com`)).rejects.toThrow("not found"), 10_000);
     await undoLast("jobs.example.com");
     expect(await get(`${jobs}/custom`)).toMatchObject(job);
   });
