@@ -158,8 +158,10 @@ spec:
   names: { plural: notes, kind: Note }
   versions:
     - { name: v1, served: true, storage: true, schema: { openAPIV3Schema: { type: object, properties: { text: { type: string } } } } }`);
-    await applyText(
-      `{ apiVersion: undo.example.com/v1, kind: Note, metadata: { name: one, namespace: ${NS} }, text: hello }`,
+    await eventually("the kind is served", () =>
+      applyText(
+        `{ apiVersion: undo.example.com/v1, kind: Note, metadata: { name: one, namespace: ${NS} }, text: hello }`,
+      ),
     );
     await kubectl("delete", "crd", DEFINITION);
     await undo(`crd/${DEFINITION}`);
@@ -185,6 +187,7 @@ spec:
     expect(await sh("cat /data/file")).toBe("kept\n");
     const listed = await run(join(ROOT, "tri"), tenant("history", "-A"));
     expect([listed.code, listed.stdout]).toEqual([0, expect.not.stringContaining("customresourcedefinition")]);
+    expect(listed.stdout).toContain(`undoer@${NS}`);
     const foreign = await run(join(ROOT, "tri"), tenant("undo", await lastId(`crd/${DEFINITION}`), "--yes"));
     expect(foreign.stderr).toContain("not found");
   });

@@ -235,7 +235,7 @@ export function volumeRef(name: string): Omit<ObjectRef, "uid"> {
 }
 
 function lossesOf(object: KubeObject, name: string): string[] {
-  const pods = "Pods start anew: their memory and their files outside of claims, as in emptyDir volumes, are lost.";
+  const pods = "Pods are replaced: their memory and their files outside of claims, as in emptyDir volumes, are lost.";
   switch (builtInKind(object)) {
     case "Namespace":
       return [`Images that were pushed to ${name} may have to be pushed again.`];

@@ -6,7 +6,14 @@ import { parseMoment } from "../access/duration.ts";
 import { painter } from "../colour.ts";
 import { problemsOf } from "../errors/classify.ts";
 import { CliError, cliError } from "../errors/problem.ts";
-import { type DiffStyle, changeRows, describeChange, formatDifference, formatUndo } from "../history/format.ts";
+import {
+  type DiffStyle,
+  changeRows,
+  describeChange,
+  formatDifference,
+  formatUndo,
+  shownUser,
+} from "../history/format.ts";
 import { byObject, changesOf, isChangeId, searchedNamespace, sender } from "../history/query.ts";
 import { formatRows, printLine, printNote } from "../objects/output.ts";
 import type { Scope } from "../objects/scope.ts";
@@ -122,7 +129,7 @@ async function diff(scope: Scope, words: readonly string[], options: HistoryOpti
     const first = await readChange(send, group[0]!.id);
     const { after } = group.length === 1 ? first : await readChange(send, group.at(-1)!.id);
     const verb = first.before === undefined ? "created" : after === undefined ? "deleted" : "changed";
-    const users = [...new Set(group.map(({ user }) => user || "an unknown user"))].join(", ");
+    const users = [...new Set(group.map(({ user }) => shownUser(user)))].join(", ");
     const heading = `${describeObject(first.change.object)} ${verb} by ${users}`;
     const text = formatDifference(heading, first.before, after, styleOf(options));
     if (text !== "") process.stdout.write(printed++ === 0 ? text : `\n${text}`);

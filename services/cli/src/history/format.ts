@@ -1,4 +1,4 @@
-import { type KubeObject, humanDuration } from "@trireme/api";
+import { type KubeObject, USERS_NAMESPACE, humanDuration } from "@trireme/api";
 import { type Change, type UndoPlan, describeObject, desiredState } from "@trireme/history";
 import { type Paint, printable } from "../colour.ts";
 import { differenceLines } from "../manifests/diff.ts";
@@ -11,12 +11,18 @@ export interface DiffStyle {
 /** A plan with more steps names the objects that it creates, without their content. */
 const MAX_DETAILED_STEPS = 3;
 
+/** Shortens the ServiceAccount of a user of `tri user add` to `NAME@PROJECT`. */
+export function shownUser(user: string): string {
+  const account = new RegExp(`^system:serviceaccount:${USERS_NAMESPACE}:user\\.([^.]+)\\.(.+)\\.[^.]+$`);
+  return user.replace(account, "$2@$1") || "<unknown>";
+}
+
 /** Returns the header and a row for each change. */
 export function changeRows(changes: readonly Change[], now: number, hasNamespace: boolean): string[][] {
   const rows = changes.map(({ id, time, user, verb, object, fields }) => [
     id,
     humanDuration(now - time),
-    user || "<unknown>",
+    shownUser(user),
     verb,
     object.namespace ?? "",
     `${object.kind.toLowerCase()}/${object.name}`,
@@ -27,8 +33,7 @@ export function changeRows(changes: readonly Change[], now: number, hasNamespace
 }
 
 export function describeChange({ id, time, user, verb, object }: Change, now: number): string {
-  const author = user || "an unknown user";
-  return `change ${id}: ${author} ${verb}d ${describeObject(object)} ${humanDuration(now - time)} ago`;
+  return `change ${id}: ${shownUser(user)} ${verb}d ${describeObject(object)} ${humanDuration(now - time)} ago`;
 }
 
 /** Formats a heading and the difference of two states. Returns "" if they are the same. */

@@ -61,7 +61,7 @@ export function decideClaim(observed: ClaimObserved): ClaimDecision {
 }
 
 /**
- * Binds a restored claim to the volume of the deleted one. Returns undefined if there is no such volume any more. A
+ * Binds a restored claim to the volume of the deleted one. Returns undefined if that volume no longer exists. A
  * tenant can write the claim's annotation, so only the volume and the Namespace are trusted.
  */
 function bindDeleted({ claim, namespace, volumes }: ClaimObserved): ClaimDecision | undefined {
