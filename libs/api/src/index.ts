@@ -143,6 +143,7 @@ export {
   readAuthenticationConfig,
 } from "./server-config/authentication-config.ts";
 export { mapClaims } from "./server-config/map-claims.ts";
+export * from "./pod-references.ts";
 export * from "./quantity.ts";
 export * from "./quota/amounts.ts";
 export { quotaSelects } from "./quota/scopes.ts";

@@ -32,5 +32,6 @@ export { ownValue } from "./own-value.ts";
 export { PingTimeout } from "./ping-timeout.ts";
 export { type Prng, createPrng } from "./prng.ts";
 export { RunningClock } from "./running-clock.ts";
+export { Semaphore } from "./semaphore.ts";
 export { KUBERNETES_MINOR, KUBERNETES_VERSION, VERSION } from "./version.ts";
 export { whenClosed } from "./when-closed.ts";

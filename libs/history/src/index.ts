@@ -6,7 +6,9 @@
  */
 export * from "./changes.ts";
 
+export * from "./node-queries.ts";
 export * from "./node-records.ts";
+export { suspectsOf } from "./suspects.ts";
 
 export { readChange, readHistory } from "./read.ts";
 

@@ -3,7 +3,7 @@
 /** GET with a {@link LogQuery} returns a {@link LogPage}. Requires `get` on `pods/log` in the namespace. */
 export const LOGS_PATH = "/trireme/v1/logs";
 
-/** GET with a {@link PodQuery} returns a {@link PostMortemList}. Requires `get` on `pods/log`, since it has log lines. */
+/** GET with a {@link PostMortemQuery} returns a {@link PostMortemList}. Requires `get` on `pods/log`, since it has log lines. */
 export const POST_MORTEMS_PATH = "/trireme/v1/post-mortems";
 
 /** GET with a {@link UsageQuery} returns a {@link UsageHistory}. Requires `list` on `pods` or `nodes` of `metrics.k8s.io`. */
@@ -16,6 +16,8 @@ export interface PodQuery {
   /** May be repeated: a pod matches if any selector does. Matches the labels that a pod had last. */
   readonly labelSelector?: readonly string[] | undefined;
   readonly pod?: string | undefined;
+  /** The name of a pod, of its workload, or in one of its application labels. Finds the pods of a deleted workload. */
+  readonly application?: string | undefined;
   readonly since?: number | undefined;
   readonly until?: number | undefined;
 }
@@ -31,6 +33,7 @@ export interface LogQuery extends PodQuery {
 export interface LogLine {
   /** RFC 3339 in UTC with nine fractional digits, so that times sort as text. */
   readonly time: string;
+  readonly namespace?: string | undefined;
   readonly pod: string;
   readonly container: string;
   readonly stream: "stdout" | "stderr";
@@ -42,7 +45,12 @@ export interface LogPage {
   /** Oldest first. */
   readonly lines: readonly LogLine[];
   /** The selected pods, also those without matching lines. `removedAt` is set for a pod that no longer exists. */
-  readonly pods: readonly { readonly name: string; readonly node: string; readonly removedAt?: number | undefined }[];
+  readonly pods: readonly {
+    readonly namespace?: string | undefined;
+    readonly name: string;
+    readonly node: string;
+    readonly removedAt?: number | undefined;
+  }[];
   /** Whether older matching lines were left out. */
   readonly truncated: boolean;
   /** Reasons why lines may be missing, such as an unreachable node. */
@@ -62,10 +70,18 @@ export interface PostMortem {
   readonly references: readonly { readonly kind: "ConfigMap" | "Secret"; readonly name: string }[];
   readonly image: string;
   readonly restartCount: number;
+  readonly podCreatedAt?: number | undefined;
+  /** The start of the container's latest instance that ran for ten minutes before it failed, which may be this one. */
+  readonly lastStableStart?: number | undefined;
   readonly startedAt: number;
   readonly finishedAt: number;
-  /** As in a container's status: `Error`, `OOMKilled` and so on. */
+  /**
+   * As in a container's status: `Error`, `OOMKilled` or `StartError`. If the node killed the container: `Evicted`,
+   * `DeadlineExceeded`, `LivenessProbeFailed`, `StartupProbeFailed` or `FailedPostStartHook`.
+   */
   readonly reason: string;
+  /** The message of an eviction or of a failed start, or the container's termination message. */
+  readonly message?: string | undefined;
   readonly exitCode: number;
   /** Such as `SIGKILL`, if the exit code is that of a signal. */
   readonly signal?: string | undefined;
@@ -73,6 +89,11 @@ export interface PostMortem {
   readonly outOfMemory?: { readonly limitBytes?: number | undefined; readonly peakBytes?: number | undefined };
   readonly lastLines: readonly string[];
   readonly probeFailures: readonly { readonly time: number; readonly probe: string; readonly message: string }[];
+}
+
+export interface PostMortemQuery extends PodQuery {
+  /** The number of newest post-mortems: at most 200, which is the default. */
+  readonly limit?: number | undefined;
 }
 
 export interface PostMortemList {
@@ -92,6 +113,7 @@ export interface UsageHistory {
   readonly stepMs: number;
   /** One per pod or node, at most 100. Null where nothing was measured. */
   readonly series: readonly {
+    readonly namespace?: string | undefined;
     readonly name: string;
     readonly cpuMillicores: readonly (number | null)[];
     readonly memoryBytes: readonly (number | null)[];

@@ -36,6 +36,7 @@ import { PushedList } from "./http/images/pushed-list.ts";
 import { type ApiMetrics, createApiMetrics, createAuditMetrics, metricsRoute, renderHealth } from "./http/metrics.ts";
 import { openIdRoutes } from "./http/openid-discovery.ts";
 import { ResourceProxy } from "./http/proxy/resource-proxy.ts";
+import { recordRoutes } from "./http/records/record-routes.ts";
 import { RequestHandler } from "./http/request-handler.ts";
 import { ResourceHandler } from "./http/resource-handler.ts";
 import { ResourceMetrics } from "./http/resource-metrics.ts";
@@ -301,6 +302,7 @@ function createRoutes(
     ...auditRoutes(authorize, audit, servers),
     ...historyRoutes(context.history, core),
     ...imageRoutes(access, images),
+    ...recordRoutes({ ...core, access, post: createPostToAgent(core), clock, log }),
     emptyResourcesRoute(authorize, core.catalog, core.cache),
     metricsRoute(authorize, metrics),
   ];

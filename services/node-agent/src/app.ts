@@ -38,6 +38,8 @@ import { GrpcServer } from "./server/grpc-server.ts";
 import { StatusWriter } from "./status/status-writer.ts";
 import { PolicyEnforcer } from "./policy/enforcer.ts";
 import { RelayedServices } from "./proxy/relayed-services.ts";
+import { RecordsHandler } from "./records/records-handler.ts";
+import { UsageRecorder } from "./records/usage-recorder.ts";
 import { PodStreams } from "./streams/pod-streams.ts";
 import { UsageSampler } from "./usage/sampler.ts";
 import { runtimeHandlers } from "./runner/runtime-handlers.ts";
@@ -70,6 +72,7 @@ export class Agent {
   private readonly networkChecker: NetworkChecker;
   private readonly policies: PolicyEnforcer;
   private readonly ports: BridgePorts;
+  private readonly usage: UsageRecorder;
   private readonly metricsServer: MetricsServer;
   private readonly running: Component[] = [];
   private reclaimer: Reclaimer | undefined;
@@ -127,6 +130,7 @@ export class Agent {
     const own = { client, config, informers, servers, settings, drainer, watcher, events: proxyEvents };
     this.network = new Network({ ...shared, ...own });
     this.networkChecker = new NetworkChecker({ ...informers, config, tls, log });
+    this.usage = new UsageRecorder({ file: join(dir, "records/usage"), node, pods: informers.pods, clock, log });
     this.metricsServer = this.createMetricsServer(registry, proxyRegistry);
   }
 
@@ -154,6 +158,7 @@ export class Agent {
       cri,
     );
     const localPathRoot = join(dir, "local-path");
+    await this.run(this.usage);
     this.run(cluster);
     this.run(this.peerIdentity);
     const refresh = (): Promise<void> => cluster.renewal.refresh().then(() => this.peerIdentity.refresh());
@@ -203,7 +208,7 @@ export class Agent {
       }),
     ).then((node) => {
       this.run(new Heartbeat(bus, name, clock));
-      this.run(new UsageSampler({ bus, node: name, cgroupParent, index, clock, log }));
+      this.run(new UsageSampler({ bus, node: name, cgroupParent, index, recorder: this.usage, clock, log }));
       this.isReady = true;
       log.info("agent ready", { podCidr: node.spec?.podCIDR });
     });
@@ -273,9 +278,10 @@ export class Agent {
     const machine = { cpus: availableParallelism(), memoryBytes: totalmem() };
     const { pods } = informers;
     registerGauges(registry, name, index, tls, clock);
+    const records = new RecordsHandler({ archive: this.kubelet.archive, usage: this.usage, nodes: informers.nodes });
     return new MetricsServer({
       tls: this.peerIdentity,
-      handlers: [...this.images.handlers, this.networkChecker],
+      handlers: [...this.images.handlers, this.networkChecker, records],
       pages: agentPages({
         node: name,
         kubelet: registry,

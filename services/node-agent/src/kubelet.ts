@@ -44,6 +44,7 @@ import { PodSet } from "./pods/pod-set.ts";
 import { RuntimeIndex } from "./pods/runtime-index.ts";
 import { sandboxSeccompFile } from "./pods/sandbox-seccomp.ts";
 import { Prober } from "./probes/prober.ts";
+import { PodArchive } from "./records/pod-archive.ts";
 import { ContainerRunner } from "./runner/containers.ts";
 import { LifecycleHooks } from "./runner/hooks.ts";
 import { PodRunner } from "./runner/pod-runner.ts";
@@ -122,6 +123,7 @@ export class Kubelet {
   readonly settings: LiveConfig<ClusterSettings>;
   readonly evictions: EvictionManager;
   readonly cgroups: PodCgroups;
+  readonly archive: PodArchive;
   private readonly options: KubeletOptions;
   private readonly pullRecords: PullRecords;
   private readonly collector: ImageCollector;
@@ -183,7 +185,10 @@ export class Kubelet {
     this.live = new LiveFiles({ watcher: api.watcher, volumes: this.volumes, host: this.host, clock, log });
     this.index = new RuntimeIndex(cri, this.volumes);
     this.prober = new Prober({ cri, events, clock });
-    this.logFiles = new LogFiles({ host: this.host, linkRoot: join(dir, "containers"), log });
+    const { host, settings } = this;
+    const archive = new PodArchive({ dir: join(dir, "records/pods"), node: name, host, settings, clock, log });
+    this.archive = archive;
+    this.logFiles = new LogFiles({ host, archive, linkRoot: join(dir, "containers"), log });
     this.rotation = new LogRotation({ cri, index: this.index, files: this.logFiles, clock, log });
     this.pods = new PodSet({
       ...options,
@@ -193,6 +198,7 @@ export class Kubelet {
       index: this.index,
       runner: this.createRunner(),
       prober: this.prober,
+      archive,
       manifests: new ManifestStore(join(dir, "manifests"), clock, log),
     });
     this.evictions = this.createEvictionManager();
@@ -229,6 +235,7 @@ export class Kubelet {
       ...this.subjects(),
       settings,
       readSignals: () => readSignals(config.dir),
+      freeLogs: (bytes) => this.archive.freeLogs(bytes),
       usage: new PodUsage({ cri, index, memory, cgroups, host, volumeRoot, log: this.options.log }),
       collectImages: () => collector.collect(),
       discardVolumes: async (isEnough) => this.options.discardVolumes?.(isEnough),
@@ -244,8 +251,10 @@ export class Kubelet {
     this.settings.onChange(() => {
       this.cgroups.updateLimits();
       this.configureRegistries();
+      void this.archive.trim();
     });
     this.settings.start();
+    this.archive.start();
     api.pods.onChange(({ type, object }) => type === "modified" && this.live.update(object));
     this.rotation.start();
     this.unwatch = watchRuntimeEvents({
@@ -258,6 +267,8 @@ export class Kubelet {
     this.collector.start();
     this.evictions.start();
     this.shutdown.start();
+    // Waits for the logs of deleted pods to be moved, which would otherwise be removed as leftovers.
+    await this.archive.trim();
     const bound = new Set(api.pods.list().map((pod) => pod.metadata.uid));
     const isKnown = (uid: string): boolean => bound.has(uid) || this.pods.has(uid);
     await removeLeftovers({ volumes: this.volumes, cgroups: this.cgroups, logRoot: this.logRoot, isKnown, log });
@@ -267,6 +278,7 @@ export class Kubelet {
   stop(): void {
     this.unwatch?.();
     this.rotation.stop();
+    this.archive.stop();
     this.collector.stop();
     this.evictions.stop();
     this.shutdown.stop();
@@ -297,7 +309,7 @@ export class Kubelet {
     const { api, clock, config, cri, drainer, events, log, metrics, permit, policies, ports } = this.options;
     const { cgroups, host, index, live, settings } = this;
     const parallel = config.parallelStarts || Math.min(MAX_STARTS, STARTS_PER_CPU * availableParallelism());
-    const volumes = new PodVolumes({ host, volumes: this.volumes, live });
+    const volumes = new PodVolumes({ host, volumes: this.volumes, live, archive: this.archive });
     const hooks = new LifecycleHooks({ cri, index, events, clock, log });
     const links = new ServiceLinks(api.services, this.volumes);
     const shared = { cri, index, host, volumes, parallel, clock };

@@ -13,6 +13,7 @@ import { dnsLabelProblems, dnsSubdomainProblems } from "../validate/names.ts";
 import { BACKUP_KEEP_DAYS, BACKUP_REPOSITORY, BACKUP_SCHEDULE } from "./backup.ts";
 import { EVICTION_SETTING } from "./eviction.ts";
 import { LOAD_BALANCER_SETTING } from "./load-balancer.ts";
+import { LOGS_KEEP_DAYS, LOGS_KEEP_MEBIBYTES } from "./logs.ts";
 import { registries } from "./registries.ts";
 import { type Setting, choice, integer, limit, names, pattern, seconds } from "./setting.ts";
 import { stubDomains } from "./stub-domains.ts";
@@ -114,6 +115,8 @@ export const CLUSTER_SETTINGS = {
     DAY_SECONDS,
     "How long the local volume of a deleted claim is kept for an undo, unless its node needs the disk.",
   ),
+  "logs.keep-days": LOGS_KEEP_DAYS,
+  "logs.keep-mebibytes": LOGS_KEEP_MEBIBYTES,
   "services.load-balancer": LOAD_BALANCER_SETTING,
   "dns.stub-domains": stubDomains(
     "Domains whose names the cluster DNS forwards to their own servers. Does not apply to the domain of the cluster.",

@@ -1,16 +1,19 @@
 import { once } from "node:events";
 import { PODS, type Pod } from "@trireme/api";
 import { errorFrom } from "@trireme/base";
+import type { LogLine, PodQuery } from "@trireme/history";
 import { Command, InvalidArgumentError, Option } from "commander";
 import { parseDuration } from "../access/duration.ts";
-import { painter } from "../colour.ts";
+import { painter, plainLine } from "../colour.ts";
 import { cliError } from "../errors/problem.ts";
 import { follow } from "../objects/follow.ts";
 import { printNote } from "../objects/output.ts";
 import { selectPods } from "../objects/resolve.ts";
 import { type Scope, namespacesOf } from "../objects/scope.ts";
 import { type ContainerRef, containersOf, defaultContainer, statusOfContainer } from "../pods/containers.ts";
+import { literalOf, searchLogs } from "../pods/log-search.ts";
 import { LogFollower, type LogRequest, instanceOf, printLogs } from "../pods/logs.ts";
+import { podQueryOf, resolvePresentAndPast } from "../pods/past-pods.ts";
 import { count } from "./cluster-option.ts";
 import { type ScopeOptions, inScope, withScope } from "./scope-options.ts";
 
@@ -41,7 +44,7 @@ export function logsCommand(): Command {
     .addOption(new Option("-p, --previous", "the logs from before the last restart").conflicts("follow"))
     .option("-c, --container <name>", "only this container")
     .option("--all-containers", "all containers of a single pod")
-    .option("--since <duration>", "only newer lines, e.g. 10m or 2026-01-02T13:00:00Z", parseSince)
+    .option("--since <duration>", "only newer lines, also of past pods, e.g. 10m or 2026-01-02T13:00:00Z", parseSince)
     .addOption(new Option("--since-time <time>", "only lines after this time").argParser(parseSince).conflicts("since"))
     .option("--tail <lines>", "only the last lines of each container, or all", (text) =>
       ["all", "-1"].includes(text) ? -1 : count(0)(text),
@@ -54,8 +57,90 @@ export function logsCommand(): Command {
     .option("--no-color", "disable colour")
     .option("--max-log-requests <count>", "maximum number of logs that are read at the same time", count(1), 50);
   return withScope(command, { all: true, selector: true }).action((words: string[], options: LogsOptions) =>
-    inScope(options, (scope) => logs(scope, words, options)),
+    inScope(options, async (scope) => {
+      if (!(await searchPast(scope, words, options))) await logs(scope, words, options);
+    }),
   );
+}
+
+/**
+ * Prints the lines of present and past pods, if the options select a period. Returns false if they do not, or if the
+ * logs of the present pods must be read instead, as from a server of an older release.
+ */
+async function searchPast(scope: Scope, words: readonly string[], options: LogsOptions): Promise<boolean> {
+  const period = options.since ?? options.sinceTime;
+  if (period === undefined || options.follow || options.previous || scope.selectors.fieldSelector) return false;
+  const { sinceSeconds, sinceTime } = period;
+  const since = sinceTime ? Date.parse(String(sinceTime)) : Date.now() - Number(sinceSeconds) * 1000;
+  const { targets, missing } =
+    words.length === 0 ? { targets: [], missing: [] } : await resolvePresentAndPast({ ...scope, selectors: {} }, words);
+  const isSingle = targets.length === 1 && targets[0]!.resource === PODS && missing.length === 0;
+  const container =
+    options.container ?? (isSingle && !options.allContainers ? defaultContainer(targets[0]!.object as Pod) : undefined);
+  const search = async (queries: readonly PodQuery[]) => {
+    const pages = queries.map(({ labelSelector = [], ...query }) => {
+      const selector = [...labelSelector, scope.selectors.labelSelector ?? []].flat().join();
+      const filters = { container, since: Math.max(0, Math.floor(since)), include: literalOf(options.include) };
+      return searchLogs(scope.client, { ...query, ...filters, labelSelector: [selector] }, ({ text }) => {
+        return isAccepted(options, text);
+      });
+    });
+    return (await Promise.all(pages)).filter((page) => page !== undefined);
+  };
+  const queries =
+    words.length > 0 ? targets.map(podQueryOf) : (await namespacesOf(scope)).map((namespace) => ({ namespace }));
+  if (!queries.every((query) => query !== undefined)) return false;
+  const pages = await search(queries);
+  if (words.length > 0 && pages.length < queries.length) return false;
+  for (const { error, queries: past } of missing) {
+    const found = await search(past);
+    if (found.every(({ pods }) => pods.length === 0)) throw error;
+    pages.push(...found);
+  }
+  const problems = new Set(pages.flatMap((page) => page.problems));
+  const lines = pages.flatMap((page) => page.lines);
+  // Without lines, the present pods give the reason, such as a wrong container name or a container that has not started.
+  const isUnexplained = lines.length === 0 && missing.length === 0 && !options.include && !options.exclude;
+  for (const problem of problems) printNote(`Lines may be missing: ${plainLine(problem)}`);
+  if (pages.length === 0 || isUnexplained) return false;
+  await printFound(options, lines, options.logPrefix && (options.prefix === true || !isSingle || !container));
+  return true;
+}
+
+/** Prints the lines of several searches by time. */
+async function printFound(options: LogsOptions, found: readonly LogLine[], hasPrefix: boolean): Promise<void> {
+  const podOf = ({ namespace, pod }: LogLine): string => `${namespace}/${pod}`;
+  const hasNamespace = options.allNamespaces || new Set(found.map(({ namespace }) => namespace)).size > 1;
+  const logs = [...Map.groupBy(found, podOf).values()].flatMap((ofPod) => {
+    const containers = [...Map.groupBy(ofPod, ({ container }) => container).values()];
+    return containers.map((own) => {
+      const { container, namespace, pod } = own[0]!;
+      const label = `${hasNamespace ? `${namespace}/` : ""}${pod}${containers.length > 1 ? `/${container}` : ""}`;
+      // Two arguments may select the same pod.
+      const unique = [...new Map(own.map((line) => [`${line.time} ${line.text}`, line])).values()];
+      const { tail = -1 } = options;
+      return { label, lines: tail === -1 ? unique : unique.slice(Math.max(0, unique.length - tail)) };
+    });
+  });
+  const paint = painter(options.color ? process.stdout : {});
+  const width = logs.reduce((widest, { label }) => Math.max(widest, label.length), 0);
+  const prefixed = logs.flatMap(({ label, lines }, index) => {
+    const prefix = hasPrefix ? `${paint(COLOURS[index % COLOURS.length]!, `${label.padEnd(width)} |`)} ` : "";
+    return lines.map(({ text, time }) => ({ prefix, text, time }));
+  });
+  for (const line of prefixed.toSorted((a, b) => (a.time < b.time ? -1 : Number(a.time > b.time)))) {
+    await printLine(options, line.prefix, line);
+  }
+}
+
+function isAccepted({ exclude, include }: LogsOptions, text: string): boolean {
+  const isMatch = (pattern: RegExp): boolean => pattern.test(text);
+  return include?.some(isMatch) !== false && !exclude?.some(isMatch);
+}
+
+async function printLine(options: LogsOptions, prefix: string, line: Pick<LogLine, "text" | "time">): Promise<void> {
+  const time = options.timestamps ? `${line.time} ` : "";
+  if (!process.stdout.write(`${prefix}${time}${line.text}\n`)) await once(process.stdout, "drain");
 }
 
 async function logs(scope: Scope, words: readonly string[], options: LogsOptions): Promise<void> {
@@ -115,12 +200,9 @@ function printers(options: LogsOptions, hasPrefix: boolean, pods: readonly Pod[]
     const colour = COLOURS[created++ % COLOURS.length]!;
     // Init containers do not widen the prefix column, because most print nothing.
     if (pod.spec.containers.some((one) => one.name === container)) width = Math.max(width, label.length);
-    return async ({ time, text }) => {
-      const isMatch = (pattern: RegExp): boolean => pattern.test(text);
-      if (options.include?.some(isMatch) === false || options.exclude?.some(isMatch)) return;
-      const prefix = hasPrefix ? `${paint(colour, `${label.padEnd(width)} |`)} ` : "";
-      if (!process.stdout.write(`${prefix}${options.timestamps ? `${time} ` : ""}${text}\n`))
-        await once(process.stdout, "drain");
+    return async (line) => {
+      if (!isAccepted(options, line.text)) return;
+      await printLine(options, hasPrefix ? `${paint(colour, `${label.padEnd(width)} |`)} ` : "", line);
     };
   };
 }

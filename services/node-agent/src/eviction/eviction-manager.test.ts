@@ -11,6 +11,7 @@ const MI = 1024 ** 2;
 function nodeWith(signals: { current: Signals }, names: readonly string[], afterDiscard?: Signals) {
   const clock = new ManualClock();
   const evicted: string[] = [];
+  const freed: number[] = [];
   const pods = names.map((name): Pod => ({ metadata: { name }, spec: { containers: [] } }));
   const evictions = new EvictionManager({
     settings: { current: clusterSettings({ "nodes.eviction-pressure-transition-seconds": "60" }) },
@@ -19,6 +20,7 @@ function nodeWith(signals: { current: Signals }, names: readonly string[], after
     pods: () => pods.filter(({ metadata }) => !evicted.includes(metadata.name)),
     node: () => undefined,
     end: ({ metadata }) => evicted.push(metadata.name),
+    freeLogs: async (bytes) => void freed.push(bytes),
     collectImages: async () => {
       signals.current = { "nodefs.available": { available: 500 * MI, capacity: 1000 * MI } };
     },
@@ -30,10 +32,17 @@ function nodeWith(signals: { current: Signals }, names: readonly string[], after
     clock,
     log: silentLogger,
   });
-  return { clock, evicted, evictions };
+  return { clock, evicted, evictions, freed };
 }
 
 describe("EvictionManager", () => {
+  it("removes logs of ended containers before it evicts a pod for disk space", async () => {
+    const signals: { current: Signals } = { current: { "nodefs.available": { available: MI, capacity: 1000 * MI } } };
+    const { evicted, evictions, freed } = nodeWith(signals, ["a"]);
+    await evictions.check();
+    expect([freed, evicted]).toEqual([[99 * MI], []]);
+  });
+
   it("evicts one pod every 10 s until the shortage ends, and then reports the condition for a while", async () => {
     const signals: { current: Signals } = { current: { "memory.available": { available: MI, capacity: 1000 * MI } } };
     const { clock, evicted, evictions } = nodeWith(signals, ["a", "b", "c"]);

@@ -33,6 +33,8 @@ export interface EvictionManagerOptions {
   readonly pods: () => readonly Pod[];
   readonly node: () => Node | undefined;
   readonly end: (pod: Pod, end: EndFact) => void;
+  /** Removes this many bytes of the logs of ended containers, or all of them. */
+  readonly freeLogs: (bytes: number) => Promise<void>;
   /** Removes unused images if the disk is almost full. */
   readonly collectImages: () => Promise<void>;
   /** Removes the data of deleted claims until `isEnough` returns true. */
@@ -102,6 +104,7 @@ export class EvictionManager {
     const [first] = await this.readShortages();
     if (first === undefined || clock.monotonic() - this.evictedAt < EVICTION_INTERVAL_MS) return;
     if (first.signal.startsWith("nodefs.")) {
+      await this.options.freeLogs(first.signal === "nodefs.available" ? first.threshold - first.available : Infinity);
       const isResolved = async (): Promise<boolean> =>
         (await this.readShortages()).every(({ signal }) => signal !== first.signal);
       if (first.signal === "nodefs.available") await collectImages();

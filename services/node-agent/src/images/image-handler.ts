@@ -2,10 +2,11 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import type { TLSSocket } from "node:tls";
 import { Readable } from "node:stream";
 import { pipeline } from "node:stream/promises";
-import { HTTP_STATUS, MAX_BLOB_PART, type Node, type NodeInspectRequest, isImageName, statusOf } from "@trireme/api";
-import { TriremeError, errorFrom } from "@trireme/base";
+import { type Node, type NodeInspectRequest, isImageName } from "@trireme/api";
+import { TriremeError } from "@trireme/base";
 import type { ContentStore } from "@trireme/cri";
 import { callerOf } from "../node/peer-identity.ts";
+import { readBody, sendError, sendJson } from "../server/http-json.ts";
 import type { BlobUploads } from "./blob-uploads.ts";
 import type { ImageInspector } from "./image-inspector.ts";
 import { type Blob, isDigest } from "./manifest.ts";
@@ -145,19 +146,6 @@ export class ImageHandler {
   }
 }
 
-async function readBody(request: IncomingMessage): Promise<Buffer> {
-  const chunks: Buffer[] = [];
-  let size = 0;
-  for await (const chunk of request as AsyncIterable<Buffer>) {
-    size += chunk.length;
-    if (size > MAX_BLOB_PART) {
-      throw new TriremeError("RequestEntityTooLarge", `the body must not exceed ${MAX_BLOB_PART} bytes`);
-    }
-    chunks.push(chunk);
-  }
-  return Buffer.concat(chunks);
-}
-
 function parseBlobs(body: Buffer): Blob[] {
   const blobs = JSON.parse(body.toString()) as readonly (Partial<Blob> | null)[];
   const isBlob = (one: Partial<Blob> | null): one is Blob =>
@@ -176,15 +164,4 @@ function numberOf(query: URLSearchParams, name: string): number {
   const number = Number(query.get(name) ?? 0);
   if (Number.isSafeInteger(number) && number >= 0) return number;
   throw new TriremeError("BadRequest", `${name}: "${query.get(name)}" is not a valid byte count`);
-}
-
-function sendJson(response: ServerResponse, body: object, status = 200): void {
-  response.writeHead(status, { "content-type": "application/json" }).end(JSON.stringify(body));
-}
-
-function sendError(response: ServerResponse, thrown: unknown): void {
-  if (response.headersSent) return void response.destroy();
-  // Close the connection, since the client may still be sending the request body.
-  response.setHeader("connection", "close");
-  sendJson(response, statusOf(thrown), HTTP_STATUS[errorFrom(thrown).code]);
 }

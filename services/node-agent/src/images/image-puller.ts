@@ -1,10 +1,9 @@
 import { type Pod, type Secret, isImageName, projectImageName, projectOfImage } from "@trireme/api";
-import { type Clock, type TriremeError, errorFrom, hasCode } from "@trireme/base";
+import { type Clock, Semaphore, type TriremeError, errorFrom, hasCode } from "@trireme/base";
 import type { Cri } from "@trireme/cri";
 import type { ContainerFact, ImageFact } from "../pods/facts.ts";
 import type { PodEvents } from "../pods/messages.ts";
 import type { StepOf } from "../pods/step.ts";
-import { Semaphore } from "../semaphore.ts";
 import type { Credentials, PullCredential } from "./keyring.ts";
 import { pullAdvice } from "./pull-advice.ts";
 import { reportProgress } from "./pull-progress.ts";

@@ -1,9 +1,8 @@
 import { PUSHED_IMAGES_CONFIGMAP, projectOfImage, pushedImages, referenceOf } from "@trireme/api";
-import { type Clock, TriremeError, errorFrom, sleep } from "@trireme/base";
+import { type Clock, Semaphore, TriremeError, errorFrom, sleep } from "@trireme/base";
 import type { ContentStore, Cri } from "@trireme/cri";
 import type { Logger } from "@trireme/telemetry";
 import { LiveConfig } from "../node/live-config.ts";
-import { Semaphore } from "../semaphore.ts";
 import type { ConfigWatcher } from "../volumes/config-watch.ts";
 import { MAX_JSON_BYTES, readManifest, referenceLabels } from "./manifest.ts";
 import type { Peers } from "./peers.ts";

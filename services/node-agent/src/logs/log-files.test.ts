@@ -8,7 +8,7 @@ import { LogFiles } from "./log-files.ts";
 const root = mkdtempSync(join(tmpdir(), "trireme-log-files-"));
 const linkRoot = join(root, "containers");
 const host = { logDirectory: (...parts: string[]) => join(root, "pods", parts.join("_")) };
-const files = new LogFiles({ host, linkRoot, log: silentLogger });
+const files = new LogFiles({ host, linkRoot, archive: { keepLog: async () => undefined }, log: silentLogger });
 const pod = { namespace: "shop", name: "web", uid: "u" };
 
 afterAll(() => rmSync(root, { recursive: true }));

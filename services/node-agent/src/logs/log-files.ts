@@ -3,6 +3,7 @@ import { dirname, join, relative } from "node:path";
 import type { Logger } from "@trireme/telemetry";
 import type { ContainerFact, RuntimePod } from "../pods/facts.ts";
 import type { PodHost } from "../pods/pod-host.ts";
+import type { PodArchive } from "../records/pod-archive.ts";
 
 /** The longest file name on Linux, less the extension. */
 const MAX_STEM = 255 - ".log".length;
@@ -14,6 +15,7 @@ export interface LogFilesOptions {
   readonly host: Pick<PodHost, "logDirectory">;
   /** The directory that appears as /var/log/containers. */
   readonly linkRoot: string;
+  readonly archive: Pick<PodArchive, "keepLog">;
   readonly log: Logger;
 }
 
@@ -44,12 +46,14 @@ export class LogFiles {
     }
   }
 
-  /** Removes the logs of instances before the previous one, which `logs --previous` cannot return. Logs errors. */
+  /** Archives the logs of instances before the previous one, which `logs --previous` cannot return. Logs errors. */
   async removeOlder(pod: PodName, container: Instance): Promise<void> {
     const dir = dirname(this.pathOf(pod, container));
     try {
       for (const name of await namesIn(dir)) {
-        if (Number.parseInt(name, 10) < container.attempt - 1) await rm(join(dir, name), { force: true });
+        if (!(Number.parseInt(name, 10) < container.attempt - 1)) continue;
+        await this.options.archive.keepLog(pod.uid, container.name, name);
+        await rm(join(dir, name), { force: true });
       }
     } catch (err) {
       this.options.log.warn("failed to remove old container logs", { pod: pod.name, err });
@@ -68,7 +72,8 @@ export class LogFiles {
 
 const hasErrno = (error: unknown, code: string): boolean => (error as NodeJS.ErrnoException).code === code;
 
-function namesIn(dir: string): Promise<string[]> {
+/** Returns the names in a directory, or none if it does not exist. */
+export function namesIn(dir: string): Promise<string[]> {
   return readdir(dir).catch((error: unknown) => {
     if (!hasErrno(error, "ENOENT")) throw error;
     return [];

@@ -2,6 +2,7 @@ import type { ActorRef } from "@trireme/actor";
 import type { Pod, PodStatus } from "@trireme/api";
 import type { EventRecorder } from "@trireme/controller";
 import type { StatusEvent } from "../status/status-events.ts";
+import type { AbnormalEnd } from "./abnormal-ends.ts";
 import type {
   ContainerFact,
   EndFact,
@@ -60,6 +61,7 @@ export type PodEffect =
   /** Read the pod from the runtime. */
   | { readonly type: "refresh" }
   | { readonly type: "event"; readonly pod: Pod; readonly event: StatusEvent }
+  | { readonly type: "postMortem"; readonly pod: Pod; readonly end: AbnormalEnd }
   | { readonly type: "wake"; readonly at: number }
   /** The pod is fully cleaned up, so stop the actor. */
   | { readonly type: "stop" };

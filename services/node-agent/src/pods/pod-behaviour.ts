@@ -3,6 +3,7 @@ import { type Pod, type PodCondition, type PodStatus, onSuccessOf } from "@trire
 import { assert } from "@trireme/base";
 import { podStatus } from "../status/pod-status.ts";
 import { statusEvents } from "../status/status-events.ts";
+import { abnormalEnds } from "./abnormal-ends.ts";
 import { findContainer } from "./containers.ts";
 import { isReplaced } from "./crash-delay.ts";
 import type { ContainerFact, EndFact, NodeIdentity, PodFacts, RuntimePod } from "./facts.ts";
@@ -75,7 +76,12 @@ export function podBehaviour(seed: {
     receive: (state, message) => {
       if (message.type === "done" && message.step.type === "cleanUp") return { state, effects: [{ type: "stop" }] };
       const unread = message.type === "boot" && message.runtime === undefined;
-      return advance(apply(state, message), message.at, seed.node, unread || message.type === "failed");
+      const applied = apply(state, message);
+      const next = advance(applied, message.at, seed.node, unread || message.type === "failed");
+      // Post-mortems come first, since the other effects stop the container's probes and move its log.
+      const ends = abnormalEnds(state, applied.facts);
+      const postMortems = ends.map((end): PodEffect => ({ type: "postMortem", pod: applied.facts.pod!, end }));
+      return { ...next, effects: [...postMortems, ...next.effects] };
     },
   };
 }

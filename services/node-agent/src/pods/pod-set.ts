@@ -6,6 +6,7 @@ import type { RuntimeEvent } from "@trireme/cri";
 import type { Logger } from "@trireme/telemetry";
 import type { AgentMetrics } from "../metrics.ts";
 import type { Prober } from "../probes/prober.ts";
+import type { PodArchive } from "../records/pod-archive.ts";
 import type { PodRunner } from "../runner/pod-runner.ts";
 import type { StatusSink } from "../status/status-writer.ts";
 import { type EndFact, type NodeIdentity, type PodFacts, type RuntimePod, emptyRuntimePod } from "./facts.ts";
@@ -24,6 +25,7 @@ export interface PodSetOptions {
   readonly prober: Prober;
   readonly statuses: StatusSink;
   readonly manifests: ManifestStore;
+  readonly archive: Pick<PodArchive, "addPostMortem" | "keepLogs" | "observe" | "release">;
   readonly actors: Pick<ActorSystem, "spawn">;
   readonly events: PodEvents;
   readonly metrics: AgentMetrics;
@@ -186,6 +188,7 @@ export class PodSet {
     this.desired.set(uid, pod);
     if (!this.entries.has(uid) && this.options.index.get(uid) === undefined && isReleased(pod)) return;
     manifests.save(pod);
+    this.options.archive.observe(pod);
     if (this.entries.has(uid)) this.send(uid, { type: "desired", pod, at: clock.now() });
     else this.spawn(emptyRuntimePod(uid, namespace, name));
   }
@@ -201,12 +204,21 @@ export class PodSet {
 
   /** Removes cached pods that were deleted from the API while the agent was down. */
   private removeDeleted(cached: readonly Pod[]): void {
-    const existing = new Set(this.options.source.list().map((pod) => pod.metadata.uid));
+    const { archive, index, manifests, source } = this.options;
+    const existing = new Set(source.list().map((pod) => pod.metadata.uid));
     for (const pod of cached) {
       const { uid = "" } = pod.metadata;
       if (existing.has(uid)) continue;
-      if (this.entries.has(uid)) this.onPod("deleted", pod);
-      else this.options.manifests.delete(uid);
+      if (this.entries.has(uid)) {
+        this.onPod("deleted", pod);
+        continue;
+      }
+      manifests.delete(uid);
+      archive.observe(pod);
+      // A pod with a sandbox is terminated as an orphan, which keeps its logs.
+      if (index.get(uid) !== undefined) continue;
+      void archive.keepLogs(uid);
+      archive.release(uid);
     }
   }
 
@@ -246,7 +258,7 @@ export class PodSet {
   }
 
   private execute(uid: string, effect: PodEffect, actor: PodActor): void | Promise<void> {
-    const { events, metrics, prober, statuses } = this.options;
+    const { archive, events, metrics, prober, statuses } = this.options;
     switch (effect.type) {
       case "step":
         return this.runStep(effect.step, effect.facts, actor);
@@ -257,6 +269,8 @@ export class PodSet {
         return events[effect.event.type](effect.pod, effect.event.reason, effect.event.message);
       case "probe":
         return prober.sync(effect.pod, effect.containers, effect.ip, actor);
+      case "postMortem":
+        return void archive.addPostMortem(effect.pod, effect.end, prober.failuresOf(effect.end.container.id));
       case "refresh":
         return this.refresh(uid, actor);
       case "wake":
@@ -294,12 +308,13 @@ export class PodSet {
   }
 
   private remove(uid: string): void {
-    const { index, manifests, prober, statuses } = this.options;
+    const { archive, index, manifests, prober, statuses } = this.options;
     const entry = this.entries.get(uid);
     this.entries.delete(uid);
     index.delete(uid);
     prober.remove(uid);
     manifests.delete(uid);
+    archive.release(uid);
     statuses.delete(uid);
     entry?.cancelWake();
     void entry?.ref.stop();

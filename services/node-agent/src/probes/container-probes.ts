@@ -1,10 +1,14 @@
 import { type Container, PROBE_PORTS, type Pod, type Probe } from "@trireme/api";
 import type { Clock } from "@trireme/base";
 import type { Cri } from "@trireme/cri";
+import type { PostMortem } from "@trireme/history";
 import type { ContainerFact } from "../pods/facts.ts";
 import type { PodActor, PodEvents } from "../pods/messages.ts";
 import { check, portsIn } from "./checks.ts";
 import { type ProbeKind, type ProbeState, afterCheck, beginProbe, probeFact, probeOf } from "./probe-state.ts";
+
+/** Number of failed probes that are kept for a container's post-mortem. */
+const KEPT_FAILURES = 5;
 
 /** Success and failure counts for one container probe. */
 export interface ProbeTally {
@@ -38,6 +42,7 @@ export class ContainerProbes {
   private readonly states = new Map<ProbeKind, ProbeState>();
   private readonly timers = new Map<ProbeKind, () => void>();
   private readonly counts = new Map<ProbeKind, ProbeTally>();
+  private recentFailures: PostMortem["probeFailures"] = [];
   private actor: PodActor;
   private reported = "";
   private stopped = false;
@@ -55,6 +60,11 @@ export class ContainerProbes {
 
   get tallies(): ProbeTally[] {
     return [...this.counts.values()];
+  }
+
+  /** The latest failed probes, oldest first. */
+  get failures(): PostMortem["probeFailures"] {
+    return this.recentFailures;
   }
 
   start(): void {
@@ -113,7 +123,11 @@ export class ContainerProbes {
     this.count(kind, result.ok);
     const name = `${kind[0]!.toUpperCase()}${kind.slice(1)} probe`;
     // A terminating container is expected to fail its probe.
-    if (!result.ok && !this.isTerminating) events.warning(pod, "Unhealthy", `${name} failed: ${result.message}`);
+    if (!result.ok && !this.isTerminating) {
+      events.warning(pod, "Unhealthy", `${name} failed: ${result.message}`);
+      const failure = { time: clock.now(), probe: kind, message: result.message };
+      this.recentFailures = [...this.recentFailures, failure].slice(-KEPT_FAILURES);
+    }
     if (result.warning !== undefined) events.warning(pod, "ProbeWarning", `${name} warning: ${result.warning}`);
     const next = afterCheck(state, probe, result.ok, clock.monotonic());
     if (kind !== "startup" || next.result === "unknown") {

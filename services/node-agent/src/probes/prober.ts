@@ -1,4 +1,5 @@
 import type { Pod } from "@trireme/api";
+import type { PostMortem } from "@trireme/history";
 import { findContainer } from "../pods/containers.ts";
 import type { ContainerFact } from "../pods/facts.ts";
 import type { PodActor } from "../pods/messages.ts";
@@ -42,6 +43,11 @@ export class Prober {
   /** Returns the probe success and failure counts for all running containers. */
   tallies(): ProbeTally[] {
     return [...this.containers.values()].flatMap((probes) => probes.tallies);
+  }
+
+  /** Returns the latest failed probes of a container, until its probes are stopped. */
+  failuresOf(containerId: string): PostMortem["probeFailures"] {
+    return this.containers.get(containerId)?.failures ?? [];
   }
 
   stop(): void {

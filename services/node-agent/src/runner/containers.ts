@@ -10,7 +10,7 @@ import {
   formatUlimits,
   parseUlimits,
 } from "@trireme/api";
-import { type Clock, TriremeError } from "@trireme/base";
+import { type Clock, Semaphore, TriremeError } from "@trireme/base";
 import type { Cri } from "@trireme/cri";
 import type { LogFiles } from "../logs/log-files.ts";
 import { findContainer } from "../pods/containers.ts";
@@ -27,7 +27,6 @@ import type { PolicyGate } from "../policy/enforcer.ts";
 import type { RuntimeIndex } from "../pods/runtime-index.ts";
 import type { StepOf } from "../pods/step.ts";
 import { grantedLimit, parseNodeLimits, withUlimits } from "../pods/ulimits.ts";
-import { Semaphore } from "../semaphore.ts";
 import type { ConfigSource } from "../volumes/config-source.ts";
 import type { LifecycleHooks } from "./hooks.ts";
 import type { PodVolumes } from "./pod-volumes.ts";

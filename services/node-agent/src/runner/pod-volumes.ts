@@ -7,6 +7,7 @@ import { mountsOf } from "../pods/cri-config.ts";
 import type { RuntimePod } from "../pods/facts.ts";
 import type { PodHost } from "../pods/pod-host.ts";
 import { TERMINATION_PATH, terminationFile } from "../pods/termination-file.ts";
+import type { PodArchive } from "../records/pod-archive.ts";
 import type { LiveFiles } from "../volumes/live-files.ts";
 import type { PreparedVolume, Volumes } from "../volumes/volumes.ts";
 
@@ -14,6 +15,7 @@ export interface PodVolumesOptions {
   readonly host: PodHost;
   readonly volumes: Volumes;
   readonly live: LiveFiles;
+  readonly archive: Pick<PodArchive, "keepLogs">;
 }
 
 /** Prepares, mounts and removes the volumes, files and log directories of pods. */
@@ -62,11 +64,12 @@ export class PodVolumes {
     return mountsOf(container, prepared, subPaths, files);
   }
 
-  /** Removes a pod's volumes, files and logs. Its containers must already be gone. */
+  /** Removes a pod's volumes and files, and moves its logs to the archive. Its containers must already be gone. */
   async remove({ uid, namespace, name }: RuntimePod): Promise<void> {
-    const { host, live, volumes } = this.options;
+    const { archive, host, live, volumes } = this.options;
     await live.drop(uid);
     await volumes.remove(uid);
+    await archive.keepLogs(uid);
     await rm(host.logDirectory(namespace, name, uid), { recursive: true, force: true });
     this.prepared.delete(uid);
   }

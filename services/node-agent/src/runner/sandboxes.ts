@@ -1,5 +1,5 @@
 import type { Pod } from "@trireme/api";
-import { type Clock, TriremeError } from "@trireme/base";
+import { type Clock, Semaphore, TriremeError } from "@trireme/base";
 import type { Cri } from "@trireme/cri";
 import { writeIfChanged } from "@trireme/machine";
 import type { SandboxFact } from "../pods/facts.ts";
@@ -8,7 +8,6 @@ import type { PodHost } from "../pods/pod-host.ts";
 import type { RuntimeIndex } from "../pods/runtime-index.ts";
 import { SANDBOX_SECCOMP } from "../pods/sandbox-seccomp.ts";
 import type { RuntimeHandlers } from "./runtime-handlers.ts";
-import { Semaphore } from "../semaphore.ts";
 import type { PodVolumes } from "./pod-volumes.ts";
 
 export interface SandboxRunnerOptions {

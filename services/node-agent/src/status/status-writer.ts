@@ -1,10 +1,9 @@
 import type { Pod, PodStatus } from "@trireme/api";
 import { PODS } from "@trireme/api";
-import type { Clock } from "@trireme/base";
+import { type Clock, Semaphore } from "@trireme/base";
 import { errorFrom, hasCode } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import type { Logger } from "@trireme/telemetry";
-import { Semaphore } from "../semaphore.ts";
 import { AGENT_CONDITIONS } from "./pod-status.ts";
 import { maxDelayMs } from "./urgency.ts";
 

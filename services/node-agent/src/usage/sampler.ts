@@ -25,6 +25,8 @@ export interface UsageSamplerOptions {
   /** Parent cgroup of all pods. */
   readonly cgroupParent: string;
   readonly index: { running(): readonly SampledContainer[] };
+  /** Receives every sample, even while the bus is disconnected. */
+  readonly recorder?: { add(sample: Sample): void };
   readonly clock: Clock;
   readonly log: Logger;
 }
@@ -52,19 +54,18 @@ export class UsageSampler {
 
   private sample(roots: CgroupRoots): void {
     const { bus, cgroupParent, clock, index, node } = this.options;
-    // Discard readings while the bus is disconnected, so that no rate spans the outage.
-    if (bus.status() !== "connected") this.rates.keep(new Set());
-    else {
-      const read = (id: string, uid: string): Counters | undefined => {
-        for (const group of containerCgroups(cgroupParent, uid, id)) {
-          const counters = readCounters(roots, group);
-          if (counters !== undefined) return counters;
-        }
-        return undefined;
-      };
-      const at = { wallMs: clock.now(), monotonicMs: clock.monotonic() };
-      const sample = takeSample(node, this.rates, index.running(), { read, readMachine }, at);
-      if (sample !== undefined) bus.publish(sampleSubject(node), sampleCodec.encode(sample));
+    const read = (id: string, uid: string): Counters | undefined => {
+      for (const group of containerCgroups(cgroupParent, uid, id)) {
+        const counters = readCounters(roots, group);
+        if (counters !== undefined) return counters;
+      }
+      return undefined;
+    };
+    const at = { wallMs: clock.now(), monotonicMs: clock.monotonic() };
+    const sample = takeSample(node, this.rates, index.running(), { read, readMachine }, at);
+    if (sample !== undefined) {
+      this.options.recorder?.add(sample);
+      if (bus.status() === "connected") bus.publish(sampleSubject(node), sampleCodec.encode(sample));
     }
     this.cancel = clock.after(untilNextPeriod(clock, SAMPLE_MS), () => this.sample(roots));
   }

@@ -8,12 +8,14 @@ import {
   PODS,
   type PersistentVolume,
   type Pod,
+  type ReferencedKind,
   managedIngresses,
   parseIngressOptions,
+  referenceKey,
+  referencesOf,
 } from "@trireme/api";
 import type { StoredEvent } from "../../request/stored-object.ts";
 import type { WatchCache } from "../../storage/watch-cache.ts";
-import { type ReferencedKind, referenceKey, referencesOf } from "./pod-references.ts";
 
 /** Objects referenced by a node's pods and its ingress proxy. */
 export interface NodeReferences {

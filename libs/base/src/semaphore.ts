@@ -8,6 +8,10 @@ export class Semaphore {
     this.limit = limit;
   }
 
+  get isIdle(): boolean {
+    return this.active === 0;
+  }
+
   async run<T>(job: () => Promise<T>): Promise<T> {
     if (this.active >= this.limit) await new Promise<void>((resolve) => this.queue.push(resolve));
     else this.active += 1;

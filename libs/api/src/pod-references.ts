@@ -1,5 +1,5 @@
 /** Finds the objects that a pod references, like the visitors in Kubernetes' `pkg/api/v1/pod`. */
-import type { Container, Pod, PodSpec } from "@trireme/api";
+import type { Container, Pod, PodSpec } from "./kinds.ts";
 
 export type ReferencedKind = "configmaps" | "secrets" | "persistentvolumeclaims" | "serviceaccounts";
 

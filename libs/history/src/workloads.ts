@@ -1,0 +1,13 @@
+import type { PostMortem } from "./node-records.ts";
+
+/** Returns a pod's controller, and the Deployment or CronJob above it. Derived from names, since both may be deleted. */
+export function workloadsOf({ labels, owner }: Pick<PostMortem, "labels" | "owner">): { kind: string; name: string }[] {
+  if (owner === undefined) return [];
+  const suffix = `-${labels["pod-template-hash"]}`;
+  if (owner.kind === "ReplicaSet" && owner.name.endsWith(suffix)) {
+    return [owner, { kind: "Deployment", name: owner.name.slice(0, -suffix.length) }];
+  }
+  // The name of a CronJob's Job ends with its scheduled time in minutes.
+  const cronJob = owner.kind === "Job" ? /^(.+)-\d{8,}$/.exec(owner.name)?.[1] : undefined;
+  return cronJob === undefined ? [owner] : [owner, { kind: "CronJob", name: cronJob }];
+}

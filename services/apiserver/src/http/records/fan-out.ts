@@ -1,0 +1,92 @@
+import type { Node } from "@trireme/api";
+import { Semaphore, errorFrom, hasCode } from "@trireme/base";
+import { AGENT_RECORDS_PATH, type NodeQuery } from "@trireme/history";
+import type { Logger } from "@trireme/telemetry";
+import type { PostToAgent } from "../images/agent-requests.ts";
+
+/** With responses of about 2 MiB, these bound a server's memory and its connections to each agent. Other queries wait. */
+const MAX_QUERIES = 12;
+const MAX_QUERIES_PER_USER = 3;
+const NODES_PER_QUERY = 8;
+/** Timeout of one node, which ends its search a second earlier. */
+const NODE_TIMEOUT_MS = 4000;
+/** No more nodes are called after this time. */
+const QUERY_TIMEOUT_MS = 15_000;
+/** Maximum number and length of the problems that a node reports itself. */
+const MAX_NODE_PROBLEMS = 2;
+const MAX_PROBLEM_LENGTH = 200;
+
+export interface FanOutRequest {
+  /** The path below {@link AGENT_RECORDS_PATH}. */
+  readonly path: string;
+  readonly query: NodeQuery;
+  readonly nodes: readonly Node[];
+  /** The user whose share of the concurrent queries is used. */
+  readonly flow: string;
+  readonly signal: AbortSignal;
+}
+
+/** Sends a query to the agents of several nodes. */
+export class FanOut {
+  private readonly post: PostToAgent;
+  private readonly log: Logger;
+  private readonly queries = new Semaphore(MAX_QUERIES);
+  private readonly flows = new Map<string, Semaphore>();
+
+  constructor(post: PostToAgent, log: Logger) {
+    this.post = post;
+    this.log = log;
+  }
+
+  /** Passes each response to `merge`, which throws if it is malformed. Returns the problems, each with its node. */
+  async run(request: FanOutRequest, merge: (response: unknown, node: string) => void): Promise<string[]> {
+    const own = this.flows.get(request.flow) ?? new Semaphore(MAX_QUERIES_PER_USER);
+    this.flows.set(request.flow, own);
+    try {
+      return await own.run(() => this.queries.run(() => this.callAll(request, merge)));
+    } finally {
+      if (own.isIdle && this.flows.get(request.flow) === own) this.flows.delete(request.flow);
+    }
+  }
+
+  private async callAll(request: FanOutRequest, merge: (response: unknown, node: string) => void): Promise<string[]> {
+    const { nodes, path, query, signal } = request;
+    const deadline = AbortSignal.timeout(QUERY_TIMEOUT_MS);
+    const body = JSON.stringify(query);
+    const call = async (node: Node): Promise<readonly string[]> => {
+      signal.throwIfAborted();
+      if (isUnreachable(node)) return ["it is unreachable"];
+      if (deadline.aborted) return ["the query timed out before this node was called"];
+      const timeout = AbortSignal.any([signal, AbortSignal.timeout(NODE_TIMEOUT_MS)]);
+      try {
+        const response = await untilAborted(this.post(node, AGENT_RECORDS_PATH + path, body, timeout), timeout);
+        merge(response, node.metadata.name);
+        const { problems } = response as { readonly problems: readonly string[] };
+        return problems.slice(0, MAX_NODE_PROBLEMS).map((text) => text.slice(0, MAX_PROBLEM_LENGTH));
+      } catch (thrown) {
+        // The error may contain addresses and paths, which are not for tenants.
+        this.log.debug("failed to read records of node", { node: node.metadata.name, err: errorFrom(thrown) });
+        if (hasCode(thrown, "MethodNotAllowed")) return ["it runs an older release, which keeps no records"];
+        return [timeout.aborted || hasCode(thrown, "ServiceUnavailable") ? "it did not respond" : "the query failed"];
+      }
+    };
+    const calls = new Semaphore(NODES_PER_QUERY);
+    const problemsOf = async (node: Node): Promise<string[]> =>
+      (await calls.run(() => call(node))).map((text) => `node "${node.metadata.name}": ${text}`);
+    return (await Promise.all(nodes.map(problemsOf))).flat();
+  }
+}
+
+/** Whether the node's heartbeats have stopped. A node that reports itself as not ready can still respond. */
+function isUnreachable({ status }: Node): boolean {
+  return status?.conditions?.some((condition) => condition.type === "Ready" && condition.status === "Unknown") ?? false;
+}
+
+/** Rejects when `signal` aborts, since connecting to an agent and the TLS handshake have longer timeouts of their own. */
+function untilAborted<T>(promise: Promise<T>, signal: AbortSignal): Promise<T> {
+  return new Promise((resolve, reject) => {
+    const abort = (): void => reject(signal.reason);
+    signal.addEventListener("abort", abort, { once: true });
+    void promise.then(resolve, reject).finally(() => signal.removeEventListener("abort", abort));
+  });
+}

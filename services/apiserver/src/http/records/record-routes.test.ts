@@ -1,0 +1,153 @@
+/** Goal: the routes authorize, call the right nodes and distrust their responses. Method: fake agents and caches. */
+import { NAMESPACES, NODES, type Resource } from "@trireme/api";
+import { type Clock, TriremeError } from "@trireme/base";
+import { LOGS_PATH, type NodeQuery, POST_MORTEMS_PATH, USAGE_PATH } from "@trireme/history";
+import { silentLogger } from "@trireme/telemetry";
+import { expect, it } from "vitest";
+import type { Attributes } from "../../request/policy.ts";
+import { sendTo, startServer } from "../../server-fixture.ts";
+import type { Exchange } from "../exchange.ts";
+import { gridOf } from "./parse-query.ts";
+import { type RecordRoutesParts, recordRoutes } from "./record-routes.ts";
+
+const CREATED = "2026-01-01T00:00:00Z";
+const HOUR = 3_600_000;
+const EMPTY = { lines: [], pods: [], items: [], series: [], truncated: false, problems: [] };
+
+const line = (second: number, namespace = "shop") => {
+  const time = `2026-01-01T00:00:0${second}.000000000Z`;
+  return { time, namespace, pod: "web", container: "c", stream: "stdout", text: `${second}` };
+};
+
+/** `agents` are the responses by node. The node `down` has stopped its heartbeats, and the pod `web` is on `a`. */
+function create(agents: Readonly<Record<string, object>>) {
+  const time = { now: Date.parse(CREATED) };
+  const sent = new Map<string, NodeQuery>();
+  const web = { metadata: { namespace: "shop", name: "web", creationTimestamp: CREATED }, spec: { nodeName: "a" } };
+  const nodes = Object.keys(agents).map((name) => {
+    return {
+      metadata: { name },
+      status: { conditions: [{ type: "Ready", status: name === "down" ? "Unknown" : "True" }] },
+    };
+  });
+  let onEvent: (event: object) => void;
+  const routes = recordRoutes({
+    cache: { subscribe: (_: unknown, listener: { onEvent: typeof onEvent }) => ({ onEvent } = listener) },
+    objects: {
+      cachedIn: (resource: Resource) => (resource === NODES ? nodes : [web]),
+      cached: (at: { resource: Resource }) => ({
+        object: at.resource === NAMESPACES ? { metadata: { creationTimestamp: CREATED } } : web,
+      }),
+    },
+    authorizer: {
+      authorize: ({ name }: { name: string }, { namespace }: Attributes) => ({
+        allowed: name === "admin" || namespace === "shop",
+      }),
+    },
+    async post({ metadata: { name } }: (typeof nodes)[number], _: string, body: string) {
+      sent.set(name, JSON.parse(body));
+      if (agents[name] instanceof Error) throw agents[name];
+      return { ...EMPTY, ...agents[name] };
+    },
+    clock: { now: () => time.now } as Clock,
+    log: silentLogger,
+  } as unknown as RecordRoutesParts);
+  const get = async (path: string, query: string, name = "tenant") => {
+    let body = "";
+    const response = { req: { headers: {} }, writeHead: () => response, end: (text: unknown) => (body = String(text)) };
+    const exchange = { caller: { user: { name } }, query: new URLSearchParams(query), response };
+    sent.clear();
+    await routes
+      .find((one) => one.path === path)!
+      .handle({ ...exchange, signal: new AbortController().signal } as unknown as Exchange);
+    return JSON.parse(body);
+  };
+  const removePodOn = (nodeName: string) => onEvent({ previous: { object: { ...web, spec: { nodeName } } } });
+  return { get, removePodOn, sent, time };
+}
+
+it("merges logs without gaps, and reports the nodes that are missing", async () => {
+  const pods = [{ namespace: "shop", name: "web", node: "a" }];
+  const { get, sent } = create({
+    a: { lines: [line(1), line(4), line(5, "other")], pods },
+    b: { lines: [line(2), line(3)], pods, truncated: true },
+    down: {},
+    old: new TriremeError("MethodNotAllowed", ""),
+    cut: new TriremeError("ServiceUnavailable", "10.0.0.1"),
+    malformed: { lines: [{ ...line(6), text: {} }] },
+  });
+  expect(await get(LOGS_PATH, "namespace=shop")).toEqual({
+    lines: [line(2), line(3), line(4)],
+    pods: [pods[0], { ...pods[0], node: "b", removedAt: expect.any(Number) }],
+    truncated: true,
+    problems: [
+      'node "down": it is unreachable',
+      'node "old": it runs an older release, which keeps no records',
+      'node "cut": it did not respond',
+      'node "malformed": the query failed',
+    ],
+  });
+  expect(sent.has("down")).toBe(false);
+});
+
+it("hides an earlier namespace of the same name from all but administrators", async () => {
+  const { get, sent } = create({ a: {} });
+  for (const path of [LOGS_PATH, POST_MORTEMS_PATH, USAGE_PATH]) {
+    await get(path, "namespace=shop&createdSince=0");
+    expect(sent.get("a")?.createdSince).toBe(Date.parse(CREATED));
+    await get(path, "namespace=shop", "admin");
+    expect(sent.get("a")?.createdSince).toBeUndefined();
+  }
+});
+
+it("calls only the nodes that had pods in a recent period", async () => {
+  const { get, removePodOn, sent, time } = create({ a: {}, b: {}, c: {} });
+  const calledSince = async (ago: number): Promise<string[]> => {
+    await get(LOGS_PATH, `namespace=shop&since=${time.now - ago}`);
+    return [...sent.keys()];
+  };
+  time.now += HOUR;
+  removePodOn("b");
+  time.now += HOUR;
+  expect([await calledSince(1000), await calledSince(HOUR), await calledSince(3 * HOUR)]).toEqual([
+    ["a"],
+    ["a", "b"],
+    ["a", "b", "c"],
+  ]);
+});
+
+it("joins the usage of a pod's name, and lets a node report only its own", async () => {
+  const series = (values: (number | null)[]) => [
+    { namespace: "shop", name: "web", cpuMillicores: values, memoryBytes: values },
+  ];
+  const { get, time } = create({ a: { series: series([1, null]) }, b: { series: series([null, 2]) } });
+  expect((await get(USAGE_PATH, `namespace=shop&since=${time.now - 15_000}`)).series).toEqual(series([1, 2]));
+  expect((await get(USAGE_PATH, "node=*", "admin")).series).toMatchObject([{ name: "a" }, { name: "b" }]);
+  expect((await get(USAGE_PATH, "node=b", "admin")).series).toMatchObject([{ name: "b" }]);
+});
+
+it("uses fine steps for the last hour, and coarse ones for at most a day", () => {
+  const now = 1000 * HOUR;
+  expect(gridOf({}, now)).toEqual({ start: now - HOUR, stepMs: 15_000, steps: 241 });
+  expect(gridOf({ since: 0 }, now)).toMatchObject({ stepMs: 300_000, steps: 290 });
+  expect(gridOf({ until: 0 }, now).steps).toBe(0);
+});
+
+it("serves a tenant its own namespace, and nothing else", async () => {
+  const server = await startServer();
+  try {
+    const send = (path: string, options = {}) => sendTo(server.dir, server.ports.rest, path, options);
+    const roleRef = { apiGroup: "rbac.authorization.k8s.io", kind: "ClusterRole", name: "view" };
+    const body = { metadata: { name: "tenant" }, roleRef, subjects: [{ kind: "User", name: "tenant" }] };
+    await send("/apis/rbac.authorization.k8s.io/v1/namespaces/default/rolebindings", { method: "POST", body });
+    const statusOf = async (path: string) => (await send(path, { headers: { "impersonate-user": "tenant" } })).status;
+    for (const path of [LOGS_PATH, POST_MORTEMS_PATH, USAGE_PATH]) {
+      const queries = ["namespace=default", "namespace=kube-system", "", "namespace=default&labelSelector=%3D%3D("];
+      expect(await Promise.all(queries.map((query) => statusOf(`${path}?${query}`)))).toEqual([200, 403, 403, 400]);
+      expect((await send(path)).status).toBe(200);
+    }
+    expect(await statusOf(`${USAGE_PATH}?namespace=default&node=*`)).toBe(403);
+  } finally {
+    await server.stop();
+  }
+});

@@ -1,0 +1,111 @@
+import { basename } from "node:path";
+import { NAMESPACES, NODES, type Node, PODS, type Pod } from "@trireme/api";
+import { LOGS_PATH, type NodeQuery, POST_MORTEMS_PATH, USAGE_PATH } from "@trireme/history";
+import type { Logger } from "@trireme/telemetry";
+import type { Authorizer } from "../../auth/authorizer.ts";
+import type { AccessControl } from "../../pipeline/access-control.ts";
+import type { ObjectStore } from "../../registry/object-store.ts";
+import type { Attributes } from "../../request/policy.ts";
+import { flowOf } from "../../request/user.ts";
+import { type Exchange, sendJson } from "../exchange.ts";
+import type { PostToAgent } from "../images/agent-requests.ts";
+import { type Route, get } from "../routes.ts";
+import { FanOut } from "./fan-out.ts";
+import { type IsBound, MAX_SERIES, type Merge, mergeLogs, mergePostMortems, mergeUsage } from "./merges.ts";
+import { gridOf, parseQuery } from "./parse-query.ts";
+import { PodLocations, type PodLocationsParts } from "./pod-locations.ts";
+
+export interface RecordRoutesParts extends PodLocationsParts {
+  readonly objects: Pick<ObjectStore, "cached" | "cachedIn">;
+  readonly access: Pick<AccessControl, "authorizeAttributes">;
+  readonly authorizer: Pick<Authorizer, "authorize">;
+  readonly post: PostToAgent;
+  readonly log: Logger;
+}
+
+/** One kind of the records of nodes. */
+interface RecordKind {
+  readonly path: string;
+  readonly parse: (parameters: URLSearchParams) => NodeQuery;
+  readonly permission: (query: NodeQuery) => Attributes;
+  readonly merge: (query: NodeQuery) => Merge<object>;
+}
+
+/** Returns the routes for the logs, post-mortems and usage that nodes keep. */
+export function recordRoutes(parts: RecordRoutesParts): Route[] {
+  const { access, authorizer, clock, log, objects, post } = parts;
+  const fanOut = new FanOut(post, log);
+  const locations = new PodLocations(parts);
+
+  /** Restricts a caller to the pods of the present namespace, unless it has the permission in all namespaces. */
+  const restricted = (query: NodeQuery, permission: Attributes, { caller }: Exchange): NodeQuery => {
+    const { namespace: name } = query;
+    if (name === undefined || authorizer.authorize(caller.user, { ...permission, namespace: undefined }).allowed) {
+      return query;
+    }
+    const created = objects.cached({ resource: NAMESPACES, namespace: undefined, name })?.object.metadata;
+    return { ...query, createdSince: Date.parse(created?.creationTimestamp ?? "") || Number.MAX_SAFE_INTEGER };
+  };
+
+  const serve = async ({ merge, parse, path, permission }: RecordKind, exchange: Exchange): Promise<void> => {
+    const { caller, response, signal } = exchange;
+    const parsed = parse(exchange.query);
+    const query = restricted(parsed, permission(parsed), exchange);
+    const { node = "*" } = query;
+    const mayHave = locations.filterFor(query);
+    const nodes = ([...objects.cachedIn(NODES)] as Node[]).filter(
+      ({ metadata: { name } }) => (node === "*" || node === name) && mayHave(name),
+    );
+    const merged = merge(query);
+    const request = { path: basename(path), query, nodes, flow: flowOf(caller.actor ?? caller.user), signal };
+    sendJson(response, 200, merged.result(await fanOut.run(request, merged.add)));
+  };
+
+  const isBound: IsBound = (namespace, name, node) =>
+    (objects.cached({ resource: PODS, namespace, name })?.object as Pod | undefined)?.spec.nodeName === node;
+  const kinds: readonly RecordKind[] = [
+    {
+      path: LOGS_PATH,
+      parse: (parameters) => parseQuery(parameters, { default: 1000, max: 10_000 }),
+      permission: logPermission,
+      merge: (query) => mergeLogs(query, isBound, clock.now()),
+    },
+    {
+      path: POST_MORTEMS_PATH,
+      parse: (parameters) => parseQuery(parameters, { default: 200, max: 200 }),
+      permission: logPermission,
+      merge: mergePostMortems,
+    },
+    {
+      path: USAGE_PATH,
+      parse: (parameters) => parseUsageQuery(parameters, clock.now()),
+      permission: usagePermission,
+      merge: mergeUsage,
+    },
+  ];
+  return kinds.map((kind) =>
+    get(
+      kind.path,
+      ({ caller, query }) => access.authorizeAttributes(caller.user, kind.permission(kind.parse(query))),
+      (exchange) => serve(kind, exchange),
+    ),
+  );
+}
+
+function parseUsageQuery(parameters: URLSearchParams, now: number): NodeQuery {
+  // One series more than is returned shows that the result is truncated.
+  const limit = MAX_SERIES + 1;
+  const query = parseQuery(parameters, { default: limit, max: limit });
+  const grid = gridOf(query, now);
+  const node = parameters.get("node") || undefined;
+  return node === undefined ? { ...query, since: grid.start, limit, grid } : { node, limit, grid };
+}
+
+/** Has no name: a permission for one pod does not cover earlier pods with that name. */
+function logPermission({ namespace }: NodeQuery): Attributes {
+  return { verb: "get", group: "", resource: "pods", subresource: "log", namespace };
+}
+
+function usagePermission({ namespace, node }: NodeQuery): Attributes {
+  return { verb: "list", group: "metrics.k8s.io", resource: node === undefined ? "pods" : "nodes", namespace };
+}

@@ -1,0 +1,23 @@
+import { hasCode } from "@trireme/base";
+import { type ApiClient, errorFromResponse } from "@trireme/client";
+
+type Parameter = string | number | boolean | readonly string[] | undefined;
+
+/**
+ * Reads one of Trireme's own paths. Returns undefined if the caller may not, or if the server's release lacks the path,
+ * which it reports to most users as Forbidden too.
+ */
+export async function getIfServed<T>(
+  client: Pick<ApiClient, "raw">,
+  path: string,
+  query: Readonly<Record<string, Parameter>>,
+): Promise<T | undefined> {
+  const parameters = Object.entries(query).flatMap(([name, value]) =>
+    [value ?? []].flat().map((one): [string, string] => [name, String(one)]),
+  );
+  const { body, status } = await client.raw("GET", `${path}?${new URLSearchParams(parameters)}`);
+  if (status === 200) return JSON.parse(body.toString()) as T;
+  const error = errorFromResponse(status, body);
+  if (hasCode(error, "Forbidden") || hasCode(error, "NotFound")) return undefined;
+  throw error;
+}

@@ -1,0 +1,28 @@
+/** Request bodies and JSON responses of the agent's HTTPS server. */
+import type { IncomingMessage, ServerResponse } from "node:http";
+import { HTTP_STATUS, MAX_BLOB_PART, statusOf } from "@trireme/api";
+import { TriremeError, errorFrom } from "@trireme/base";
+
+export async function readBody(request: IncomingMessage): Promise<Buffer> {
+  const chunks: Buffer[] = [];
+  let size = 0;
+  for await (const chunk of request as AsyncIterable<Buffer>) {
+    size += chunk.length;
+    if (size > MAX_BLOB_PART) {
+      throw new TriremeError("RequestEntityTooLarge", `the body must not exceed ${MAX_BLOB_PART} bytes`);
+    }
+    chunks.push(chunk);
+  }
+  return Buffer.concat(chunks);
+}
+
+export function sendJson(response: ServerResponse, body: object, status = 200): void {
+  response.writeHead(status, { "content-type": "application/json" }).end(JSON.stringify(body));
+}
+
+export function sendError(response: ServerResponse, thrown: unknown): void {
+  if (response.headersSent) return void response.destroy();
+  // Close the connection, since the client may still be sending the request body.
+  response.setHeader("connection", "close");
+  sendJson(response, statusOf(thrown), HTTP_STATUS[errorFrom(thrown).code]);
+}
