@@ -54,7 +54,7 @@ function create(agents: Readonly<Record<string, object>>) {
   } as unknown as RecordRoutesParts);
   const get = async (path: string, query: string, name = "tenant") => {
     let body = "";
-    const response = { req: { headers: {} }, writeHead: () => response, end: (text: unknown) => (body = String(text)) };
+    const response = { req: { headers: {} }, setHeader: () => response, end: (text: unknown) => (body = String(text)) };
     const exchange = { caller: { user: { name } }, query: new URLSearchParams(query), response };
     sent.clear();
     await routes
