@@ -5,6 +5,9 @@ import { workloadsOf } from "./workloads.ts";
 /** A pod's creation time has whole seconds, and may be taken from the clock of another server. */
 const CREATION_SLACK_MS = 2000;
 
+/** A change that lists this many fields may have more. */
+const LISTED_FIELDS = 16;
+
 /** The fields of a workload that do not change its pods. */
 const HARMLESS_FIELD = /^(?:metadata\.|spec\.(?:replicas|paused|suspend|revisionHistoryLimit)$)/;
 
@@ -35,5 +38,6 @@ export function suspectsOf(postMortem: PostMortem, changes: readonly Change[]): 
 }
 
 function changesPods({ fields, verb }: Change): boolean {
-  return verb !== "delete" && (fields.length === 0 || !fields.every((field) => HARMLESS_FIELD.test(field)));
+  const isComplete = fields.length > 0 && fields.length < LISTED_FIELDS;
+  return verb !== "delete" && !(isComplete && fields.every((field) => HARMLESS_FIELD.test(field)));
 }

@@ -13,7 +13,6 @@ import { dnsLabelProblems, dnsSubdomainProblems } from "../validate/names.ts";
 import { BACKUP_KEEP_DAYS, BACKUP_REPOSITORY, BACKUP_SCHEDULE } from "./backup.ts";
 import { EVICTION_SETTING } from "./eviction.ts";
 import { LOAD_BALANCER_SETTING } from "./load-balancer.ts";
-import { LOGS_KEEP_DAYS, LOGS_KEEP_MEBIBYTES } from "./logs.ts";
 import { registries } from "./registries.ts";
 import { type Setting, choice, integer, limit, names, pattern, seconds } from "./setting.ts";
 import { stubDomains } from "./stub-domains.ts";
@@ -118,6 +117,8 @@ export const CLUSTER_SETTINGS = {
   "logs.keep-days": LOGS_KEEP_DAYS,
   "logs.keep-mebibytes": LOGS_KEEP_MEBIBYTES,
   "services.load-balancer": LOAD_BALANCER_SETTING,
+  "logs.keep-days": integer(0, 365, 7, "How long nodes keep post-mortems and the logs of ended containers."),
+  "logs.keep-mebibytes": integer(0, 1024 * 1024, 1024, "Disk space per node for the logs of ended containers."),
   "dns.stub-domains": stubDomains(
     "Domains whose names the cluster DNS forwards to their own servers. Does not apply to the domain of the cluster.",
   ),

@@ -59,7 +59,7 @@ export function formatFailure(
     `${reason}: exit code ${exitCode}${signal === undefined ? "" : ` (${signal})`} after ${ran}`,
     ...(limit === undefined ? [] : [`memory limit: ${Math.round(limit / MIB)}Mi`]),
     ...(message === undefined ? [] : [message]),
-    ...postMortem.probeFailures.slice(-1).map((failure) => `${failure.probe} probe: ${failure.message}`),
+    ...postMortem.probeFailures.slice(-1).map(({ message: output, probe }) => `${probe} probe: ${output || "failed"}`),
     ...(withLog ? postMortem.lastLines.slice(-SHOWN_LINES).map((line) => `log: ${line}`) : []),
   ];
   const heading = `Last failure: container ${container} of pod ${pod} on ${node}, ${ago(finishedAt)}`;

@@ -25,7 +25,8 @@ export function postMortemOf(pod: Pod, { container, message, reason }: AbnormalE
   const { createdAt, labels, name, namespace, owner } = keptIdentityOf(pod);
   const { exitCode, finishedAt } = container;
   const spec = findContainer(pod, container.name);
-  const startedAt = container.startedAt > 0 ? container.startedAt : container.createdAt;
+  // The runtime takes the start time after the process has started, so a short one may have exited before it.
+  const startedAt = Math.min(container.startedAt > 0 ? container.startedAt : container.createdAt, finishedAt);
   const limitBytes = Number(limitsOf(spec ?? {}).memoryLimitInBytes) || undefined;
   const references = [...referencesOf(pod)].flatMap((key) => {
     const [resource = "", , referenced = ""] = key.split("/");
