@@ -3,7 +3,6 @@ import { dirname, join, relative } from "node:path";
 import type { Logger } from "@trireme/telemetry";
 import type { ContainerFact, RuntimePod } from "../pods/facts.ts";
 import type { PodHost } from "../pods/pod-host.ts";
-import type { PodArchive } from "../records/pod-archive.ts";
 
 /** The longest file name on Linux, less the extension. */
 const MAX_STEM = 255 - ".log".length;
@@ -15,7 +14,8 @@ export interface LogFilesOptions {
   readonly host: Pick<PodHost, "logDirectory">;
   /** The directory that appears as /var/log/containers. */
   readonly linkRoot: string;
-  readonly archive: Pick<PodArchive, "keepLog">;
+  /** Takes a log file before it is removed. */
+  readonly archive: { keepLog(uid: string, container: string, name: string): Promise<void> };
   readonly log: Logger;
 }
 

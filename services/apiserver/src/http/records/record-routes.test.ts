@@ -46,6 +46,7 @@ function create(agents: Readonly<Record<string, object>>) {
     },
     async post({ metadata: { name } }: (typeof nodes)[number], _: string, body: string) {
       sent.set(name, JSON.parse(body));
+      if (name === "hung") await new Promise(() => undefined);
       if (agents[name] instanceof Error) throw agents[name];
       return { ...EMPTY, ...agents[name] };
     },
@@ -88,6 +89,14 @@ it("merges logs without gaps, and reports the nodes that are missing", async () 
     ],
   });
   expect(sent.has("down")).toBe(false);
+});
+
+it("does not wait for a node that never responds", { timeout: 30_000 }, async () => {
+  const { get } = create({ hung: {}, a: { lines: [line(1)] } });
+  expect(await get(LOGS_PATH, "", "admin")).toMatchObject({
+    lines: [line(1)],
+    problems: ['node "hung": it did not respond'],
+  });
 });
 
 it("hides an earlier namespace of the same name from all but administrators", async () => {
