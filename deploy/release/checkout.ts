@@ -33,6 +33,8 @@ export const INPUTS = JSON.parse(readText(".build/inputs.json")) as Readonly<Rec
 
 /** Reads a bundle. In a checkout, messages name the command `./tri`; a release has `tri` on PATH. */
 export function readBundle(path: string): FileEntry {
+  // Fonts are binary, and the names of the web interface's assets contain the hash of their content.
+  if (path.startsWith(".build/ui/")) return fileEntry(path, readFileSync(join(ROOT, path)));
   return fileEntry(path, readText(path).replaceAll(/(?<![./])\.\/tri(?![\w./-])/g, "tri"));
 }
 

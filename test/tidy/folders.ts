@@ -42,7 +42,7 @@ const FOLDER_LAYERS: Readonly<Record<string, readonly (readonly string[])[]>> = 
   ],
   "services/apiserver": [
     ["bootstrap", "history"],
-    ["grpc", "trust", "relay"],
+    ["grpc", "trust", "relay", "web"],
     ["http"],
     ["pipeline"],
     ["auth", "admission", "audit"],

@@ -129,6 +129,7 @@ const serverFiles: FilesLayer = {
   copy: {
     ...hostFiles,
     ...bundlesOf(["state-store", "control", "yaml", "scheduler", "controllers", "simulate"]),
+    "opt/trireme/.build/ui": "../../../.build/ui",
   },
   executable: EXECUTABLE,
 };

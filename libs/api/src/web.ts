@@ -6,7 +6,10 @@ export const UI_PATH = "/ui";
 /** POST returns a {@link LoginCode} for the caller. The link is `/ui/login#code=CODE`. */
 export const LOGIN_CODES_PATH = "/trireme/v1/login-codes";
 
-/** Public. POST `{code}` returns a {@link Session}, once per code. */
+/**
+ * Public. POST `{code}` returns a {@link Session}, once per code. POST of an {@link AuthorizationCode} returns the
+ * issuer's ID token as the session.
+ */
 export const SESSIONS_PATH = "/trireme/v1/sessions";
 
 /** Public. GET returns {@link LoginOptions}. */
@@ -15,6 +18,16 @@ export const LOGIN_OPTIONS_PATH = "/trireme/v1/login-options";
 export interface LoginCode {
   readonly code: string;
   readonly expiresAt: number;
+  /** The SHA-256 fingerprints of the certificates of the servers that responded. */
+  readonly fingerprints: readonly { readonly server: string; readonly sha256: string }[];
+}
+
+/** The result of a login at an OpenID Connect issuer, which the server exchanges for an ID token. */
+export interface AuthorizationCode {
+  readonly issuer: string;
+  readonly code: string;
+  readonly codeVerifier: string;
+  readonly redirectUri: string;
 }
 
 /** A bearer token with the identity of the user who requested the code. */
@@ -25,7 +38,11 @@ export interface Session {
 
 /** The OpenID Connect issuers at which the browser can log in, by the authorization code flow with PKCE. */
 export interface LoginOptions {
-  readonly issuers: readonly { readonly url: string; readonly clientId: string }[];
+  readonly issuers: readonly {
+    readonly url: string;
+    readonly clientId: string;
+    readonly authorizationEndpoint: string;
+  }[];
 }
 
 /**
@@ -37,7 +54,7 @@ export const WATCH_PROTOCOL = "v1.watches.trireme.dev";
 
 /** Starts or stops a watch. `path` is that of a list, with the query of a watch. Each is authorized like a plain watch. */
 export type WatchRequest =
-  | { readonly id: number; readonly path: string; readonly table?: boolean }
+  | { readonly id: number; readonly path: string; readonly table?: boolean; readonly dropManagedFields?: boolean }
   | { readonly id: number; readonly stop: true };
 
 /**
@@ -56,6 +73,16 @@ export interface WatchMessage {
  */
 export const WHY_PATH = "/trireme/v1/why";
 
+/** GET returns the caller's {@link VisibleNamespaces}. For all authenticated users. */
+export const NAMESPACES_PATH = "/trireme/v1/namespaces";
+
+export interface VisibleNamespaces {
+  /** Whether the caller may list the pods of all namespaces at once. */
+  readonly all: boolean;
+  /** The namespaces in which the caller may list pods. */
+  readonly namespaces: readonly string[];
+}
+
 /** GET returns a {@link ClusterStatus}, also without a quorum. For administrators and `system:monitoring`. */
 export const CLUSTER_PATH = "/trireme/v1/cluster";
 
@@ -69,9 +96,11 @@ export interface ServerStatus {
   readonly name: string;
   readonly address: string;
   readonly isLearner: boolean;
-  /** Why the server or its store did not respond. The fields below are then missing. */
+  /** Why the server or its store did not respond. The fields below, or only `raft`, are then missing. */
   readonly problem?: string | undefined;
   readonly version?: string | undefined;
+  /** The SHA-256 fingerprint of the certificate that the server presents to browsers. */
+  readonly fingerprint?: string | undefined;
   readonly raft?:
     | {
         /** `candidate` while the member knows no leader. */

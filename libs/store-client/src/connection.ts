@@ -181,6 +181,8 @@ export class Connection {
           revision: Number(response.header?.revision ?? 0n),
           raftTerm: Number(response.raftTerm),
           raftIndex: Number(response.raftIndex),
+          raftAppliedIndex: Number(response.raftAppliedIndex),
+          isLearner: response.isLearner,
           dbSize: Number(response.dbSize),
           version: response.version,
         });

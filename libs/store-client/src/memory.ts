@@ -85,6 +85,8 @@ export function createMemoryStore(): StoreClient {
         revision: store.revision,
         raftTerm: 1,
         raftIndex: index,
+        raftAppliedIndex: index,
+        isLearner: false,
         dbSize: store.sizeBytes,
         version: "memory",
       };

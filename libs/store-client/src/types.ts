@@ -156,7 +156,10 @@ export interface StoreStatus {
   readonly leader: string;
   readonly revision: number;
   readonly raftTerm: number;
+  /** The commit index. */
   readonly raftIndex: number;
+  readonly raftAppliedIndex: number;
+  readonly isLearner: boolean;
   readonly dbSize: number;
   readonly version: string;
 }

@@ -62,6 +62,7 @@ import { sealingRoutes } from "./trust/sealing/sealing-handler.ts";
 import { startCertificateRenewal } from "./trust/server-renewal.ts";
 import { TokenKeyRotator } from "./trust/token-keys/key-rotator.ts";
 import { tokenKeyPeers, tokenKeyRoutes } from "./trust/token-keys/token-key-handler.ts";
+import { type WebInterface, createWebInterface } from "./web/web-interface.ts";
 
 /** Delay between failing `/readyz` and closing connections. The balancer checks every 250 ms. */
 const DRAIN_NOTICE_MS = 600;
@@ -71,6 +72,10 @@ const DRAIN_MS = 5000;
 
 export interface ApiserverDeps {
   readonly store: StoreClient;
+  /** Opens a connection to this server's member of the store, for its status. `store` may fail over to another. */
+  readonly connectOwnMember?: () => Pick<StoreClient, "status" | "close">;
+  /** The files of the web interface. Default: the folder `ui` beside the bundles. */
+  readonly uiDir?: string;
   /** The event bus. If unset, no events are published and consumers watch the API instead. */
   readonly bus?: Bus;
   /** Called whenever the EndpointSlice that lists the servers changes. */
@@ -241,7 +246,21 @@ function createServers(context: Context, usage: UsageCache) {
   const pacer = new RequestPacer();
   const proxy = new ResourceProxy(pipeline.operations, core);
   const resources = new ResourceHandler(pipeline, new ResourceMetrics(lists, usage), proxy, metrics, () => clock.now());
-  const routes = createRoutes(context, metrics, tls, audit, connections);
+  const actors = actorsPage(context.deps.metricsEndpoints?.flatMap(({ actors: page }) => page ?? []));
+  const { store, servers: peers } = context.encryption;
+  const web = createWebInterface({
+    ...context.deps,
+    ...core,
+    ...shared,
+    config,
+    store,
+    peers,
+    pacer,
+    resources,
+    actors,
+    tls,
+  });
+  const routes = createRoutes(context, metrics, tls, audit, connections, web);
   const handler = new RequestHandler({ ...shared, pacer, resources, routes, aggregated: context.aggregated });
   const rest = new HttpsServer(tls, connections, handler.handle.bind(handler), log);
   const grpc = new GrpcServer({ ...shared, pacer, tls });
@@ -250,7 +269,7 @@ function createServers(context: Context, usage: UsageCache) {
   const own = new Map<string, Page>([
     ["/metrics", () => metrics.render()],
     ["/metrics/slis", async () => renderHealth(readiness.problems())],
-    [ACTORS_PATH, actorsPage(context.deps.metricsEndpoints?.flatMap(({ actors }) => actors ?? []))],
+    [ACTORS_PATH, actors],
   ]);
   const metricsEndpoints = (context.deps.metricsEndpoints ?? []).filter(({ port }) => port !== 0);
   const metricsServers = [
@@ -266,7 +285,10 @@ function createServers(context: Context, usage: UsageCache) {
         metrics: metricsServers[0]!.server.port,
       };
     },
-    announceStop: () => rest.announceClose(),
+    announceStop() {
+      rest.announceClose();
+      web.close();
+    },
     async stop() {
       await Promise.all([rest.close(DRAIN_MS), grpc.close(DRAIN_MS)]);
       await audit.close();
@@ -283,6 +305,7 @@ function createRoutes(
   tls: LiveIdentity,
   audit: AuditLog,
   connections: ConnectionGuard,
+  web: WebInterface,
 ): RouteTable {
   const { config, clock, log, core, encryption, tokenKeys, readiness, aggregated, availability } = context;
   const { keys, rotator, servers, store } = encryption;
@@ -305,8 +328,9 @@ function createRoutes(
     ...recordRoutes({ ...core, access, post: createPostToAgent(core), clock, log }),
     emptyResourcesRoute(authorize, core.catalog, core.cache),
     metricsRoute(authorize, metrics),
+    ...web.routes,
   ];
-  return new RouteTable(routes, discovery.find);
+  return new RouteTable(routes, (path) => web.findPage(path) ?? discovery.find(path));
 }
 
 /** Creates the background tasks, in the order in which they start and stop. */

@@ -33,7 +33,16 @@ export async function connectApiserver(
   servers.addClient(store, storeEndpoints);
   servers.addClient(bus, natsUrls);
   const onServers = (slice: EndpointSlice): void => servers.update(slice);
-  const deps = { store, log, metrics, metricsEndpoints, onServers, ...(bus === undefined ? {} : { bus }) };
+  const connectOwnMember = (): StoreClient => connectStore(storeTls, storeEndpoints.slice(0, 1));
+  const deps = {
+    store,
+    connectOwnMember,
+    log,
+    metrics,
+    metricsEndpoints,
+    onServers,
+    ...(bus === undefined ? {} : { bus }),
+  };
   const apiserver = await createApiserver(config, deps);
   return {
     holderOf: (election) => apiserver.holderOf(election),

@@ -57,6 +57,7 @@ export interface Core {
   readonly webhooks: WebhookTransport;
   readonly authorizer: Authorizer;
   readonly tokens: TokenAuthority;
+  readonly oidc: OidcAuthenticator;
   readonly pipeline: RequestPipeline;
   readonly settings: () => ClusterSettings;
   readonly auditPolicy: () => AuditPolicy;
@@ -116,6 +117,7 @@ export function createCore({ config, store, tokenKeys, rootCa, clock, log }: Cor
     webhooks,
     authorizer,
     tokens,
+    oidc,
     pipeline,
     settings,
     auditPolicy: () => auditPolicy() ?? DEFAULT_AUDIT_POLICY,

@@ -73,7 +73,7 @@ export async function startServer(bus?: Bus): Promise<ServerFixture> {
       grpcPort: 0,
       metricsPort: 0,
     },
-    { store: createMemoryStore(), log: silentLogger, ...(bus === undefined ? {} : { bus }) },
+    { store: createMemoryStore(), log: silentLogger, uiDir: join(dir, "ui"), ...(bus === undefined ? {} : { bus }) },
   );
   const ports = await server.start();
   return {

@@ -68,6 +68,14 @@ export class RequestAudit implements OperationAudit {
     this.policy = sink.policy();
   }
 
+  /** Begins the audit of a request that arrives inside of this one, from the same user. */
+  nested(uri: string, verb: string): RequestAudit {
+    const audit = new RequestAudit(this.sink, { ...this.origin, uri }, verb);
+    audit.user = this.user;
+    audit.impersonated = this.impersonated;
+    return audit;
+  }
+
   /** Sets the verb and the object of a resource request. Only the first call has an effect. */
   received(verb = this.verb, objectRef?: AuditObjectRef): void {
     if (this.isReceived) return;

@@ -3,6 +3,7 @@ import { USERS_NAMESPACE } from "@trireme/api";
 import { type Clock, type ConnectionGuard, TriremeError, hasCode } from "@trireme/base";
 import type { Logger } from "@trireme/telemetry";
 import { expiryOf, userOfConnection } from "./client-certificate.ts";
+import type { Credential } from "./tokens/claims.ts";
 import type { TokenAuthority } from "./tokens/token-authority.ts";
 import { ANONYMOUS, type User, accountNamespace, flowOf } from "../request/user.ts";
 
@@ -34,11 +35,11 @@ export class Authenticator {
 
   /**
    * Returns the authenticated user, or {@link ANONYMOUS} if the request carries no credentials. Throws Unauthorized for
-   * invalid credentials, and closes the connection after repeated failures.
+   * invalid credentials, and closes the connection after repeated failures. With `allowsStale`, the store is not read.
    */
-  async userOf(socket: TLSSocket, authorization: string | undefined): Promise<User> {
+  async userOf(socket: TLSSocket, authorization: string | undefined, allowsStale = false): Promise<User> {
     try {
-      const user = await this.authenticate(socket, authorization);
+      const user = await this.authenticate(socket, authorization, allowsStale);
       if (user === ANONYMOUS) this.connections.touch(socket);
       else this.connections.authenticate(socket, flowOf(user));
       return user;
@@ -46,6 +47,12 @@ export class Authenticator {
       if (hasCode(thrown, "Unauthorized")) this.connections.refuse(socket);
       throw thrown;
     }
+  }
+
+  /** Describes the credential that {@link userOf} has accepted. */
+  credentialOf(socket: TLSSocket, authorization: string | undefined): Credential {
+    const expiresAt = expiryOf(socket);
+    return expiresAt === undefined ? this.tokens.credentialOf(bearerToken(authorization) ?? "") : { expiresAt };
   }
 
   /**
@@ -63,13 +70,17 @@ export class Authenticator {
     return () => cancel();
   }
 
-  private async authenticate(socket: TLSSocket, authorization: string | undefined): Promise<User> {
+  private async authenticate(
+    socket: TLSSocket,
+    authorization: string | undefined,
+    allowsStale: boolean,
+  ): Promise<User> {
     const user = userOfConnection(socket);
     const expiresAt = expiryOf(socket);
     if (expiresAt !== undefined) this.onCertificate((expiresAt - this.clock.now()) / 1000);
     const token = user === ANONYMOUS ? bearerToken(authorization) : undefined;
     if (token === undefined) return user;
-    const found = await this.tokens.authenticate(token);
+    const found = await this.tokens.authenticate(token, undefined, allowsStale);
     if (found.user !== undefined) return found.user;
     // Do not return the reason to the client: it could help an attacker forge a token.
     this.log.debug("rejected bearer token", { reason: found.reason });

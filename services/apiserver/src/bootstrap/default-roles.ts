@@ -9,6 +9,7 @@ import {
   type Role,
   type RoleBinding,
   type Subject,
+  CLUSTER_PATH,
   CONTROLLER_ACCOUNTS,
   IMAGES_RESOURCE,
   SETTINGS_CONFIGMAP,
@@ -176,7 +177,10 @@ const USER_ROLES: readonly ClusterRole[] = [
     paths("/api", "/api/*", "/apis", "/apis/*", ...HEALTH, "/openapi", "/openapi/*", ...VERSION),
   ]),
   clusterRole("system:public-info-viewer", [paths(...HEALTH, ...VERSION)]),
-  clusterRole("system:monitoring", [paths(...HEALTH, ...HEALTH.map((path) => `${path}/*`), "/metrics", "/metrics/*")]),
+  clusterRole("system:monitoring", [
+    paths(...HEALTH, ...HEALTH.map((path) => `${path}/*`), "/metrics", "/metrics/*"),
+    paths(CLUSTER_PATH),
+  ]),
   clusterRole("system:auth-delegator", DELEGATED_AUTH_RULES),
   ...["kube-apiserver-client", "kube-apiserver-client-kubelet", "kubelet-serving", "legacy-unknown"].map((signer) =>
     clusterRole(`system:certificates.k8s.io:${signer}-approver`, [

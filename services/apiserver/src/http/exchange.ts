@@ -6,6 +6,7 @@ import { createGzip } from "node:zlib";
 import { TriremeError } from "@trireme/base";
 import { statusOf } from "@trireme/api";
 import type { RequestAudit } from "../audit/request-audit.ts";
+import type { Credential } from "../auth/tokens/claims.ts";
 import type { Caller } from "../request/request.ts";
 import { encode } from "./encoding.ts";
 import { MEDIA_TYPES, errorEncodingOf } from "./negotiation.ts";
@@ -33,6 +34,8 @@ export interface Exchange {
   readonly path: string;
   readonly query: URLSearchParams;
   readonly caller: Caller;
+  /** Describes the certificate or token of an authenticated caller. */
+  readonly credential: () => Credential;
   readonly audit: RequestAudit;
   /** Reads the request body within the caller's limits. The result is cached. Call it after authorization. */
   readonly body: () => Promise<Buffer>;
@@ -143,8 +146,12 @@ export async function sendPieces(
 const COMPRESSED_FROM_BYTES = 128 * 1024;
 
 function acceptsGzip(response: Response): boolean {
-  const accepted = headerOf(response.req as Request, "accept-encoding") ?? "";
-  return accepted.split(",").some((token) => token.trim() === "gzip");
+  return acceptsEncoding(response.req as Request, "gzip");
+}
+
+export function acceptsEncoding(request: Request, encoding: string): boolean {
+  const accepted = headerOf(request, "accept-encoding") ?? "";
+  return accepted.split(",").some((token) => token.trim() === encoding);
 }
 
 /** Reads ahead to check whether the body exceeds {@link COMPRESSED_FROM_BYTES}. Also returns the full body. */

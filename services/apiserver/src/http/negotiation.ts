@@ -19,9 +19,11 @@ export interface Format {
   readonly as: Conversion | undefined;
   /** apiVersion of the converted object. */
   readonly apiVersion: "meta.k8s.io/v1" | "meta.k8s.io/v1beta1";
+  /** Whether lists and watches omit `metadata.managedFields`, as requested by `drop=metadata.managedFields`. */
+  readonly dropsManagedFields?: boolean;
 }
 
-const PLAIN: Format = { encoding: "json", as: undefined, apiVersion: "meta.k8s.io/v1" };
+export const PLAIN: Format = { encoding: "json", as: undefined, apiVersion: "meta.k8s.io/v1" };
 
 /**
  * Negotiates the response format from `Accept`. Throws NotAcceptable. JSON is chosen over protobuf whenever the client
@@ -70,13 +72,14 @@ function formatOfRange(type: string, params: ReadonlyMap<string, string>): Forma
   const encoding = isAny ? "json" : (["json", "yaml", "protobuf"] as const).find((one) => MEDIA_TYPES[one] === type);
   if (encoding === undefined || (params.get("stream") ?? "watch") !== "watch") return undefined;
   const as = params.get("as");
-  if (as === undefined) return { ...PLAIN, encoding };
+  const drop = params.get("drop") === "metadata.managedFields" ? { dropsManagedFields: true } : {};
+  if (as === undefined) return { ...PLAIN, encoding, ...drop };
   const version = params.get("v");
   if (params.get("g") !== "meta.k8s.io" || (version !== "v1" && version !== "v1beta1")) return undefined;
   // As in Kubernetes, Tables have no protobuf encoding.
   const isSupported =
     as === "Table" ? encoding !== "protobuf" : as === "PartialObjectMetadata" || as === "PartialObjectMetadataList";
-  return isSupported ? { encoding, as: as as Conversion, apiVersion: `meta.k8s.io/${version}` } : undefined;
+  return isSupported ? { encoding, as: as as Conversion, apiVersion: `meta.k8s.io/${version}`, ...drop } : undefined;
 }
 
 /** Whether `Accept` includes the aggregated discovery document. */

@@ -125,12 +125,14 @@ function listParts(
   switch (format.as) {
     case "Table": {
       const { kind, columnDefinitions } = tableOf(of, [], query, nowMs);
-      const render = (item: StoredObject): object => tableOf(of, [item.readOnce()], query, nowMs).rows[0]!;
+      const render = (item: StoredObject): object =>
+        tableOf(of, [trimmed(item.readOnce(), format)], query, nowMs).rows[0]!;
       const head = { kind, apiVersion, metadata, columnDefinitions };
       return { head, field: "rows", items, render };
     }
     case "PartialObjectMetadataList": {
-      const render = (item: StoredObject): object => partialOf(servedForm(served, item.readOnce()), format);
+      const render = (item: StoredObject): object =>
+        partialOf(servedForm(served, trimmed(item.readOnce(), format)), format);
       return { head: { kind: format.as, apiVersion, metadata }, field: "items", items, render };
     }
     case "PartialObjectMetadata":
@@ -138,7 +140,8 @@ function listParts(
     case undefined: {
       const render = (item: StoredObject): object => {
         const shown = servedForm(served, item.object);
-        return shown === item.object && isPlain(format) ? item.json : shown;
+        if (shown !== item.object || !isPlain(format)) return trimmed(shown, format);
+        return format.dropsManagedFields === true ? Buffer.concat(item.jsonWithoutManagedFields()) : item.json;
       };
       const head = {
         kind: served.custom?.listKind ?? `${served.kind}List`,
@@ -148,6 +151,13 @@ function listParts(
       return { head, field: "items", items, render };
     }
   }
+}
+
+/** Returns an object without the fields that the client has requested to drop. */
+export function trimmed(object: KubeObject, { dropsManagedFields = false }: Format): KubeObject {
+  if (!dropsManagedFields) return object;
+  const { managedFields: _, ...metadata } = object.metadata;
+  return { ...object, metadata };
 }
 
 /** Whether the cached JSON of a stored object can be sent without conversion. */

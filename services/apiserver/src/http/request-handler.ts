@@ -1,4 +1,5 @@
 import type { TLSSocket } from "node:tls";
+import { UI_PATH } from "@trireme/api";
 import { type Clock, type ConnectionGuard, FairSet, TriremeError, errorFrom } from "@trireme/base";
 import type { Logger } from "@trireme/telemetry";
 import { type AuditSink, RequestAudit, objectRefOf } from "../audit/request-audit.ts";
@@ -22,6 +23,7 @@ import {
   type Upgrade,
   headerOf,
   paceWrites,
+  sendBytes,
   sendError,
 } from "./exchange.ts";
 import type { ApiMetrics, RequestLabels } from "./metrics.ts";
@@ -102,8 +104,10 @@ export class RequestHandler {
         await pacer.turn(exchange.caller.user);
       }
       closed.signal.throwIfAborted();
+      if (route?.timeoutMs !== undefined && route.timeoutMs !== Infinity) resources.limitTime(route.timeoutMs);
       if (route !== undefined) resources.shortenTime(timeoutOf(exchange.query));
       if (route?.authorize === "public") await this.servePublic(route, exchange);
+      else if (isBrowserAtRoot(exchange)) sendBytes(response, 302, "", "text/plain", { location: `${UI_PATH}/` });
       else await this.serveAuthenticated(route, exchange, resources, labels);
       if (labels.current.resource === "") auditPath();
       audit.completed(response.statusCode);
@@ -140,12 +144,11 @@ export class RequestHandler {
     const method = request.method ?? "GET";
     const target = targetOfRequest(method, request.url ?? "/");
     const authorization = headerOf(request, "authorization") ?? (upgrade && authorizationIn(request.headers));
-    const user = await this.parts.authenticator.userOf(socket, authorization);
+    const { authenticator, routes } = this.parts;
+    const user = await authenticator.userOf(socket, authorization, routes.find(method, target.path)?.allowsStale);
     audit.user = user;
     if (user !== ANONYMOUS) resources.limitTime(REQUEST_TIMEOUT_MS);
-    resources.add(
-      this.parts.authenticator.onRevoked(user, authorization, () => (upgrade?.socket ?? response).destroy()),
-    );
+    resources.add(authenticator.onRevoked(user, authorization, () => (upgrade?.socket ?? response).destroy()));
     const fence = parseFence(headerOf(request, "trireme-fence"));
     const caller: Caller = { user, fence, userAgent: headerOf(request, "user-agent") };
     let received: Promise<Buffer> | undefined;
@@ -157,7 +160,8 @@ export class RequestHandler {
         : this.receive(request, user, resources);
     };
     const body = (): Promise<Buffer> => (received ??= receive());
-    return { request, response, method, ...target, caller, audit, body, signal, upgrade };
+    const credential = () => authenticator.credentialOf(socket, authorization);
+    return { request, response, method, ...target, caller, credential, audit, body, signal, upgrade };
   }
 
   /** Reads a body. Its memory counts against the user's limits until the response is complete. */
@@ -228,7 +232,9 @@ export class RequestHandler {
       exchange.audit.received(verb, objectRefOf(info));
       return this.serveResource(exchange, info, verb, resources);
     }
-    resources.add(limits.admit(user, "readOnly"));
+    const isLong = route?.timeoutMs === Infinity;
+    resources.add(limits.admit(user, isLong ? "longRunning" : "readOnly"));
+    if (isLong) resources.limitTime(undefined);
     await this.serveRoute(route, exchange);
   }
 
@@ -291,6 +297,11 @@ export class RequestHandler {
     if (!request.complete && !("stream" in request) && !response.headersSent) response.setHeader("connection", "close");
     sendError(response, error);
   }
+}
+
+function isBrowserAtRoot({ caller, method, path, request }: Exchange): boolean {
+  if (caller.user !== ANONYMOUS || method !== "GET" || path !== "/") return false;
+  return headerOf(request, "accept")?.includes("text/html") === true;
 }
 
 /** Records the switch of protocols as the start of the response. */

@@ -19,7 +19,7 @@ import { sendEncoded, sendList, sendObject, sendStored } from "./rendering.ts";
 import type { RequestInfo } from "./request-info.ts";
 import { servePodStream } from "./pod-stream.ts";
 import { acceptWebSocket, logProtocolOf, sendLog, wantsWebSocket } from "./web-socket.ts";
-import { streamWatch } from "./watch-stream.ts";
+import { type WatchSender, sendWatch, streamWatch } from "./watch-stream.ts";
 
 /** The Kubernetes verb of a request. */
 export function verbOf(method: string, info: RequestInfo, query: URLSearchParams): string {
@@ -141,7 +141,7 @@ export class ResourceHandler {
         return sendList(exchange, of, result, format, this.now());
       }
       case "watch":
-        return this.watch(exchange, target, format);
+        return this.watch(exchange, info, format, (batches) => sendWatch(exchange, format, batches));
       case "delete":
         return this.delete(exchange, withName(target), format);
       case "deletecollection":
@@ -180,15 +180,16 @@ export class ResourceHandler {
     sendStored(exchange, of, await this.operations.read(exchange.caller, of, version), format, this.now());
   }
 
-  private async watch(exchange: Exchange, target: Target, format: Format): Promise<void> {
+  /** Serves a watch after {@link receive}. */
+  async watch(exchange: Exchange, info: RequestInfo, format: Format, send: WatchSender): Promise<void> {
     const { query, caller } = exchange;
+    const target = targetOf(info);
     const options = watchOptions(query, target.name);
     const of = readTarget(target, format);
     const session = await this.operations.watch(caller, of, options);
     exchange.audit.started(200);
-    await streamWatch(exchange, of, session, format, this.now, (events) => {
-      this.metrics.watched(target.resource, events);
-    });
+    const onEvents = (count: number): void => this.metrics.watched(target.resource, count);
+    await streamWatch(exchange, of, session, format, this.now, onEvents, send);
   }
 
   private async delete(exchange: Exchange, target: NamedTarget, format: Format): Promise<void> {

@@ -9,9 +9,16 @@ export interface Route {
   /** Throws unless the caller may use the route. `public` routes need no authentication. */
   readonly authorize: Authorize | "public";
   readonly handle: (exchange: Exchange) => Promise<void> | void;
+  /** Replaces the default timeout of the request. With `Infinity` it is long-running, like a watch. */
+  readonly timeoutMs?: number;
+  /** Whether tokens are checked against the cache as it is, so that the route works without a quorum. */
+  readonly allowsStale?: boolean;
 }
 
 export type Authorize = (exchange: Exchange) => Promise<void> | void;
+
+/** Allows all authenticated users, for routes that authorize each object that they read. */
+export const anyUser: Authorize = () => {};
 
 export function get(path: string, authorize: Route["authorize"], handle: Route["handle"]): Route {
   return { method: "GET", path, authorize, handle };
@@ -26,7 +33,7 @@ export class RouteTable {
   private readonly byPath = new Map<string, Map<string, Route>>();
   private readonly discovery: (path: string) => Route | undefined;
 
-  /** `discovery` resolves group and version routes dynamically, since CRDs can add them at runtime. */
+  /** `discovery` resolves the GET routes that are not known in advance, such as the groups that CRDs add. */
   constructor(routes: readonly Route[], discovery: (path: string) => Route | undefined = () => undefined) {
     this.discovery = discovery;
     for (const route of routes) {

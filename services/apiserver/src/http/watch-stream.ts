@@ -6,7 +6,7 @@ import type { WatchItem, WatchSession } from "../registry/watch-session.ts";
 import { type Exchange, flushHead, nextTurn, writeAll } from "./exchange.ts";
 import { encodeEvent } from "./encoding.ts";
 import { type Format, MEDIA_TYPES } from "./negotiation.ts";
-import { type Versions, isPlain, partialOf, tableOf } from "./rendering.ts";
+import { type Versions, isPlain, partialOf, tableOf, trimmed } from "./rendering.ts";
 import { acceptWebSocket, offeredProtocols, sendMessages, wantsWebSocket } from "./web-socket.ts";
 
 /** Maximum watch duration. Clients request 5 to 10 minutes and then reconnect. */
@@ -15,16 +15,22 @@ const MAX_WATCH_SECONDS = 3600;
 /** Annotation on the bookmark after the last initial event (`sendInitialEvents`). */
 const INITIAL_END = { "k8s.io/initial-events-end": "true" };
 
-/** Streams a watch until the client disconnects, the timeout expires or the session ends. Supports WebSockets. */
+/** The events of a watch in batches. An event is encoded when its function is called. */
+export type WatchBatches = AsyncIterable<readonly (() => readonly Buffer[])[]>;
+
+/** Sends the events of a watch to its client. */
+export type WatchSender = (batches: WatchBatches) => Promise<void>;
+
+/** Runs a watch until the client disconnects, the timeout expires or the session ends. */
 export async function streamWatch(
-  exchange: Exchange,
+  { query, signal }: Exchange,
   of: Versions,
   session: WatchSession,
   format: Format,
   now: () => number,
   onEvents: (count: number) => void,
+  send: WatchSender,
 ): Promise<void> {
-  const { response, query, signal, upgrade } = exchange;
   const requested = integerOf(query, "timeoutSeconds") ?? 0;
   const seconds = requested > 0 ? Math.min(requested, MAX_WATCH_SECONDS) : MAX_WATCH_SECONDS;
   const timer = setTimeout(() => session.close(), seconds * 1000);
@@ -33,26 +39,7 @@ export async function streamWatch(
   try {
     // The client may have disconnected while the session was opened.
     signal.throwIfAborted();
-    const encode = encoderFor(of, format, query, now);
-    const request = exchange.request as IncomingMessage;
-    if (upgrade !== undefined && wantsWebSocket(request)) {
-      const messages = messagesOf(session, encode, onEvents, () => nextTurn(response));
-      // Watches ignore the subprotocol.
-      const client = acceptWebSocket(upgrade, request, offeredProtocols(request.headers)[0]);
-      await sendMessages(client, messages, (event) => (format.encoding === "json" ? event.toString() : event));
-      return;
-    }
-    response.statusCode = 200;
-    const type = MEDIA_TYPES[format.encoding];
-    response.setHeader("content-type", format.encoding === "json" ? type : `${type};stream=watch`);
-    response.setHeader("cache-control", "no-cache, private");
-    // Clients wait for the headers before the first event.
-    flushHead(response);
-    for (let items = await session.next(); items !== undefined; items = await session.next()) {
-      onEvents(items.length);
-      await writeAll(response, encodeAll(items, encode));
-    }
-    response.end();
+    await send(batchesOf(session, encoderFor(of, format, query, now), onEvents));
   } finally {
     clearTimeout(timer);
     signal.removeEventListener("abort", onGone);
@@ -60,16 +47,37 @@ export async function streamWatch(
   }
 }
 
-/** Returns one message per event. */
-async function* messagesOf(
-  session: WatchSession,
-  encode: Encoder,
-  onEvents: (count: number) => void,
-  pause: () => Promise<void>,
-): AsyncGenerator<Buffer> {
+async function* batchesOf(session: WatchSession, encode: Encoder, onEvents: (count: number) => void): WatchBatches {
   for (let items = await session.next(); items !== undefined; items = await session.next()) {
     onEvents(items.length);
-    for (const item of items) yield Buffer.concat(encode(item));
+    yield items.map((item) => () => encode(item));
+  }
+}
+
+/** Sends a watch as the response to its request, or on a WebSocket of its own. */
+export async function sendWatch(exchange: Exchange, { encoding }: Format, batches: WatchBatches): Promise<void> {
+  const { response, upgrade } = exchange;
+  const request = exchange.request as IncomingMessage;
+  if (upgrade !== undefined && wantsWebSocket(request)) {
+    const messages = messagesOf(batches, () => nextTurn(response));
+    // Watches ignore the subprotocol.
+    const client = acceptWebSocket(upgrade, request, offeredProtocols(request.headers)[0]);
+    return sendMessages(client, messages, (event) => (encoding === "json" ? event.toString() : event));
+  }
+  response.statusCode = 200;
+  const type = MEDIA_TYPES[encoding];
+  response.setHeader("content-type", encoding === "json" ? type : `${type};stream=watch`);
+  response.setHeader("cache-control", "no-cache, private");
+  // Clients wait for the headers before the first event.
+  flushHead(response);
+  for await (const batch of batches) await writeAll(response, encodeAll(batch));
+  response.end();
+}
+
+/** Returns one message per event. */
+async function* messagesOf(batches: WatchBatches, pause: () => Promise<void>): AsyncGenerator<Buffer> {
+  for await (const batch of batches) {
+    for (const encode of batch) yield Buffer.concat(encode());
     await pause();
   }
 }
@@ -77,17 +85,18 @@ async function* messagesOf(
 type Encoder = (item: WatchItem) => readonly Buffer[];
 
 /** Encodes items lazily, as the client reads them. */
-function* encodeAll(items: readonly WatchItem[], encode: Encoder): Generator<Buffer> {
-  for (const item of items) yield* encode(item);
+function* encodeAll(batch: readonly (() => readonly Buffer[])[]): Generator<Buffer> {
+  for (const encode of batch) yield* encode();
 }
 
 function encoderFor(of: Versions, format: Format, query: URLSearchParams, now: () => number): Encoder {
   const render = rendererFor(of, format, query, now);
   const event = (type: string, object: object): readonly Buffer[] => [encodeEvent(type, object, format.encoding)];
   const objectEvent = (type: EventType, state: StoredObject): readonly Buffer[] => {
-    if (!isPlain(format)) return event(type, render.state(state.readOnce()));
+    if (!isPlain(format)) return event(type, render.state(trimmed(state.readOnce(), format)));
     const shown = render.state(state.object);
-    return shown === state.object ? frameOf(type, state) : event(type, shown);
+    if (shown === state.object) return frameOf(type, state, format.dropsManagedFields);
+    return event(type, trimmed(shown as KubeObject, format));
   };
   return (item) => {
     switch (item.type) {

@@ -62,11 +62,16 @@ export function logProtocolOf(headers: IncomingHttpHeaders): string | undefined 
  * Accepts a WebSocket with one of the offered protocols. Each chunk of the returned stream is a message: strings are
  * text, buffers are binary. Throws BadRequest for an invalid handshake.
  */
-export function acceptWebSocket(upgrade: Upgrade, request: IncomingMessage, protocol: string | undefined): Duplex {
+export function acceptWebSocket(
+  upgrade: Upgrade,
+  request: IncomingMessage,
+  protocol: string | undefined,
+  maxMessageBytes = MAX_MESSAGE_BYTES,
+): Duplex {
   const server = new WebSocketServer({
     noServer: true,
     clientTracking: false,
-    maxPayload: MAX_MESSAGE_BYTES,
+    maxPayload: maxMessageBytes,
     WebSocket: ClientSocket,
   });
   server.on("headers", (lines) => {

@@ -13,6 +13,8 @@ export class StoredObject {
   private readonly source: KubeObject | (() => KubeObject);
   private decoded: WeakRef<KubeObject> | undefined;
   private bytes: Buffer | undefined;
+  /** The start and end of `managedFields` in the JSON. */
+  private managedFields: readonly [number, number] | undefined;
 
   /** Pass a function as `object` to decode it on demand, which suits large objects that are rarely read. */
   constructor(path: string, object: KubeObject | (() => KubeObject), revision: number) {
@@ -44,6 +46,13 @@ export class StoredObject {
     return this.bytes;
   }
 
+  /** Returns the parts of {@link json} before and after `metadata.managedFields`. Nothing is copied. */
+  jsonWithoutManagedFields(): readonly Buffer[] {
+    const { json } = this;
+    const [start, end] = (this.managedFields ??= findManagedFields(json, this.readOnce()));
+    return [json.subarray(0, start), json.subarray(end)];
+  }
+
   /** Frees the JSON. It is encoded again on the next use. */
   releaseJson(): void {
     this.bytes = undefined;
@@ -57,6 +66,18 @@ function encode(object: KubeObject): Buffer {
   bytes.write(text);
   return bytes;
 }
+
+/** Returns the range of `managedFields` with one adjacent comma, or an empty range if the JSON lacks them. */
+function findManagedFields(json: Buffer, { metadata }: KubeObject): [number, number] {
+  if (metadata.managedFields === undefined) return [0, 0];
+  const member = `"managedFields":${JSON.stringify(metadata.managedFields)}`;
+  const start = json.indexOf(member);
+  const end = start + Buffer.byteLength(member);
+  if (start === -1) return [0, 0];
+  return json[start - 1] === COMMA ? [start - 1, end] : [start, json[end] === COMMA ? end + 1 : end];
+}
+
+const COMMA = 0x2c;
 
 /** A change to an object. `current` is undefined for a delete, and `previous` is undefined for a create. */
 export class StoredEvent {
@@ -105,7 +126,8 @@ export class StoredEvent {
 }
 
 /** Encodes a watch event as a line of JSON, in parts: the object's bytes are shared by all watches. */
-export function frameOf(type: EventType, state: StoredObject): readonly Buffer[] {
+export function frameOf(type: EventType, state: StoredObject, dropsManagedFields = false): readonly Buffer[] {
+  if (dropsManagedFields) return [FRAME_HEADS[type], ...state.jsonWithoutManagedFields(), FRAME_END];
   return [FRAME_HEADS[type], state.json, FRAME_END];
 }
 

@@ -14,6 +14,13 @@ export function isSshDestination(text: string): boolean {
   return /^(?:ssh:\/\/)?(?:\w[\w.@-]*@)?[\w[][\w.:[\]-]*$/.test(text);
 }
 
+const tunnels = new Set<string>();
+
+/** Whether an address is that of a tunnel, which ends with this process. */
+export function isTunnel(address: string): boolean {
+  return tunnels.has(address);
+}
+
 /**
  * Listens on loopback until the process exits, and forwards each connection through ssh to `target`, as `host:port`.
  * Returns the address of the listener. The connections are not decrypted.
@@ -30,5 +37,7 @@ export async function openTunnel(destination: string, target: string): Promise<s
     pipeline(ssh.stdout, socket, () => socket.destroy());
   });
   await once(server.listen(0, "127.0.0.1").unref(), "listening");
-  return `127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const address = `127.0.0.1:${(server.address() as AddressInfo).port}`;
+  tunnels.add(address);
+  return address;
 }

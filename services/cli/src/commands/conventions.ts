@@ -31,6 +31,7 @@ const GROUPS: Readonly<Record<string, readonly string[]>> = {
     "describe",
     "why",
     "open",
+    "ui",
     "exec",
     "cp",
     "port-forward",

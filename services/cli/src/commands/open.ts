@@ -57,7 +57,7 @@ async function openForwarded({ client }: Scope, target: Target, given: string | 
   await new Promise(() => undefined);
 }
 
-async function openBrowser(url: string): Promise<void> {
+export async function openBrowser(url: string): Promise<void> {
   const { BROWSER, DISPLAY, WAYLAND_DISPLAY } = process.env;
   const program = BROWSER || (process.platform === "darwin" ? "open" : (DISPLAY || WAYLAND_DISPLAY) && "xdg-open");
   if (!program) return printNote("No browser was started, because neither DISPLAY nor BROWSER is set.");

@@ -37,6 +37,7 @@ export const FAMILIES: readonly Family[] = [
   { names: ["get"], load: async () => [(await import("./get.ts")).getCommand()] },
   { names: ["ps"], load: async () => [(await import("./ps.ts")).psCommand()] },
   { names: ["open"], load: async () => [(await import("./open.ts")).openCommand()] },
+  { names: ["ui"], load: async () => [(await import("./ui.ts")).uiCommand()] },
   { names: ["describe"], load: async () => [(await import("./describe.ts")).describeCommand()] },
   { names: ["why"], load: async () => [(await import("./why.ts")).whyCommand()] },
   { names: ["events"], load: async () => [(await import("./events.ts")).eventsCommand()] },

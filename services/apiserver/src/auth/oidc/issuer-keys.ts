@@ -1,6 +1,6 @@
 import { once } from "node:events";
 import type { IncomingMessage } from "node:http";
-import { get } from "node:https";
+import { request as httpsRequest } from "node:https";
 import type { JwtIssuer } from "@trireme/api";
 import { type Clock, TriremeError, errorFrom } from "@trireme/base";
 import type { Logger } from "@trireme/telemetry";
@@ -15,12 +15,19 @@ const MAX_AGE_MS = 5 * 60_000;
 const FETCH_TIMEOUT_MS = 10_000;
 const MAX_RESPONSE_BYTES = 1024 * 1024;
 
-/** The signing keys of an OIDC issuer. They are fetched on demand, and stay valid while the issuer is unreachable. */
+/** The endpoints of an issuer for the authorization code flow. */
+export interface IssuerEndpoints {
+  readonly authorization: string;
+  readonly token: string;
+}
+
+/** The signing keys and endpoints of an OIDC issuer. They are fetched on demand, and stay valid while the issuer is unreachable. */
 export class IssuerKeys {
   private readonly issuer: JwtIssuer;
   private readonly clock: Clock;
   private readonly log: Logger;
   private keys: JWTVerifyGetKey | undefined;
+  private discovered: IssuerEndpoints | undefined;
   private failure = "";
   private attemptedAt = -Infinity;
   private fetchedAt = -Infinity;
@@ -34,11 +41,7 @@ export class IssuerKeys {
 
   /** Returns the key that a token's header names. Throws if there is none. */
   readonly keyOf: JWTVerifyGetKey = async (header, token) => {
-    if (this.clock.monotonic() - this.fetchedAt > MAX_AGE_MS) {
-      // While the issuer is unreachable, requests do not wait for each retry.
-      const refreshed = this.refresh();
-      if (this.failure === "") await refreshed;
-    }
+    await this.refreshIfOld();
     try {
       if (this.keys !== undefined) return await this.keys(header, token);
     } catch (thrown) {
@@ -48,6 +51,19 @@ export class IssuerKeys {
     if (this.keys === undefined) throw new TriremeError("Unauthorized", `failed to fetch its keys: ${this.failure}`);
     return this.keys(header, token);
   };
+
+  /** Returns undefined if the issuer has never responded, or has no such endpoints with HTTPS. */
+  async endpoints(): Promise<IssuerEndpoints | undefined> {
+    await this.refreshIfOld();
+    return this.discovered;
+  }
+
+  private async refreshIfOld(): Promise<void> {
+    if (this.clock.monotonic() - this.fetchedAt <= MAX_AGE_MS) return;
+    // While the issuer is unreachable, requests do not wait for each retry.
+    const refreshed = this.refresh();
+    if (this.failure === "") await refreshed;
+  }
 
   /** Never rejects. */
   private async refresh(): Promise<void> {
@@ -61,9 +77,13 @@ export class IssuerKeys {
   private async fetch(): Promise<void> {
     const { url, discoveryURL = `${url.replace(/\/$/, "")}/.well-known/openid-configuration` } = this.issuer;
     try {
-      const discovery = (await this.getJson(discoveryURL)) as { issuer?: string; jwks_uri: string };
-      if (discovery.issuer !== url) throw new Error(`${discoveryURL} names the issuer "${discovery.issuer}"`);
-      this.keys = createLocalJWKSet((await this.getJson(discovery.jwks_uri)) as JSONWebKeySet);
+      const discovery = (await this.fetchJson(discoveryURL)) as Record<string, unknown>;
+      if (discovery["issuer"] !== url)
+        throw new Error(`${discoveryURL} names the issuer "${String(discovery["issuer"])}"`);
+      this.keys = createLocalJWKSet((await this.fetchJson(String(discovery["jwks_uri"]))) as JSONWebKeySet);
+      const { authorization_endpoint: authorization, token_endpoint: token } = discovery;
+      // The browser navigates to the first, so a `javascript:` URL would run in the page.
+      this.discovered = isHttps(authorization) && isHttps(token) ? { authorization, token } : undefined;
       this.fetchedAt = this.clock.monotonic();
       this.failure = "";
     } catch (err) {
@@ -72,10 +92,13 @@ export class IssuerKeys {
     }
   }
 
-  /** Accepts only HTTPS, and follows no redirects. */
-  private async getJson(url: string): Promise<unknown> {
-    const signal = AbortSignal.timeout(FETCH_TIMEOUT_MS);
-    const request = get(url, { ca: this.issuer.certificateAuthority, agent: false, signal });
+  /** Sends a GET, or a POST of `form`. Accepts only HTTPS, and follows no redirects. */
+  async fetchJson(url: string, form?: URLSearchParams, cancelled?: AbortSignal): Promise<unknown> {
+    const timeout = AbortSignal.timeout(FETCH_TIMEOUT_MS);
+    const signal = cancelled === undefined ? timeout : AbortSignal.any([timeout, cancelled]);
+    const post = form && { method: "POST", headers: { "content-type": "application/x-www-form-urlencoded" } };
+    const request = httpsRequest(url, { ca: this.issuer.certificateAuthority, agent: false, signal, ...post });
+    request.end(form?.toString());
     // `once` and the loop below receive the errors. Without a listener, a late one would end the process.
     request.on("error", () => {});
     try {
@@ -93,4 +116,8 @@ export class IssuerKeys {
       request.destroy();
     }
   }
+}
+
+function isHttps(url: unknown): url is string {
+  return typeof url === "string" && url.startsWith("https://");
 }

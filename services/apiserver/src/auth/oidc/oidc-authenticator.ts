@@ -1,5 +1,5 @@
-import { type JwtAuthenticator, mapClaims } from "@trireme/api";
-import { AssertionError, type Clock, errorFrom } from "@trireme/base";
+import { type AuthorizationCode, type JwtAuthenticator, type LoginOptions, mapClaims } from "@trireme/api";
+import { AssertionError, type Clock, TriremeError, errorFrom } from "@trireme/base";
 import type { Logger } from "@trireme/telemetry";
 import { decodeJwt, jwtVerify } from "jose";
 import { AUTHENTICATED, type User } from "../../request/user.ts";
@@ -40,11 +40,55 @@ export class OidcAuthenticator {
     }
   }
 
+  /** Returns the issuers at which a browser can log in. The client ID is the first audience. */
+  async loginOptions(): Promise<LoginOptions> {
+    const issuers = (this.configured() ?? []).map(async (authenticator) => {
+      const { url, audiences } = authenticator.issuer;
+      const endpoints = await this.keysOf(authenticator).endpoints();
+      return endpoints === undefined
+        ? []
+        : [{ url, clientId: audiences[0]!, authorizationEndpoint: endpoints.authorization }];
+    });
+    return { issuers: (await Promise.all(issuers)).flat() };
+  }
+
+  /** Exchanges an authorization code for a verified ID token, as a public client (RFC 7636). Throws Unauthorized. */
+  async exchange(grant: AuthorizationCode, signal: AbortSignal): Promise<{ token: string; user: User }> {
+    const refusal = (reason: string): TriremeError =>
+      new TriremeError("Unauthorized", `failed to log in at ${grant.issuer}: ${reason}`);
+    const authenticator = this.configured()?.find(({ issuer }) => issuer.url === grant.issuer);
+    if (authenticator === undefined) throw refusal("the setting authentication.config has no such issuer");
+    const keys = this.keysOf(authenticator);
+    const endpoints = await keys.endpoints();
+    if (endpoints === undefined) throw refusal("its endpoints are unknown; see the server's log");
+    const form = new URLSearchParams({
+      grant_type: "authorization_code",
+      client_id: authenticator.issuer.audiences[0]!,
+      code: grant.code,
+      code_verifier: grant.codeVerifier,
+      redirect_uri: grant.redirectUri,
+    });
+    try {
+      const { id_token: token } = (await keys.fetchJson(endpoints.token, form, signal)) as { id_token?: unknown };
+      if (typeof token !== "string") throw new Error("it returned no ID token; request the scope openid");
+      const user = await this.verify(token, authenticator);
+      if (typeof user === "string") throw new Error(user);
+      return { token, user };
+    } catch (thrown) {
+      if (thrown instanceof AssertionError) throw thrown;
+      throw refusal(errorFrom(thrown).message);
+    }
+  }
+
+  private keysOf(authenticator: JwtAuthenticator): IssuerKeys {
+    const keys = this.keys.get(authenticator) ?? new IssuerKeys(authenticator.issuer, this.clock, this.log);
+    this.keys.set(authenticator, keys);
+    return keys;
+  }
+
   private async verify(token: string, authenticator: JwtAuthenticator): Promise<User | string> {
     const { issuer } = authenticator;
-    const keys = this.keys.get(authenticator) ?? new IssuerKeys(issuer, this.clock, this.log);
-    this.keys.set(authenticator, keys);
-    const { payload } = await jwtVerify(token, keys.keyOf, {
+    const { payload } = await jwtVerify(token, this.keysOf(authenticator).keyOf, {
       algorithms: ALGORITHMS,
       issuer: issuer.url,
       audience: [...issuer.audiences],

@@ -20,6 +20,22 @@ export interface TokenSubject extends Partial<Readonly<Record<BoundKind, Referen
   readonly serviceaccount: Reference;
 }
 
+/** The limits of a certificate or token. */
+export interface Credential {
+  /** Milliseconds since the epoch. */
+  readonly expiresAt: number;
+  /** The objects that must exist, if the credential is that of a ServiceAccount. */
+  readonly subject?: TokenSubject | undefined;
+}
+
+/** The content of a session token: a user, and the limits of the credential with which it logged in. */
+export interface SessionGrant extends Credential {
+  readonly user: User;
+}
+
+/** {@link User.extra} key for the ID of a token. */
+export const CREDENTIAL_ID = "authentication.kubernetes.io/credential-id";
+
 /** ServiceAccount token claims. Times are in seconds since the epoch. */
 export interface Claims {
   readonly aud: readonly string[];
@@ -108,7 +124,7 @@ export function claimsProblem(
 
 export function userOfClaims({ sub, jti, "kubernetes.io": subject }: Claims): User {
   const extra: Record<string, string[]> = {};
-  if (jti !== "") extra["authentication.kubernetes.io/credential-id"] = [`JTI=${jti}`];
+  if (jti !== "") extra[CREDENTIAL_ID] = [`JTI=${jti}`];
   for (const kind of ["pod", "node"] as const) {
     const reference = subject[kind];
     if (reference === undefined) continue;

@@ -1,14 +1,17 @@
 import { randomUUID } from "node:crypto";
 import { type KubeObject, NODES, PODS, type Resource, SECRETS, SERVICEACCOUNTS, USERS_NAMESPACE } from "@trireme/api";
 import type { Clock } from "@trireme/base";
+import { decodeJwt } from "jose";
 import type { ObjectStore } from "../../registry/object-store.ts";
 import type { ConsistentReads } from "../../storage/consistent-reads.ts";
 import type { User } from "../../request/user.ts";
 import type { OidcAuthenticator } from "../oidc/oidc-authenticator.ts";
 import {
   type BoundKind,
-  type Claims,
+  CREDENTIAL_ID,
+  type Credential,
   type Reference,
+  type SessionGrant,
   type TokenSubject,
   claimsProblem,
   newClaims,
@@ -24,6 +27,9 @@ export const ISSUER = "https://kubernetes.default.svc.cluster.local";
 /** The default audience of tokens, and the one that the API accepts. */
 export const API_AUDIENCES: readonly string[] = [ISSUER];
 
+/** The issuer of session tokens. It differs from {@link ISSUER}, whose tokens other systems may trust. */
+const SESSION_ISSUER = "trireme.dev/sessions";
+
 /** A token remains valid this long after the deletion of its pod, Secret or node has started, as in Kubernetes. */
 const DELETION_LEEWAY_MS = 60_000;
 
@@ -32,7 +38,7 @@ export type Authentication =
   | { readonly user: User; readonly audiences: readonly string[] }
   | { readonly user: undefined; readonly reason: string };
 
-/** Issues and authenticates ServiceAccount tokens. Other tokens are passed to the OIDC authenticator. */
+/** Issues and authenticates ServiceAccount and session tokens. Other tokens are passed to the OIDC authenticator. */
 export class TokenAuthority {
   readonly keys: SigningKeys;
   private readonly objects: ObjectStore;
@@ -59,23 +65,52 @@ export class TokenAuthority {
     return { token: signToken(this.keys.signing, claims), expiresAtMs: claims.exp * 1000 };
   }
 
-  /** Authenticates a token for one of `audiences`. Its ServiceAccount and the object that it is bound to must exist. */
-  async authenticate(token: string, audiences: readonly string[] = API_AUDIENCES): Promise<Authentication> {
+  /** Issues the token of a browser's session. It is valid for the API only. */
+  issueSession(grant: SessionGrant): string {
+    const user = { ...grant.user, extra: { ...grant.user.extra, [CREDENTIAL_ID]: [`JTI=${randomUUID()}`] } };
+    const exp = Math.floor(grant.expiresAt / 1000);
+    return signToken(this.keys.signing, { iss: SESSION_ISSUER, exp, user, "kubernetes.io": grant.subject });
+  }
+
+  /**
+   * Authenticates a token for one of `audiences`. Its ServiceAccount and the object that it is bound to must exist. With
+   * `allowsStale`, it suffices that they are in the cache.
+   */
+  async authenticate(token: string, audiences = API_AUDIENCES, allowsStale = false): Promise<Authentication> {
     const payload = verifiedClaims(this.keys.verifying, token);
+    const session = sessionOf(payload);
+    if (session !== undefined) {
+      const reason = audiences.includes(ISSUER)
+        ? await this.problemOf(session, allowsStale)
+        : "the token has an unexpected audience";
+      return reason === undefined ? { user: session.user, audiences: API_AUDIENCES } : { user: undefined, reason };
+    }
     const claims = payload === undefined ? undefined : parseClaims(payload);
     if (claims === undefined) return this.authenticateExternal(token, audiences);
     const problem = claimsProblem(claims, { issuer: ISSUER, audiences, nowMs: this.clock.now() });
     if (problem !== undefined) return { user: undefined, reason: problem };
-    const missing = await this.missingReference(claims);
+    const missing = await this.missingReference(claims["kubernetes.io"], allowsStale);
     if (missing !== undefined) return { user: undefined, reason: missing };
     return { user: userOfClaims(claims), audiences: claims.aud.filter((one) => audiences.includes(one)) };
   }
 
+  /** Describes a token that {@link authenticate} has accepted. */
+  credentialOf(token: string): Credential {
+    return ownCredentialOf(verifiedClaims(this.keys.verifying, token)) ?? { expiresAt: decodeJwt(token).exp! * 1000 };
+  }
+
+  /** Returns why a credential that was once valid no longer is, or undefined. */
+  async problemOf({ expiresAt, subject }: Credential, allowsStale = false): Promise<string | undefined> {
+    if (expiresAt <= this.clock.now()) return "the token has expired";
+    return subject && this.missingReference(subject, allowsStale);
+  }
+
   /** Whether a token that was once valid has expired or lost its ServiceAccount. Reads only the cache. */
   isRevoked(token: string): boolean {
-    const claims = parseClaims(verifiedClaims(this.keys.verifying, token) ?? {});
-    if (claims === undefined || claims.exp * 1000 <= this.clock.now()) return true;
-    const { namespace, serviceaccount } = claims["kubernetes.io"];
+    const credential = ownCredentialOf(verifiedClaims(this.keys.verifying, token));
+    if (credential === undefined || credential.expiresAt <= this.clock.now()) return true;
+    if (credential.subject === undefined) return false;
+    const { namespace, serviceaccount } = credential.subject;
     const at = { resource: SERVICEACCOUNTS as Resource, namespace, name: serviceaccount.name };
     return this.objects.cached(at)?.object.metadata.uid !== serviceaccount.uid;
   }
@@ -87,24 +122,34 @@ export class TokenAuthority {
     return { user: undefined, reason: found ?? "the token was not issued by this cluster" };
   }
 
-  private async missingReference({ "kubernetes.io": subject }: Claims): Promise<string | undefined> {
+  private async missingReference(subject: TokenSubject, allowsStale: boolean): Promise<string | undefined> {
     const { namespace, serviceaccount, pod, secret, node } = subject;
-    if (!(await this.exists(SERVICEACCOUNTS as Resource, namespace, serviceaccount)))
+    if (!(await this.exists(SERVICEACCOUNTS as Resource, namespace, serviceaccount, allowsStale)))
       return "its service account has been deleted";
-    if (pod !== undefined && !(await this.exists(PODS as Resource, namespace, pod))) return "its pod has been deleted";
-    if (secret !== undefined && !(await this.exists(SECRETS as Resource, namespace, secret)))
+    if (pod !== undefined && !(await this.exists(PODS as Resource, namespace, pod, allowsStale)))
+      return "its pod has been deleted";
+    if (secret !== undefined && !(await this.exists(SECRETS as Resource, namespace, secret, allowsStale)))
       return "its secret has been deleted";
     // The node claim of a pod-bound token is informational and is not checked.
-    if (node !== undefined && pod === undefined && !(await this.exists(NODES as Resource, undefined, node))) {
+    if (
+      node !== undefined &&
+      pod === undefined &&
+      !(await this.exists(NODES as Resource, undefined, node, allowsStale))
+    ) {
       return "its node has been deleted";
     }
     return undefined;
   }
 
-  private async exists(resource: Resource, namespace: string | undefined, { name, uid }: Reference): Promise<boolean> {
+  private async exists(
+    resource: Resource,
+    namespace: string | undefined,
+    { name, uid }: Reference,
+    allowsStale: boolean,
+  ): Promise<boolean> {
     const at = { resource, namespace, name };
     let found = this.objects.cached(at)?.object;
-    if (found?.metadata.uid !== uid || namespace === USERS_NAMESPACE) {
+    if (found?.metadata.uid !== uid || (namespace === USERS_NAMESPACE && !allowsStale)) {
       // The cache may lack an object that another server has just created, or hold a user that it has just removed.
       found = ((await this.reads.fresh()) ? this.objects.cached(at) : await this.objects.fresh(at))?.object;
     }
@@ -115,6 +160,20 @@ export class TokenAuthority {
     const { deletionTimestamp } = metadata;
     return deletionTimestamp !== undefined && Date.parse(deletionTimestamp) + DELETION_LEEWAY_MS < this.clock.now();
   }
+}
+
+type Payload = Readonly<Record<string, unknown>> | undefined;
+
+/** Reads the verified claims of a session token. Only `issueSession` signs claims with this issuer. */
+function sessionOf(payload: Payload): SessionGrant | undefined {
+  if (payload?.["iss"] !== SESSION_ISSUER) return undefined;
+  const claims = payload as { exp: number; user: User; "kubernetes.io"?: TokenSubject };
+  return { user: claims.user, expiresAt: claims.exp * 1000, subject: claims["kubernetes.io"] };
+}
+
+function ownCredentialOf(payload: Payload): Credential | undefined {
+  const claims = parseClaims(payload ?? {});
+  return claims === undefined ? sessionOf(payload) : { expiresAt: claims.exp * 1000, subject: claims["kubernetes.io"] };
 }
 
 /** Maps each supported `boundObjectRef` kind to its claim name and resource. */
