@@ -20,6 +20,8 @@ export interface LoginCode {
   readonly expiresAt: number;
   /** The SHA-256 fingerprints of the certificates of the servers that responded. */
   readonly fingerprints: readonly { readonly server: string; readonly sha256: string }[];
+  /** A name of the loopback address for which all servers present the same certificate. Set if the query has `loopback=true`. */
+  readonly loopback?: { readonly host: string; readonly sha256: string } | undefined;
 }
 
 /** The result of a login at an OpenID Connect issuer, which the server exchanges for an ID token. */

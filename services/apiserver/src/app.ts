@@ -263,6 +263,7 @@ function createServers(context: Context, usage: UsageCache) {
   const routes = createRoutes(context, metrics, tls, audit, connections, web);
   const handler = new RequestHandler({ ...shared, pacer, resources, routes, aggregated: context.aggregated });
   const rest = new HttpsServer(tls, connections, handler.handle.bind(handler), log);
+  web.certificate.follow((host, pair) => rest.presentFor(host, pair), log);
   const grpc = new GrpcServer({ ...shared, pacer, tls });
   const authorize = createMetricsAuthorizer(authenticator, authorizer);
   const problems = (): readonly string[] => readiness.problems();

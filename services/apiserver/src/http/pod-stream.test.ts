@@ -11,6 +11,7 @@ import {
   type TunnelRequest,
   type TunnelResponse,
 } from "@trireme/proto/trireme/node/v1/node";
+import { LOGIN_CODES_PATH, SESSIONS_PATH } from "@trireme/api";
 import { readKeyPair } from "@trireme/pki";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { type ClientOptions, WebSocket } from "ws";
@@ -253,6 +254,25 @@ describe("a WebSocket into a pod", () => {
     const status = `\x03${JSON.stringify(EXIT)}`;
     const offered = ["v5.channel.k8s.io", "v4.channel.k8s.io"];
     expect(await exchange(COPY, offered, messages)).toEqual([offered[0], "\x01hello", "\x01end", status, "1000"]);
+  });
+
+  it("accepts a browser, which sends its session token as a protocol", async () => {
+    const post = async (path: string, body?: unknown) =>
+      JSON.parse((await plain("POST", path, body)).slice("200 ".length));
+    const { token } = await post(SESSIONS_PATH, await post(LOGIN_CODES_PATH));
+    const protocols = [
+      "v5.channel.k8s.io",
+      `base64url.bearer.authorization.k8s.io.${Buffer.from(token).toString("base64url")}`,
+    ];
+    const origin = `https://127.0.0.1:${server.ports.rest}`;
+    const socket = new WebSocket(`${origin}/api/v1/namespaces/default/pods/${COPY}`, protocols, {
+      ca: readFileSync(join(server.dir, "ca.crt")),
+      origin,
+    });
+    await once(socket, "open");
+    socket.send("\0hello");
+    expect([socket.protocol, String((await once(socket, "message"))[0])]).toEqual([protocols[0], "\x01hello"]);
+    socket.terminate();
   });
 
   it("encodes messages for protocols of text", async () => {

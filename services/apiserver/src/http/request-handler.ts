@@ -118,7 +118,12 @@ export class RequestHandler {
       else audit.failed(thrown);
       this.fail(request, response, thrown, closed.signal);
     } finally {
-      metrics.request(labels.current, response.statusCode, (clock.monotonic() - started) / 1000);
+      metrics.request(
+        labels.current,
+        response.statusCode,
+        (clock.monotonic() - started) / 1000,
+        response.statusCode === 101,
+      );
       // Hold seats and memory until the client has read the response. Upgraded connections have already ended here.
       if (closed.signal.aborted || upgrade !== undefined) resources.release();
       else closed.signal.addEventListener("abort", () => resources.release(), { once: true });

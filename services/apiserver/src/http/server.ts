@@ -39,6 +39,8 @@ const STATUS_OF_CLIENT_ERROR: Readonly<Record<string, number>> = {
   ERR_HTTP_REQUEST_TIMEOUT: 408,
 };
 
+type KeyPair = Pick<TlsFiles, "cert" | "key">;
+
 /** Handles a request. `upgrade` is set if the client requests a protocol upgrade. */
 type Handler = (request: Request, response: Response, upgrade?: Upgrade) => Promise<void>;
 
@@ -50,6 +52,8 @@ export class HttpsServer {
   private readonly server: Http2SecureServer;
   private readonly listener: PortListener;
   private readonly connections: OpenConnections;
+  private readonly tls: TlsFiles;
+  private readonly named = new Map<string, KeyPair>();
   private isClosing = false;
 
   constructor(tls: TlsFiles, guard: ConnectionGuard, handle: Handler, log: Logger) {
@@ -101,9 +105,18 @@ export class HttpsServer {
       answer(request, "stream" in request ? (to as Response) : this.responseOn(to as TLSSocket, request));
     });
     this.listener = new PortListener(this.server, HANDSHAKE_TIMEOUT_MS);
+    this.tls = tls;
     followTls(this.server, tls);
+    tls.onChange?.(() => this.named.forEach((pair, host) => this.presentFor(host, pair)));
     guard.follow(this.server);
     this.follow(log);
+  }
+
+  /** Presents another certificate to clients that request `host` by SNI. It replaces an earlier one for this name. */
+  presentFor(host: string, pair: KeyPair): void {
+    // The context also verifies client certificates, so it must have the current authorities.
+    this.server.addContext(host, { ...pair, ca: this.tls.ca, minVersion: MIN_TLS_VERSION });
+    this.named.set(host, pair);
   }
 
   /** Starts listening and returns the bound port. Port 0 selects an ephemeral port. */

@@ -28,6 +28,11 @@ afterEach(() => {
 
 /** Starts a server that presents the given certificate, and calls it. */
 async function call(signer: Ca, cn: string, address = HOST): Promise<string> {
+  const peer = await startPeer(signer, cn, address);
+  return new ServerPeers(dir, "", async () => [peer]).call(peer, "POST", "/ring", "a secret key");
+}
+
+async function startPeer(signer: Ca, cn: string, address = HOST): Promise<string> {
   const { cert, key } = await issue({ ca: signer, cn, sans: [address], server: true });
   const server = createServer({ cert, key }, (_, response) => {
     requests += 1;
@@ -35,8 +40,7 @@ async function call(signer: Ca, cn: string, address = HOST): Promise<string> {
   });
   servers.push(server);
   await new Promise<void>((resolve) => server.listen(0, HOST, resolve));
-  const peer = `${HOST}:${(server.address() as AddressInfo).port}`;
-  return new ServerPeers(dir, "", async () => [peer]).call(peer, "POST", "/ring", "a secret key");
+  return `${HOST}:${(server.address() as AddressInfo).port}`;
 }
 
 it("sends keys only to an apiserver at its own address", async () => {
@@ -49,4 +53,16 @@ it("sends keys only to an apiserver at its own address", async () => {
   await expect(call(ca, "kube-apiserver", "127.0.0.2")).rejects.toThrow("does not match certificate's altnames");
   await expect(call(nodes, "kube-apiserver")).rejects.toThrow("is unreachable");
   expect(requests).toBe(1);
+});
+
+it("keeps a connection on request, and checks the identity of its server", async () => {
+  const peers = new ServerPeers(dir, "", async () => []);
+  const poll = (peer: string) =>
+    peers.call(peer, "GET", "/", undefined, { timeoutMs: 30_000, maxBytes: 100, keepAlive: true });
+  const peer = await startPeer(ca, "kube-apiserver");
+  let connections = 0;
+  servers[0]!.on("connection", () => (connections += 1));
+  for (let i = 0; i < 3; i++) await poll(peer);
+  expect(connections).toBe(1);
+  await expect(poll(await startPeer(ca, "admin"))).rejects.toThrow(`its certificate belongs to "admin"`);
 });

@@ -5,8 +5,10 @@ import type { TokenAuthority } from "../auth/tokens/token-authority.ts";
 import { parseBody } from "../http/body.ts";
 import { type Exchange, headerOf, sendJson } from "../http/exchange.ts";
 import { type Route, get, post } from "../http/routes.ts";
+import { isTrue } from "../request/query.ts";
 import { type User, accountNamespace } from "../request/user.ts";
 import type { LoginCodes } from "./login-codes.ts";
+import type { SharedCertificate } from "./shared-certificate.ts";
 
 const SESSION_LIFE_MS = 12 * 60 * 60_000;
 
@@ -26,21 +28,23 @@ interface LoginParts {
   readonly tokens: TokenAuthority;
   readonly oidc: OidcAuthenticator;
   readonly fingerprints: () => Promise<LoginCode["fingerprints"]>;
+  readonly certificate: SharedCertificate;
   readonly clock: Clock;
 }
 
 type Fields = Readonly<Record<string, unknown>>;
 
 /** The routes by which a browser obtains a bearer token. */
-export function loginRoutes({ codes, tokens, oidc, fingerprints, clock }: LoginParts): Route[] {
+export function loginRoutes({ codes, tokens, oidc, fingerprints, certificate, clock }: LoginParts): Route[] {
   const exchanges = new FairSet<AbortController>({ members: MAX_EXCHANGES });
 
-  const createCode = async ({ caller, credential, response, signal }: Exchange): Promise<void> => {
+  const createCode = async ({ caller, credential, query, response, signal }: Exchange): Promise<void> => {
     const { expiresAt, subject } = credential();
     // A session that requests a code passes on its own expiry, so it cannot extend itself.
     const grant = { user: caller.user, subject, expiresAt: Math.min(expiresAt, clock.now() + SESSION_LIFE_MS) };
     const code = await codes.create(grant, signal);
-    sendJson(response, 200, { ...code, fingerprints: await fingerprints() } satisfies LoginCode, NO_STORE);
+    const loopback = isTrue(query, "loopback") ? await certificate.ensure() : undefined;
+    sendJson(response, 200, { ...code, fingerprints: await fingerprints(), loopback } satisfies LoginCode, NO_STORE);
   };
 
   const redeemCode = async (fields: Fields): Promise<{ token: string; user: User }> => {

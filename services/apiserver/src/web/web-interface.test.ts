@@ -4,6 +4,7 @@ import { createServer } from "node:https";
 import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
+import { connect } from "node:tls";
 import { brotliDecompressSync, gunzipSync } from "node:zlib";
 import * as api from "@trireme/api";
 import { createCa, issue } from "@trireme/pki";
@@ -146,7 +147,22 @@ describe("a login code", () => {
     expect(await statusOf({ as: "" })).toBe(401);
   });
 
-  it("is not replaced by a malformed request", async () => {
+  it("comes with a certificate that all servers present for a name of the loopback address", async () => {
+    const request = async () => (await post(`${api.LOGIN_CODES_PATH}?loopback=true`)).json["loopback"];
+    const [first, second] = (await Promise.all([request(), request()])) as { host: string; sha256: string }[];
+    expect(second).toEqual(first);
+    const presented = async (servername: string): Promise<string> => {
+      const socket = connect({ host: "127.0.0.1", port: server.ports.rest, servername, rejectUnauthorized: false });
+      await once(socket, "secureConnect");
+      const { fingerprint256 } = socket.getPeerCertificate();
+      socket.destroy();
+      return fingerprint256;
+    };
+    await vi.waitFor(async () => expect(await presented(first!.host)).toBe(first!.sha256), WAIT);
+    expect(await presented("localhost")).not.toBe(first!.sha256);
+  });
+
+  it("is required in the body", async () => {
     for (const body of [undefined, 1, { code: {} }, { issuer: "x" }]) {
       expect((await post(api.SESSIONS_PATH, body, { as: "" })).status).toBe(400);
     }
@@ -234,9 +250,8 @@ describe("a socket of watches", () => {
     const second = await openSocket(token);
     second.request({ id: 1, path: "x".repeat(20_000) });
     await second.closed;
-    const seats =
-      /apiserver_current_inflight_requests\{[^}]*longRunning[^}]*\} [1-9]|apiserver_longrunning_requests\S* [1-9]/;
-    await vi.waitFor(async () => expect((await send("/metrics")).text).not.toMatch(seats), WAIT);
+    const seats = /^apiserver_longrunning_requests\S* 0$/m;
+    await vi.waitFor(async () => expect((await send("/metrics")).text).toMatch(seats), WAIT);
   });
 
   it("closes when its token expires", async () => {

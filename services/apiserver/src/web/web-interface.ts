@@ -9,6 +9,7 @@ import { LoginCodes } from "./login-codes.ts";
 import { loginRoutes } from "./login.ts";
 import { namespacesRoute, whyRoute } from "./object-routes.ts";
 import { Pages } from "./pages.ts";
+import { SharedCertificate } from "./shared-certificate.ts";
 import { WatchSocket, type WatchSocketParts } from "./watch-socket.ts";
 
 interface WebParts extends WatchSocketParts, Omit<ClusterStatusParts, "connectOwnMember"> {
@@ -22,6 +23,7 @@ interface WebParts extends WatchSocketParts, Omit<ClusterStatusParts, "connectOw
 /** The endpoints that the web interface needs besides the Kubernetes API. */
 export interface WebInterface {
   readonly routes: readonly Route[];
+  readonly certificate: SharedCertificate;
   findPage(path: string): Route | undefined;
   /** Closes the watch sockets, so that their pages move to another server. */
   close(): void;
@@ -36,6 +38,7 @@ export function createWebInterface(parts: WebParts): WebInterface {
     (await cluster.read()).servers.flatMap(({ name, fingerprint: sha256 }) =>
       sha256 ? [{ server: name, sha256 }] : [],
     );
+  const certificate = new SharedCertificate(pipeline, cache);
   const sockets = new Set<WatchSocket>();
   let isClosed = false;
   const watches = get(WATCHES_PATH, anyUser, async (exchange) => {
@@ -46,12 +49,13 @@ export function createWebInterface(parts: WebParts): WebInterface {
   });
   return {
     routes: [
-      ...loginRoutes({ ...parts, codes: new LoginCodes(store, clock), fingerprints }),
+      ...loginRoutes({ ...parts, codes: new LoginCodes(store, clock), fingerprints, certificate }),
       { ...watches, timeoutMs: Infinity },
       namespacesRoute(pipeline, authorizer, cache),
       whyRoute(pipeline),
       ...cluster.routes(),
     ],
+    certificate,
     findPage: (path) => pages.find(path),
     close() {
       isClosed = true;
