@@ -47,7 +47,7 @@ export class WatchSocket {
   private readonly parts: WatchSocketParts;
   private readonly exchange: Exchange;
   private readonly credential: Credential;
-  /** The authenticated user, to whom limits apply. */
+  /** The authenticated user. Limits apply to it, not to an impersonated one. */
   private readonly user: User;
   private readonly client: Duplex;
   private readonly watches = new Map<number, AbortController>();
