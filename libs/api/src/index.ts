@@ -69,6 +69,7 @@ export { aggregatedDiscovery, apiGroup, apiGroupList, apiResourceList, apiVersio
 export { openApiV3, openApiV3Index } from "./openapi/openapi.ts";
 export { openApiV2, openApiV2Protobuf } from "./openapi/v2.ts";
 export { humanAge, humanDuration } from "./table/age.ts";
+export { summarizePod } from "./table/pod.ts";
 export { type Table, tableFor } from "./table/table.ts";
 export * from "./depends-on.ts";
 export * from "./endpoint-weights.ts";
@@ -163,6 +164,8 @@ export * from "./compose.ts";
 export * from "./ulimits.ts";
 export * from "./compose-releases.ts";
 export * from "./published-ports.ts";
+export * from "./published-urls.ts";
+export * from "./rollouts.ts";
 export { dnsLabelProblems, envNameProblems, qualifiedNameProblems } from "./validate/names.ts";
 export {
   type LevelVersion,

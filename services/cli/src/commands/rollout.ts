@@ -1,4 +1,4 @@
-import type { Deployment } from "@trireme/api";
+import { type Deployment, rolloutState } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
 import { Command, Option } from "commander";
 import { deadlineAfter } from "../access/duration.ts";
@@ -6,15 +6,7 @@ import { cliError } from "../errors/problem.ts";
 import { waitFor } from "../objects/follow.ts";
 import { formatRows, formatYaml, printLine } from "../objects/output.ts";
 import { type Target, nameOf, resolveAll, wholeProject } from "../objects/resolve.ts";
-import {
-  findRevision,
-  hasRollouts,
-  restartRollout,
-  revisionsOf,
-  rolloutState,
-  setPaused,
-  undoRollout,
-} from "../objects/rollout.ts";
+import { findRevision, hasRollouts, restartRollout, revisionsOf, setPaused, undoRollout } from "../objects/rollout.ts";
 import { isStopped } from "../stack/stop.ts";
 import { count } from "./cluster-option.ts";
 import { type ScopeOptions, inScope, withScope } from "./scope-options.ts";

@@ -6,12 +6,12 @@ import {
   SECRETS,
   SETTINGS_CONFIGMAP,
   clusterSettings,
+  urlsOf,
   usesAcme,
 } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
 import { ignoreNotFound } from "../access/access.ts";
 import { ignoreForbidden } from "../objects/scope.ts";
-import { urlsOf } from "./urls.ts";
 
 /**
  * Returns a note about the https URLs of `objects` whose ACME certificate is not issued yet. Returns undefined if there

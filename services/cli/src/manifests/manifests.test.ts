@@ -1,12 +1,11 @@
 import { readFileSync } from "node:fs";
 import { basename, join } from "node:path";
-import type { KubeObject } from "@trireme/api";
+import { type KubeObject, urlsOf } from "@trireme/api";
 import { describe, expect, it } from "vitest";
 import { nameOf } from "../objects/resolve.ts";
 import { type ManifestObject, parseManifests } from "./parse.ts";
 import { manifestFiles, readManifests } from "./read.ts";
 import { type ResolvedManifest, pathOf } from "./resolve.ts";
-import { urlsOf } from "./urls.ts";
 
 /** Casts manifests that contain only built-in kinds, which need no resolution. */
 const builtIn = (found: readonly ManifestObject[]): ResolvedManifest[] => found as ResolvedManifest[];

@@ -1,5 +1,4 @@
-import { type Deployment, type Job, type KubeObject } from "@trireme/api";
-import { countsOf } from "../objects/rollout.ts";
+import { type Deployment, type Job, type KubeObject, countsOf } from "@trireme/api";
 import { isStopped } from "./stop.ts";
 
 interface Machine {

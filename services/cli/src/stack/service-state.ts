@@ -8,11 +8,12 @@ import {
   START_SECONDS,
   type StatefulSet,
   WARM_UP_SECONDS,
+  countsOf,
   isPodCompleted,
   onSuccessOf,
+  rolloutState,
 } from "@trireme/api";
 import type { ErrorId } from "../errors/catalogue.ts";
-import { countsOf, rolloutState } from "../objects/rollout.ts";
 import { startsFirst, writtenBy } from "./deletions.ts";
 
 /** A service is `waiting` while its dependencies are not up. */
