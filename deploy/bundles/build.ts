@@ -1,7 +1,8 @@
-// Bundles the services and the command line into the directory given as the argument.
+// Bundles the services, the command line and the web interface into the directory given as the argument.
 import { writeFileSync } from "node:fs";
 import { builtinModules } from "node:module";
 import { type BuildOptions, type Plugin, build } from "esbuild";
+import { buildUi } from "./ui.ts";
 
 const outdir = process.argv[2]!;
 const SERVICES = ["state-store", "control", "scheduler", "controllers", "node-agent", "dns", "balancer"];
@@ -52,7 +53,7 @@ const commonJs = (meta: string): string =>
   `const require=process.getBuiltinModule("module").createRequire(${meta}.url),` +
   `__filename=${meta}.filename,__dirname=${meta}.dirname;`;
 
-const [programs, cli] = await Promise.all([
+const [programs, cli, ui] = await Promise.all([
   // NAME.js is a script that evaluates to a function. NAME.mjs, a copy of loader.ts, runs it.
   build({
     ...common,
@@ -70,6 +71,7 @@ const [programs, cli] = await Promise.all([
     splitting: true,
     chunkNames: "cli/[name]-[hash]",
   }),
+  buildUi(`${outdir}/ui`),
 ]);
 // Write these last, because `tri upgrade` restarts the processes that are older than their NAME.mjs.
 const loaders = await build({
@@ -84,6 +86,6 @@ const loaders = await build({
 });
 
 // The source files of each bundle. A release derives its bill of materials from them.
-const outputs = [programs, cli, loaders].flatMap(({ metafile }) => Object.entries(metafile.outputs));
+const outputs = [programs.metafile, cli.metafile, loaders.metafile, ui].flatMap((one) => Object.entries(one.outputs));
 const inputs = Object.fromEntries(outputs.map(([path, output]) => [path, Object.keys(output.inputs)]));
 writeFileSync(`${outdir}/inputs.json`, JSON.stringify(inputs));

@@ -29,6 +29,7 @@ const FOLDER_LAYERS: Readonly<Record<string, readonly (readonly string[])[]>> = 
     ["addresses"],
     ["errors", "colour.ts", "progress.ts", "service-settings.ts", "shell.ts", "stdin.ts", "table.ts"],
   ],
+  "services/ui": [["pages"], ["components"], ["api"], ["model"]],
   "services/state-store": [
     ["grpc"],
     ["leases"],

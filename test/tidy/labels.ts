@@ -19,7 +19,7 @@ export function definedLabels(document: string): ReadonlySet<string> {
 /** Reports undefined labels used in comments, strings and documents. */
 export function checkLabels(file: RepoFile, defined: ReadonlySet<string>): Violation[] {
   if (!/\.(ts|md|txt)$/.test(file.path) || file.path.startsWith("test/tidy/")) return [];
-  const text = file.path.endsWith(".ts") ? (file.text.match(COMMENT_OR_STRING) ?? []).join("\n") : file.text;
+  const text = /\.tsx?$/.test(file.path) ? (file.text.match(COMMENT_OR_STRING) ?? []).join("\n") : file.text;
   const cited = new Set(text.match(LABEL));
   return [...cited]
     .filter((label) => !defined.has(label) && !NOT_LABELS.has(label))

@@ -74,7 +74,7 @@ function isPureFile(path: string): boolean {
 export function checkLayers(file: RepoFile, declared?: ReadonlySet<string>): Violation[] {
   const out: Violation[] = [];
   const [top, name = ""] = file.path.split("/");
-  if ((top !== "libs" && top !== "services") || !file.path.endsWith(".ts")) return out;
+  if ((top !== "libs" && top !== "services") || !/\.tsx?$/.test(file.path)) return out;
   const home = `${top}/${name}`;
   const isTest = /\.test\.ts$/.test(file.path) || name === "testkit";
   const add = (rule: string, message: string): void => void out.push({ path: file.path, rule, message });

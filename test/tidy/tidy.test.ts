@@ -13,7 +13,7 @@ import { checkLayers, importsOf } from "./layers.ts";
 import { ROOT, type Violation, readRepo } from "./repo.ts";
 
 const files = readRepo();
-const sources = files.filter((file) => file.path.endsWith(".ts"));
+const sources = files.filter((file) => /\.tsx?$/.test(file.path));
 const manifests = files.filter((file) => file.path.endsWith("package.json"));
 const declared = new Map(
   manifests.map((file) => [file.path.replace(/\/?package\.json$/, ""), new Set(dependenciesOf(file).keys())]),

@@ -33,6 +33,7 @@ const bin = (path: string): readonly string[] => [process.execPath, `node_module
 const CHECKS: readonly { readonly name: string; readonly command: readonly string[] }[] = [
   { name: "proto lint", command: [...bin("@bufbuild/buf/bin/buf"), "lint"] },
   { name: "types", command: [...bin("typescript/bin/tsc"), "-p", "."] },
+  { name: "types of the web interface", command: [...bin("typescript/bin/tsc"), "-p", "services/ui"] },
   { name: "lint", command: [...bin("oxlint/bin/oxlint"), "--type-aware"] },
   { name: "format", command: [...bin("oxfmt/bin/oxfmt"), "--check"] },
   { name: "nothing unused", command: [...bin("knip/bin/knip.js"), "--no-progress"] },

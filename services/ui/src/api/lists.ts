@@ -1,0 +1,82 @@
+import type { KubeObject } from "@trireme/api";
+import { useMemo, useSyncExternalStore } from "react";
+import { type Application, WORKLOAD_KINDS, applicationsOf } from "../model/applications.ts";
+import { INGRESSES, type Kind, SERVICES } from "../model/kinds.ts";
+import type { Traffic } from "../model/traffic.ts";
+import { can, useScope } from "./access.ts";
+import { Collection, type Listed, type Selection } from "./collection.ts";
+import { useNow } from "./store.ts";
+
+const collections = new Map<string, Collection>();
+
+function collectionOf(key: string, selection: Selection, isTrusted: boolean): Collection {
+  const { kind, namespace, name } = selection;
+  // Lists that a user of a project may not read are not requested, because each refusal is audited.
+  const isAllowed = async (): Promise<boolean> => isTrusted || can({ verb: "list", kind, namespace, name });
+  if (!collections.has(key)) collections.set(key, new Collection(selection, isAllowed));
+  return collections.get(key)!;
+}
+
+/** Returns the objects of several selections as one live list. Without a namespace, it covers all that the user may see. */
+function useLists(selections: readonly Selection[]): Listed {
+  const { all, namespaces } = useScope();
+  const expanded = selections.flatMap((one): Selection[] =>
+    all || one.namespace || !one.kind.namespaced ? [one] : namespaces.map((namespace) => ({ ...one, namespace })),
+  );
+  const keys = expanded.map(({ kind, namespace, name, table }) =>
+    [kind.apiVersion, kind.resource, namespace, name, table].join(),
+  );
+  const source = useMemo(() => {
+    const parts = expanded.map((selection, i) => collectionOf(keys[i]!, selection, all));
+    let lists: readonly Listed[] = [];
+    let merged: Listed | undefined;
+    return {
+      subscribe(listener: () => void) {
+        const stops = parts.flatMap((part, i) => [
+          part.listed.subscribe(listener),
+          part.retain(() => collections.delete(keys[i]!)),
+        ]);
+        return () => stops.forEach((stop) => stop());
+      },
+      get(): Listed {
+        if (merged === undefined || parts.some((part, i) => part.listed.get() !== lists[i])) {
+          lists = parts.map((part) => part.listed.get());
+          merged = lists.length === 1 ? lists[0]! : merge(lists);
+        }
+        return merged;
+      },
+    };
+  }, [keys.join("\n")]);
+  return useSyncExternalStore(source.subscribe, source.get);
+}
+
+function merge(lists: readonly Listed[]): Listed {
+  const isForbidden = lists.length > 0 && lists.every(({ state }) => state === "forbidden");
+  return {
+    items: lists.flatMap(({ items }) => items),
+    columns: lists.find(({ columns }) => columns)?.columns,
+    state: lists.some(({ state }) => state === "loading") ? "loading" : isForbidden ? "forbidden" : "ready",
+    error: lists.find(({ error }) => error)?.error,
+  };
+}
+
+export function useList<T extends KubeObject>(kind: Kind<T>, options: Omit<Selection, "kind"> = {}): Listed<T> {
+  return useLists([{ kind, ...options }]) as Listed<T>;
+}
+
+/** Statuses depend on how long pods have not been ready. */
+const STATUS_STEP_MS = 10_000;
+
+export function useApplications(): Listed<Application> {
+  const listed = useLists(WORKLOAD_KINDS.map((kind) => ({ kind })));
+  const now = useNow(STATUS_STEP_MS);
+  return useMemo(
+    () => ({ ...listed, items: listed.state === "ready" ? applicationsOf(listed.items, now) : [] }),
+    [listed, now],
+  );
+}
+
+export function useTraffic(): Traffic {
+  const [services, ingresses] = [useList(SERVICES).items, useList(INGRESSES).items];
+  return useMemo(() => ({ services, ingresses }), [services, ingresses]);
+}

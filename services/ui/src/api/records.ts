@@ -1,0 +1,130 @@
+/** Reads of endpoints that have no watch. They are repeated while a page shows them and its tab is visible. */
+import { keepPreviousData, useQuery } from "@tanstack/react-query";
+import { CLUSTER_PATH, type ClusterStatus, type KubeObject, WHY_PATH } from "@trireme/api";
+import type { Diagnosis } from "@trireme/diagnosis";
+import {
+  HISTORY_PATH,
+  type HistoryPage,
+  type HistoryQuery,
+  POST_MORTEMS_PATH,
+  type PodQuery,
+  type PostMortemList,
+  USAGE_PATH,
+  type UsageHistory,
+  type UsageQuery,
+} from "@trireme/history";
+import { type Amounts, amountsOf, sum } from "../model/amounts.ts";
+import { type Kind, NODES, PODS, idOf, pathOf } from "../model/kinds.ts";
+import { type Permission, can, useCan, useScope } from "./access.ts";
+import { request } from "./http.ts";
+
+/** A query with `last` in place of `since`: that many milliseconds before each request. */
+type Recent<Q> = Omit<Q, "since"> & { readonly last?: number | undefined };
+
+function read<T>(path: string, { last, ...query }: Recent<object>, signal: AbortSignal): Promise<T> {
+  return request(path, { query: { ...query, since: last && Date.now() - last }, signal });
+}
+
+export function useHistory(query: Recent<HistoryQuery>) {
+  return useQuery({
+    queryKey: [HISTORY_PATH, query],
+    queryFn: ({ signal }) => read<HistoryPage>(HISTORY_PATH, query, signal),
+    refetchInterval: 2000,
+    placeholderData: keepPreviousData,
+  });
+}
+
+export const logsOf = (namespace: string | undefined): Permission => ({
+  verb: "get",
+  kind: PODS,
+  subresource: "log",
+  namespace,
+});
+
+/** Without a namespace, reads those of all namespaces whose logs the user may read. Without a query, none. */
+export function usePostMortems(query: Recent<PodQuery> | undefined) {
+  const scope = useScope();
+  const namespaces =
+    query === undefined ? [] : query.namespace !== undefined || scope.all ? [query.namespace] : scope.namespaces;
+  return useQuery({
+    queryKey: [POST_MORTEMS_PATH, query, namespaces],
+    queryFn: async ({ signal }): Promise<PostMortemList> => {
+      const lists = await Promise.all(
+        namespaces.map(async (namespace) =>
+          (await can(logsOf(namespace)))
+            ? read<PostMortemList>(POST_MORTEMS_PATH, { ...query, namespace } as object, signal)
+            : [],
+        ),
+      );
+      const items = lists.flat().flatMap((list) => list.items);
+      return {
+        items: items.toSorted((a, b) => b.finishedAt - a.finishedAt),
+        problems: lists.flat().flatMap((list) => list.problems),
+      };
+    },
+    refetchInterval: 5000,
+  });
+}
+
+const metricsOf = (kind: Kind): Kind => ({ ...kind, apiVersion: "metrics.k8s.io/v1beta1" });
+
+export function useUsageHistory(query: Recent<UsageQuery>) {
+  const kind = metricsOf(query.node === undefined ? PODS : NODES);
+  return useQuery({
+    queryKey: [USAGE_PATH, query],
+    queryFn: ({ signal }) => read<UsageHistory>(USAGE_PATH, query, signal),
+    enabled: useCan({ verb: "list", kind, namespace: query.namespace }) === true,
+    refetchInterval: 10_000,
+    placeholderData: keepPreviousData,
+  });
+}
+
+type Usage = Record<string, string>;
+type Metrics = KubeObject & { usage?: Usage; containers?: { usage: Usage }[] };
+
+/** Returns the present usage of nodes, or of the pods of a namespace, by name. */
+export function useUsage(
+  kind: typeof PODS | typeof NODES,
+  namespace?: string,
+): ReadonlyMap<string, Amounts> | undefined {
+  const path = pathOf(metricsOf(kind), namespace);
+  return useQuery({
+    queryKey: [path],
+    queryFn: async ({ signal }) => {
+      const { items } = await request<{ items: Metrics[] }>(path, { signal });
+      return new Map(
+        items.map((one) => [one.metadata.name, sum((one.containers ?? [one]).map((it) => amountsOf(it.usage)))]),
+      );
+    },
+    enabled: useCan({ verb: "list", kind: metricsOf(kind), namespace }) === true,
+    refetchInterval: 5000,
+  }).data;
+}
+
+/** Returns the diagnosis of `tri why`. A change of `state` requests it again at once. */
+export function useDiagnosis(
+  kind: Kind,
+  { metadata: { namespace, name } }: KubeObject,
+  state: string,
+): Diagnosis | undefined {
+  const query = { namespace, object: `${idOf(kind)}/${name}` };
+  return useQuery({
+    queryKey: [WHY_PATH, query, state],
+    queryFn: ({ signal }) => request<{ items: Diagnosis[] }>(WHY_PATH, { query, signal }),
+    refetchInterval: 5000,
+    placeholderData: keepPreviousData,
+  }).data?.items[0];
+}
+
+/** The server responds within a second even without a quorum. After this time, it is the one that has failed. */
+const CLUSTER_TIMEOUT_MS = 3000;
+
+export function useCluster(intervalMs: number) {
+  return useQuery({
+    queryKey: [CLUSTER_PATH],
+    queryFn: ({ signal }) => request<ClusterStatus>(CLUSTER_PATH, { signal, timeoutMs: CLUSTER_TIMEOUT_MS }),
+    enabled: useCan({ path: CLUSTER_PATH }) === true,
+    refetchInterval: intervalMs,
+    retry: false,
+  });
+}

@@ -1,0 +1,103 @@
+import { Link } from "@tanstack/react-router";
+import { useTraffic } from "../api/lists.ts";
+import type { Application } from "../model/applications.ts";
+import { counted } from "../model/format.ts";
+import { applicationLink } from "../model/links.ts";
+import { urgencyOf } from "../model/status.ts";
+import { publishedUrls, trafficTo } from "../model/traffic.ts";
+import { Icon } from "./icon.tsx";
+import { Command, Empty } from "./page.tsx";
+import { PodCount, StatusLabel } from "./status.tsx";
+import { type Column, Table } from "./table.tsx";
+
+const total = ({ workloads }: Application, key: "ready" | "wanted"): number =>
+  workloads.reduce((sum, one) => sum + one[key], 0);
+
+const COLUMNS: readonly Column<Application>[] = [
+  {
+    name: "Application",
+    sortBy: ({ name }) => name,
+    cell: (one) => (
+      <>
+        <Link className="strong" to={applicationLink(one)}>
+          {one.name}
+        </Link>
+        {one.namespace !== one.name && <span className="muted"> in {one.namespace}</span>}
+      </>
+    ),
+  },
+  {
+    name: "Status",
+    width: "8.5rem",
+    sortBy: ({ status }) => -urgencyOf(status),
+    cell: ({ status }) => <StatusLabel status={status} />,
+  },
+  {
+    name: "Pods",
+    width: "13rem",
+    className: "optional",
+    sortBy: (one) => total(one, "wanted"),
+    cell: (one) => (
+      <PodCount
+        pods={one.workloads.flatMap(({ pods }) => pods)}
+        ready={total(one, "ready")}
+        wanted={total(one, "wanted")}
+      />
+    ),
+  },
+  { name: "Address", className: "optional", cell: (one) => <Urls of={one} limit={1} /> },
+];
+
+const SOURCE: Column<Application> = {
+  name: "Made of",
+  width: "14rem",
+  className: "optional",
+  cell: (one) => <span className="muted">{describeSource(one)}</span>,
+};
+
+export function describeSource({ source, workloads }: Application): string {
+  if (source === "compose") return `Compose project, ${counted(workloads.length, "service")}`;
+  if (source === "helm") return `Helm release, ${counted(workloads.length, "workload")}`;
+  return workloads.length === 1 ? workloads[0]!.kind.kind : counted(workloads.length, "workload");
+}
+
+export function ApplicationTable({ applications, wide }: { applications: readonly Application[]; wide?: boolean }) {
+  return (
+    <Table
+      label="Applications"
+      columns={wide ? [...COLUMNS, SOURCE] : COLUMNS}
+      rows={applications}
+      keyOf={applicationLink}
+    />
+  );
+}
+
+export function NoApplications() {
+  return (
+    <Empty title="No applications yet">
+      <p>
+        <Link to="/deploy">Paste a compose file</Link>, or run this in the folder of your project:
+      </p>
+      <Command text="tri apply" />
+    </Empty>
+  );
+}
+
+export function Urls({ of, limit }: { of: Application; limit: number }) {
+  const urls = publishedUrls(trafficTo(of.workloads, useTraffic()), location.hostname);
+  return (
+    <>
+      {urls.slice(0, limit).map((url) =>
+        url.startsWith("http") ? (
+          <a key={url} className="url" href={url} target="_blank" rel="noreferrer">
+            {url.replace(/^http:\/\/|\/$/g, "")}
+            <Icon name="external" />
+          </a>
+        ) : (
+          <code key={url}>{url}</code>
+        ),
+      )}
+      {urls.length > limit && <span className="muted"> +{urls.length - limit}</span>}
+    </>
+  );
+}

@@ -1,0 +1,174 @@
+import { useQuery } from "@tanstack/react-query";
+import { Link } from "@tanstack/react-router";
+import { CHANGE_PATH, type Change, type ChangeObjects, type UndoStep, planUndo, runUndo } from "@trireme/history";
+import { type ReactNode, useState } from "react";
+import { request, send } from "../api/http.ts";
+import { desiredOf, masked } from "../model/editing.ts";
+import { counted, formatUser, printable } from "../model/format.ts";
+import { command, objectLink } from "../model/links.ts";
+import { Button, Confirm, Modal } from "./action.tsx";
+import { Diff } from "./deferred.tsx";
+import { Icon } from "./icon.tsx";
+import { Age, Command, Loading, Notice, Problems } from "./page.tsx";
+
+const PAST = { create: "created", update: "changed", delete: "deleted" } as const;
+const INVERSE = { create: "delete", update: "update", delete: "create" } as const;
+
+/** Opens the change over the present page, at an address of its own. */
+function ChangeLink({ id, children }: { id: string; children: ReactNode }) {
+  return (
+    <Link
+      to="."
+      search={(search: object) => ({ ...search, change: id })}
+      resetScroll={false}
+      activeOptions={{ explicitUndefined: true }}
+    >
+      {children}
+    </Link>
+  );
+}
+
+/** Returns the last key of each changed field, such as `image`. */
+function fieldNames({ fields }: Change): string {
+  const names = fields.map((path) =>
+    path.replace(/^spec\.template\.spec\.(containers\[\d+\]\.)?/, "").replace(/^(spec|metadata)\./, ""),
+  );
+  return printable([...new Set(names)].join(", "));
+}
+
+export function ChangeLine({ change }: { change: Change }) {
+  const { id, verb, user, object, time } = change;
+  return (
+    <div className="entry">
+      <span className={`entry-mark ${verb}`}>
+        <Icon name={verb} />
+      </span>
+      <div className="entry-text">
+        <ChangeLink id={id}>
+          {formatUser(user)} {PAST[verb]} {object.kind} <strong>{object.name}</strong>
+        </ChangeLink>
+        <span className="muted">{[object.namespace, fieldNames(change)].filter(Boolean).join(" · ")}</span>
+      </div>
+      <Age of={time} ago />
+    </div>
+  );
+}
+
+function ObjectDiff({ label, before, after }: Pick<ChangeObjects, "before" | "after"> & { label: string }) {
+  return (
+    <Diff
+      label={label}
+      before={before && masked(desiredOf(before))}
+      after={after && masked(desiredOf(after), before)}
+    />
+  );
+}
+
+/** Shows a change as a diff, and offers its undo. */
+export function ChangeDialog({ id, onClose }: { id: string; onClose: () => void }) {
+  const [isUndoing, setUndoing] = useState(false);
+  const { data, error } = useQuery({
+    queryKey: [CHANGE_PATH, id],
+    queryFn: () => request<ChangeObjects>(CHANGE_PATH, { query: { id } }),
+    staleTime: Infinity,
+    gcTime: 0,
+  });
+  if (data && isUndoing) return <UndoDialog change={data.change} onClose={onClose} />;
+  const { verb = "update", user = "", object, time = 0 } = data?.change ?? {};
+  return (
+    <Modal wide title={object ? `${object.kind} ${object.name} was ${PAST[verb]}` : `Change ${id}`} onClose={onClose}>
+      <Problems error={error} />
+      {data === undefined || object === undefined ? (
+        !error && <Loading />
+      ) : (
+        <>
+          <div className="modal-body">
+            <p className="muted">
+              By <strong title={user}>{formatUser(user)}</strong> on {new Date(time).toLocaleString()}
+              {object.namespace && ` in ${object.namespace}`}.{" "}
+              {verb !== "delete" && <Link to={objectLink(object, object)}>Show it as it is now</Link>}
+            </p>
+            <ObjectDiff label="The change" before={data.before} after={data.after} />
+          </div>
+          <div className="modal-foot">
+            <Button
+              variant="primary"
+              icon="undo"
+              needs={{ verb: INVERSE[verb], kind: object, namespace: object.namespace }}
+              onClick={() => setUndoing(true)}
+            >
+              {verb === "delete" ? "Restore…" : "Undo…"}
+            </Button>
+            <Command text={command("tri", "history", id)} />
+          </div>
+        </>
+      )}
+    </Modal>
+  );
+}
+
+const STEP_VERBS = { create: "Create", update: "Change", delete: "Delete" } as const;
+
+function UndoDialog({ change, onClose }: { change: Change; onClose: () => void }) {
+  const { data: plan, error } = useQuery({
+    queryKey: ["undo", change.id],
+    queryFn: () => planUndo(send, change.id),
+    staleTime: Infinity,
+    gcTime: 0,
+  });
+  const subject = `${change.object.kind} ${change.object.name}`;
+  const isRestore = change.verb === "delete";
+  return (
+    <Confirm
+      wide
+      title={isRestore ? `Restore ${subject}` : `Undo the change of ${subject}`}
+      verb={isRestore ? "Restore" : "Undo"}
+      danger={change.verb === "create"}
+      command={command("tri", "undo", change.id)}
+      unless={
+        plan === undefined
+          ? "There is no plan yet."
+          : (plan.conflicts[0] ?? (plan.steps.length === 0 && "There is nothing to undo."))
+      }
+      onClose={onClose}
+      run={() =>
+        runUndo(send, plan!).then(() => (isRestore ? `${subject} is restored.` : `The change of ${subject} is undone.`))
+      }
+    >
+      <Problems error={error} />
+      {plan === undefined && !error && <Loading />}
+      {plan?.conflicts.map((text) => (
+        <Notice key={text} tone="failed">
+          {printable(text)}
+        </Notice>
+      ))}
+      {plan?.losses.map((text) => (
+        <Notice key={text}>{printable(text)}</Notice>
+      ))}
+      {plan && plan.conflicts.length === 0 && (
+        <p>This makes {counted(plan.steps.length, "write")} with your permissions.</p>
+      )}
+      {plan?.steps.map((step) => (
+        <Step key={step.object.uid + step.verb} step={step} open={plan.steps.length === 1} />
+      ))}
+    </Confirm>
+  );
+}
+
+/** A write of a plan. Its diff is rendered once it is opened. */
+export function Step({
+  step,
+  open,
+}: {
+  step: Pick<UndoStep, "verb" | "current" | "desired"> & { object: { kind: string; name: string } };
+  open: boolean;
+}) {
+  const [isOpen, setOpen] = useState(open);
+  const title = `${STEP_VERBS[step.verb]} ${step.object.kind} ${step.object.name}`;
+  return (
+    <details className="step" open={isOpen} onToggle={(event) => setOpen(event.currentTarget.open)}>
+      <summary>{title}</summary>
+      {isOpen && <ObjectDiff label={title} before={step.current} after={step.desired} />}
+    </details>
+  );
+}

@@ -1,0 +1,65 @@
+import { defaultKeymap, history, historyKeymap } from "@codemirror/commands";
+import { yaml } from "@codemirror/lang-yaml";
+import { HighlightStyle, syntaxHighlighting } from "@codemirror/language";
+import { unifiedMergeView } from "@codemirror/merge";
+import { EditorState, type Extension } from "@codemirror/state";
+import { EditorView, highlightSpecialChars, keymap, lineNumbers, placeholder } from "@codemirror/view";
+import { tags } from "@lezer/highlight";
+import { useEffect, useRef } from "react";
+import { stringify } from "yaml";
+
+const highlighting = HighlightStyle.define([
+  { tag: tags.definition(tags.propertyName), class: "token-key" },
+  { tag: [tags.comment, tags.separator, tags.punctuation], class: "token-muted" },
+]);
+
+export const toYaml = (value: unknown): string =>
+  value === undefined ? "" : stringify(value, { lineWidth: 0, aliasDuplicateObjects: false });
+
+function useEditor(doc: string, label: string, extensions: () => Extension, resetOn: readonly unknown[]) {
+  const parent = useRef<HTMLDivElement>(null);
+  useEffect(() => {
+    const common = [
+      lineNumbers(),
+      yaml(),
+      syntaxHighlighting(highlighting),
+      highlightSpecialChars(),
+      EditorView.lineWrapping,
+    ];
+    const named = EditorView.contentAttributes.of({ "aria-label": label, tabindex: "0" });
+    const view = new EditorView({ parent: parent.current!, doc, extensions: [common, named, extensions()] });
+    return () => view.destroy();
+  }, resetOn);
+  return <div className="code" ref={parent} />;
+}
+
+interface EditorProps {
+  readonly label: string;
+  /** A new value replaces the text. */
+  readonly initial: string;
+  readonly example?: string;
+  /** Without it, the text cannot be edited. */
+  readonly onChange?: ((text: string) => void) | undefined;
+}
+
+/** Tab is not bound, so that it moves the focus. */
+export function Editor({ label, initial, example = "", onChange }: EditorProps) {
+  const extensions = (): Extension => [
+    history(),
+    keymap.of([...defaultKeymap, ...historyKeymap]),
+    example === "" ? [] : placeholder(example),
+    EditorState.readOnly.of(onChange === undefined),
+    EditorView.updateListener.of(({ docChanged, state }) => docChanged && onChange?.(state.doc.toString())),
+  ];
+  return useEditor(initial, label, extensions, [initial, onChange === undefined]);
+}
+
+/** The difference between two values, as YAML. */
+export function Diff({ label, before, after }: { label: string; before: unknown; after: unknown }) {
+  const [original, changed] = [toYaml(before), toYaml(after)];
+  const extensions = (): Extension => [
+    EditorState.readOnly.of(true),
+    unifiedMergeView({ original, mergeControls: false, collapseUnchanged: { margin: 4, minSize: 4 } }),
+  ];
+  return useEditor(changed, label, extensions, [original, changed]);
+}

@@ -1,0 +1,200 @@
+import { Link, useNavigate } from "@tanstack/react-router";
+import type { HistoryEntry, HistoryQuery, PodQuery, PostMortem } from "@trireme/history";
+import { type ReactNode, useState } from "react";
+import { useHistory, usePostMortems } from "../api/records.ts";
+import { useNow } from "../api/store.ts";
+import { formatUser, printable } from "../model/format.ts";
+import { PODS } from "../model/kinds.ts";
+import { objectLink } from "../model/links.ts";
+import type { Tone } from "../model/status.ts";
+import { Button } from "./action.tsx";
+import { ChangeLine } from "./change.tsx";
+import { Age, Checkbox, Empty, Loading, PERIODS, type Period, PeriodChoice, Problems, Search } from "./page.tsx";
+import { Evidence, describeEnd } from "./problem.tsx";
+import { Shape } from "./status.tsx";
+import { filtered } from "./table.tsx";
+
+type Item = HistoryEntry | (PostMortem & { readonly type: "end"; readonly id: string; readonly time: number });
+
+/** Entries of each type that are read. The period and the filters narrow them. */
+const LIMIT = 1000;
+const PAGE = 50;
+
+interface TimelineProps {
+  readonly query: Pick<HistoryQuery, "namespace" | "resource" | "name">;
+  /** The pods whose post-mortems are shown. */
+  readonly pods: PodQuery | undefined;
+  readonly includes?: (entry: HistoryEntry) => boolean;
+  /** Further controls. */
+  readonly children?: ReactNode;
+}
+
+/** Changes, events and post-mortems on one axis, and as a list. */
+export function Timeline({ query, pods, includes = () => true, children }: TimelineProps) {
+  const [period, setPeriod] = useState<Period>("24h");
+  const [filter, setFilter] = useState("");
+  const [routine, setRoutine] = useState(false);
+  const [count, setCount] = useState(PAGE);
+  const last = PERIODS[period];
+  const changes = useHistory({ ...query, type: "change", system: routine, last, limit: LIMIT });
+  const events = useHistory({ ...query, type: "event", last, limit: LIMIT });
+  const ends = usePostMortems(pods && { ...pods, last }).data;
+  const entries = [changes, events].flatMap(({ data }) => data?.entries ?? []).filter(includes);
+  const all: Item[] = [
+    ...entries.filter((entry) => routine || entry.type === "change" || entry.severity === "Warning"),
+    ...(ends?.items ?? []).map((end) => ({
+      ...end,
+      type: "end" as const,
+      time: end.finishedAt,
+      id: `${end.pod}/${end.container}/${end.startedAt}/${end.finishedAt}`,
+    })),
+  ];
+  const items = filtered(all, filter, textOf).toSorted((a, b) => b.time - a.time);
+  const groups = [...Map.groupBy(items, groupOf).values()];
+  return (
+    <div className="stack">
+      <div className="toolbar">
+        <Search label="Filter the timeline" value={filter} onChange={setFilter} />
+        {children}
+        <PeriodChoice value={period} onChange={setPeriod} of={["15m", "1h", "24h", "168h"]} />
+        <Checkbox label="Routine events and changes by controllers" value={routine} onChange={setRoutine} />
+      </div>
+      <Problems
+        error={changes.error ?? events.error}
+        problems={[...(changes.data?.problems ?? []), ...(ends?.problems ?? [])]}
+      />
+      {changes.isPending ? (
+        <Loading />
+      ) : items.length === 0 ? (
+        <Empty title={filter ? "Nothing matches the filter." : "Nothing has happened in this period."} />
+      ) : (
+        <div className="card">
+          <Axis items={items} />
+          <ol className="entries" aria-label="Timeline">
+            {groups.slice(0, count).map((group) => (
+              <li key={group.at(-1)!.id}>
+                <Line item={group[0]!} times={group.length} />
+              </li>
+            ))}
+          </ol>
+        </div>
+      )}
+      <div className="row">
+        {groups.length > count && <Button onClick={() => setCount(count + 2 * PAGE)}>Show older entries</Button>}
+        {(changes.data?.continue ?? events.data?.continue) !== undefined && (
+          <span className="muted">Only the newest {LIMIT.toLocaleString("en")} changes and events are read.</span>
+        )}
+      </div>
+    </div>
+  );
+}
+
+function textOf(item: Item): string {
+  if (item.type === "end") return `${item.namespace} ${item.pod} ${describeEnd(item)} ${item.lastLines.join(" ")}`;
+  const own =
+    item.type === "change" ? `${item.user} ${item.verb}d ${item.fields.join(" ")}` : `${item.reason} ${item.message}`;
+  return `${item.object.namespace} ${item.object.kind} ${item.object.name} ${own}`;
+}
+
+/** Repeated failures and events share one line. */
+function groupOf(item: Item): string {
+  if (item.type === "change") return item.id;
+  return item.type === "end"
+    ? `${item.namespace}/${item.pod}/${describeEnd(item)}`
+    : `${item.object.uid}/${item.reason}/${item.message}`;
+}
+
+const toneOf = (item: Item): Tone =>
+  item.type === "end" ? "failed" : item.type === "change" ? "busy" : item.severity === "Warning" ? "warning" : "idle";
+
+function Line({ item, times }: { item: Item; times: number }) {
+  if (item.type === "change") return <ChangeLine change={item} />;
+  const repeats = times > 1 && <span className="tag">{times} times</span>;
+  return (
+    <div className="entry">
+      <span className={`entry-mark ${toneOf(item)}`}>
+        <Shape tone={toneOf(item)} />
+      </span>
+      {item.type === "end" ? (
+        <div className="entry-text">
+          <span>
+            <Link to={`${objectLink(PODS, { namespace: item.namespace, name: item.pod })}/logs`}>
+              Pod <strong>{item.pod}</strong>
+            </Link>
+            : {describeEnd(item)} {repeats}
+          </span>
+          <Evidence of={item} />
+        </div>
+      ) : (
+        <div className="entry-text">
+          <span>
+            {item.object.kind} <strong>{item.object.name}</strong>: {printable(item.reason)} {repeats}
+          </span>
+          <span className="muted">{printable(item.message)}</span>
+        </div>
+      )}
+      <Age of={item.time} ago />
+    </div>
+  );
+}
+
+const LANES = { change: "Changes", end: "Failures", event: "Events" } as const;
+/** The positions on a lane. Each shows its most recent item. */
+const SLOTS = 160;
+
+/** A picture of the list below it, which has the same items for the keyboard and for screen readers. */
+function Axis({ items }: { items: readonly Item[] }) {
+  const navigate = useNavigate();
+  const end = Math.max(useNow(5000) + 5000, items[0]!.time);
+  const start = Math.min(items.at(-1)!.time, end - 60_000);
+  const slotOf = ({ time }: Item): number => Math.round((SLOTS * (time - start)) / (end - start));
+  const format = (time: number): string =>
+    new Date(time).toLocaleString([], {
+      hour: "2-digit",
+      minute: "2-digit",
+      hourCycle: "h23",
+      ...(end - start < 600_000 && { second: "2-digit" }),
+      ...(end - start > PERIODS["24h"] && { weekday: "short" }),
+    });
+  return (
+    <div className="axis" aria-hidden="true">
+      {Object.entries(LANES).map(([type, name]) => (
+        <div key={type} className="lane">
+          <span>{name}</span>
+          <div>
+            {[
+              ...Map.groupBy(
+                items.filter((item) => item.type === type),
+                slotOf,
+              ),
+            ].map(([slot, [item]]) => (
+              <span
+                key={slot}
+                className={type}
+                style={{ left: `${(100 * slot) / SLOTS}%` }}
+                title={
+                  item!.type === "change"
+                    ? `${formatUser(item!.user)}: ${item!.verb} ${item!.object.name}`
+                    : item!.type === "end"
+                      ? item!.pod
+                      : item!.reason
+                }
+                onClick={() =>
+                  type === "change" && void navigate({ to: ".", search: { change: item!.id }, resetScroll: false })
+                }
+              >
+                <Shape tone={toneOf(item!)} />
+              </span>
+            ))}
+          </div>
+        </div>
+      ))}
+      <div className="ticks">
+        {[0, 1, 2, 3].map((i) => (
+          <span key={i}>{format(start + ((end - start) * i) / 4)}</span>
+        ))}
+        <span>now</span>
+      </div>
+    </div>
+  );
+}

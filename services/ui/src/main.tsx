@@ -1,0 +1,69 @@
+import { QueryClientProvider } from "@tanstack/react-query";
+import { Outlet, RouterProvider, createRootRoute, createRoute, createRouter, useParams } from "@tanstack/react-router";
+import { UI_PATH } from "@trireme/api";
+import type { ReactNode } from "react";
+import { createRoot } from "react-dom/client";
+import { queries } from "./api/access.ts";
+import { token } from "./api/session.ts";
+import { connect } from "./api/watches.ts";
+import { deferred } from "./components/deferred.tsx";
+import { ApplicationPage } from "./pages/application/application.tsx";
+import { ApplicationsPage } from "./pages/applications.tsx";
+import { ClusterPage } from "./pages/cluster/cluster.tsx";
+import { Crash, Layout, NotFound } from "./pages/layout.tsx";
+import { LoginPage } from "./pages/login.tsx";
+import { MapPage } from "./pages/map/map.tsx";
+import { OverviewPage } from "./pages/overview.tsx";
+import { KindsPage, ListPage } from "./pages/resources/list.tsx";
+import { ObjectPage } from "./pages/resources/object.tsx";
+import { TimelinePage } from "./pages/timeline.tsx";
+
+/** Each page receives the parameters of its path as properties. */
+const PAGES: Record<string, (params: never) => ReactNode> = {
+  "/": OverviewPage,
+  "/apps": ApplicationsPage,
+  "/apps/$namespace/$name/{-$tab}": ApplicationPage,
+  "/deploy": deferred(async () => (await import("./pages/deploy/deploy.tsx")).DeployPage),
+  "/map/{-$tab}": MapPage,
+  "/timeline": TimelinePage,
+  "/cluster/{-$tab}": ClusterPage,
+  "/resources": KindsPage,
+  "/resources/$id": ListPage,
+  "/resources/$id/$namespace/$name/{-$tab}": ObjectPage,
+};
+
+function createApp(): ReactNode {
+  const root = createRootRoute({
+    component: () => (
+      <Layout>
+        <Outlet />
+      </Layout>
+    ),
+  });
+  const routes = Object.entries(PAGES).map(([path, page]) => {
+    const Page = page as (params: object) => ReactNode;
+    function Component(): ReactNode {
+      const params: Record<string, string> = useParams({ strict: false });
+      // Another object starts with fresh state. Another tab does not, so that the focus stays on the tabs.
+      return <Page key={[params.id, params.namespace, params.name].join("/")} {...params} />;
+    }
+    return createRoute({ getParentRoute: () => root, path, component: Component });
+  });
+  const router = createRouter({
+    routeTree: root.addChildren(routes),
+    basepath: UI_PATH,
+    scrollRestoration: true,
+    // The default reads values as JSON, which would turn an id into a number.
+    parseSearch: (text) => Object.fromEntries(new URLSearchParams(text)),
+    stringifySearch: (search) => `?${new URLSearchParams(search)}`.replace(/^\?$/, ""),
+    defaultNotFoundComponent: NotFound,
+    defaultErrorComponent: Crash,
+  });
+  connect();
+  return <RouterProvider router={router} />;
+}
+
+const needsLogin = token() === undefined || location.pathname === `${UI_PATH}/login`;
+createRoot(document.getElementById("root")!).render(
+  <QueryClientProvider client={queries}>{needsLogin ? <LoginPage /> : createApp()}</QueryClientProvider>,
+);

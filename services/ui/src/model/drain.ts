@@ -1,0 +1,32 @@
+import { type Node, type Pod, controllerOf, isPodTerminal } from "@trireme/api";
+import { createPrng } from "@trireme/base";
+import { type ClusterObjects, clusterOf, schedule } from "@trireme/scheduling";
+
+/** What a drain does to one pod. `to` is the node of its replacement; without one, `note` says what happens instead. */
+export interface Move {
+  readonly pod: Pod;
+  readonly to?: string;
+  readonly note?: string;
+  readonly isLost: boolean;
+}
+
+/** Runs the scheduler for a replacement of each pod of a node, on the cluster with that node cordoned. */
+export function previewDrain(objects: ClusterObjects, node: Node): Move[] {
+  const cluster = clusterOf(objects);
+  cluster.setNode({ ...node, spec: { ...node.spec, unschedulable: true } });
+  const prng = createPrng(1);
+  const own = (objects.pods ?? []).filter((pod) => pod.spec.nodeName === node.metadata.name && !isPodTerminal(pod));
+  return own.map((pod): Move => {
+    const owner = controllerOf(pod);
+    if (owner?.kind === "DaemonSet") return { pod, note: "Stays: it belongs to a DaemonSet.", isLost: false };
+    cluster.removePod(`${pod.metadata.namespace}/${pod.metadata.name}`);
+    if (owner === undefined) return { pod, note: "Is not replaced: it has no controller.", isLost: true };
+    const { nodeName: _, ...spec } = pod.spec;
+    const replacement: Pod = { metadata: pod.metadata, spec };
+    const result = schedule(cluster, replacement, prng);
+    if (result.kind === "unschedulable")
+      return { pod, note: `Stays pending: ${result.message.split(" preemption:")[0]}`, isLost: true };
+    cluster.assume(replacement, result.node);
+    return { pod, to: result.node, isLost: false };
+  });
+}

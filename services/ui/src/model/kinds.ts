@@ -1,0 +1,54 @@
+import type * as api from "@trireme/api";
+
+/** What a client needs to address a resource. The definitions in `@trireme/api` would add all schemas to the bundle. */
+export interface Kind<T = api.KubeObject> {
+  readonly apiVersion: string;
+  readonly kind: string;
+  readonly resource: string;
+  readonly namespaced: boolean;
+  readonly phantom?: T;
+}
+
+function define<T = api.KubeObject>(apiVersion: string, kind: string, resource: string, namespaced = true): Kind<T> {
+  return { apiVersion, kind, resource, namespaced };
+}
+
+export const PODS = define<api.Pod>("v1", "Pod", "pods");
+export const NODES = define<api.Node>("v1", "Node", "nodes", false);
+export const SERVICES = define<api.Service>("v1", "Service", "services");
+export const CONFIGMAPS = define("v1", "ConfigMap", "configmaps");
+export const SECRETS = define("v1", "Secret", "secrets");
+export const ACCOUNTS = define("v1", "ServiceAccount", "serviceaccounts");
+export const CLAIMS = define<api.PersistentVolumeClaim>("v1", "PersistentVolumeClaim", "persistentvolumeclaims");
+export const VOLUMES = define<api.PersistentVolume>("v1", "PersistentVolume", "persistentvolumes", false);
+export const NAMESPACES = define<api.Namespace>("v1", "Namespace", "namespaces", false);
+export const DEPLOYMENTS = define<api.Deployment>("apps/v1", "Deployment", "deployments");
+export const STATEFULSETS = define<api.StatefulSet>("apps/v1", "StatefulSet", "statefulsets");
+export const DAEMONSETS = define<api.DaemonSet>("apps/v1", "DaemonSet", "daemonsets");
+export const REPLICASETS = define<api.ReplicaSet>("apps/v1", "ReplicaSet", "replicasets");
+export const REVISIONS = define("apps/v1", "ControllerRevision", "controllerrevisions");
+export const JOBS = define<api.Job>("batch/v1", "Job", "jobs");
+export const CRONJOBS = define<api.CronJob>("batch/v1", "CronJob", "cronjobs");
+export const INGRESSES = define<api.Ingress>("networking.k8s.io/v1", "Ingress", "ingresses");
+export const BUDGETS = define<api.PodDisruptionBudget>("policy/v1", "PodDisruptionBudget", "poddisruptionbudgets");
+export const CLASSES = define<api.StorageClass>("storage.k8s.io/v1", "StorageClass", "storageclasses", false);
+export const LEASES = define<api.Lease>("coordination.k8s.io/v1", "Lease", "leases");
+
+/** A kind, or a reference to an object, which has the same fields. */
+export type Addressable = Pick<Kind, "apiVersion" | "resource">;
+
+export function groupOf({ apiVersion }: Addressable): string {
+  return apiVersion.slice(0, Math.max(0, apiVersion.indexOf("/")));
+}
+
+/** Returns `deployments.apps`, or `pods` in the core group. */
+export function idOf(kind: Addressable): string {
+  return groupOf(kind) === "" ? kind.resource : `${kind.resource}.${groupOf(kind)}`;
+}
+
+/** Returns the API path of a list or of an object. */
+export function pathOf(kind: Addressable, namespace?: string, name?: string): string {
+  const root = groupOf(kind) === "" ? "/api" : "/apis";
+  const parts = [...(namespace ? ["namespaces", namespace] : []), kind.resource, ...(name ? [name] : [])];
+  return `${root}/${kind.apiVersion}/${parts.map(encodeURIComponent).join("/")}`;
+}

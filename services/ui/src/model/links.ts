@@ -1,0 +1,26 @@
+import { type Addressable, idOf } from "./kinds.ts";
+
+/** Stands for the namespace of a cluster-scoped object in a link. */
+export const NO_NAMESPACE = "-";
+
+export function applicationLink({ namespace, name }: { namespace: string; name: string }, tab?: string): string {
+  return `/apps/${namespace}/${encodeURIComponent(name)}${tab === undefined ? "" : `/${tab}`}`;
+}
+
+export function listLink(kind: Addressable): string {
+  return `/resources/${idOf(kind)}`;
+}
+
+export function objectLink(kind: Addressable, at: { namespace?: string | undefined; name: string }): string {
+  return `${listLink(kind)}/${at.namespace || NO_NAMESPACE}/${encodeURIComponent(at.name)}`;
+}
+
+/** Joins the words of a command, quoted for a shell: names of some kinds may contain any character. */
+export function command(...words: readonly (string | false | undefined)[]): string {
+  return words
+    .filter((word) => typeof word === "string")
+    .map((word) => (/^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", String.raw`'\''`)}'`))
+    .join(" ");
+}
+
+export const inNamespace = (namespace: string | undefined): string[] => (namespace ? ["-n", namespace] : []);

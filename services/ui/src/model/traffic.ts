@@ -1,0 +1,47 @@
+import { type Ingress, type Service, labelSelectorMatches, urlsOf } from "@trireme/api";
+import type { Workload } from "./applications.ts";
+
+export function selects({ metadata, spec }: Service, { object, template }: Workload): boolean {
+  const matchLabels = spec.selector ?? {};
+  return (
+    metadata.namespace === object.metadata.namespace &&
+    Object.keys(matchLabels).length > 0 &&
+    labelSelectorMatches({ matchLabels }, template.metadata?.labels ?? {})
+  );
+}
+
+export function routesTo({ metadata, spec }: Ingress, service: Service): boolean {
+  const backends = (spec?.rules ?? []).flatMap(({ http }) => http?.paths ?? []).map(({ backend }) => backend);
+  return (
+    metadata.namespace === service.metadata.namespace &&
+    [spec?.defaultBackend, ...backends].some((backend) => backend?.service?.name === service.metadata.name)
+  );
+}
+
+export interface Traffic {
+  readonly services: readonly Service[];
+  readonly ingresses: readonly Ingress[];
+}
+
+/** Returns the Services and Ingresses that lead to workloads. */
+export function trafficTo(workloads: readonly Workload[], all: Traffic): Traffic {
+  const services = all.services.filter((service) => workloads.some((workload) => selects(service, workload)));
+  return { services, ingresses: all.ingresses.filter((one) => services.some((service) => routesTo(one, service))) };
+}
+
+/**
+ * Returns the published URLs. `host` is the one at which the browser has reached the cluster. A loopback address is that
+ * of a local cluster, which also forwards the published ports.
+ */
+export function publishedUrls({ services, ingresses }: Traffic, host: string): string[] {
+  const isLocal = host === "localhost" || host.startsWith("127.");
+  const urls = [...ingresses, ...services].flatMap((object) => {
+    const [balancer] = object.status?.loadBalancer?.ingress ?? [];
+    const address = isLocal ? host : (balancer?.ip ?? host);
+    return urlsOf(object).flatMap(({ scheme, host: name = address, port, path = "" }) => {
+      const text = `${scheme}://${name}:${port}${path}`;
+      return URL.canParse(text) ? [new URL(text).href] : [];
+    });
+  });
+  return [...new Set(urls)];
+}

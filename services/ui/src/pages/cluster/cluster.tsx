@@ -1,0 +1,42 @@
+import { CLUSTER_PATH, type ServerStatus } from "@trireme/api";
+import type { ReactNode } from "react";
+import { describeDenial, useCan } from "../../api/access.ts";
+import { useCluster } from "../../api/records.ts";
+import { Empty, Loading, Notice, Page, Problems, Tabs } from "../../components/page.tsx";
+import { Actors, AuditLog, Backups, Certificates, Users } from "./lists.tsx";
+import { Servers, useTransitions } from "./servers.tsx";
+
+const POLL_MS = 500;
+
+export function ClusterPage({ tab = "servers" }: { tab?: string }) {
+  const { data, error } = useCluster(POLL_MS);
+  const transitions = useTransitions(data?.servers);
+  const isAllowed = useCan({ path: CLUSTER_PATH });
+  const servers: readonly ServerStatus[] = data?.servers ?? [];
+  const tabs: [label: string, command: string, content: ReactNode][] = [
+    ["Servers", "tri status", <Servers {...{ servers, transitions }} />],
+    ["Actors", "tri status --actors", <Actors servers={servers} />],
+    ["Certificates", "tri doctor", <Certificates servers={servers} />],
+    ["Backups", "tri backup list", <Backups servers={servers} />],
+    ["Users", "tri user list", <Users />],
+    ["Audit", "tri audit", <AuditLog />],
+  ];
+  const [, command, content] = tabs.find(([label]) => label.toLowerCase() === tab) ?? tabs[0]!;
+  return (
+    <Page title="Cluster" command={command}>
+      <Tabs
+        tabs={tabs.map(([label], i) => ({ label, to: i === 0 ? "/cluster" : `/cluster/${label.toLowerCase()}` }))}
+      />
+      {data && error && <Notice>{data.server} does not respond. This is its last report.</Notice>}
+      {isAllowed === false ? (
+        <Empty title={describeDenial({ path: CLUSTER_PATH })} />
+      ) : data ? (
+        content
+      ) : error ? (
+        <Problems error={error} />
+      ) : (
+        <Loading />
+      )}
+    </Page>
+  );
+}

@@ -1,0 +1,256 @@
+import { keepPreviousData, useQuery } from "@tanstack/react-query";
+import {
+  AUDIT_PATH,
+  type AuditEvent,
+  type AuditSearchResult,
+  type KubeObject,
+  type ServerStatus,
+  USERS_NAMESPACE,
+  isRefusal,
+} from "@trireme/api";
+import { type ReactNode, useState } from "react";
+import { describeDenial, useCan } from "../../api/access.ts";
+import { request } from "../../api/http.ts";
+import { useList } from "../../api/lists.ts";
+import { useNow } from "../../api/store.ts";
+import { Age, Checkbox, Command, Empty, Loading, Problems, Search } from "../../components/page.tsx";
+import { StatusLabel } from "../../components/status.tsx";
+import { type Column, Table, filtered } from "../../components/table.tsx";
+import { formatAge, formatBytes, formatUser, printable } from "../../model/format.ts";
+import { ACCOUNTS } from "../../model/kinds.ts";
+
+interface Props {
+  readonly servers: readonly ServerStatus[];
+}
+
+const DAY_MS = 86_400_000;
+
+/** Returns the items that the servers have reported, each with the name of its server. */
+function itemsOf<T>(servers: readonly ServerStatus[], select: (server: ServerStatus) => readonly T[] | undefined) {
+  return servers.flatMap((server) =>
+    (select(server) ?? []).map((item, i) => ({ ...item, server: server.name, key: `${server.name}/${i}` })),
+  );
+}
+
+/** A column that shows and sorts by one value. */
+type Plain<T> = readonly [name: string, valueOf: (row: T) => string | number, rest?: Partial<Column<T>>];
+
+function Listing<T extends { key: string }>({
+  label,
+  columns,
+  rows,
+  empty,
+}: {
+  label: string;
+  columns: readonly Plain<NoInfer<T>>[];
+  rows: readonly T[];
+  empty: ReactNode;
+}) {
+  return (
+    <div className="card">
+      {rows.length === 0 ? (
+        empty
+      ) : (
+        <Table
+          {...{ label, rows }}
+          columns={columns.map(([name, valueOf, rest]) => ({ name, cell: valueOf, sortBy: valueOf, ...rest }))}
+          keyOf={({ key }) => key}
+        />
+      )}
+    </div>
+  );
+}
+
+function Expiry({ time, warnMs }: { time: number; warnMs: number }) {
+  const now = useNow(60_000);
+  if (Number.isNaN(time)) return "–";
+  const tone = time < now ? "failed" : time - now < warnMs ? "warning" : "ok";
+  return <StatusLabel status={{ tone, label: time < now ? "Expired" : `in ${formatAge(now, time)}` }} />;
+}
+
+export function Actors({ servers }: Props) {
+  return (
+    <Listing
+      label="Actors"
+      rows={itemsOf(servers, ({ actors }) => actors)}
+      empty={<Empty title="No server has reported its actors." />}
+      columns={[
+        ["Actor", ({ behaviour, id }) => (id === behaviour ? id : `${behaviour} ${id}`)],
+        ["Component", ({ component }) => component, { className: "optional" }],
+        ["Server", ({ server }) => server, { className: "optional" }],
+        ["Mailbox", ({ mailboxDepth }) => mailboxDepth, { className: "number", width: "6rem" }],
+        ["Restarts", ({ restarts }) => restarts, { className: "number", width: "6rem" }],
+      ]}
+    />
+  );
+}
+
+export function Certificates({ servers }: Props) {
+  return (
+    <Listing
+      label="Certificates"
+      rows={itemsOf(servers, ({ certificates }) => certificates).toSorted((a, b) => a.notAfter - b.notAfter)}
+      empty={<Empty title="No server has reported its certificates." />}
+      columns={[
+        ["Certificate", ({ name }) => name],
+        ["Server", ({ server }) => server],
+        [
+          "Valid until",
+          ({ notAfter }) => notAfter,
+          {
+            className: "optional",
+            cell: ({ notAfter }) => new Date(notAfter).toLocaleString(),
+          },
+        ],
+        [
+          "Expires",
+          ({ notAfter }) => notAfter,
+          {
+            width: "8rem",
+            cell: ({ notAfter }) => <Expiry time={notAfter} warnMs={7 * DAY_MS} />,
+          },
+        ],
+      ]}
+    />
+  );
+}
+
+export function Backups({ servers }: Props) {
+  return (
+    <Listing
+      label="Backups"
+      rows={itemsOf(servers, ({ backups }) => backups).toSorted((a, b) => b.time - a.time)}
+      empty={
+        <Empty title="No server has a backup of the cluster">
+          <p>This writes one to a file:</p>
+          <Command text="tri backup cluster.backup" />
+        </Empty>
+      }
+      columns={[
+        ["Time", ({ time }) => time, { cell: ({ time }) => new Date(time).toLocaleString() }],
+        ["Server", ({ server }) => server, { className: "optional" }],
+        [
+          "Size",
+          ({ sizeBytes }) => sizeBytes,
+          {
+            className: "number",
+            width: "6rem",
+            cell: ({ sizeBytes }) => formatBytes(sizeBytes),
+          },
+        ],
+        [
+          "Age",
+          ({ time }) => -time,
+          {
+            className: "number",
+            width: "6rem",
+            cell: ({ time }) => <Age of={time} />,
+          },
+        ],
+      ]}
+    />
+  );
+}
+
+export function Users() {
+  const { items, state } = useList(ACCOUNTS, { namespace: USERS_NAMESPACE });
+  const label =
+    (name: string) =>
+    ({ metadata }: KubeObject) =>
+      metadata.labels?.[`trireme.dev/${name}`] ?? "";
+  const expiry = ({ metadata }: KubeObject): number => Date.parse(metadata.annotations?.["trireme.dev/expires"] ?? "");
+  if (state === "loading") return <Loading />;
+  if (state === "forbidden")
+    return <Empty title={describeDenial({ verb: "list", kind: ACCOUNTS, namespace: USERS_NAMESPACE })} />;
+  return (
+    <Listing
+      label="Users"
+      rows={items.filter(label("user")).map((item) => ({ ...item, key: item.metadata.name }))}
+      empty={
+        <Empty title="No project has users yet">
+          <p>This adds one who can change a single project:</p>
+          <Command text="tri user add NAME --project PROJECT" />
+        </Empty>
+      }
+      columns={[
+        ["User", label("user")],
+        ["Project", label("project")],
+        ["Role", label("role"), { className: "optional" }],
+        ["Expires", expiry, { width: "8rem", cell: (user) => <Expiry time={expiry(user)} warnMs={7 * DAY_MS} /> }],
+      ]}
+    />
+  );
+}
+
+const AUDIT_LIMIT = 500;
+
+function subjectOf({ objectRef, requestURI }: AuditEvent): string {
+  if (objectRef === undefined) return printable(requestURI.split("?")[0]!);
+  const { resource, subresource, namespace, name } = objectRef;
+  return printable(`${[resource, name, subresource].filter(Boolean).join("/")}${namespace ? ` in ${namespace}` : ""}`);
+}
+
+export function AuditLog() {
+  const [filter, setFilter] = useState("");
+  const [refused, setRefused] = useState(false);
+  const isAllowed = useCan({ path: AUDIT_PATH });
+  const { data, error } = useQuery({
+    queryKey: [AUDIT_PATH, refused],
+    queryFn: ({ signal }) => request<AuditSearchResult>(AUDIT_PATH, { query: { refused, limit: AUDIT_LIMIT }, signal }),
+    enabled: isAllowed === true,
+    refetchInterval: 10_000,
+    placeholderData: keepPreviousData,
+  });
+  if (isAllowed === false) return <Empty title={describeDenial({ path: AUDIT_PATH })} />;
+  const events = (data?.events ?? []).map((event) => ({ ...event, key: event.auditID + event.stage })).toReversed();
+  const userOf = ({ user, impersonatedUser }: AuditEvent): string =>
+    formatUser(user.username) + (impersonatedUser ? ` as ${formatUser(impersonatedUser.username)}` : "");
+  return (
+    <>
+      <div className="toolbar">
+        <Search label={`Filter the latest ${AUDIT_LIMIT} requests`} value={filter} onChange={setFilter} />
+        <Checkbox label="Only refused requests" value={refused} onChange={setRefused} />
+      </div>
+      <Problems error={error} problems={data?.problems} />
+      <Listing
+        label="Audit log"
+        rows={filtered(
+          events,
+          filter,
+          (event) => `${userOf(event)} ${event.verb} ${subjectOf(event)} ${event.responseStatus?.code}`,
+        )}
+        empty={data ? <Empty title="No request matches." /> : <Loading />}
+        columns={[
+          ["User", userOf, { width: "25%" }],
+          ["Verb", ({ verb }) => verb, { width: "6rem", className: "optional" }],
+          ["Object", subjectOf],
+          [
+            "Result",
+            ({ responseStatus }) => responseStatus?.code ?? 0,
+            {
+              width: "6rem",
+              className: "optional",
+              cell: ({ responseStatus: { code } = { code: 0 } }) => (
+                <StatusLabel
+                  status={{
+                    tone: isRefusal(code) ? "warning" : code < 400 ? "ok" : "idle",
+                    label: String(code || "–"),
+                  }}
+                />
+              ),
+            },
+          ],
+          [
+            "Age",
+            ({ stageTimestamp }) => stageTimestamp,
+            {
+              width: "5rem",
+              className: "number",
+              cell: ({ stageTimestamp }) => <Age of={stageTimestamp} />,
+            },
+          ],
+        ]}
+      />
+    </>
+  );
+}

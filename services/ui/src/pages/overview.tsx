@@ -1,0 +1,136 @@
+import { Link } from "@tanstack/react-router";
+import { type Node, isNodeReady } from "@trireme/api";
+import { useApplications, useList } from "../api/lists.ts";
+import { useCluster, useHistory, useUsage } from "../api/records.ts";
+import { ApplicationTable, NoApplications } from "../components/application-table.tsx";
+import { Capacity } from "../components/capacity.tsx";
+import { ChangeLine } from "../components/change.tsx";
+import { Card, Empty, Loading, Page, Problems } from "../components/page.tsx";
+import { Problem, WorkloadProblem } from "../components/problem.tsx";
+import { Shape } from "../components/status.tsx";
+import { allocatableOf, amountsOfPod, sum } from "../model/amounts.ts";
+import type { Application } from "../model/applications.ts";
+import { counted } from "../model/format.ts";
+import { healthOf, quorumOf } from "../model/health.ts";
+import { NODES } from "../model/kinds.ts";
+import { objectLink } from "../model/links.ts";
+import { isProblem, nodeStatus } from "../model/status.ts";
+
+/** Each problem makes requests of its own. */
+const MAX_PROBLEMS = 4;
+const MAX_APPLICATIONS = 10;
+const MAX_CHANGES = 6;
+
+export function OverviewPage() {
+  const { items: applications, state, error } = useApplications();
+  const nodes = useList(NODES).items;
+  const servers = useCluster(3000).data?.servers ?? [];
+  const isLoading = state === "loading";
+  const health = healthOf({ applications, nodes, servers });
+  const workloads = applications.flatMap((application) =>
+    application.workloads.map((workload) => ({ application, workload })),
+  );
+  const problems = [
+    ...nodes
+      .filter((node) => isProblem(nodeStatus(node)))
+      .map((node) => (
+        <Problem
+          key={node.metadata.uid}
+          title={<Link to={objectLink(NODES, node.metadata)}>Node {node.metadata.name}</Link>}
+          kind={NODES}
+          object={node}
+          status={nodeStatus(node)}
+        />
+      )),
+    ...workloads
+      .filter(({ workload }) => isProblem(workload.status))
+      .map((one) => <WorkloadProblem key={one.workload.object.metadata.uid} {...one} />),
+  ];
+  const count = (key: "ready" | "wanted"): number =>
+    workloads.reduce((total, { workload }) => total + workload[key], 0);
+  const facts = [
+    !isLoading &&
+      count("wanted") > 0 &&
+      `${count("ready").toLocaleString("en")} of ${counted(count("wanted"), "pod")} ready.`,
+    nodes.length > 0 && `${nodes.filter(isNodeReady).length} of ${counted(nodes.length, "node")} ready.`,
+    servers.length > 0 && quorumOf(servers).label,
+  ];
+  return (
+    <Page title="Overview" command={problems.length > 0 ? "tri why -A" : "tri status"}>
+      <div className={`health ${isLoading ? "idle" : health.tone}`}>
+        <Shape tone={isLoading ? "idle" : health.tone} />
+        <p role="status" aria-label="Health">
+          {isLoading ? "Reading the state of the cluster…" : health.label}
+        </p>
+        <p className="muted">{facts.filter(Boolean).join(" ")}</p>
+      </div>
+      <Problems error={error} />
+      <div className="columns">
+        <div className="stack">
+          {problems.length > 0 && (
+            <Card
+              title="Problems"
+              aside={problems.length > MAX_PROBLEMS && <Link to="/apps">{problems.length - MAX_PROBLEMS} more</Link>}
+            >
+              {problems.slice(0, MAX_PROBLEMS)}
+            </Card>
+          )}
+          <Card
+            title="Applications"
+            aside={applications.length > MAX_APPLICATIONS && <Link to="/apps">All {applications.length}</Link>}
+          >
+            {isLoading ? (
+              <Loading />
+            ) : applications.length === 0 ? (
+              <NoApplications />
+            ) : (
+              <ApplicationTable applications={applications.slice(0, MAX_APPLICATIONS)} />
+            )}
+          </Card>
+        </div>
+        <div className="stack">
+          {nodes.length > 0 && <ClusterCapacity nodes={nodes.filter(isNodeReady)} applications={applications} />}
+          <RecentChanges />
+        </div>
+      </div>
+    </Page>
+  );
+}
+
+function ClusterCapacity({ nodes, applications }: { nodes: readonly Node[]; applications: readonly Application[] }) {
+  const usage = useUsage(NODES);
+  const names = new Set(nodes.map(({ metadata }) => metadata.name));
+  const pods = applications
+    .flatMap(({ workloads }) => workloads)
+    .flatMap((one) => one.pods)
+    .filter(({ pod }) => names.has(pod.spec.nodeName ?? ""));
+  return (
+    <Card title="Capacity" aside={<Link to="/map">By node</Link>}>
+      <Capacity
+        used={usage && sum([...usage.values()])}
+        requested={sum(pods.map(({ pod }) => amountsOfPod(pod)))}
+        total={sum(nodes.map(allocatableOf))}
+      />
+    </Card>
+  );
+}
+
+function RecentChanges() {
+  const { data, error } = useHistory({ type: "change", system: false, limit: MAX_CHANGES });
+  return (
+    <Card title="Recent changes" aside={<Link to="/timeline">Timeline</Link>}>
+      {data === undefined && (error ? <Problems error={error} /> : <Loading />)}
+      {data?.entries.length === 0 && <Empty title="Nobody has changed anything yet." />}
+      <ol className="entries">
+        {data?.entries.map(
+          (entry) =>
+            entry.type === "change" && (
+              <li key={entry.id}>
+                <ChangeLine change={entry} />
+              </li>
+            ),
+        )}
+      </ol>
+    </Card>
+  );
+}
