@@ -3,10 +3,11 @@
  * reads and writes; meanwhile its backend is updated, the database's password is rotated, the database's pod is
  * deleted, and the database's node is drained. Finally it is removed and created again from its converted manifests.
  */
-import { existsSync, mkdirSync } from "node:fs";
+import { mkdirSync } from "node:fs";
 import { join } from "node:path";
-import { type Browser, type Page, chromium } from "playwright-core";
+import type { Browser, Page } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { launchBrowser } from "./browser.ts";
 import {
   type Any,
   applyText,
@@ -28,17 +29,6 @@ const NS = "blog";
 const FILE = "deploy/examples/blog/compose.yaml";
 const DATABASE = "app.kubernetes.io/name=postgres";
 const WITH_PASSWORD = "app.kubernetes.io/name in (backend,worker,postgres)";
-const CHROMIUM = "/usr/bin/chromium";
-/** Chromium runs as root, so its sandbox is off. The other flags disable its own network requests. */
-const FLAGS = [
-  "--no-sandbox",
-  "--disable-gpu",
-  "--disable-quic",
-  "--disable-background-networking",
-  "--disable-component-update",
-  "--disable-sync",
-  "--no-first-run",
-];
 
 const READERS = 6;
 
@@ -107,7 +97,6 @@ async function sql(statement: string): Promise<string> {
 
 describe("the example blog", () => {
   beforeAll(async () => {
-    if (!existsSync(CHROMIUM)) throw new Error(`${CHROMIUM} not found; ./tri test e2e installs it`);
     await ensureCluster();
     await tryKubectl(["delete", "namespace", NS, "--ignore-not-found", "--timeout=60s"]);
     const started = performance.now();
@@ -118,7 +107,7 @@ describe("the example blog", () => {
     url = result.stdout.trim().split("\n").at(-1)!;
     expect(url).toMatch(/^http:\/\/127\.0\.0\.1:\d+\/$/);
     firstServices = await runningServices();
-    browser = await chromium.launch({ executablePath: CHROMIUM, args: FLAGS });
+    browser = await launchBrowser();
     page = await browser.newPage();
     page.setDefaultTimeout(60_000);
     page.on("response", (it) => void (it.status() >= 400 && failures.push(`${it.status()} ${it.url()}`)));

@@ -15,9 +15,9 @@ export function ClusterPage({ tab = "servers" }: { tab?: string }) {
   const servers: readonly ServerStatus[] = data?.servers ?? [];
   const tabs: [label: string, command: string, content: ReactNode][] = [
     ["Servers", "tri status", <Servers {...{ servers, transitions }} />],
-    ["Actors", "tri status --actors", <Actors servers={servers} />],
+    ["Actors", "tri status -o json", <Actors servers={servers} />],
     ["Certificates", "tri doctor", <Certificates servers={servers} />],
-    ["Backups", "tri backup list", <Backups servers={servers} />],
+    ["Backups", "tri backup status", <Backups servers={servers} />],
     ["Users", "tri user list", <Users />],
     ["Audit", "tri audit", <AuditLog />],
   ];
