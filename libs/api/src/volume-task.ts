@@ -24,6 +24,8 @@ export const SNAPSHOTS = "backup.trireme.dev/snapshots";
 export const RESTORE_SOURCE = "backup.trireme.dev/restore-source";
 /** Annotation of a hostPath volume. If it is "true", the node that the volume's label names backs up the path. */
 export const BACKUP_FOLDER = "backup.trireme.dev/folder";
+/** Annotation of the settings: the time at which the cluster's state was last saved in the repository. */
+export const CLUSTER_SAVED = "backup.trireme.dev/cluster-saved";
 
 /** Volume annotations that are written by the node agent. */
 export const AGENT_VOLUME_ANNOTATIONS: readonly string[] = [VOLUME_TASK_DONE, SNAPSHOTS, VOLUME_DISCARDED];

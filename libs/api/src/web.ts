@@ -124,6 +124,4 @@ export interface ServerStatus {
         readonly restarts: number;
       }[]
     | undefined;
-  /** The backups of the cluster's state on this server, newest first. */
-  readonly backups?: readonly { readonly time: number; readonly sizeBytes: number }[] | undefined;
 }

@@ -2,6 +2,7 @@
 import { randomBytes } from "node:crypto";
 import {
   BACKUP_SECRET,
+  CLUSTER_SAVED,
   CONFIGMAPS,
   type ConfigMap,
   SECRETS,
@@ -14,8 +15,6 @@ import type { ApiClient } from "@trireme/client";
 import { ignoreNotFound } from "../access/access.ts";
 import { cliError } from "../errors/problem.ts";
 
-/** Annotation of the settings: the time at which the cluster's state was last saved in the repository. */
-export const CLUSTER_SAVED = "backup.trireme.dev/cluster-saved";
 export const PASSWORD = "RESTIC_PASSWORD";
 const S3_KEYS = ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"];
 const S3_OPTIONS = ["AWS_SESSION_TOKEN", "AWS_DEFAULT_REGION"];

@@ -1,3 +1,4 @@
+import { CLUSTER_SAVED } from "@trireme/api";
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -6,7 +7,6 @@ import type { ApiClient } from "@trireme/client";
 import { Repository } from "@trireme/machine";
 import { CliError, cliError } from "../errors/problem.ts";
 import {
-  CLUSTER_SAVED,
   type Credentials,
   PASSWORD,
   backupsDisabled,

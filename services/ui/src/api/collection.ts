@@ -6,6 +6,7 @@ import { Store } from "./store.ts";
 import { watch } from "./watches.ts";
 
 const TABLE = "application/json;as=Table;v=v1;g=meta.k8s.io";
+const SLIM = "application/json;drop=metadata.managedFields";
 /** A list stays live this long after its last use, so that returning to a page needs no request. */
 const LINGER_MS = 60_000;
 const RETRY_MS = 1000;
@@ -92,6 +93,11 @@ export class Collection {
     this.setStale(false);
   }
 
+  /** Pods are the longest list. The managers of workloads are needed: they identify compose projects. */
+  private get isSlim(): boolean {
+    return this.selection.kind.kind === "Pod";
+  }
+
   private get query(): Record<string, string | undefined> {
     const { name } = this.selection;
     return { fieldSelector: name && `metadata.name=${name.replaceAll(/[\\,=]/g, "\\$&")}` };
@@ -99,7 +105,7 @@ export class Collection {
 
   private async list(signal: AbortSignal): Promise<void> {
     const { kind, namespace, table } = this.selection;
-    const options = { query: this.query, accept: table ? TABLE : undefined, signal };
+    const options = { query: this.query, accept: table ? TABLE : this.isSlim ? SLIM : undefined, signal };
     const list = await request<Table & { items?: KubeObject[] }>(pathOf(kind, namespace), options);
     this.objects = new Map(this.objectsIn(list, list.items).map((object) => [keyOf(object), object]));
     this.version = list.metadata.resourceVersion ?? "";
@@ -113,7 +119,7 @@ export class Collection {
     const query = { ...this.query, watch: true, allowWatchBookmarks: true };
     return new Promise<void>((resolve, reject) => {
       const stop = watch({
-        table,
+        format: { table, dropManagedFields: this.isSlim },
         path: () => withQuery(pathOf(kind, namespace), { ...query, resourceVersion: this.version }),
         onMessage: (message) => {
           if (message.type === "END") resolve();

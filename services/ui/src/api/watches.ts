@@ -9,7 +9,7 @@ const MAX_RETRY_MS = 3000;
 export interface Watcher {
   /** Returns the path with the latest resourceVersion. Called again for each new connection. */
   path(): string;
-  readonly table: boolean;
+  readonly format: Pick<Extract<WatchRequest, { path: string }>, "table" | "dropManagedFields">;
   onMessage(message: WatchMessage): void;
 }
 
@@ -30,7 +30,7 @@ export function watch(watcher: Watcher): () => void {
   };
 }
 
-const start = (id: number, watcher: Watcher): void => transmit({ id, path: watcher.path(), table: watcher.table });
+const start = (id: number, watcher: Watcher): void => transmit({ id, path: watcher.path(), ...watcher.format });
 
 function transmit(message: WatchRequest): void {
   if (socket?.readyState === WebSocket.OPEN) socket.send(JSON.stringify(message));

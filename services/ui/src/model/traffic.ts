@@ -34,10 +34,10 @@ export function trafficTo(workloads: readonly Workload[], all: Traffic): Traffic
  * of a local cluster, which also forwards the published ports.
  */
 export function publishedUrls({ services, ingresses }: Traffic, host: string): string[] {
-  const isLocal = host === "localhost" || host.startsWith("127.");
+  const isLocal = /^127\.|(^|\.)localhost$/.test(host);
   const urls = [...ingresses, ...services].flatMap((object) => {
     const [balancer] = object.status?.loadBalancer?.ingress ?? [];
-    const address = isLocal ? host : (balancer?.ip ?? host);
+    const address = isLocal ? "127.0.0.1" : (balancer?.ip ?? host);
     return urlsOf(object).flatMap(({ scheme, host: name = address, port, path = "" }) => {
       const text = `${scheme}://${name}:${port}${path}`;
       return URL.canParse(text) ? [new URL(text).href] : [];

@@ -17,7 +17,7 @@ export function ClusterPage({ tab = "servers" }: { tab?: string }) {
     ["Servers", "tri status", <Servers {...{ servers, transitions }} />],
     ["Actors", "tri status -o json", <Actors servers={servers} />],
     ["Certificates", "tri doctor", <Certificates servers={servers} />],
-    ["Backups", "tri backup status", <Backups servers={servers} />],
+    ["Backups", "tri backup status", <Backups />],
     ["Users", "tri user list", <Users />],
     ["Audit", "tri audit", <AuditLog />],
   ];

@@ -3,21 +3,24 @@ import {
   AUDIT_PATH,
   type AuditEvent,
   type AuditSearchResult,
+  CLUSTER_SAVED,
+  type ConfigMap,
   type KubeObject,
   type ServerStatus,
   USERS_NAMESPACE,
   isRefusal,
+  snapshotsOf,
 } from "@trireme/api";
 import { type ReactNode, useState } from "react";
 import { describeDenial, useCan } from "../../api/access.ts";
 import { request } from "../../api/http.ts";
 import { useList } from "../../api/lists.ts";
 import { useNow } from "../../api/store.ts";
-import { Age, Checkbox, Command, Empty, Loading, Problems, Search } from "../../components/page.tsx";
+import { Age, Checkbox, Command, Empty, Loading, Notice, Problems, Search } from "../../components/page.tsx";
 import { StatusLabel } from "../../components/status.tsx";
 import { type Column, Table, filtered } from "../../components/table.tsx";
-import { formatAge, formatBytes, formatUser, printable } from "../../model/format.ts";
-import { ACCOUNTS } from "../../model/kinds.ts";
+import { formatAge, formatUser, printable } from "../../model/format.ts";
+import { ACCOUNTS, CONFIGMAPS, VOLUMES } from "../../model/kinds.ts";
 
 interface Props {
   readonly servers: readonly ServerStatus[];
@@ -44,7 +47,7 @@ function Listing<T extends { key: string }>({
   label: string;
   columns: readonly Plain<NoInfer<T>>[];
   rows: readonly T[];
-  empty: ReactNode;
+  empty?: ReactNode;
 }) {
   return (
     <div className="card">
@@ -115,40 +118,42 @@ export function Certificates({ servers }: Props) {
   );
 }
 
-export function Backups({ servers }: Props) {
+export function Backups() {
+  const { items, state } = useList(CONFIGMAPS, { namespace: "kube-system", name: "trireme-settings" });
+  const volumes = useList(VOLUMES).items.filter(({ status }) => status?.phase === "Bound");
+  const [settings] = items as ConfigMap[];
+  const repository = settings?.data?.["backup.repository"];
+  const saved = Date.parse(settings?.metadata.annotations?.[CLUSTER_SAVED] ?? "");
+  if (state === "loading") return <Loading />;
+  const rows = [
+    { key: "The state of the cluster", time: Number.isNaN(saved) ? 0 : saved },
+    ...volumes.map((volume) => ({
+      key: `Volume ${volume.spec.claimRef?.namespace}/${volume.spec.claimRef?.name}`,
+      time: snapshotsOf(volume)[0]?.at ?? 0,
+    })),
+  ];
+  const never = <StatusLabel status={{ tone: "warning", label: "Never" }} />;
   return (
-    <Listing
-      label="Backups"
-      rows={itemsOf(servers, ({ backups }) => backups).toSorted((a, b) => b.time - a.time)}
-      empty={
-        <Empty title="No server has a backup of the cluster">
-          <p>This writes one to a file:</p>
-          <Command text="tri backup cluster.backup" />
-        </Empty>
-      }
-      columns={[
-        ["Time", ({ time }) => time, { cell: ({ time }) => new Date(time).toLocaleString() }],
-        ["Server", ({ server }) => server, { className: "optional" }],
-        [
-          "Size",
-          ({ sizeBytes }) => sizeBytes,
-          {
-            className: "number",
-            width: "6rem",
-            cell: ({ sizeBytes }) => formatBytes(sizeBytes),
-          },
-        ],
-        [
-          "Age",
-          ({ time }) => -time,
-          {
-            className: "number",
-            width: "6rem",
-            cell: ({ time }) => <Age of={time} />,
-          },
-        ],
-      ]}
-    />
+    <>
+      {!repository && (
+        <Notice>
+          <p>Nightly backups are off. This turns them on:</p>
+          <Command text="tri backup enable REPOSITORY" />
+        </Notice>
+      )}
+      <Listing
+        label="Backups"
+        rows={rows}
+        columns={[
+          ["Data", ({ key }) => key],
+          [
+            "Last backup",
+            ({ time }) => time,
+            { width: "9rem", cell: ({ time }) => (time === 0 ? never : <Age of={time} ago />) },
+          ],
+        ]}
+      />
+    </>
   );
 }
 
