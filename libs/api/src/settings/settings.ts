@@ -114,11 +114,9 @@ export const CLUSTER_SETTINGS = {
     DAY_SECONDS,
     "How long the local volume of a deleted claim is kept for an undo, unless its node needs the disk.",
   ),
-  "logs.keep-days": LOGS_KEEP_DAYS,
-  "logs.keep-mebibytes": LOGS_KEEP_MEBIBYTES,
   "services.load-balancer": LOAD_BALANCER_SETTING,
   "logs.keep-days": integer(0, 365, 7, "How long nodes keep post-mortems and the logs of ended containers."),
-  "logs.keep-mebibytes": integer(0, 1024 * 1024, 1024, "Disk space per node for the logs of ended containers."),
+  "logs.keep-mib": integer(0, 1024 * 1024, 1024, "Disk space per node for the logs of ended containers."),
   "dns.stub-domains": stubDomains(
     "Domains whose names the cluster DNS forwards to their own servers. Does not apply to the domain of the cluster.",
   ),

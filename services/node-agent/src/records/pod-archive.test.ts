@@ -117,7 +117,7 @@ it("joins long lines, converts local times, and reads only the end of a log for 
 });
 
 it("removes the logs of the namespace that uses the most, those that the disk needs, and expired ones", async () => {
-  const archive = open({ "logs.keep-mebibytes": "1" });
+  const archive = open({ "logs.keep-mib": "1" });
   for (const pod of [podOf("a", "quiet"), ...["a", "b", "c", "d"].map((name) => podOf(name, "noisy"))]) {
     write(pod, "0.log", entry(0, "x".repeat(300_000)));
     await end(archive, pod);

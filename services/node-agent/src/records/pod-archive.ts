@@ -262,7 +262,7 @@ export class PodArchive {
   private excess(): ArchivedFile[] {
     const { clock, settings } = this.options;
     const oldest = clock.now() - settings.current["logs.keep-days"] * DAY_MS;
-    const budget = settings.current["logs.keep-mebibytes"] * MIB;
+    const budget = settings.current["logs.keep-mib"] * MIB;
     const kindOf = (file: ArchivedFile) => (file.time < oldest ? "expired" : isLog(file) ? "logs" : "postMortems");
     const { expired = [], logs = [], postMortems = [] } = Object.groupBy(this.files(), kindOf);
     return [
