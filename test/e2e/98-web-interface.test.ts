@@ -140,7 +140,8 @@ it("leads from a failing application to the log of its removed pod, to the chang
     .waitFor();
 
   await activate(anchor("Overview"));
-  await activate(page.locator(".problem").getByRole("link", { name: "changed Deployment checkout" }));
+  await shows("changed Deployment checkout", page.getByRole("article"));
+  await activate(anchor("Review and undo this change"));
   await shows("db-primary", page.getByRole("dialog"));
   expect(await violations()).toEqual([]);
   await activate(button("Undo…"));
@@ -286,13 +287,13 @@ it("shows the election after the leader is killed, and misses no change", async 
   const leader = (await settledStatus()).servers.find((server) => server.leader)!.name;
   await admin.open(`/resources/configmaps`);
   await activate(anchor("Cluster"));
-  await shows("1 server may fail.");
+  await shows("The cluster can lose 1 server.");
   await triOk("host", "kill", leader);
   try {
     const log = page.getByRole("log");
     await shows(`${leader}, the leader, has stopped responding.`, log);
     await shows(/was elected leader for term/, log);
-    await shows("No further server may fail.");
+    await shows("The cluster cannot lose another server.");
     await kubectl("create", "configmap", "after-the-election", "-n", SHOP);
     await page.goBack();
     await shows("after-the-election");

@@ -134,13 +134,15 @@ export function DialogButton({
   );
 }
 
-const TOAST_MS = 5000;
+/** A message stays until it can have been read. */
+const TOAST_MS = 4000;
+const READING_MS_PER_CHARACTER = 60;
 const toast = new Store<{ readonly message: string } | undefined>(undefined);
 
 function notify(message: string): void {
   const own = { message };
   toast.set(own);
-  setTimeout(() => toast.get() === own && toast.set(undefined), TOAST_MS);
+  setTimeout(() => toast.get() === own && toast.set(undefined), TOAST_MS + READING_MS_PER_CHARACTER * message.length);
 }
 
 export function Toast() {

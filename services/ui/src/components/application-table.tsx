@@ -34,7 +34,7 @@ const COLUMNS: readonly Column<Application>[] = [
   },
   {
     name: "Pods",
-    width: "13rem",
+    width: "10.5rem",
     className: "optional",
     sortBy: (one) => total(one, "wanted"),
     cell: (one) => (

@@ -15,14 +15,9 @@ const PAST = { create: "created", update: "changed", delete: "deleted" } as cons
 const INVERSE = { create: "delete", update: "update", delete: "create" } as const;
 
 /** Opens the change over the present page, at an address of its own. */
-function ChangeLink({ id, children }: { id: string; children: ReactNode }) {
+export function ChangeLink({ id, className, children }: { id: string; className?: string; children: ReactNode }) {
   return (
-    <Link
-      to="."
-      search={(search: object) => ({ ...search, change: id })}
-      resetScroll={false}
-      activeOptions={{ explicitUndefined: true }}
-    >
+    <Link to="." search={(search: object) => ({ ...search, change: id })} resetScroll={false} className={className}>
       {children}
     </Link>
   );
@@ -113,11 +108,16 @@ function UndoDialog({ change, onClose }: { change: Change; onClose: () => void }
   const { data: plan, error } = useQuery({
     queryKey: ["undo", change.id],
     queryFn: () => planUndo(send, change.id),
+    refetchInterval: ({ state }) => state.data?.isWaiting === true && 1000,
     staleTime: Infinity,
     gcTime: 0,
   });
   const subject = `${change.object.kind} ${change.object.name}`;
   const isRestore = change.verb === "delete";
+  const run = async (): Promise<string> => {
+    const losses = await runUndo(send, plan!, undefined, (ms) => new Promise((resolve) => setTimeout(resolve, ms)));
+    return [isRestore ? `${subject} is restored.` : `The change of ${subject} is undone.`, ...losses].join(" ");
+  };
   return (
     <Confirm
       wide
@@ -131,14 +131,12 @@ function UndoDialog({ change, onClose }: { change: Change; onClose: () => void }
           : (plan.conflicts[0] ?? (plan.steps.length === 0 && "There is nothing to undo."))
       }
       onClose={onClose}
-      run={() =>
-        runUndo(send, plan!).then(() => (isRestore ? `${subject} is restored.` : `The change of ${subject} is undone.`))
-      }
+      run={run}
     >
       <Problems error={error} />
       {plan === undefined && !error && <Loading />}
       {plan?.conflicts.map((text) => (
-        <Notice key={text} tone="failed">
+        <Notice key={text} tone={plan.isWaiting ? "busy" : "failed"}>
           {printable(text)}
         </Notice>
       ))}

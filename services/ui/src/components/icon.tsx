@@ -32,8 +32,12 @@ export function Icon({ name }: { name: IconName }) {
 export function Brand() {
   return (
     <span className="brand">
-      <svg viewBox="2 5 28 23" aria-hidden="true">
-        <path d="M5 9c1.5 4 4 6.5 8 6.5h14M14 16l-4 9M19.5 16l-4 9M25 16l-4 9" />
+      <svg viewBox="1 1 30 29" aria-hidden="true">
+        <path
+          d="M2 17.5h28c-1.5 4-4 5.5-7 5.5H9c-3 0-5.5-1.5-7-5.5zM14.5 2v13H5zM17 4.5c4.5 2 7.5 5.5 8.5 10.5H17z"
+          stroke="none"
+        />
+        <path d="m11.5 24-3 4.5M17 24l-3 4.5M22.5 24l-3 4.5" />
       </svg>
       Trireme
     </span>

@@ -1,15 +1,16 @@
 import { Link } from "@tanstack/react-router";
 import type { KubeObject } from "@trireme/api";
 import type { Diagnosis, Fix } from "@trireme/diagnosis";
-import { type PostMortem, suspectsOf } from "@trireme/history";
+import { type Change, type PostMortem, suspectsOf } from "@trireme/history";
 import type { ReactNode } from "react";
 import { useDiagnosis, useHistory, usePostMortems } from "../api/records.ts";
 import { type Application, type Workload, podQueryOf } from "../model/applications.ts";
 import { formatBytes, printable } from "../model/format.ts";
 import type { Kind } from "../model/kinds.ts";
 import { applicationLink } from "../model/links.ts";
-import type { Status } from "../model/status.ts";
-import { ChangeLine } from "./change.tsx";
+import { type Status, isProblem } from "../model/status.ts";
+import { ChangeLine, ChangeLink } from "./change.tsx";
+import { Icon } from "./icon.tsx";
 import { Age, Command, PERIODS } from "./page.tsx";
 import { StatusLabel } from "./status.tsx";
 
@@ -25,14 +26,22 @@ interface ProblemProps {
   readonly kind: Kind;
   readonly object: KubeObject;
   readonly status: Status;
+  /** The change that has probably caused it. */
+  readonly suspect?: Change | undefined;
   /** Further rows, between the cause and the fix. */
   readonly children?: ReactNode;
 }
 
 /** An object that does not work, with the cause and the fix. */
-export function Problem({ title, kind, object, status, children }: ProblemProps) {
+export function Problem({ title, kind, object, status, suspect, children }: ProblemProps) {
   const diagnosis = useDiagnosis(kind, object, status.label);
   const fixes = [...new Map((diagnosis ? fixesOf(diagnosis) : []).map((fix) => [fix.command, fix])).values()];
+  const commands = fixes.slice(0, MAX_FIXES).map(({ description, command }) => (
+    <div key={command} className="fix">
+      <p>{printable(description)}</p>
+      <Command text={command} />
+    </div>
+  ));
   return (
     <article className={`problem ${status.tone}`}>
       <div className="row">
@@ -57,13 +66,22 @@ export function Problem({ title, kind, object, status, children }: ProblemProps)
             ))}
         </dd>
         {children}
-        {fixes.length > 0 && <dt>Fix</dt>}
-        {fixes.slice(0, MAX_FIXES).map(({ description, command }) => (
-          <dd key={command}>
-            <p>{printable(description)}</p>
-            <Command text={command} />
+        {(suspect !== undefined || fixes.length > 0) && <dt>Fix</dt>}
+        {suspect === undefined && fixes.length > 0 && <dd>{commands}</dd>}
+        {suspect !== undefined && (
+          <dd>
+            <ChangeLink id={suspect.id} className="button primary">
+              <Icon name="undo" />
+              Review and undo this change
+            </ChangeLink>
+            {fixes.length > 0 && (
+              <details>
+                <summary>Other fixes</summary>
+                {commands}
+              </details>
+            )}
           </dd>
-        ))}
+        )}
       </dl>
     </article>
   );
@@ -85,7 +103,9 @@ export function WorkloadProblem({ application, workload }: { application: Applic
   const changes = entries.filter((entry) => entry.type === "change");
   const suspects = latest
     ? suspectsOf(latest, changes)
-    : changes.filter((one) => one.object.uid === object.metadata.uid).slice(0, 1);
+    : changes
+        .filter((one) => one.object.uid === object.metadata.uid && one.verb === "update" && hasCreated(one, pods))
+        .slice(0, 1);
   const title = (
     <>
       <Link to={applicationLink(application)}>{name}</Link>
@@ -93,13 +113,13 @@ export function WorkloadProblem({ application, workload }: { application: Applic
     </>
   );
   return (
-    <Problem {...{ title, kind, object, status }}>
+    <Problem {...{ title, kind, object, status }} suspect={suspects[0]}>
       {latest && (
         <>
           <dt>Last exit</dt>
           <dd>
             <p>
-              {describeEnd(latest)} <Age of={latest.finishedAt} ago />.{" "}
+              <Age of={latest.finishedAt} ago />, {describeEnd(latest)}.{" "}
               <Link to={applicationLink(application, "logs")} search={{ pod: latest.pod }}>
                 Read the log of {latest.pod}
               </Link>
@@ -115,6 +135,17 @@ export function WorkloadProblem({ application, workload }: { application: Applic
         </dd>
       ))}
     </Problem>
+  );
+}
+
+/** A change is followed by its pods within this time. */
+const ROLLOUT_MS = 60_000;
+
+/** Whether a pod that does not work was created because of a change. */
+function hasCreated({ time }: Change, pods: Workload["pods"]): boolean {
+  return pods.some(
+    ({ pod, status }) =>
+      isProblem(status) && Math.abs(Date.parse(pod.metadata.creationTimestamp ?? "") - time) < ROLLOUT_MS,
   );
 }
 

@@ -28,7 +28,7 @@ export function StatusLabel({ status, pill }: { status: Status; pill?: boolean }
   );
 }
 
-const MAX_DOTS = 10;
+const MAX_DOTS = 8;
 
 /** The ready and wanted pods as a fraction, and the most urgent pods as shapes. */
 export function PodCount({ pods, ready, wanted }: { pods: readonly PodView[]; ready: number; wanted: number }) {

@@ -105,7 +105,7 @@ function groupOf(item: Item): string {
 }
 
 const toneOf = (item: Item): Tone =>
-  item.type === "end" ? "failed" : item.type === "change" ? "busy" : item.severity === "Warning" ? "warning" : "idle";
+  item.type === "end" ? "failed" : item.type === "change" ? "ok" : item.severity === "Warning" ? "warning" : "idle";
 
 function Line({ item, times }: { item: Item; times: number }) {
   if (item.type === "change") return <ChangeLine change={item} />;

@@ -1,12 +1,13 @@
 import { type KubeObject, fromBase64 } from "@trireme/api";
+import { desiredState } from "@trireme/history";
 
 const LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration";
 
 /** Returns the part of an object that people write: no status, and no metadata that the server sets. */
 export function desiredOf(object: KubeObject): KubeObject {
-  const { apiVersion, kind, metadata, status: _, ...rest } = object as KubeObject & { status?: unknown };
+  const { apiVersion, kind, metadata, ...rest } = desiredState(object);
   const { name, namespace, labels, finalizers, ownerReferences } = metadata;
-  const { [LAST_APPLIED]: __, ...others } = metadata.annotations ?? {};
+  const { [LAST_APPLIED]: _, ...others } = metadata.annotations ?? {};
   const annotations = Object.keys(others).length > 0 ? others : undefined;
   const kept = { name, namespace, labels, annotations, finalizers, ownerReferences };
   return JSON.parse(JSON.stringify({ apiVersion, kind, metadata: kept, ...rest })) as KubeObject;
@@ -17,7 +18,12 @@ const isMap = (value: unknown): value is Record<string, unknown> =>
 
 /** Returns the JSON merge patch (RFC 7386) from `before` to `after`, or undefined if they are equal. */
 export function mergePatch(before: unknown, after: unknown): unknown {
-  if (!isMap(before) || !isMap(after)) return JSON.stringify(before) === JSON.stringify(after) ? undefined : after;
+  if (Array.isArray(before) && Array.isArray(after)) {
+    const isEqual =
+      before.length === after.length && before.every((item, i) => mergePatch(item, after[i]) === undefined);
+    return isEqual ? undefined : after;
+  }
+  if (!isMap(before) || !isMap(after)) return before === after ? undefined : after;
   const own = (map: Record<string, unknown>, key: string): unknown => (Object.hasOwn(map, key) ? map[key] : undefined);
   const entries = Object.keys({ ...before, ...after })
     .map((key) => [key, Object.hasOwn(after, key) ? mergePatch(own(before, key), after[key]) : null] as const)

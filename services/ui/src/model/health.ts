@@ -12,10 +12,10 @@ export function quorumOf(servers: readonly ServerStatus[]): Status {
     return { tone: "failed", label: `No quorum: ${up} of ${voters.length} servers respond, and ${needed} are needed.` };
   }
   if (!voters.some(({ raft }) => raft?.role === "leader")) return { tone: "busy", label: "Electing a leader." };
-  if (voters.length === 1) return { tone: "ok", label: "The only server must not fail." };
-  const spare = up === needed ? "No server may fail." : `${counted(up - needed, "server")} may fail.`;
-  if (up === voters.length) return { tone: "ok", label: spare };
-  return { tone: "warning", label: spare.replace("No ", "No further ") };
+  if (voters.length === 1) return { tone: "ok", label: "The cluster depends on its only server." };
+  const tone = up === voters.length ? "ok" : "warning";
+  if (up > needed) return { tone, label: `The cluster can lose ${counted(up - needed, "server")}.` };
+  return { tone, label: `The cluster cannot lose ${up === voters.length ? "a" : "another"} server.` };
 }
 
 export interface HealthFacts {

@@ -83,8 +83,8 @@ describe("applications", () => {
 
 describe("servers", () => {
   it.each([
-    [servers("leader", "follower", "follower"), "1 server may fail."],
-    [servers("leader", "follower", undefined), "No further server may fail."],
+    [servers("leader", "follower", "follower"), "The cluster can lose 1 server."],
+    [servers("leader", "follower", undefined), "The cluster cannot lose another server."],
     [servers("candidate", "candidate", undefined), "Electing a leader."],
     [servers("candidate", undefined, undefined), "No quorum: 1 of 3 servers respond, and 2 are needed."],
   ])("states the quorum", (all, label) => expect(quorumOf(all).label).toBe(label));
@@ -118,7 +118,7 @@ describe("editing", () => {
       e: null,
       constructor: 1,
     });
-    expect(mergePatch({ a: 1, b: 2 }, { b: 2, a: 1 })).toBeUndefined();
+    expect(mergePatch([{ a: 1, b: 2 }], [{ b: 2, a: 1 }])).toBeUndefined();
   });
 
   it("shows no value of a Secret, also not that of its last apply", () => {

@@ -45,6 +45,15 @@ export function podStatus(pod: Pod, now: number): Status {
   return { tone, label: label === "Running" ? "Not ready" : label };
 }
 
+/** Returns the status for a word in the Status column of any kind, if it is a known one. */
+export function printedStatus(label: string): Status | undefined {
+  if (/^(Running|Ready|Active|Bound|Available)$/.test(label)) return { tone: "ok", label };
+  if (/^(Completed?|Suspended|Released|Ready,SchedulingDisabled)$/.test(label)) return { tone: "idle", label };
+  if (label === "Terminating") return { tone: "ending", label };
+  if (FAILURE.test(label) || /^(NotReady|Lost)/.test(label)) return { tone: "failed", label };
+  return /^(Pending|ContainerCreating|PodInitializing|Init:)/.test(label) ? { tone: "busy", label } : undefined;
+}
+
 export function nodeStatus(node: Node): Status {
   if (!isNodeReady(node)) return { tone: "failed", label: "Not ready" };
   const pressure = node.status?.conditions?.find(({ type, status }) => type.endsWith("Pressure") && status === "True");

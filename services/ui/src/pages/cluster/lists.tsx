@@ -209,7 +209,9 @@ export function AuditLog() {
   if (isAllowed === false) return <Empty title={describeDenial({ path: AUDIT_PATH })} />;
   const events = (data?.events ?? []).map((event) => ({ ...event, key: event.auditID + event.stage })).toReversed();
   const userOf = ({ user, impersonatedUser }: AuditEvent): string =>
-    formatUser(user.username) + (impersonatedUser ? ` as ${formatUser(impersonatedUser.username)}` : "");
+    impersonatedUser
+      ? `${formatUser(impersonatedUser.username)}, by ${formatUser(user.username)}`
+      : formatUser(user.username);
   return (
     <>
       <div className="toolbar">

@@ -7,10 +7,12 @@ import { useKinds } from "../../api/discovery.ts";
 import { useList } from "../../api/lists.ts";
 import { NamespaceSelect } from "../../components/namespace-select.tsx";
 import { Age, Card, Empty, Loading, Page, Problems, Search } from "../../components/page.tsx";
+import { StatusLabel } from "../../components/status.tsx";
 import { type Column, Table, filtered } from "../../components/table.tsx";
 import { counted, printable } from "../../model/format.ts";
 import { type Kind, groupOf, idOf } from "../../model/kinds.ts";
 import { command, listLink, objectLink } from "../../model/links.ts";
+import { printedStatus } from "../../model/status.ts";
 import { NotFound } from "../layout.tsx";
 
 /** The kinds that most people use. All others are listed by their API group. */
@@ -157,10 +159,18 @@ const SAMPLE_ROWS = 200;
 function columnsOf(kind: Kind, definitions: ApiTable["columnDefinitions"], rows: readonly Row[]): Column<Row>[] {
   const column = (name: string, valueOf: (row: Row) => string | number): Column<Row> => {
     const length = Math.max(name.length, ...rows.slice(0, SAMPLE_ROWS).map((row) => String(valueOf(row)).length));
-    const cell = (row: Row) => (
-      <span title={length > 30 ? String(valueOf(row)) : undefined}>{printable(String(valueOf(row)))}</span>
-    );
-    return { name, cell, sortBy: valueOf, className: "optional", ...(length <= 30 && { width: `${length + 5}ch` }) };
+    const cell = (row: Row): ReactNode => {
+      const text = printable(String(valueOf(row)));
+      const status = name === "Status" ? printedStatus(text) : undefined;
+      return status ? <StatusLabel status={status} /> : <span title={length > 30 ? text : undefined}>{text}</span>;
+    };
+    return {
+      name,
+      cell,
+      sortBy: valueOf,
+      className: "optional",
+      ...(length <= 30 && { width: `${name === "Status" ? Math.max(length, 16) + 7 : length + 5}ch` }),
+    };
   };
   const printed = definitions.flatMap(({ name, priority }, i) =>
     name === "Name" || name === "Age" || (priority > 0 && name !== "Node")
