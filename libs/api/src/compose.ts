@@ -37,6 +37,16 @@ export const VOLUME_ANNOTATIONS = {
   checksum: "trireme.dev/volume-checksum",
 } as const;
 
+/**
+ * Claim annotation: `pending` until the first import into a new volume is complete, `switching` while a later one
+ * replaces the data, and otherwise `complete`. An apply starts no pod on a claim in the first two states.
+ */
+export const IMPORT_STATE = "trireme.dev/import";
+/** Claim annotation: the fingerprint of the folder that an apply has copied. */
+export const IMPORT_FINGERPRINT = "trireme.dev/import-fingerprint";
+/** Claim annotation: "true" if all mounts have been read-only since that copy. */
+export const IMPORT_READ_ONLY = "trireme.dev/import-read-only";
+
 /** The source of an anonymous volume after `down`. As in Docker, no service mounts it again. */
 export const ORPHANED_VOLUME = "orphaned";
 

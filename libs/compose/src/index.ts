@@ -5,10 +5,14 @@
  * they apply the objects. Both functions throw a {@link ComposeError} for a mistake in the project.
  */
 export type * from "./conversion.ts";
+export { localBindsOf } from "./convert/bind-sources.ts";
 export { convert } from "./convert/convert.ts";
 export { secretNamesOf } from "./convert/stored-secrets.ts";
 export { edgesOf } from "./convert/dependencies.ts";
 export { type MountPoint, isSameMount, liveMounts } from "./convert/existing.ts";
+export * from "./deployed/images.ts";
+export * from "./deployed/members.ts";
+export * from "./deployed/revisions.ts";
 export { ComposeError, type ComposeErrorKind, type Place } from "./error.ts";
 export type { FileInfo, Files } from "./files.ts";
 export { configOf } from "./load/config.ts";

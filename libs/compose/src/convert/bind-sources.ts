@@ -13,7 +13,7 @@ const SYSTEM_PATH =
 export const targetOf = (mount: Value): string => resolvePath("/", mount.require("target").text);
 
 /** Returns the path of a bind mount, or of a named volume that binds a folder with `driver_opts`. */
-export function boundPath({ project }: Context, mount: Value): Value | undefined {
+export function boundPath({ project }: Pick<Context, "project">, mount: Value): Value | undefined {
   if (mount.get("type")?.text === "bind") return mount.require("source");
   const options = project.root
     .get("volumes")
@@ -28,10 +28,22 @@ export function isIgnoredSocket(service: Value, path: string): boolean {
 }
 
 /** Returns whether a path refers to the node of the pod rather than to the caller's machine. */
-export function isNodePath({ project }: Context, { source: service }: Service, source: Value): boolean {
+export function isNodePath(
+  { project }: Pick<Context, "project">,
+  { source: service }: Pick<Service, "source">,
+  source: Value,
+): boolean {
   const path = source.path();
   if (!source.text.startsWith("/") || isWithin(path, project.directory)) return false;
   return SYSTEM_PATH.test(path) || service.isTrue("x-trireme.host_access");
+}
+
+/** Returns the paths of the caller's machine that a service mounts. */
+export function localBindsOf(context: Pick<Context, "project">, source: Value): Value[] {
+  return source
+    .list("volumes")
+    .flatMap((mount) => boundPath(context, mount) ?? [])
+    .filter((path) => !isNodePath(context, { source }, path) && !isIgnoredSocket(source, path.path()));
 }
 
 interface Use extends MountPoint {

@@ -1,13 +1,13 @@
 import { createInterface } from "node:readline/promises";
 import { Writable } from "node:stream";
 import { PART_OF_LABEL, PODS, type Pod, SECRETS, type Secret } from "@trireme/api";
-import { dnsLabel, secretNamesOf } from "@trireme/compose";
+import { SECRET_LABEL, dnsLabel, secretNamesOf } from "@trireme/compose";
 import { Command, InvalidArgumentError } from "commander";
 import { type Access, ignoreNotFound } from "../access/access.ts";
 import { currentProject } from "../compose/read.ts";
 import { cliError } from "../errors/problem.ts";
 import { formatRows, printLine, printNote } from "../objects/output.ts";
-import { SECRET_LABEL, listManagedSecrets } from "../stack/secrets.ts";
+import { listManagedSecrets } from "../stack/secrets.ts";
 import { readInput } from "../stdin.ts";
 import { createNamespace } from "../users/accounts.ts";
 import { withClient } from "./access-options.ts";

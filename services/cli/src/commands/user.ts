@@ -1,10 +1,9 @@
 import { PART_OF_LABEL } from "@trireme/api";
-import { dnsLabel } from "@trireme/compose";
+import { dnsLabel, isReservedName } from "@trireme/compose";
 import { Command, InvalidArgumentError, Option } from "commander";
 import type { Access } from "../access/access.ts";
 import { parseDuration } from "../access/duration.ts";
 import { parseServer } from "../access/export-kubeconfig.ts";
-import { isReservedName } from "../compose/read.ts";
 import { cliError } from "../errors/problem.ts";
 import { localClusterOf } from "../local/api.ts";
 import { formatRows, formatYaml, printLine, printNote } from "../objects/output.ts";

@@ -1,6 +1,5 @@
 import { accessSync, constants, existsSync, readdirSync, readlinkSync, realpathSync, statSync } from "node:fs";
 import { basename, delimiter, dirname, join, relative, resolve } from "node:path";
-import { USERS_NAMESPACE } from "@trireme/api";
 import {
   ComposeError,
   type ComposeErrorKind,
@@ -14,6 +13,7 @@ import {
   convert,
   dnsLabel,
   edgesOf,
+  isReservedName,
   loadProject,
   projectNameOf,
 } from "@trireme/compose";
@@ -81,11 +81,6 @@ export function readProject(given: readonly string[], options: ComposeOptions): 
       fix: "choose another name with -p",
     },
   );
-}
-
-/** Whether a namespace holds credentials of the cluster, which the pods of a project could use. */
-export function isReservedName(name: string): boolean {
-  return ["kube-system", "kube-public", "kube-node-lease", USERS_NAMESPACE].includes(name);
 }
 
 /** Returns the files that COMPOSE_FILE names, or else the folder if it has a compose file. */

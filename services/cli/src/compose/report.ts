@@ -1,16 +1,13 @@
 import { createHash } from "node:crypto";
-import type { Conversion, ReportEntry } from "@trireme/compose";
+import { type Conversion, type ReportEntry, canonicalReport } from "@trireme/compose";
 import { type Paint, painter, printable } from "../colour.ts";
 import { CliError, formatPlace } from "../errors/problem.ts";
 import { progressMode } from "../progress.ts";
 import { type ComposeOptions, shownPlace } from "./read.ts";
 
 /** Returns a digest of the keys that are adapted or ignored. Their places do not count. */
-export function reportDigest({ report }: Conversion): string {
-  const lines = report.flatMap(({ section, key, outcome, reason }) =>
-    outcome === "honoured" ? [] : JSON.stringify([section, key, outcome, reason]),
-  );
-  return createHash("sha256").update(lines.toSorted().join("\n")).digest("hex").slice(0, 16);
+export function reportDigest(conversion: Conversion): string {
+  return createHash("sha256").update(canonicalReport(conversion)).digest("hex").slice(0, 16);
 }
 
 /** Prints the report if it differs from the one with the digest `previous`, or on request. Otherwise prints its warnings. */

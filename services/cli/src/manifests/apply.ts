@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from "node:util";
-import type { Job, KubeObject } from "@trireme/api";
+import { type KubeObject, isFailedJob, parseWarnings } from "@trireme/api";
 import { type ErrorCode, errorFrom, hasCode, sleep } from "@trireme/base";
 import type { ApiClient, RawResponse } from "@trireme/client";
 import { ignoreNotFound } from "../access/access.ts";
@@ -58,7 +58,10 @@ async function planChange(
   if (manifest.isCreateOnly && before !== undefined) return { manifest, result: "unchanged", before, after: before };
   try {
     const dryRun = await send(client, manifest, true);
-    const [after, warnings] = [parseResponse<KubeObject>(dryRun), warningsOf(dryRun)];
+    const [after, warnings] = [
+      parseResponse<KubeObject>(dryRun),
+      parseWarnings([dryRun.headers.warning ?? []].flat().join()),
+    ];
     if (before === undefined) return { manifest, result: "created", after, warnings };
     if (manifest.isReplaceable && isFailedJob(before)) return { manifest, result: "replaced", before, after };
     const isSame = isDeepStrictEqual(desiredState(before), desiredState(after));
@@ -80,18 +83,7 @@ async function planChange(
   }
 }
 
-/** Returns the texts of the `Warning` headers (RFC 7234, 5.5). */
-function warningsOf({ headers }: RawResponse): string[] {
-  const all = [headers.warning ?? []].flat().join();
-  return [...all.matchAll(/299 \S+ "((?:[^"\\]|\\.)*)"/g)].map(([, text = ""]) => text.replaceAll(/\\(.)/g, "$1"));
-}
-
 const UNUSED_NAME = "tri-dry-run-replacement";
-
-function isFailedJob(object: KubeObject): boolean {
-  const conditions = object.kind === "Job" ? (object as Job).status?.conditions : undefined;
-  return conditions?.some(({ type, status }) => type === "Failed" && status === "True") ?? false;
-}
 
 const SERVER_METADATA = ["creationTimestamp", "generation", "managedFields", "resourceVersion", "uid"];
 

@@ -1,4 +1,4 @@
-import type { Conversion } from "@trireme/compose";
+import { type Conversion, isVolume, orphansOf } from "@trireme/compose";
 import type { Access } from "../access/access.ts";
 import { defaultTarget, pushArchive } from "../images/push-archive.ts";
 import type { ImageArchive } from "../machine/images.ts";
@@ -22,7 +22,7 @@ import { isProjectChange, printChanges, printUrls } from "./plan-output.ts";
 import { checkPodSecurity } from "./host-access.ts";
 import { deletePulled, removeUnusedPins } from "./pins.ts";
 import { checkPorts } from "./ports.ts";
-import { COMPOSE_MANAGER, isVolume, listMembers, orphansOf, pruneVersions } from "./prune.ts";
+import { COMPOSE_MANAGER, listMembers, pruneVersions } from "./prune.ts";
 import { lastGoodRevision, restartEnded, runRelease } from "./release.ts";
 import { checkHostAccess } from "./revision.ts";
 import { checkRecoveryData } from "./rollback-data.ts";

@@ -1,8 +1,7 @@
-import type { PersistentVolumeClaim } from "@trireme/api";
+import { IMPORT_READ_ONLY, IMPORT_STATE, type PersistentVolumeClaim } from "@trireme/api";
 import type { ProjectVolume } from "@trireme/compose";
 import { expect, it } from "vitest";
 import { type DockerContainer, runningUsers } from "../volumes/docker.ts";
-import { IMPORT_READ_ONLY, IMPORT_STATE } from "../volumes/transfer.ts";
 import { dockerVolumeOf, treatmentOf } from "./fill.ts";
 
 const claim = (annotations: object, volumeName = "pv"): PersistentVolumeClaim =>

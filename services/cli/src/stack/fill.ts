@@ -1,7 +1,15 @@
 /** Copies the data that a project has on this machine into its claims, before their pods start. */
 import { statSync } from "node:fs";
 import { basename, dirname, relative } from "node:path";
-import { type KubeObject, PERSISTENTVOLUMECLAIMS, type PersistentVolumeClaim, type PodSpec } from "@trireme/api";
+import {
+  IMPORT_FINGERPRINT,
+  IMPORT_READ_ONLY,
+  IMPORT_STATE,
+  type KubeObject,
+  PERSISTENTVOLUMECLAIMS,
+  type PersistentVolumeClaim,
+  type PodSpec,
+} from "@trireme/api";
 import { type Conversion, type ProjectVolume, dnsLabel, serviceName } from "@trireme/compose";
 import type { Access } from "../access/access.ts";
 import { CliError, cliError } from "../errors/problem.ts";
@@ -20,15 +28,7 @@ import { type Source, checkFolderUnused, checkStopped, dockerSource, folderSourc
 import { isMissing, surveyFolder } from "../volumes/folder.ts";
 import { claimsOf, mountsOf, podSpecOf, serviceOf } from "../volumes/mounts.ts";
 import { formatBytes } from "../volumes/progress-bar.ts";
-import {
-  IMPORT_FINGERPRINT,
-  IMPORT_READ_ONLY,
-  IMPORT_STATE,
-  annotate,
-  checkUnused,
-  importVolume,
-  usersOf,
-} from "../volumes/transfer.ts";
+import { annotate, checkUnused, importVolume, usersOf } from "../volumes/transfer.ts";
 
 export interface FillOptions {
   /** False starts new volumes empty. */

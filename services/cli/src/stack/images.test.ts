@@ -2,11 +2,10 @@ import { gzipSync } from "node:zlib";
 import { type InspectRequest, type Inspection, statusOf } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
-import type { Conversion, ServiceImage } from "@trireme/compose";
+import { type Conversion, type ServiceImage, imageInfoOf } from "@trireme/compose";
 import { describe, expect, it } from "vitest";
 import { createProgress } from "../progress.ts";
 import type { Pin } from "./history.ts";
-import { imageInfoOf } from "./image-info.ts";
 import { resolveImages } from "./images.ts";
 
 const PIN: Pin = {

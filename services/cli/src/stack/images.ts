@@ -1,7 +1,15 @@
 import type { Inspection } from "@trireme/api";
 import { errorFrom, hasCode } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
-import type { Build, Conversion, ImageInfo, ServiceImage } from "@trireme/compose";
+import {
+  type Build,
+  type Conversion,
+  type ImageInfo,
+  type ServiceImage,
+  imageInfoOf,
+  pinsByImage,
+  platformMismatch,
+} from "@trireme/compose";
 import { shownPlace } from "../compose/read.ts";
 import { CliError, type Problem, cliError } from "../errors/problem.ts";
 import { ImageApi, isOlderRelease } from "../images/image-api.ts";
@@ -9,8 +17,7 @@ import { printable } from "../objects/output.ts";
 import type { Progress } from "../progress.ts";
 import { buildForCluster, buildForProject } from "./build.ts";
 import { type Application, type Pin, readHistory } from "./history.ts";
-import { imageInfoOf } from "./image-info.ts";
-import { isPin, readPulled } from "./pins.ts";
+import { readPulled } from "./pins.ts";
 
 export interface ImageOptions {
   /** With false, the images that were last built are used. */
@@ -70,8 +77,7 @@ export async function knownPins(
   project: string,
   applications: readonly Application[],
 ): Promise<Map<string, Pin>> {
-  const used = applications.flatMap(({ pins }) => Object.values(pins ?? {})).filter(isPin);
-  return new Map([...used, ...(await readPulled(client, project))].map((pin) => [pin.image, pin]));
+  return pinsByImage(applications, await readPulled(client, project));
 }
 
 interface InspectOptions extends ImageOptions {
@@ -161,23 +167,9 @@ async function inspectImage(
   return { id, message: `the image ${image} of ${key} is not available: ${printable(result.message)}`, place };
 }
 
-/** Returns why a service can run on no node, if so. An empty list of architectures means that they are unknown. */
-function platformProblem(
-  { architecture, image, key, place }: ServiceImage,
-  nodes: readonly string[],
-  found?: Pick<Pin, "architectures">,
-): Problem | undefined {
-  const problem = (message: string): Problem => ({ id: "wrong-architecture", message, place: shownPlace(place) });
-  if (architecture !== undefined && nodes.length > 0 && !nodes.includes(architecture)) {
-    const message = `${key} has the platform ${architecture}, but the nodes are ${nodes.join(", ")}`;
-    return { ...problem(message), fix: 'remove the key "platform", or add such a node' };
-  }
-  const wanted = architecture === undefined ? nodes : [architecture];
-  const offered = found?.architectures ?? [];
-  if (wanted.length === 0 || offered.length === 0 || offered.some((one) => wanted.includes(one))) return undefined;
-  return problem(
-    `the image ${image} of ${key} is for ${printable(offered.join(", "))}, but must run on ${wanted.join(" or ")}`,
-  );
+function platformProblem(service: ServiceImage, nodes: readonly string[], found?: Pin): Problem | undefined {
+  const mismatch = platformMismatch(service, nodes, found);
+  return mismatch && { id: "wrong-architecture", ...mismatch, place: shownPlace(service.place) };
 }
 
 /** Builds as release 0.2.0 did, for a cluster that cannot inspect images. */

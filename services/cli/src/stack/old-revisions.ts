@@ -1,7 +1,6 @@
 import { type Deployment, type KubeObject, VOLUME_ANNOTATIONS } from "@trireme/api";
+import { imageInfoOf, isPin } from "@trireme/compose";
 import type { Application, Revision } from "./history.ts";
-import { imageInfoOf } from "./image-info.ts";
-import { isPin } from "./pins.ts";
 
 const isWorkload = (object: KubeObject): object is Deployment =>
   (object as Partial<Deployment>).spec?.template?.spec !== undefined;

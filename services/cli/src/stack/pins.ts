@@ -1,33 +1,14 @@
-import { CONFIGMAPS, type ConfigMap, isImageName, isPinnedImageName } from "@trireme/api";
+import { CONFIGMAPS, type ConfigMap, isPinnedImageName } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
+import { PULLED, isPin, pulledPins } from "@trireme/compose";
 import { ignoreNotFound } from "../access/access.ts";
 import { ImageApi, isOlderRelease } from "../images/image-api.ts";
 import { type Application, type Pin, readHistory } from "./history.ts";
 
-/** The ConfigMap in which `tri pull` leaves its results for the next apply. */
-const PULLED = "tri.pulled-images";
-
-/** Whether a value is a pin. Users of the namespace can edit the objects in which pins are stored. */
-export function isPin(value: unknown): value is Pin {
-  const { architectures, image, reference } = (value ?? {}) as Partial<Pin>;
-  return (
-    [image, reference].every((name) => typeof name === "string" && isImageName(name)) &&
-    Array.isArray(architectures) &&
-    architectures.every((one) => typeof one === "string")
-  );
-}
-
 /** Returns the results of `tri pull` that no apply has used yet. */
 export async function readPulled(client: ApiClient, project: string): Promise<Pin[]> {
   const found = await ignoreNotFound(client.resource<ConfigMap>(CONFIGMAPS, project).get(PULLED));
-  return Object.values(found?.data ?? {}).flatMap((text) => {
-    try {
-      return [JSON.parse(text) as unknown].filter(isPin);
-    } catch {
-      // Not written by `tri pull`. The next apply deletes it.
-      return [];
-    }
-  });
+  return pulledPins(found);
 }
 
 /** Stores the results of `tri pull`. A project without a namespace needs none: the nodes' tags have moved. */

@@ -1,3 +1,4 @@
+import { imageInfoOf, isPin } from "@trireme/compose";
 import type { Access } from "../access/access.ts";
 import { announceAccess } from "../compose/announce.ts";
 import type { ComposeOptions } from "../compose/read.ts";
@@ -5,10 +6,8 @@ import { printReportIfNew, reportDigest } from "../compose/report.ts";
 import { localClusterOf } from "../local/api.ts";
 import type { Stack } from "./deploy.ts";
 import { readHistory } from "./history.ts";
-import { imageInfoOf } from "./image-info.ts";
 import { type ImageOptions, resolveImages } from "./images.ts";
 import { warnOfOldNodes } from "./old-nodes.ts";
-import { isPin } from "./pins.ts";
 import { readStoredSecrets } from "./secrets.ts";
 import { revisionObjects, skippedServices, withoutSkipped } from "./selection.ts";
 import type { Source } from "./source.ts";

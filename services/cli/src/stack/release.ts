@@ -2,13 +2,14 @@
 import { isDeepStrictEqual } from "node:util";
 import { NAME_LABEL, PODS, type Pod, onSuccessOf } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
+import { isSameVersion } from "@trireme/compose";
 import { ignoreNotFound } from "../access/access.ts";
 import { problemsOf } from "../errors/classify.ts";
 import { CliError } from "../errors/problem.ts";
 import type { Change } from "../manifests/apply.ts";
 import { resolveManifests } from "../manifests/resolve.ts";
 import { printLine, printNote } from "../objects/output.ts";
-import { type Application, type Revision, isSameVersion, markRevision, readHistory } from "./history.ts";
+import { type Application, type Revision, markRevision, readHistory } from "./history.ts";
 import { manifestsOf } from "./source.ts";
 import { InconclusiveError, readStates } from "./wait.ts";
 

@@ -1,5 +1,6 @@
 import { BUILT_IN, type KubeObject, NAMESPACES, RESOURCES } from "@trireme/api";
 import { type ApiClient, discoverResources } from "@trireme/client";
+import { isAmong, isConverted, isExternalVolume, isVolume } from "@trireme/compose";
 import { ignoreNotFound } from "../access/access.ts";
 import { type Deletion, deleteTargets } from "../objects/delete.ts";
 import { type Target, nameOf } from "../objects/resolve.ts";
@@ -10,7 +11,7 @@ import { PROJECT_BINDING } from "../users/project-identity.ts";
 import { removeImages } from "./build.ts";
 import { type Application, deleteRevisions, imagesOnlyIn, readHistory } from "./history.ts";
 import { deletePulled, removeUnusedPins } from "./pins.ts";
-import { isAmong, isConverted, isExternalVolume, isVolume, listMembers } from "./prune.ts";
+import { listMembers } from "./prune.ts";
 import { deleteFolderVolumes, keepClaim } from "./storage.ts";
 
 /**

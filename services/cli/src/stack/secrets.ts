@@ -1,12 +1,10 @@
 /** Values that `tri secret set` keeps in a project's namespace. Each is a key of the Secret that is named after it. */
 import { type KubeObject, SECRETS, type Secret } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
-import type { StoredSecret } from "@trireme/compose";
+import { SECRET_LABEL, type StoredSecret, storedSecretsOf } from "@trireme/compose";
 import type { Access } from "../access/access.ts";
 import { cliError } from "../errors/problem.ts";
 import { ignoreForbidden } from "../objects/scope.ts";
-
-export const SECRET_LABEL = "trireme.dev/secret";
 
 export async function listManagedSecrets(client: ApiClient, project: string): Promise<readonly Secret[]> {
   return (await client.resource<Secret>(SECRETS, project).list({ labelSelector: SECRET_LABEL })).items;
@@ -27,10 +25,5 @@ export async function readStoredSecrets({ client, namespace }: Access, project: 
         : "ask an administrator for the role edit; `tri apply --dry-run` checks the files without a cluster",
     });
   }
-  const managed = await listManagedSecrets(client, project);
-  return all.items.map(({ metadata: { name } }) => {
-    const found = managed.find(({ metadata }) => metadata.name === name);
-    const version = found?.metadata.resourceVersion ?? "";
-    return { name, managed: found && { keys: Object.keys(found.data ?? {}).toSorted(), version } };
-  });
+  return storedSecretsOf(all.items, await listManagedSecrets(client, project));
 }

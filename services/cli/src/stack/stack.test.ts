@@ -1,10 +1,11 @@
 import { DEPLOYMENTS, type KubeObject, NAME_LABEL, PERSISTENTVOLUMECLAIMS, type Secret } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
+import { orphansOf } from "@trireme/compose";
 import { describe, expect, it } from "vitest";
 import type { Target } from "../objects/resolve.ts";
 import { createProgress } from "../progress.ts";
 import { readHistory, recordRevision } from "./history.ts";
-import { COMPOSE_MANAGER, orphansOf } from "./prune.ts";
+import { COMPOSE_MANAGER } from "./prune.ts";
 import { type Dependents, serviceState } from "./service-state.ts";
 import { type Row, createTree } from "./tree.ts";
 

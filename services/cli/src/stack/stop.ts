@@ -5,6 +5,8 @@ import {
   type KubeObject,
   PODS,
   type Pod,
+  STOPPED,
+  isStopped,
   parseDependencies,
 } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
@@ -12,19 +14,9 @@ import { cliError } from "../errors/problem.ts";
 import { follow } from "../objects/follow.ts";
 import { type Target, clientFor, selects } from "../objects/resolve.ts";
 
-/**
- * Annotation of a stopped workload, with its previous number of replicas. Also the key of a node selector that no node
- * matches, which stops a DaemonSet.
- */
-const STOPPED = "trireme.dev/stopped";
-
 const SCALABLE = new Set(["Deployment", "StatefulSet"]);
 
-/** Whether `tri stop` has stopped a workload. Scaling it up starts it as well. */
-export function isStopped(workload: KubeObject): boolean {
-  if (workload.metadata.annotations?.[STOPPED] === undefined) return false;
-  return !SCALABLE.has(workload.kind ?? "") || (workload as Deployment).spec.replicas === 0;
-}
+export { isStopped };
 
 export function isFinished(workload: KubeObject): boolean {
   const conditions = workload.kind === "Job" ? (workload as Job).status?.conditions : undefined;

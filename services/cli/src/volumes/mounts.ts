@@ -1,15 +1,7 @@
 /** Which pods and workloads use a claim. Pure. */
-import { type CronJob, type Deployment, type KubeObject, NAME_LABEL, type Pod, type PodSpec } from "@trireme/api";
+import { type KubeObject, NAME_LABEL, type PodSpec, claimsOf, podSpecOf } from "@trireme/api";
 
-/** Returns the spec of a pod, or that of a workload's pods. */
-export function podSpecOf(object: KubeObject): PodSpec | undefined {
-  if (object.kind === "Pod") return (object as Pod).spec;
-  return (((object as CronJob).spec?.jobTemplate ?? object) as Partial<Deployment>).spec?.template?.spec;
-}
-
-export function claimsOf(spec: PodSpec | undefined): string[] {
-  return (spec?.volumes ?? []).flatMap((volume) => volume.persistentVolumeClaim?.claimName ?? []);
-}
+export { claimsOf, podSpecOf };
 
 interface Mount {
   readonly path: string;

@@ -1,6 +1,9 @@
 /** Copies data into and out of claims. */
 import { PassThrough } from "node:stream";
 import {
+  IMPORT_FINGERPRINT,
+  IMPORT_READ_ONLY,
+  IMPORT_STATE,
   type KubeObject,
   PERSISTENTVOLUMECLAIMS,
   PODS,
@@ -18,16 +21,6 @@ import { decode, metered } from "./entries.ts";
 import { DISCARD, FINISH, INSPECT, RECEIVE, SWITCH, stagedArchive } from "./import-scripts.ts";
 import { claimsOf, placementOf, serviceOf } from "./mounts.ts";
 import { withProgressBar } from "./progress-bar.ts";
-
-/**
- * Claim annotation: `pending` until the first import into a new volume is complete, `switching` while a later one
- * replaces the data, and otherwise `complete`. An apply starts no pod on a claim in the first two states.
- */
-export const IMPORT_STATE = "trireme.dev/import";
-/** Claim annotation: the fingerprint of the folder that an apply has copied. */
-export const IMPORT_FINGERPRINT = "trireme.dev/import-fingerprint";
-/** Claim annotation: "true" if all mounts have been read-only since that copy. */
-export const IMPORT_READ_ONLY = "trireme.dev/import-read-only";
 
 export interface ImportOptions {
   /**

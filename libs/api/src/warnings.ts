@@ -1,0 +1,4 @@
+/** Returns the texts of `Warning` headers (RFC 7234, 5.5) that are joined with commas. */
+export function parseWarnings(headers: string): string[] {
+  return [...headers.matchAll(/299 \S+ "((?:[^"\\]|\\.)*)"/g)].map(([, text = ""]) => text.replaceAll(/\\(.)/g, "$1"));
+}

@@ -1,0 +1,29 @@
+import type { CronJob, Deployment, Job, Pod, PodSpec } from "./kinds.ts";
+import type { KubeObject } from "./resource.ts";
+
+/** Returns the spec of a pod, or that of a workload's pods. */
+export function podSpecOf(object: KubeObject): PodSpec | undefined {
+  if (object.kind === "Pod") return (object as Pod).spec;
+  return (((object as CronJob).spec?.jobTemplate ?? object) as Partial<Deployment>).spec?.template?.spec;
+}
+
+export function claimsOf(spec: PodSpec | undefined): string[] {
+  return (spec?.volumes ?? []).flatMap((volume) => volume.persistentVolumeClaim?.claimName ?? []);
+}
+
+export function isFailedJob(object: KubeObject): boolean {
+  const conditions = object.kind === "Job" ? (object as Job).status?.conditions : undefined;
+  return conditions?.some(({ type, status }) => type === "Failed" && status === "True") ?? false;
+}
+
+/**
+ * Annotation of a stopped workload, with its previous number of replicas. Also the key of a node selector that no node
+ * matches, which stops a DaemonSet.
+ */
+export const STOPPED = "trireme.dev/stopped";
+
+/** Whether `tri stop` has stopped a workload. Scaling it up starts it as well. */
+export function isStopped(workload: KubeObject): boolean {
+  if (workload.metadata.annotations?.[STOPPED] === undefined) return false;
+  return !["Deployment", "StatefulSet"].includes(workload.kind ?? "") || (workload as Deployment).spec.replicas === 0;
+}

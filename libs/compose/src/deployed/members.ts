@@ -1,0 +1,105 @@
+/** The objects of a project in a cluster. */
+import {
+  COMPOSE_MANAGER,
+  CONFIGMAPS,
+  DAEMONSETS,
+  DEPLOYMENTS,
+  HORIZONTALPODAUTOSCALERS,
+  INGRESSES,
+  JOBS,
+  type KubeObject,
+  NAME_LABEL,
+  NETWORKPOLICIES,
+  PART_OF_LABEL,
+  PERSISTENTVOLUMECLAIMS,
+  SECRETS,
+  SERVICES,
+  STATEFULSETS,
+  type Secret,
+  USERS_NAMESPACE,
+  VERSION_OF,
+  VOLUME_ANNOTATIONS,
+  claimsOf,
+  podSpecOf,
+} from "@trireme/api";
+import type { StoredSecret } from "../load/stored-secrets.ts";
+
+interface Member {
+  readonly resource: { readonly kind: string };
+  readonly object: KubeObject;
+}
+
+/** The namespaced kinds that a conversion produces, in the order of deletion. */
+export const MEMBER_KINDS = [
+  INGRESSES,
+  HORIZONTALPODAUTOSCALERS,
+  DEPLOYMENTS,
+  STATEFULSETS,
+  DAEMONSETS,
+  JOBS,
+  SERVICES,
+  NETWORKPOLICIES,
+  CONFIGMAPS,
+  SECRETS,
+  PERSISTENTVOLUMECLAIMS,
+];
+
+/** The label of the Secrets that `tri secret set` writes. */
+export const SECRET_LABEL = "trireme.dev/secret";
+
+/** Selects the objects with the label of a project, except for Secrets that `tri secret set` has taken over. */
+export const memberSelector = (project: string): string => `${PART_OF_LABEL}=${project},!${SECRET_LABEL}`;
+
+/** Describes `all` Secrets of a namespace, of which the metadata suffices. `managed` are those with {@link SECRET_LABEL}. */
+export function storedSecretsOf(all: readonly KubeObject[], managed: readonly Secret[]): StoredSecret[] {
+  return all.map(({ metadata: { name } }) => {
+    const found = managed.find(({ metadata }) => metadata.name === name);
+    const version = found?.metadata.resourceVersion ?? "";
+    return { name, managed: found && { keys: Object.keys(found.data ?? {}).toSorted(), version } };
+  });
+}
+
+/** Whether a namespace holds credentials of the cluster, which the pods of a project could use. */
+export function isReservedName(name: string): boolean {
+  return ["kube-system", "kube-public", "kube-node-lease", USERS_NAMESPACE].includes(name);
+}
+
+/** Returns the members that came from the compose file and have since been removed from it. */
+export function orphansOf<T extends Member>(
+  members: readonly T[],
+  desired: readonly KubeObject[],
+  inactive: readonly string[],
+): T[] {
+  const isInactive = ({ object }: Member): boolean => inactive.includes(object.metadata.labels?.[NAME_LABEL] ?? "");
+  // Volumes, configs and secrets belong to no service. Keep them while an inactive service refers to them.
+  const references = JSON.stringify(members.filter(isInactive).map(({ object }) => Reflect.get(object, "spec")));
+  const isReferenced = ({ object: { metadata } }: Member): boolean =>
+    metadata.labels?.[NAME_LABEL] === undefined && references.includes(JSON.stringify(metadata.name));
+  const isWanted = (one: Member): boolean => isAmong(one, desired) || isExternalVolume(one, desired);
+  return members.filter(
+    (one) => isConverted(one) && !isWanted(one) && !isInactive(one) && !isReferenced(one) && !isVersion(one),
+  );
+}
+
+/** Whether the objects mount a claim without defining it. The project may have created it before it became external. */
+export function isExternalVolume(one: Member, objects: readonly KubeObject[]): boolean {
+  const mounted = objects.flatMap((object) => claimsOf(podSpecOf(object)));
+  return isVolume(one) && mounted.includes(one.object.metadata.name) && !isAmong(one, objects);
+}
+
+/** Whether a member is a version of mounted files, which old pods may still use. */
+export const isVersion = ({ object }: Member): boolean => object.metadata.annotations?.[VERSION_OF] !== undefined;
+
+export function isConverted({ object }: Member): boolean {
+  // A StatefulSet creates the claims of the replicas that `scale` adds.
+  if (object.metadata.annotations?.[VOLUME_ANNOTATIONS.source] !== undefined) return true;
+  return (object.metadata.managedFields ?? []).some(({ manager }) => manager === COMPOSE_MANAGER);
+}
+
+export function isAmong({ resource, object }: Member, objects: readonly KubeObject[]): boolean {
+  return objects.some(({ kind, metadata }) => kind === resource.kind && metadata.name === object.metadata.name);
+}
+
+export function isVolume({ resource }: Member): boolean {
+  return resource.kind === "PersistentVolumeClaim";
+}
