@@ -19,6 +19,8 @@ export interface RequestOptions {
   readonly timeoutMs?: number;
   /** For the login: the token to send instead of the session's, or "" for none. */
   readonly token?: string;
+  /** Receives the `Warning` headers of the response, joined with commas. */
+  readonly onWarnings?: (headers: string) => void;
 }
 
 export function withQuery(path: string, query: Query = {}): string {
@@ -43,6 +45,7 @@ export async function request<T>(path: string, options: RequestOptions = {}): Pr
   }).catch((cause: unknown) => {
     throw new TriremeError("Unknown", "the server did not respond", { cause });
   });
+  options.onWarnings?.(response.headers.get("warning") ?? "");
   if (response.ok) return (await response.json()) as T;
   if (response.status === 401 && options.token === undefined) logOut("expired");
   const isJson = response.headers.get("content-type")?.includes("json");

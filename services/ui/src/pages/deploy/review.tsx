@@ -1,0 +1,76 @@
+import { Step } from "../../components/change.tsx";
+import { Card, Notice } from "../../components/page.tsx";
+import { type Plan, type Write, cautionsOf, newNamespaceOf, obstaclesOf, titleOf } from "../../model/deploy-plan.ts";
+import { counted, printable } from "../../model/format.ts";
+
+/** Shows a plan, and the keys of the file that do not act as they do in Docker. */
+export function Review({ plan }: { plan: Plan }) {
+  const { name, report } = plan.conversion;
+  const changes = plan.writes.filter(({ verb }) => verb !== "keep");
+  const kept = plan.writes.filter(({ verb }) => verb === "keep");
+  const keys = (["ignored", "adapted"] as const).flatMap((wanted) =>
+    report.filter(({ outcome }) => outcome === wanted),
+  );
+  return (
+    <>
+      {obstaclesOf(plan).map((text) => (
+        <Notice key={text} tone="failed">
+          {printable(text)}
+        </Notice>
+      ))}
+      {[...new Set(cautionsOf(plan))].map((text) => (
+        <Notice key={text}>{printable(text)}</Notice>
+      ))}
+      {keys.length > 0 && (
+        <Card title="Ignored and adapted keys">
+          <ul className="deploy-list">
+            {keys.map(({ section, key, outcome, reason, place }, i) => (
+              <li key={i}>
+                <span className="tag">{outcome}</span>{" "}
+                <code>{printable([section, key].filter(Boolean).join("."))}</code> {printable(reason)}{" "}
+                <span className="muted">(line {place.line})</span>
+              </li>
+            ))}
+          </ul>
+        </Card>
+      )}
+      <Card
+        title="Plan"
+        aside={<span className="muted">{changes.length === 0 ? "No changes" : counted(changes.length, "change")}</span>}
+      >
+        <div className="deploy-list">
+          {changes.map((write) => (
+            <Steps key={titleOf(write.object)} write={write} open={changes.length === 1} />
+          ))}
+          {kept.length > 0 && (
+            <p className="muted">Unchanged: {kept.map(({ object }) => titleOf(object)).join(", ")}.</p>
+          )}
+          {newNamespaceOf(plan) && (
+            <p>
+              The namespace {name} is created first. The server then checks the other objects before any is written.
+            </p>
+          )}
+          <p>
+            A deployment that fails is not rolled back. <code>tri rollback {name}</code> returns to the previous
+            version.
+          </p>
+        </div>
+      </Card>
+    </>
+  );
+}
+
+function Steps({ write: { verb, object, current, desired = object }, open }: { write: Write; open: boolean }) {
+  const named = { kind: object.kind ?? "", name: object.metadata.name };
+  return (
+    <>
+      {(verb === "delete" || verb === "replace") && (
+        <Step open={open} step={{ verb: "delete", object: named, current, desired: undefined }} />
+      )}
+      {(verb === "create" || verb === "replace") && (
+        <Step open={open} step={{ verb: "create", object: named, current: undefined, desired }} />
+      )}
+      {verb === "update" && <Step open={open} step={{ verb, object: named, current, desired }} />}
+    </>
+  );
+}
