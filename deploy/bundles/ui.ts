@@ -1,6 +1,7 @@
 import { mkdirSync, readFileSync, readdirSync, renameSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { basename, join } from "node:path";
 import { type Metafile, build } from "esbuild";
+import { splitIndex } from "./split-index.ts";
 
 const SOURCE = "services/ui/src";
 const ASSETS = "/ui/assets";
@@ -24,6 +25,7 @@ export async function buildUi(dir: string): Promise<Metafile> {
     external: ["node:*"],
     bundle: true,
     splitting: true,
+    plugins: [splitIndex],
     format: "esm",
     target: ["chrome123", "firefox120", "safari17.5"],
     minify: true,
