@@ -143,7 +143,7 @@ function withoutGenerated(object: KubeObject): KubeObject {
 /** Removes allocated values from a Service, so that the server allocates new ones. Returns other objects unchanged. */
 export function withoutAddresses(object: KubeObject, which: "clusterIP" | "nodePort" | "all"): KubeObject {
   if (builtInKind(object) !== "Service") return object;
-  let { spec = {} } = object as Service;
+  let { spec } = object as Service;
   if (which !== "nodePort" && spec.clusterIP !== "None") spec = without(spec, [["clusterIP"], ["clusterIPs"]]);
   if (which !== "clusterIP") {
     const ports = spec.ports?.map((port) => without(port, [["nodePort"]]));

@@ -154,8 +154,7 @@ export class Collection {
     const all = isTable ? table.rows.map(({ cells, object }) => ({ ...(object as KubeObject), cells })) : objects;
     for (const { metadata } of all) {
       // The sets of fields are half of an object's memory, and no page shows them.
-      if (metadata.managedFields)
-        metadata.managedFields = metadata.managedFields.map(({ fieldsV1: _, ...rest }) => rest);
+      for (const entry of metadata.managedFields ?? []) delete entry.fieldsV1;
     }
     return all.map((object) => Object.assign(object, { apiVersion, kind }));
   }

@@ -37,13 +37,15 @@ interface EditorProps {
   readonly label: string;
   /** A new value replaces the text. */
   readonly initial: string;
+  /** An earlier edit of `initial`, with which to start. */
+  readonly text?: string | undefined;
   readonly example?: string;
   /** Without it, the text cannot be edited. */
   readonly onChange?: ((text: string) => void) | undefined;
 }
 
 /** Tab is not bound, so that it moves the focus. */
-export function Editor({ label, initial, example = "", onChange }: EditorProps) {
+export function Editor({ label, initial, text = initial, example = "", onChange }: EditorProps) {
   const extensions = (): Extension => [
     history(),
     keymap.of([...defaultKeymap, ...historyKeymap]),
@@ -51,7 +53,7 @@ export function Editor({ label, initial, example = "", onChange }: EditorProps) 
     EditorState.readOnly.of(onChange === undefined),
     EditorView.updateListener.of(({ docChanged, state }) => docChanged && onChange?.(state.doc.toString())),
   ];
-  return useEditor(initial, label, extensions, [initial, onChange === undefined]);
+  return useEditor(text, label, extensions, [initial, onChange === undefined]);
 }
 
 /** The difference between two values, as YAML. */

@@ -1,7 +1,7 @@
 import { keepPreviousData, useQuery } from "@tanstack/react-query";
 import { useVirtualizer } from "@tanstack/react-virtual";
 import { LOGS_PATH, type LogLine, type LogPage, type LogQuery } from "@trireme/history";
-import { type ReactNode, useEffect, useRef, useState } from "react";
+import { type ReactNode, useEffect, useMemo, useRef, useState } from "react";
 import { describeDenial, queries, useCan } from "../api/access.ts";
 import { request } from "../api/http.ts";
 import { logsOf } from "../api/records.ts";
@@ -46,7 +46,11 @@ interface LogsProps {
 
 /** The merged logs of present and past pods. */
 export function Logs({ query, pod: initial = "", controls }: LogsProps) {
-  const [pod, setPod] = useState(initial);
+  // The choice of a pod, and the list of pods, belong to one query.
+  const scope = JSON.stringify(query);
+  const [choice, setChoice] = useState({ scope, pod: initial });
+  const pod = choice.scope === scope ? choice.pod : "";
+  const setPod = (name: string): void => setChoice({ scope, pod: name });
   const [period, setPeriod] = useState<Period>("24h");
   const [typed, setTyped] = useState("");
   const [include, setInclude] = useState("");
@@ -56,14 +60,14 @@ export function Logs({ query, pod: initial = "", controls }: LogsProps) {
     return () => clearTimeout(timer);
   }, [typed]);
   const isAllowed = useCan(logsOf(query.namespace));
-  const { data, error } = useLog(
+  const { data, error, isPlaceholderData } = useLog(
     { ...query, pod: pod || query.pod, include: include || undefined },
     period,
     isAllowed === true,
   );
   // The list of pods must not shrink when one of them is selected.
-  const seen = useRef(new Map<string, LogPage["pods"][number]>()).current;
-  for (const one of data?.pods ?? []) seen.set(one.name, one);
+  const seen = useMemo(() => new Map<string, LogPage["pods"][number]>(), [scope]);
+  if (!isPlaceholderData) for (const one of data?.pods ?? []) seen.set(one.name, one);
   if (isAllowed === false) return <Empty title={describeDenial(logsOf(query.namespace))} />;
   const pods = [...seen.values()].map(({ name, removedAt }) => [name, removedAt ? `${name} (removed)` : name] as const);
   return (

@@ -47,7 +47,8 @@ export function ObjectEditor({ kind, object, controls }: { kind: Kind; object: K
   const needs = { verb: "patch", kind, namespace, name };
   const canEdit = useCan(needs);
   const [withStatus, setWithStatus] = useState(false);
-  const [edit, setEdit] = useState<{ readonly base: string; readonly text: string }>();
+  const [draft, setEdit] = useState<{ readonly path: string; readonly base: string; readonly text: string }>();
+  const edit = draft?.path === path ? draft : undefined;
   const [discards, setDiscards] = useState(0);
   const live = toYaml(desiredOf(object));
   const base = edit?.base ?? live;
@@ -77,10 +78,11 @@ export function ObjectEditor({ kind, object, controls }: { kind: Kind; object: K
       )}
       {withStatus && <Editor label={`Status of ${name}`} initial={toYaml({ status })} />}
       <Editor
-        key={discards}
+        key={`${path} ${discards}`}
         label={`YAML of ${name}`}
         initial={base}
-        onChange={canEdit ? (text) => setEdit({ base, text }) : undefined}
+        text={edit?.text}
+        onChange={canEdit ? (text) => setEdit({ path, base, text }) : undefined}
       />
       {review.data && (
         <Confirm

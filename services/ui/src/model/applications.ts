@@ -150,7 +150,7 @@ export function podQueryOf(workloads: readonly Workload[]): { labelSelector?: st
 /** Returns the names of the ConfigMaps, Secrets and claims that a workload's template or pods refer to. */
 export function referencesOf({ template, pods }: Workload): Record<"configMaps" | "secrets" | "claims", string[]> {
   const specs = [template.spec, ...pods.map(({ pod }) => pod.spec)];
-  const { volumes = [], containers = [], initContainers = [] } = template.spec ?? {};
+  const { volumes = [], containers, initContainers = [] } = template.spec!;
   const all = [...containers, ...initContainers];
   const [env, envFrom] = [all.flatMap((one) => one.env ?? []), all.flatMap((one) => one.envFrom ?? [])];
   const projected = volumes.flatMap((one) => one.projected?.sources ?? []);

@@ -30,7 +30,6 @@ export const REVISIONS = define("apps/v1", "ControllerRevision", "controllerrevi
 export const JOBS = define<api.Job>("batch/v1", "Job", "jobs");
 export const CRONJOBS = define<api.CronJob>("batch/v1", "CronJob", "cronjobs");
 export const INGRESSES = define<api.Ingress>("networking.k8s.io/v1", "Ingress", "ingresses");
-export const BUDGETS = define<api.PodDisruptionBudget>("policy/v1", "PodDisruptionBudget", "poddisruptionbudgets");
 export const CLASSES = define<api.StorageClass>("storage.k8s.io/v1", "StorageClass", "storageclasses", false);
 export const LEASES = define<api.Lease>("coordination.k8s.io/v1", "Lease", "leases");
 

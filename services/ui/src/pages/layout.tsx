@@ -29,10 +29,9 @@ const SECTIONS = [
 
 export function Layout({ children }: { children: ReactNode }) {
   const scope = useScopeQuery();
-  const { change }: { change?: string } = useSearch({ strict: false });
+  const { change, ...search }: { change?: string } = useSearch({ strict: false });
   const navigate = useNavigate();
-  const closeChange = (): void =>
-    void navigate({ to: ".", search: ({ change: _, ...rest }: Record<string, string>) => rest, resetScroll: false });
+  const closeChange = (): void => void navigate({ to: ".", search, resetScroll: false });
   const live = useLiveStatus();
   return (
     <div className="layout">

@@ -41,7 +41,6 @@ export function ApplicationPage({
   const application = items.find((one) => one.namespace === namespace && one.name === name);
   const { pod }: { pod?: string } = useSearch({ strict: false });
   const [chosen, setChosen] = useState("");
-  const [period, setPeriod] = useState<Period>("1h");
   if (application === undefined) {
     return (
       <Page title={name} parent={PARENT} command={command("tri", "history", "-n", namespace)}>
@@ -62,75 +61,13 @@ export function ApplicationPage({
       options={isSingle ? options : [["", "All workloads"], ...options]}
     />
   );
-  const targets = selected
-    ? [referenceTo(selected)]
-    : application.source === "compose"
-      ? [name]
-      : workloads.slice(0, 3).map(referenceTo);
-  const view = (verb: readonly string[], content: ReactNode, controls?: ReactNode) => ({
-    command: command("tri", ...verb, "-n", namespace),
-    content: (
-      <>
-        {controls && <div className="toolbar">{controls}</div>}
-        {content}
-      </>
-    ),
-  });
-  const [first] = workloads;
-  const views: Record<string, () => ReturnType<typeof view>> = {
-    summary: () => view(["ps"], <Summary application={application} />),
-    logs: () =>
-      view(
-        ["logs", ...targets, "--since", "24h"],
-        <Logs
-          key={chosen}
-          query={{ namespace, ...podQueryOf(workloads) }}
-          pod={chosen ? undefined : pod}
-          controls={choice}
-        />,
-      ),
-    usage: () =>
-      view(
-        ["top"],
-        <Usage {...{ namespace, workloads, period }} />,
-        <>
-          {choice}
-          <PeriodChoice value={period} onChange={setPeriod} of={["15m", "1h", "6h", "24h"]} />
-        </>,
-      ),
-    rollout: () =>
-      view(
-        first ? ["rollout", "history", referenceTo(first)] : ["ps"],
-        <Rollout workloads={workloads.slice(0, MAX_WORKLOADS)} />,
-        choice,
-      ),
-    timeline: () =>
-      view(
-        ["history"],
-        <Timeline
-          query={{ namespace }}
-          pods={{ namespace, ...podQueryOf(application.workloads) }}
-          includes={concerns(application)}
-        />,
-      ),
-    yaml: () =>
-      view(
-        ["get", ...targets, "-o", "yaml"],
-        <ObjectEditor key={chosen} kind={first!.kind} object={first!.object} controls={choice} />,
-      ),
-    terminal: () =>
-      view(
-        ["exec", ...targets, "sh"],
-        <Shell namespace={namespace} pods={first!.pods.map((one) => one.pod)} controls={choice} />,
-      ),
-  };
-  const shown = (Object.hasOwn(views, tab) ? views[tab]! : views.summary!)();
+  const { verb, content } = viewOf(tab, { application, workloads, selected, choice, pod });
   return (
     <Page
       title={name}
       parent={PARENT}
       status={<StatusLabel status={application.status} pill />}
-      command={shown.command}
+      command={command("tri", ...verb, "-n", namespace)}
       subtitle={<Subtitle of={application} />}
     >
       <Tabs
@@ -139,9 +76,63 @@ export function ApplicationPage({
           to: applicationLink(application, i === 0 ? undefined : label.toLowerCase()),
         }))}
       />
-      {shown.content}
+      {content}
     </Page>
   );
+}
+
+interface View {
+  readonly application: Application;
+  /** The selected workload, or all that the tab applies to. */
+  readonly workloads: readonly Workload[];
+  readonly selected: Workload | undefined;
+  /** The control that selects a workload. */
+  readonly choice: ReactNode;
+  /** The pod whose log a link has named. */
+  readonly pod: string | undefined;
+}
+
+/** Returns the content of a tab, and the arguments with which `tri` shows the same. */
+function viewOf(tab: string, view: View): { verb: readonly string[]; content: ReactNode } {
+  const { application, workloads, selected, choice, pod } = view;
+  const { namespace, name, source } = application;
+  const [first] = workloads;
+  const targets = source === "compose" && !selected ? [name] : workloads.slice(0, MAX_WORKLOADS).map(referenceTo);
+  switch (tab) {
+    case "logs": {
+      const query = { namespace, ...podQueryOf(workloads) };
+      return {
+        verb: ["logs", ...targets, "--since", "24h"],
+        content: <Logs query={query} pod={pod} controls={choice} />,
+      };
+    }
+    case "usage":
+      return { verb: ["top"], content: <Usage {...view} /> };
+    case "rollout":
+      return {
+        verb: first ? ["rollout", "history", referenceTo(first)] : ["ps"],
+        content: <Rollout workloads={workloads.slice(0, MAX_WORKLOADS)} controls={choice} />,
+      };
+    case "timeline": {
+      const pods = { namespace, ...podQueryOf(application.workloads) };
+      return {
+        verb: ["history"],
+        content: <Timeline query={{ namespace }} pods={pods} includes={concerns(application)} />,
+      };
+    }
+    case "yaml":
+      return {
+        verb: ["get", ...targets, "-o", "yaml"],
+        content: <ObjectEditor kind={first!.kind} object={first!.object} controls={choice} />,
+      };
+    case "terminal":
+      return {
+        verb: ["exec", ...targets, "sh"],
+        content: <Shell namespace={namespace} pods={first!.pods.map((one) => one.pod)} controls={choice} />,
+      };
+    default:
+      return { verb: ["ps"], content: <Summary application={application} /> };
+  }
 }
 
 const referenceTo = ({ kind, object }: Workload): string => `${kind.kind.toLowerCase()}/${object.metadata.name}`;
@@ -181,25 +172,23 @@ function concerns({ name, workloads }: Application): (entry: HistoryEntry) => bo
   };
 }
 
-function Usage({
-  namespace,
-  workloads,
-  period,
-}: {
-  namespace: string;
-  workloads: readonly Workload[];
-  period: Period;
-}) {
-  return workloads.slice(0, MAX_WORKLOADS).map((workload) => {
-    const pod = { metadata: workload.object.metadata, spec: workload.template.spec! };
-    return (
-      <Card key={workload.object.metadata.uid} title={workload.object.metadata.name}>
-        <UsageCharts
-          query={{ namespace, ...podQueryOf([workload]) }}
-          period={period}
-          marks={{ request: amountsOfPod(pod), limit: amountsOfPod(pod, "limits") }}
-        />
-      </Card>
-    );
-  });
+function Usage({ application: { namespace }, workloads, choice }: View) {
+  const [period, setPeriod] = useState<Period>("1h");
+  const marksOf = ({ object: { metadata }, template }: Workload) => {
+    const pod = { metadata, spec: template.spec! };
+    return { request: amountsOfPod(pod), limit: amountsOfPod(pod, "limits") };
+  };
+  return (
+    <>
+      <div className="toolbar">
+        {choice}
+        <PeriodChoice value={period} onChange={setPeriod} of={["15m", "1h", "6h", "24h"]} />
+      </div>
+      {workloads.slice(0, MAX_WORKLOADS).map((workload) => (
+        <Card key={workload.object.metadata.uid} title={workload.object.metadata.name}>
+          <UsageCharts query={{ namespace, ...podQueryOf([workload]) }} period={period} marks={marksOf(workload)} />
+        </Card>
+      ))}
+    </>
+  );
 }

@@ -6,6 +6,7 @@ import {
   rollbackPatch,
   rolloutState,
 } from "@trireme/api";
+import type { ReactNode } from "react";
 import { patch } from "../../api/http.ts";
 import { useList } from "../../api/lists.ts";
 import { Confirm, DialogButton } from "../../components/action.tsx";
@@ -19,9 +20,16 @@ import { DEPLOYMENTS, REPLICASETS, REVISIONS, pathOf } from "../../model/kinds.t
 import { command } from "../../model/links.ts";
 import { imagesOf } from "./summary.tsx";
 
-export function Rollout({ workloads }: { workloads: readonly Workload[] }) {
+export function Rollout({ workloads, controls }: { workloads: readonly Workload[]; controls: ReactNode }) {
   if (workloads.length === 0) return <Empty title="Jobs and single pods have no rollouts." />;
-  return workloads.map((workload) => <Revisions key={workload.object.metadata.uid} workload={workload} />);
+  return (
+    <>
+      {controls && <div className="toolbar">{controls}</div>}
+      {workloads.map((workload) => (
+        <Revisions key={workload.object.metadata.uid} workload={workload} />
+      ))}
+    </>
+  );
 }
 
 function Revisions({ workload }: { workload: Workload }) {
