@@ -1,5 +1,5 @@
 import { mkdirSync, readFileSync, readdirSync, renameSync, rmSync, statSync, writeFileSync } from "node:fs";
-import { basename, join } from "node:path";
+import { basename, join, relative } from "node:path";
 import { type Metafile, build } from "esbuild";
 import { splitIndex } from "./split-index.ts";
 
@@ -45,6 +45,11 @@ export async function buildUi(dir: string): Promise<Metafile> {
   const page = readFileSync(`${SOURCE}/index.html`, "utf8").replace("</head>", `${head.join("")}</head>`);
   writeFileSync(join(dir, "index.html.new"), page);
   renameSync(join(dir, "index.html.new"), join(dir, "index.html"));
-  metafile.outputs[join(dir, "index.html")] = { bytes: page.length, inputs: {}, imports: [], exports: [] };
+  metafile.outputs[relative(".", join(dir, "index.html"))] = {
+    bytes: page.length,
+    inputs: {},
+    imports: [],
+    exports: [],
+  };
   return metafile;
 }

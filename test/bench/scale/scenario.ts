@@ -28,9 +28,12 @@ const CONCURRENT_JOINS = 2;
 const TIMEOUT_MS = 4 * 60_000;
 const MIB = 1024 * 1024;
 
-export interface Scenario {
+interface Size {
   readonly nodes: number;
   readonly podsPerNode: number;
+}
+
+export interface Scenario extends Size {
   /** Length of the periods in which CPU time is measured. */
   readonly idleMs: number;
   readonly report: (figure: string, unit: string, value: number, baseline?: number) => void;
@@ -40,7 +43,24 @@ export interface Scenario {
  * Joins hollow nodes to three new servers, runs pods on them, kills a server and deletes the pods. Returns the nodes
  * that were not Ready at some time, and the pods that were evicted.
  */
-export async function runScenario(scenario: Scenario): Promise<{ notReady: string[]; evicted: string[] }> {
+export function runScenario(scenario: Scenario): Promise<{ notReady: string[]; evicted: string[] }> {
+  return withServers(scenario, measure);
+}
+
+/** Runs `work` while hollow nodes run the pods of this many Deployments. */
+export function withHollowPods(size: Size, deployments: number, work: () => Promise<void>): Promise<void> {
+  return withServers(size, async (run) => {
+    const total = size.nodes * size.podsPerNode;
+    await joinNodes(run);
+    const api = run.access.client.resource<Deployment>(DEPLOYMENTS, "default");
+    for (let i = 0; i < deployments; i++) await api.create(deploymentOf(total / deployments, `hollow-${i}`));
+    await until("all pods are ready", () => run.observed.pods.list().filter(isPodReady).length === total);
+    await work();
+  });
+}
+
+/** Runs `work` with three new servers, and removes them afterwards. */
+async function withServers<S extends Size, T>(scenario: S, work: (run: S & Servers) => Promise<T>): Promise<T> {
   // In memory, since the fsync of one node's keys would block all nodes.
   const dir = mkdtempSync("/dev/shm/hollow-");
   const hollow: HollowNode[] = [];
@@ -60,7 +80,7 @@ export async function runScenario(scenario: Scenario): Promise<{ notReady: strin
     const [nodes, pods] = [observer.informer<Node>(NODES), observer.informer<Pod>(PODS)];
     observer.start();
     try {
-      return await measure({ ...scenario, access, servers, dir, hollow, observed: { nodes, pods } });
+      return await work({ ...scenario, access, servers, dir, hollow, observed: { nodes, pods } });
     } finally {
       observer.stop();
       access.client.close();
@@ -72,7 +92,9 @@ export async function runScenario(scenario: Scenario): Promise<{ notReady: strin
   }
 }
 
-interface Run extends Scenario {
+type Run = Scenario & Servers;
+
+interface Servers {
   readonly access: Access;
   readonly servers: readonly ServerStatus[];
   readonly dir: string;
@@ -119,7 +141,7 @@ async function measure(run: Run): ReturnType<typeof runScenario> {
   return { notReady: [...notReady], evicted };
 }
 
-async function joinNodes({ access, dir, hollow, nodes, servers }: Run): Promise<void> {
+async function joinNodes({ access, dir, hollow, nodes, servers }: Size & Servers): Promise<void> {
   const log = createLogger("hollow", { level: "warn", sink: (line) => void process.stderr.write(line) });
   const remaining = Array.from({ length: nodes }, (_, i) => i + 1).values();
   const work = async (): Promise<void> => {
@@ -171,11 +193,11 @@ async function idleUsage({ idleMs, servers }: Run): Promise<{ cores: number; own
   return { cores, ownCores: (user + system) / 1e6 / elapsed(), mib: Math.max(...memory) / MIB };
 }
 
-function deploymentOf(replicas: number): Deployment {
-  const labels = { app: "hollow" };
+function deploymentOf(replicas: number, name = "hollow"): Deployment {
+  const labels = { app: name };
   const containers = [{ name: "app", image: "hollow:1", resources: { requests: { cpu: "10m", memory: "64Mi" } } }];
   const template = { metadata: { labels }, spec: { containers } };
-  return { metadata: { name: "hollow" }, spec: { replicas, selector: { matchLabels: labels }, template } };
+  return { metadata: { name }, spec: { replicas, selector: { matchLabels: labels }, template } };
 }
 
 function until(what: string, isTrue: () => boolean): Promise<void> {
