@@ -42,7 +42,10 @@ beforeAll(async () => {
   ({ page } = admin);
 });
 
-afterEach(() => expect(admin.failures.splice(0)).toEqual([]));
+// Plans read objects that may not exist, and the browser logs each such response.
+const ABSENT = /status of 404 .*\/namespaces\//;
+
+afterEach(() => expect(admin.failures.splice(0).filter((text) => !ABSENT.test(text))).toEqual([]));
 
 afterAll(async () => {
   await browser?.close();
@@ -81,7 +84,8 @@ async function goTo(text: string): Promise<void> {
 
 async function violations(on = page): Promise<string[]> {
   await on.evaluate(AXE);
-  const { violations: found } = (await on.evaluate("axe.run()")) as AxeResults;
+  const { violations: found, passes } = (await on.evaluate("axe.run()")) as AxeResults;
+  expect(passes.map(({ id }) => id)).toContain("color-contrast");
   return found.flatMap(({ id, nodes }) =>
     nodes.slice(0, 2).map(({ html, failureSummary }) => `${on.url()} ${id}: ${html.slice(0, 150)} ${failureSummary}`),
   );
@@ -224,7 +228,7 @@ it("shows markup and escape sequences as text", async () => {
 
 it("shows a Secret only on request, and audits that", async () => {
   const reads = async (): Promise<string> =>
-    triOk("audit", "--resource", "secrets", "--verb", "get", "--user", "admin", "--since", "10m", "-o", "json");
+    triOk("audit", "secrets", "--verb", "get", "--user", "admin", "--since", "10m", "-o", "json");
   const count = async (): Promise<number> => (await reads()).split("HeadlessChrome").length - 1;
   const before = await count();
   await admin.open(PAGES.secret!);

@@ -1,7 +1,7 @@
 import { keepPreviousData, useQuery } from "@tanstack/react-query";
 import { useVirtualizer } from "@tanstack/react-virtual";
 import { LOGS_PATH, type LogLine, type LogPage, type LogQuery } from "@trireme/history";
-import { type ReactNode, useEffect, useMemo, useRef, useState } from "react";
+import { type ReactNode, useEffect, useRef, useState } from "react";
 import { describeDenial, queries, useCan } from "../api/access.ts";
 import { request } from "../api/http.ts";
 import { logsOf } from "../api/records.ts";
@@ -23,11 +23,9 @@ function useLog(query: LogQuery, period: Period, enabled: boolean) {
       const known = queries.getQueryData<LogPage>(queryKey);
       const since = resumeTime(known?.lines ?? []) ?? Date.now() - PERIODS[period];
       const page = await request<LogPage>(LOGS_PATH, { query: { ...query, since, limit: PAGE_LINES }, signal });
-      if (known === undefined) return page;
-      const pods = [...new Map([...known.pods, ...page.pods].map((pod) => [pod.name, pod])).values()];
-      // More lines than a page were written since the last request. Starting anew leaves no hidden gap.
-      if (page.truncated) return { ...page, pods };
-      return { ...page, pods, lines: withLines(known.lines, page.lines), truncated: known.truncated };
+      // If more than a page was written since the last request, starting anew leaves no hidden gap.
+      if (known === undefined || page.truncated) return page;
+      return { ...page, lines: withLines(known.lines, page.lines), truncated: known.truncated };
     },
     enabled,
     gcTime: 0,
@@ -46,7 +44,7 @@ interface LogsProps {
 
 /** The merged logs of present and past pods. */
 export function Logs({ query, pod: initial = "", controls }: LogsProps) {
-  // The choice of a pod, and the list of pods, belong to one query.
+  // The choice of a pod belongs to one query.
   const scope = JSON.stringify(query);
   const [choice, setChoice] = useState({ scope, pod: initial });
   const pod = choice.scope === scope ? choice.pod : "";
@@ -60,16 +58,24 @@ export function Logs({ query, pod: initial = "", controls }: LogsProps) {
     return () => clearTimeout(timer);
   }, [typed]);
   const isAllowed = useCan(logsOf(query.namespace));
-  const { data, error, isPlaceholderData } = useLog(
+  const { data, error } = useLog(
     { ...query, pod: pod || query.pod, include: include || undefined },
     period,
     isAllowed === true,
   );
-  // The list of pods must not shrink when one of them is selected.
-  const seen = useMemo(() => new Map<string, LogPage["pods"][number]>(), [scope]);
-  if (!isPlaceholderData) for (const one of data?.pods ?? []) seen.set(one.name, one);
+  const { data: all = [] } = useQuery({
+    queryKey: [LOGS_PATH, "pods", query, period],
+    // A request of its own, since the lines may be those of one pod, and of the last seconds.
+    queryFn: async ({ signal }) => {
+      const since = Date.now() - PERIODS[period];
+      return (await request<LogPage>(LOGS_PATH, { query: { ...query, since, limit: 1 }, signal })).pods;
+    },
+    enabled: isAllowed === true && query.pod === undefined,
+    refetchInterval: 10_000,
+    placeholderData: keepPreviousData,
+  });
   if (isAllowed === false) return <Empty title={describeDenial(logsOf(query.namespace))} />;
-  const pods = [...seen.values()].map(({ name, removedAt }) => [name, removedAt ? `${name} (removed)` : name] as const);
+  const pods = all.map(({ name, removedAt }) => [name, removedAt ? `${name} (removed)` : name] as const);
   return (
     <div className="stack">
       <div className="toolbar">
@@ -96,7 +102,7 @@ export function Logs({ query, pod: initial = "", controls }: LogsProps) {
           title={include ? `No line of this period contains “${include}”.` : "No lines were written in this period."}
         />
       ) : (
-        <Lines lines={data.lines} pods={seen} {...{ follow, setFollow }} />
+        <Lines lines={data.lines} names={all.map(({ name }) => name)} {...{ follow, setFollow }} />
       )}
     </div>
   );
@@ -104,12 +110,13 @@ export function Logs({ query, pod: initial = "", controls }: LogsProps) {
 
 interface LinesProps {
   readonly lines: readonly LogLine[];
-  readonly pods: ReadonlyMap<string, LogPage["pods"][number]>;
+  /** The pods, in the order of their colours. */
+  readonly names: readonly string[];
   readonly follow: boolean;
   readonly setFollow: (follow: boolean) => void;
 }
 
-function Lines({ lines, pods, follow, setFollow }: LinesProps) {
+function Lines({ lines, names, follow, setFollow }: LinesProps) {
   const frame = useRef<HTMLDivElement>(null);
   const top = useRef(0);
   const list = useVirtualizer({
@@ -126,7 +133,6 @@ function Lines({ lines, pods, follow, setFollow }: LinesProps) {
     if (scrollTop < top.current && !isAtEnd) setFollow(false);
     top.current = scrollTop;
   };
-  const names = [...pods.keys()];
   return (
     <div className="log" ref={frame} role="region" aria-label="Log lines" tabIndex={0} onScroll={onScroll}>
       <div style={{ height }}>
@@ -141,7 +147,10 @@ function Lines({ lines, pods, follow, setFollow }: LinesProps) {
               style={{ transform: `translateY(${start}px)` }}
             >
               <time title={time}>{new Date(time).toLocaleTimeString([], { hourCycle: "h23" })}</time>
-              <span className={`log-pod series-${names.indexOf(pod) % COLOURS}`} title={`${pod}/${container}`}>
+              <span
+                className={`log-pod series-${Math.max(0, names.indexOf(pod)) % COLOURS}`}
+                title={`${pod}/${container}`}
+              >
                 {pod.replace(/-[a-z\d]{8,10}(?=-[a-z\d]{5}$)/, "")}
               </span>
               <span className={/\b(error|fatal|panic)\b/i.test(text) ? "log-text failed" : "log-text"}>

@@ -15,7 +15,7 @@ import { planProject } from "./plan.ts";
 import { Review } from "./review.tsx";
 import { deployProject } from "./run.ts";
 
-const EXAMPLE = `name: hello
+const EXAMPLE = `name: website
 services:
   web:
     image: nginx:1.27
