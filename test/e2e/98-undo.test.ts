@@ -7,11 +7,11 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import {
+  type Any,
   ROOT,
   applyText,
   ensureCluster,
   freshNamespace,
-  getJson,
   kubectl,
   leaveNamespace,
   tri,
@@ -56,7 +56,7 @@ metadata: { name: key, namespace: ${NS} }
 stringData: { password: first }`;
 
 const inProject = (...args: string[]): Promise<string> => kubectl("-n", NS, ...args);
-const get = (object: string) => getJson(object, "-n", NS);
+const get = async (object: string): Promise<Any> => JSON.parse(await kubectl("get", object, "-n", NS, "-o", "json"));
 const exists = async (object: string): Promise<boolean> => (await tryKubectl(["get", object, "-n", NS])).code === 0;
 const undo = (...words: string[]): Promise<string> => triOk("undo", ...words, "-n", NS, "--yes");
 const sh = (script: string): Promise<string> =>

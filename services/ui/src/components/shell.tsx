@@ -4,7 +4,7 @@ import { PODS } from "../model/kinds.ts";
 import { command } from "../model/links.ts";
 import { Button } from "./action.tsx";
 import { Terminal } from "./deferred.tsx";
-import { Command, Notice, Select } from "./page.tsx";
+import { Command, Empty, Notice, Select } from "./page.tsx";
 
 /** Opens a terminal in one of the running containers of `pods`. */
 export function Shell({
@@ -41,6 +41,11 @@ export function Shell({
         </Button>
         {session && <span className="muted">F6 moves the focus out of the terminal.</span>}
       </div>
+      {session === undefined && (
+        <Empty title={target ? "A terminal runs a shell in the container." : "No container is running."}>
+          {target && "The audit log records that it was opened."}
+        </Empty>
+      )}
       {session?.ending && <Notice tone="idle">{session.ending}</Notice>}
       {session && (
         <Terminal

@@ -24,3 +24,9 @@ export function command(...words: readonly (string | false | undefined)[]): stri
 }
 
 export const inNamespace = (namespace: string | undefined): string[] => (namespace ? ["-n", namespace] : []);
+
+/** Returns a command of `tri` in a namespace. Words after the target of `exec` belong to the container's command. */
+export function triCommand([verb, ...rest]: readonly string[], namespace: string | undefined): string {
+  const flags = inNamespace(namespace);
+  return command("tri", verb, ...(verb === "exec" ? [...flags, ...rest] : [...rest, ...flags]));
+}

@@ -19,7 +19,7 @@ import {
   podQueryOf,
   referencesOf,
 } from "../../model/applications.ts";
-import { applicationLink, command } from "../../model/links.ts";
+import { applicationLink, command, triCommand } from "../../model/links.ts";
 import { Rollout } from "./rollout.tsx";
 import { Summary } from "./summary.tsx";
 
@@ -50,7 +50,9 @@ export function ApplicationPage({
   }
   const candidates = application.workloads.filter(({ kind }) => tab !== "rollout" || hasRollouts(kind));
   const isSingle = tab === "yaml" || tab === "terminal";
-  const selected = candidates.find((one) => referenceTo(one) === chosen) ?? (isSingle ? candidates[0] : undefined);
+  const running = tab === "terminal" ? candidates.find(({ ready }) => ready > 0) : undefined;
+  const selected =
+    candidates.find((one) => referenceTo(one) === chosen) ?? (isSingle ? (running ?? candidates[0]) : undefined);
   const workloads = selected ? [selected] : candidates;
   const options = candidates.map((one) => [referenceTo(one), one.object.metadata.name] as const);
   const choice = candidates.length > 1 && (
@@ -67,7 +69,7 @@ export function ApplicationPage({
       title={name}
       parent={PARENT}
       status={<StatusLabel status={application.status} pill />}
-      command={command("tri", ...verb, "-n", namespace)}
+      command={triCommand(verb, namespace)}
       subtitle={<Subtitle of={application} />}
     >
       <Tabs

@@ -168,7 +168,7 @@ function columnsOf(kind: Kind, definitions: ApiTable["columnDefinitions"], rows:
       name,
       cell,
       sortBy: valueOf,
-      className: "optional",
+      className: name === "Status" ? undefined : "optional",
       ...(length <= 30 && { width: `${name === "Status" ? Math.max(length, 16) + 7 : length + 5}ch` }),
     };
   };
@@ -189,14 +189,12 @@ function columnsOf(kind: Kind, definitions: ApiTable["columnDefinitions"], rows:
         </Link>
       ),
     },
-    ...(kind.namespaced
-      ? [{ ...column("Namespace", ({ metadata }) => metadata.namespace ?? ""), className: undefined }]
-      : []),
+    ...(kind.namespaced ? [column("Namespace", ({ metadata }) => metadata.namespace ?? "")] : []),
     ...printed,
     {
       name: "Age",
       width: "5.5rem",
-      className: "number",
+      className: "number optional",
       sortBy: ({ metadata }) => -Date.parse(metadata.creationTimestamp ?? ""),
       cell: ({ metadata }) => <Age of={metadata.creationTimestamp} />,
     },

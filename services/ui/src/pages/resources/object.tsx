@@ -14,7 +14,15 @@ import { StatusLabel } from "../../components/status.tsx";
 import { Timeline } from "../../components/timeline.tsx";
 import { WorkloadActions } from "../../components/workload-actions.tsx";
 import { type Kind, idOf, pathOf } from "../../model/kinds.ts";
-import { NO_NAMESPACE, applicationLink, command, inNamespace, listLink, objectLink } from "../../model/links.ts";
+import {
+  NO_NAMESPACE,
+  applicationLink,
+  command,
+  inNamespace,
+  listLink,
+  objectLink,
+  triCommand,
+} from "../../model/links.ts";
 import { nodeStatus, podStatus } from "../../model/status.ts";
 import { NodeActions } from "../map/drain.tsx";
 import { Details, Revealed } from "./details.tsx";
@@ -79,7 +87,7 @@ function ObjectView({ kind, namespace, name, tab = "summary" }: Address & { kind
       parent={{ to: listLink(kind), label: kind.kind }}
       status={status && <StatusLabel status={status} pill />}
       subtitle={namespace && <Origin {...{ namespace, object }} />}
-      command={command("tri", ...verb, ...inNamespace(namespace))}
+      command={triCommand(verb, namespace)}
       actions={object && <Actions {...{ kind, object }} />}
     >
       {isMissing && (
@@ -126,7 +134,11 @@ function Actions({ kind, object }: { kind: Kind; object: KubeObject }) {
       <DialogButton
         icon="delete"
         needs={{ verb: "delete", kind, namespace, name }}
-        unless={deletionTimestamp !== undefined && "It is already being deleted."}
+        unless={
+          idOf(kind) === "nodes"
+            ? `Use tri node remove ${name}, which also revokes its credentials.`
+            : deletionTimestamp !== undefined && "It is already being deleted."
+        }
         dialog={(onClose) => (
           <Confirm
             danger
