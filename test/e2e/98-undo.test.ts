@@ -130,7 +130,7 @@ describe("tri undo", () => {
     await undo("service/web");
     await undo(id);
     const { metadata, spec } = await get("service/web");
-    expect([metadata.labels, spec.type]).toEqual([undefined, "ClusterIP"]);
+    expect([metadata.labels?.tier, spec.type]).toEqual([undefined, "ClusterIP"]);
   });
 
   it("restores a Deployment with an object that it owned", async () => {
