@@ -13,6 +13,7 @@ export { suspectsOf } from "./suspects.ts";
 export { readChange, readHistory } from "./read.ts";
 
 export { planUndo } from "./undo/plan.ts";
+export { needsRollback } from "./undo/releases.ts";
 export { runUndo } from "./undo/run.ts";
 export { describeObject, desiredState } from "./undo/state.ts";
 export type * from "./undo/types.ts";

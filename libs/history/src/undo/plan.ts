@@ -1,8 +1,15 @@
 /** Reads the facts on which `revert.ts` and `restore.ts` decide. */
-import type { CustomResourceDefinition, KubeObject, PersistentVolume, PersistentVolumeClaim } from "@trireme/api";
+import {
+  type CustomResourceDefinition,
+  type KubeObject,
+  type PersistentVolume,
+  type PersistentVolumeClaim,
+  namespaceIdentity,
+} from "@trireme/api";
 import { hasCode } from "@trireme/base";
 import type { Change, ChangeObjects, HistoryQuery, ObjectRef } from "../changes.ts";
 import { readChange, readHistory } from "../read.ts";
+import { releaseConflict } from "./releases.ts";
 import { collectionPath, objectPath, read, versionPath } from "./requests.ts";
 import {
   type Deleted,
@@ -26,10 +33,14 @@ const CLOCK_SKEW_MS = 60_000;
 const COLLECTION_MS = 600_000;
 const PARALLEL_READS = 8;
 
+type Named = Parameters<typeof describeObject>[0];
+
 /** Returns the writes that revert a change. Sends only reads. */
 export async function planUndo(send: Send, id: string): Promise<UndoPlan> {
   const objects = await readChange(send, id);
   const { change } = objects;
+  const conflict = releaseConflict(objects);
+  if (conflict !== undefined) return { change, ...refusal(conflict) };
   return { change, ...(await (change.verb === "delete" ? planRestore : planRevert)(send, objects)) };
 }
 
@@ -37,6 +48,9 @@ async function planRevert(send: Send, objects: ChangeObjects): Promise<Decision>
   const { change } = objects;
   const { object } = change;
   const live = await read(send, objectPath(object));
+  const isReplaced = live !== undefined && live.metadata.uid !== object.uid;
+  const conflict = isReplaced ? await namespaceConflict(send, change) : undefined;
+  if (conflict !== undefined) return refusal(conflict);
   const query = { namespace: object.namespace, resource: groupResourceOf(object), name: object.name };
   const { changes } = await changesSince(send, change, query);
   const updates = changes.filter((one) => one.verb === "update" && isSameName(one.object, object));
@@ -49,21 +63,23 @@ async function planRevert(send: Send, objects: ChangeObjects): Promise<Decision>
   return refusal(`${describeObject(object)} now has content, such as ${describeObject(content)}. Delete that first.`);
 }
 
-/** Returns an object that a user has created in a Namespace or of a definition, and that would be deleted with it. */
-async function findContent(
-  send: Send,
-  change: Change,
-  live: KubeObject,
-): Promise<Parameters<typeof describeObject>[0] | undefined> {
+/** Returns a claim, a custom resource or a user's object that would be deleted with its Namespace or definition. */
+async function findContent(send: Send, change: Change, live: KubeObject): Promise<Named | undefined> {
   const kind = builtInKind(live);
   if (kind === "CustomResourceDefinition") {
     const { group, names, versions } = (live as CustomResourceDefinition).spec;
     const apiVersion = `${group}/${versions.find(({ served }) => served)?.name}`;
-    const path = `${collectionPath({ apiVersion, resource: names.plural })}?limit=1`;
-    const [first] = (await read<{ items: KubeObject[] }>(send, path))?.items ?? [];
-    return first && { kind: names.kind, namespace: first.metadata.namespace, name: first.metadata.name };
+    return firstOf(send, names.kind, collectionPath({ apiVersion, resource: names.plural }));
   }
   if (kind !== "Namespace") return undefined;
+  // A claim holds data even if a controller has created it.
+  const claims = collectionPath({
+    apiVersion: "v1",
+    resource: "persistentvolumeclaims",
+    namespace: change.object.name,
+  });
+  const claim = await firstOf(send, "PersistentVolumeClaim", claims);
+  if (claim !== undefined) return claim;
   const { changes } = await changesSince(send, change, { namespace: change.object.name });
   const deleted = new Set(changes.filter(({ verb }) => verb === "delete").map(({ object }) => object.uid));
   return changes.find(
@@ -72,23 +88,61 @@ async function findContent(
   )?.object;
 }
 
+async function firstOf(send: Send, kind: string, collection: string): Promise<Named | undefined> {
+  const [first] = (await read<{ items: KubeObject[] }>(send, `${collection}?limit=1`))?.items ?? [];
+  return first && { kind, namespace: first.metadata.namespace, name: first.metadata.name };
+}
+
+/** Returns why the object of a change must not be written to the namespace that has the name of its own now. */
+async function namespaceConflict(send: Send, change: Change): Promise<string | undefined> {
+  const name = change.object.namespace;
+  if (!name) return undefined;
+  const live = await orForbidden(read(send, objectPath({ apiVersion: "v1", resource: "namespaces", name })));
+  if (live === "forbidden") return undefined;
+  if (live === undefined || live.metadata.deletionTimestamp !== undefined) {
+    return `Namespace ${name} has been deleted. Undo its deletion first.`;
+  }
+  if (await isNamespaceOf(send, change, live)) return undefined;
+  return `Namespace ${name} has been deleted and created again since, and may belong to another user.`;
+}
+
+/** Whether a change happened in this Namespace, or in the one from which it was restored. */
+async function isNamespaceOf(send: Send, change: Change, live: KubeObject): Promise<boolean> {
+  const { name, uid, creationTimestamp = "" } = live.metadata;
+  const { entries } = await readHistory(send, { type: "change", namespace: name, resource: "namespaces", name });
+  const nearest = (entries.find(({ revision }) => revision <= change.revision) ?? entries.at(-1)) as Change | undefined;
+  if (nearest?.verb === "create" && nearest.revision > change.revision) return false;
+  if (nearest === undefined || nearest.object.uid === uid) {
+    return Date.parse(creationTimestamp) <= change.time + CLOCK_SKEW_MS;
+  }
+  const { before, after } = await readChange(send, nearest.id);
+  return namespaceIdentity((after ?? before)!) === namespaceIdentity(live);
+}
+
+/** Returns the namespaces, other than that of `root`, to which its dependents cannot return. */
+async function lostNamespaces(send: Send, { object: root }: Change, deletions: readonly Change[]): Promise<string[]> {
+  const others = deletions.filter(
+    ({ object }) =>
+      object.namespace !== root.namespace && !(builtInKind(root) === "Namespace" && contains(root, object)),
+  );
+  const firsts = [...Map.groupBy(others, ({ object }) => object.namespace).values()].map(([first]) => first!);
+  const conflicts = await inBatches(firsts, (one) => namespaceConflict(send, one));
+  return firsts.filter((_, i) => conflicts[i] !== undefined).map(({ object }) => object.namespace!);
+}
+
 async function planRestore(send: Send, objects: ChangeObjects): Promise<Decision> {
   const { change } = objects;
-  const { object } = change;
+  const conflict = await namespaceConflict(send, change);
+  if (conflict !== undefined) return refusal(conflict);
   const root = await observe(send, objects);
-  if (object.namespace && builtInKind(object) !== "Namespace") {
-    const path = objectPath({ apiVersion: "v1", resource: "namespaces", name: object.namespace });
-    const namespace = await orForbidden(read(send, path));
-    if (namespace !== "forbidden" && (namespace === undefined || namespace.metadata.deletionTimestamp !== undefined)) {
-      return refusal(`Namespace ${object.namespace} has been deleted. Undo its deletion first.`);
-    }
-  }
   const results = await inBatches(dependentQueries(change), (query) => changesSince(send, change, query));
   const deletions = dependentsOf(
     change,
     results.flatMap(({ changes }) => changes),
   );
-  const recorded = await inBatches(deletions, ({ id }) => readChange(send, id));
+  const lost = await lostNamespaces(send, change, deletions);
+  const restorable = deletions.filter(({ object }) => !lost.includes(object.namespace ?? ""));
+  const recorded = await inBatches(restorable, ({ id }) => readChange(send, id));
   const dependents = await inBatches(
     recorded.filter(({ before }) => !isReplacedByController(before!)),
     (one) => observe(send, one),
@@ -96,7 +150,12 @@ async function planRestore(send: Send, objects: ChangeObjects): Promise<Decision
   const decision = decideRestore(root, dependents, await readOwners(send, [root, ...dependents]));
   if (decision.steps.length === 0) return decision;
   const problems = new Set(results.flatMap((one) => one.problems));
-  return { ...decision, losses: [...decision.losses, ...[...problems].map((one) => `Objects may be missing: ${one}`)] };
+  const losses = [
+    ...decision.losses,
+    ...lost.map((name) => `The objects in namespace ${name} are not restored, because it has been deleted since.`),
+    ...[...problems].map((one) => `Objects may be missing: ${one}`),
+  ];
+  return { ...decision, losses };
 }
 
 function dependentQueries({ object, time }: Change): HistoryQuery[] {

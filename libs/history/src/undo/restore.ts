@@ -14,7 +14,15 @@ import {
 import type { Change, ChangeObjects, ObjectRef } from "../changes.ts";
 import { fieldAt, withField, without } from "./fields.ts";
 import { type Decision, refusal } from "./revert.ts";
-import { builtInKind, describeObject, desiredState, hasProvisionedVolume, isRestored, replacementOf } from "./state.ts";
+import {
+  builtInKind,
+  describeObject,
+  desiredState,
+  hasProvisionedVolume,
+  isRestored,
+  replacementOf,
+  revertedStatus,
+} from "./state.ts";
 import type { UndoStep } from "./types.ts";
 
 /** A deleted object and the present state of what it refers to. */
@@ -29,6 +37,16 @@ export interface Deleted extends ChangeObjects {
 /** Kinds that their controller creates again. */
 const REPLACEABLE = new Set(["Pod", "ReplicaSet", "ControllerRevision", "Job", "EndpointSlice"]);
 const NEVER_RESTORED = new Set(["Event", "Lease", "Endpoints"]);
+const WORKLOADS = [
+  "Deployment",
+  "StatefulSet",
+  "DaemonSet",
+  "ReplicaSet",
+  "ReplicationController",
+  "CronJob",
+  "Job",
+  "Pod",
+];
 
 /**
  * The order of creation; "" stands for all other kinds. Pods start after their configuration and their policies. A
@@ -40,7 +58,7 @@ const ORDER = [
   ["Secret", "ConfigMap", "PersistentVolumeClaim", "Service", "NetworkPolicy", "RoleBinding"],
   ["LimitRange"],
   [""],
-  ["Deployment", "StatefulSet", "DaemonSet", "ReplicaSet", "ReplicationController", "CronJob", "Job", "Pod"],
+  WORKLOADS,
   ["HorizontalPodAutoscaler", "ResourceQuota"],
 ];
 
@@ -168,6 +186,28 @@ function inCreationOrder(all: readonly Deleted[]): Deleted[] {
   return [...sorted.filter(isEarly), ...rest].flatMap(visit);
 }
 
+/** Whether a step must not run because an earlier one has failed or was skipped. */
+export function dependsOn({ object, desired }: UndoStep, failed: UndoStep): boolean {
+  const owns = (owner: ObjectRef, owned: KubeObject | undefined): boolean =>
+    owned?.metadata.ownerReferences?.some(({ uid }) => uid === owner.uid) === true;
+  if (contains(failed.object, object) || owns(failed.object, desired)) return true;
+  const kind = builtInKind(object);
+  const isNear = object.namespace === failed.object.namespace;
+  switch (builtInKind(failed.object)) {
+    case "PersistentVolume":
+      return fieldAt(desired, ["spec", "volumeName"]) === failed.object.name;
+    case "PersistentVolumeClaim": {
+      // Its controller would create an empty claim of that name.
+      const isOfSet = kind === "StatefulSet" && failed.object.name.replace(/\d+$/, "").endsWith(`-${object.name}-`);
+      return (isNear && isOfSet) || owns(object, failed.desired);
+    }
+    case "NetworkPolicy":
+      return isNear && WORKLOADS.includes(kind);
+    default:
+      return false;
+  }
+}
+
 function restoreOne(deleted: Deleted, uids: ReadonlyMap<string, string>): Pick<Decision, "steps" | "losses"> {
   const { change, before, live, managedFields } = deleted;
   const { object } = change;
@@ -189,7 +229,10 @@ function restoreOne(deleted: Deleted, uids: ReadonlyMap<string, string>): Pick<D
     .map((owner) => `${name} comes back without its owner ${describeObject(owner)}, which no longer exists.`);
   const data = restoreData(deleted, desired);
   return {
-    steps: [...data.steps, { verb: "create", object, desired: data.desired, managedFields }],
+    steps: [
+      ...data.steps,
+      { verb: "create", object, desired: data.desired, status: revertedStatus(before), managedFields },
+    ],
     losses: [...orphaned, ...data.losses, ...lossesOf(before, name)],
   };
 }

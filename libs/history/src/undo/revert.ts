@@ -1,9 +1,11 @@
 /** Decides the undo of a create or an update. */
-import type { KubeObject } from "@trireme/api";
+import { type KubeObject, isStricter, podSecurityPolicy } from "@trireme/api";
 import type { ChangeObjects } from "../changes.ts";
 import { type Path, differences, fieldAt, formatPaths, overlaps, withFieldsOf } from "./fields.ts";
-import { builtInKind, describeObject, desiredState, driftOf } from "./state.ts";
+import { builtInKind, describeObject, desiredState, driftOf, revertedStatus } from "./state.ts";
 import type { UndoPlan } from "./types.ts";
+
+const ENFORCE = "pod-security.kubernetes.io/enforce";
 
 export type Decision = Omit<UndoPlan, "change">;
 
@@ -49,9 +51,30 @@ export function decideRevert(
   const desired = desiredState(withFieldsOf(current, before, reverted));
   const losses = kept.length === 0 ? [] : [`A controller has since set ${formatPaths(kept)} of ${name}, which stays.`];
   if (differences(current, desired).length === 0) return refusal(...losses, `Nothing is left to undo in ${name}.`);
-  const obstacle = irreversible(current, reverted);
+  const obstacle = irreversible(current, reverted) ?? weakenedSecurity(current, desired);
   if (obstacle !== undefined) return refusal(`${name} ${obstacle}.`);
-  return { steps: [{ verb: "update", object, current, desired, managedFields }], losses, conflicts: [] };
+  const status = revertedStatus(before, after);
+  return { steps: [{ verb: "update", object, current, desired, status, managedFields }], losses, conflicts: [] };
+}
+
+/** Explains an undo that would remove or lower the Pod Security level that confines the users of a Namespace. */
+function weakenedSecurity(current: KubeObject, desired: KubeObject): string | undefined {
+  if (builtInKind(current) !== "Namespace") return undefined;
+  const [from = {}, to = {}] = [current.metadata.labels, desired.metadata.labels];
+  const [now, next] = [enforcedBy(from), enforcedBy(to)];
+  const changed = [ENFORCE, `${ENFORCE}-version`].filter((key) => from[key] !== to[key]);
+  const isRemoved = changed.some((key) => to[key] === undefined);
+  const isWeaker = isRemoved || isStricter(now.level, next.level) || next.minor < now.minor;
+  if (now.level === "privileged" || !isWeaker) return undefined;
+  const labels = changed.map((key) => (to[key] === undefined ? `${key}-` : `${key}=${to[key]}`));
+  const command = `kubectl label --overwrite namespace ${current.metadata.name} ${labels.join(" ")}`;
+  return `enforces the Pod Security level ${now.level}, which this undo would weaken. If that is intended, run \`${command}\``;
+}
+
+function enforcedBy(labels: Readonly<Record<string, string>>) {
+  const open = { level: "privileged", version: "latest" } as const;
+  const { level, version } = podSecurityPolicy(labels, { enforce: open, audit: open, warn: open }).policy.enforce;
+  return { level, minor: version === "latest" ? Infinity : Number(version.slice("v1.".length)) };
 }
 
 function changedFields(before: KubeObject | undefined, after: KubeObject | undefined): Path[] {

@@ -1,8 +1,8 @@
 import { type KubeObject, UNDO_MANAGER } from "@trireme/api";
 import { TriremeError, errorFrom, hasCode } from "@trireme/base";
-import { differences, overlaps, withField, withFieldsOf } from "./fields.ts";
+import { differences, fieldAt, overlaps, withField, withFieldsOf } from "./fields.ts";
 import { collectionPath, objectPath, read } from "./requests.ts";
-import { isDefaultAccount } from "./restore.ts";
+import { dependsOn, isDefaultAccount } from "./restore.ts";
 import { builtInKind, describeObject, desiredState, driftOf, isRestored, withoutAddresses } from "./state.ts";
 import type { Send, UndoPlan, UndoStep } from "./types.ts";
 
@@ -11,10 +11,12 @@ const OWNERS = ["metadata", "ownerReferences"];
 /** Attempts of a write that races with a status update, or that needs a new definition or namespace to be ready. */
 const MAX_ATTEMPTS = 50;
 const RETRY_MS = 200;
+const LISTED_FAILURES = 10;
 
 /**
- * Runs the steps of a plan, with preconditions. Throws Conflict if an object has changed since the plan. After a
- * failure, a new plan has the remaining steps. Returns sentences on losses that the plan could not foresee.
+ * Runs the steps of a plan, with preconditions. A step fails with Conflict if its object has changed since the plan.
+ * The steps that do not depend on a rejected one still run, and the error at the end lists the failures. A new plan
+ * then has the remaining steps. Returns sentences on losses that the plan could not foresee.
  *
  * `onStep` is called after each step. Without `sleep`, retries are not delayed.
  */
@@ -26,12 +28,49 @@ export async function runUndo(
 ): Promise<readonly string[]> {
   if (plan.conflicts.length > 0) throw new TriremeError("Conflict", plan.conflicts.join(" "));
   const run = new UndoRun(send, sleep, plan);
+  const failures: Failure[] = [];
+  const missing: UndoStep[] = [];
   for (const step of plan.steps) {
-    await (step.verb === "create" ? run.create(step) : run.modify(step));
-    onStep?.(step);
+    if (missing.some((other) => dependsOn(step, other)) || failures.some((one) => isUnserved(step, one))) {
+      missing.push(step);
+      continue;
+    }
+    try {
+      await (step.verb === "create" ? run.create(step) : run.modify(step));
+      onStep?.(step);
+    } catch (thrown) {
+      const error = errorFrom(thrown);
+      // These errors are not specific to the object.
+      const isGeneral = error.retryable || ["Unauthorized", "Cancelled", "Unknown"].includes(error.code);
+      if (isGeneral || plan.steps.length === 1) throw thrown;
+      failures.push({ step, error });
+      missing.push(step);
+    }
   }
   await run.addLateOwners();
+  if (failures.length > 0) throw incomplete(failures, missing.length - failures.length, run.losses);
   return run.losses;
+}
+
+interface Failure {
+  readonly step: UndoStep;
+  readonly error: TriremeError;
+}
+
+/** Whether a failure shows that the step's custom resource has no definition. Each attempt would wait for one. */
+function isUnserved({ object }: UndoStep, { step, error }: Failure): boolean {
+  const isSameCollection = collectionPath(object) === collectionPath(step.object);
+  return error.code === "NotFound" && builtInKind(object) === "" && isSameCollection;
+}
+
+function incomplete(failures: readonly Failure[], skipped: number, losses: readonly string[]): TriremeError {
+  const sentences = failures
+    .slice(0, LISTED_FAILURES)
+    .map(({ step, error }) => `Failed to ${step.verb} ${describeObject(step.object)}: ${error.message}.`);
+  if (failures.length > LISTED_FAILURES) sentences.push(`Further failures: ${failures.length - LISTED_FAILURES}.`);
+  if (skipped > 0) sentences.push(`Dependent objects that were skipped: ${skipped}.`);
+  const { error } = failures[0]!;
+  return new TriremeError(error.code, [...sentences, ...losses].join(" "), { cause: error.cause });
 }
 
 class UndoRun {
@@ -52,10 +91,9 @@ class UndoRun {
   async create(step: UndoStep): Promise<void> {
     const { object } = step;
     const owners = this.ownersOf(step);
-    if (owners?.length !== step.desired!.metadata.ownerReferences?.length) this.early.push(step);
     const desired = withField(step.desired!, OWNERS, owners);
     const post = (body: KubeObject): Promise<unknown> =>
-      this.send("POST", collectionPath(object) + AS_UNDO, withManagers(body, step));
+      this.send("POST", collectionPath(object) + AS_UNDO, withManagers(withStatus(body, step), step));
     let created: KubeObject;
     try {
       // A definition is served, a namespace has its default ServiceAccount and a quota its usage a moment after its creation.
@@ -70,6 +108,7 @@ class UndoRun {
       await this.acceptExisting({ ...step, desired }, live);
     }
     this.uids.set(object.uid, created.metadata.uid);
+    if (owners?.length !== step.desired!.metadata.ownerReferences?.length) this.early.push(step);
   }
 
   /** Handles an object that was created after the plan. Only the cluster or a restored owner may have done that. */
@@ -101,7 +140,7 @@ class UndoRun {
       const paths = differences(step.current, step.desired);
       const moved = differences(step.current, desiredState(live));
       if (moved.some((one) => paths.some((other) => overlaps(one, other)))) throw changedSincePlan(step);
-      const next = withFieldsOf(live, step.desired, paths);
+      const next = withStatus(withFieldsOf(live, step.desired, paths), step);
       return this.withFreeAddresses(step, next, (body) => this.send("PUT", path + AS_UNDO, withManagers(body, step)));
     });
   }
@@ -166,6 +205,12 @@ class ChangedSincePlan extends TriremeError {}
 
 function changedSincePlan({ object }: UndoStep): TriremeError {
   return new ChangedSincePlan("Conflict", `${describeObject(object)} has changed since the undo was planned`);
+}
+
+/** Reverts the status of a custom resource, unless it has been written since the change. */
+function withStatus(object: KubeObject, { status }: UndoStep): KubeObject {
+  if (status === undefined || differences(fieldAt(object, ["status"]), status.current).length > 0) return object;
+  return withField(object, ["status"], status.desired);
 }
 
 /** Restores the field managers, so that a later apply conflicts and prunes as if the change had not happened. */

@@ -14,6 +14,7 @@ import {
 } from "@trireme/api";
 import type { ChangeObjects, ObjectRef } from "../changes.ts";
 import { type Path, differences, fieldAt, withField, without } from "./fields.ts";
+import type { UndoStep } from "./types.ts";
 
 const annotation = (key: string): Path => ["metadata", "annotations", key];
 
@@ -71,6 +72,12 @@ export function describeObject({ kind, namespace, name }: Pick<ObjectRef, "kind"
 /** Returns an object without its status and without the fields that the server and its controllers maintain. */
 export function desiredState(object: KubeObject): KubeObject {
   return withoutEmpty(without(object, SET_BY_SERVER));
+}
+
+/** Returns the {@link UndoStep.status} that reverts a change of a custom resource. */
+export function revertedStatus(before: KubeObject, after?: KubeObject): UndoStep["status"] {
+  const [desired, current] = [before, after].map((object) => fieldAt(object, ["status"]));
+  return builtInKind(before) === "" && differences(current, desired).length > 0 ? { current, desired } : undefined;
 }
 
 function withoutEmpty(object: KubeObject): KubeObject {

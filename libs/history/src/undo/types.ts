@@ -10,6 +10,8 @@ export interface UndoStep {
   readonly object: ObjectRef;
   readonly current?: KubeObject | undefined;
   readonly desired?: KubeObject | undefined;
+  /** The status of a custom resource, which is ordinary data unless it is a subresource. The server then ignores it. */
+  readonly status?: { readonly current?: unknown; readonly desired: unknown } | undefined;
   /** The field managers before the change, which the write restores. */
   readonly managedFields?: readonly ManagedFieldsEntry[] | undefined;
 }

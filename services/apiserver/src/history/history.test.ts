@@ -120,6 +120,22 @@ describe("the history", () => {
     expect((await page("type=event", as("unbound"))).entries).toEqual([]);
   });
 
+  it("does not attribute an Event to another namespace", async () => {
+    await createNamespace("forger");
+    const report = (namespace: string, name: string, involvedObject: object) =>
+      write("POST", `/api/v1/namespaces/${namespace}/events`, {
+        metadata: { name },
+        involvedObject: { ...involvedObject, name },
+        eventTime: "2026-01-01T00:00:00.000000Z",
+        ...{ reportingComponent: "test", reportingInstance: "test", action: "Test", reason: "Test", type: "Normal" },
+      });
+    const objectOf = async (name: string) => (await page(`type=event&name=${name}`)).entries[0]!.object;
+    await report("forger", "forged", { kind: "Pod", namespace: "victim" });
+    await report("default", "machine", { kind: "Node" });
+    expect((await objectOf("forged")).namespace).toBe("forger");
+    expect((await objectOf("machine")).namespace).toBeUndefined();
+  });
+
   it("shows users only what they may read, and audits the read of a Secret", async () => {
     await createNamespace("vault");
     await grant("vault", "lister", { apiGroups: [""], resources: ["secrets"], verbs: ["list"] });

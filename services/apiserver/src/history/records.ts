@@ -180,7 +180,8 @@ function occurrenceOf(
   const { involvedObject: about } = after;
   const [apiVersion, kind] = [clip(about?.apiVersion || "v1"), clip(about?.kind)];
   const resource = catalog.resourceForKind(apiVersion, kind)?.resource ?? `${kind.toLowerCase()}s`;
-  const namespace = clip(about?.namespace) || undefined;
+  // The author of an Event may name any namespace, but is authorized only for that of the Event.
+  const namespace = about?.namespace ? write.namespace : undefined;
   return {
     type: "event",
     id: idOf(write),

@@ -1,7 +1,7 @@
 /** Undo against a real apiserver. The tests make the writes of the controllers themselves. */
-import { RESTORED_FROM } from "@trireme/api";
+import { CONFIG_CHECKSUM, RESTORED_FROM } from "@trireme/api";
 import { type ErrorCode, TriremeError } from "@trireme/base";
-import { type Change, type Send, type UndoPlan, planUndo, readHistory, runUndo } from "@trireme/history";
+import { type Change, type Send, type UndoPlan, needsRollback, planUndo, readHistory, runUndo } from "@trireme/history";
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
 import { type SendOptions, type ServerFixture, sendTo, startServer } from "../server-fixture.ts";
 
@@ -67,7 +67,41 @@ const undoLast = async (name: string) => runUndo(send, await planLast(name));
 const stepsOf = ({ steps }: UndoPlan): string[] =>
   steps.map(({ verb, object }) => `${verb} ${object.kind}/${object.name}`);
 
+/** Deletes a Namespace and the listed objects in it. Returns the id of its deletion. */
+async function deleteNamespace(name: string, ...paths: string[]): Promise<string> {
+  const path = `/api/v1/namespaces/${name}`;
+  await request("DELETE", path);
+  for (const one of [...paths, core("serviceaccounts/default", name)]) await collect(one);
+  await request("PUT", `${path}/finalize`, { ...(await get(path)), spec: {} }, SYSTEM);
+  return lastId(name);
+}
+
 describe("the undo of an update", () => {
+  it("does not weaken the Pod Security of a Namespace", async () => {
+    const key = "pod-security.kubernetes.io/enforce";
+    await post("/api/v1/namespaces", { metadata: { name: "tenant" } });
+    const conflictsAfter = async (labels: object): Promise<string> => {
+      await patch("/api/v1/namespaces/tenant", { metadata: { labels } });
+      return (await planLast("tenant")).conflicts.join(" ");
+    };
+    expect(await conflictsAfter({ [key]: "baseline" })).toContain(`kubectl label --overwrite namespace tenant ${key}-`);
+    expect(await conflictsAfter({ [key]: "restricted" })).toContain(`${key}=baseline`);
+    expect(await conflictsAfter({ [key]: "baseline" })).toBe("");
+    expect(await conflictsAfter({ [`${key}-version`]: "v1.25" })).toContain(`${key}-version-`);
+    expect(await conflictsAfter({ [`${key}-version`]: "v1.30" })).toContain(`${key}-version=v1.25`);
+    expect(await conflictsAfter({ team: "a" })).toBe("");
+  });
+
+  it("is refused for the rollout of a compose project's configuration", async () => {
+    await post(apps("deployments"), workload("composed"));
+    for (const checksum of ["good", "bad"]) {
+      const template = { metadata: { annotations: { [CONFIG_CHECKSUM]: checksum } } };
+      await patch(apps("deployments/composed"), { spec: { template } });
+    }
+    const { change, conflicts } = await planLast("composed");
+    expect([needsRollback(change), conflicts]).toEqual([true, [expect.stringContaining("`tri rollback default`")]]);
+  });
+
   it("keeps what controllers have changed since", async () => {
     await post(apps("deployments"), workload("web"));
     const path = apps("deployments/web");
@@ -129,7 +163,83 @@ it("the undo of a create deletes the object, but no Namespace with content", asy
   expect(stepsOf(await planLast("fresh"))).toEqual(["delete Namespace/fresh"]);
 });
 
+it("the undo of a create deletes no Namespace with a claim of a controller", async () => {
+  await post("/api/v1/namespaces", { metadata: { name: "stateful" } });
+  await request(
+    "POST",
+    core("persistentvolumeclaims", "stateful"),
+    { metadata: { name: "db-0" }, spec: CLAIM },
+    SYSTEM,
+  );
+  expect((await planLast("stateful")).conflicts).toEqual([expect.stringContaining("stateful/db-0")]);
+});
+
+it.each([
+  ["helm", "sh.helm.release.v1.web.v2", "`helm rollback web -n helm`"],
+  ["compose", "tri.revision.2", "`tri rollback compose`"],
+])("a release record of %s is restored only with its namespace", async (namespace, name, fix) => {
+  await post("/api/v1/namespaces", { metadata: { name: namespace } });
+  await post(core("secrets", namespace), { metadata: { name } });
+  const path = core(`secrets/${name}`, namespace);
+  await patch(path, { metadata: { labels: { status: "deployed" } } });
+  expect((await planLast(name)).conflicts).toEqual([expect.stringContaining(fix)]);
+  await runUndo(send, await planUndo(send, await deleteNamespace(namespace, path)));
+  expect((await get(path)).metadata.labels).toEqual({ status: "deployed" });
+});
+
 describe("the undo of a deletion", () => {
+  it("continues after a rejected object, without its dependents", async () => {
+    await post("/api/v1/namespaces", { metadata: { name: "strict" } });
+    const spec = { hostNetwork: true, containers: [{ name: "c", image: "x" }] };
+    const pod = await post(core("pods", "strict"), { metadata: { name: "host" }, spec });
+    await post(core("configmaps", "strict"), { metadata: { name: "of-host", ownerReferences: ownedBy(pod) } });
+    await post(apps("deployments", "strict"), workload("plain"));
+    const labels = { "pod-security.kubernetes.io/enforce": "baseline" };
+    await patch("/api/v1/namespaces/strict", { metadata: { labels } });
+    const paths = [
+      core("pods/host", "strict"),
+      core("configmaps/of-host", "strict"),
+      apps("deployments/plain", "strict"),
+    ];
+    const id = await deleteNamespace("strict", ...paths);
+    await expect(runUndo(send, await planUndo(send, id))).rejects.toThrow(
+      /^Failed to create Pod strict\/host: .*PodSecurity.* skipped: 1\.$/,
+    );
+    expect(stepsOf(await planUndo(send, id))).toEqual(["create Pod/host", "create ConfigMap/of-host"]);
+  });
+
+  it("does not create a StatefulSet whose claim was rejected", async () => {
+    await post("/api/v1/namespaces", { metadata: { name: "full" } });
+    const claim = core("persistentvolumeclaims/data-sql-0", "full");
+    await post(core("persistentvolumeclaims", "full"), { metadata: { name: "data-sql-0" }, spec: CLAIM });
+    await patch(claim, { metadata: { finalizers: null } }, SYSTEM);
+    for (const name of ["sql", "cache"]) await post(apps("statefulsets", "full"), workload(name));
+    const id = await deleteNamespace(
+      "full",
+      claim,
+      apps("statefulsets/sql", "full"),
+      apps("statefulsets/cache", "full"),
+    );
+    const rejecting: Send = (method, path, body) =>
+      path.includes("claims") ? Promise.reject(new TriremeError("Forbidden", "denied")) : send(method, path, body);
+    await expect(runUndo(rejecting, await planUndo(send, id))).rejects.toThrow("denied");
+    expect(stepsOf(await planUndo(send, id))).toEqual([
+      "create PersistentVolumeClaim/data-sql-0",
+      "create StatefulSet/sql",
+    ]);
+  });
+
+  it("writes to a restored namespace, but not to a new one of the same name", async () => {
+    await post("/api/v1/namespaces", { metadata: { name: "reused" } });
+    await post(core("secrets", "reused"), { metadata: { name: "old-key" } });
+    await request("DELETE", core("secrets/old-key", "reused"));
+    await runUndo(send, await planUndo(send, await deleteNamespace("reused")));
+    expect(stepsOf(await planLast("old-key"))).toEqual(["create Secret/old-key"]);
+    await deleteNamespace("reused");
+    await post("/api/v1/namespaces", { metadata: { name: "reused" } });
+    expect((await planLast("old-key")).conflicts).toEqual([expect.stringContaining("deleted and created again")]);
+  });
+
   it("restores collected objects with their new owner, and continues after a failure", async () => {
     const owner = await post(apps("deployments"), workload("api"));
     await post(apps("replicasets"), workload("api-1", "web:1", { ownerReferences: ownedBy(owner, true) }));
@@ -199,12 +309,22 @@ describe("the undo of a deletion", () => {
     const spec = { group: "example.com", scope: "Namespaced", names: { plural: "jobs", kind: "Job" }, versions };
     await post(definitions, { metadata: { name: "jobs.example.com" }, spec });
     const jobs = "/apis/example.com/v1/namespaces/default/jobs";
-    const job = { apiVersion: "example.com/v1", kind: "Job", metadata: { name: "custom" }, spec: { selector: "a" } };
+    const content = { spec: { selector: "a" }, status: { note: "data" } };
+    const job = { apiVersion: "example.com/v1", kind: "Job", metadata: { name: "custom" }, ...content };
     await vi.waitFor(() => post(jobs, job), 10_000);
+    await patch(`${jobs}/custom`, { spec: { selector: "b" }, status: { note: "edited" } });
+    await undoLast("custom");
+    expect(await get(`${jobs}/custom`)).toMatchObject(job);
+    await post("/api/v1/namespaces", { metadata: { name: "left" } });
+    await post(jobs.replace("default", "left"), { ...job, metadata: { name: "private" } });
     expect((await planLast("jobs.example.com")).conflicts).toEqual([expect.stringContaining("Job default/custom")]);
     await request("DELETE", `${definitions}/jobs.example.com`);
     await vi.waitFor(() => expect(get(`${definitions}/jobs.example.com`)).rejects.toThrow("not found"), 10_000);
-    await undoLast("jobs.example.com");
+    await deleteNamespace("left");
+    await post("/api/v1/namespaces", { metadata: { name: "left" } });
+    const plan = await planLast("jobs.example.com");
+    expect(stepsOf(plan)).not.toContain("create Job/private");
+    await runUndo(send, plan);
     expect(await get(`${jobs}/custom`)).toMatchObject(job);
   });
 

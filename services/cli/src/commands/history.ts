@@ -15,6 +15,7 @@ import {
   shownUser,
 } from "../history/format.ts";
 import { byObject, changesOf, isChangeId, searchedNamespace, sender } from "../history/query.ts";
+import { selectChange } from "../history/select.ts";
 import { formatRows, printLine, printNote } from "../objects/output.ts";
 import type { Scope } from "../objects/scope.ts";
 import { count } from "./cluster-option.ts";
@@ -32,7 +33,7 @@ interface HistoryOptions extends ScopeOptions {
 }
 
 const DEFAULT_LIMIT = 50;
-/** How many changes are searched for the one to undo. */
+/** How many changes are searched for the last one of the caller. */
 const UNDO_CANDIDATES = 5000;
 /** How long an undo waits for a deletion to finish. Pods have 30 s to terminate by default. */
 const TERMINATION_TIMEOUT_MS = 120_000;
@@ -173,24 +174,19 @@ async function planWhenTerminated(send: Send, id: string): Promise<UndoPlan> {
 
 /** Returns the last change of an object, or without arguments that of the caller. */
 async function lastChange(scope: Scope, words: readonly string[]): Promise<Change> {
-  const query = { system: false, limit: UNDO_CANDIDATES };
   const fix = "`tri history` lists the changes that are kept";
   if (words.length === 0) {
     const body = { apiVersion: "authentication.k8s.io/v1", kind: "SelfSubjectReview" };
     const review = await sender(scope.client)("POST", `/apis/${body.apiVersion}/selfsubjectreviews`, body);
     const { username } = (review as { status: { userInfo: { username: string } } }).status.userInfo;
     const everywhere = scope.isExplicit ? scope : { ...scope, namespace: undefined };
+    const query = { system: false, limit: UNDO_CANDIDATES };
     const own = (await changesOf(everywhere, [], query)).find(({ user }) => user === username);
     if (own === undefined) throw cliError("not-found", `the history has no recent change by ${username}`, { fix });
     return own;
   }
-  const latest = byObject(await changesOf(scope, words, query)).map(([change]) => change!);
-  const near = latest.filter(({ object }) => object.namespace === scope.namespace);
-  const candidates = near.length > 0 ? near : latest;
-  if (candidates.length === 0) throw cliError("not-found", `the history has no change of ${words.join(" ")}`, { fix });
-  if (candidates.length === 1) return candidates[0]!;
-  const choices = candidates.slice(0, 5).map(({ id, object }) => `\`tri undo ${id}\` for ${describeObject(object)}`);
-  throw cliError("ambiguous-name", `${words.join(" ")} matches several objects`, {
-    fix: `use ${choices.join(", or ")}`,
-  });
+  const name = words.join(" ");
+  const change = selectChange(await changesOf(scope, words, {}), name, scope.namespace);
+  if (change === undefined) throw cliError("not-found", `the history has no change of ${name}`, { fix });
+  return change;
 }

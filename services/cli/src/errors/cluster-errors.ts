@@ -170,7 +170,7 @@ export const CLUSTER_ERRORS = {
   "undo-refused": {
     code: "Conflict",
     title: "the change cannot be undone",
-    fix: "see the later changes with `tri history KIND/NAME`, and undo those first",
+    fix: "see the changes of the object with `tri history KIND/NAME`",
     details:
       "An undo never overwrites a later change by a user, or an object that has taken the name of a deleted one. " +
       "Changes by controllers, such as the replicas that an autoscaler sets, do not prevent it. Nothing was changed.",

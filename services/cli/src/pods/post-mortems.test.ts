@@ -14,10 +14,10 @@ const change = {
   object: { kind: "StatefulSet", namespace: "shop", name: "db" },
 };
 
-async function explain(hasHistory: boolean): Promise<string> {
+async function explain(hasHistory: boolean, fields = change.fields): Promise<string> {
   const raw = async (_: string, path: string) => ({
     status: path.startsWith(HISTORY_PATH) && !hasHistory ? 404 : 200,
-    body: Buffer.from(JSON.stringify({ items: [postMortem], entries: [change], problems: [] })),
+    body: Buffer.from(JSON.stringify({ items: [postMortem], entries: [{ ...change, fields }], problems: [] })),
   });
   const { failure } = await latestFailure({ raw } as unknown as ApiClient, [{ namespace: "shop" }]);
   return formatFailure(failure!, (_, text) => text, 52_000, true).join("\n");
@@ -37,4 +37,9 @@ it("shows the last failure without escape sequences, and the changes before it i
 
   If the newest change is the cause, revert it:
     tri undo 41`);
+});
+
+it("suggests a rollback if the configuration of a compose project has changed", async () => {
+  const fields = ["spec.template.metadata.annotations[trireme.dev/config-checksum]"];
+  expect(await explain(true, fields)).toMatch(/revert it:\n {4}tri rollback shop$/);
 });

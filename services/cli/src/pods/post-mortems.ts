@@ -8,6 +8,7 @@ import {
   type PodQuery,
   type PostMortem,
   type PostMortemList,
+  needsRollback,
   suspectsOf,
 } from "@trireme/history";
 import { type Paint, plainLine } from "../colour.ts";
@@ -69,6 +70,7 @@ export function formatFailure(
     const changed = fields.length === 0 ? "" : `: ${fields.slice(0, SHOWN_FIELDS).join(", ")}`;
     return `${id}  ${ago(time)}  ${user || "an unknown user"} ${verb}d ${object.kind.toLowerCase()}/${object.name}${changed}`;
   });
+  const fix = needsRollback(suspects[0]) ? `tri rollback ${postMortem.namespace}` : `tri undo ${suspects[0].id}`;
   return [
     ...lines,
     "",
@@ -76,6 +78,6 @@ export function formatFailure(
     ...changes.map((line) => `    ${plainLine(line)}`),
     "",
     "  If the newest change is the cause, revert it:",
-    `    ${paint("cyan", plainLine(`tri undo ${suspects[0].id}`))}`,
+    `    ${paint("cyan", plainLine(fix))}`,
   ];
 }

@@ -1,13 +1,13 @@
 import { Link } from "@tanstack/react-router";
 import type { KubeObject } from "@trireme/api";
 import type { Diagnosis, Fix } from "@trireme/diagnosis";
-import { type Change, type PostMortem, suspectsOf } from "@trireme/history";
+import { type Change, type PostMortem, needsRollback, suspectsOf } from "@trireme/history";
 import type { ReactNode } from "react";
 import { useDiagnosis, useHistory, usePostMortems } from "../api/records.ts";
 import { type Application, type Workload, podQueryOf } from "../model/applications.ts";
 import { formatBytes, printable } from "../model/format.ts";
 import type { Kind } from "../model/kinds.ts";
-import { applicationLink } from "../model/links.ts";
+import { applicationLink, command as commandLine } from "../model/links.ts";
 import { type Status, isProblem } from "../model/status.ts";
 import { ChangeLine, ChangeLink } from "./change.tsx";
 import { Icon } from "./icon.tsx";
@@ -70,10 +70,17 @@ export function Problem({ title, kind, object, status, suspect, children }: Prob
         {suspect === undefined && fixes.length > 0 && <dd>{commands}</dd>}
         {suspect !== undefined && (
           <dd>
-            <ChangeLink id={suspect.id} className="button primary">
-              <Icon name="undo" />
-              Review and undo this change
-            </ChangeLink>
+            {needsRollback(suspect) ? (
+              <div className="fix">
+                <p>Return to the previous release, with its Secrets and ConfigMaps</p>
+                <Command text={commandLine("tri", "rollback", suspect.object.namespace)} />
+              </div>
+            ) : (
+              <ChangeLink id={suspect.id} className="button primary">
+                <Icon name="undo" />
+                Review and undo this change
+              </ChangeLink>
+            )}
             {fixes.length > 0 && (
               <details>
                 <summary>Other fixes</summary>
