@@ -25,11 +25,14 @@ function read<T>(path: string, { last, ...query }: Recent<object>, signal: Abort
   return request(path, { query: { ...query, since: last && Date.now() - last }, signal });
 }
 
+/** Longer pages of the history are requested less often. */
+const LONG_PAGE = 200;
+
 export function useHistory(query: Recent<HistoryQuery>) {
   return useQuery({
     queryKey: [HISTORY_PATH, query],
     queryFn: ({ signal }) => read<HistoryPage>(HISTORY_PATH, query, signal),
-    refetchInterval: 2000,
+    refetchInterval: (query.limit ?? 0) > LONG_PAGE ? 5000 : 2000,
     placeholderData: keepPreviousData,
   });
 }

@@ -31,7 +31,6 @@ export function DeployPage() {
   const project = typed ?? (!all && namespaces.length === 1 ? namespaces[0] : declared) ?? "";
   const pasted = useMemo(() => ({ project: project.trim(), file, variables }), [project, file, variables]);
   const navigate = useNavigate();
-  const id = useId();
 
   const planning = useMutation({
     mutationFn: (input: Pasted) => planProject(input, { pins: false, report }),
@@ -50,17 +49,7 @@ export function DeployPage() {
   return (
     <Page title="Deploy" parent={{ to: "/apps", label: "Applications" }} command={applyCommand(pasted)}>
       <div className="stack deploy">
-        <div className="row">
-          <label htmlFor={id}>Project name</label>
-          <input
-            id={id}
-            autoComplete="off"
-            spellCheck={false}
-            value={project}
-            onChange={(event) => setTyped(event.target.value)}
-          />
-          <span className="muted">Also the name of its namespace. An existing project is updated.</span>
-        </div>
+        <ProjectName value={project} onChange={setTyped} />
         <Editor label="Compose file" initial="" example={EXAMPLE} onChange={setFile} />
         <details className="step">
           <summary>Variables (.env)</summary>
@@ -110,6 +99,23 @@ export function DeployPage() {
         </div>
       </div>
     </Page>
+  );
+}
+
+function ProjectName({ value, onChange }: { value: string; onChange: (value: string) => void }) {
+  const id = useId();
+  return (
+    <div className="row">
+      <label htmlFor={id}>Project name</label>
+      <input
+        id={id}
+        autoComplete="off"
+        spellCheck={false}
+        value={value}
+        onChange={(event) => onChange(event.target.value)}
+      />
+      <span className="muted">Also the name of its namespace. An existing project is updated.</span>
+    </div>
   );
 }
 
