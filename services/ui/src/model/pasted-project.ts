@@ -64,7 +64,7 @@ export function applyCommand(pasted: Pasted): string {
   return command("tri", "apply", "-f", "compose.yaml", ...(name === undefined ? [] : ["-p", name]));
 }
 
-/** Throws a ComposeError, also if the project needs a build or a path of the user's machine. */
+/** Throws a ComposeError, even if the project needs a build or a path of the user's machine. */
 export function loadPasted(pasted: Pasted, secrets: readonly StoredSecret[]): Project {
   const fix = `run \`${applyCommand(pasted)}\` in the project's folder`;
   if (/^apiVersion:/m.test(pasted.file)) {
