@@ -95,11 +95,18 @@ describe("access to a running pod:", () => {
     const path = await kubectlPath();
     const env = { ...process.env, KUBECONFIG: await kubeconfig() };
     const child = spawn(path, ["attach", "-i", "-n", NS, "web", "-c", "cat"], { env });
-    let text = "";
+    let [text, errors, lines] = ["", "", 0];
     child.stdout.on("data", (piece: Buffer) => (text += piece.toString()));
-    child.stdin.write("said to cat\n");
+    child.stderr.on("data", (piece: Buffer) => (errors += piece.toString()));
     try {
-      await eventually("the input is echoed", () => expect(text).toBe("said to cat\n"));
+      // containerd connects stdin before stdout, so the echo of an early line may reach only the log.
+      await eventually("the input is echoed", () => {
+        child.stdin.write(`line ${++lines}\n`);
+        expect(text, errors).toMatch(/^line \d+\n/);
+      });
+      await eventually("no input is lost", async () =>
+        expect(await kubectl("logs", "-n", NS, "web", "-c", "cat")).toMatch(/^line 1\nline 2\n/),
+      );
     } finally {
       child.kill();
     }
