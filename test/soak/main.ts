@@ -10,7 +10,7 @@ import { allKept, expectAtMost, note } from "../bounds/report.ts";
 import { type ClusterStatus, HELLO, kubectl, settledStatus, triOk } from "../e2e/cluster.ts";
 import { fetchText } from "../e2e/http.ts";
 import { eventually } from "../e2e/process.ts";
-import { MEASURED_HOSTS, type Usage, readUsage } from "./usage.ts";
+import { HISTORY_LIMITS, MEASURED_HOSTS, type Usage, readUsage } from "./usage.ts";
 import { Writer } from "./writer.ts";
 
 const MINUTE_MS = 60_000;
@@ -45,6 +45,8 @@ function expectFlat(readings: readonly (readonly Usage[])[]): void {
 
 async function soak(minutes: number, prng: Prng): Promise<void> {
   await triOk("up", "-f", HELLO);
+  const settings = JSON.stringify({ data: HISTORY_LIMITS });
+  await kubectl("patch", "configmap", "trireme-settings", "-n", "kube-system", "--type", "merge", "-p", settings);
   const cluster = await settledStatus();
   await using writer = await Writer.start();
   const readings: Usage[][] = [];

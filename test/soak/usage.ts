@@ -1,6 +1,5 @@
 import { readdirSync } from "node:fs";
 import { dirname } from "node:path";
-import { clusterSettings } from "@trireme/api";
 import { memoryOf } from "../bench/memory/readings.ts";
 import { MIB } from "../bounds/report.ts";
 import type { ClusterStatus } from "../e2e/cluster.ts";
@@ -23,9 +22,10 @@ const descriptorLimit = (earlier: number): number => Math.ceil(earlier * 1.25) +
 /** The WAL grows and shrinks by segments of 64 MiB. */
 const SERVER_DISK_SLACK = 72 * MIB;
 const NODE_DISK_SLACK = 8 * MIB;
-const DEFAULTS = clusterSettings(undefined);
-/** The history grows up to its default limits. Its keys, checkpoint and directory are not part of them. */
-const HISTORY_BYTES = (DEFAULTS["history.changes-mib"] + DEFAULTS["history.events-mib"] + 2) * MIB;
+/** Limits that the writer exceeds within minutes. */
+export const HISTORY_LIMITS = { "history.changes-mib": "2", "history.events-mib": "1" };
+/** Includes 1 MiB for the keys, checkpoint and directory, which are not part of the limits. */
+const HISTORY_BYTES = Object.values(HISTORY_LIMITS).reduce((sum, mib) => sum + Number(mib), 1) * MIB;
 
 async function diskBytes(dir: string): Promise<number> {
   // `du` prints the total even if a file disappears while it runs.

@@ -1,3 +1,4 @@
+import { randomBytes } from "node:crypto";
 import { CONFIGMAPS, type ConfigMap } from "@trireme/api";
 import { hasCode, sleep } from "@trireme/base";
 import type { ApiClient, ResourceClient } from "@trireme/client";
@@ -6,6 +7,8 @@ import { adminClient } from "../e2e/following-client.ts";
 /** A fixed number of objects keeps the size of the data constant. */
 const OBJECTS = 60;
 const INTERVAL_MS = 1000;
+/** Random data in each write, which fills the history. */
+const PADDING_BYTES = 3072;
 
 /** Writes an increasing number to one of several ConfigMaps each second, and verifies each before overwriting it. */
 export class Writer {
@@ -50,7 +53,8 @@ export class Writer {
 
   private async write(name: string, number: number): Promise<void> {
     await this.verify(name);
-    const body = { apiVersion: "v1", kind: "ConfigMap", metadata: { name }, data: { number: String(number) } };
+    const data = { number: String(number), padding: randomBytes(PADDING_BYTES).toString("base64") };
+    const body = { apiVersion: "v1", kind: "ConfigMap", metadata: { name }, data };
     await this.maps.patch(name, { type: "apply", fieldManager: "soak", body });
     this.written.set(name, number);
     this.acknowledged += 1;
