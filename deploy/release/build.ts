@@ -46,7 +46,7 @@ const portable = [
   fileEntry("tri", readText("deploy/release/files/tri.sh"), 0o755),
   installer,
   ...common,
-  ...[...filesIn("deploy/systemd", /./), ...filesIn("docs", /\.md$/)].map(copy),
+  ...[...filesIn("deploy/systemd", /./), ...filesIn("docs", /\.md$/), ...filesIn("docs/images", /./)].map(copy),
   ...["deploy/README.md", "deploy/examples/demo/compose.yaml"].map(copy),
   ...bundles.map(readBundle),
   fileEntry("share/man/man1/tri.1.gz", gzipSync(runCli("dev", "man", "--as", version))),
