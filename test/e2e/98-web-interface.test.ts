@@ -165,6 +165,10 @@ it("edits a ConfigMap after it has shown the diff", async () => {
   await activate(button("Review changes"));
   await page.getByRole("dialog").locator(".cm-changedLine").getByText("winter").waitFor();
   expect((await getJson("configmap", "settings", "-n", SHOP)).data.THEME).toBeUndefined();
+  const collapsed = page.getByRole("dialog").locator(".cm-collapsedLines");
+  await collapsed.first().waitFor();
+  await activate(page.getByRole("dialog").getByRole("textbox"));
+  await expect.poll(() => collapsed.count()).toBe(0);
   await activate(button("Apply"));
   await shows("ConfigMap settings is updated.");
   expect((await getJson("configmap", "settings", "-n", SHOP)).data).toMatchObject({ THEME: "winter", CURRENCY: "CHF" });

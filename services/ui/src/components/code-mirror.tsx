@@ -1,7 +1,7 @@
 import { defaultKeymap, history, historyKeymap } from "@codemirror/commands";
 import { yaml } from "@codemirror/lang-yaml";
 import { HighlightStyle, syntaxHighlighting } from "@codemirror/language";
-import { unifiedMergeView } from "@codemirror/merge";
+import { uncollapseUnchanged, unifiedMergeView } from "@codemirror/merge";
 import { EditorState, type Extension } from "@codemirror/state";
 import { EditorView, highlightSpecialChars, keymap, lineNumbers, placeholder } from "@codemirror/view";
 import { tags } from "@lezer/highlight";
@@ -56,11 +56,21 @@ export function Editor({ label, initial, text = initial, example = "", onChange 
   return useEditor(text, label, extensions, [initial, onChange === undefined]);
 }
 
-/** The difference between two values, as YAML. */
+/** Shows the unchanged lines of a diff, which CodeMirror otherwise does only on a click. */
+function expandAll(view: EditorView): boolean {
+  const { doc } = view.state;
+  const effects = Array.from({ length: doc.lines }, (_, index) => uncollapseUnchanged.of(doc.line(index + 1).from));
+  view.dispatch({ effects });
+  return true;
+}
+
+/** The difference between two values, as YAML. Enter shows the unchanged lines. */
 export function Diff({ label, before, after }: { label: string; before: unknown; after: unknown }) {
   const [original, changed] = [toYaml(before), toYaml(after)];
   const extensions = (): Extension => [
     EditorState.readOnly.of(true),
+    keymap.of([{ key: "Enter", run: expandAll }]),
+    EditorState.phrases.of({ "$ unchanged lines": "$ unchanged lines (Enter shows them)" }),
     unifiedMergeView({ original, mergeControls: false, collapseUnchanged: { margin: 4, minSize: 4 } }),
   ];
   return useEditor(changed, label, extensions, [original, changed]);
