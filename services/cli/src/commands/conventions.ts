@@ -30,6 +30,7 @@ const GROUPS: Readonly<Record<string, readonly string[]>> = {
     "get",
     "describe",
     "why",
+    "trace",
     "open",
     "ui",
     "exec",

@@ -40,6 +40,7 @@ export const FAMILIES: readonly Family[] = [
   { names: ["ui"], load: async () => [(await import("./ui.ts")).uiCommand()] },
   { names: ["describe"], load: async () => [(await import("./describe.ts")).describeCommand()] },
   { names: ["why"], load: async () => [(await import("./why.ts")).whyCommand()] },
+  { names: ["trace"], load: async () => [(await import("./trace.ts")).traceCommand()] },
   { names: ["events"], load: async () => [(await import("./events.ts")).eventsCommand()] },
   { names: ["audit"], load: async () => [(await import("./audit.ts")).auditCommand()] },
   { names: ["top"], load: async () => [(await import("./top.ts")).topCommand()] },
