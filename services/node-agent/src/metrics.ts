@@ -2,7 +2,7 @@ import { X509Certificate } from "node:crypto";
 import type { Pod, PodStatus } from "@trireme/api";
 import type { Clock } from "@trireme/base";
 import type { Registry } from "@trireme/telemetry";
-import type { RuntimeIndex } from "./pods/runtime-index.ts";
+import type { RuntimeIndex } from "./runtime/runtime-index.ts";
 
 /** Agent metrics, named as in kubelet and kube-proxy so that existing dashboards work. */
 export class AgentMetrics {

@@ -1,7 +1,7 @@
 import type { Node, NodeCondition, NodeStatus, WireguardKey } from "@trireme/api";
 import { AGENT_LEVEL, LOCAL_PATH_ROOT, NODE_SHUTTING_DOWN, Quantity, WIREGUARD_KEY } from "@trireme/api";
-import type { Pressure } from "../eviction/pressure.ts";
-import { timeOf } from "../status/pod-status.ts";
+import type { Pressure } from "./eviction/pressure.ts";
+import { timeOf } from "../model/lifecycle/pod-status.ts";
 import type { Compute } from "./allocatable.ts";
 
 /** Machine properties, read once at startup. */
@@ -168,17 +168,4 @@ function conditionsOf(health: NodeHealth, last: NodeStatus | undefined, now: num
   ];
   const types = new Set(ours.map((condition) => condition.type));
   return [...(last?.conditions ?? []).filter((condition) => !types.has(condition.type)), ...ours];
-}
-
-/** Returns a status as text, for comparisons that ignore heartbeat times and the order of conditions. */
-export function withoutHeartbeats(status: Node["status"]): string {
-  const conditions = status?.conditions?.map((condition) => ({ ...condition, lastHeartbeatTime: "" }));
-  return JSON.stringify({ ...status, conditions: conditions?.toSorted((a, b) => (a.type < b.type ? -1 : 1)) });
-}
-
-/** Whether two versions of a Node differ only by the periodic status update of its agent. */
-export function isHeartbeat(old: Node, next: Node): boolean {
-  const textOf = ({ metadata: { uid, labels, annotations }, spec, status }: Node): string =>
-    JSON.stringify([uid, labels, annotations, spec]) + withoutHeartbeats(status);
-  return textOf(old) === textOf(next);
 }

@@ -16,7 +16,8 @@ import type { Logger } from "@trireme/telemetry";
 import type { ImageReport } from "./image-report.ts";
 import type { HealthReader } from "./machine.ts";
 import type { MachineFacts, NodeHealth } from "./node-object.ts";
-import { annotationsOf, labelsOf, newNode, nodeStatus, withoutHeartbeats } from "./node-object.ts";
+import { annotationsOf, labelsOf, newNode, nodeStatus } from "./node-object.ts";
+import { withoutHeartbeats } from "../model/heartbeats.ts";
 
 const LEASE_NAMESPACE = "kube-node-lease";
 const LEASE_SECONDS = 40;

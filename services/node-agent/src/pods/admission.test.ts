@@ -2,7 +2,7 @@ import type { Pod } from "@trireme/api";
 import { ManualClock } from "@trireme/base";
 import { describe, expect, it } from "vitest";
 import { PodAdmission } from "./admission.ts";
-import { portMappingsOf } from "./port-mappings.ts";
+import { portMappingsOf } from "../model/spec/port-mappings.ts";
 
 const podWith = (name: string, port: object, status: Pod["status"] = {}): Pod => ({
   metadata: { name, uid: name, namespace: "default" },

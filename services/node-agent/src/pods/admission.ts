@@ -1,10 +1,10 @@
 import type { Pod } from "@trireme/api";
 import type { Clock } from "@trireme/base";
 import { controllerUid } from "@trireme/scheduling";
-import type { EndFact, ResizeRefusal } from "./facts.ts";
-import type { PodEvents } from "./messages.ts";
+import type { EndFact, ResizeRefusal } from "../model/facts.ts";
+import type { PodEvents } from "../model/lifecycle/messages.ts";
 import { type AdmittingNode, rejectionOf, resizeRefusalOf } from "./rejection.ts";
-import { withReportedResources, withResourcesOf } from "./resize.ts";
+import { withReportedResources, withResourcesOf } from "../model/lifecycle/resize.ts";
 
 /**
  * How long admission is retried before a pod is rejected. Controllers replace rejected pods immediately, so without

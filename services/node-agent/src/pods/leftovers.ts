@@ -1,9 +1,9 @@
 import { readdir, rm } from "node:fs/promises";
 import { join } from "node:path";
 import type { Logger } from "@trireme/telemetry";
-import type { Volumes } from "../volumes/volumes.ts";
-import { uidOfLogDirectory } from "./cri-config.ts";
-import type { PodCgroups } from "./pod-cgroups.ts";
+import type { Volumes } from "../storage/volumes/volumes.ts";
+import { uidOfLogDirectory } from "../model/spec/cri-config.ts";
+import type { PodCgroups } from "../runtime/pod-cgroups.ts";
 
 /** Parameters of {@link removeLeftovers}. */
 export interface Leftovers {

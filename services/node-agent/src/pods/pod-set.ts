@@ -5,16 +5,16 @@ import type { Change, Informer } from "@trireme/controller";
 import type { RuntimeEvent } from "@trireme/cri";
 import type { Logger } from "@trireme/telemetry";
 import type { AgentMetrics } from "../metrics.ts";
-import type { Prober } from "../probes/prober.ts";
-import type { PodArchive } from "../records/pod-archive.ts";
-import type { PodRunner } from "../runner/pod-runner.ts";
-import type { StatusSink } from "../status/status-writer.ts";
-import { type EndFact, type NodeIdentity, type PodFacts, type RuntimePod, emptyRuntimePod } from "./facts.ts";
+import type { Prober } from "./probes/prober.ts";
+import type { PodArchive } from "./records/pod-archive.ts";
+import type { PodRunner } from "./runner/pod-runner.ts";
+import type { StatusSink } from "./status/status-writer.ts";
+import { type EndFact, type NodeIdentity, type PodFacts, type RuntimePod, emptyRuntimePod } from "../model/facts.ts";
 import type { ManifestStore } from "./manifest-store.ts";
-import type { PodActor, PodEffect, PodEvents, PodMessage } from "./messages.ts";
-import { type PodState, podBehaviour } from "./pod-behaviour.ts";
-import type { Owner, RuntimeIndex } from "./runtime-index.ts";
-import type { Step } from "./step.ts";
+import type { PodActor, PodEffect, PodEvents, PodMessage } from "../model/lifecycle/messages.ts";
+import { type PodState, podBehaviour } from "../model/lifecycle/pod-behaviour.ts";
+import type { Owner, RuntimeIndex } from "../runtime/runtime-index.ts";
+import type { Step } from "../model/step.ts";
 
 export interface PodSetOptions {
   readonly node: NodeIdentity;

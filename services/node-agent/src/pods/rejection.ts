@@ -9,9 +9,9 @@ import {
   podRequests,
   untoleratedTaint,
 } from "@trireme/scheduling";
-import type { Rejection, ResizeRefusal } from "./facts.ts";
-import { isCritical } from "./priority.ts";
-import { unsupported } from "./security.ts";
+import type { Rejection, ResizeRefusal } from "../model/facts.ts";
+import { isCritical } from "../model/priority.ts";
+import { unsupported } from "../model/spec/security.ts";
 
 /** Inputs to pod admission. */
 export interface AdmittingNode {

@@ -1,0 +1,20 @@
+import { type ContainerStatus, type Pod, isContainerCompleted, onSuccessOf } from "@trireme/api";
+import type { ContainerFact, PodFacts } from "../facts.ts";
+
+/** Returns the reported status of a container that has completed. It outlasts the sandbox, and thus a reboot. */
+export function reportedCompletion({ status }: Pod, name: string): ContainerStatus | undefined {
+  return status?.containerStatuses?.find((one) => one.name === name && isContainerCompleted(one));
+}
+
+/**
+ * Whether an exited container stays ended because of `ON_SUCCESS`. Many programs exit with 0 on SIGTERM, so this does
+ * not apply if the agent killed the container, or if it stopped with its sandbox.
+ */
+export function staysEnded(
+  { killing, pod, runtime }: Pick<PodFacts, "killing" | "runtime"> & { readonly pod: Pod },
+  ended: ContainerFact,
+): boolean {
+  if (ended.state !== "exited" || ended.exitCode !== 0 || onSuccessOf(pod, ended.name) === undefined) return false;
+  if (reportedCompletion(pod, ended.name) !== undefined) return true;
+  return killing[ended.id] === undefined && runtime.sandboxes.some(({ id, ready }) => ready && id === ended.sandboxId);
+}

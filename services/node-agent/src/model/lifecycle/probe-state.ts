@@ -1,0 +1,88 @@
+import type { Container, Probe } from "@trireme/api";
+import type { ProbeFact } from "../facts.ts";
+
+export type ProbeKind = "startup" | "readiness" | "liveness";
+
+/** Result of one probe attempt. `message` is used in the event emitted on failure. */
+export interface CheckResult {
+  readonly ok: boolean;
+  readonly message: string;
+  /** Message of an event that is emitted although the probe succeeded. */
+  readonly warning?: string;
+}
+
+/** State of one container probe. Times are monotonic milliseconds. */
+export interface ProbeState {
+  readonly kind: ProbeKind;
+  /** Consecutive counted successes (positive) or failures (negative). */
+  readonly row: number;
+  readonly result: "unknown" | "success" | "failure";
+  /** Failures before this time are ignored, so that fast retries do not reach `failureThreshold` early. */
+  readonly countFrom: number;
+  readonly nextAt: number;
+}
+
+/** Bounds of the shortened probe interval used until a probe succeeds, since most containers start quickly. */
+const QUICK_FIRST_MS = 50;
+const QUICK_LAST_MS = 500;
+
+const seconds = (value: number | undefined, fallback: number): number => (value ?? fallback) * 1000;
+
+/** Returns the probe of this kind, if the container has one. */
+export function probeOf(container: Container, kind: ProbeKind): Probe | undefined {
+  switch (kind) {
+    case "startup":
+      return container.startupProbe;
+    case "readiness":
+      return container.readinessProbe;
+    case "liveness":
+      return container.livenessProbe;
+  }
+}
+
+/** Returns a probe's initial state. `startedAt` is the container's start time on the monotonic clock. */
+export function beginProbe(kind: ProbeKind, probe: Probe, startedAt: number, now: number): ProbeState {
+  const delay = seconds(probe.initialDelaySeconds, 0);
+  // The first liveness check runs after one period: an early one has no benefit and would slow down the start.
+  const first = kind === "liveness" && delay === 0 ? seconds(probe.periodSeconds, 10) : delay;
+  const at = Math.max(now, startedAt + first);
+  return { kind, row: 0, result: "unknown", countFrom: at, nextAt: at };
+}
+
+export function afterCheck(state: ProbeState, probe: Probe, ok: boolean, now: number): ProbeState {
+  const period = seconds(probe.periodSeconds, 10);
+  const quick = state.kind !== "liveness" && state.result !== "success";
+  if (ok) {
+    const row = Math.max(0, state.row) + 1;
+    const enough = state.kind === "readiness" ? (probe.successThreshold ?? 1) : 1;
+    const result = row >= enough ? "success" : state.result;
+    return { ...state, row, result, countFrom: now + period, nextAt: now + period };
+  }
+  const pause = quick ? Math.min(period, quickPause(now - state.countFrom + period)) : period;
+  // Count at most one failure per probe period.
+  if (quick && now < state.countFrom) return { ...state, row: Math.min(0, state.row), nextAt: now + pause };
+  const row = Math.min(0, state.row) - 1;
+  const result = -row >= (probe.failureThreshold ?? 3) ? "failure" : state.result;
+  return { ...state, row, result, countFrom: now + period, nextAt: now + pause };
+}
+
+/** Returns the shortened probe interval: a tenth of the time waited so far, clamped to the bounds. */
+function quickPause(waited: number): number {
+  return Math.min(QUICK_LAST_MS, Math.max(QUICK_FIRST_MS, waited / 10));
+}
+
+/** Combines a container's probe states into one result. The startup probe gates readiness and liveness. */
+export function probeFact(container: Container, states: readonly ProbeState[]): ProbeFact {
+  const of = (kind: ProbeKind): ProbeState | undefined => states.find((state) => state.kind === kind);
+  const startup = of("startup");
+  const started = container.startupProbe === undefined || known(startup);
+  const ready = container.readinessProbe === undefined ? started : started && known(of("readiness"));
+  const liveness = of("liveness");
+  const failing = startup?.result === "failure" ? startup : liveness?.result === "failure" ? liveness : undefined;
+  if (failing === undefined) return { started, ready };
+  return { started, ready, failed: failing.kind === "startup" ? "startup" : "liveness" };
+}
+
+function known(state: ProbeState | undefined): boolean | undefined {
+  return state === undefined || state.result === "unknown" ? undefined : state.result === "success";
+}

@@ -1,0 +1,125 @@
+import { statfs } from "node:fs/promises";
+import { type Node, type Pod, registryOf } from "@trireme/api";
+import { type Clock, errorFrom, hasCode } from "@trireme/base";
+import type { Cri, Image } from "@trireme/cri";
+import type { Logger } from "@trireme/telemetry";
+import type { PodEvents } from "../../model/lifecycle/messages.ts";
+import { type CollectableImage, bytesToFree, collectableImages } from "./collectable-images.ts";
+import { REJECTED } from "./pull-advice.ts";
+import type { PullRecords } from "./pull-records.ts";
+import type { PushedImages } from "./pushed-images.ts";
+
+/** Interval between checks, as in kubelet. */
+const INTERVAL_MS = 300_000;
+
+/** Size and free space of a file system, in bytes. */
+export interface DiskSpace {
+  readonly total: number;
+  readonly free: number;
+}
+
+export interface ImageCollectorOptions {
+  readonly cri: Pick<Cri, "imageFsInfo" | "listContainers" | "listImages" | "pullImage" | "removeImage">;
+  readonly records: PullRecords;
+  readonly pushed: Pick<PushedImages, "names">;
+  /** The pods that are bound to this node. */
+  readonly pods: () => readonly Pod[];
+  readonly node: () => Node | undefined;
+  readonly readDisk?: (path: string) => Promise<DiskSpace>;
+  readonly events: PodEvents;
+  readonly clock: Clock;
+  readonly log: Logger;
+}
+
+/** Removes unused images while the disk is almost full, least recently used first. */
+export class ImageCollector {
+  private readonly options: ImageCollectorOptions;
+  private cancel: (() => void) | undefined;
+  private stopped = false;
+
+  constructor(options: ImageCollectorOptions) {
+    this.options = options;
+  }
+
+  start(): void {
+    const { clock, log } = this.options;
+    if (this.stopped) return;
+    this.cancel = clock.after(INTERVAL_MS, () => {
+      void this.collect()
+        .catch((error: unknown) => log.warn("image garbage collection failed", { err: errorFrom(error) }))
+        .then(() => this.start());
+    });
+  }
+
+  stop(): void {
+    this.stopped = true;
+    this.cancel?.();
+  }
+
+  /** Removes images until enough space is free. */
+  async collect(): Promise<void> {
+    const { clock, cri, events, log, node, records } = this.options;
+    const listedAt = clock.now();
+    const images = await cri.listImages();
+    records.prune(new Set(images.map(({ id }) => id)), listedAt);
+    const needed = bytesToFree(await this.readDisk());
+    if (needed === 0) return;
+    const unreachable = new Set<string>();
+    for (const image of await this.findCollectable(images)) {
+      if (!(await this.isReturnable(image, unreachable))) continue;
+      await cri.removeImage(image.id);
+      log.info("removed unused image", { image: image.name ?? image.id, bytes: image.bytes });
+      // The runtime frees unshared layers synchronously, so disk usage is already up to date.
+      if (bytesToFree(await this.readDisk(), "low") === 0) return;
+    }
+    const missing = bytesToFree(await this.readDisk(), "low");
+    const message = `Failed to garbage collect required amount of images: ${missing} bytes could not be freed. Images that are in use, were loaded manually or are not in a registry are kept.`;
+    const object = node();
+    if (object !== undefined) events.warning(object, "FreeDiskSpaceFailed", message);
+  }
+
+  private async findCollectable(images: readonly Image[]): Promise<readonly CollectableImage[]> {
+    const { clock, cri, pods, pushed, records } = this.options;
+    return collectableImages({
+      images,
+      containers: await cri.listContainers(),
+      pods: pods(),
+      pushed: pushed.names(),
+      recordOf: (id) => records.get(id),
+      now: clock.now(),
+    });
+  }
+
+  /**
+   * Whether the image could be pulled again after removal. The test pull fetches only the manifest, since the layers
+   * are still present.
+   */
+  private async isReturnable({ name }: CollectableImage, unreachable: Set<string>): Promise<boolean> {
+    // No pod can request an image without a name.
+    if (name === undefined) return true;
+    const registry = registryOf(name);
+    if (unreachable.has(registry)) return false;
+    try {
+      await this.options.cri.pullImage(name);
+      return true;
+    } catch (error) {
+      const { message } = errorFrom(error);
+      // An auth error shows that the registry is reachable. The original pull used a pod's credentials, which the agent
+      // may no longer have.
+      if (REJECTED.test(message)) return true;
+      if (!hasCode(error, "NotFound")) unreachable.add(registry);
+      return false;
+    }
+  }
+
+  private async readDisk(): Promise<DiskSpace> {
+    const { cri, readDisk = diskSpace } = this.options;
+    const path = (await cri.imageFsInfo())[0]?.fsId?.mountpoint;
+    return path === undefined ? { total: 0, free: 0 } : readDisk(path);
+  }
+}
+
+async function diskSpace(path: string): Promise<DiskSpace> {
+  const { bavail, blocks, bsize } = await statfs(path);
+  return { total: blocks * bsize, free: bavail * bsize };
+}

@@ -1,0 +1,147 @@
+import { mkdtempSync, rmSync } from "node:fs";
+import type { Pod } from "@trireme/api";
+import { ManualClock, TriremeError } from "@trireme/base";
+import { silentLogger } from "@trireme/telemetry";
+import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import type { ContainerFact, ImageFact } from "../../model/facts.ts";
+import { ImagePuller } from "./image-puller.ts";
+import { PullRecords } from "./pull-records.ts";
+
+const pod: Pod = { metadata: { name: "p", namespace: "ns", uid: "u" }, spec: { containers: [] } };
+const settle = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
+
+describe("ImagePuller", () => {
+  let dir: string;
+  let clock: ManualClock;
+  let events: string[];
+  /** Callbacks that complete or fail the in-flight pulls, by image. */
+  let running: Map<string, { resolve: (id: string) => void; reject: (error: Error) => void }>;
+  let calls: string[];
+  let local: Map<string, string>;
+  let isRuntimeDown: boolean;
+  /** Pushed images that are available from other nodes. */
+  let pushed: Map<string, string>;
+  let puller: ImagePuller;
+
+  beforeEach(() => {
+    dir = mkdtempSync("/tmp/image-puller-");
+    [clock, events, running, calls, local, isRuntimeDown] = [new ManualClock(0), [], new Map(), [], new Map(), false];
+    pushed = new Map();
+    const record = (_: unknown, reason: string, message: string): void => void events.push(`${reason}: ${message}`);
+    puller = new ImagePuller({
+      cri: {
+        imageStatus: async (name) => {
+          if (isRuntimeDown) throw new TriremeError("ServiceUnavailable", "no connection");
+          const id = local.get(name) ?? [...local.values()].find((one) => one === name);
+          const image = {
+            id: id!,
+            repoTags: [...local].flatMap(([tag, one]) => (one === id ? [tag] : [])),
+            repoDigests: [],
+            size: 1234n,
+            username: "",
+            pinned: false,
+          };
+          return id === undefined ? undefined : { ...image, uid: undefined, spec: undefined };
+        },
+        listDownloads: async () => [{ offset: 3n << 20n, total: 10n << 20n }],
+        pullImage: (name, credentials) => {
+          calls.push(credentials === undefined ? name : `${name} as ${credentials.username}`);
+          return new Promise((resolve, reject) => running.set(name, { resolve, reject }));
+        },
+      },
+      secrets: async () => undefined,
+      nodeCredentials: (image) => (image.startsWith("private") ? [{ username: "node", password: "expired" }] : []),
+      records: new PullRecords(`${dir}/pulls.json`, clock, silentLogger),
+      pushed: {
+        includes: (name) => name.startsWith("pushed"),
+        provide: async (name) => {
+          const id = pushed.get(name);
+          if (id === undefined) throw new TriremeError("NotFound", "no other node has it");
+          return { id, copied: true };
+        },
+      },
+      events: { normal: record, warning: record },
+      clock,
+    });
+  });
+  afterEach(() => rmSync(dir, { recursive: true }));
+
+  const ensure = (image: string, failures = 0, policy = "IfNotPresent"): Promise<ImageFact> =>
+    puller.ensure(pod, { type: "pullImage", image, policy, failures }, []);
+
+  it("backs off from 10 s to 5 minutes", async () => {
+    const delays: number[] = [];
+    for (const failures of [0, 1, 4, 5, 100]) {
+      const result = ensure("a:1", failures);
+      await settle();
+      running.get("a:1")!.reject(new TriremeError("NotFound", "no such image"));
+      const fact = await result;
+      expect(fact).toMatchObject({ state: "failed", reason: "ErrImagePull", failures: failures + 1 });
+      delays.push((fact as { retryAt: number }).retryAt);
+    }
+    expect(delays).toEqual([10_000, 20_000, 160_000, 300_000, 300_000]);
+    expect(events.slice(0, 3)).toEqual([
+      'Pulling: Pulling image "a:1"',
+      expect.stringMatching(/^Failed: Failed to pull image "a:1": no such image\. Check the name/),
+      "Failed: Error: ErrImagePull",
+    ]);
+  });
+
+  it("tries the node's credentials, then none, and reports the error of the former", async () => {
+    const result = ensure("private:1");
+    for (const message of ["401 Unauthorized", "anonymous pull failed"]) {
+      await settle();
+      running.get("private:1")!.reject(new TriremeError("InternalError", message));
+    }
+    expect(await result).toMatchObject({ message: expect.stringMatching(/^401 Unauthorized.*`docker login`/) });
+    expect(calls).toEqual(["private:1 as node", "private:1"]);
+  });
+
+  it("retries soon while the runtime restarts", async () => {
+    isRuntimeDown = true;
+    expect(await ensure("a:1", 3)).toMatchObject({ reason: "ImageInspectError", failures: 3, retryAt: 1000 });
+  });
+
+  it("shares pulls of one image, and runs three at once", async () => {
+    const results = ["a:1", "a:1", "b:1", "c:1", "d:1"].map((image) => ensure(image));
+    await settle();
+    expect(calls).toEqual(["a:1", "b:1", "c:1"]);
+    clock.advance(30_000);
+    await settle();
+    expect(events).toContain('Pulling: Image "d:1" is still waiting for other pulls to finish after 30s');
+    expect(events).toContain(
+      'Pulling: Still pulling image "a:1" after 30s: downloaded 3.0 of 10.0 MiB of the layers in progress',
+    );
+    for (const image of ["a:1", "b:1", "c:1", "d:1"]) {
+      clock.advance(1000);
+      local.set(image, `id-${image}`);
+      running.get(image)!.resolve(`id-${image}`);
+      await settle();
+    }
+    expect((await Promise.all(results)).map((fact) => fact.state)).toEqual(results.map(() => "present"));
+    expect(events.at(-1)).toBe(
+      'Pulled: Successfully pulled image "d:1" in 3.0s (34.0s including waiting). Image size: 1234 bytes.',
+    );
+    const { length } = events;
+    clock.advance(3_600_000);
+    await settle();
+    expect(events).toHaveLength(length);
+  });
+
+  it.each(["IfNotPresent", "Always", "Never"])("provides a pushed image without a registry (%s)", async (policy) => {
+    pushed.set("pushed:latest", "sha256:1");
+    expect(await ensure("pushed:latest", 0, policy)).toEqual({ state: "present", ref: "sha256:1" });
+    expect(calls).toEqual([]);
+  });
+
+  it("requests no registry for a pushed image that no node has, and keeps restarting its containers", async () => {
+    const fact = await ensure("pushed:1");
+    expect(fact).toMatchObject({ state: "failed", reason: "ErrImagePull" });
+    expect((fact as { message: string }).message).toContain("tri image push");
+    local.set("pushed:1", "sha256:1");
+    const step = { type: "pullImage", image: "pushed:1", policy: "Always", failures: 0 } as const;
+    const container = { imageRef: "sha256:1" } as ContainerFact;
+    expect(await puller.ensure(pod, step, [container])).toEqual({ state: "present", ref: "sha256:1" });
+    expect(calls).toEqual([]);
+  });
+});

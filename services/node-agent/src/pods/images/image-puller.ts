@@ -1,0 +1,271 @@
+import { type Pod, type Secret, isImageName, projectImageName, projectOfImage } from "@trireme/api";
+import { type Clock, Semaphore, type TriremeError, errorFrom, hasCode } from "@trireme/base";
+import type { Cri } from "@trireme/cri";
+import type { ContainerFact, ImageFact } from "../../model/facts.ts";
+import type { PodEvents } from "../../model/lifecycle/messages.ts";
+import type { StepOf } from "../../model/step.ts";
+import type { Credentials, PullCredential } from "./keyring.ts";
+import { pullAdvice } from "./pull-advice.ts";
+import { reportProgress } from "./pull-progress.ts";
+import type { PullRecords } from "./pull-records.ts";
+import type { PushedImages } from "./pushed-images.ts";
+import { type SecretReader, podCredentials } from "./pull-secrets.ts";
+
+/** Backoff between two pulls of one image, as in kubelet: 10 s doubling to 5 minutes. */
+const FIRST_MS = 10_000;
+const LAST_MS = 300_000;
+/** Maximum number of concurrent image pulls. More would only compete for bandwidth. */
+const MAX_PULLS = 3;
+
+type FailedImage = Extract<ImageFact, { state: "failed" }>;
+type Failure = Pick<FailedImage, "reason" | "message">;
+
+/** A completed pull. `startedAt` is the monotonic time at which it left the queue. */
+interface Pulled {
+  readonly id: string;
+  readonly startedAt: number;
+}
+
+/** An image on this node. `isAccessible` means that the pod may use it without image pull secrets. */
+interface LocalImage {
+  readonly id: string;
+  /** Whether any of the pod's containers has already used the image. */
+  readonly isUsed: boolean;
+  readonly isAccessible: boolean;
+}
+
+const FAILURE_EVENTS: Readonly<Record<FailedImage["reason"], string>> = {
+  ErrImagePull: "Failed",
+  ErrImageNeverPull: "ErrImageNeverPull",
+  ImageInspectError: "InspectFailed",
+  InvalidImageName: "InspectFailed",
+};
+
+export interface ImagePullerOptions {
+  readonly cri: Pick<Cri, "imageStatus" | "listDownloads" | "pullImage">;
+  readonly secrets: SecretReader;
+  /** Returns the node's own credentials for an image. */
+  readonly nodeCredentials: (image: string) => readonly Credentials[];
+  readonly records: PullRecords;
+  readonly pushed: Pick<PushedImages, "includes" | "provide">;
+  readonly events: PodEvents;
+  readonly clock: Clock;
+}
+
+/**
+ * Ensures that pods' images are present and emits the related events. Concurrent requests for the same image and
+ * credentials share one pull.
+ */
+export class ImagePuller {
+  private readonly options: ImagePullerOptions;
+  private readonly semaphore = new Semaphore(MAX_PULLS);
+  private readonly pulls = new Map<string, Promise<Pulled>>();
+  /** Images whose pull has started. */
+  private readonly active = new Set<string>();
+
+  constructor(options: ImagePullerOptions) {
+    this.options = options;
+  }
+
+  /**
+   * Ensures that the image is present, pulling it if the pull policy requires. `containers` lists all instances of the
+   * pod's containers.
+   */
+  async ensure(pod: Pod, step: StepOf<"pullImage">, containers: readonly ContainerFact[]): Promise<ImageFact> {
+    const { clock, events } = this.options;
+    const { failures } = step;
+    const found = await this.find(pod, step, containers);
+    if (typeof found === "string") return { state: "present", ref: found };
+    const { reason, message } = found;
+    const isPull = reason === "ErrImagePull";
+    events.warning(pod, FAILURE_EVENTS[reason], isPull ? `Failed to pull image "${step.image}": ${message}` : message);
+    events.warning(pod, "Failed", `Error: ${reason}`);
+    const failedAt = clock.now();
+    // Retry without backoff: the runtime is probably restarting, which takes less than a second.
+    if (reason === "ImageInspectError")
+      return { ...found, state: "failed", failures, failedAt, retryAt: failedAt + 1000 };
+    const retryAt = failedAt + Math.min(LAST_MS, FIRST_MS * 2 ** Math.min(failures, 10));
+    return { ...found, state: "failed", failures: failures + 1, failedAt, retryAt };
+  }
+
+  /** Returns the ID of the image that a new pod of a namespace with these pull secrets would get. Emits no events. */
+  resolve(namespace: string, image: string, policy: string, secrets: readonly Secret[]): Promise<string | Failure> {
+    const imagePullSecrets = secrets.map(({ metadata: { name } }) => ({ name }));
+    const pod = { metadata: { name: "", namespace }, spec: { containers: [], imagePullSecrets } };
+    return this.find(pod, { image, policy }, [], {
+      events: { normal: () => undefined, warning: () => undefined },
+      secrets: async (_, name) => secrets.find(({ metadata }) => metadata.name === name),
+    });
+  }
+
+  private async find(
+    pod: Pod,
+    { image, policy }: Pick<StepOf<"pullImage">, "image" | "policy">,
+    containers: readonly ContainerFact[],
+    { events, secrets }: Pick<ImagePullerOptions, "events" | "secrets"> = this.options,
+  ): Promise<string | Failure> {
+    const { clock, cri, pushed, records } = this.options;
+    if (!isImageName(image)) {
+      const why = `couldn't parse image name "${image}": must be [HOST/]NAME[:TAG] in lower case`;
+      return { reason: "InvalidImageName", message: `Failed to apply default image tag "${image}": ${why}` };
+    }
+    const { namespace = "default" } = pod.metadata;
+    const owner = projectOfImage(image);
+    if (owner !== undefined && owner !== namespace) {
+      return { reason: "ErrImagePull", message: `only pods of the namespace "${owner}" may use its images` };
+    }
+    const own = projectImageName(namespace, image);
+    if (owner !== undefined || pushed.includes(own)) return this.findPushed(pod, own, containers, events);
+    if (pushed.includes(image)) return this.findPushed(pod, image, containers, events);
+    let local: LocalImage | undefined;
+    try {
+      if (policy !== "Always") local = await this.findLocal(image, containers);
+    } catch (error) {
+      const message = `Failed to inspect image "${image}": ${errorFrom(error).message}`;
+      return { reason: "ImageInspectError", message };
+    }
+    let credentials: readonly PullCredential[] = [];
+    try {
+      if (local?.isAccessible !== true) credentials = await podCredentials(pod, image, secrets, events);
+      if (local !== undefined && (local.isAccessible || this.isAccessible(local.id, image, credentials))) {
+        records.use(local.id);
+        events.normal(pod, "Pulled", `Container image "${image}" already present on machine`);
+        return local.id;
+      }
+      if (policy === "Never") {
+        // Use the same message for missing and unauthorized images, to avoid revealing which images are present.
+        const why = `Container image "${image}" is not present with pull policy of Never`;
+        return { reason: "ErrImageNeverPull", message: `${why}: push it to the nodes with \`tri image push\`` };
+      }
+      events.normal(pod, "Pulling", `Pulling image "${image}"`);
+      const requestedAt = clock.monotonic();
+      const stopReports = reportProgress(image, {
+        cri,
+        clock,
+        isWaiting: () => !this.active.has(image),
+        report: (message) => events.normal(pod, "Pulling", message),
+      });
+      const { id, startedAt } = await this.pull(image, credentials).finally(stopReports);
+      const now = clock.monotonic();
+      const took = `${seconds(now - Math.max(requestedAt, startedAt))} (${seconds(now - requestedAt)} including waiting)`;
+      const size = (await cri.imageStatus(id))?.size ?? 0n;
+      events.normal(pod, "Pulled", `Successfully pulled image "${image}" in ${took}. Image size: ${size} bytes.`);
+      return id;
+    } catch (error) {
+      return { reason: "ErrImagePull", message: await this.messageOf(pod, image, error, credentials) };
+    }
+  }
+
+  /**
+   * Resolves a pushed image. It is never pulled from a registry, whatever the pull policy, because a third party could
+   * own the same name there.
+   */
+  private async findPushed(
+    pod: Pod,
+    image: string,
+    containers: readonly ContainerFact[],
+    events: PodEvents,
+  ): Promise<string | Failure> {
+    const { clock, pushed } = this.options;
+    const requestedAt = clock.monotonic();
+    try {
+      const { copied, id } = await pushed.provide(image);
+      const took = seconds(clock.monotonic() - requestedAt);
+      const message = copied
+        ? `Successfully copied pushed image "${image}" from other nodes in ${took}`
+        : `Container image "${image}" already present on machine`;
+      events.normal(pod, "Pulled", message);
+      return id;
+    } catch (error) {
+      // Fall back to the local image that the pod already used, so that its containers can restart while no other node
+      // is reachable.
+      const local = await this.findLocal(image, containers).catch(() => undefined);
+      if (local?.isUsed === true) return local.id;
+      const fix = "push it again with `tri image push`";
+      return { reason: "ErrImagePull", message: `${errorFrom(error).message}: ${fix}` };
+    }
+  }
+
+  private async findLocal(image: string, containers: readonly ContainerFact[]): Promise<LocalImage | undefined> {
+    const found = await this.options.cri.imageStatus(image);
+    if (found === undefined) return undefined;
+    const { id, repoDigests, repoTags } = found;
+    // Skip the credential check for an image that the pod already used, so that its containers can restart during an
+    // apiserver outage.
+    const isUsed = containers.some(({ imageRef }) => imageRef === id || repoDigests.includes(imageRef));
+    const names = [...repoTags, ...repoDigests];
+    // The runtime also finds an image by its ID. That must not expose a namespace's image, even after its removal.
+    if (!isUsed && names.every((name) => projectOfImage(name) !== undefined)) return undefined;
+    const wasLoaded = this.options.records.wasLoaded(id, image, names);
+    return { id, isUsed, isAccessible: isUsed || wasLoaded || this.isAccessible(id, image, []) };
+  }
+
+  private isAccessible(id: string, image: string, credentials: readonly PullCredential[]): boolean {
+    const secrets = credentials.map(({ secret }) => secret);
+    return this.options.records.isAccessible(id, image, secrets);
+  }
+
+  private pull(image: string, credentials: readonly PullCredential[]): Promise<Pulled> {
+    const key = [image, ...credentials.map(({ secret }) => `${secret.uid}/${secret.hash}`)].join(" ");
+    const running = this.pulls.get(key);
+    if (running !== undefined) return running;
+    const started = this.semaphore.run(() => this.pullNow(image, credentials)).finally(() => this.pulls.delete(key));
+    this.pulls.set(key, started);
+    return started;
+  }
+
+  private async pullNow(image: string, credentials: readonly PullCredential[]): Promise<Pulled> {
+    const startedAt = this.options.clock.monotonic();
+    this.active.add(image);
+    try {
+      return { id: await this.tryAll(image, credentials), startedAt };
+    } finally {
+      this.active.delete(image);
+    }
+  }
+
+  /**
+   * Pulls with the first credentials that the registry accepts: the pod's, then the node's. A pod without credentials
+   * also tries an anonymous pull, so that an expired token of the node does not block public images.
+   */
+  private async tryAll(image: string, credentials: readonly PullCredential[]): Promise<string> {
+    const { cri, nodeCredentials, records } = this.options;
+    const attempts: readonly Partial<PullCredential>[] = [
+      ...credentials,
+      ...nodeCredentials(image).map((own) => ({ credentials: own })),
+      ...(credentials.length === 0 ? [{}] : []),
+    ];
+    records.begin(image);
+    let failure: TriremeError | undefined;
+    for (const attempt of attempts) {
+      try {
+        const id = await cri.pullImage(image, attempt.credentials);
+        records.succeeded(image, id, attempt.secret);
+        return id;
+      } catch (error) {
+        // The error of an attempt with credentials is the more precise one.
+        if (failure === undefined || attempt.credentials !== undefined) failure = errorFrom(error);
+        if (hasCode(failure, "Timeout") || hasCode(failure, "ServiceUnavailable")) break;
+      }
+    }
+    records.failed(image);
+    throw failure!;
+  }
+
+  private async messageOf(
+    pod: Pod,
+    image: string,
+    thrown: unknown,
+    credentials: readonly PullCredential[],
+  ): Promise<string> {
+    const error = errorFrom(thrown);
+    const local = await this.options.cri.imageStatus(image).catch(() => undefined);
+    const isLocal = local !== undefined && this.isAccessible(local.id, image, credentials);
+    const used = [...new Set(credentials.map(({ secret }) => secret.name))];
+    const given = (pod.spec.imagePullSecrets ?? []).flatMap(({ name }) => (name ? [name] : []));
+    const usedNode = this.options.nodeCredentials(image).length > 0;
+    return `${error.message}. ${pullAdvice({ image, error, isLocal, used, usedNode, given })}.`;
+  }
+}
+
+const seconds = (ms: number): string => `${(ms / 1000).toFixed(1)}s`;

@@ -1,0 +1,62 @@
+import { IMAGES_PATH, type Node, PROJECT_IMAGES_PATH } from "@trireme/api";
+import type { Clock } from "@trireme/base";
+import { ContentStore, type Cri } from "@trireme/cri";
+import type { Logger, PathHandler, ServingTls } from "@trireme/telemetry";
+import type { ConfigWatcher } from "../../cluster/config-watch.ts";
+import { BlobUploads } from "./blob-uploads.ts";
+import { ImageHandler } from "./image-handler.ts";
+import { ImageInspector } from "./image-inspector.ts";
+import type { ImagePuller } from "./image-puller.ts";
+import { Peers } from "./peers.ts";
+import { ProjectUploads } from "./project-uploads.ts";
+import { PushedImages } from "./pushed-images.ts";
+
+export interface ImageSharingOptions {
+  readonly node: string;
+  readonly criSocket: string;
+  readonly cri: Pick<Cri, "imageStatus" | "listContainers" | "listDownloads">;
+  readonly resolve: ImagePuller["resolve"];
+  readonly nodes: { get(namespace: string, name: string): Node | undefined; list(): readonly Node[] };
+  readonly tls: ServingTls;
+  readonly watcher: ConfigWatcher;
+  /** Path of the file that caches the list of pushed images. */
+  readonly file: string;
+  readonly clock: Clock;
+  readonly log: Logger;
+}
+
+/** Receives pushed images, shares them with other nodes, and inspects images. */
+export class ImageSharing {
+  readonly images: PushedImages;
+  readonly handlers: readonly PathHandler[];
+  private readonly projects: ProjectUploads;
+  private readonly store: ContentStore;
+  private readonly uploads: BlobUploads;
+
+  constructor(options: ImageSharingOptions) {
+    const { clock, criSocket, nodes } = options;
+    const store = new ContentStore(criSocket);
+    this.store = store;
+    this.uploads = new BlobUploads(store, clock);
+    this.images = new PushedImages({ ...options, store, peers: new Peers(options) });
+    const { images, uploads } = this;
+    this.projects = new ProjectUploads({ store, images, clock });
+    const inspector = new ImageInspector({ ...options, store, images });
+    const handler = new ImageHandler({ store, uploads, projects: this.projects, inspector, images, nodes });
+    this.handlers = [
+      { prefix: IMAGES_PATH, handle: handler.handle.bind(handler) },
+      { prefix: PROJECT_IMAGES_PATH, handle: handler.handleProject.bind(handler) },
+    ];
+  }
+
+  start(): void {
+    this.images.start();
+  }
+
+  stop(): void {
+    this.images.stop();
+    this.uploads.stop();
+    this.projects.stop();
+    this.store.close();
+  }
+}

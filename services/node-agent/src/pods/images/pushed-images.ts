@@ -1,0 +1,199 @@
+import { PUSHED_IMAGES_CONFIGMAP, projectOfImage, pushedImages, referenceOf } from "@trireme/api";
+import { type Clock, Semaphore, TriremeError, errorFrom, sleep } from "@trireme/base";
+import type { ContentStore, Cri } from "@trireme/cri";
+import type { Logger } from "@trireme/telemetry";
+import { LiveConfig } from "../../cluster/live-config.ts";
+import type { ConfigWatcher } from "../../cluster/config-watch.ts";
+import { MAX_JSON_BYTES, readManifest, referenceLabels } from "./manifest.ts";
+import type { Peers } from "./peers.ts";
+
+/**
+ * containerd label that marks pushed images and their blobs. Other nodes may copy only labeled blobs. Pulled blobs are
+ * not labeled, since they may be private.
+ */
+const PUSHED = "trireme.io/pushed";
+export const SHARED = { [PUSHED]: "true" };
+
+/** Returns the label of the blobs that a namespace may use in its images. */
+export function ownedBy(namespace: string): Record<string, string> {
+  return { [`trireme.io/project.${namespace}`]: "true" };
+}
+
+/** Interval between sweeps for images that are no longer listed. */
+const CLEANUP_MS = 60_000;
+
+/** Whether a blob with these labels belongs to a pushed image. */
+export function isShared(labels: Readonly<Record<string, string>>): boolean {
+  return PUSHED in labels;
+}
+
+/** Timeout for a new image to appear in the runtime or the watched ConfigMap. Usually takes a few milliseconds. */
+const SETTLE_MS = 10_000;
+const POLL_MS = 20;
+
+export interface PushedImagesOptions {
+  readonly cri: Pick<Cri, "imageStatus" | "listContainers">;
+  readonly store: ContentStore;
+  readonly peers: Pick<Peers, "list" | "read">;
+  readonly watcher: ConfigWatcher;
+  /** Path of the file that caches the list of pushed images. */
+  readonly file: string;
+  readonly clock: Clock;
+  readonly log: Logger;
+}
+
+/** An image on this node. */
+export interface ProvidedImage {
+  readonly id: string;
+  /** Whether this call had to copy the image from other nodes. */
+  readonly copied: boolean;
+}
+
+/** Manages images that were pushed to the nodes. Missing images are copied from other nodes. */
+export class PushedImages {
+  private readonly options: PushedImagesOptions;
+  private readonly record: LiveConfig<ReadonlyMap<string, string>>;
+  /** In-flight copies, keyed by image name and digest. */
+  private readonly copies = new Map<string, Promise<string>>();
+  /** Serializes copies, because images share layers and containerd allows only one writer per blob. */
+  private readonly semaphore = new Semaphore(1);
+  private cancel: (() => void) | undefined;
+  private stopped = false;
+
+  constructor(options: PushedImagesOptions) {
+    this.options = options;
+    this.record = new LiveConfig({ ...options, configMap: PUSHED_IMAGES_CONFIGMAP, parse: pushedImages });
+  }
+
+  start(): void {
+    // Clean up only after the first watch event: until then the list may be incomplete.
+    this.record.onChange(() => void this.removeUnlisted());
+    this.record.start();
+  }
+
+  stop(): void {
+    this.stopped = true;
+    this.cancel?.();
+    this.record.stop();
+  }
+
+  /** Whether the image is in the list. */
+  includes(image: string): boolean {
+    return this.record.current.has(referenceOf(image));
+  }
+
+  /** Returns the full names of all pushed images. */
+  names(): Iterable<string> {
+    return this.record.current.keys();
+  }
+
+  /** Returns the full name and the manifest digest of each pushed image. */
+  entries(): Iterable<[string, string]> {
+    return this.record.current.entries();
+  }
+
+  /** Waits until the image is listed as pushed with this manifest digest, then ensures it is on this node. */
+  async expect(image: string, digest: string): Promise<ProvidedImage> {
+    const name = referenceOf(image);
+    await this.until(`${name}@${digest} is in the list of pushed images`, async () => {
+      return this.record.current.get(name) === digest || undefined;
+    });
+    return this.provide(image);
+  }
+
+  /** Ensures a pushed image is on this node, copying it from peers if it is missing or outdated. */
+  async provide(image: string): Promise<ProvidedImage> {
+    const { cri, store } = this.options;
+    const name = referenceOf(image);
+    const digest = this.record.current.get(name);
+    if (digest === undefined) throw new TriremeError("NotFound", `image "${image}" was not pushed`);
+    if ((await store.manifestOf(name))?.digest === digest) {
+      const found = await cri.imageStatus(name);
+      if (found !== undefined) return { id: found.id, copied: false };
+    }
+    const key = `${name}@${digest}`;
+    const running =
+      this.copies.get(key) ?? this.semaphore.run(() => this.copy(name, digest)).finally(() => this.copies.delete(key));
+    this.copies.set(key, running);
+    return { id: await running, copied: true };
+  }
+
+  /** Removes images that are no longer in the list, once no container uses them. */
+  private async removeUnlisted(): Promise<void> {
+    const { clock, cri, log, store } = this.options;
+    this.cancel?.();
+    try {
+      for (const name of await store.namesWith(PUSHED)) {
+        if (this.record.current.has(name)) continue;
+        const image = await cri.imageStatus(name);
+        const containers = await cri.listContainers();
+        if (containers.some(({ imageRef }) => imageRef === image?.id)) continue;
+        await store.untag(name);
+        log.info("removed pushed image", { image: name });
+      }
+    } catch (thrown) {
+      log.warn("failed to remove pushed images", { err: errorFrom(thrown) });
+    }
+    this.cancel?.();
+    if (!this.stopped) this.cancel = clock.after(CLEANUP_MS, () => void this.removeUnlisted());
+  }
+
+  /** Copies an image from peers and returns its ID. */
+  private async copy(name: string, digest: string): Promise<string> {
+    const { cri, log, store } = this.options;
+    await store.createLease(digest);
+    await this.fetch(digest, MAX_JSON_BYTES, digest);
+    const { manifest, size } = await readManifest(store, digest);
+    const blobs = [manifest.config, ...manifest.layers];
+    for (const blob of blobs) await this.fetch(blob.digest, blob.size, digest);
+    const project = projectOfImage(name);
+    const labels = { ...SHARED, ...(project !== undefined && ownedBy(project)) };
+    for (const blob of blobs) await store.label(blob.digest, labels);
+    await store.label(digest, { ...labels, ...referenceLabels(manifest) });
+    await store.tag(name, { mediaType: manifest.mediaType, digest, size: BigInt(size) }, SHARED);
+    const id = manifest.config.digest;
+    await this.until(`the runtime lists ${name}`, async () => (await cri.imageStatus(name))?.id === id || undefined);
+    await store.deleteLease(digest);
+    log.info("installed pushed image", { image: name, digest });
+    return id;
+  }
+
+  /** Copies a blob from another node, unless this node has it. */
+  private async fetch(digest: string, maxBytes: number, lease: string): Promise<void> {
+    const { peers, store } = this.options;
+    const failures: string[] = [];
+    const remaining = [...peers.list()];
+    for (;;) {
+      // Each peer needs a new writer: a digest mismatch closes the writer and discards its data.
+      const writer = await store.openWriter(digest, lease);
+      if (writer === undefined) return;
+      const peer = remaining.shift();
+      try {
+        if (peer === undefined) break;
+        for await (const chunk of peers.read(peer, digest, writer.offset)) {
+          if (writer.offset >= maxBytes) break;
+          await writer.write(chunk.subarray(0, maxBytes - writer.offset));
+        }
+        await writer.commit();
+        return;
+      } catch (thrown) {
+        failures.push(`${peer?.metadata.name}: ${errorFrom(thrown).message}`);
+      } finally {
+        await writer.close();
+      }
+    }
+    const tried = failures.length === 0 ? "no other node is Ready" : failures.join("; ");
+    throw new TriremeError("NotFound", `no other node has ${digest} of the pushed image (${tried})`);
+  }
+
+  private async until<T>(condition: string, find: () => Promise<T | undefined>): Promise<T> {
+    const { clock } = this.options;
+    const deadline = clock.monotonic() + SETTLE_MS;
+    for (;;) {
+      const found = await find();
+      if (found !== undefined) return found;
+      if (clock.monotonic() > deadline) throw new TriremeError("Timeout", `timed out waiting until ${condition}`);
+      await sleep(POLL_MS);
+    }
+  }
+}

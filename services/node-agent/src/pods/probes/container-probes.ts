@@ -1,0 +1,171 @@
+import { type Container, PROBE_PORTS, type Pod, type Probe } from "@trireme/api";
+import type { Clock } from "@trireme/base";
+import type { Cri } from "@trireme/cri";
+import type { PostMortem } from "@trireme/history";
+import type { ContainerFact } from "../../model/facts.ts";
+import type { PodActor, PodEvents } from "../../model/lifecycle/messages.ts";
+import { check, portsIn } from "./checks.ts";
+import {
+  type ProbeKind,
+  type ProbeState,
+  afterCheck,
+  beginProbe,
+  probeFact,
+  probeOf,
+} from "../../model/lifecycle/probe-state.ts";
+
+/** Number of failed probes that are kept for a container's post-mortem. */
+const KEPT_FAILURES = 5;
+
+/** Success and failure counts for one container probe. */
+export interface ProbeTally {
+  readonly namespace: string;
+  readonly pod: string;
+  readonly uid: string;
+  readonly container: string;
+  readonly kind: ProbeKind;
+  successful: number;
+  failed: number;
+}
+
+export interface ProbeDependencies {
+  readonly cri: Cri;
+  readonly events: PodEvents;
+  readonly clock: Clock;
+}
+
+/** The running container that is probed. */
+export interface ProbeTarget {
+  readonly pod: Pod;
+  readonly container: Container;
+  readonly running: ContainerFact;
+  readonly ip: string;
+}
+
+/** Runs the probes of one running container and reports changed results to the pod's actor. */
+export class ContainerProbes {
+  private readonly dependencies: ProbeDependencies;
+  private readonly target: ProbeTarget;
+  private readonly states = new Map<ProbeKind, ProbeState>();
+  private readonly timers = new Map<ProbeKind, () => void>();
+  private readonly counts = new Map<ProbeKind, ProbeTally>();
+  private recentFailures: PostMortem["probeFailures"] = [];
+  private actor: PodActor;
+  private reported = "";
+  private stopped = false;
+  private isTerminating = false;
+
+  constructor(dependencies: ProbeDependencies, target: ProbeTarget, actor: PodActor) {
+    this.dependencies = dependencies;
+    this.target = target;
+    this.actor = actor;
+  }
+
+  get uid(): string {
+    return this.target.pod.metadata.uid ?? "";
+  }
+
+  get tallies(): ProbeTally[] {
+    return [...this.counts.values()];
+  }
+
+  /** The latest failed probes, oldest first. */
+  get failures(): PostMortem["probeFailures"] {
+    return this.recentFailures;
+  }
+
+  start(): void {
+    if (this.target.container.startupProbe === undefined) {
+      this.begin("readiness");
+      this.begin("liveness");
+    } else {
+      this.begin("startup");
+    }
+    this.report();
+  }
+
+  stop(): void {
+    this.stopped = true;
+    for (const cancel of this.timers.values()) cancel();
+  }
+
+  /** Stops all but the readiness probe, which decides whether a terminating pod still serves. */
+  terminate(): void {
+    this.isTerminating = true;
+    for (const [kind, cancel] of this.timers) if (kind !== "readiness") cancel();
+  }
+
+  /** Switches reporting to `actor` and resends the current results, since a restarted actor has lost them. */
+  reportTo(actor: PodActor): void {
+    this.actor = actor;
+    this.reported = "";
+    this.report();
+  }
+
+  private begin(kind: ProbeKind): void {
+    const { clock } = this.dependencies;
+    const probe = probeOf(this.target.container, kind);
+    if (probe === undefined || this.states.has(kind)) return;
+    // Convert the runtime's wall-clock start time to monotonic time.
+    const startedAt = clock.monotonic() - Math.max(0, clock.now() - this.target.running.startedAt);
+    this.schedule(kind, probe, beginProbe(kind, probe, startedAt, clock.monotonic()));
+  }
+
+  private schedule(kind: ProbeKind, probe: Probe, state: ProbeState): void {
+    const { clock } = this.dependencies;
+    this.states.set(kind, state);
+    const delay = Math.max(0, state.nextAt - clock.monotonic());
+    this.timers.set(
+      kind,
+      clock.after(delay, () => void this.check(kind, probe, state)),
+    );
+  }
+
+  private async check(kind: ProbeKind, probe: Probe, state: ProbeState): Promise<void> {
+    const { clock, cri, events } = this.dependencies;
+    const { pod, container, running, ip } = this.target;
+    const ports = portsIn(pod.metadata.annotations?.[PROBE_PORTS + container.name]);
+    const result = await check(probe, { cri, container, containerId: running.id, ip, ports });
+    if (this.stopped || (this.isTerminating && kind !== "readiness")) return;
+    this.count(kind, result.ok);
+    const name = `${kind[0]!.toUpperCase()}${kind.slice(1)} probe`;
+    // A terminating container is expected to fail its probe.
+    if (!result.ok && !this.isTerminating) {
+      events.warning(pod, "Unhealthy", `${name} failed: ${result.message}`);
+      const failure = { time: clock.now(), probe: kind, message: result.message };
+      this.recentFailures = [...this.recentFailures, failure].slice(-KEPT_FAILURES);
+    }
+    if (result.warning !== undefined) events.warning(pod, "ProbeWarning", `${name} warning: ${result.warning}`);
+    const next = afterCheck(state, probe, result.ok, clock.monotonic());
+    if (kind !== "startup" || next.result === "unknown") {
+      this.schedule(kind, probe, next);
+    } else {
+      this.states.set(kind, next);
+      if (next.result === "success") {
+        this.begin("readiness");
+        this.begin("liveness");
+      }
+    }
+    this.report();
+  }
+
+  private count(kind: ProbeKind, ok: boolean): void {
+    const { pod, container } = this.target;
+    const { namespace = "default", name } = pod.metadata;
+    const tally = this.counts.get(kind) ?? {
+      ...{ namespace, pod: name, uid: this.uid, container: container.name, kind },
+      ...{ successful: 0, failed: 0 },
+    };
+    tally[ok ? "successful" : "failed"] += 1;
+    this.counts.set(kind, tally);
+  }
+
+  private report(): void {
+    const { container, running } = this.target;
+    const fact = probeFact(container, [...this.states.values()]);
+    const text = JSON.stringify(fact);
+    if (text === this.reported) return;
+    this.reported = text;
+    this.actor.send({ type: "probe", containerId: running.id, fact, at: this.dependencies.clock.now() });
+  }
+}

@@ -1,0 +1,66 @@
+import type { Pod } from "@trireme/api";
+import { ManualClock } from "@trireme/base";
+import type { Cri } from "@trireme/cri";
+import { expect, it } from "vitest";
+import type { ContainerFact } from "../../model/facts.ts";
+import type { PodMessage } from "../../model/lifecycle/messages.ts";
+import { Prober } from "./prober.ts";
+
+const pod: Pod = {
+  metadata: { name: "p", namespace: "ns", uid: "u" },
+  spec: { containers: [{ name: "c", readinessProbe: { exec: { command: ["x"] }, periodSeconds: 1 } }] },
+};
+const running = { id: "c0", name: "c", startedAt: 0 } as ContainerFact;
+
+it("reports changed results, and the current ones to a restarted actor", async () => {
+  const clock = new ManualClock(0);
+  let exitCode = 0;
+  const output = { stdout: Buffer.alloc(0), stderr: Buffer.alloc(0) };
+  const cri = { execSync: async () => ({ exitCode, ...output }) } as unknown as Cri;
+  const events: string[] = [];
+  const recorder = { normal: () => undefined, warning: (_: object, reason: string) => void events.push(reason) };
+  const prober = new Prober({ cri, events: recorder, clock });
+  const received: unknown[] = [];
+  const actorOf = (name: string) => ({
+    send: (message: PodMessage) => received.push([name, message.type === "probe" && message.fact.ready]) > 0,
+  });
+  const advance = async (ms: number): Promise<void> => {
+    clock.advance(ms);
+    for (let i = 0; i < 10; i++) await Promise.resolve();
+  };
+  prober.sync(pod, [running], "", actorOf("first"));
+  await advance(0);
+  await advance(1000);
+  expect(received).toEqual([
+    ["first", undefined],
+    ["first", true],
+  ]);
+  prober.sync(pod, [running], "", actorOf("second"));
+  expect(received.at(-1)).toEqual(["second", true]);
+  exitCode = 1;
+  for (let i = 0; i < 3; i++) await advance(1000);
+  expect(received.at(-1)).toEqual(["second", false]);
+  expect(events).toEqual(["Unhealthy", "Unhealthy", "Unhealthy"]);
+  expect(prober.tallies()).toMatchObject([{ kind: "readiness", successful: 2, failed: 3 }]);
+  prober.sync(pod, [], "", actorOf("second"));
+  await advance(5000);
+  expect(prober.tallies()).toEqual([]);
+  expect(events).toHaveLength(3);
+});
+
+it("runs only the readiness probe of a deleted pod, without events", async () => {
+  const clock = new ManualClock(0);
+  const output = { exitCode: 1, stdout: Buffer.alloc(0), stderr: Buffer.alloc(0) };
+  const events: string[] = [];
+  const recorder = { normal: () => undefined, warning: (_: object, reason: string) => void events.push(reason) };
+  const prober = new Prober({ cri: { execSync: async () => output } as unknown as Cri, events: recorder, clock });
+  const container = pod.spec.containers[0]!;
+  const spec = { containers: [{ ...container, livenessProbe: container.readinessProbe! }] };
+  prober.sync({ ...pod, spec }, [running], "", { send: () => true });
+  const metadata = { ...pod.metadata, deletionTimestamp: "2026-01-01T00:00:00Z" };
+  prober.sync({ metadata, spec }, [running], "", { send: () => true });
+  clock.advance(1000);
+  for (let i = 0; i < 10; i++) await Promise.resolve();
+  expect(prober.tallies()).toMatchObject([{ kind: "readiness", failed: 1 }]);
+  expect(events).toEqual([]);
+});

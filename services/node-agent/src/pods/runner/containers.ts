@@ -1,0 +1,193 @@
+import { readFileSync } from "node:fs";
+import { release } from "node:os";
+import { join } from "node:path";
+import {
+  type ClusterSettings,
+  type Container,
+  type EphemeralContainer,
+  type Pod,
+  ULIMITS,
+  formatUlimits,
+  parseUlimits,
+} from "@trireme/api";
+import { type Clock, Semaphore, TriremeError } from "@trireme/base";
+import type { Cri } from "@trireme/cri";
+import type { LogFiles } from "../../runtime/logs/log-files.ts";
+import { findContainer } from "../../model/containers.ts";
+import { containerConfig } from "../../model/spec/cri-config.ts";
+import { type KeyValues, environmentNeeds, environmentOf } from "../../model/spec/environment.ts";
+import { type ContainerFact, type PodFacts, newestOf } from "../../model/facts.ts";
+import { isRunning } from "../../model/lifecycle/killing.ts";
+import type { PodActor, PodEvents } from "../../model/lifecycle/messages.ts";
+import { securityEdit } from "../../model/spec/oci-spec.ts";
+import type { PodHost } from "../../runtime/pod-host.ts";
+import { type ImageUser, nonRootError, parseImageUser, userSettings } from "../../model/spec/run-as.ts";
+import type { BridgePorts } from "../../traffic/network/bridge-ports.ts";
+import type { PolicyGate } from "../../traffic/policy/enforcer.ts";
+import type { RuntimeIndex } from "../../runtime/runtime-index.ts";
+import type { StepOf } from "../../model/step.ts";
+import { grantedLimit, parseNodeLimits, withUlimits } from "../../runtime/ulimits.ts";
+import type { ConfigSource } from "../../cluster/config-source.ts";
+import type { LifecycleHooks } from "./hooks.ts";
+import type { PodVolumes } from "./pod-volumes.ts";
+import type { ServiceLinks } from "./service-links.ts";
+
+/** Extra grace period after a preStop hook has used up the pod's grace period, as in kubelet. */
+const AFTER_HOOK_SECONDS = 2;
+
+export interface ContainerRunnerOptions {
+  readonly cri: Cri;
+  readonly index: RuntimeIndex;
+  readonly host: PodHost;
+  readonly volumes: PodVolumes;
+  readonly hooks: LifecycleHooks;
+  readonly config: ConfigSource;
+  readonly links: ServiceLinks;
+  readonly logs: LogFiles;
+  readonly policies: PolicyGate;
+  readonly ports: Pick<BridgePorts, "bind">;
+  /** Throws if fencing forbids the start of the pod's containers. */
+  readonly permit?: ((pod: Pod) => Promise<void>) | undefined;
+  readonly settings: { readonly current: ClusterSettings };
+  /** Maximum number of concurrent container starts. */
+  readonly parallel: number;
+  readonly events: PodEvents;
+  readonly clock: Clock;
+}
+
+/** Creates, starts, stops and removes containers. */
+export class ContainerRunner {
+  private readonly options: ContainerRunnerOptions;
+  private readonly starts: Semaphore;
+
+  constructor(options: ContainerRunnerOptions) {
+    this.options = options;
+    this.starts = new Semaphore(options.parallel);
+  }
+
+  async start(pod: Pod, facts: PodFacts, step: StepOf<"startContainer">): Promise<ContainerFact> {
+    const { cri, events, index, logs, policies, ports } = this.options;
+    const { sandboxId } = step;
+    const edit = securityEdit(pod, findContainer(pod, step.name)!, release());
+    const id = step.createdId ?? (await this.create(pod, facts, step));
+    // Index the container before it starts, since it may exit before the runtime first lists it.
+    index.add(id, { uid: pod.metadata.uid ?? "", sandboxId });
+    await this.setUlimits(pod, step.name, id);
+    if (edit !== undefined) await cri.editSpec(id, edit);
+    const sandbox = facts.runtime.sandboxes[0]!;
+    if (pod.spec.hostNetwork !== true) await ports.bind(sandbox);
+    await policies.enforced(pod, sandbox.ip);
+    await this.options.permit?.(pod);
+    await this.starts.run(() => cri.startContainer(id));
+    events.normal(pod, "Started", `Started container ${step.name}`);
+    const started = await index.readContainer(id, sandboxId);
+    if (started === undefined)
+      throw new TriremeError("NotFound", `container ${step.name} was removed after it started`);
+    const { namespace = "default", name, uid = "" } = pod.metadata;
+    await logs.link({ namespace, name, uid }, started);
+    await logs.removeOlder({ namespace, name, uid }, started);
+    return started;
+  }
+
+  /** Stops containers in parallel and reports each exit to the pod's actor. */
+  async kill(facts: PodFacts, step: StepOf<"kill">, actor: PodActor): Promise<void> {
+    const { clock } = this.options;
+    await Promise.all(
+      step.containers.map(async (running) => {
+        const container = await this.stop(facts, step, running);
+        actor.send({ type: "container", container, at: clock.now() });
+      }),
+    );
+  }
+
+  async remove(id: string): Promise<void> {
+    await this.options.cri.removeContainer(id);
+  }
+
+  private async stop({ pod, runtime }: PodFacts, step: StepOf<"kill">, running: ContainerFact): Promise<ContainerFact> {
+    const { clock, cri, events, hooks, index } = this.options;
+    const { graceSeconds } = step;
+    let elapsed = 0;
+    if (pod !== undefined) {
+      events.normal(pod, "Killing", step.why ?? `Stopping container ${running.name}`);
+      elapsed = await hooks.preStop(pod, running, runtime.sandboxes[0]?.ip ?? "", graceSeconds);
+    }
+    const remaining = elapsed === 0 ? graceSeconds : Math.max(AFTER_HOOK_SECONDS, graceSeconds - elapsed);
+    await cri.stopContainer(running.id, remaining);
+    const stopped = await index.readContainer(running.id, running.sandboxId);
+    return stopped ?? { ...running, state: "exited", finishedAt: clock.now(), exitCode: 137 };
+  }
+
+  private async create(pod: Pod, facts: PodFacts, step: StepOf<"startContainer">): Promise<string> {
+    const { cri, events, host, settings, volumes } = this.options;
+    const { attempt, crashStep, imageRef, sandboxId } = step;
+    const container = findContainer(pod, step.name)!;
+    const podIP = facts.runtime.sandboxes[0]!.ip;
+    const config = await this.readConfig(pod, container);
+    const imageUser = await this.imageUserOf(pod, container, imageRef);
+    const sources = host.environmentSources(pod, podIP);
+    const env = environmentOf(pod, container, {
+      ...sources,
+      services: await this.options.links.variablesFor(pod),
+      config: (kind, name) => config.get(`${kind}/${name}`),
+    });
+    const created = containerConfig(pod, container, {
+      attempt,
+      crashStep,
+      imageRef,
+      env,
+      mounts: await volumes.mount(pod, container, { attempt, podIP, env }),
+      logPath: join(container.name, `${attempt}.log`),
+      memoryBytes: sources.allocatable.memoryBytes,
+      seccompDefault: settings.current["pods.seccomp-default"],
+      imageUser,
+      ...targetOf(container, facts),
+    });
+    const sandbox = host.sandboxConfig(pod, step.sandboxAttempt);
+    const id = await this.starts.run(() => cri.createContainer(sandboxId, created, sandbox));
+    events.normal(pod, "Created", `Created container: ${container.name}`);
+    return id;
+  }
+
+  /** CRI has no field for ulimits, so they are added to the specification of the created container. Idempotent. */
+  private async setUlimits(pod: Pod, name: string, id: string): Promise<void> {
+    const wanted = parseUlimits(pod.metadata.annotations?.[ULIMITS + name]);
+    if (wanted.length === 0) return;
+    const read = (path: string): string => readFileSync(`/proc/${path}`, "utf8");
+    const node = parseNodeLimits(read("self/limits"), read("self/status"), read("sys/fs/nr_open"));
+    const granted = wanted.map((limit) => grantedLimit(limit, node));
+    const lowered = granted.filter(({ hard }, i) => hard < wanted[i]!.hard);
+    if (lowered.length > 0) {
+      const message = `Container ${name} gets the highest limits that the node grants: ${formatUlimits(lowered)}`;
+      this.options.events.warning(pod, "UlimitsLowered", message);
+    }
+    await this.options.cri.editSpec(id, (json) => withUlimits(json, granted));
+  }
+
+  /** Reads the ConfigMaps and Secrets that the container's environment references. */
+  private async readConfig(pod: Pod, container: Container): Promise<ReadonlyMap<string, KeyValues | undefined>> {
+    const data = new Map<string, KeyValues | undefined>();
+    for (const { kind, name } of environmentNeeds(container)) {
+      data.set(`${kind}/${name}`, await this.options.config.get(kind, pod.metadata.namespace ?? "default", name));
+    }
+    return data;
+  }
+
+  /** Looks up the image's user, unless `runAsUser` overrides it. Throws if the container violates `runAsNonRoot`. */
+  private async imageUserOf(pod: Pod, container: Container, imageRef: string): Promise<ImageUser> {
+    const settings = userSettings(pod, container);
+    const user = parseImageUser(settings.user === undefined ? await this.options.cri.imageUser(imageRef) : "");
+    const error = nonRootError(settings, user, container.name);
+    if (error !== undefined) throw new TriremeError("Invalid", error);
+    return user;
+  }
+}
+
+/** The container whose process namespace an ephemeral container joins. */
+function targetOf(container: EphemeralContainer, { runtime }: PodFacts): { readonly targetId?: string } {
+  const name = container.targetContainerName ?? "";
+  if (name === "") return {};
+  const target = newestOf(runtime, name);
+  if (target !== undefined && isRunning(target)) return { targetId: target.id };
+  throw new TriremeError("Invalid", `unable to find target container "${name}": it is not running`);
+}

@@ -1,0 +1,96 @@
+import type { Container, LifecycleHandler, Pod } from "@trireme/api";
+import { type Clock, KUBERNETES_MINOR, TriremeError, sleep } from "@trireme/base";
+import type { Cri } from "@trireme/cri";
+import type { Logger } from "@trireme/telemetry";
+import { findContainer } from "../../model/containers.ts";
+import type { ContainerFact } from "../../model/facts.ts";
+import type { PodEvents } from "../../model/lifecycle/messages.ts";
+import type { RuntimeIndex } from "../../runtime/runtime-index.ts";
+import { portOf, requestOnce, tcpCheck } from "../probes/checks.ts";
+
+/** Timeout for postStart hooks. Kubelet has none, which lets a hung hook block its pod forever. */
+const POST_START_SECONDS = 3600;
+
+/** Maximum number of bytes of hook output to log. */
+const MAX_OUTPUT = 1024;
+
+export interface LifecycleHooksOptions {
+  readonly cri: Cri;
+  readonly index: RuntimeIndex;
+  readonly events: PodEvents;
+  readonly clock: Clock;
+  readonly log: Logger;
+}
+
+/** Runs the postStart and preStop hooks of containers. */
+export class LifecycleHooks {
+  private readonly options: LifecycleHooksOptions;
+
+  constructor(options: LifecycleHooksOptions) {
+    this.options = options;
+  }
+
+  /** Runs the postStart hook. Returns false if it failed, in which case the container must be killed. */
+  async postStart(pod: Pod, running: ContainerFact, podIP: string): Promise<boolean> {
+    const { events, log } = this.options;
+    const container = findContainer(pod, running.name)!;
+    try {
+      await this.run(container, container.lifecycle!.postStart!, running.id, podIP, POST_START_SECONDS);
+      return true;
+    } catch (error) {
+      log.warn("postStart hook failed", { pod: pod.metadata.name, container: container.name, err: error });
+      events.warning(pod, "FailedPostStartHook", "PostStartHook failed");
+      return false;
+    }
+  }
+
+  /** Runs the preStop hook, if there is one, within the grace period. Returns the elapsed whole seconds. */
+  async preStop(pod: Pod, running: ContainerFact, podIP: string, graceSeconds: number): Promise<number> {
+    const { clock, events, index, log } = this.options;
+    const container = findContainer(pod, running.name);
+    const handler = container?.lifecycle?.preStop;
+    if (container === undefined || handler === undefined || graceSeconds <= 0) return 0;
+    if ((await index.readContainer(running.id, running.sandboxId))?.state !== "running") return 0;
+    const started = clock.monotonic();
+    const elapsed = (): number => Math.floor((clock.monotonic() - started) / 1000);
+    try {
+      await this.run(container, handler, running.id, podIP, graceSeconds);
+    } catch (error) {
+      log.warn("preStop hook failed", { pod: pod.metadata.name, container: container.name, err: error });
+      // As in kubelet, a hook that used up the grace period is not reported.
+      if (elapsed() < graceSeconds) events.warning(pod, "FailedPreStopHook", "PreStopHook failed");
+    }
+    return elapsed();
+  }
+
+  /**
+   * Runs a hook; rejects if it fails. As in kubelet, any HTTP response is a success. Kubelet does not support
+   * `tcpSocket` hooks; here they succeed if the connection is established.
+   */
+  private async run(
+    container: Container,
+    { exec, httpGet, tcpSocket, sleep: pause }: LifecycleHandler,
+    containerId: string,
+    podIP: string,
+    timeoutSeconds: number,
+  ): Promise<void> {
+    const timeoutMs = timeoutSeconds * 1000;
+    if (exec !== undefined) {
+      const { cri } = this.options;
+      const { exitCode, stdout, stderr } = await cri.execSync(containerId, exec.command ?? [], timeoutSeconds);
+      if (exitCode === 0) return;
+      const output = Buffer.concat([stdout, stderr]).subarray(0, MAX_OUTPUT).toString("utf8");
+      throw new TriremeError("InternalError", `the hook's command exited with code ${exitCode}: ${output}`);
+    }
+    if (httpGet !== undefined) {
+      const port = portOf(httpGet.port, container);
+      await requestOnce(httpGet, httpGet.host || podIP, port, timeoutMs, `kube-lifecycle/1.${KUBERNETES_MINOR}`);
+    } else if (tcpSocket !== undefined) {
+      const port = portOf(tcpSocket.port, container);
+      const { ok, message } = await tcpCheck(tcpSocket.host || podIP, port, timeoutMs);
+      if (!ok) throw new TriremeError("InternalError", message);
+    } else if (pause !== undefined) {
+      await sleep(Math.min(pause.seconds * 1000, timeoutMs));
+    }
+  }
+}

@@ -1,0 +1,81 @@
+import { mkdir, rm } from "node:fs/promises";
+import { join } from "node:path";
+import type { Container, Pod } from "@trireme/api";
+import type { DeepPartial, Mount } from "@trireme/cri";
+import { containersOf } from "../../model/containers.ts";
+import { mountsOf } from "../../model/spec/cri-config.ts";
+import type { RuntimePod } from "../../model/facts.ts";
+import type { PodHost } from "../../runtime/pod-host.ts";
+import { TERMINATION_PATH, terminationFile } from "../../model/termination-file.ts";
+import type { PodArchive } from "../records/pod-archive.ts";
+import type { LiveFiles } from "../../storage/volumes/live-files.ts";
+import type { PreparedVolume, Volumes } from "../../storage/volumes/volumes.ts";
+
+export interface PodVolumesOptions {
+  readonly host: PodHost;
+  readonly volumes: Volumes;
+  readonly live: LiveFiles;
+  readonly archive: Pick<PodArchive, "keepLogs">;
+}
+
+/** Prepares, mounts and removes the volumes, files and log directories of pods. */
+export class PodVolumes {
+  private readonly options: PodVolumesOptions;
+  /** Prepared volumes by pod UID. */
+  private readonly prepared = new Map<string, ReadonlyMap<string, PreparedVolume>>();
+
+  constructor(options: PodVolumesOptions) {
+    this.options = options;
+  }
+
+  async prepare(pod: Pod): Promise<void> {
+    const { host, live, volumes } = this.options;
+    this.prepared.set(pod.metadata.uid ?? "", await volumes.prepare(pod, host.environmentSources(pod, "")));
+    live.follow(pod);
+    await Promise.all(containersOf(pod).map((container) => this.makeLogDirectory(pod, container)));
+  }
+
+  /** Writes the pod's /etc/hosts and returns its path on the node. */
+  async writeHosts(pod: Pod, podIP: string): Promise<string> {
+    const { host, volumes } = this.options;
+    return volumes.writeFile(pod.metadata.uid ?? "", "hosts", await host.hostsFile(pod, podIP));
+  }
+
+  /** Creates the files that a container instance needs and returns all its mounts. */
+  async mount(
+    pod: Pod,
+    container: Container,
+    { attempt, podIP, env }: { attempt: number; podIP: string; env: ReadonlyMap<string, string> },
+  ): Promise<DeepPartial<Mount>[]> {
+    const { volumes } = this.options;
+    const uid = pod.metadata.uid ?? "";
+    const files = {
+      "/etc/hosts": await this.writeHosts(pod, podIP),
+      [container.terminationMessagePath ?? TERMINATION_PATH]: await volumes.writeFile(
+        uid,
+        terminationFile(container.name, attempt),
+        "",
+        0o666,
+      ),
+    };
+    const prepared = this.prepared.get(uid) ?? new Map<string, PreparedVolume>();
+    const subPaths = await volumes.bindSubPaths(uid, container, prepared, env);
+    await this.makeLogDirectory(pod, container);
+    return mountsOf(container, prepared, subPaths, files);
+  }
+
+  /** Removes a pod's volumes and files, and moves its logs to the archive. Its containers must already be gone. */
+  async remove({ uid, namespace, name }: RuntimePod): Promise<void> {
+    const { archive, host, live, volumes } = this.options;
+    await live.drop(uid);
+    await volumes.remove(uid);
+    await archive.keepLogs(uid);
+    await rm(host.logDirectory(namespace, name, uid), { recursive: true, force: true });
+    this.prepared.delete(uid);
+  }
+
+  private async makeLogDirectory({ metadata }: Pod, container: { readonly name: string }): Promise<void> {
+    const { namespace = "default", name, uid = "" } = metadata;
+    await mkdir(join(this.options.host.logDirectory(namespace, name, uid), container.name), { recursive: true });
+  }
+}

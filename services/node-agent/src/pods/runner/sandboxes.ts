@@ -1,0 +1,61 @@
+import type { Pod } from "@trireme/api";
+import { type Clock, Semaphore, TriremeError } from "@trireme/base";
+import type { Cri } from "@trireme/cri";
+import { writeIfChanged } from "@trireme/machine";
+import type { SandboxFact } from "../../model/facts.ts";
+import type { PodCgroups } from "../../runtime/pod-cgroups.ts";
+import type { PodHost } from "../../runtime/pod-host.ts";
+import type { RuntimeIndex } from "../../runtime/runtime-index.ts";
+import { SANDBOX_SECCOMP } from "../../runtime/sandbox-seccomp.ts";
+import type { RuntimeHandlers } from "./runtime-handlers.ts";
+import type { PodVolumes } from "./pod-volumes.ts";
+
+export interface SandboxRunnerOptions {
+  readonly cri: Cri;
+  readonly index: RuntimeIndex;
+  readonly host: PodHost;
+  readonly cgroups: PodCgroups;
+  readonly volumes: PodVolumes;
+  readonly runtimes: RuntimeHandlers;
+  /** Concurrency limit, applied separately to sandbox creation and removal. */
+  readonly parallel: number;
+  readonly clock: Clock;
+}
+
+/** Creates and removes pod sandboxes. */
+export class SandboxRunner {
+  private readonly options: SandboxRunnerOptions;
+  private readonly creations: Semaphore;
+  private readonly removals: Semaphore;
+
+  constructor(options: SandboxRunnerOptions) {
+    this.options = options;
+    this.creations = new Semaphore(options.parallel);
+    this.removals = new Semaphore(options.parallel);
+  }
+
+  async create(pod: Pod, attempt: number): Promise<SandboxFact> {
+    const { cgroups, clock, cri, host, index, runtimes, volumes } = this.options;
+    if (pod.spec.hostUsers === false) {
+      throw new TriremeError("Invalid", "user namespaces are not supported by this node, remove hostUsers: false");
+    }
+    const { runtimeClassName = "" } = pod.spec;
+    const handler = runtimeClassName === "" ? "" : await runtimes(runtimeClassName);
+    // Create the cgroup before the sandbox, so that its limits apply from the first process.
+    cgroups.ensure(pod);
+    writeIfChanged(host.seccompFile, SANDBOX_SECCOMP);
+    const id = await this.creations.run(() => cri.runPodSandbox(host.sandboxConfig(pod, attempt), handler));
+    index.add(id, { uid: pod.metadata.uid ?? "", sandboxId: id });
+    const ip = pod.spec.hostNetwork ? host.node.address : ((await cri.podSandboxStatus(id)).network?.ip ?? "");
+    await volumes.writeHosts(pod, ip);
+    return { id, attempt, ready: true, ip, createdAt: clock.now() };
+  }
+
+  async stop(id: string): Promise<void> {
+    await this.removals.run(() => this.options.cri.stopPodSandbox(id));
+  }
+
+  async remove(id: string): Promise<void> {
+    await this.removals.run(() => this.options.cri.removePodSandbox(id));
+  }
+}

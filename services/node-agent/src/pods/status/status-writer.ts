@@ -1,0 +1,187 @@
+import type { Pod, PodStatus } from "@trireme/api";
+import { PODS } from "@trireme/api";
+import { type Clock, Semaphore } from "@trireme/base";
+import { errorFrom, hasCode } from "@trireme/base";
+import type { ApiClient } from "@trireme/client";
+import type { Logger } from "@trireme/telemetry";
+import { AGENT_CONDITIONS } from "../../model/lifecycle/pod-status.ts";
+import { maxDelayMs } from "./urgency.ts";
+
+/** Maximum concurrent status writes. Enough for a burst of pod starts without overloading the apiserver. */
+const MAX_WRITES = 16;
+/** Backoff after a failed write. Starts short because most failures are conflicts. */
+const RETRY_FIRST_MS = 20;
+const RETRY_LAST_MS = 5000;
+
+/** Accepts pod status updates and deletes terminated pods. */
+export interface StatusSink {
+  /** Queues the newest status of a pod. Never throws. */
+  report(pod: Pod, status: PodStatus): void;
+  /**
+   * Deletes the API object of a terminated pod. Succeeds if it does not exist or another pod has its name. Finalizers
+   * may keep the object, so its queued status is written first.
+   */
+  remove(pod: Pod): Promise<void>;
+  /** Drops the queued status of a pod. */
+  delete(uid: string): void;
+}
+
+interface Slot {
+  pod: Pod;
+  wanted: PodStatus | undefined;
+  writing: boolean;
+  /** Resolves once the queued status is written. */
+  written: Promise<void>;
+  failures: number;
+  /** The pod returned by the last write. Reusing its resourceVersion avoids a read before the next write. */
+  latest: Pod | undefined;
+  /** Cuts the batching delay short so that the pending status is written now. */
+  flush: (() => void) | undefined;
+}
+
+export interface StatusWriterOptions {
+  readonly client: ApiClient;
+  /** Informer for this node's pods. */
+  readonly pods: { get(namespace: string, name: string): Pod | undefined };
+  readonly clock: Clock;
+  readonly log: Logger;
+}
+
+/**
+ * Writes pod statuses to the API. Each pod has at most one write in flight, and only its latest status is written,
+ * which coalesces bursts of changes. Every write uses UID and resourceVersion preconditions.
+ */
+export class StatusWriter implements StatusSink {
+  private readonly options: StatusWriterOptions;
+  private readonly slots = new Map<string, Slot>();
+  private readonly writes = new Semaphore(MAX_WRITES);
+
+  constructor(options: StatusWriterOptions) {
+    this.options = options;
+  }
+
+  report(pod: Pod, status: PodStatus): void {
+    const { uid = "" } = pod.metadata;
+    const slot = this.slots.get(uid) ?? newSlot(pod);
+    this.slots.set(uid, slot);
+    slot.pod = pod;
+    slot.wanted = status;
+    if (delayOf(slot) === 0) slot.flush?.();
+    const { log } = this.options;
+    if (slot.writing) return;
+    slot.written = this.drain(uid, slot).catch((error: unknown) => {
+      log.error("status writer failed", { err: error });
+    });
+  }
+
+  async remove(pod: Pod): Promise<void> {
+    const { namespace = "default", name, uid } = pod.metadata;
+    const slot = this.slots.get(uid ?? "");
+    if ((pod.metadata.finalizers ?? []).length > 0) {
+      slot?.flush?.();
+      await slot?.written;
+    }
+    this.delete(uid ?? "");
+    const pods = this.options.client.resource<Pod>(PODS, namespace);
+    try {
+      const preconditions = uid === undefined ? {} : { preconditions: { uid } };
+      await pods.delete(name, { gracePeriodSeconds: 0, ...preconditions });
+    } catch (error) {
+      if (!hasCode(error, "NotFound") && !hasCode(error, "Conflict")) throw errorFrom(error);
+    }
+  }
+
+  delete(uid: string): void {
+    const slot = this.slots.get(uid);
+    this.slots.delete(uid);
+    if (slot === undefined) return;
+    slot.wanted = undefined;
+    slot.flush?.();
+  }
+
+  private async drain(uid: string, slot: Slot): Promise<void> {
+    slot.writing = true;
+    try {
+      while (slot.wanted !== undefined) {
+        await this.delay(slot);
+        const status = slot.wanted;
+        if (status === undefined) break;
+        if (await this.writes.run(() => this.write(slot, slot.wanted ?? status))) {
+          slot.failures = 0;
+          continue;
+        }
+        slot.failures += 1;
+        const backoff = Math.min(RETRY_LAST_MS, RETRY_FIRST_MS * 2 ** Math.min(slot.failures - 1, 10));
+        await new Promise<void>((resolve) => void this.options.clock.after(backoff, resolve));
+      }
+    } finally {
+      slot.writing = false;
+      if (slot.latest === undefined) this.slots.delete(uid);
+    }
+  }
+
+  /** Waits out the batching delay. An urgent status update ends the wait early. */
+  private async delay(slot: Slot): Promise<void> {
+    const delay = delayOf(slot);
+    if (delay === 0) return;
+    await new Promise<void>((resolve) => {
+      const cancel = this.options.clock.after(delay, resolve);
+      slot.flush = () => {
+        cancel();
+        resolve();
+      };
+    });
+    slot.flush = undefined;
+  }
+
+  /** Writes the status. Returns true if it was written or is obsolete, and false if the write must be retried. */
+  private async write(slot: Slot, status: PodStatus): Promise<boolean> {
+    const { client, log, pods: informer } = this.options;
+    const { namespace = "default", name, uid } = slot.pod.metadata;
+    const pods = client.resource<Pod>(PODS, namespace);
+    try {
+      const base = newest(slot, informer.get(namespace, name)) ?? (await pods.get(name));
+      if (base.metadata.uid === uid) {
+        slot.latest = await pods.updateStatus({ ...base, status: withForeign(status, base.status) });
+      }
+      if (slot.wanted === status) slot.wanted = undefined;
+      return true;
+    } catch (error) {
+      slot.latest = undefined;
+      if (hasCode(error, "NotFound")) {
+        slot.wanted = undefined;
+        return true;
+      }
+      if (hasCode(error, "Conflict")) slot.latest = await pods.get(name).catch(() => undefined);
+      else log.warn("failed to update pod status", { pod: `${namespace}/${name}`, err: error });
+      return false;
+    }
+  }
+}
+
+function newSlot(pod: Pod): Slot {
+  const written = Promise.resolve();
+  return { pod, wanted: undefined, writing: false, written, failures: 0, latest: undefined, flush: undefined };
+}
+
+function delayOf(slot: Slot): number {
+  // No batching delay after a failed write.
+  if (slot.wanted === undefined || slot.failures > 0) return 0;
+  const isTerminating = slot.pod.metadata.deletionTimestamp !== undefined;
+  return maxDelayMs((slot.latest ?? slot.pod).status, slot.wanted, isTerminating);
+}
+
+/** Returns the cached copy of the pod with the highest resourceVersion. */
+function newest(slot: Slot, cached: Pod | undefined): Pod | undefined {
+  const uid = slot.pod.metadata.uid;
+  const candidates = [slot.latest, cached, slot.pod].filter((pod) => pod?.metadata.uid === uid && pod !== undefined);
+  const version = (pod: Pod | undefined): number => Number(pod?.metadata.resourceVersion ?? "0");
+  return candidates.toSorted((a, b) => version(b) - version(a))[0];
+}
+
+/** Merges in conditions owned by other components, such as PodScheduled and readiness gates. */
+function withForeign(status: PodStatus, current: PodStatus | undefined): PodStatus {
+  const ours = new Set([...AGENT_CONDITIONS, ...(status.conditions ?? []).map((condition) => condition.type)]);
+  const foreign = (current?.conditions ?? []).filter((condition) => !ours.has(condition.type));
+  return { ...status, conditions: [...(status.conditions ?? []), ...foreign] };
+}

@@ -1,0 +1,101 @@
+import { type Node, type Pod, internalIpv4, parseIpv4 } from "@trireme/api";
+import { fqdnOf, hostnameOf } from "../model/spec/cri-config.ts";
+
+/** Renders a pod's /etc/hosts as kubelet does. `nodeHosts` is the node's own file, used for host-network pods. */
+export function hostsFile(pod: Pod, ip: string, clusterDomain: string, nodeHosts = ""): string {
+  const lines = pod.spec.hostNetwork
+    ? ["# Kubernetes-managed hosts file (host network).", nodeHosts.trimEnd()]
+    : [
+        "# Kubernetes-managed hosts file.",
+        "127.0.0.1\tlocalhost",
+        "::1\tlocalhost ip6-localhost ip6-loopback",
+        "fe00::0\tip6-localnet",
+        "fe00::0\tip6-mcastprefix",
+        "fe00::1\tip6-allnodes",
+        "fe00::2\tip6-allrouters",
+      ];
+  const name = hostnameOf(pod);
+  const full = fqdnOf(pod, clusterDomain);
+  if (ip !== "" && !pod.spec.hostNetwork)
+    lines.push(`${ip}\t${[...(full === undefined ? [] : [full]), name].join(" ")}`);
+  const aliases = pod.spec.hostAliases ?? [];
+  if (aliases.length > 0) lines.push("", "# Entries added by HostAliases.");
+  for (const alias of aliases) {
+    const words = [alias.ip, ...(alias.hostnames ?? [])];
+    if (words.every(isWord)) lines.push(words.join("\t"));
+  }
+  return `${lines.join("\n")}\n`;
+}
+
+/** Whether a string is non-empty printable ASCII without spaces. Pods from older releases may have invalid names. */
+const isWord = (text: string): boolean => /^[!-~]+$/.test(text);
+
+/** Content of a resolv.conf. */
+export interface DnsSettings {
+  readonly servers: string[];
+  readonly searches: string[];
+  readonly options: string[];
+}
+
+/** Maximum number of nameservers that the libc resolver uses. */
+const MAX_SERVERS = 3;
+
+/** Returns a pod's resolver configuration. `host` is the node's resolver configuration. */
+export function dnsSettings(
+  pod: Pod,
+  clusterServers: readonly string[],
+  clusterDomain: string,
+  host: DnsSettings,
+): DnsSettings {
+  const policy = pod.spec.dnsPolicy ?? "ClusterFirst";
+  const own = pod.spec.dnsConfig;
+  const namespace = pod.metadata.namespace ?? "default";
+  const cluster: DnsSettings = {
+    servers: [...clusterServers],
+    searches: [`${namespace}.svc.${clusterDomain}`, `svc.${clusterDomain}`, clusterDomain],
+    options: ["ndots:5"],
+  };
+  const useHost = policy === "Default" || (policy === "ClusterFirst" && (pod.spec.hostNetwork ?? false));
+  const inherited = pod.spec.hostNetwork ? host : reachableFromPods(host, clusterServers);
+  const base = policy === "None" ? { servers: [], searches: [], options: [] } : useHost ? inherited : cluster;
+  const extra = (own?.options ?? []).map((o) => (o.value === undefined ? (o.name ?? "") : `${o.name}:${o.value}`));
+  const named = new Set(extra.map((option) => option.split(":")[0]));
+  return {
+    servers: [...new Set([...base.servers, ...(own?.nameservers ?? [])])].filter(isWord).slice(0, MAX_SERVERS),
+    searches: [...new Set([...base.searches, ...(own?.searches ?? [])])].filter(isWord),
+    options: [...base.options.filter((option) => !named.has(option.split(":")[0])), ...extra].filter(isWord),
+  };
+}
+
+/**
+ * Omits the nameservers that pods cannot reach: those on the node's loopback, such as systemd-resolved, and on IPv6.
+ * If none is left, pods use the node's DNS server, which forwards to them.
+ */
+function reachableFromPods(host: DnsSettings, clusterServers: readonly string[]): DnsSettings {
+  const servers = host.servers.filter((server) => parseIpv4(server) !== undefined && !/^(127|0)\./.test(server));
+  return { ...host, servers: servers.length > 0 ? servers : clusterServers.slice(0, 1) };
+}
+
+/** Returns the nameservers for a node's pods: the node itself, then another Ready node as a fallback. Pure. */
+export function dnsServersFor(own: string, nodes: readonly Node[]): string[] {
+  const others = nodes
+    .filter((node) => node.status?.conditions?.some((c) => c.type === "Ready" && c.status === "True"))
+    .flatMap((node) => internalIpv4(node) ?? [])
+    .filter((address) => address !== own)
+    .toSorted();
+  // Pick the next address in sort order, to spread the fallback load across nodes.
+  const next = others.find((address) => address > own) ?? others[0];
+  return next === undefined ? [own] : [own, next];
+}
+
+/** Parses a resolv.conf. */
+export function parseResolvConf(text: string): DnsSettings {
+  const out: DnsSettings = { servers: [], searches: [], options: [] };
+  for (const line of text.split("\n")) {
+    const [word, ...rest] = line.trim().split(/\s+/);
+    if (word === "nameserver" && rest[0] !== undefined) out.servers.push(rest[0]);
+    if (word === "search" || word === "domain") out.searches.splice(0, out.searches.length, ...rest);
+    if (word === "options") out.options.push(...rest);
+  }
+  return out;
+}

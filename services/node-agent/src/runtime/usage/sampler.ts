@@ -1,0 +1,122 @@
+import { readFileSync } from "node:fs";
+import { type Clock, untilNextPeriod } from "@trireme/base";
+import { type Bus, type PodUsage, type Sample, type Usage, sampleCodec, sampleSubject } from "@trireme/bus";
+import type { Logger } from "@trireme/telemetry";
+import { containerCgroups } from "../pod-cgroups.ts";
+import { type CgroupRoots, type Counters, findCgroupRoots, machineCounters, readCounters } from "./cgroup-files.ts";
+import { type Rate, Rates } from "./rates.ts";
+
+/** Sampling interval. Autoscalers poll every few seconds, and a sample costs tens of microseconds per container. */
+const SAMPLE_MS = 2000;
+
+/** Key under which the machine-wide counters are tracked. */
+const MACHINE = "machine";
+
+/** A running container and its pod. */
+export interface SampledContainer {
+  readonly pod: { readonly uid: string; readonly namespace: string; readonly name: string };
+  readonly container: { readonly id: string; readonly name: string };
+}
+
+export interface UsageSamplerOptions {
+  readonly bus: Bus;
+  /** Name of this node. */
+  readonly node: string;
+  /** Parent cgroup of all pods. */
+  readonly cgroupParent: string;
+  readonly index: { running(): readonly SampledContainer[] };
+  /** Receives every sample, even while the bus is disconnected. */
+  readonly recorder?: { add(sample: Sample): void };
+  readonly clock: Clock;
+  readonly log: Logger;
+}
+
+/** Publishes the CPU and memory usage of the node and its pods on the bus. */
+export class UsageSampler {
+  private readonly options: UsageSamplerOptions;
+  private readonly rates = new Rates();
+  private cancel = (): void => undefined;
+
+  constructor(options: UsageSamplerOptions) {
+    this.options = options;
+  }
+
+  start(): void {
+    const roots = findCgroupRoots(readFileSync("/proc/self/mounts", "utf8"));
+    if (roots === undefined)
+      this.options.log.warn("cgroup CPU and memory accounting unavailable, usage metrics disabled");
+    else this.sample(roots);
+  }
+
+  stop(): void {
+    this.cancel();
+  }
+
+  private sample(roots: CgroupRoots): void {
+    const { bus, cgroupParent, clock, index, node } = this.options;
+    const read = (id: string, uid: string): Counters | undefined => {
+      for (const group of containerCgroups(cgroupParent, uid, id)) {
+        const counters = readCounters(roots, group);
+        if (counters !== undefined) return counters;
+      }
+      return undefined;
+    };
+    const at = { wallMs: clock.now(), monotonicMs: clock.monotonic() };
+    const sample = takeSample(node, this.rates, index.running(), { read, readMachine }, at);
+    if (sample !== undefined) {
+      this.options.recorder?.add(sample);
+      if (bus.status() === "connected") bus.publish(sampleSubject(node), sampleCodec.encode(sample));
+    }
+    this.cancel = clock.after(untilNextPeriod(clock, SAMPLE_MS), () => this.sample(roots));
+  }
+}
+
+function readMachine(): Counters {
+  return machineCounters(readFileSync("/proc/stat", "utf8"), readFileSync("/proc/meminfo", "utf8"));
+}
+
+interface Readers {
+  readonly read: (containerId: string, podUid: string) => Counters | undefined;
+  readonly readMachine: () => Counters;
+}
+
+/** Returns a usage sample, or undefined on the first reading. Omits a pod until all its containers have a rate. */
+export function takeSample(
+  node: string,
+  rates: Rates,
+  running: readonly SampledContainer[],
+  { read, readMachine }: Readers,
+  at: { readonly wallMs: number; readonly monotonicMs: number },
+): Sample | undefined {
+  rates.keep(new Set([MACHINE, ...running.map(({ container }) => container.id)]));
+  const byPod = new Map<string, Map<string, Rate | undefined>>();
+  for (const { pod, container } of running) {
+    const counters = read(container.id, pod.uid);
+    if (counters === undefined) continue;
+    const key = `${pod.namespace}/${pod.name}`;
+    const containers = byPod.get(key) ?? new Map<string, Rate | undefined>();
+    containers.set(container.name, rates.add(container.id, counters, at.monotonicMs));
+    byPod.set(key, containers);
+  }
+  const machine = rates.add(MACHINE, readMachine(), at.monotonicMs);
+  if (machine === undefined) return undefined;
+  const pods: Record<string, PodUsage> = {};
+  for (const [key, containers] of byPod) {
+    const usage = sumOf(containers);
+    if (usage !== undefined) pods[key] = usage;
+  }
+  return { v: 1, node, atMs: at.wallMs, ...machine, pods };
+}
+
+function sumOf(rates: ReadonlyMap<string, Rate | undefined>): PodUsage | undefined {
+  let [cpuMillis, memoryBytes, windowMs] = [0, 0, Infinity];
+  const containers: Record<string, Usage> = {};
+  for (const [name, rate] of rates) {
+    if (rate === undefined) return undefined;
+    cpuMillis += rate.cpuMillis;
+    memoryBytes += rate.memoryBytes;
+    windowMs = Math.min(windowMs, rate.windowMs);
+    containers[name] = { cpuMillis: rate.cpuMillis, memoryBytes: rate.memoryBytes };
+  }
+  return { cpuMillis, memoryBytes, windowMs, containers };
+}

@@ -1,0 +1,66 @@
+import type { Pod } from "@trireme/api";
+import { TriremeError, errorFrom } from "@trireme/base";
+import type { Cri } from "@trireme/cri";
+import type { RuntimeIndex } from "../../runtime/runtime-index.ts";
+
+/** Pod annotations that define hook commands to run before and after a volume backup. */
+const COMMANDS = { pre: "backup.trireme.dev/pre-command", post: "backup.trireme.dev/post-command" } as const;
+/** Pod annotation that names the container in which the hooks run. Defaults to the first container. */
+const CONTAINER = "backup.trireme.dev/container";
+
+const TIMEOUT_SECONDS = 600;
+const MAX_OUTPUT_BYTES = 1024;
+
+/** Parses a hook command, either a JSON array or a shell command line, into argv. */
+export function commandOf(text: string): readonly string[] {
+  try {
+    const parsed: unknown = JSON.parse(text);
+    if (Array.isArray(parsed) && parsed.every((one) => typeof one === "string")) return parsed;
+  } catch {
+    // Not JSON: treat it as a shell command line.
+  }
+  return ["/bin/sh", "-c", text];
+}
+
+/** Runs pods' pre- and post-backup hooks. */
+export class BackupHooks {
+  private readonly cri: Pick<Cri, "execSync">;
+  private readonly index: Pick<RuntimeIndex, "readPod">;
+
+  constructor(cri: Pick<Cri, "execSync">, index: Pick<RuntimeIndex, "readPod">) {
+    this.cri = cri;
+    this.index = index;
+  }
+
+  /**
+   * Runs the pre-hooks, `save`, and then the post-hooks. If a pre-hook fails, skips `save` and rejects. Post-hooks
+   * always run, because they may resume a paused application; their errors go to `onPostFailure`.
+   */
+  async around(pods: readonly Pod[], save: () => Promise<void>, onPostFailure: (error: Error) => void): Promise<void> {
+    try {
+      for (const pod of pods) await this.run(pod, "pre");
+      await save();
+    } finally {
+      for (const pod of pods) await this.run(pod, "post").catch((error: unknown) => onPostFailure(errorFrom(error)));
+    }
+  }
+
+  private async run(pod: Pod, when: keyof typeof COMMANDS): Promise<void> {
+    const { annotations, name: podName, uid = "" } = pod.metadata;
+    const text = annotations?.[COMMANDS[when]];
+    if (text === undefined) return;
+    const name = annotations?.[CONTAINER] ?? pod.spec.containers[0]?.name;
+    const container = (await this.index.readPod(uid))?.containers.find((one) => one.name === name);
+    const failed = (reason: string): TriremeError =>
+      new TriremeError("InternalError", `${COMMANDS[when]} of pod "${podName}" failed: ${reason}`);
+    if (container?.state !== "running") throw failed(`container "${name}" is not running`);
+    const { exitCode, stdout, stderr } = await this.cri
+      .execSync(container.id, commandOf(text), TIMEOUT_SECONDS)
+      .catch((error: unknown) => {
+        throw failed(errorFrom(error).message);
+      });
+    if (exitCode === 0) return;
+    const output = Buffer.concat([stderr, stdout]).subarray(0, MAX_OUTPUT_BYTES).toString().trim();
+    throw failed(`exit code ${exitCode}: ${output}`);
+  }
+}

@@ -1,0 +1,331 @@
+import { lstat, readdir, realpath, rename } from "node:fs/promises";
+import { basename, dirname, join } from "node:path";
+import {
+  BACKUP_SECRET,
+  type ClusterSettings,
+  PERSISTENTVOLUMECLAIMS,
+  PERSISTENTVOLUMES,
+  type PersistentVolume,
+  type PersistentVolumeClaim,
+  type Pod,
+  RESTORE_SOURCE,
+  SNAPSHOTS,
+  VOLUME_TASK,
+  VOLUME_TASK_DONE,
+  type VolumeTask,
+  extractedPath,
+  formatTime,
+  parseCronSchedule,
+  parseTime,
+  savedFolderOf,
+} from "@trireme/api";
+import { type Clock, TriremeError, errorFrom, hasCode } from "@trireme/base";
+import type { ApiClient } from "@trireme/client";
+import type { EventRecorder, Informer } from "@trireme/controller";
+import { Repository, type Snapshot } from "@trireme/machine";
+import { claimNamesOf } from "@trireme/scheduling";
+import type { Logger } from "@trireme/telemetry";
+import { localPathOf, makeLocalPath } from "../volumes/claims.ts";
+import type { ConfigSource } from "../../cluster/config-source.ts";
+import { openFolder, resolveFolder } from "../volumes/folders.ts";
+import { removeTree } from "../volumes/mounts.ts";
+import type { Volumes } from "../volumes/volumes.ts";
+import { dueTask } from "./due-task.ts";
+import type { BackupHooks } from "./hooks.ts";
+
+/** Interval between checks for scheduled backups that are due. */
+const CHECK_MS = 30_000;
+/** Backoff after a failed task, per volume. */
+const RETRY_FIRST_MS = 1_000;
+const RETRY_LAST_MS = 600_000;
+/** Retry interval for a task that cannot start yet, and the number of attempts before a warning event is emitted. */
+const START_CHECK_MS = 1_000;
+const CHECKS_BEFORE_EVENT = 30;
+/** Maximum number of snapshots listed in a volume's annotation. Unlisted snapshots remain in the repository. */
+const MAX_LISTED = 20;
+
+export interface VolumeBackupsOptions {
+  readonly client: ApiClient;
+  readonly informer: Pick<Informer<PersistentVolume>, "get" | "list" | "onChange">;
+  /** The pods that are bound to this node. */
+  readonly pods: Pick<Informer<Pod>, "list">;
+  readonly volumes: Pick<Volumes, "pathsInUse">;
+  readonly hooks: BackupHooks;
+  readonly settings: () => ClusterSettings;
+  readonly config: ConfigSource;
+  readonly events: Pick<EventRecorder, "normal" | "warning">;
+  /** Name of this node. */
+  readonly node: string;
+  readonly localPathRoot: string;
+  readonly cacheDir: string;
+  readonly clock: Clock;
+  readonly log: Logger;
+}
+
+interface ClaimName {
+  readonly namespace: string;
+  readonly name: string;
+}
+
+interface Retry {
+  readonly failures: number;
+  /** Earliest time of the next attempt, on the monotonic clock. */
+  readonly notBefore: number;
+}
+
+/** The reasons of the events for the success and the failure of each task. */
+const REASONS = {
+  backup: ["VolumeBackedUp", "VolumeBackupFailed"],
+  archive: ["VolumeBackedUp", "VolumeBackupFailed"],
+  restore: ["VolumeRestored", "VolumeRestoreFailed"],
+  extract: ["SnapshotExtracted", "SnapshotExtractFailed"],
+} as const;
+
+/** Backs up and restores a node's local-path volumes and folders, one at a time. */
+export class VolumeBackups {
+  private readonly options: VolumeBackupsOptions;
+  private readonly retries = new Map<string, Retry>();
+  /** Volumes updated by this agent, cached until the informer observes the update. */
+  private readonly written = new Map<string, PersistentVolume>();
+  private unsubscribe: (() => void) | undefined;
+  private cancel: (() => void) | undefined;
+  private isBusy = false;
+  private stopped = false;
+
+  constructor(options: VolumeBackupsOptions) {
+    this.options = options;
+  }
+
+  start(): void {
+    this.unsubscribe = this.options.informer.onChange(({ type, object, old }) => {
+      const { annotations, name } = object.metadata;
+      if (type === "deleted") this.written.delete(name);
+      // Reset the backoff when the task changes.
+      const isNew = annotations?.[VOLUME_TASK] !== old?.metadata.annotations?.[VOLUME_TASK];
+      if (isNew || type === "deleted") this.retries.delete(name);
+      this.wake(0);
+    });
+  }
+
+  stop(): void {
+    this.stopped = true;
+    this.unsubscribe?.();
+    this.cancel?.();
+  }
+
+  private wake(delayMs: number): void {
+    this.cancel?.();
+    if (this.stopped || this.isBusy) return;
+    this.cancel = this.options.clock.after(delayMs, () => void this.run());
+  }
+
+  private async run(): Promise<void> {
+    this.isBusy = true;
+    for (let next = this.next(); next !== undefined && !this.stopped; next = this.next()) {
+      await this.attempt(next.volume, next.task);
+    }
+    this.isBusy = false;
+    const now = this.options.clock.monotonic();
+    const delays = [...this.retries.values()].map(({ notBefore }) => Math.max(0, notBefore - now));
+    this.wake(Math.min(CHECK_MS, ...delays));
+  }
+
+  /** Returns the next task. Explicit requests take priority over scheduled backups. */
+  private next(): { readonly volume: PersistentVolume; readonly task: VolumeTask } | undefined {
+    const { clock, informer, node, settings } = this.options;
+    const { "backup.repository": repository, "backup.schedule": text } = settings();
+    const parsed = repository === "" || text === "none" ? undefined : parseCronSchedule(text);
+    const schedule = typeof parsed === "string" ? undefined : parsed;
+    let scheduled: { volume: PersistentVolume; task: VolumeTask } | undefined;
+    for (const cached of informer.list()) {
+      const volume = this.newest(cached);
+      const task = dueTask(volume, node, schedule, clock.now());
+      if (task === undefined) {
+        this.retries.delete(volume.metadata.name);
+        continue;
+      }
+      if ((this.retries.get(volume.metadata.name)?.notBefore ?? 0) > clock.monotonic()) continue;
+      if (task.type !== "backup" || task.request !== "") return { volume, task };
+      scheduled ??= { volume, task };
+    }
+    return scheduled;
+  }
+
+  private newest(cached: PersistentVolume): PersistentVolume {
+    const { name, resourceVersion = "0" } = cached.metadata;
+    const own = this.written.get(name);
+    if (own !== undefined && BigInt(own.metadata.resourceVersion ?? "0") > BigInt(resourceVersion)) return own;
+    this.written.delete(name);
+    return cached;
+  }
+
+  private async attempt(volume: PersistentVolume, task: VolumeTask): Promise<void> {
+    const { clock, events, log } = this.options;
+    const { name } = volume.metadata;
+    const claim = claimOf(volume);
+    try {
+      const message = await this.execute(volume, task);
+      this.retries.delete(name);
+      log.info("volume task completed", { volume: name, task: task.type });
+      events.normal(claim, REASONS[task.type][0], message);
+    } catch (thrown) {
+      const error = errorFrom(thrown);
+      const failures = (this.retries.get(name)?.failures ?? 0) + 1;
+      // Conflict: pods still use the volume. Forbidden: the apiserver has not observed the new volume yet and denies
+      // access to the backup credentials.
+      const isEarly = hasCode(error, "Conflict") || hasCode(error, "Forbidden");
+      const backoff = Math.min(RETRY_LAST_MS, RETRY_FIRST_MS * 2 ** Math.min(failures - 1, 10));
+      this.retries.set(name, { failures, notBefore: clock.monotonic() + (isEarly ? START_CHECK_MS : backoff) });
+      if (isEarly && failures !== CHECKS_BEFORE_EVENT) return;
+      log.warn("volume task failed", { volume: name, task: task.type, err: error });
+      events.warning(claim, REASONS[task.type][1], error.message);
+    }
+  }
+
+  /** Runs a task and returns the message for its success event. */
+  private async execute(volume: PersistentVolume, task: VolumeTask): Promise<string> {
+    const { events, localPathRoot, node, settings } = this.options;
+    const folder = task.type === "backup" || task.type === "extract" ? savedFolderOf(volume) : undefined;
+    const path = folder ?? localPathOf(volume, localPathRoot, node);
+    if (path === undefined) throw new TriremeError("Invalid", "only local-path volumes can be backed up");
+    const repository = await this.open(claimNameOf(volume));
+    let message: string;
+    if ("snapshot" in task) {
+      const source = sourceOf(volume);
+      const target = task.type === "extract" ? extractedPath(volume, localPathRoot) : path;
+      await this.restore(target, task, await this.open(source));
+      const subject = `snapshot "${task.snapshot}" of claim ${source.namespace}/${source.name}`;
+      message = `${task.type === "extract" ? `extracted ${subject} to ${target}` : `restored ${subject}`} on node ${node}`;
+    } else {
+      if (folder === undefined) {
+        await makeLocalPath(path);
+        await this.save(volume, path, task, repository);
+      } else await this.saveFolder(volume, folder, task, repository);
+      await repository.prune(settings()["backup.keep-days"]).catch((error: unknown) => {
+        events.warning(claimOf(volume), "BackupPruneFailed", errorFrom(error).message);
+      });
+      message = `saved the volume to ${settings()["backup.repository"]}`;
+    }
+    const snapshots = await repository.list().catch((error: unknown) => {
+      // A claim restored from a different claim's backup has no snapshots of its own yet.
+      if ("snapshot" in task) return [];
+      throw error;
+    });
+    await this.report(volume, snapshots);
+    return "snapshot" in task ? message : `${message}: snapshot ${snapshots[0]?.id}`;
+  }
+
+  private async open(claim: ClaimName): Promise<Repository> {
+    const { cacheDir, config, settings } = this.options;
+    const credentials = await config.get("Secret", BACKUP_SECRET.namespace, BACKUP_SECRET.name);
+    const path = `volumes/${claim.namespace}/${claim.name}`;
+    return new Repository({ root: settings()["backup.repository"], path, credentials, cacheDir, isConfined: true });
+  }
+
+  /** Saves the files that pods see. restic follows no link, so it would save only the link to a folder on another disk. */
+  private async saveFolder(
+    volume: PersistentVolume,
+    path: string,
+    task: VolumeTask,
+    repository: Repository,
+  ): Promise<void> {
+    const { informer, settings } = this.options;
+    const folder = await resolveFolder(path, informer.list());
+    const root = settings()["backup.repository"];
+    if (root.startsWith("/") && `${await realpath(root)}/`.startsWith(join(folder.path, "/"))) {
+      throw new TriremeError("Invalid", `${path} contains the backup repository; mount it with :ro`);
+    }
+    const handle = await openFolder(folder).catch((cause: unknown) => {
+      throw hasCode(cause, "NotFound") ? new TriremeError("NotFound", `${path} does not exist`, { cause }) : cause;
+    });
+    await this.save(volume, folder.path, task, repository, handle.fd).finally(() => handle.close());
+  }
+
+  private async save(
+    volume: PersistentVolume,
+    path: string,
+    task: VolumeTask,
+    repository: Repository,
+    descriptor?: number,
+  ): Promise<void> {
+    const { events, pods } = this.options;
+    const { namespace, name } = claimNameOf(volume);
+    const save = (): Promise<void> => repository.save(dirname(path), basename(path), descriptor);
+    if (task.type === "archive") {
+      await this.checkUnused(path);
+      await save();
+      return this.checkUnused(path);
+    }
+    const users = pods.list().filter((pod) => {
+      const isRunning = pod.status?.phase === "Running" && pod.metadata.deletionTimestamp === undefined;
+      return isRunning && pod.metadata.namespace === namespace && claimNamesOf(pod).includes(name);
+    });
+    await this.options.hooks.around(users, save, ({ message }) => {
+      events.warning(claimOf(volume), "BackupHookFailed", message);
+    });
+  }
+
+  /** Replaces a path with a snapshot. If it is a volume, its pods cannot start meanwhile; see `volumeBlockedReason`. */
+  private async restore(
+    path: string,
+    { snapshot, type }: Extract<VolumeTask, { snapshot: string }>,
+    repository: Repository,
+  ): Promise<void> {
+    const [fresh, old] = [`${path}.restored`, `${path}.replaced`];
+    await this.checkUnused(path);
+    await removeTree(fresh);
+    await repository.restore(snapshot, fresh);
+    const [content, ...others] = await readdir(fresh);
+    // Snapshots are untrusted, since other nodes can write them. A symlink could expose any host directory to pods.
+    const found = content === undefined || others.length > 0 ? undefined : await lstat(join(fresh, content));
+    if (content === undefined || !(found?.isDirectory() || (type === "extract" && found?.isFile()))) {
+      throw new TriremeError("Invalid", `snapshot "${snapshot}" is not a volume backup`);
+    }
+    await this.checkUnused(path);
+    await removeTree(old);
+    await rename(path, old).catch((error: NodeJS.ErrnoException) => {
+      if (error.code !== "ENOENT") throw error;
+    });
+    await rename(join(fresh, content), path);
+    await removeTree(old);
+    await removeTree(fresh);
+  }
+
+  private async checkUnused(path: string): Promise<void> {
+    if ((await this.options.volumes.pathsInUse()).has(path)) {
+      throw new TriremeError("Conflict", "waiting until the pods that use the volume are deleted");
+    }
+  }
+
+  /** Records the snapshots and marks the task as done. */
+  private async report(volume: PersistentVolume, snapshots: readonly Snapshot[]): Promise<void> {
+    const { name, uid, annotations } = volume.metadata;
+    const listed = snapshots.slice(0, MAX_LISTED).map(({ id, time }) => `${id}@${formatTime(parseTime(time) ?? 0)}`);
+    const changes = { [SNAPSHOTS]: listed.join(","), [VOLUME_TASK_DONE]: annotations?.[VOLUME_TASK] ?? null };
+    const body = { metadata: { uid, annotations: changes } };
+    try {
+      const api = this.options.client.resource<PersistentVolume>(PERSISTENTVOLUMES);
+      this.written.set(name, await api.patch(name, { type: "merge", body }));
+    } catch (error) {
+      if (!hasCode(error, "NotFound")) throw error;
+    }
+  }
+}
+
+function claimNameOf({ spec: { claimRef } }: PersistentVolume): ClaimName {
+  return { namespace: claimRef?.namespace ?? "", name: claimRef?.name ?? "" };
+}
+
+/** Returns the claim to restore from: the volume's own claim, unless the RESTORE_SOURCE annotation overrides it. */
+function sourceOf(volume: PersistentVolume): ClaimName {
+  const [namespace, name, ...rest] = (volume.metadata.annotations?.[RESTORE_SOURCE] ?? "").split("/");
+  const isName = (text: string | undefined): text is string => /^[a-z0-9][a-z0-9.-]*$/.test(text ?? "");
+  return isName(namespace) && isName(name) && rest.length === 0 ? { namespace, name } : claimNameOf(volume);
+}
+
+/** Returns a stub of the volume's claim, for use as the `involvedObject` of events. */
+function claimOf({ spec: { claimRef } }: PersistentVolume): PersistentVolumeClaim {
+  const { name = "", namespace = "", uid = "" } = claimRef ?? {};
+  const { version: apiVersion, kind } = PERSISTENTVOLUMECLAIMS;
+  return { apiVersion, kind, metadata: { name, namespace, uid } } as PersistentVolumeClaim;
+}

@@ -1,0 +1,424 @@
+import {
+  type FileHandle,
+  chmod,
+  lstat,
+  mkdir,
+  open,
+  readdir,
+  readlink,
+  rm,
+  stat,
+  symlink,
+  unlink,
+  writeFile as write,
+} from "node:fs/promises";
+import { dirname, join } from "node:path";
+import type { Container, PersistentVolume, Pod, Volume } from "@trireme/api";
+import { parseQuantity } from "@trireme/api";
+import { TriremeError, errorFrom, hasCode } from "@trireme/base";
+import { mapLogPath } from "@trireme/machine";
+import { claimNameOf } from "@trireme/scheduling";
+import type { EnvironmentSources, KeyValues } from "../../model/spec/environment.ts";
+import { subPathOf } from "../../model/spec/cri-config.ts";
+import { isWritten, writeAtomically } from "./atomic-files.ts";
+import type { ClaimSource } from "./claims.ts";
+import { existingLocalPath, localPathOf, makeLocalPath } from "./claims.ts";
+import type { ConfigSource } from "../../cluster/config-source.ts";
+import { createFile, openFolder, resolveFolder } from "./folders.ts";
+import { hostPath } from "./host-path.ts";
+import { MemoryBudget } from "./memory-budget.ts";
+import { bindDescriptor, mountTmpfs, removeTree, unmountAll } from "./mounts.ts";
+import { giveToGroup } from "./ownership.ts";
+import type { ConfigLookup } from "./payload.ts";
+import { configRefs, isProjected, payloadOf, tokenProjections } from "./payload.ts";
+import { limitSize } from "./quotas.ts";
+import { openInside } from "./safe-path.ts";
+import type { TokenSource } from "./tokens.ts";
+
+/** Default read limit, equal to Kubernetes' maximum termination message size. */
+const MAX_READ_BYTES = 4096;
+/**
+ * Size of a projected volume's tmpfs. A volume holds up to 32 MiB plus page overhead, and needs twice the space
+ * during an update.
+ */
+const SECRET_TMPFS_BYTES = 72 * 1024 * 1024;
+
+/** A volume that is ready to be mounted. */
+export interface PreparedVolume {
+  /** Path on the node. */
+  readonly path: string;
+  /** Forces read-only mounts, regardless of the volumeMount's setting. */
+  readonly readOnly: boolean;
+}
+
+export interface VolumesOptions {
+  /** Root directory that contains the per-pod directories. */
+  readonly root: string;
+  readonly config: ConfigSource;
+  readonly claims: ClaimSource;
+  readonly tokens: TokenSource;
+  /** Name of this node. */
+  readonly node: string;
+  /** Parent directory of local-path volumes. */
+  readonly localPathRoot: string;
+  /** The directory that pods get for the hostPath /var/log, if it is another one. */
+  readonly varLog?: string | undefined;
+}
+
+/** Creates and removes the volumes of pods. A pod's volumes and files are in `<root>/<uid>`. */
+export class Volumes {
+  private readonly options: VolumesOptions;
+  /** Tail of each pod's task queue. Tasks run serially, since concurrent writers would delete each other's files. */
+  private readonly tasks = new Map<string, Promise<unknown>>();
+  private readonly listeners: (() => void)[] = [];
+
+  constructor(options: VolumesOptions) {
+    this.options = options;
+  }
+
+  /** Creates all volumes of a pod and returns them by name. Idempotent. */
+  prepare(pod: Pod, sources: EnvironmentSources): Promise<ReadonlyMap<string, PreparedVolume>> {
+    return this.serialize(pod.metadata.uid ?? "", () => this.prepareAll(pod, sources));
+  }
+
+  /** Updates the files of ConfigMap, Secret, projected and downwardAPI volumes. */
+  refresh(pod: Pod, sources: EnvironmentSources, lookup: ConfigLookup): Promise<void> {
+    const { uid = "" } = pod.metadata;
+    return this.serialize(uid, async () => {
+      const dir = join(this.dirOf(uid), "volumes");
+      const budget = await MemoryBudget.of(pod, dir);
+      for (const volume of (pod.spec.volumes ?? []).filter(isProjected)) {
+        await this.writeProjected(volume, join(dir, volume.name), pod, sources, lookup, budget);
+      }
+    });
+  }
+
+  /** Bind-mounts a container's subPaths. Returns their host paths, keyed by volumeMount index. */
+  async bindSubPaths(
+    uid: string,
+    container: Container,
+    volumes: ReadonlyMap<string, PreparedVolume>,
+    env: ReadonlyMap<string, string>,
+  ): Promise<ReadonlyMap<number, string>> {
+    const out = new Map<number, string>();
+    for (const [index, mount] of (container.volumeMounts ?? []).entries()) {
+      const volume = volumes.get(mount.name);
+      const sub = subPathOf(mount, env);
+      if (volume === undefined || sub === "") continue;
+      const target = join(this.dirOf(uid), "subpaths", mount.name, container.name, String(index));
+      await bindSubPath(volume, sub, target);
+      out.set(index, target);
+    }
+    return out;
+  }
+
+  /** Writes an agent-managed pod file, such as /etc/hosts, and returns its host path. */
+  async writeFile(uid: string, name: string, text: string, mode = 0o644): Promise<string> {
+    const path = join(this.dirOf(uid), "files", name);
+    await mkdir(dirname(path), { recursive: true });
+    await write(path, text, { mode });
+    // The umask may have removed permissions that the container's user needs.
+    if (mode !== 0o644) await chmod(path, mode);
+    return path;
+  }
+
+  /** Reads up to `maxBytes` from an agent-managed pod file. Returns "" if it does not exist. */
+  async readFile(uid: string, name: string, maxBytes = MAX_READ_BYTES): Promise<string> {
+    const handle = await open(join(this.dirOf(uid), "files", name), "r").catch(() => undefined);
+    if (handle === undefined) return "";
+    try {
+      const { buffer, bytesRead } = await handle.read(Buffer.alloc(maxBytes), 0, maxBytes, 0);
+      return buffer.toString("utf8", 0, bytesRead);
+    } finally {
+      await handle.close();
+    }
+  }
+
+  /** Removes the directory of a pod. */
+  async remove(uid: string): Promise<void> {
+    await this.serialize(uid, () => removeTree(this.dirOf(uid)));
+    for (const listener of this.listeners) listener();
+  }
+
+  /** Calls `listener` whenever a pod's directory has been removed. */
+  onRemove(listener: () => void): void {
+    this.listeners.push(listener);
+  }
+
+  /** UIDs of all pods that have a directory. */
+  uids(): Promise<string[]> {
+    return directoriesIn(this.options.root);
+  }
+
+  /** Returns the paths of the persistent volumes used by pods that have not been cleaned up yet. */
+  async pathsInUse(): Promise<ReadonlySet<string>> {
+    const paths = new Set<string>();
+    for (const uid of await this.uids()) {
+      const links = join(this.options.root, uid, CLAIMS);
+      for (const name of await readdir(links).catch(ifAbsent([]))) paths.add(await readlink(join(links, name)));
+    }
+    return paths;
+  }
+
+  /** Returns the host path of a pod's PVC-backed volume, or undefined if it has not been prepared. */
+  claimPath(uid: string, volume: string): Promise<string | undefined> {
+    return readClaimLink(this.dirOf(uid), volume);
+  }
+
+  private dirOf(uid: string): string {
+    if (!/^[\w-]+$/.test(uid)) throw new TriremeError("Invalid", `pod uid "${uid}" is not a valid file name`);
+    return join(this.options.root, uid);
+  }
+
+  private serialize<T>(uid: string, task: () => Promise<T>): Promise<T> {
+    const next = (this.tasks.get(uid) ?? Promise.resolve()).then(task, task);
+    this.tasks.set(uid, next);
+    const end = (): void => void (this.tasks.get(uid) === next && this.tasks.delete(uid));
+    next.then(end, end);
+    return next;
+  }
+
+  private async prepareAll(pod: Pod, sources: EnvironmentSources): Promise<Map<string, PreparedVolume>> {
+    const dir = this.dirOf(pod.metadata.uid ?? "");
+    await mkdir(join(dir, "files"), { recursive: true });
+    const { data, unavailable } = await this.readConfig(pod);
+    const budget = await MemoryBudget.of(pod, join(dir, "volumes"));
+    const writeFiles = async (volume: Volume, path: string): Promise<void> => {
+      try {
+        const needs = configRefs({ ...pod, spec: { ...pod.spec, volumes: [volume] } });
+        if (unavailable !== undefined && needs.length > 0) throw unavailable;
+        await this.writeProjected(volume, path, pod, sources, ({ kind, name }) => data.get(`${kind}/${name}`), budget);
+      } catch (error) {
+        // Existing files stay unchanged while no apiserver is available.
+        if (!isUnavailable(error) || !(await isWritten(path))) throw error;
+      }
+    };
+    const out = new Map<string, PreparedVolume>();
+    for (const volume of pod.spec.volumes ?? []) {
+      try {
+        out.set(volume.name, await this.prepareOne(volume, pod, dir, writeFiles));
+      } catch (thrown) {
+        const error = errorFrom(thrown);
+        const message = `MountVolume.SetUp failed for volume "${volume.name}" : ${error.message}`;
+        throw new TriremeError(error.code, message, { cause: error });
+      }
+    }
+    return out;
+  }
+
+  /**
+   * Reads the ConfigMaps and Secrets that the pod's volumes reference. If no apiserver is reachable, returns the data
+   * read so far and the error as `unavailable`.
+   */
+  private async readConfig(pod: Pod): Promise<{ data: Map<string, KeyValues | undefined>; unavailable?: unknown }> {
+    const data = new Map<string, KeyValues | undefined>();
+    for (const { kind, name } of configRefs(pod)) {
+      try {
+        data.set(`${kind}/${name}`, await this.options.config.get(kind, pod.metadata.namespace ?? "default", name));
+      } catch (error) {
+        if (!isUnavailable(error)) throw error;
+        return { data, unavailable: error };
+      }
+    }
+    return { data };
+  }
+
+  private async prepareOne(
+    volume: Volume,
+    pod: Pod,
+    dir: string,
+    writeFiles: (volume: Volume, path: string) => Promise<void>,
+  ): Promise<PreparedVolume> {
+    const path = join(dir, "volumes", volume.name);
+    if (volume.hostPath !== undefined) {
+      // Such pods must also start after a reboot without apiservers.
+      const others = await this.options.claims.volumes().catch((error: unknown) => {
+        if (!isUnavailable(error)) throw error;
+        return [];
+      });
+      const source = { ...volume.hostPath, path: mapLogPath(volume.hostPath.path, this.options.varLog ?? "/var/log") };
+      return { path: await bindHostPath(source, others, folderTarget(dir, volume.name)), readOnly: false };
+    }
+    if (volume.emptyDir !== undefined) {
+      await emptyDir(path, volume.emptyDir.medium === "Memory", volume.emptyDir.sizeLimit);
+      await setGroup(pod, path);
+      return { path, readOnly: false };
+    }
+    const claimName = claimNameOf(pod, volume);
+    if (claimName !== undefined) {
+      const readOnly = volume.persistentVolumeClaim?.readOnly ?? false;
+      return { path: await this.prepareClaim(volume.name, claimName, readOnly, pod, dir), readOnly };
+    }
+    if (isProjected(volume)) {
+      await writeFiles(volume, path);
+      return { path, readOnly: true };
+    }
+    const kind = Object.keys(volume).find((key) => key !== "name") ?? "nothing";
+    throw new TriremeError(
+      "Invalid",
+      `volumes of kind ${kind} are not supported: use emptyDir, hostPath, configMap, secret, downwardAPI, projected, ephemeral or persistentVolumeClaim`,
+    );
+  }
+
+  private async prepareClaim(name: string, claim: string, readOnly: boolean, pod: Pod, dir: string): Promise<string> {
+    let volume: PersistentVolume;
+    try {
+      volume = await this.options.claims.volumeOf(pod, claim);
+    } catch (error) {
+      // With no apiserver available, reuse the recorded path. A volume that is in use cannot have been deleted.
+      const known = isUnavailable(error) ? await readClaimLink(dir, name) : undefined;
+      if (known === undefined) throw error;
+      return known;
+    }
+    const path = await this.persistentPath(volume, dir, name);
+    if (volume.spec.hostPath === undefined && !readOnly) await setGroup(pod, path);
+    return path;
+  }
+
+  /** Returns a persistent volume's host path. Links it first, so that {@link pathsInUse} sees the volume. */
+  private async persistentPath(volume: PersistentVolume, dir: string, name: string): Promise<string> {
+    const { hostPath: plain, local } = volume.spec;
+    const { claims } = this.options;
+    const target = folderTarget(dir, name);
+    if (plain !== undefined) return bindHostPath(plain, await claims.volumes(), target);
+    if (local === undefined) {
+      throw new TriremeError("Invalid", `PV "${volume.metadata.name}" has a type that this node does not support`);
+    }
+    const own = localPathOf(volume, this.options.localPathRoot, this.options.node);
+    const path = own ?? (await bindIfNested(local.path, "Directory", await claims.volumes(), target));
+    await writeClaimLink(dir, name, path);
+    if (own === undefined) return existingLocalPath(path);
+    await makeLocalPath(own);
+    await limitSize(own, parseQuantity(volume.spec.capacity?.["storage"] ?? "0").value);
+    return own;
+  }
+
+  private async writeProjected(
+    volume: Volume,
+    path: string,
+    pod: Pod,
+    sources: EnvironmentSources,
+    lookup: ConfigLookup,
+    budget: MemoryBudget,
+  ): Promise<void> {
+    const tokens = new Map<object, string>();
+    for (const projection of tokenProjections(volume)) {
+      tokens.set(projection, await this.options.tokens.get(pod, projection));
+    }
+    const files = payloadOf(volume, pod, sources, lookup, (projection) => tokens.get(projection) ?? "");
+    // As in kubelet, ConfigMap volumes are stored on disk and the other types on tmpfs.
+    if (volume.configMap === undefined) {
+      budget.reserve(volume.name, files);
+      await mountTmpfs(path, { sizeBytes: SECRET_TMPFS_BYTES, noSwap: true });
+    }
+    const gid = pod.spec.securityContext?.fsGroup;
+    await writeAtomically(path, files, async (fresh) => {
+      if (gid !== undefined) await giveToGroup(fresh, gid, { readOnly: true });
+    });
+  }
+}
+
+/** Pod subdirectory that holds a symlink to each of the pod's persistent volumes. */
+const CLAIMS = "claims";
+
+async function writeClaimLink(dir: string, volume: string, path: string): Promise<void> {
+  const link = join(dir, CLAIMS, volume);
+  await mkdir(dirname(link), { recursive: true });
+  await rm(link, { force: true });
+  await symlink(path, link);
+}
+
+function readClaimLink(dir: string, volume: string): Promise<string | undefined> {
+  return readlink(join(dir, CLAIMS, volume)).catch(ifAbsent(undefined));
+}
+
+/** Whether the error means that no apiserver was reachable, as opposed to the object not existing. */
+function isUnavailable(error: unknown): boolean {
+  return hasCode(error, "ServiceUnavailable") || hasCode(error, "Timeout");
+}
+
+async function setGroup(pod: Pod, path: string): Promise<void> {
+  const { fsGroup, fsGroupChangePolicy } = pod.spec.securityContext ?? {};
+  if (fsGroup === undefined) return;
+  await giveToGroup(path, fsGroup, { onRootMismatch: fsGroupChangePolicy === "OnRootMismatch" });
+}
+
+/**
+ * Bind-mounts a subPath into the pod's directory by file descriptor. This prevents symlinks from escaping the volume,
+ * and other pods from swapping the path before the container starts.
+ */
+async function bindSubPath(volume: PreparedVolume, sub: string, target: string): Promise<void> {
+  // Missing directories get the mode of the volume, as in kubelet.
+  const make = volume.readOnly ? undefined : { mode: (await stat(volume.path)).mode & 0o7777 };
+  await bindAndClose(await openInside(volume.path, sub, make), target);
+}
+
+/** Returns the mount point for a pod's volume that is inside of another one. No container has this name. */
+const folderTarget = (dir: string, volume: string): string => join(dir, "subpaths", volume, "_folder");
+
+async function bindHostPath(
+  { path, type = "" }: NonNullable<Volume["hostPath"]>,
+  volumes: readonly PersistentVolume[],
+  target: string,
+): Promise<string> {
+  return hostPath(await bindIfNested(path, type, volumes, target), type);
+}
+
+/** Returns a path that no pod can redirect: `target` if `path`, of this hostPath type, is inside of one of `volumes`. */
+async function bindIfNested(
+  path: string,
+  type: string,
+  volumes: readonly PersistentVolume[],
+  target: string,
+): Promise<string> {
+  const folder = await resolveFolder(path, volumes);
+  if (folder.outer === undefined) return folder.path;
+  if (type === "FileOrCreate") await createFile(folder);
+  const make = type === "" || type === "DirectoryOrCreate" ? { mode: 0o755 } : undefined;
+  await bindAndClose(await openFolder(folder, make), target);
+  return target;
+}
+
+async function bindAndClose(handle: FileHandle, target: string): Promise<void> {
+  try {
+    const isDirectory = (await handle.stat()).isDirectory();
+    // Unmount the previous container instance's subPath, which may point to an outdated ConfigMap file.
+    await unmountAll(target);
+    const present = await lstat(target).catch(() => undefined);
+    if (present !== undefined && present.isDirectory() !== isDirectory) {
+      await (present.isDirectory() ? rm(target, { recursive: true }) : unlink(target));
+    }
+    await mkdir(isDirectory ? target : dirname(target), { recursive: true });
+    if (!isDirectory) await write(target, "", { flag: "a" });
+    await bindDescriptor(handle.fd, target);
+  } finally {
+    await handle.close();
+  }
+}
+
+async function emptyDir(dir: string, inMemory: boolean, sizeLimit: string | undefined): Promise<void> {
+  if (inMemory) {
+    return mountTmpfs(dir, sizeLimit === undefined ? {} : { sizeBytes: parseQuantity(sizeLimit).value });
+  }
+  if ((await lstat(dir).catch(() => undefined)) === undefined) {
+    await mkdir(dir, { recursive: true });
+    await chmod(dir, 0o777);
+  }
+  if (sizeLimit !== undefined) await limitSize(dir, parseQuantity(sizeLimit).value);
+}
+
+async function directoriesIn(dir: string): Promise<string[]> {
+  const entries = await readdir(dir, { withFileTypes: true }).catch(ifAbsent([]));
+  return entries.filter((entry) => entry.isDirectory()).map((entry) => entry.name);
+}
+
+/**
+ * Returns an error handler that maps ENOENT to `value`. Other errors are rethrown, because treating an unreadable
+ * directory as empty could delete data in use.
+ */
+function ifAbsent<T>(value: T): (error: NodeJS.ErrnoException) => T {
+  return (error) => {
+    if (error.code !== "ENOENT") throw error;
+    return value;
+  };
+}

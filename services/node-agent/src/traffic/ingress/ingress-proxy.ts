@@ -1,0 +1,343 @@
+import { existsSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import {
+  ACME_THUMBPRINT,
+  ANY_HOST,
+  type ClusterSettings,
+  type EndpointSlice,
+  INGRESS_PORTS,
+  INGRESSES,
+  INGRESS_SERVICE,
+  type Ingress,
+  type IngressClass,
+  type IngressPlan,
+  type Service,
+  apiVersionOf,
+  closedIngress,
+  managedIngresses,
+  planIngresses,
+} from "@trireme/api";
+import { type Clock, TriremeError } from "@trireme/base";
+import type { EventRecorder, Informer } from "@trireme/controller";
+import { createCa, writePrivateFile } from "@trireme/pki";
+import type { Logger } from "@trireme/telemetry";
+import { searchAccepted } from "../network/search-accepted.ts";
+import type { LiveConfig } from "../../cluster/live-config.ts";
+import { endpointsOf } from "../proxy/endpoints.ts";
+import { ingressIpv6Ports } from "../proxy/ipv6-ports.ts";
+import { ipv6ListenError, reportListenError } from "../proxy/relay.ts";
+import type { NodeNetwork } from "../proxy/node-network.ts";
+import { slicesByService } from "../proxy/service-rules.ts";
+import type { ConfigWatcher } from "../../cluster/config-watch.ts";
+import { userListsOf } from "./basic-auth.ts";
+import { ConfigFiles } from "./config-files.ts";
+import { Haproxy } from "./haproxy.ts";
+import { type CertificateFile, type ProxyFiles, proxyFiles } from "./render.ts";
+import { Secrets } from "./secrets.ts";
+import { type ServerState, assignNamespace, serverCommands } from "./slots.ts";
+
+/** Minimum interval between updates. */
+const GAP_MS = 500;
+/** Minimum interval between reloads: each starts a worker, and old workers keep their connections. */
+const RELOAD_GAP_MS = 3000;
+/** Initial retry delay. Doubles up to REFRESH_MS. */
+const RETRY_MS = 1000;
+const REFRESH_MS = 30_000;
+/** Timeout for reading Secrets. A Secret that has not synced by then is treated as missing. */
+const SECRETS_MS = 5000;
+const POLL_MS = 50;
+/** Worker startup timeout, long enough for a busy machine. */
+const START_MS = 15_000;
+
+export interface IngressProxyOptions {
+  /** Name of this node. */
+  readonly node: string;
+  /** Directory for haproxy's configuration files and sockets. */
+  readonly dir: string;
+  readonly address: string;
+  readonly informers: {
+    readonly ingresses: Informer<Ingress>;
+    readonly ingressClasses: Informer<IngressClass>;
+    readonly services: Informer<Service>;
+    readonly slices: Informer<EndpointSlice>;
+  };
+  readonly network: () => NodeNetwork;
+  readonly settings: Pick<LiveConfig<ClusterSettings>, "current" | "onChange" | "synced">;
+  readonly watcher: ConfigWatcher;
+  readonly events: Pick<EventRecorder, "warning">;
+  readonly clock: Clock;
+  readonly log: Logger;
+}
+
+/** Configures this node's haproxy from the cluster's Ingresses. Haproxy runs only while an Ingress exists. */
+export class IngressProxy {
+  private readonly options: IngressProxyOptions;
+  private readonly haproxy: Haproxy;
+  private readonly files: ConfigFiles;
+  private readonly secrets: Secrets;
+  /** Undefined while there are no Ingresses. */
+  private plan: IngressPlan | undefined;
+  /** Whether haproxy can listen on each wanted IPv6 port. */
+  private ipv6: ReadonlyMap<number, boolean> = new Map();
+  private defaultCertificate = "";
+  /** The resourceVersion of each Ingress that haproxy rejected, keyed by UID. */
+  private readonly rejected = new Map<string, string | undefined>();
+  /** Resolves when the reload in progress, if any, has finished. */
+  private reloading: Promise<void> = Promise.resolve();
+  private reloadedAt = Number.NEGATIVE_INFINITY;
+  private failures = 0;
+  private isSyncing = false;
+  private isStale = false;
+  private stopped = false;
+  private cancel: (() => void) | undefined;
+
+  constructor(options: IngressProxyOptions) {
+    this.options = options;
+    this.haproxy = new Haproxy(options.dir);
+    this.files = new ConfigFiles(options.dir);
+    this.secrets = new Secrets(options.watcher, () => {
+      this.rejected.clear();
+      this.requestUpdate();
+    });
+  }
+
+  async start(): Promise<void> {
+    const { ingressClasses, ingresses, services, slices } = this.options.informers;
+    const { settings } = this.options;
+    await Promise.all([ingresses, ingressClasses, services, slices, settings].map(({ synced }) => synced));
+    if (this.stopped) return;
+    ingresses.onChange(() => this.requestUpdate());
+    ingressClasses.onChange(() => this.requestUpdate());
+    settings.onChange(() => this.plan !== undefined && this.requestUpdate());
+    services.onChange(() => this.plan !== undefined && this.requestUpdate());
+    this.requestUpdate();
+  }
+
+  /** Stops syncing and leaves haproxy running. */
+  stop(): void {
+    this.stopped = true;
+    this.cancel?.();
+    this.secrets.stop();
+  }
+
+  /** Applies the slices' endpoints to haproxy. Resolves once removed endpoints receive no new requests. */
+  async applyEndpoints(slices: readonly EndpointSlice[]): Promise<void> {
+    // Wait for any reload, since the new worker starts with the stale endpoints in its configuration file.
+    await this.reloading;
+    await this.sendEndpoints(slices);
+  }
+
+  private async sendEndpoints(slices: readonly EndpointSlice[]): Promise<void> {
+    if (this.plan === undefined) return;
+    try {
+      const present = await this.haproxy.servers();
+      const wanted = this.slotsOf(this.plan, slices, present);
+      const commands = serverCommands(present, wanted);
+      await this.haproxy.run(commands);
+      const hasGrown = [...wanted].some(([name, { length }]) => length !== present.get(name)?.length);
+      // Adding slots requires a new configuration version. Other changes are only persisted for the next start.
+      if (hasGrown || commands.length > 0) this.requestUpdate();
+    } catch (err) {
+      this.options.log.info("haproxy is starting or restarting", { err });
+      this.requestUpdate();
+    }
+  }
+
+  private requestUpdate(): void {
+    if (!this.isSyncing && !this.isStale) this.schedule(GAP_MS);
+    this.isStale = true;
+  }
+
+  private schedule(delay: number): void {
+    if (this.stopped) return;
+    this.cancel?.();
+    this.cancel = this.options.clock.after(delay, () => void this.sync());
+  }
+
+  private async sync(): Promise<void> {
+    this.isSyncing = true;
+    this.isStale = false;
+    let delay = REFRESH_MS;
+    try {
+      await this.update();
+      this.failures = 0;
+    } catch (err) {
+      this.options.log.error("failed to configure haproxy", { err });
+      delay = Math.min(REFRESH_MS, RETRY_MS * 2 ** this.failures);
+      this.failures += 1;
+    } finally {
+      this.isSyncing = false;
+      this.schedule(this.isStale ? GAP_MS : delay);
+    }
+  }
+
+  private async update(): Promise<void> {
+    const { ingressClasses, ingresses } = this.options.informers;
+    const all = managedIngresses(ingresses.list(), ingressClasses.list());
+    const versions = new Map(all.map(({ metadata }) => [metadata.uid ?? "", metadata.resourceVersion]));
+    for (const [uid, version] of this.rejected) if (versions.get(uid) !== version) this.rejected.delete(uid);
+    const managed = all.flatMap((one) =>
+      this.rejected.has(one.metadata.uid ?? "") ? (closedIngress(one) ?? []) : one,
+    );
+    if (managed.length === 0) return this.end();
+    this.plan = this.planOf(managed);
+    await this.readSecrets(this.plan);
+    const present: ServerState = await this.haproxy.servers().catch(() => new Map());
+    await this.probeIpv6(present.size > 0);
+    const files = this.filesOf(this.plan, present);
+    const needsReload = (await this.haproxy.structure()) !== files.structure;
+    if (needsReload && this.options.clock.monotonic() - this.reloadedAt < RELOAD_GAP_MS) return this.requestUpdate();
+    if (this.files.current === files.version) this.files.update(files);
+    else await this.replace(files, managed, present);
+    await this.load(files);
+  }
+
+  /** Finds the IPv6 ports that are available. With an unavailable one, haproxy would not start and serve nothing. */
+  private async probeIpv6(isRunning: boolean): Promise<void> {
+    const { informers, log } = this.options;
+    const found = new Map<number, boolean>();
+    for (const port of ingressIpv6Ports(informers.services.get(INGRESS_SERVICE.namespace, INGRESS_SERVICE.name))) {
+      const error = isRunning && this.ipv6.get(port) ? undefined : await ipv6ListenError(port);
+      if (error !== undefined && this.ipv6.get(port) !== false) reportListenError(log, port, error);
+      found.set(port, error === undefined);
+    }
+    this.ipv6 = found;
+  }
+
+  private async replace(files: ProxyFiles, ingresses: readonly Ingress[], present: ServerState): Promise<void> {
+    try {
+      await this.files.replace(files, (dir) => this.haproxy.check(dir));
+    } catch (error) {
+      await this.findRejected(ingresses, present);
+      throw error;
+    }
+  }
+
+  private planOf(ingresses: readonly Ingress[]): IngressPlan {
+    return planIngresses(ingresses, (namespace, name) => this.options.informers.services.get(namespace, name));
+  }
+
+  private filesOf(plan: IngressPlan, present: ServerState): ProxyFiles {
+    const { address, informers } = this.options;
+    const { annotations } = informers.services.get(INGRESS_SERVICE.namespace, INGRESS_SERVICE.name)?.metadata ?? {};
+    const proxy = {
+      address,
+      httpPort: INGRESS_PORTS.http,
+      httpsPort: INGRESS_PORTS.https,
+      ipv6Ports: [...this.ipv6].flatMap(([port, isAvailable]) => (isAvailable ? [port] : [])),
+      socket: this.haproxy.socket,
+      root: this.haproxy.root,
+      trust: this.options.settings.current,
+      thumbprint: annotations?.[ACME_THUMBPRINT] ?? "",
+    };
+    const users = userListsOf(plan.targets, (namespace, secret) => this.secrets.htpasswd(namespace, secret));
+    const slots = this.slotsOf(plan, informers.slices.list(), present);
+    return proxyFiles(plan, slots, this.certificatesOf(plan), proxy, users);
+  }
+
+  /**
+   * Finds the Ingresses that make haproxy reject its files. The next update omits or closes them. The only known cause
+   * is an apr1 hash or `auth-url` with a haproxy that lacks Lua.
+   */
+  private async findRejected(managed: readonly Ingress[], present: ServerState): Promise<void> {
+    const found = await searchAccepted(managed, (some) =>
+      this.files.accepts(this.filesOf(this.planOf(some), present), (dir) => this.haproxy.check(dir)),
+    );
+    for (const ingress of found?.rejected ?? []) {
+      this.rejected.set(ingress.metadata.uid ?? "", ingress.metadata.resourceVersion);
+      const message = `node ${this.options.node} does not serve this Ingress, because haproxy rejects its configuration`;
+      const object = { ...ingress, apiVersion: apiVersionOf(INGRESSES), kind: INGRESSES.kind };
+      this.options.events.warning(object, "IngressRejected", message);
+    }
+  }
+
+  /** Applies the configuration through the runtime API if possible, and by reloading haproxy otherwise. */
+  private async load(files: ProxyFiles): Promise<void> {
+    const running = await this.haproxy.structure();
+    if (running !== files.structure || !(await this.change(files))) {
+      const loaded = this.reload(files, running !== undefined);
+      this.reloading = loaded.catch(() => undefined);
+      await loaded;
+    }
+    // The endpoints may have changed since the files were written.
+    await this.sendEndpoints(this.options.informers.slices.list());
+  }
+
+  private async reload({ structure, version }: ProxyFiles, isRunning: boolean): Promise<void> {
+    const { clock, log } = this.options;
+    this.reloadedAt = clock.monotonic();
+    // If haproxy is not running, the supervisor starts it.
+    if (isRunning) await this.haproxy.reload();
+    while ((await this.haproxy.structure()) !== structure) {
+      if (clock.monotonic() > this.reloadedAt + START_MS) {
+        throw new TriremeError("Timeout", "haproxy has not loaded its configuration");
+      }
+      await this.sleep(POLL_MS);
+    }
+    log.info("ingress configuration loaded", { version });
+  }
+
+  /** Updates maps and certificates through the runtime API. Returns false if a reload is needed instead. */
+  private async change(files: ProxyFiles): Promise<boolean> {
+    try {
+      await this.haproxy.change(files);
+      return true;
+    } catch (err) {
+      this.options.log.warn("failed to update haproxy through its runtime API, reloading", { err });
+      return false;
+    }
+  }
+
+  private async end(): Promise<void> {
+    this.plan = undefined;
+    this.secrets.follow([]);
+    const isRunning = (await this.haproxy.structure()) !== undefined;
+    if (this.files.current === undefined && !isRunning) return;
+    this.files.clear();
+    if (isRunning) await this.haproxy.stop();
+    this.options.log.info("stopped haproxy because no ingresses exist");
+  }
+
+  private slotsOf(plan: IngressPlan, slices: readonly EndpointSlice[], present: ServerState): ServerState {
+    const network = this.options.network();
+    const byService = slicesByService(slices);
+    const backends = plan.targets.flatMap(({ backend, name }) => {
+      if (backend === undefined) return [];
+      const { metadata } = backend.service;
+      const own = byService.get(`${metadata.namespace}/${metadata.name}`) ?? [];
+      const endpoints = endpointsOf(own, backend.port, network, () => undefined).map(({ target }) => target);
+      return [{ name, namespace: metadata.namespace, endpoints }];
+    });
+    const namespaces = Map.groupBy(backends, ({ namespace }) => namespace);
+    return new Map([...namespaces.values()].flatMap((own) => assignNamespace(present, own)));
+  }
+
+  /** Loads newly referenced Secrets and the self-signed default certificate. */
+  private async readSecrets({ certificates, targets }: IngressPlan): Promise<void> {
+    const wanted = [...certificates, ...targets.flatMap(({ users }) => users ?? [])];
+    this.defaultCertificate ||= await this.selfSigned();
+    const deadline = this.options.clock.monotonic() + SECRETS_MS;
+    while (!this.secrets.follow(wanted) && this.options.clock.monotonic() < deadline) await this.sleep(POLL_MS);
+  }
+
+  /** Returns the certificates, the default one first. */
+  private certificatesOf({ certificates: wanted }: IngressPlan): CertificateFile[] {
+    const files = this.secrets.certificates(wanted);
+    const forAll = files.find(({ hosts }) => hosts.includes(ANY_HOST));
+    const own = { pem: this.defaultCertificate, hosts: [] };
+    const first = forAll === undefined ? own : { ...forAll, hosts: forAll.hosts.filter((host) => host !== ANY_HOST) };
+    return [first, ...files.filter((file) => file !== forAll)];
+  }
+
+  private async selfSigned(): Promise<string> {
+    const path = join(this.options.dir, "default.pem");
+    if (existsSync(path)) return readFileSync(path, "utf8");
+    const { cert, key } = await createCa("default certificate of the ingress proxy");
+    writePrivateFile(path, cert + key);
+    return cert + key;
+  }
+
+  private sleep(ms: number): Promise<void> {
+    return new Promise((resolve) => void this.options.clock.after(ms, resolve));
+  }
+}

@@ -1,0 +1,445 @@
+import { createHash } from "node:crypto";
+import {
+  type HeaderValue,
+  type HostPattern,
+  type IngressOptions,
+  type IngressPlan,
+  type IngressRoute,
+  type IngressTarget,
+  MAX_REQUEST_PATH,
+  NO_INGRESS_TEXT,
+  OTHER_HOSTS,
+  type UrlPath,
+  prefersLeastBusy,
+} from "@trireme/api";
+import { APR1_FILE, APR1_SCRIPT, type UserList, authentication, needsScript, userSections } from "./basic-auth.ts";
+import { SCHEME, type TrustSettings, clientConditions, clientRules } from "./client.ts";
+import { AUTH_FILE, AUTH_SCRIPT, externalAuthentication } from "./external-auth.ts";
+import { PROXY_GID } from "../network/ingress-identity.ts";
+import { limitSections, rateLimits } from "./rate-limits.ts";
+import { type ServerState, type Slots, serverName } from "./slots.ts";
+
+/** Settings of the proxy itself, independent of any Ingress. */
+export interface ProxyAddress {
+  readonly address: string;
+  readonly httpPort: number;
+  readonly httpsPort: number;
+  /** The published ports, 80 and 443, on which the proxy itself accepts IPv6 clients. */
+  readonly ipv6Ports?: readonly number[];
+  /** Path of the admin socket. */
+  readonly socket: string;
+  /** Empty directory that the workers chroot into. */
+  readonly root: string;
+  readonly trust: TrustSettings;
+  /** Thumbprint of the cluster's ACME account. */
+  readonly thumbprint?: string;
+}
+
+/** A PEM-encoded certificate chain and private key. */
+export interface CertificateFile {
+  readonly pem: string;
+  readonly hosts: readonly HostPattern[];
+}
+
+export interface ProxyFiles {
+  /** Hash of the files, excluding endpoints. */
+  readonly version: string;
+  /** Hash of the settings that require a reload to change. Haproxy reports it in `show info`. */
+  readonly structure: string;
+  /** File contents by file name. */
+  readonly files: ReadonlyMap<string, string>;
+}
+
+export const CONFIG_FILE = "haproxy.cfg";
+/** Haproxy's crt-list, which maps certificate files to hosts. The first entry is the default certificate. */
+export const CERTIFICATE_LIST = "certificates.list";
+
+/**
+ * Limits an old worker's lifetime, in reloads and in time, while it serves long-lived connections such as WebSockets.
+ */
+const LIMITS = ["mworker-max-reloads 32", "hard-stop-after 1h"];
+
+/**
+ * Renders haproxy's configuration files. The first certificate is the default. Pure.
+ *
+ * User input reaches the plan only through parsers that reject haproxy's special characters.
+ */
+export function proxyFiles(
+  plan: IngressPlan,
+  slots: ServerState,
+  certificates: readonly CertificateFile[],
+  proxy: ProxyAddress,
+  users: ReadonlyMap<string, UserList>,
+): ProxyFiles {
+  // Only apr1 hashes and external authentication need a haproxy with Lua.
+  const scripts = new Map<string, string>();
+  if (needsScript(users.values())) scripts.set(APR1_FILE, APR1_SCRIPT);
+  if (plan.targets.some(({ authTarget }) => authTarget !== undefined)) scripts.set(AUTH_FILE, AUTH_SCRIPT);
+  // Files are named by content hash, so a changed certificate can be added without a reload.
+  const named = certificates.map(({ pem, hosts }) => ({ file: `${digestOf(pem)}.pem`, pem, hosts }));
+  // Without a filter, haproxy would serve a certificate for all names in it, which its owner chooses.
+  const list = named.map(({ file, hosts }) => [file, ...(hosts.length === 0 ? ["!*"] : hosts)].join(" "));
+  const automatic = plan.certificates.flatMap(({ host, isAutomatic }) => (isAutomatic ? [`${host} 1`] : []));
+  const files = new Map([
+    ["hosts.map", linesOf([...plan.hosts.keys()].map((host) => `${host} ${host}`))],
+    ["tls.map", linesOf([...plan.hosts].flatMap(([host, hasTls]) => (hasTls ? [`${host} 1`] : [])))],
+    ["exact.map", linesOf(plan.routes.filter(({ isExact }) => isExact).map(exactEntry))],
+    ["prefix.map", linesOf(plan.routes.filter(({ isExact }) => !isExact).map(prefixEntry))],
+    ["regex.map", linesOf(plan.regexRoutes.map(regexEntry))],
+    ["ranks.map", linesOf(rankEntries(plan))],
+    // Haproxy loads a map only if a rule references it.
+    ...(challenges(proxy.thumbprint).length === 0 ? [] : [["acme.map", linesOf(automatic)] as const]),
+    ...scripts,
+    [CERTIFICATE_LIST, linesOf(list)],
+    ...named.map(({ file, pem }) => [file, pem] as const),
+  ]);
+  const configOf = (structure: string, state: (name: string) => Slots): string =>
+    linesOf([
+      ...globalSection(structure, proxy, [...scripts.keys()]),
+      ...userSections(users.values()),
+      ...limitSections(plan.targets),
+      ...frontend(proxy),
+      ...plan.targets.flatMap((target) => backend(target, state, users.get(target.name))),
+    ]);
+  const withoutEndpoints = configOf("", (name) => (slots.get(name) ?? []).map(() => undefined));
+  const structure = digestOf([withoutEndpoints, list[0], ...scripts.values()].join(""));
+  const version = digestOf(JSON.stringify([withoutEndpoints, ...files]));
+  files.set(
+    CONFIG_FILE,
+    configOf(structure, (name) => slots.get(name) ?? []),
+  );
+  return { version, structure, files };
+}
+
+const digestOf = (text: string): string => createHash("sha256").update(text).digest("hex").slice(0, 32);
+
+const linesOf = (lines: readonly string[]): string => lines.map((line) => `${line}\n`).join("");
+
+const exactEntry = ({ host, path, target }: IngressRoute): string => `${host}${path} ${target}`;
+
+/** Both sides of the comparison end with a slash, so that `/a` matches `/ab` only if it is partial. */
+const prefixKey = ({ host, isPartial, path }: IngressRoute): string => `${host}${isPartial ? path : withSlash(path)}`;
+
+const prefixEntry = (route: IngressRoute): string => `${prefixKey(route)} ${route.target}`;
+
+/** The lookahead ends the host, which an expression such as `/?.*` could otherwise extend to that of another tenant. */
+const regexEntry = ({ host, rank, regex, target }: IngressPlan["regexRoutes"][number]): string =>
+  `(?i)^${host.replaceAll(/[.*]/g, "[$&]")}(?=/)${regex} ${rank}|${target}`;
+
+/**
+ * Returns the ranks of the prefixes, for the hosts with regular expressions. They are in lower case, so that `/API/admin`
+ * does not reach an open expression instead of the longer, restricted prefix.
+ */
+function rankEntries({ regexRoutes, routes }: IngressPlan): string[] {
+  const ranks = new Map(regexRoutes.map(({ host }) => [`${host}/`, 0]));
+  for (const route of routes.filter(({ host, isExact }) => !isExact && ranks.has(`${host}/`))) {
+    const key = prefixKey(route).toLowerCase();
+    ranks.set(key, Math.max(route.rank, ranks.get(key) ?? 0));
+  }
+  return [...ranks].map((entry) => entry.join(" "));
+}
+
+const withSlash = (path: UrlPath): string => (path.endsWith("/") ? path : `${path}/`);
+
+function globalSection(structure: string, { root, socket }: ProxyAddress, scripts: readonly string[]): string[] {
+  return [
+    "global",
+    "  default-path config",
+    // Required by normalize-uri.
+    "  expose-experimental-directives",
+    `  description "${structure}"`,
+    `  stats socket "${socket}" mode 600 level admin expose-fd listeners`,
+    "  log stdout format raw daemon notice",
+    // Drop privileges by numeric ID, since node images have no haproxy user.
+    "  uid 65534",
+    `  gid ${PROXY_GID}`,
+    `  chroot "${root}"`,
+    // Cap file descriptors, because haproxy reserves memory for every possible connection.
+    "  fd-hard-limit 20000",
+    // Messages may have 32 KiB of headers, as in ingress-nginx. The rest is for the headers that the proxy adds.
+    "  tune.bufsize 45056",
+    "  tune.maxrewrite 10240",
+    // Caps the buffers at about 400 MB. Idle connections have none.
+    "  tune.buffers.limit 9000",
+    ...scripts.map((file) => `  lua-load ${file}`),
+    ...LIMITS.map((line) => `  ${line}`),
+    "  ssl-default-bind-options ssl-min-ver TLSv1.2 no-tls-tickets",
+    "defaults",
+    "  mode http",
+    "  timeout connect 2s",
+    "  timeout client 60s",
+    "  timeout server 60s",
+    "  timeout tunnel 1h",
+    "  timeout http-request 15s",
+    "  timeout http-keep-alive 60s",
+    "  retries 3",
+    "  option redispatch 1",
+    // A server may close a keep-alive connection while a request is in flight.
+    "  retry-on conn-failure empty-response",
+    // A reload must not close a keep-alive connection while a client sends a request.
+    "  option idle-close-on-response",
+  ];
+}
+
+const HOST = "var(txn.host)";
+const SITE = "var(txn.site)";
+const TARGET = "var(txn.target)";
+
+/**
+ * Routes on the normalized path, so that `/x/../admin` is subject to the access rules of `/admin`. The backend still
+ * receives the original path.
+ */
+const NORMALIZED_PATH = [
+  "  http-request set-var(txn.original) path",
+  "  http-request normalize-uri percent-decode-unreserved",
+  "  http-request set-var(txn.decoded) path",
+  ...["path-strip-dot", "path-strip-dotdot full", "path-merge-slashes"].map(
+    (step) => `  http-request normalize-uri ${step}`,
+  ),
+  "  http-request set-var(txn.path) path",
+  "  http-request set-path %[var(txn.original)]",
+];
+
+/** Renders the rules that set a variable to the target for a path, if there is one. */
+function lookup(variable: string, path: string, condition = ""): string[] {
+  const isOpen = `if !{ var(${variable}) -m found }${condition}`;
+  // Only the hosts with regular expressions have ranks, so other hosts do not pay for the linear search.
+  const hasRegex = `{ var(txn.rank) -m int ge 0 } !{ var(${variable}) -m found }${condition}`;
+  return [SITE, "str(*)"]
+    .flatMap((host) => [
+      `set-var(${variable}) "${host},concat(,${path}),map_str(exact.map)" ${isOpen}`,
+      `set-var(txn.rank) "${host},concat(,${path},/),lower,map_beg_int(ranks.map,-1)" ${isOpen}`,
+      `set-var(txn.match) "${host},concat(,${path}),map_reg(regex.map,0)" if ${hasRegex}`,
+      `set-var(${variable}) var(txn.match),field(2,|) if ${hasRegex} { var(txn.match),field(1,|),sub(txn.rank) gt 0 }`,
+      `set-var(${variable}) "${host},concat(,${path},/),map_beg(prefix.map)" ${isOpen}`,
+    ])
+    .map((rule) => `  http-request ${rule}`);
+}
+
+const AMBIGUOUS = '  http-request return status 400 content-type text/plain string "the path is ambiguous" if';
+
+/**
+ * Rejects a path that a backend may read as one of another target, whose access rules it would bypass. Backends differ:
+ * some decode `%2F`, take a backslash for a slash, drop `;parameters`, merge slashes before they resolve `..`, or do
+ * not resolve it.
+ */
+const UNAMBIGUOUS_PATH = ((): string[] => {
+  const hasParent = String.raw`{ var(txn.loose) -m reg '/\.\.(/|$)' }`;
+  return [
+    String.raw`  http-request set-var(txn.loose) 'var(txn.decoded),regsub("%2f|%5c|\\\\",/,gi),regsub(";[^/]*",,g)'`,
+    `${AMBIGUOUS} ${hasParent} !{ var(txn.loose),strcmp(txn.decoded) eq 0 }`,
+    String.raw`${AMBIGUOUS} { var(txn.loose) -m reg '//(.*/)?\.\.(/|$)' }`,
+    `  http-request set-var(txn.loose) 'var(txn.loose),regsub("/([.]?/)+",/,g)'`,
+    ...lookup("txn.other", "txn.loose", " !{ var(txn.loose),strcmp(txn.path) eq 0 }"),
+    `${AMBIGUOUS} { var(txn.other) -m found } !{ var(txn.other),strcmp(txn.target) eq 0 }`,
+  ];
+})();
+
+/**
+ * Renders the frontend, which selects a backend by host (exact, then wildcard) and then by path (exact, then longest
+ * prefix or expression). Unmatched requests fall back to rules without a host and, for unknown hosts, to the default backend.
+ */
+function frontend({ address, httpPort, httpsPort, ipv6Ports = [], thumbprint, trust }: ProxyAddress): string[] {
+  const tls = `ssl crt-list ${CERTIFICATE_LIST} alpn h2,http/1.1`;
+  const unless = (name: string): string => `if !{ ${name} -m found }`;
+  return [
+    "frontend ingress",
+    `  bind ${address}:${httpPort}`,
+    `  bind ${address}:${httpsPort} ${tls}`,
+    ...ipv6Ports.map((port) => `  bind [::]:${port} v6only${port === 443 ? ` ${tls}` : ""}`),
+    ...clientRules(trust),
+    `  http-request return status 414 content-type text/plain string "the path is too long" if { path,length gt ${MAX_REQUEST_PATH} }`,
+    "  http-request set-var(txn.host) req.hdr(host),host_only,lower,rtrim(.)",
+    ...challenges(thumbprint),
+    ...NORMALIZED_PATH,
+    `  http-request set-var(txn.site) ${HOST},map_str(hosts.map)`,
+    `  http-request set-var(txn.site) "${HOST},regsub('^[^.]*','*'),map_str(hosts.map)" ${unless(SITE)}`,
+    `  http-request set-var(txn.site) str(*) ${unless(SITE)}`,
+    ...lookup("txn.target", "txn.path"),
+    `  http-request set-var(txn.target) str(${OTHER_HOSTS}/),map_beg(prefix.map) ${unless(TARGET)} { ${SITE} -m str * }`,
+    `  http-request return status 404 content-type text/plain string "${NO_INGRESS_TEXT}" ${unless(TARGET)}`,
+    ...UNAMBIGUOUS_PATH,
+    `  use_backend %[${TARGET}]`,
+  ];
+}
+
+/** Renders the rules that answer HTTP-01 challenges for hosts with ACME certificates. */
+function challenges(thumbprint = ""): string[] {
+  if (!/^[\w-]{43}$/.test(thumbprint)) return [];
+  const condition = String.raw`if { path -m reg ^/\.well-known/acme-challenge/[A-Za-z0-9_-]+$ } { ${HOST},map_str(acme.map) -m found }`;
+  const text = `lf-string %[path,field(4,/)].${thumbprint}`;
+  return [`  http-request return status 200 content-type text/plain ${text} ${condition}`];
+}
+
+const SERVER_OPTIONS: Readonly<Record<NonNullable<IngressOptions["protocol"]>, string>> = {
+  HTTP: "",
+  // As in ingress-nginx, backend certificates are not verified, since they rarely match a known host name.
+  HTTPS: " ssl verify none",
+  GRPC: " proto h2",
+  GRPCS: " ssl verify none alpn h2",
+};
+
+function backend(target: IngressTarget, slotsOf: (name: string) => Slots, users: UserList | undefined): string[] {
+  const { authTarget, backend: served, limitKey, name, options } = target;
+  if (served === undefined || (options.authSecret !== undefined && users === undefined)) {
+    const text = `string "the ${served === undefined ? "Service" : "auth-secret"} of this Ingress is not available"`;
+    return [
+      `backend ${name}`,
+      ...access(options),
+      ...locations(options),
+      `  http-request return status 503 content-type text/plain ${text}`,
+    ];
+  }
+  const servers = slotsOf(name).map((slot, index) => {
+    const address = slot === undefined ? "0.0.0.0:0" : `${slot.ip}:${slot.port}`;
+    return `  server ${serverName(index)} ${address}${SERVER_OPTIONS[options.protocol ?? "HTTP"]}${slot === undefined ? " disabled" : ""}`;
+  });
+  const idempotent = "{ method GET HEAD OPTIONS PUT DELETE }";
+  return [
+    `backend ${name}`,
+    `  http-request disable-l7-retry unless ${idempotent}`,
+    ...access(options),
+    ...redirect(options),
+    ...locations(options),
+    ...cors(options),
+    ...(limitKey === undefined ? [] : rateLimits(options, limitKey)),
+    ...(users === undefined ? [] : authentication(users, options.authRealm ?? "Authentication required")),
+    ...(authTarget === undefined ? [] : externalAuthentication(options, authTarget, slotsOf(authTarget).length)),
+    ...requestHeaders(options),
+    ...customHeaders("http-request", options.requestHeaders),
+    ...customHeaders("http-after-response", options.responseHeaders),
+    ...(options.compresses ? COMPRESSION : []),
+    ...timeouts(options),
+    ...cookie(options),
+    ...rewrite(target),
+    ...(prefersLeastBusy(served.service) ? ["  balance leastconn"] : []),
+    ...servers,
+  ];
+}
+
+function access({ deniedSources = [], maxBodyBytes = 0, sources }: IngressOptions): string[] {
+  return [
+    ...clientConditions(deniedSources).map((matches) => `  http-request deny status 403 if ${matches}`),
+    ...clientConditions(sources).map((matches) => `  http-request set-var(txn.allowed) bool(1) if ${matches}`),
+    ...(sources === undefined ? [] : ["  http-request deny status 403 unless { var(txn.allowed) -m found }"]),
+    ...(maxBodyBytes === 0
+      ? []
+      : [`  http-request deny status 413 if { req.hdr_val(content-length) gt ${maxBodyBytes} }`]),
+  ];
+}
+
+function redirect({ redirectsAll = false, redirectsTls = true }: IngressOptions): string[] {
+  if (!redirectsAll && !redirectsTls) return [];
+  const condition = redirectsAll ? "" : ` { ${SITE},map_str(tls.map) -m found }`;
+  return [`  http-request redirect prefix https://%[${HOST}] code 308 if { ${SCHEME} -m str http }${condition}`];
+}
+
+/** Quotes a value for use in a log-format argument, escaping `%`. */
+const quoted = (value: string): string => `'${value.replaceAll("%", "%%").replaceAll("'", String.raw`'\''`)}'`;
+
+function locations({ appRoot, permanentCode = 301, redirect: to, temporalCode = 302 }: IngressOptions): string[] {
+  const code = to?.code === 301 ? permanentCode : temporalCode;
+  const rule = "  http-request redirect location";
+  return [
+    ...(appRoot === undefined ? [] : [`${rule} ${quoted(appRoot)} code 302 if { path / }`]),
+    ...(to === undefined ? [] : [`${rule} ${quoted(to.url)}${to.keepsPath ? "%[pathq]" : ""} code ${code}`]),
+  ];
+}
+
+function requestHeaders({ forwardedPrefix, upstreamHost }: IngressOptions): string[] {
+  return Object.entries({ Host: upstreamHost, "X-Forwarded-Prefix": forwardedPrefix }).flatMap(([name, value]) =>
+    value === undefined ? [] : [`  http-request set-header ${name} ${quoted(value)}`],
+  );
+}
+
+function customHeaders(rule: string, headers: IngressOptions["requestHeaders"] = []): string[] {
+  return headers.map(({ name, value }) =>
+    value === "" ? `  ${rule} del-header ${name}` : `  ${rule} set-header ${name} ${quoted(value)}`,
+  );
+}
+
+/** Types match as prefixes. Event streams are omitted, because compression would delay their events. */
+const COMPRESSION = [
+  "  compression algo gzip",
+  "  compression type text/html text/plain text/css text/csv text/javascript text/xml image/svg+xml",
+  "  compression type application/json application/javascript application/xml application/wasm",
+];
+
+/** The same CORS defaults as ingress-nginx. */
+const CORS_METHODS = "GET, PUT, POST, DELETE, PATCH, OPTIONS" as HeaderValue;
+const CORS_HEADERS =
+  "DNT,Keep-Alive,User-Agent,X-Requested-With,If-Modified-Since,Cache-Control,Content-Type,Range,Authorization" as HeaderValue;
+const CORS_SECONDS = 1_728_000;
+
+function cors(options: IngressOptions): string[] {
+  if (!options.hasCors) return [];
+  const pattern = options.corsOrigins
+    ?.map((origin) => origin.replaceAll(".", "[.]").replace("*", "[a-z0-9-]+"))
+    .join("|");
+  const origin =
+    pattern === undefined ? "str(*)" : `req.fhdr(origin) if { req.fhdr(origin) -i -m reg '^(${pattern})$' }`;
+  const headers = [
+    "Allow-Origin %[var(txn.origin)]",
+    `Allow-Methods ${quoted(options.corsMethods ?? CORS_METHODS)}`,
+    `Allow-Headers ${quoted(options.corsHeaders ?? CORS_HEADERS)}`,
+    `Max-Age ${options.corsSeconds ?? CORS_SECONDS}`,
+    ...(options.corsCredentials === false ? [] : ["Allow-Credentials true"]),
+    ...(options.corsExposedHeaders === undefined ? [] : [`Expose-Headers ${quoted(options.corsExposedHeaders)}`]),
+  ];
+  return [
+    ...(pattern === "" ? [] : [`  http-request set-var(txn.origin) ${origin}`]),
+    "  http-request return status 204 if METH_OPTIONS",
+    ...headers.map((one) => `  http-after-response set-header Access-Control-${one} if { var(txn.origin) -m found }`),
+    ...(pattern === undefined ? [] : ["  http-after-response add-header Vary Origin"]),
+  ];
+}
+
+function timeouts({ connectSeconds, readSeconds, sendSeconds }: IngressOptions): string[] {
+  const response = Math.max(readSeconds ?? 0, sendSeconds ?? 0);
+  return [
+    ...(connectSeconds === undefined ? [] : [`  timeout connect ${connectSeconds}s`]),
+    ...(response === 0 ? [] : [`  timeout server ${response}s`, `  timeout tunnel ${Math.max(response, 3600)}s`]),
+  ];
+}
+
+/** The name that ingress-nginx uses. */
+const DEFAULT_COOKIE = "INGRESSCOOKIE";
+
+/** Renders cookie affinity. The cookie value depends only on the endpoint, so it is valid on every node. */
+function cookie({ cookieName, cookieSeconds, isSticky = false }: IngressOptions): string[] {
+  if (!isSticky) return [];
+  const life = cookieSeconds === undefined ? "" : ` attr "Max-Age=${cookieSeconds}"`;
+  return [
+    "  dynamic-cookie-key ingress",
+    `  cookie ${cookieName ?? DEFAULT_COOKIE} insert indirect nocache httponly dynamic${life}`,
+  ];
+}
+
+/** Renders a rewrite with the groups of a regular expression. */
+function regexRewrite(regex: string, template: string): string[] {
+  const replacement = template.replaceAll("$", "\\");
+  return [
+    "  http-request set-path %[var(txn.path)]",
+    `  http-request replace-path '(?i)^${regex}' '${template.startsWith("/") ? "" : "/"}${replacement}'`,
+    ...(template.startsWith("/") ? [] : [String.raw`  http-request replace-path '^/(/.*)' '\1'`]),
+    // A group may start within a segment: `/api(.*)` and `/v1/$1` would turn `/api../x` into `/v1/../x`.
+    String.raw`${AMBIGUOUS} { path -i -m reg '(/|%2f|%5c|\\)\.\.(/|%2f|%5c|\\|;|$)' }`,
+  ];
+}
+
+function rewrite({ options: { hasPartialPaths, rewrite: target }, prefix, regex }: IngressTarget): string[] {
+  if (target === undefined) return [];
+  if (regex !== undefined)
+    return regexRewrite(regex, target.path + (target.group === undefined ? "" : `$${target.group}`));
+  if (target.group === undefined || prefix === undefined) {
+    // Without an expression, all groups are empty.
+    return [`  http-request set-path ${target.path.replaceAll(/\$\d/g, "").replace(/^(?!\/)/, "/")}`];
+  }
+  // The captured remainder of the path starts after the prefix and the slash that follows it, if any.
+  const start = prefix.replace(/\/$/, "").length;
+  const rest = `var(txn.path),bytes(${start})`;
+  const rule = `  http-request set-path ${target.path}%[${rest},regsub(^/,)]`;
+  if (!hasPartialPaths || target.path === "/") return [rule];
+  // A remainder that continues the prefix's last segment gets no slash, or `/apiadmin` would bypass the rules of `/api/admin`.
+  return [rule, `  http-request set-path ${target.path.replace(/\/$/, "")}%[${rest}] if { ${rest} -m reg ^[^/] }`];
+}

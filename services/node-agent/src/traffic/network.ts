@@ -1,0 +1,255 @@
+import { join } from "node:path";
+import type {
+  ClusterSettings,
+  EndpointSlice,
+  Ingress,
+  IngressClass,
+  Ipv4Cidr,
+  Node,
+  Service,
+  WireguardKey,
+} from "@trireme/api";
+import { internalIpv4, parseIpv4, parseIpv4Cidr } from "@trireme/api";
+import type { Clock } from "@trireme/base";
+import type { ApiClient } from "@trireme/client";
+import type { EventRecorder, Informer } from "@trireme/controller";
+import type { Logger } from "@trireme/telemetry";
+import { isHeartbeat } from "../model/heartbeats.ts";
+import type { Drainer } from "./drain/drainer.ts";
+import { hasProxySource } from "./network/ingress-identity.ts";
+import { IngressProxy } from "./ingress/ingress-proxy.ts";
+import type { AgentMetrics } from "../metrics.ts";
+import type { LiveConfig } from "../cluster/live-config.ts";
+import type { NodeNetwork } from "./proxy/node-network.ts";
+import { ServiceProxy } from "./proxy.ts";
+import type { ConfigWatcher } from "../cluster/config-watch.ts";
+import { Announcer } from "./network/announcer.ts";
+import { HostSocketsWatcher, freePorts } from "./network/host-sockets.ts";
+import { conflist, writeConflist } from "./network/pod-network.ts";
+import { Routes, readLinks } from "./network/routes.ts";
+import { Tunnels } from "./network/tunnels.ts";
+import { wireguardKey } from "./network/wireguard.ts";
+
+const RETRY_MS = 1000;
+
+export interface NetworkOptions {
+  readonly client: ApiClient;
+  readonly config: {
+    readonly name: string;
+    readonly address: string;
+    readonly dir: string;
+    readonly externalAddress?: string | undefined;
+  };
+  readonly informers: {
+    readonly nodes: Informer<Node>;
+    readonly services: Informer<Service>;
+    readonly slices: Informer<EndpointSlice>;
+    readonly ingresses: Informer<Ingress>;
+    readonly ingressClasses: Informer<IngressClass>;
+  };
+  readonly settings: Pick<LiveConfig<ClusterSettings>, "current" | "onChange" | "synced">;
+  readonly servers: { readonly servers: readonly { readonly address: string }[] };
+  readonly drainer: Pick<Drainer, "applied">;
+  /** Watches Ingress TLS Secrets. */
+  readonly watcher: ConfigWatcher;
+  readonly events: Pick<EventRecorder, "warning">;
+  readonly metrics: AgentMetrics;
+  readonly clock: Clock;
+  readonly log: Logger;
+}
+
+/** The node's network: CNI configuration, routes to other nodes' pods, and Service rules. */
+export class Network {
+  private readonly options: NetworkOptions;
+  private readonly tunnels: Tunnels;
+  private readonly routes: Routes;
+  private readonly proxy: ServiceProxy;
+  private readonly announcer: Announcer;
+  private readonly sockets: HostSocketsWatcher;
+  /** Public key of the node's WireGuard device. */
+  readonly publicKey: WireguardKey;
+  private readonly ingress: IngressProxy;
+  private podCidr: Ipv4Cidr | undefined;
+  /** MTU for new pods. */
+  private mtu: number | undefined;
+  private configured = Promise.resolve();
+  private hasStarted = false;
+  private stopped = false;
+
+  constructor(options: NetworkOptions) {
+    const { clock, config, drainer, events, informers, log, metrics, settings, watcher } = options;
+    const keyFile = join(config.dir, "wireguard.key");
+    this.options = options;
+    this.publicKey = wireguardKey(keyFile);
+    this.tunnels = new Tunnels(config.address, keyFile, clock);
+    this.routes = new Routes({
+      self: config.name,
+      address: config.address,
+      nodes: informers.nodes,
+      tunnels: this.tunnels,
+      isEncrypted: () => settings.current["network.encryption"] === "wireguard",
+      onPaths: ({ podMtu }) => this.setMtu(podMtu),
+      clock,
+      log,
+    });
+    this.announcer = new Announcer({
+      node: config.name,
+      address: config.address,
+      services: informers.services,
+      clock,
+      log,
+    });
+    this.sockets = new HostSocketsWatcher({
+      node: config.name,
+      address: config.address,
+      isServer: () => options.servers.servers.some(({ address }) => address === config.address),
+      nodes: informers.nodes,
+      client: options.client,
+      onChange: () => this.hasStarted && this.proxy.requestUpdate(),
+      clock,
+      log,
+    });
+    this.ingress = new IngressProxy({
+      node: config.name,
+      dir: join(config.dir, "ingress"),
+      address: config.address,
+      informers,
+      network: () => this.nodeNetwork(),
+      settings,
+      watcher,
+      events,
+      clock,
+      log,
+    });
+    this.proxy = new ServiceProxy({
+      node: config.name,
+      services: informers.services,
+      slices: informers.slices,
+      network: () => this.nodeNetwork(),
+      drainer,
+      ingress: this.ingress,
+      events,
+      metrics,
+      clock,
+      log,
+    });
+  }
+
+  /** Why pods on some nodes are unreachable, or undefined if there is no known problem. */
+  get problem(): string | undefined {
+    return this.routes.problem;
+  }
+
+  /** Resolves once the first sync has started. Waits for the informers, since partial rules would reject traffic. */
+  async start(): Promise<void> {
+    const { config, informers, settings } = this.options;
+    const { nodes, services, slices } = informers;
+    await Promise.all([nodes.synced, services.synced, slices.synced, settings.synced, this.sockets.start()]);
+    if (this.stopped) return;
+    this.hasStarted = true;
+    nodes.onChange(({ object, old, type }) => {
+      // Nodes report an unchanged status periodically, which needs no update.
+      if (type === "modified" && old !== undefined && isHeartbeat(old, object)) return;
+      if (object.metadata.name === config.name && type !== "deleted") this.onNode(object);
+      this.routes.requestUpdate();
+      this.proxy.requestUpdate();
+    });
+    services.onChange(() => {
+      this.proxy.requestUpdate();
+      this.announcer.requestUpdate();
+    });
+    slices.onChange(() => this.proxy.requestUpdate());
+    settings.onChange(() => {
+      this.routes.requestUpdate();
+      this.proxy.requestUpdate();
+    });
+    this.routes.start();
+    this.announcer.start();
+    this.proxy.requestUpdate();
+    void this.ingress.start();
+  }
+
+  /** Stops syncing. Leaves the rules in place so that Services keep working while the agent is down. */
+  stop(): void {
+    this.stopped = true;
+    this.routes.stop();
+    this.proxy.stop();
+    this.announcer.stop();
+    this.sockets.stop();
+    this.ingress.stop();
+  }
+
+  /** Restores the table of the Service proxy. Returns false if it has not been installed yet. */
+  repairServices(): boolean {
+    return this.proxy.repair();
+  }
+
+  /** Restores the packet filter of the tunnel. Returns false if there is no tunnel. */
+  repairTunnel(): boolean {
+    if (!this.tunnels.expireFilter()) return false;
+    void this.routes.sync();
+    return true;
+  }
+
+  /** Configures the pod network when the node's pod CIDR is assigned or changes. */
+  onNode(node: Node): void {
+    const cidr = parseIpv4Cidr(node.spec?.podCIDR);
+    if (cidr === undefined || cidr === this.podCidr) return;
+    this.podCidr = cidr;
+    this.configure();
+    if (!this.hasStarted) return;
+    this.routes.requestUpdate();
+    this.proxy.requestUpdate();
+  }
+
+  private setMtu(mtu: number): void {
+    if (mtu === this.mtu) return;
+    this.mtu = mtu;
+    this.configure();
+  }
+
+  /** Writes the CNI configuration. Running pods keep their MTU. */
+  private configure(): void {
+    this.configured = this.configured.then(() => this.writeConfiguration());
+  }
+
+  private async writeConfiguration(): Promise<void> {
+    const { podCidr } = this;
+    if (this.stopped || podCidr === undefined) return;
+    const { clock, config, log } = this.options;
+    try {
+      // Compute the MTU here if the first route sync has not done so yet.
+      const mtu = (this.mtu ??= this.routes.paths(await readLinks()).podMtu);
+      await writeConflist(join(config.dir, "cni"), conflist(podCidr, mtu, join(config.dir, "ipam")));
+      log.info("pod network configured", { podCidr, mtu });
+    } catch (error) {
+      log.error("failed to configure pod network", { err: error });
+      clock.after(RETRY_MS, () => this.configure());
+    }
+  }
+
+  /** Returns the cluster's node addresses, server addresses and pod CIDRs, skipping invalid values. */
+  private nodeNetwork(): NodeNetwork {
+    const { config, informers, servers, settings } = this.options;
+    const { podCidr } = this;
+    const nodes = informers.nodes.list();
+    const address = parseIpv4(config.address);
+    const externalAddress = parseIpv4(config.externalAddress);
+    const zone = informers.nodes.get("", config.name)?.metadata.labels?.["topology.kubernetes.io/zone"];
+    const valid = <T>(values: readonly (T | undefined)[]): T[] =>
+      [...new Set(values.filter((value) => value !== undefined))].toSorted();
+    return {
+      podCidrs: valid([...nodes.map((node) => parseIpv4Cidr(node.spec?.podCIDR)), podCidr]),
+      proxyTargets: valid(nodes.filter(hasProxySource).map((node) => parseIpv4Cidr(node.spec?.podCIDR))),
+      allowsMetadata: settings.current["network.cloud-metadata"] === "allow",
+      loadBalancer: settings.current["services.load-balancer"],
+      nodes: valid([...nodes.map(internalIpv4), address]),
+      servers: valid(servers.servers.map((server) => parseIpv4(server.address))),
+      ...(podCidr === undefined ? {} : { podCidr }),
+      ...(address === undefined ? {} : { address }),
+      ...(externalAddress === undefined ? {} : { externalAddress }),
+      ...(this.sockets.current === undefined ? {} : { freePorts: freePorts(this.sockets.current) }),
+      ...(zone === undefined ? {} : { zone }),
+    };
+  }
+}

@@ -1,0 +1,265 @@
+import { join } from "node:path";
+import type { Ipv4, Namespace, NetworkPolicy, Node, Pod } from "@trireme/api";
+import { internalIpv4, parseIpv4, parseIpv4Cidr } from "@trireme/api";
+import { type Clock, TriremeError } from "@trireme/base";
+import type { Change, Informer } from "@trireme/controller";
+import { BRIDGE_SYSCTLS, runTool, setSysctls, tryTool } from "@trireme/machine";
+import type { Logger } from "@trireme/telemetry";
+import { hasProxySource, proxySource } from "../network/ingress-identity.ts";
+import { tunnelSource } from "../network/paths.ts";
+import { LocalPods, byAddress, podAddress } from "./local-pods.ts";
+import { LOCAL_PODS, NO_RULES, type PolicyRules, policyRules, selects } from "./policy-rules.ts";
+import { POLICY_TABLE, renderBase, renderIpv6, renderChanges } from "./render.ts";
+import { SavedNamespaces } from "./saved-namespaces.ts";
+
+/** Minimum interval between updates: GAP_FACTOR times the last update's duration, clamped to these bounds. */
+const GAP_MS = 20;
+const GAP_FACTOR = 2;
+const MAX_GAP_MS = 500;
+/** Interval for checking that the rules exist, in case the ruleset monitor has missed their removal. */
+const REFRESH_MS = 30_000;
+const RETRY_MS = 1000;
+/** How long a container waits for the API before the last known policies decide whether it may start. */
+const API_WAIT_MS = 3000;
+/** How long a container start waits for its pod's rules before it fails and is retried. */
+const RULES_WAIT_MS = 10_000;
+/** How long the repair of other tables waits for that of the policies. */
+const REPAIR_WAIT_MS = 2000;
+
+type Source<T extends Pod | NetworkPolicy | Namespace | Node> = Pick<
+  Informer<T>,
+  "hasSynced" | "list" | "onChange" | "synced"
+>;
+
+export interface PolicyEnforcerOptions {
+  readonly dir: string;
+  readonly informers: {
+    /** The pods on this node. */
+    readonly pods: Source<Pod>;
+    readonly policies: Source<NetworkPolicy>;
+    readonly namespaces: Source<Namespace>;
+    readonly nodes: Source<Node>;
+    /** Returns the cluster-wide pod informer. Not called until a policy exists, since many clusters have none. */
+    readonly peers: () => Source<Pod>;
+  };
+  readonly clock: Clock;
+  readonly log: Logger;
+}
+
+/** Delays container starts until the pod's NetworkPolicies are enforced. */
+export interface PolicyGate {
+  /** Resolves once the rules for the pod with this address are in the kernel. Rejects after a timeout. */
+  enforced(pod: Pod, address: string): Promise<void>;
+}
+
+/** Keeps the nftables rules of this network namespace in sync with NetworkPolicies. */
+export class PolicyEnforcer implements PolicyGate {
+  private readonly options: PolicyEnforcerOptions;
+  private readonly local = new LocalPods();
+  private readonly saved: SavedNamespaces;
+  private peers: Source<Pod> | undefined;
+  /** The rules installed in the kernel. If undefined, they are unknown and the next update replaces the table. */
+  private applied: PolicyRules | undefined;
+  /** UIDs of the pods covered by the last update, keyed by IP. */
+  private enforcedPods: ReadonlyMap<Ipv4, string | undefined> = new Map();
+  /** Whether another process has damaged the table since the start of the last update. */
+  private isDamaged = false;
+  private readonly waiting = new Set<() => void>();
+  private gap = GAP_MS;
+  private lastAt = Number.NEGATIVE_INFINITY;
+  private isSyncing = false;
+  private isStale = false;
+  private stopped = false;
+  private cancel: (() => void) | undefined;
+
+  constructor(options: PolicyEnforcerOptions) {
+    this.options = options;
+    this.saved = new SavedNamespaces(join(options.dir, "policy-namespaces.json"));
+  }
+
+  start(): void {
+    const { namespaces, nodes, pods, policies } = this.options.informers;
+    for (const { synced } of [namespaces, nodes, pods, policies]) void synced.then(() => this.requestUpdate());
+    policies.onChange(() => this.requestUpdate());
+    namespaces.onChange(() => this.requestUpdate());
+    pods.onChange((change) => this.onPod(change));
+    nodes.onChange(({ object, old, type }) => {
+      if (type === "deleted" || old === undefined || isMoved(old, object)) this.requestUpdate();
+    });
+  }
+
+  /** Stops syncing. Leaves the rules in place so that policies stay enforced while the agent is down. */
+  stop(): void {
+    this.stopped = true;
+    this.cancel?.();
+  }
+
+  async enforced(pod: Pod, address: string): Promise<void> {
+    if (pod.spec.hostNetwork === true) return;
+    const ip = parseIpv4(address);
+    if (ip === undefined) throw new TriremeError("InternalError", "the pod has no IPv4 address");
+    this.local.start(pod, ip);
+    const { clock } = this.options;
+    const start = clock.monotonic();
+    if (!(await this.until(() => this.hasSynced(), API_WAIT_MS)) && (await this.wasEnforced(pod, ip))) return;
+    this.requestUpdate();
+    const isDone = (): boolean => this.hasSynced() && (!this.isSelected(pod) || this.isEnforced(pod, ip));
+    if (await this.until(isDone, start + RULES_WAIT_MS - clock.monotonic())) return;
+    throw new TriremeError("ServiceUnavailable", "the NetworkPolicies of the pod are not enforced yet");
+  }
+
+  /** Replaces the tables at once, and waits for that. Returns false if they have not been installed yet. */
+  async repair(): Promise<boolean> {
+    if (!this.hasSynced()) return false;
+    this.isDamaged = true;
+    this.isStale = true;
+    if (!this.isSyncing) this.schedule(0);
+    await this.until(() => !this.isDamaged && this.applied !== undefined, REPAIR_WAIT_MS);
+    return true;
+  }
+
+  private onPod({ object, old, type }: Change<Pod>): void {
+    if (type === "deleted" || old === undefined || !isSamePeer(old, object)) this.requestUpdate();
+  }
+
+  private hasSynced(): boolean {
+    const { namespaces, nodes, pods, policies } = this.options.informers;
+    if (![namespaces, nodes, pods, policies].every((informer) => informer.hasSynced)) return false;
+    if (policies.list().length === 0) return true;
+    if (this.peers === undefined) {
+      this.peers = this.options.informers.peers();
+      void this.peers.synced.then(() => this.requestUpdate());
+      this.peers.onChange((change) => this.onPod(change));
+    }
+    return this.peers.hasSynced;
+  }
+
+  /** Whether the pod may start without the API: its namespace had no policies, or its rules are already installed. */
+  private async wasEnforced(pod: Pod, ip: Ipv4): Promise<boolean> {
+    if (!this.saved.mayHavePolicies(pod.metadata.namespace ?? "")) return true;
+    return tryTool("nft", ["get", "element", "ip", POLICY_TABLE, LOCAL_PODS, `{ ${ip} . ${ip} }`]);
+  }
+
+  private isSelected(pod: Pod): boolean {
+    return this.options.informers.policies.list().some((policy) => selects(policy, pod));
+  }
+
+  private isEnforced({ metadata }: Pod, ip: Ipv4): boolean {
+    return this.enforcedPods.has(ip) && this.enforcedPods.get(ip) === metadata.uid;
+  }
+
+  /** Waits until `isMet` returns true, checking after each update. Returns false on timeout. */
+  private async until(isMet: () => boolean, timeoutMs: number): Promise<boolean> {
+    if (isMet() || timeoutMs <= 0) return isMet();
+    return new Promise((resolve) => {
+      const finish = (result: boolean): void => {
+        this.waiting.delete(check);
+        cancel();
+        resolve(result);
+      };
+      const check = (): void => {
+        if (isMet()) finish(true);
+      };
+      const cancel = this.options.clock.after(timeoutMs, () => finish(false));
+      this.waiting.add(check);
+    });
+  }
+
+  private requestUpdate(): void {
+    if (this.stopped || this.isStale) return;
+    this.isStale = true;
+    if (!this.isSyncing) this.schedule(Math.max(0, this.gap - (this.options.clock.monotonic() - this.lastAt)));
+  }
+
+  private schedule(delay: number): void {
+    this.cancel?.();
+    this.cancel = this.stopped
+      ? undefined
+      : this.options.clock.after(this.isDamaged ? 0 : delay, () => void this.sync(delay === REFRESH_MS));
+  }
+
+  private async sync(verify: boolean): Promise<void> {
+    const { clock, log } = this.options;
+    this.isSyncing = true;
+    this.isStale = false;
+    this.lastAt = clock.monotonic();
+    if (this.isDamaged) this.applied = undefined;
+    this.isDamaged = false;
+    try {
+      // Rules built from unsynced caches would block allowed connections.
+      if (this.hasSynced()) await this.update(verify);
+      this.gap = Math.min(MAX_GAP_MS, Math.max(GAP_MS, (clock.monotonic() - this.lastAt) * GAP_FACTOR));
+      this.schedule(this.isStale ? this.gap : REFRESH_MS);
+    } catch (error) {
+      this.applied = undefined;
+      log.error("failed to apply network policies", { err: error });
+      this.schedule(RETRY_MS);
+    } finally {
+      this.isSyncing = false;
+    }
+    for (const check of [...this.waiting]) check();
+  }
+
+  private async update(verify: boolean): Promise<void> {
+    const { namespaces, nodes, pods, policies } = this.options.informers;
+    const list = policies.list();
+    this.local.update(pods.list());
+    const local = new Map(this.local.all());
+    const rules = policyRules({
+      policies: list,
+      namespaces: namespaces.list(),
+      // Local state overrides the API for this node's pods, because it is newer.
+      peers: new Map([...byAddress(this.peers?.list() ?? []), ...this.local.running(pods.list())]),
+      local,
+      nodes: nodes.list().flatMap((node) => internalIpv4(node) ?? []),
+      aliases: nodes.list().flatMap(aliasesOf),
+      proxies: nodes.list().flatMap(proxiesOf),
+    });
+    if (verify && !(await tryTool("nft", ["list", "chain", "ip", POLICY_TABLE, "deny"]))) this.applied = undefined;
+    if (this.applied === undefined) await prepareBridge(list.length > 0);
+    const base = this.applied === undefined ? renderBase() : [];
+    const commands = [...base, ...renderChanges(this.applied ?? NO_RULES, rules)];
+    if (commands.length > 0) await runTool("nft", ["-f", "-"], `${commands.join("\n")}\n`);
+    this.applied = rules;
+    this.enforcedPods = new Map([...local].map(([ip, { metadata }]) => [ip, metadata.uid]));
+    await this.saved.save(new Set(list.map(({ metadata }) => metadata.namespace ?? "")));
+  }
+}
+
+/** Pairs the node's internal IP with the source IPs of its tunnel and its ingress proxy. */
+function aliasesOf(node: Node): [Ipv4, Ipv4][] {
+  const [address, cidr] = [internalIpv4(node), parseIpv4Cidr(node.spec?.podCIDR)];
+  if (address === undefined || cidr === undefined) return [];
+  return [tunnelSource(cidr), proxySource(cidr)].map((alias) => [address, alias]);
+}
+
+/** Returns the source IPs of the node's ingress proxy. */
+function proxiesOf(node: Node): Ipv4[] {
+  if (!hasProxySource(node)) return aliasesOf(node).flat();
+  const cidr = parseIpv4Cidr(node.spec?.podCIDR);
+  return cidr === undefined ? [] : [proxySource(cidr)];
+}
+
+function isMoved(before: Node, after: Node): boolean {
+  return (
+    internalIpv4(before) !== internalIpv4(after) ||
+    before.spec?.podCIDR !== after.spec?.podCIDR ||
+    hasProxySource(before) !== hasProxySource(after)
+  );
+}
+
+/** Whether a pod change leaves all rules unchanged. */
+function isSamePeer(before: Pod, after: Pod): boolean {
+  return (
+    podAddress(before) === podAddress(after) &&
+    JSON.stringify(before.metadata.labels) === JSON.stringify(after.metadata.labels)
+  );
+}
+
+/** Enables filtering of bridged traffic between local pods. Throws on failure only if `isRequired`. */
+async function prepareBridge(isRequired: boolean): Promise<void> {
+  const [problem] = setSysctls(BRIDGE_SYSCTLS).problems;
+  if (problem !== undefined && isRequired) throw new TriremeError("InternalError", problem.message);
+  // Fails only on kernels without IPv6.
+  await tryTool("nft", ["-f", "-"], renderIpv6());
+}

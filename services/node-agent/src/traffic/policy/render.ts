@@ -1,0 +1,128 @@
+import { PROXY_GID } from "../network/ingress-identity.ts";
+import { BRIDGE } from "../network/interfaces.ts";
+import { type AddressSet, LOCAL_PODS, type PolicyRules } from "./policy-rules.ts";
+
+/** The nftables table that enforces NetworkPolicies. */
+export const POLICY_TABLE = "trireme-policy";
+const TABLE = `ip ${POLICY_TABLE}`;
+
+const TYPES: Readonly<Record<AddressSet["type"], string>> = {
+  address: "type ipv4_addr;",
+  range: "type ipv4_addr; flags interval;",
+  pair: "type ipv4_addr . ipv4_addr;",
+};
+
+/** Maximum set elements per command, to bound the line length. */
+const MAX_ELEMENTS = 1000;
+
+/**
+ * Ingress and egress use separate base chains, so that `accept` in one does not skip the other. `egress-input` filters
+ * traffic from pods to the node itself. Of the traffic from the node to its pods, only that of the ingress proxy is
+ * restricted.
+ */
+const BASE = [
+  `add set ${TABLE} ${LOCAL_PODS} { ${TYPES.pair} }`,
+  `add map ${TABLE} ingress { type ipv4_addr : verdict; }`,
+  `add map ${TABLE} egress { type ipv4_addr : verdict; }`,
+  `add chain ${TABLE} deny`,
+  // Reset established connections, but drop SYNs so that clients retry, e.g. until all nodes observe a new pod.
+  `add rule ${TABLE} deny tcp flags & (syn | rst) == 0x0 reject with tcp reset`,
+  `add rule ${TABLE} deny drop`,
+  ...baseChain("egress", "forward", 1, "saddr", "ct original ip saddr"),
+  ...baseChain("ingress", "forward", 2, "daddr", "ct reply ip saddr"),
+  `add chain ${TABLE} broadcast`,
+  `insert rule ${TABLE} ingress-forward oifname "${BRIDGE}" fib daddr type { broadcast, multicast } jump broadcast`,
+  ...baseChain("egress", "input", 1, "saddr", "ct original ip saddr"),
+  `add chain ${TABLE} ingress-output { type filter hook output priority 1; }`,
+  `add rule ${TABLE} ingress-output meta skgid ${PROXY_GID} ct reply ip saddr vmap @ingress`,
+];
+
+function baseChain(map: string, hook: string, priority: number, header: string, connection: string): string[] {
+  const name = `${map}-${hook}`;
+  return [
+    `add chain ${TABLE} ${name} { type filter hook ${hook} priority ${priority}; }`,
+    `add rule ${TABLE} ${name} ct state related meta l4proto icmp accept`,
+    `add rule ${TABLE} ${name} ip saddr . ip daddr @${LOCAL_PODS} accept`,
+    // These packets have no conntrack entry, so no policy rule matches them.
+    `add rule ${TABLE} ${name} ct state invalid,untracked ip ${header} vmap @${map}`,
+    `add rule ${TABLE} ${name} ${connection} vmap @${map}`,
+  ];
+}
+
+/** Returns the commands that recreate the table with only its base sets and chains. */
+export function renderBase(): string[] {
+  return [`add table ${TABLE}`, `delete table ${TABLE}`, `add table ${TABLE}`, ...BASE];
+}
+
+/** Returns the commands that drop IPv6 pod traffic, since policies are enforced only for IPv4. */
+export function renderIpv6(): string {
+  const table = `ip6 ${POLICY_TABLE}`;
+  const chains = ["forward", "input"].flatMap((hook) => [
+    `add chain ${table} ${hook} { type filter hook ${hook} priority 1; }`,
+    `add rule ${table} ${hook} iifname "${BRIDGE}" drop`,
+  ]);
+  return `${[`add table ${table}`, `delete table ${table}`, `add table ${table}`, ...chains].join("\n")}\n`;
+}
+
+/** Returns the commands that change the rules in the kernel from `before` to `after`. Pure. */
+export function renderChanges(before: PolicyRules, after: PolicyRules): string[] {
+  const newChains = [...after.chains].filter(([name]) => !before.chains.has(name));
+  const oldChains = [...before.chains.keys()].filter((name) => !after.chains.has(name)).toReversed();
+  const oldSets = [...before.sets.keys()].filter((name) => !after.sets.has(name) && name !== LOCAL_PODS);
+  return [
+    ...[...after.sets].flatMap(([name, set]) => changeSet(name, before.sets.get(name), set)),
+    ...newChains.map(([name]) => `add chain ${TABLE} ${name}`),
+    ...newChains.flatMap(([name, lines]) => lines.map((line) => `add rule ${TABLE} ${name} ${line}`)),
+    ...changeMap("ingress", before.ingress, after.ingress),
+    ...changeMap("egress", before.egress, after.egress),
+    ...changeBroadcast(before.ingress.size > 0, after.ingress.size > 0),
+    ...oldChains.map((name) => `delete chain ${TABLE} ${name}`),
+    ...oldSets.map((name) => `delete set ${TABLE} ${name}`),
+    ...(after.sets.has(LOCAL_PODS) || !before.sets.has(LOCAL_PODS) ? [] : [`flush set ${TABLE} ${LOCAL_PODS}`]),
+  ];
+}
+
+/** The address of a broadcast or multicast packet names no pod, so it is dropped if it could reach an isolated one. */
+function changeBroadcast(wasDropped: boolean, isDropped: boolean): string[] {
+  if (wasDropped === isDropped) return [];
+  return [isDropped ? `add rule ${TABLE} broadcast drop` : `flush chain ${TABLE} broadcast`];
+}
+
+function changeSet(name: string, before: AddressSet | undefined, after: AddressSet): string[] {
+  const old = before?.elements ?? new Set<string>();
+  const isNew = before === undefined && name !== LOCAL_PODS;
+  return [
+    ...(isNew ? [`add set ${TABLE} ${name} { ${TYPES[after.type]} }`] : []),
+    ...elements(
+      "delete",
+      name,
+      [...old].filter((one) => !after.elements.has(one)),
+    ),
+    ...elements(
+      "add",
+      name,
+      [...after.elements].filter((one) => !old.has(one)),
+    ),
+  ];
+}
+
+function changeMap(name: string, before: ReadonlyMap<string, string>, after: ReadonlyMap<string, string>): string[] {
+  const removed = [...before].flatMap(([address, chain]) => (after.get(address) === chain ? [] : [address]));
+  const added = [...after].filter(([address, chain]) => before.get(address) !== chain);
+  return [
+    ...elements("delete", name, removed),
+    ...elements(
+      "add",
+      name,
+      added.map(([address, chain]) => `${address} : goto ${chain}`),
+    ),
+  ];
+}
+
+function elements(verb: "add" | "delete", name: string, list: readonly string[]): string[] {
+  const out: string[] = [];
+  for (let at = 0; at < list.length; at += MAX_ELEMENTS) {
+    out.push(`${verb} element ${TABLE} ${name} { ${list.slice(at, at + MAX_ELEMENTS).join(", ")} }`);
+  }
+  return out;
+}

@@ -1,0 +1,309 @@
+import type { Ipv4 } from "@trireme/api";
+import {
+  CLUSTER_PORTS,
+  INGRESS_PORTS,
+  MAX_WEIGHT,
+  PRIVATE_NODE_PORTS,
+  PRIVATE_SERVER_PORTS,
+  type ProtocolPort,
+  isShareablePort,
+} from "@trireme/api";
+import { PROXY_GID, proxySource } from "../network/ingress-identity.ts";
+import { BRIDGE, TUNNELS } from "../network/interfaces.ts";
+import { type NftChain, type NftSet, type NftTable, mergeTables } from "../network/nft-table.ts";
+import { clientChains, clientSets, hasClients, selectByClient } from "./affinity.ts";
+import type { Target } from "./endpoints.ts";
+import type { NodeNetwork } from "./node-network.ts";
+import { type PortRule, allTargets } from "./service-rules.ts";
+
+/** The nftables table of the Service proxy. */
+export const TABLE = "trireme-proxy";
+/** Packet mark that requests masquerading, so that replies return through this node. */
+const MARK = "0x4000";
+/** Addresses of metadata services: that of most clouds, and those of Tencent, Scaleway and Alibaba. */
+const METADATA = ["169.254.169.254", "169.254.0.23", "169.254.42.42", "100.100.100.200"];
+
+/**
+ * Returns the sets and chains for the given Service ports. Their names do not depend on other Services, so an update
+ * touches only the Services that changed. Pure.
+ */
+export function serviceTable(rules: readonly PortRule[]): NftTable {
+  const sets = [
+    set(
+      "cluster-ips",
+      "ipv4_addr",
+      rules.map((rule) => rule.clusterIP),
+    ),
+    set(
+      "pool-ips",
+      "ipv4_addr",
+      rules.flatMap((rule) => rule.poolIPs ?? []),
+    ),
+    set(
+      "hairpins",
+      "ipv4_addr . ipv4_addr",
+      rules
+        .flatMap((rule) => [...allTargets(rule).map(({ ip }) => ip), ...(rule.fallback ?? [])])
+        .map((ip) => `${ip} . ${ip}`),
+    ),
+    ...servicePorts(rules),
+    ...rules.flatMap(clientSets),
+  ];
+  return { sets: new Map(sets), chains: new Map(rules.flatMap(serviceChains)) };
+}
+
+/**
+ * Returns the part of the table that all Services share. Pure.
+ *
+ * Before routing, the `services` chain dispatches on destination address and port to a per-port chain, which selects a
+ * target. The filter chains reject traffic to ports with no targets and to undefined cluster IP ports. Marked packets
+ * are masqueraded after routing.
+ */
+export function baseTable(network: NodeNetwork): NftTable {
+  const sets = [
+    // nft rejects overlapping ranges without auto-merge.
+    set("pod-cidrs", "ipv4_addr; flags interval; auto-merge", network.podCidrs),
+    set("proxy-targets", "ipv4_addr; flags interval; auto-merge", network.proxyTargets ?? []),
+    set("closed-metadata", "ipv4_addr", network.allowsMetadata === true ? [] : METADATA),
+    ...serviceTable([]).sets,
+    ...closedPorts(network),
+  ];
+  const chains = [
+    chain("refuse", "meta l4proto tcp reject with tcp reset", "reject"),
+    chain("mark-masquerade", `meta mark set meta mark or ${MARK}`),
+    ...filters(),
+    ...translations(network),
+    ingressRestarts(),
+  ];
+  return { sets: new Map(sets), chains: new Map(chains) };
+}
+
+/** Returns the complete proxy table. Pure. */
+export function proxyTable(rules: readonly PortRule[], network: NodeNetwork): NftTable {
+  return mergeTables([baseTable(network), serviceTable(rules)]);
+}
+
+function chain(name: string, ...rules: string[]): [string, NftChain] {
+  return [name, { rules }];
+}
+
+function baseChain(name: string, hook: string, ...rules: string[]): [string, NftChain] {
+  return [name, { hook: `type ${hook}`, rules }];
+}
+
+function set(name: string, type: string, elements: readonly string[]): [string, NftSet] {
+  return [name, { kind: "set", definition: `type ${type};`, elements: new Set(elements) }];
+}
+
+function verdictMap(name: string, type: string, elements: readonly string[]): [string, NftSet] {
+  return [name, { kind: "map", definition: `type ${type} : verdict;`, elements: new Set(elements) }];
+}
+
+const BY_ADDRESS = "ipv4_addr . inet_proto . inet_service";
+const BY_PORT = "inet_proto . inet_service";
+
+const FROM_OUTSIDE = "ip saddr != @pod-cidrs fib saddr type != local";
+
+/** Targets of a Service port regardless of its traffic policies. */
+const clusterTargets = (rule: PortRule): readonly Target[] => rule.clusterTargets ?? rule.targets;
+
+/** Returns the rules for node ports and external addresses. */
+function externalRules(rule: PortRule): string[] {
+  const { localTargets } = rule;
+  if (localTargets === undefined) return ["jump mark-masquerade", ...selectTarget(rule, clusterTargets(rule))];
+  if (localTargets.length > 0) return selectTarget(rule, localTargets);
+  // As in kube-proxy, `externalTrafficPolicy: Local` does not apply to traffic from pods or from the node itself.
+  return [
+    `${FROM_OUTSIDE} return`,
+    "fib saddr type local jump mark-masquerade",
+    ...selectTarget(rule, clusterTargets(rule)),
+  ];
+}
+
+/** Returns the names of the chains for traffic to the cluster IP, the load balancer, and all other addresses. */
+function chainsOf({ clusterIP, port, protocol, sourceRanges }: PortRule) {
+  const name = `${clusterIP}/${protocol}/${port}`;
+  const external = `ext/${name}`;
+  return { internal: `svc/${name}`, external, balanced: sourceRanges === undefined ? external : `lb/${name}` };
+}
+
+/** Returns the chains of a Service port. */
+function serviceChains(rule: PortRule): [string, NftChain][] {
+  const { externalIPs, loadBalancerIPs, nodePort, sourceRanges, targets } = rule;
+  const { balanced, external, internal } = chainsOf(rule);
+  const chains = clientChains(rule);
+  if (targets.length > 0) {
+    // Masquerade requests from other machines. Otherwise the replies would bypass this node.
+    chains.push(chain(internal, `${FROM_OUTSIDE} jump mark-masquerade`, ...selectTarget(rule, targets)));
+  }
+  if (clusterTargets(rule).length > 0 && (nodePort !== undefined || externalIPs.length + loadBalancerIPs.length > 0)) {
+    chains.push(chain(external, ...externalRules(rule)));
+    if (sourceRanges !== undefined) {
+      chains.push(chain(balanced, ...sourceRanges.map((range) => `ip saddr ${range} goto ${external}`), "drop"));
+    }
+  }
+  if (rule.fallback?.length) {
+    const list = rule.fallback.map((ip, index) => `${index} : ${ip}`);
+    const select = `dnat to numgen random mod ${list.length} map { ${list.join(", ")} }`;
+    chains.push(chain(`all/${rule.clusterIP}`, `${FROM_OUTSIDE} jump mark-masquerade`, select));
+  }
+  return chains;
+}
+
+/** Whether the port may also be that of the cluster's DNS, which must stay reachable while the Service has no pods. */
+const isShared = ({ port, protocol }: PortRule): boolean => isShareablePort(protocol, port);
+
+/** Returns the verdict maps that dispatch to Service port chains or reject ports without targets. */
+function servicePorts(rules: readonly PortRule[]): [string, NftSet][] {
+  const addresses: string[] = [];
+  const nodePorts: string[] = [];
+  const fallbacks: string[] = [];
+  const refused: string[] = [];
+  const refusedPorts: string[] = [];
+  for (const rule of rules) {
+    const { clusterIP, externalIPs, loadBalancerIPs, nodePort, port, protocol, targets } = rule;
+    const { balanced, external, internal } = chainsOf(rule);
+    const keyOf = (ip: Ipv4): string => `${ip} . ${protocol} . ${port}`;
+    if (targets.length > 0) addresses.push(`${keyOf(clusterIP)} : goto ${internal}`);
+    else refused.push(`${keyOf(clusterIP)} : goto refuse`);
+    if (rule.fallback?.length) fallbacks.push(`${clusterIP} : goto all/${clusterIP}`);
+    const isOpen = clusterTargets(rule).length > 0;
+    if (isOpen) {
+      addresses.push(...externalIPs.map((ip) => `${keyOf(ip)} : goto ${external}`));
+      addresses.push(...loadBalancerIPs.map((ip) => `${keyOf(ip)} : goto ${balanced}`));
+    } else if (!isShared(rule)) {
+      refused.push(...[...externalIPs, ...loadBalancerIPs].map((ip) => `${keyOf(ip)} : goto refuse`));
+    }
+    if (nodePort === undefined) continue;
+    if (isOpen) nodePorts.push(`${protocol} . ${nodePort} : goto ${external}`);
+    if (!isOpen || rule.localTargets?.length === 0) refusedPorts.push(`${protocol} . ${nodePort} : goto refuse`);
+  }
+  return [
+    verdictMap("service-addresses", BY_ADDRESS, addresses),
+    verdictMap("service-fallbacks", "ipv4_addr", fallbacks),
+    verdictMap("service-node-ports", BY_PORT, nodePorts),
+    verdictMap("refused-addresses", BY_ADDRESS, refused),
+    verdictMap("refused-node-ports", BY_PORT, refusedPorts),
+  ];
+}
+
+const ADDRESS_KEY = "ip daddr . meta l4proto . th dport";
+const LOCAL = "fib daddr type local ip daddr != 127.0.0.0/8";
+
+/** Returns the chains that dispatch to Service ports and the chains that reject connections. */
+function filters(): [string, NftChain][] {
+  const rejected = [
+    `ct state new ${ADDRESS_KEY} vmap @refused-addresses`,
+    "ct state new ip daddr @cluster-ips goto refuse",
+  ];
+  const rejectedLocal = `ct state new ${LOCAL} meta l4proto . th dport vmap @refused-node-ports`;
+  const fromPod = `iifname "${BRIDGE}" ct direction original`;
+  const toPrivate = `${ADDRESS_KEY} @private-ports goto refuse`;
+  const toOwn = "fib daddr type local meta l4proto . th dport @own-private-ports goto refuse";
+  // Also block private ports reached through DNAT, whether by other tables or by stale Service rules.
+  const translated = `ct status dnat ct direction original ${toPrivate}`;
+  const closed = [`${fromPod} ${toPrivate}`, translated];
+  // Google Cloud serves DNS on the same address.
+  const toMetadata = `${fromPod} ip daddr @closed-metadata th dport != 53 goto refuse`;
+  // The node's own programs, such as sshd, must not answer at an address that the node only announces.
+  const toPool = "ct state new ip daddr @pool-ips meta l4proto != icmp goto refuse";
+  const input = [...closed, `${fromPod} ${toOwn}`, `${fromPod} ip daddr 127.0.0.0/8 drop`, rejectedLocal, toPool];
+  return [
+    chain(
+      "shared-ports",
+      // Within the cluster, ports 53 and 8443 of a machine remain those of the cluster's DNS and metrics.
+      "th dport != 22 ip daddr @machines ip saddr @pod-cidrs return",
+      "th dport != 22 ip daddr @machines ip saddr @machines return",
+      `${ADDRESS_KEY} vmap @service-addresses`,
+    ),
+    chain(
+      "services",
+      `ip daddr @pool-ips ${ADDRESS_KEY} vmap @service-addresses`,
+      "ip daddr @pool-ips return",
+      `${ADDRESS_KEY} @free-ports jump shared-ports`,
+      // A Service must not take over ports of the node's own processes, on any of its addresses.
+      "fib daddr type local meta l4proto . th dport @cluster-ports return",
+      `${ADDRESS_KEY} vmap @service-addresses`,
+      "ip daddr vmap @service-fallbacks",
+      `${LOCAL} meta l4proto . th dport vmap @service-node-ports`,
+    ),
+    baseChain("filter-input", "filter hook input priority filter", ...input),
+    baseChain("filter-forward", "filter hook forward priority filter", ...closed, toMetadata, ...rejected),
+    baseChain("filter-output", "filter hook output priority filter", translated, ...rejected, rejectedLocal),
+  ];
+}
+
+/**
+ * Returns the chain that drops connection-refused RSTs while the ingress proxy restarts, so that clients retransmit
+ * their SYN instead of failing. Only an RST in reply to a SYN has sequence number 0 (RFC 9293, 3.5.2).
+ */
+function ingressRestarts(): [string, NftChain] {
+  const refusal = "tcp flags & (fin | syn | rst | ack) == rst | ack tcp sequence 0";
+  const rule = `tcp sport { ${Object.values(INGRESS_PORTS).join(", ")} } ${refusal} drop`;
+  return baseChain("ingress-restarts", "filter hook output priority raw", rule);
+}
+
+/** Returns the chains that drop spoofed packets and translate addresses. */
+function translations({ podCidr }: NodeNetwork): [string, NftChain][] {
+  const toOutside = `ip saddr ${podCidr} ip daddr != @pod-cidrs ip daddr != 224.0.0.0/4 masquerade fully-random`;
+  const spoofed = `iifname "${BRIDGE}" ip saddr != ${podCidr} drop`;
+  return [
+    ...(podCidr === undefined ? [] : [baseChain("sources", "filter hook prerouting priority raw", spoofed)]),
+    // Runs before the CNI plugin's host port rules (-100).
+    baseChain("nat-prerouting", "nat hook prerouting priority -101", "jump services"),
+    baseChain("nat-output", "nat hook output priority -101", "jump services"),
+    baseChain(
+      "nat-postrouting",
+      "nat hook postrouting priority srcnat",
+      ...(podCidr === undefined
+        ? []
+        : [`meta skgid ${PROXY_GID} ip daddr @proxy-targets snat to ${proxySource(podCidr)}`]),
+      `meta mark & ${MARK} == ${MARK} masquerade fully-random`,
+      "ct status dnat ip saddr . ip daddr @hairpins masquerade fully-random",
+      ...(podCidr === undefined ? [] : [toOutside]),
+      // Host processes pick a source IP before DNAT, so it is not the tunnel's address and must be masqueraded.
+      `oifname { ${TUNNELS.map((name) => `"${name}"`).join(", ")} } ip saddr != @pod-cidrs masquerade fully-random`,
+    ),
+  ];
+}
+
+/** Returns the sets of ports that Services cannot take over, and that are closed to pods. */
+function closedPorts({ address, freePorts = [], servers, nodes }: NodeNetwork): [string, NftSet][] {
+  const each = (machines: readonly Ipv4[], ports: readonly string[]): string[] =>
+    machines.flatMap((ip) => ports.map((port) => `${ip} . ${port}`));
+  const isServer = address !== undefined && servers.includes(address);
+  const textOf = ({ protocol, port }: ProtocolPort): string => `${protocol} . ${port}`;
+  const [serverPorts, nodePorts] = [PRIVATE_SERVER_PORTS.map(textOf), PRIVATE_NODE_PORTS.map(textOf)];
+  return [
+    set("cluster-ports", BY_PORT, CLUSTER_PORTS.map(textOf)),
+    set("free-ports", BY_ADDRESS, freePorts),
+    set("machines", "ipv4_addr", [...servers, ...nodes]),
+    set("private-ports", BY_ADDRESS, [...each(servers, serverPorts), ...each(nodes, nodePorts)]),
+    set("own-private-ports", BY_PORT, [...nodePorts, ...(isServer ? serverPorts : [])]),
+  ];
+}
+
+/** Selects a random target or, with session affinity, the client's previous target. */
+function selectTarget(rule: PortRule, targets: readonly Target[]): string[] {
+  if (hasClients(rule)) return selectByClient(rule, targets);
+  const match = `meta l4proto ${rule.protocol}`;
+  if (targets.length === 1) return [`${match} dnat to ${targets[0]!.ip}:${targets[0]!.port}`];
+  if (rule.affinitySeconds === 0 && targets.some(({ weight }) => weight !== undefined)) {
+    return [`${match} dnat to ${byWeight(targets)}`];
+  }
+  const list = targets.map((target, index) => `${index} : ${target.ip} . ${target.port}`);
+  // Without a fixed seed, replacing the table would remap clients to different targets.
+  const by = rule.affinitySeconds > 0 ? "jhash ip saddr" : "numgen random";
+  const seed = rule.affinitySeconds > 0 ? " seed 0x1" : "";
+  return [`${match} dnat to ${by} mod ${targets.length}${seed} map { ${list.join(", ")} }`];
+}
+
+/** Renders a weighted random choice, in which each target owns a range of numbers as wide as its weight. */
+function byWeight(targets: readonly Target[]): string {
+  let total = 0;
+  const ranges = targets.map(({ ip, port, weight = MAX_WEIGHT }) => {
+    total += weight;
+    return `${total - weight}-${total - 1} : ${ip} . ${port}`;
+  });
+  return `numgen random mod ${total} map { ${ranges.join(", ")} }`;
+}
