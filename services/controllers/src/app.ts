@@ -14,37 +14,41 @@ import {
   waitForFreshCaches,
 } from "@trireme/controller";
 import type { Logger, Page, Registry } from "@trireme/telemetry";
-import { AcmeController } from "./acme/controller.ts";
-import { ClusterDnsController } from "./clusterdns/controller.ts";
-import { AggregationController } from "./clusterrole/controller.ts";
-import { type ControllerContext, type ReconcilerSpec, addIndexes } from "./context.ts";
-import { CustomResources } from "./custom-resources.ts";
-import { CronJobController } from "./cronjob/controller.ts";
-import { DaemonSetController } from "./daemonset/controller.ts";
-import { DependencyController } from "./dependency/controller.ts";
-import { DeploymentController } from "./deployment/controller.ts";
-import { DisruptionController } from "./disruption/controller.ts";
-import { EndpointsController } from "./endpoints/controller.ts";
-import { EndpointSliceController } from "./endpointslice/controller.ts";
-import { MAX_CACHE_LAG_MS } from "./freshness.ts";
-import { EphemeralVolumeController } from "./ephemeral/controller.ts";
-import { GarbageCollector } from "./garbage/controller.ts";
-import { AutoscalerController } from "./horizontalpodautoscaler/controller.ts";
-import { type Informers, createInformers } from "./informers.ts";
-import { IngressController } from "./ingress/controller.ts";
-import { JobController } from "./job/controller.ts";
-import { OrphanedJobPods } from "./job/orphans.ts";
-import { LoadBalancerController } from "./loadbalancer/controller.ts";
-import { MonitoringController } from "./monitoring/controller.ts";
-import { NamespaceController } from "./namespace/controller.ts";
-import { NodeController } from "./node/controller.ts";
-import { TokenController } from "./serviceaccount/token-controller.ts";
-import { createVolumeControllers } from "./persistentvolume/controller.ts";
-import { ReplicaSetController, ReplicationManager } from "./replicaset/controller.ts";
-import { ResourceQuotaController } from "./resourcequota/controller.ts";
-import { type RootCa, createRootCaController, createServiceAccountController } from "./serviceaccount/controller.ts";
-import { StatefulSetController } from "./statefulset/controller.ts";
-import { readState, statePage } from "./statemetrics/page.ts";
+import { AcmeController } from "./network/acme/controller.ts";
+import { ClusterDnsController } from "./network/clusterdns/controller.ts";
+import { AggregationController } from "./cluster/clusterrole/controller.ts";
+import { type ControllerContext, type ReconcilerSpec, addIndexes } from "./shared/context.ts";
+import { CustomResources } from "./shared/custom-resources.ts";
+import { CronJobController } from "./workloads/cronjob/controller.ts";
+import { DaemonSetController } from "./workloads/daemonset/controller.ts";
+import { DependencyController } from "./workloads/dependency/controller.ts";
+import { DeploymentController } from "./workloads/deployment/controller.ts";
+import { DisruptionController } from "./workloads/disruption/controller.ts";
+import { EndpointsController } from "./network/endpoints/controller.ts";
+import { EndpointSliceController } from "./network/endpointslice/controller.ts";
+import { MAX_CACHE_LAG_MS } from "./shared/freshness.ts";
+import { EphemeralVolumeController } from "./storage/ephemeral/controller.ts";
+import { GarbageCollector } from "./cluster/garbage/controller.ts";
+import { AutoscalerController } from "./workloads/horizontalpodautoscaler/controller.ts";
+import { type Informers, createInformers } from "./shared/informers.ts";
+import { IngressController } from "./network/ingress/controller.ts";
+import { JobController } from "./workloads/job/controller.ts";
+import { OrphanedJobPods } from "./workloads/job/orphans.ts";
+import { LoadBalancerController } from "./network/loadbalancer/controller.ts";
+import { MonitoringController } from "./cluster/monitoring/controller.ts";
+import { NamespaceController } from "./cluster/namespace/controller.ts";
+import { NodeController } from "./cluster/node/controller.ts";
+import { TokenController } from "./cluster/serviceaccount/token-controller.ts";
+import { createVolumeControllers } from "./storage/persistentvolume/controller.ts";
+import { ReplicaSetController, ReplicationManager } from "./workloads/replicaset/controller.ts";
+import { ResourceQuotaController } from "./cluster/resourcequota/controller.ts";
+import {
+  type RootCa,
+  createRootCaController,
+  createServiceAccountController,
+} from "./cluster/serviceaccount/controller.ts";
+import { StatefulSetController } from "./workloads/statefulset/controller.ts";
+import { readState, statePage } from "./cluster/statemetrics/page.ts";
 
 export interface ControllersOptions {
   readonly identity: string;

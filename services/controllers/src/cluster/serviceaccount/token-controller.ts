@@ -1,0 +1,126 @@
+import { type KubeObject, SECRETS, SERVICEACCOUNTS, type Secret, type ServiceAccount, splitKey } from "@trireme/api";
+import { hasCode } from "@trireme/base";
+import type { ResourceClient } from "@trireme/client";
+import type { Informer } from "@trireme/controller";
+import { type ControllerContext, type ReconcilerSpec, combineSubscriptions } from "../../shared/context.ts";
+import { withKind } from "../../shared/ownership.ts";
+import type { RootCa } from "./controller.ts";
+
+const TOKEN_SECRET = "kubernetes.io/service-account-token";
+const ACCOUNT_NAME = "kubernetes.io/service-account.name";
+const ACCOUNT_UID = "kubernetes.io/service-account.uid";
+const BY_ACCOUNT = "account";
+/** Maximum TokenRequest lifetime (136 years). In practice, the token is valid for as long as its Secret exists. */
+const LIFETIME_SECONDS = 2 ** 32;
+
+/**
+ * Maintains Secrets of type `kubernetes.io/service-account-token`: sets their token, CA certificate and namespace, and
+ * deletes them with their ServiceAccount. The tokens are bound to their Secret. Keyed by Secret.
+ */
+export class TokenController implements ReconcilerSpec {
+  readonly name = "serviceaccount-token";
+  readonly workers = 2;
+  private readonly context: Pick<ControllerContext, "client" | "log">;
+  private readonly secrets: Informer<Secret>;
+  private readonly accounts: Informer<ServiceAccount>;
+  private readonly rootCa: RootCa;
+
+  constructor(
+    context: Pick<ControllerContext, "client" | "log">,
+    informers: { readonly secrets: Informer<Secret>; readonly serviceAccounts: Informer<ServiceAccount> },
+    rootCa: RootCa,
+  ) {
+    this.context = context;
+    this.secrets = informers.secrets;
+    this.accounts = informers.serviceAccounts;
+    this.rootCa = rootCa;
+    this.secrets.addIndex(BY_ACCOUNT, (secret) => (isTokenSecret(secret) ? [accountKey(secret)] : []));
+  }
+
+  watch(enqueue: (key: string) => void): () => void {
+    const enqueueAll = (): void => {
+      for (const { metadata } of this.secrets.list().filter(isTokenSecret))
+        enqueue(`${metadata.namespace ?? ""}/${metadata.name}`);
+    };
+    return combineSubscriptions(
+      this.rootCa.onChange?.(enqueueAll) ?? (() => undefined),
+      this.secrets.onChange(({ type, key, object }) => {
+        if (type !== "deleted" && isTokenSecret(object)) enqueue(key);
+      }),
+      this.accounts.onChange(({ type, key }) => {
+        if (type !== "deleted") return;
+        for (const { metadata } of this.secrets.byIndex(BY_ACCOUNT, key)) {
+          enqueue(`${metadata.namespace ?? ""}/${metadata.name}`);
+        }
+      }),
+    );
+  }
+
+  async reconcile(key: string): Promise<void> {
+    const { namespace, name } = splitKey(key);
+    const secret = this.secrets.get(namespace, name);
+    if (secret === undefined || !isTokenSecret(secret) || secret.metadata.deletionTimestamp !== undefined) return;
+    const secrets = this.context.client.resource<Secret>(SECRETS, namespace);
+    try {
+      const account = await this.accountOf(secret);
+      if (account === undefined) {
+        const { uid = "", resourceVersion = "" } = secret.metadata;
+        await secrets.delete(name, { preconditions: { uid, resourceVersion } });
+        this.context.log.info("deleted token of a missing service account", { key });
+      } else {
+        await this.fill(secrets, secret, account);
+      }
+    } catch (thrown) {
+      // The Secret or its ServiceAccount changed concurrently. The resulting watch event requeues the key.
+      if (!hasCode(thrown, "Conflict") && !hasCode(thrown, "NotFound")) throw thrown;
+    }
+  }
+
+  private async accountOf({ metadata }: Secret): Promise<ServiceAccount | undefined> {
+    const { namespace = "", annotations = {} } = metadata;
+    const name = annotations[ACCOUNT_NAME] ?? "";
+    const isSame = (found: KubeObject | undefined): boolean =>
+      found !== undefined && [undefined, "", found.metadata.uid].includes(annotations[ACCOUNT_UID]);
+    const cached = this.accounts.get(namespace, name);
+    if (isSame(cached)) return cached;
+    // Do a live read: a ServiceAccount created together with its Secret may not be cached yet.
+    const api = this.context.client.resource<ServiceAccount>(SERVICEACCOUNTS, namespace);
+    const found = await api.get(name).catch((thrown: unknown) => {
+      if (hasCode(thrown, "NotFound")) return undefined;
+      throw thrown;
+    });
+    return isSame(found) ? found : undefined;
+  }
+
+  private async fill(secrets: ResourceClient<Secret>, secret: Secret, account: ServiceAccount): Promise<void> {
+    const { metadata, data = {} } = secret;
+    const { namespace = "", name, uid } = metadata;
+    const known = {
+      "ca.crt": Buffer.from(this.rootCa.ca).toString("base64"),
+      namespace: Buffer.from(namespace).toString("base64"),
+    };
+    const annotated = metadata.annotations?.[ACCOUNT_UID] === account.metadata.uid;
+    const isFilled = data["ca.crt"] === known["ca.crt"] && data["namespace"] === known.namespace;
+    if ((annotated && isFilled && data["token"]) || secret.immutable) return;
+    const token = data["token"] || (await this.requestToken(account, { kind: "Secret", apiVersion: "v1", name, uid }));
+    const annotations = { ...metadata.annotations, [ACCOUNT_UID]: account.metadata.uid ?? "" };
+    const filled = { ...secret, metadata: { ...metadata, annotations }, data: { ...data, ...known, token } };
+    await secrets.update(withKind(SECRETS, filled));
+  }
+
+  private async requestToken({ metadata }: ServiceAccount, boundObjectRef: object): Promise<string> {
+    const accounts = this.context.client.resource<ServiceAccount>(SERVICEACCOUNTS, metadata.namespace);
+    const spec = { expirationSeconds: LIFETIME_SECONDS, boundObjectRef };
+    const answer = await accounts.subresource("POST", metadata.name, "token", { spec });
+    const { status } = answer as { readonly status: { readonly token: string } };
+    return Buffer.from(status.token).toString("base64");
+  }
+}
+
+function isTokenSecret(secret: Secret): boolean {
+  return secret.type === TOKEN_SECRET;
+}
+
+function accountKey({ metadata }: Secret): string {
+  return `${metadata.namespace ?? ""}/${metadata.annotations?.[ACCOUNT_NAME] ?? ""}`;
+}

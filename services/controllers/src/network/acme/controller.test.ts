@@ -1,0 +1,67 @@
+import {
+  CONFIGMAPS,
+  INGRESSCLASSES,
+  INGRESSES,
+  type KubeObject,
+  type Resource,
+  SECRETS,
+  SETTINGS_CONFIGMAP,
+} from "@trireme/api";
+import { createSigningKey } from "@trireme/pki";
+import { afterEach, expect, it, vi } from "vitest";
+import { FakeCluster } from "../../../testing/fake-api.ts";
+import { ACCOUNT } from "./account.ts";
+import { AcmeClient } from "./client.ts";
+import { AcmeController } from "./controller.ts";
+
+afterEach(() => vi.restoreAllMocks());
+
+/** Returns a controller for 150 certificates of the namespace `greedy`, and one of `other`. */
+async function start(): Promise<{ cluster: FakeCluster; controller: AcmeController }> {
+  const cluster = new FakeCluster();
+  const controller = new AcmeController(cluster.context, {
+    configMaps: cluster.informer("configmaps"),
+    ingresses: cluster.informer("ingresses"),
+    ingressClasses: cluster.informer("ingressclasses"),
+    secrets: cluster.informer("secrets"),
+  });
+  const put = (resource: object, object: object): unknown => cluster.put(resource as Resource, object as KubeObject);
+  put(CONFIGMAPS, { metadata: SETTINGS_CONFIGMAP, data: { "ingress.acme-directory": "https://acme.example/dir" } });
+  put(INGRESSCLASSES, { metadata: { name: "own" }, spec: { controller: "trireme.dev/ingress" } });
+  put(SECRETS, { metadata: ACCOUNT, data: { key: btoa(await createSigningKey()) } });
+  for (const [namespace, length] of Object.entries({ greedy: 150, other: 1 })) {
+    const tls = Array.from({ length }, (_, i) => ({ hosts: [`h${i}.${namespace}.test`], secretName: `s${i}` }));
+    put(INGRESSES, {
+      metadata: { name: "web", namespace, annotations: { "trireme.dev/tls-acme": "true" } },
+      spec: { ingressClassName: "own", tls },
+    });
+  }
+  cluster.deliver();
+  vi.spyOn(controller as unknown as { respondsEverywhere(): Promise<boolean> }, "respondsEverywhere").mockResolvedValue(
+    true,
+  );
+  return { cluster, controller };
+}
+
+it("slow orders of one namespace leave workers for others", async () => {
+  const { controller } = await start();
+  const issue = vi.spyOn(AcmeClient.prototype, "issue").mockReturnValue(new Promise(() => {}));
+  const queue = [...Array.from({ length: 20 }, (_, i) => `greedy/s${i}`), "other/s0"];
+  const work = async (): Promise<void> => {
+    while (queue.length > 0) await controller.reconcile(queue.shift()!);
+  };
+  for (let worker = 0; worker < controller.workers; worker++) void work();
+  const ordered = (): string[] => issue.mock.calls.flatMap(([hosts]) => hosts).toSorted();
+  await expect.poll(ordered, { timeout: 20_000 }).toEqual(["h0.greedy.test", "h0.other.test"]);
+}, 60_000);
+
+it("one namespace cannot use up the issuer's rate limit", async () => {
+  const { cluster, controller } = await start();
+  const issue = vi.spyOn(AcmeClient.prototype, "issue").mockRejectedValue(new Error("no such host"));
+  for (let i = 0; i < 150; i++) await controller.reconcile(`greedy/s${i}`);
+  expect(issue).toHaveBeenCalledTimes(100);
+  await controller.reconcile("other/s0");
+  cluster.clock.advance(3 * 3_600_000);
+  await controller.reconcile("greedy/s149");
+  expect(issue).toHaveBeenCalledTimes(102);
+}, 60_000);

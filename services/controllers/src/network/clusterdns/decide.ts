@@ -1,0 +1,65 @@
+import {
+  DNS_NAMESPACE,
+  DNS_SERVICE,
+  DNS_SLICE,
+  type EndpointSlice,
+  type Node,
+  type Service,
+  SERVICES,
+} from "@trireme/api";
+import { controllerReference } from "../../shared/ownership.ts";
+import { nodeEndpoints, sliceUpdate } from "../service-endpoints.ts";
+
+const PORTS = [
+  { name: "dns", protocol: "UDP", port: 53 },
+  { name: "dns-tcp", protocol: "TCP", port: 53 },
+];
+
+/** Returns the DNS Service. Its cluster IP is the tenth address in the Service CIDR. */
+export function dnsService(serviceCidr: string): Service {
+  return {
+    apiVersion: "v1",
+    kind: "Service",
+    metadata: {
+      name: DNS_SERVICE,
+      namespace: DNS_NAMESPACE,
+      labels: { "k8s-app": "kube-dns", "kubernetes.io/cluster-service": "true", "kubernetes.io/name": "TriremeDNS" },
+    },
+    spec: {
+      clusterIP: tenthAddress(serviceCidr),
+      ports: PORTS.map((port) => ({ ...port, targetPort: port.port })),
+      type: "ClusterIP",
+    },
+  };
+}
+
+/** Returns the DNS Service's EndpointSlice, which lists the nodes, or undefined if `present` is up to date. */
+export function dnsSlice(
+  service: Service,
+  nodes: readonly Node[],
+  present: EndpointSlice | undefined,
+): EndpointSlice | undefined {
+  const slice: EndpointSlice = {
+    apiVersion: "discovery.k8s.io/v1",
+    kind: "EndpointSlice",
+    metadata: {
+      name: DNS_SLICE,
+      namespace: DNS_NAMESPACE,
+      labels: {
+        "kubernetes.io/service-name": DNS_SERVICE,
+        "endpointslice.kubernetes.io/managed-by": "cluster-dns-controller.trireme",
+      },
+      ownerReferences: [controllerReference(SERVICES, service)],
+    },
+    addressType: "IPv4",
+    ports: PORTS,
+    endpoints: nodeEndpoints(nodes),
+  };
+  return sliceUpdate(slice, present);
+}
+
+function tenthAddress(cidr: string): string {
+  const [base = ""] = cidr.split("/");
+  const octets = base.split(".").map(Number);
+  return [...octets.slice(0, 3), (octets[3] ?? 0) + 10].join(".");
+}

@@ -1,0 +1,137 @@
+import {
+  ENDPOINTSLICES,
+  type EndpointSlice,
+  type Endpoints,
+  type Service,
+  keyOf,
+  prefersLeastBusy,
+  splitKey,
+} from "@trireme/api";
+import { hasCode } from "@trireme/base";
+import type { UsageCache } from "@trireme/bus";
+import type { Informer } from "@trireme/controller";
+import {
+  BY_SERVICE,
+  type ControllerContext,
+  type Outcome,
+  type ReconcilerSpec,
+  combineSubscriptions,
+} from "../../shared/context.ts";
+import { Expectations, STALE_CACHE_REQUEUE_MS } from "../../shared/expectations.ts";
+import { inParallel } from "../../shared/parallel.ts";
+import { type ServiceEndpoints, endpointGroups } from "../pod-endpoints.ts";
+import { hasSelector, podsOf, watchServices } from "../service-pods.ts";
+import { type EndpointSliceObserved, decideEndpointSlices, serviceOwner } from "./decide.ts";
+import { isMirrored, mirrorOwner, mirroredGroups } from "./mirror.ts";
+import { decideWeights, withWeights } from "./weights.ts";
+
+/** Interval between weight updates. Each usage sample is a CPU average over up to 6 s. */
+const WEIGHING_MS = 10_000;
+
+type Desired = Omit<EndpointSliceObserved, "slices"> & ServiceEndpoints;
+
+/** Maintains the EndpointSlices of Services with a selector, and those that mirror user-managed Endpoints. */
+export class EndpointSliceController implements ReconcilerSpec {
+  readonly name = "endpointslice";
+  readonly workers = 8;
+  private readonly context: ControllerContext;
+  private readonly endpoints: Informer<Endpoints>;
+  private readonly usage: Pick<UsageCache, "pod">;
+  private readonly expectations = new Expectations();
+  /** When each Service's weights were last computed. */
+  private readonly weighedAt = new Map<string, number>();
+
+  constructor(context: ControllerContext, endpoints: Informer<Endpoints>, usage: Pick<UsageCache, "pod">) {
+    this.context = context;
+    this.usage = usage;
+    this.endpoints = endpoints;
+  }
+
+  watch(enqueue: (key: string) => void): () => void {
+    return combineSubscriptions(
+      watchServices(this.context.caches, enqueue),
+      this.context.caches.endpointSlices.onChange(({ object }) => {
+        const service = object.metadata.labels?.["kubernetes.io/service-name"];
+        if (service !== undefined) enqueue(`${object.metadata.namespace ?? ""}/${service}`);
+      }),
+      this.endpoints.onChange(({ key, object }) => {
+        if (isMirrored(object)) enqueue(key);
+      }),
+    );
+  }
+
+  async reconcile(key: string): Promise<Outcome | void> {
+    const { namespace, name } = splitKey(key);
+    const service = this.context.caches.services.get(namespace, name);
+    if (service === undefined || service.metadata.deletionTimestamp !== undefined) {
+      // The garbage collector deletes the slices with their owner.
+      this.expectations.forget(key);
+      this.weighedAt.delete(key);
+      return;
+    }
+    const desired = hasSelector(service) ? this.fromPods(service) : this.fromEndpoints(service);
+    if (desired === undefined) return;
+    if (!this.expectations.met(key)) {
+      return { requeueAfterMs: STALE_CACHE_REQUEUE_MS };
+    }
+    const slices = this.context.caches.endpointSlices.byIndex(BY_SERVICE, key);
+    const actions = decideEndpointSlices({ ...desired, slices });
+    const [failure] = await inParallel(actions, async ({ type, slice }) => {
+      const api = this.context.client.resource<EndpointSlice>(ENDPOINTSLICES, namespace);
+      if (type === "delete") {
+        const { uid } = slice.metadata;
+        try {
+          await api.delete(slice.metadata.name, uid === undefined ? {} : { preconditions: { uid } });
+        } catch (thrown) {
+          if (!hasCode(thrown, "NotFound")) throw thrown;
+        }
+        return;
+      }
+      const written = await (type === "create" ? api.create(slice) : api.update(slice));
+      this.expectations.wrote(key, this.context.caches.endpointSlices, written);
+    });
+    if (failure !== undefined) throw failure;
+    const weighed = await this.weigh(service, actions.length === 0 ? slices : []);
+    if (desired.changesInMs === undefined) return weighed;
+    return { requeueAfterMs: Math.min(desired.changesInMs, weighed?.requeueAfterMs ?? Infinity) };
+  }
+
+  /** Updates endpoint weights if the Service opts in to least-busy balancing, and clears them otherwise. */
+  private async weigh(service: Service, slices: readonly EndpointSlice[]): Promise<Outcome | undefined> {
+    const key = keyOf(service);
+    const { clock } = this.context;
+    const isWeighted = prefersLeastBusy(service);
+    // Wait until usage reflects the previous update.
+    const waitMs = (this.weighedAt.get(key) ?? Number.NEGATIVE_INFINITY) + WEIGHING_MS - clock.monotonic();
+    if (isWeighted && waitMs > 0) return { requeueAfterMs: waitMs };
+    if (isWeighted) this.weighedAt.set(key, clock.monotonic());
+    else this.weighedAt.delete(key);
+    const { namespace = "" } = service.metadata;
+    const updates = isWeighted
+      ? decideWeights(slices, ({ nodeName = "", targetRef }) => {
+          return this.usage.pod(nodeName, namespace, targetRef?.name ?? "")?.cpuMillis;
+        })
+      : slices.flatMap((slice) => withWeights(slice, new Map()));
+    const api = this.context.client.resource<EndpointSlice>(ENDPOINTSLICES, namespace);
+    for (const slice of updates) {
+      this.expectations.wrote(key, this.context.caches.endpointSlices, await api.update(slice));
+    }
+    return isWeighted ? { requeueAfterMs: WEIGHING_MS } : undefined;
+  }
+
+  private fromPods(service: Service): Desired {
+    const { caches, clock } = this.context;
+    const nodeOf = (node: string) => caches.nodes.get("", node);
+    return {
+      owner: serviceOwner(service),
+      ...endpointGroups({ service, pods: podsOf(caches, service), nodeOf, now: clock.now() }),
+    };
+  }
+
+  /** Returns the desired state mirrored from user-managed Endpoints, or undefined if there are none. */
+  private fromEndpoints(service: Service): Desired | undefined {
+    const endpoints = this.endpoints.get(service.metadata.namespace ?? "", service.metadata.name);
+    if (endpoints === undefined || !isMirrored(endpoints)) return undefined;
+    return { owner: mirrorOwner(service, endpoints), groups: mirroredGroups(endpoints) };
+  }
+}

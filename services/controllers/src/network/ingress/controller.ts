@@ -1,0 +1,160 @@
+import {
+  ACME_THUMBPRINT,
+  INGRESSES,
+  INGRESS_SERVICE,
+  type Ingress,
+  type IngressClass,
+  type IngressPlan,
+  type IngressProblem,
+  SERVICES,
+  type Secret,
+  type Service,
+  keyOf,
+  managedIngresses,
+  planIngresses,
+} from "@trireme/api";
+import type { Informer } from "@trireme/controller";
+import { servingPair } from "@trireme/pki";
+import { ACCOUNT, accountKeyOf } from "../acme/account.ts";
+import { thumbprintOf } from "../acme/client.ts";
+import {
+  type ControllerContext,
+  type Outcome,
+  type ReconcilerSpec,
+  combineSubscriptions,
+} from "../../shared/context.ts";
+import { withKind } from "../../shared/ownership.ts";
+import { ignoring } from "../../shared/parallel.ts";
+import { ServiceEndpoints } from "../service-endpoints.ts";
+import {
+  BACKEND_WAIT_MS,
+  INGRESS_SLICE,
+  awaitsBackend,
+  ingressService,
+  ingressSlice,
+  staleIngresses,
+} from "./decide.ts";
+
+/** All Ingresses are reconciled together, since they share hosts and one Service. */
+const KEY = "all";
+
+export interface IngressInformers {
+  readonly ingresses: Informer<Ingress>;
+  readonly ingressClasses: Informer<IngressClass>;
+  readonly secrets: Informer<Secret>;
+}
+
+/**
+ * Maintains the ingress proxy Service while any managed Ingress exists, publishes its addresses in each Ingress's
+ * status, and emits events for configuration problems. The node agents configure the proxies.
+ */
+export class IngressController implements ReconcilerSpec {
+  readonly name = "ingress";
+  readonly workers = 1;
+  private readonly context: ControllerContext;
+  private readonly informers: IngressInformers;
+  private readonly endpoints: ServiceEndpoints;
+  /** Keys of the problems already reported as of the last reconciliation. */
+  private reported: ReadonlySet<string> = new Set();
+
+  constructor(context: ControllerContext, informers: IngressInformers) {
+    this.context = context;
+    this.informers = informers;
+    this.endpoints = new ServiceEndpoints(context);
+  }
+
+  watch(enqueue: (key: string) => void): () => void {
+    const { caches } = this.context;
+    const { ingressClasses, ingresses, secrets } = this.informers;
+    const all = (): void => enqueue(KEY);
+    const ifUsed = (): void => void (ingresses.list().length > 0 && all());
+    return combineSubscriptions(
+      ingresses.onChange(all),
+      ingressClasses.onChange(all),
+      caches.services.onChange(ifUsed),
+      caches.nodes.onChange(ifUsed),
+      secrets.onChange(({ object: { metadata, type } }) => {
+        if (type === "kubernetes.io/tls" || metadata.name === ACCOUNT.name) ifUsed();
+      }),
+      caches.endpointSlices.onChange(({ object: { metadata } }) => {
+        if (metadata.namespace === INGRESS_SERVICE.namespace && metadata.name === INGRESS_SLICE) all();
+      }),
+    );
+  }
+
+  async reconcile(): Promise<Outcome | void> {
+    const { caches, client, clock } = this.context;
+    const { namespace, name } = INGRESS_SERVICE;
+    const managed = managedIngresses(this.informers.ingresses.list(), this.informers.ingressClasses.list());
+    const service = caches.services.get(namespace, name);
+    const serviceOf = (inNamespace: string, of: string) => caches.services.get(inNamespace, of);
+    const plan = planIngresses(managed, serviceOf);
+    this.report([...plan.problems, ...this.missingClasses(), ...this.unusableSecrets(managed, plan)]);
+    const published = managed.filter((ingress) => !awaitsBackend(ingress, serviceOf, clock.now()));
+    for (const ingress of staleIngresses(published, service)) {
+      const api = client.resource<Ingress>(INGRESSES, ingress.metadata.namespace);
+      await ignoring("NotFound", api.updateStatus(withKind(INGRESSES, ingress)));
+    }
+    if (managed.length > 0) {
+      if (service !== undefined) await this.publishAccount(service);
+      const outcome = await this.endpoints.reconcile(
+        keyOf(ingressService()),
+        ingressService(),
+        INGRESS_SLICE,
+        (created, present) => ingressSlice(created, caches.nodes.list(), present),
+      );
+      return outcome ?? (published.length < managed.length ? { requeueAfterMs: BACKEND_WAIT_MS } : undefined);
+    }
+    // No managed Ingress is left. Delete the Service to free its ports.
+    if (service !== undefined) await ignoring("NotFound", client.resource<Service>(SERVICES, namespace).delete(name));
+  }
+
+  /** Annotates the Service with the ACME account thumbprint, which the proxies need to answer HTTP-01 challenges. */
+  private async publishAccount({ metadata }: Service): Promise<void> {
+    const key = accountKeyOf(this.informers.secrets);
+    if (key === undefined || metadata.annotations?.[ACME_THUMBPRINT] === thumbprintOf(key)) return;
+    const services = this.context.client.resource<Service>(SERVICES, metadata.namespace);
+    const annotations = { [ACME_THUMBPRINT]: thumbprintOf(key) };
+    await services.patch(metadata.name, { type: "merge", body: { metadata: { annotations } } });
+  }
+
+  private missingClasses(): IngressProblem[] {
+    const { ingressClasses, ingresses } = this.informers;
+    return ingresses.list().flatMap((ingress) => {
+      const name = ingress.spec?.ingressClassName;
+      if (name === undefined || ingressClasses.get("", name) !== undefined) return [];
+      const message = `IngressClass "${name}" not found; without ingressClassName, the default class applies`;
+      return [{ ingress, reason: "IngressClassNotFound", message }];
+    });
+  }
+
+  private unusableSecrets(ingresses: readonly Ingress[], { certificates }: IngressPlan): IngressProblem[] {
+    const bySecret = new Map(certificates.map((one) => [`${one.namespace}/${one.secret}`, one]));
+    return [...bySecret.values()].flatMap(({ namespace, secret }) => {
+      const data = this.informers.secrets.get(namespace, secret)?.data;
+      const text = (key: string): string => Buffer.from(data?.[key] ?? "", "base64").toString();
+      if (data !== undefined && servingPair(text("tls.crt"), text("tls.key")) !== undefined) return [];
+      const reason = data === undefined ? "not found" : "tls.crt and tls.key are not a valid certificate and key pair";
+      const message = `Secret ${secret}: ${reason}; its hosts use the default certificate`;
+      return ingresses
+        .filter(
+          ({ metadata, spec }) =>
+            metadata.namespace === namespace && spec?.tls?.some(({ secretName }) => secretName === secret),
+        )
+        .map((ingress) => ({ ingress, reason: "CertificateUnavailable", message }));
+    });
+  }
+
+  /** Emits a warning event for each new problem. A problem that persists is not reported again. */
+  private report(problems: readonly IngressProblem[]): void {
+    const reported = new Set<string>();
+    for (const { ingress, message, reason } of problems) {
+      const key = `${ingress.metadata.uid} ${reason} ${message}`;
+      if (!this.reported.has(key) && !reported.has(key)) {
+        this.context.events.warning(withKind(INGRESSES, ingress), reason, message);
+      }
+      reported.add(key);
+    }
+    this.reported = reported;
+  }
+}

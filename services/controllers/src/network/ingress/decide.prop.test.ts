@@ -1,0 +1,21 @@
+import { type EndpointSlice, internalIpv4, isNodeReady } from "@trireme/api";
+import fc from "fast-check";
+import { expect, it } from "vitest";
+import { nodeHistories } from "../../../testing/node-harness.ts";
+import { ingressService, ingressSlice } from "./decide.ts";
+
+it("routes to exactly the Ready nodes, and converges in one write regardless of node order", () => {
+  const service = ingressService();
+  const property = fc.property(nodeHistories, (history) => {
+    let slice: EndpointSlice | undefined;
+    for (const nodes of history) {
+      slice = ingressSlice(service, nodes, slice) ?? slice;
+      const ready = slice!.endpoints!.filter(({ conditions }) => conditions?.ready);
+      expect(new Set(ready.flatMap(({ addresses }) => addresses))).toEqual(
+        new Set(nodes.filter(isNodeReady).map(internalIpv4)),
+      );
+      expect(ingressSlice(service, nodes.toReversed(), slice)).toBeUndefined();
+    }
+  });
+  fc.assert(property);
+});

@@ -1,0 +1,100 @@
+import {
+  type EndpointSlice,
+  INGRESS_PORTS,
+  INGRESS_SERVICE,
+  type Ingress,
+  type Node,
+  SERVICES,
+  type Service,
+} from "@trireme/api";
+import { controllerReference } from "../../shared/ownership.ts";
+import { nodeEndpoints, sliceUpdate } from "../service-endpoints.ts";
+
+export const INGRESS_SLICE = "ingress-nodes";
+
+const PORTS = [
+  { name: "http", port: 80, target: INGRESS_PORTS.http },
+  { name: "https", port: 443, target: INGRESS_PORTS.https },
+];
+
+/**
+ * Returns the LoadBalancer Service in front of the per-node ingress proxies. `externalTrafficPolicy: Local` preserves
+ * the client source IP.
+ */
+export function ingressService(): Service {
+  return {
+    apiVersion: "v1",
+    kind: "Service",
+    metadata: {
+      ...INGRESS_SERVICE,
+      labels: { "kubernetes.io/cluster-service": "true", "kubernetes.io/name": "TriremeIngress" },
+    },
+    spec: {
+      type: "LoadBalancer",
+      externalTrafficPolicy: "Local",
+      allocateLoadBalancerNodePorts: false,
+      ports: PORTS.map(({ name, port, target }) => ({ name, port, protocol: "TCP", targetPort: target })),
+    },
+  };
+}
+
+/**
+ * Proxies use such an endpoint only if they have no ready one. So a node that is not Ready, for example because its agent is
+ * slow, still serves the connections that arrive at its own address.
+ */
+const LAST_RESORT = { ready: false, serving: true, terminating: true };
+
+/** Returns the EndpointSlice that lists the nodes' ingress proxies, or undefined if `present` is up to date. */
+export function ingressSlice(
+  service: Service,
+  nodes: readonly Node[],
+  present: EndpointSlice | undefined,
+): EndpointSlice | undefined {
+  const slice: EndpointSlice = {
+    apiVersion: "discovery.k8s.io/v1",
+    kind: "EndpointSlice",
+    metadata: {
+      name: INGRESS_SLICE,
+      namespace: INGRESS_SERVICE.namespace,
+      labels: {
+        "kubernetes.io/service-name": INGRESS_SERVICE.name,
+        "endpointslice.kubernetes.io/managed-by": "ingress-controller.trireme",
+      },
+      ownerReferences: [controllerReference(SERVICES, service)],
+    },
+    addressType: "IPv4",
+    ports: PORTS.map(({ name, target }) => ({ name, protocol: "TCP", port: target })),
+    endpoints: nodeEndpoints(nodes).map((one) => (one.conditions?.ready ? one : { ...one, conditions: LAST_RESORT })),
+  };
+  return sliceUpdate(slice, present);
+}
+
+/** How long to wait for a backend Service before publishing the address anyway. Redirect-only Ingresses have none. */
+export const BACKEND_WAIT_MS = 20_000;
+
+/**
+ * Whether a new Ingress is still waiting for its first backend Service. Its address is withheld until then, because
+ * clients and DNS controllers treat a published address as a sign of readiness.
+ */
+export function awaitsBackend(
+  { metadata, spec }: Ingress,
+  serviceOf: (namespace: string, name: string) => Service | undefined,
+  now: number,
+): boolean {
+  const paths = (spec?.rules ?? []).flatMap(({ http }) => http?.paths ?? []);
+  const backends = [spec?.defaultBackend, ...paths.map(({ backend }) => backend)];
+  const isNew = now - Date.parse(metadata.creationTimestamp ?? "") < BACKEND_WAIT_MS;
+  return isNew && !backends.some((one) => one?.service && serviceOf(metadata.namespace ?? "", one.service.name));
+}
+
+/** Returns the Ingresses whose addresses differ from the Service's, with updated status. */
+export function staleIngresses(ingresses: readonly Ingress[], service: Service | undefined): Ingress[] {
+  const addresses = (service?.status?.loadBalancer?.ingress ?? []).flatMap(({ ip }) => (ip ? [{ ip }] : []));
+  const isCurrent = ({ status }: Ingress): boolean => {
+    const present = status?.loadBalancer?.ingress ?? [];
+    return present.length === addresses.length && present.every(({ ip }, index) => ip === addresses[index]?.ip);
+  };
+  return ingresses
+    .filter((ingress) => !isCurrent(ingress))
+    .map((ingress) => ({ ...ingress, status: { loadBalancer: { ingress: addresses } } }));
+}

@@ -1,0 +1,124 @@
+import {
+  type Endpoint,
+  type EndpointPort,
+  type Node,
+  type Pod,
+  type Service,
+  TARGET_PORT,
+  isPodTerminal,
+  isUnicastIpv4,
+  parseIpv4,
+  parsePort,
+} from "@trireme/api";
+import { isLost } from "../shared/ownership.ts";
+import { decideTraffic } from "./release-traffic.ts";
+import type { EndpointGroup } from "./service-pods.ts";
+
+/** Input to {@link endpointGroups}. */
+export interface EndpointSources {
+  readonly service: Service;
+  /** Pods that the Service selects. */
+  readonly pods: readonly Pod[];
+  /** Looks up a node in the cache. A node that is not cached yet is treated as ready. */
+  readonly nodeOf: (name: string) => Node | undefined;
+  readonly now: number;
+}
+
+export interface ServiceEndpoints {
+  readonly groups: readonly EndpointGroup[];
+  /** Time until the groups change although their sources do not. */
+  readonly changesInMs?: number | undefined;
+}
+
+/**
+ * Returns a Service's endpoints grouped by resolved target ports. Returns a single empty group if there are no
+ * endpoints.
+ */
+export function endpointGroups({ service, pods, nodeOf, now }: EndpointSources): ServiceEndpoints {
+  // Readiness is unknown if the node's agent no longer reports: send traffic elsewhere.
+  const reporting = pods.filter((pod) => !isLost(nodeOf(pod.spec.nodeName ?? "")));
+  const { serving, changesInMs } = decideTraffic(reporting, now);
+  const groups = new Map<string, { ports: EndpointPort[]; endpoints: Endpoint[] }>();
+  for (const pod of pods) {
+    const address = parseIpv4(pod.status?.podIP);
+    // Only IPv4 is supported, and the API rejects a slice with an invalid address. Finished pods have no endpoint;
+    // terminating ones still serve open connections.
+    if (address === undefined || !isUnicastIpv4(address) || isPodTerminal(pod)) continue;
+    const ports = portsOf(service, pod);
+    if (ports.length === 0 && (service.spec.ports?.length ?? 0) > 0) continue;
+    const key = JSON.stringify(ports);
+    const group = groups.get(key) ?? { ports, endpoints: [] };
+    group.endpoints.push(endpointOf(service, pod, address, nodeOf(pod.spec.nodeName ?? ""), serving.has(pod)));
+    groups.set(key, group);
+  }
+  return { groups: groups.size === 0 ? [{ ports: [], endpoints: [] }] : [...groups.values()], changesInMs };
+}
+
+function portsOf(service: Service, pod: Pod): EndpointPort[] {
+  const ports: EndpointPort[] = [];
+  for (const port of service.spec.ports ?? []) {
+    const protocol = port.protocol ?? "TCP";
+    const pinned = service.spec.type === "LoadBalancer" && pod.metadata.annotations?.[TARGET_PORT + port.name];
+    const number =
+      parsePort(Number(pinned || NaN)) ?? targetPort(port.targetPort ?? port.port, port.port, protocol, pod);
+    if (number === undefined) continue;
+    ports.push({
+      name: port.name ?? "",
+      protocol,
+      port: number,
+      ...(port.appProtocol === undefined ? {} : { appProtocol: port.appProtocol }),
+    });
+  }
+  return ports;
+}
+
+function targetPort(target: number | string, port: number, protocol: string, pod: Pod): number | undefined {
+  if (typeof target === "number") return target === 0 ? port : target;
+  const sidecars = (pod.spec.initContainers ?? []).filter((container) => container.restartPolicy === "Always");
+  for (const container of [...pod.spec.containers, ...sidecars]) {
+    for (const containerPort of container.ports ?? []) {
+      if (containerPort.name === target && (containerPort.protocol ?? "TCP") === protocol)
+        return containerPort.containerPort;
+    }
+  }
+  return undefined;
+}
+
+function endpointOf(service: Service, pod: Pod, address: string, node: Node | undefined, serving: boolean): Endpoint {
+  const { name, namespace, uid } = pod.metadata;
+  const terminating = pod.metadata.deletionTimestamp !== undefined;
+  const ready = service.spec.publishNotReadyAddresses === true || (serving && !terminating);
+  const zone = node?.metadata.labels?.["topology.kubernetes.io/zone"];
+  return {
+    addresses: [address],
+    conditions: { ready, serving, terminating },
+    targetRef: {
+      kind: "Pod",
+      name,
+      ...(namespace === undefined ? {} : { namespace }),
+      ...(uid === undefined ? {} : { uid }),
+    },
+    ...(pod.spec.nodeName === undefined ? {} : { nodeName: pod.spec.nodeName }),
+    ...(zone === undefined ? {} : { zone }),
+    ...(hasHostname(service, pod) ? { hostname: pod.spec.hostname! } : {}),
+    ...(ready ? hintsOf(service, pod.spec.nodeName, zone) : {}),
+  };
+}
+
+/** Returns the endpoint's topology hints for the Service's `trafficDistribution`. */
+function hintsOf({ spec }: Service, node: string | undefined, zone: string | undefined): Pick<Endpoint, "hints"> {
+  const forZones = zone === undefined ? {} : { forZones: [{ name: zone }] };
+  switch (spec.trafficDistribution) {
+    case "PreferClose":
+    case "PreferSameZone":
+      return zone === undefined ? {} : { hints: forZones };
+    case "PreferSameNode":
+      return node === undefined ? {} : { hints: { ...forZones, forNodes: [{ name: node }] } };
+    default:
+      return {};
+  }
+}
+
+function hasHostname(service: Service, pod: Pod): boolean {
+  return (pod.spec.hostname ?? "") !== "" && pod.spec.subdomain === service.metadata.name;
+}

@@ -1,0 +1,44 @@
+import { type Pod, SERVE_UNREADY, WARM_UP_SECONDS, controllerOf, isPodCompleted } from "@trireme/api";
+import { isActive, isReady, msUntilAvailable } from "../shared/ownership.ts";
+
+export interface Traffic {
+  /** The pods that may receive connections, including terminating ones. */
+  readonly serving: ReadonlySet<Pod>;
+  /** Time until the next pod has warmed up. */
+  readonly changesInMs: number | undefined;
+}
+
+/** Decides which pods of a Service serve: the ready ones, unless `WARM_UP_SECONDS` or `SERVE_UNREADY` applies. */
+export function decideTraffic(pods: readonly Pod[], now: number): Traffic {
+  const ready = pods.filter((pod) => isReady(pod) && !isPodCompleted(pod));
+  const active = ready.filter(isActive);
+  if (active.length === 0)
+    return { serving: new Set([...ready, ...pods.filter(servesUnready)]), changesInMs: undefined };
+
+  const oldest = active.reduce((a, b) => (createdAt(b) < createdAt(a) ? b : a));
+  const serving = new Set(ready);
+  let changesInMs: number | undefined;
+  for (const pod of ready) {
+    const seconds = Number(pod.metadata.annotations?.[WARM_UP_SECONDS]);
+    if (!(seconds > 0) || releaseOf(pod) === releaseOf(oldest)) continue;
+    const leftMs = msUntilAvailable(pod, Math.min(seconds, MAX_WARM_UP_SECONDS), now) ?? 0;
+    if (leftMs === 0) continue;
+    serving.delete(pod);
+    changesInMs = Math.min(changesInMs ?? leftMs, leftMs);
+  }
+  return { serving, changesInMs };
+}
+
+/** Keeps the delay of a requeue within the range of a timer. */
+const MAX_WARM_UP_SECONDS = 86_400;
+
+/** A Deployment has one ReplicaSet for each release, whereas the other workloads label their pods. */
+const releaseOf = (pod: Pod): string =>
+  `${controllerOf(pod)?.uid} ${pod.metadata.labels?.["controller-revision-hash"]}`;
+
+const createdAt = ({ metadata }: Pod): string => metadata.creationTimestamp ?? "";
+
+function servesUnready(pod: Pod): boolean {
+  if (pod.metadata.annotations?.[SERVE_UNREADY] !== "true" || !isActive(pod)) return false;
+  return pod.status?.containerStatuses?.some(({ state }) => state?.running !== undefined) ?? false;
+}

@@ -1,0 +1,64 @@
+import { type Endpoint, type EndpointPort, type Node, type Pod, type Service, keyOf } from "@trireme/api";
+import { BY_NODE, type Caches, combineSubscriptions } from "../shared/context.ts";
+
+/** Endpoints with the same port numbers. */
+export interface EndpointGroup {
+  readonly ports: readonly EndpointPort[];
+  readonly endpoints: readonly Endpoint[];
+}
+
+/** Whether a Service selects pods, in which case the controllers manage its endpoints. */
+export function hasSelector(service: Service): boolean {
+  return service.spec.type !== "ExternalName" && Object.keys(service.spec.selector ?? {}).length > 0;
+}
+
+/** Returns the pods that a Service selects. */
+export function podsOf(caches: Caches, service: Service): Pod[] {
+  return caches.pods.list(service.metadata.namespace).filter((pod) => selects(service, pod));
+}
+
+/** Enqueues a Service when it or a pod it selects changes, or when the readiness of such a pod's node changes. */
+export function watchServices(caches: Caches, enqueue: (key: string) => void): () => void {
+  const enqueueServicesOf = (pod: Pod): void => {
+    for (const service of caches.services.list(pod.metadata.namespace)) {
+      if (selects(service, pod)) enqueue(keyOf(service));
+    }
+  };
+  return combineSubscriptions(
+    caches.services.onChange(({ key }) => enqueue(key)),
+    caches.pods.onChange(({ type, object, old }) => {
+      if (type === "modified" && endpointFields(old!) === endpointFields(object)) return;
+      enqueueServicesOf(object);
+      if (old !== undefined) enqueueServicesOf(old);
+    }),
+    caches.nodes.onChange(({ type, object, old }) => {
+      if (type === "modified" && readiness(old!) === readiness(object)) return;
+      for (const pod of caches.pods.byIndex(BY_NODE, object.metadata.name)) enqueueServicesOf(pod);
+    }),
+  );
+}
+
+function selects(service: Service, pod: Pod): boolean {
+  if (!hasSelector(service)) return false;
+  const labels = pod.metadata.labels ?? {};
+  return Object.entries(service.spec.selector ?? {}).every(([key, value]) => labels[key] === value);
+}
+
+/** Serializes the pod fields that affect its endpoint, for change detection. */
+function endpointFields({ metadata, spec, status }: Pod): string {
+  const ready = status?.conditions?.find((one) => one.type === "Ready")?.status;
+  return JSON.stringify([
+    metadata.labels,
+    metadata.deletionTimestamp !== undefined,
+    spec.nodeName,
+    spec.hostname,
+    status?.podIP,
+    status?.phase,
+    ready,
+    status?.containerStatuses?.map(({ state }) => state?.running?.startedAt),
+  ]);
+}
+
+function readiness(node: Node): string | undefined {
+  return node.status?.conditions?.find((one) => one.type === "Ready")?.status;
+}

@@ -1,0 +1,34 @@
+import { PERSISTENTVOLUMECLAIMS, PODS, type PersistentVolumeClaim, type Pod } from "@trireme/api";
+import { expect, it } from "vitest";
+import { FakeCluster } from "../../../testing/fake-api.ts";
+import { EphemeralVolumeController } from "./controller.ts";
+
+it("creates the claim of an ephemeral volume once another claim of its name is gone", async () => {
+  const cluster = new FakeCluster();
+  const claims = cluster.informer<PersistentVolumeClaim>("persistentvolumeclaims");
+  const controller = new EphemeralVolumeController(cluster.context, claims);
+  const queue = new Set<string>();
+  controller.watch((key) => queue.add(key));
+  const settle = async (): Promise<void> => {
+    cluster.deliver();
+    for (const key of queue) {
+      queue.delete(key);
+      await controller.reconcile(key);
+      cluster.deliver();
+    }
+  };
+  const volumeClaimTemplate = { metadata: { labels: { a: "b" } }, spec: { storageClassName: "fast" } };
+  const pod: Pod = {
+    metadata: { name: "p", namespace: "ns", uid: "u" },
+    spec: { containers: [], volumes: [{ name: "v", ephemeral: { volumeClaimTemplate } }] },
+  };
+  cluster.put(PERSISTENTVOLUMECLAIMS, { metadata: { name: "p-v", namespace: "ns" } });
+  const { uid } = cluster.put(PODS, pod).metadata;
+  await settle();
+  expect(cluster.events).toEqual(["Pod p: FailedBinding: PVC ns/p-v was not created for pod ns/p (pod is not owner)"]);
+  cluster.remove(PERSISTENTVOLUMECLAIMS, "ns", "p-v");
+  await settle();
+  expect(cluster.requests).toEqual(["create persistentvolumeclaims"]);
+  expect(claims.get("ns", "p-v")).toMatchObject(volumeClaimTemplate);
+  expect(claims.get("ns", "p-v")?.metadata.ownerReferences).toMatchObject([{ kind: "Pod", uid, controller: true }]);
+});

@@ -1,0 +1,332 @@
+import {
+  type ConfigMap,
+  HOSTNAME_LABEL,
+  type KubeObject,
+  PERSISTENTVOLUMECLAIMS,
+  PERSISTENTVOLUMES,
+  PODS,
+  type PersistentVolume,
+  type PersistentVolumeClaim,
+  type Pod,
+  type Resource,
+  SETTINGS_CONFIGMAP,
+  type StorageClass,
+  clusterSettings,
+  formatTime,
+  isKeptForUndo,
+  isSettingsConfigMap,
+  keyOf,
+  splitKey,
+} from "@trireme/api";
+import type { Informer } from "@trireme/controller";
+import { claimNamesOf } from "@trireme/scheduling";
+import { canonical } from "../../shared/canonical.ts";
+import {
+  type ControllerContext,
+  type Outcome,
+  type ReconcilerSpec,
+  recordEvent,
+  combineSubscriptions,
+} from "../../shared/context.ts";
+import { Expectations, STALE_CACHE_REQUEUE_MS } from "../../shared/expectations.ts";
+import { controllerOf, withKind } from "../../shared/ownership.ts";
+import { ignoring } from "../../shared/parallel.ts";
+import type { ClaimAction } from "./claim-decision.ts";
+import { CLAIM_PROTECTION, decideClaim } from "./decide-claim.ts";
+import { type VolumeAction, decideVolume } from "./decide-volume.ts";
+
+/** Requeue interval for a claim while a backup, restore or move is in progress. */
+const WAITING_REQUEUE_MS = 1_000;
+
+/** Indexes pods by the claims they use. */
+const BY_CLAIM = "claim";
+
+/** Indexes the volumes that are kept for an undo by the namespace of their deleted claim. */
+const KEPT_IN = "kept";
+
+/** Informers used by the volume controllers. */
+export interface StorageCaches {
+  readonly claims: Informer<PersistentVolumeClaim>;
+  readonly volumes: Informer<PersistentVolume>;
+  readonly classes: Informer<StorageClass>;
+  readonly configMaps: Informer<ConfigMap>;
+}
+
+/** Creates the controllers that bind claims, provision local-path volumes and delete released volumes. */
+export function createVolumeControllers(
+  context: ControllerContext,
+  storage: StorageCaches,
+): readonly [ReconcilerSpec, ReconcilerSpec] {
+  context.caches.pods.addIndex(BY_CLAIM, (pod) =>
+    claimNamesOf(pod).map((name) => `${pod.metadata.namespace ?? ""}/${name}`),
+  );
+  storage.volumes.addIndex(KEPT_IN, (volume) => (isKeptForUndo(volume) ? [volume.spec.claimRef?.namespace ?? ""] : []));
+  return [new ClaimController(context, storage), new VolumeController(context, storage)];
+}
+
+class ClaimController implements ReconcilerSpec {
+  readonly name = "persistentvolumeclaim";
+  readonly workers = 4;
+  private readonly context: ControllerContext;
+  private readonly claims: Informer<PersistentVolumeClaim>;
+  private readonly volumes: Informer<PersistentVolume>;
+  private readonly classes: Informer<StorageClass>;
+  private readonly expectations = new Expectations();
+
+  constructor(context: ControllerContext, { claims, volumes, classes }: StorageCaches) {
+    this.context = context;
+    this.claims = claims;
+    this.volumes = volumes;
+    this.classes = classes;
+  }
+
+  watch(enqueue: (key: string) => void): () => void {
+    const pending = (): void => {
+      for (const claim of this.claims.list()) if (claim.status?.phase !== "Bound") enqueue(keyOf(claim));
+    };
+    return combineSubscriptions(
+      this.claims.onChange(({ key }) => enqueue(key)),
+      this.volumes.onChange(({ type, object }) => {
+        const { claimRef } = object.spec;
+        if (claimRef !== undefined) enqueue(`${claimRef.namespace ?? ""}/${claimRef.name ?? ""}`);
+        else if (type !== "deleted" && object.status?.phase === "Available") pending();
+      }),
+      this.classes.onChange(pending),
+      this.context.caches.namespaces.onChange(pending),
+      this.context.caches.nodes.onChange(({ type }) => type !== "modified" && pending()),
+      this.context.caches.pods.onChange(({ type, object }) => {
+        if (type !== "deleted" && !isShutDown(object)) return;
+        for (const name of claimNamesOf(object)) enqueue(`${object.metadata.namespace ?? ""}/${name}`);
+      }),
+    );
+  }
+
+  async reconcile(key: string): Promise<Outcome | void> {
+    const { namespace, name } = splitKey(key);
+    const claim = this.claims.get(namespace, name);
+    if (claim === undefined) return this.expectations.forget(key);
+    if (!this.expectations.met(key)) return { requeueAfterMs: STALE_CACHE_REQUEUE_MS };
+    const decision = decideClaim({
+      claim,
+      namespace: this.context.caches.namespaces.get("", namespace),
+      volumes: this.volumes.list(),
+      classes: this.classes.list(),
+      node: (one) => this.context.caches.nodes.get("", one),
+      pods: this.context.caches.pods.byIndex(BY_CLAIM, key).filter((pod) => isUser(pod, claim)),
+    });
+    let written = claim;
+    for (const action of decision.actions) written = (await this.act(key, claim, action)) ?? written;
+    const { status, event, isWaiting = false } = decision;
+    const outcome = isWaiting ? { requeueAfterMs: WAITING_REQUEUE_MS } : undefined;
+    if (event !== undefined) recordEvent(this.context.events, withKind(PERSISTENTVOLUMECLAIMS, claim), event);
+    if (status === undefined || canonical(status) === canonical(claim.status ?? {})) return outcome;
+    const api = this.context.client.resource<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, namespace);
+    const after = await api.updateStatus({ ...withKind(PERSISTENTVOLUMECLAIMS, written), status });
+    this.expectations.wrote(key, this.claims, after);
+    return outcome;
+  }
+
+  /** Executes an action. Returns the updated claim, if any, since the status update needs its resourceVersion. */
+  private async act(
+    key: string,
+    claim: PersistentVolumeClaim,
+    action: ClaimAction,
+  ): Promise<PersistentVolumeClaim | undefined> {
+    const api = this.context.client.resource<PersistentVolumeClaim>(
+      PERSISTENTVOLUMECLAIMS,
+      claim.metadata.namespace ?? "",
+    );
+    const volumesApi = this.context.client.resource<PersistentVolume>(PERSISTENTVOLUMES);
+    switch (action.type) {
+      case "writeVolume":
+        this.expectations.wrote(key, this.volumes, await volumesApi.update(withKind(PERSISTENTVOLUMES, action.volume)));
+        return undefined;
+      case "writeClaim": {
+        const written = await api.update(withKind(PERSISTENTVOLUMECLAIMS, action.claim));
+        this.expectations.wrote(key, this.claims, written);
+        return written;
+      }
+      case "provision": {
+        const { name } = action.volume.metadata;
+        // The name contains the claim's UID, so AlreadyExists means that an earlier attempt succeeded.
+        const created = await ignoring("AlreadyExists", volumesApi.create(action.volume));
+        if (created === undefined) return undefined;
+        this.expectations.wrote(key, this.volumes, created);
+        this.context.log.info("provisioned volume", { key, volume: name, path: created.spec.local?.path });
+        const message = `Successfully provisioned volume ${name}`;
+        this.context.events.normal(withKind(PERSISTENTVOLUMECLAIMS, claim), "ProvisioningSucceeded", message);
+        return undefined;
+      }
+      case "dropVolume": {
+        const { name, uid = "" } = action.volume.metadata;
+        // Remove the finalizers first. Otherwise the agent would delete the directory.
+        const finalizers = action.volume.metadata.finalizers ?? [];
+        await removeFinalizers(this.context, PERSISTENTVOLUMES, action.volume, finalizers);
+        await ignoring("NotFound", volumesApi.delete(name, { preconditions: { uid } }));
+        return undefined;
+      }
+      case "stopPod": {
+        const { name, uid = "" } = action.pod.metadata;
+        const pods = this.context.client.resource<Pod>(PODS, claim.metadata.namespace ?? "");
+        await ignoring("NotFound", pods.delete(name, { preconditions: { uid } }));
+        return undefined;
+      }
+      case "unprotect":
+        await this.unprotect(key, claim);
+        return undefined;
+    }
+  }
+
+  /**
+   * Removes the pvc-protection finalizer. Uses a live pod list, so that a stale cache cannot release a volume in use.
+   */
+  private async unprotect(key: string, claim: PersistentVolumeClaim): Promise<void> {
+    const { namespace = "" } = claim.metadata;
+    const { items } = await this.context.client.resource<Pod>(PODS, namespace).list();
+    if (items.some((pod) => isUser(pod, claim))) return;
+    const written = await removeFinalizers(this.context, PERSISTENTVOLUMECLAIMS, claim, [CLAIM_PROTECTION]);
+    if (written !== undefined) this.expectations.wrote(key, this.claims, written);
+  }
+}
+
+class VolumeController implements ReconcilerSpec {
+  readonly name = "persistentvolume";
+  readonly workers = 4;
+  private readonly context: ControllerContext;
+  private readonly claims: Informer<PersistentVolumeClaim>;
+  private readonly volumes: Informer<PersistentVolume>;
+  private readonly configMaps: Informer<ConfigMap>;
+  private readonly expectations = new Expectations();
+
+  constructor(context: ControllerContext, { claims, volumes, configMaps }: StorageCaches) {
+    this.configMaps = configMaps;
+    this.context = context;
+    this.claims = claims;
+    this.volumes = volumes;
+  }
+
+  watch(enqueue: (key: string) => void): () => void {
+    return combineSubscriptions(
+      this.volumes.onChange(({ key, type, object }) => {
+        enqueue(key);
+        if (type === "deleted" || !isKeptForUndo(object)) return;
+        for (const other of this.volumes.byIndex(KEPT_IN, object.spec.claimRef?.namespace ?? "")) enqueue(keyOf(other));
+      }),
+      this.configMaps.onChange(({ object }) => {
+        if (isSettingsConfigMap(object)) for (const volume of this.volumes.list()) enqueue(keyOf(volume));
+      }),
+      this.claims.onChange(({ object, old }) => {
+        for (const { spec } of old === undefined ? [object] : [object, old]) {
+          if (spec.volumeName) enqueue(`/${spec.volumeName}`);
+        }
+        if (object.metadata.uid !== undefined) enqueue(`/pvc-${object.metadata.uid}`);
+      }),
+      this.context.caches.nodes.onChange(({ type, object }) => {
+        if (type !== "deleted") return;
+        for (const volume of this.volumes.list()) {
+          if (volume.metadata.labels?.[HOSTNAME_LABEL] === object.metadata.name) enqueue(keyOf(volume));
+        }
+      }),
+    );
+  }
+
+  async reconcile(key: string): Promise<Outcome | void> {
+    const volume = this.volumes.get("", splitKey(key).name);
+    if (volume === undefined) return this.expectations.forget(key);
+    if (!this.expectations.met(key)) return { requeueAfterMs: STALE_CACHE_REQUEUE_MS };
+    const { claimRef } = volume.spec;
+    const claim = claimRef === undefined ? undefined : this.claims.get(claimRef.namespace ?? "", claimRef.name ?? "");
+    const node = volume.metadata.labels?.[HOSTNAME_LABEL];
+    const hasNodeObject = node === undefined || this.context.caches.nodes.get("", node) !== undefined;
+    const settings = clusterSettings(this.configMaps.get(SETTINGS_CONFIGMAP.namespace, SETTINGS_CONFIGMAP.name)?.data);
+    const { action, status, event, requeueAfterMs } = decideVolume({
+      volume,
+      claim,
+      hasNode: hasNodeObject,
+      namespace: this.context.caches.namespaces.get("", claimRef?.namespace ?? ""),
+      retention: {
+        now: this.context.clock.now(),
+        keepMs: settings["volumes.keep-deleted-seconds"] * 1000,
+        kept: () => this.volumes.byIndex(KEPT_IN, claimRef?.namespace ?? ""),
+      },
+    });
+    const api = this.context.client.resource<PersistentVolume>(PERSISTENTVOLUMES);
+    if (event !== undefined) recordEvent(this.context.events, withKind(PERSISTENTVOLUMES, volume), event);
+    let present = volume;
+    if (status !== undefined && !hasStatus(volume, status)) {
+      const lastPhaseTransitionTime = formatTime(this.context.clock.now());
+      const next = { ...status, lastPhaseTransitionTime };
+      present = await api.updateStatus({ ...withKind(PERSISTENTVOLUMES, volume), status: next });
+      this.expectations.wrote(key, this.volumes, present);
+    }
+    if (action !== undefined) await this.act(key, present, action);
+    return requeueAfterMs === undefined ? undefined : { requeueAfterMs };
+  }
+
+  private async act(key: string, volume: PersistentVolume, action: VolumeAction): Promise<void> {
+    const api = this.context.client.resource<PersistentVolume>(PERSISTENTVOLUMES);
+    const { name, uid = "", resourceVersion = "" } = volume.metadata;
+    switch (action.type) {
+      case "keep":
+      case "write": {
+        if (action.type === "keep" && (await this.isClaimed(volume))) return;
+        // The update of the status may have changed the resourceVersion.
+        const next = { ...action.volume, metadata: { ...action.volume.metadata, resourceVersion } };
+        this.expectations.wrote(key, this.volumes, await api.update(withKind(PERSISTENTVOLUMES, next)));
+        return;
+      }
+      case "delete":
+        if (await this.isClaimed(volume)) return;
+        // Use a resourceVersion precondition, in case the reclaim policy has just been changed to Retain.
+        await ignoring("NotFound", api.delete(name, { preconditions: { uid, resourceVersion } }));
+        this.context.log.info("deleted released volume", { volume: name, path: volume.spec.local?.path });
+        return;
+      case "release": {
+        if (await this.isClaimed(volume)) return;
+        const written = await removeFinalizers(this.context, PERSISTENTVOLUMES, volume, action.finalizers);
+        if (written !== undefined) this.expectations.wrote(key, this.volumes, written);
+      }
+    }
+  }
+
+  /** Checks with a live read whether the volume is still claimed, since the cache may be stale. */
+  private async isClaimed({ metadata, spec: { claimRef } }: PersistentVolume): Promise<boolean> {
+    if (claimRef?.uid === undefined) return false;
+    const api = this.context.client.resource<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, claimRef.namespace ?? "");
+    const live = await ignoring("NotFound", api.get(claimRef.name ?? ""));
+    if (live === undefined || live.metadata.uid !== claimRef.uid) return false;
+    return !live.spec.volumeName || live.spec.volumeName === metadata.name;
+  }
+}
+
+/** Removes finalizers. Returns undefined if the object no longer exists. */
+async function removeFinalizers<T extends KubeObject>(
+  { client }: ControllerContext,
+  resource: Resource<T>,
+  { metadata }: T,
+  finalizers: readonly string[],
+): Promise<T | undefined> {
+  const { name, namespace, uid, resourceVersion } = metadata;
+  const left = (metadata.finalizers ?? []).filter((one) => !finalizers.includes(one));
+  const body = { metadata: { uid, resourceVersion, finalizers: left } };
+  return ignoring("NotFound", client.resource<T>(resource, namespace).patch(name, { type: "merge", body }));
+}
+
+/** Whether a pod uses the claim. A pod in foreground deletion waits for the claims that it owns, so those are released. */
+function isUser(pod: Pod, claim: PersistentVolumeClaim): boolean {
+  if (!pod.spec.nodeName || !claimNamesOf(pod).includes(claim.metadata.name)) return false;
+  return !isShutDown(pod) || controllerOf(claim)?.uid !== pod.metadata.uid;
+}
+
+/** Whether only finalizers keep the pod. */
+function isShutDown({ metadata }: Pod): boolean {
+  return metadata.deletionTimestamp !== undefined && metadata.deletionGracePeriodSeconds === 0;
+}
+
+/** Whether the volume has this phase, reason and message. */
+function hasStatus(
+  { status }: PersistentVolume,
+  { phase, reason, message }: PersistentVolume["status"] & object,
+): boolean {
+  return status?.phase === phase && status?.reason === reason && status?.message === message;
+}

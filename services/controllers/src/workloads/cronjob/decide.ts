@@ -1,0 +1,240 @@
+import { objectReference } from "@trireme/controller";
+import type { EventSpec } from "../../shared/context.ts";
+import { withKind } from "../../shared/ownership.ts";
+import {
+  type CronJob,
+  type CronJobStatus,
+  type CronSchedule,
+  JOBS,
+  type Job,
+  type ObjectReference,
+  type OffsetAt,
+  formatTime,
+  formatTimeIn,
+  nextStart,
+  parseCronSchedule,
+  parseTime,
+  passedStarts,
+  timeZoneOffsets,
+} from "@trireme/api";
+
+/** Annotation that records a Job's scheduled time. */
+const SCHEDULED_TIMESTAMP = "batch.kubernetes.io/cronjob-scheduled-timestamp";
+/** As in Kubernetes, more missed starts than this trigger a warning, since they may indicate clock skew. */
+const MAX_MISSED = 100;
+/** Requeue slightly after the next start is due, to tolerate clock skew. */
+const REQUEUE_MARGIN_MS = 100;
+
+/** Observed state of a CronJob, reflecting all of the controller's own writes. */
+export interface CronJobObserved {
+  readonly cronJob: CronJob;
+  /** The Jobs that the CronJob controls. */
+  readonly jobs: readonly Job[];
+}
+
+export interface CronJobDecision {
+  readonly events: readonly EventSpec[];
+  /** Active Jobs to delete before creating `start`, under the Replace concurrency policy. */
+  readonly replaced: readonly Job[];
+  /** The Job to create and its scheduled time. */
+  readonly start: { readonly job: Job; readonly scheduled: number } | undefined;
+  /** Finished Jobs to delete because they exceed the history limits. */
+  readonly outdated: readonly Job[];
+  /** The status if no Job is created; otherwise see {@link withStarted}. */
+  readonly status: CronJobStatus;
+  readonly requeueAfterMs: number | undefined;
+}
+
+/** Returns the Jobs to create and delete for a CronJob, and its new status, as Kubernetes' controller does. */
+export function decideCronJob({ cronJob, jobs }: CronJobObserved, now: number): CronJobDecision {
+  const { status, events } = updateStatus(cronJob, jobs);
+  const outdated = outdatedJobs(cronJob, jobs);
+  const idle: CronJobDecision = {
+    events,
+    replaced: [],
+    start: undefined,
+    outdated,
+    status,
+    requeueAfterMs: undefined,
+  };
+  if (cronJob.metadata.deletionTimestamp !== undefined || cronJob.spec.suspend === true) return idle;
+  const timetable = timetableOf(cronJob);
+  const withEvents = (...more: EventSpec[]): CronJobDecision => ({ ...idle, events: [...events, ...more] });
+  if ("reason" in timetable) return withEvents(timetable);
+  const due = dueStart(cronJob, timetable, now);
+  if ("reason" in due) return withEvents(due);
+  const waiting = { requeueAfterMs: due.requeueAfterMs };
+  const { scheduled } = due;
+  if (scheduled === undefined) return { ...withEvents(...due.events), ...waiting };
+  const isActive = (status.active ?? []).length > 0;
+  const policy = cronJob.spec.concurrencyPolicy ?? "Allow";
+  // The name encodes the scheduled minute, so an active Job with this name means the run has already started.
+  const name = jobName(cronJob, scheduled);
+  if (status.active?.some((one) => one.name === name)) return { ...withEvents(...due.events), ...waiting };
+  if (policy === "Forbid" && isActive) {
+    const message = "Not starting job because prior execution is running and concurrency policy is Forbid";
+    return { ...withEvents(...due.events, { type: "Normal", reason: "JobAlreadyActive", message }), ...waiting };
+  }
+  const activeUids = new Set(status.active?.map(({ uid }) => uid));
+  const replaced = policy === "Replace" ? jobs.filter(({ metadata }) => activeUids.has(metadata.uid)) : [];
+  return {
+    ...withEvents(...due.events),
+    ...waiting,
+    replaced,
+    start: { job: jobOf(cronJob, name, formatTimeIn(timetable.offsetAt, scheduled)), scheduled },
+    status: replaced.length === 0 ? status : statusWith(status, []),
+  };
+}
+
+/** Returns the status updated to record that `job` was started for the `scheduled` time. */
+export function withStarted(status: CronJobStatus, job: Job, scheduled: number): CronJobStatus {
+  const active = status.active ?? [];
+  const hasEnded = endOf(job.status) !== undefined;
+  return {
+    ...statusWith(status, hasEnded ? active : [...active, objectReference(withKind(JOBS, job))]),
+    lastScheduleTime: formatTime(scheduled),
+  };
+}
+
+/** Updates the status from the CronJob's Jobs. */
+function updateStatus(cronJob: CronJob, jobs: readonly Job[]): { status: CronJobStatus; events: EventSpec[] } {
+  const before = cronJob.status ?? {};
+  const listed = new Map((before.active ?? []).map((one) => [one.uid, one]));
+  const events: EventSpec[] = [];
+  let { lastSuccessfulTime } = before;
+  for (const { metadata, status } of jobs) {
+    const isListed = listed.has(metadata.uid);
+    const end = endOf(status);
+    if (end === undefined && !isListed) {
+      const message = `Saw a job that the controller did not create or forgot: ${metadata.name}`;
+      events.push({ type: "Warning", reason: "UnexpectedJob", message });
+    } else if (end !== undefined && isListed) {
+      listed.delete(metadata.uid);
+      const message = `Saw completed job: ${metadata.name}, condition: ${end}`;
+      events.push({ type: "Normal", reason: "SawCompletedJob", message });
+    }
+    const completed = end === "Complete" ? status?.completionTime : undefined;
+    if (completed !== undefined && timeOf(completed) > timeOf(lastSuccessfulTime)) lastSuccessfulTime = completed;
+  }
+  const present = new Set(jobs.map(({ metadata }) => metadata.uid));
+  for (const [uid, { name = "" }] of listed) {
+    if (present.has(uid)) continue;
+    listed.delete(uid);
+    events.push({ type: "Normal", reason: "MissingJob", message: `Active job went missing: ${name}` });
+  }
+  const status = statusWith(before, [...listed.values()]);
+  return { status: lastSuccessfulTime === undefined ? status : { ...status, lastSuccessfulTime }, events };
+}
+
+interface Timetable {
+  readonly schedule: CronSchedule;
+  readonly offsetAt: OffsetAt;
+}
+
+/** Parses schedule and time zone. Returns an event if they are invalid, e.g. because the time zone database changed. */
+function timetableOf({ spec: { schedule: text, timeZone = "UTC" } }: CronJob): Timetable | EventSpec {
+  const offsetAt = timeZoneOffsets(timeZone);
+  if (offsetAt === undefined) {
+    const message = `invalid timeZone: ${JSON.stringify(timeZone)}: unknown time zone ${timeZone}`;
+    return { type: "Warning", reason: "UnknownTimeZone", message };
+  }
+  const schedule = parseCronSchedule(text);
+  if (typeof schedule !== "string") return { schedule, offsetAt };
+  const message = `unparseable schedule: ${JSON.stringify(text)} : ${schedule}`;
+  return { type: "Warning", reason: "UnparseableSchedule", message };
+}
+
+interface Due {
+  /** The most recent start time that is due. Earlier missed starts are skipped. */
+  readonly scheduled: number | undefined;
+  readonly events: readonly EventSpec[];
+  readonly requeueAfterMs: number;
+}
+
+function dueStart(
+  { metadata, spec, status }: CronJob,
+  { schedule, offsetAt }: Timetable,
+  now: number,
+): Due | EventSpec {
+  const last = status?.lastScheduleTime ?? metadata.creationTimestamp;
+  const after = last === undefined ? now : timeOf(last);
+  const { latest, isMore } = passedStarts(schedule, offsetAt, { after, now, limit: MAX_MISSED });
+  const next = nextStart(schedule, offsetAt, latest ?? after);
+  if (next === undefined) {
+    const why = "time difference between two schedules is less than 1 second";
+    const message = `invalid schedule schedule: ${spec.schedule} : ${why}`;
+    return { type: "Warning", reason: "InvalidSchedule", message };
+  }
+  const requeueAfterMs = next + REQUEUE_MARGIN_MS - now;
+  if (latest === undefined) return { scheduled: undefined, events: [], requeueAfterMs };
+  const { startingDeadlineSeconds: deadline } = spec;
+  // Start times older than startingDeadlineSeconds are skipped and do not count towards MAX_MISSED.
+  const notBefore = deadline === undefined ? -Infinity : now - deadline * 1000;
+  if (latest < notBefore) {
+    const message = `Missed scheduled time to start a job: ${rfc1123(latest)}`;
+    return { scheduled: undefined, events: [{ type: "Warning", reason: "MissSchedule", message }], requeueAfterMs };
+  }
+  const within = { after: Math.max(after, notBefore), now, limit: MAX_MISSED };
+  const isTooMany = isMore && passedStarts(schedule, offsetAt, within).isMore;
+  const message = "too many missed start times. Set or decrease .spec.startingDeadlineSeconds or check clock skew";
+  const events: EventSpec[] = isTooMany ? [{ type: "Warning", reason: "TooManyMissedTimes", message }] : [];
+  return { scheduled: latest, events, requeueAfterMs };
+}
+
+/** Derives the Job name from the scheduled minute, as Kubernetes does, so that a run cannot be created twice. */
+function jobName({ metadata }: CronJob, scheduled: number): string {
+  return `${metadata.name}-${Math.floor(scheduled / 60_000)}`;
+}
+
+function jobOf({ metadata, spec: { jobTemplate } }: CronJob, name: string, timestamp: string): Job {
+  const { labels, annotations } = jobTemplate.metadata ?? {};
+  return {
+    metadata: {
+      name,
+      ...(metadata.namespace === undefined ? {} : { namespace: metadata.namespace }),
+      ...(labels === undefined ? {} : { labels }),
+      annotations: { ...annotations, [SCHEDULED_TIMESTAMP]: timestamp },
+    },
+    spec: jobTemplate.spec,
+  };
+}
+
+/** Returns the oldest finished Jobs beyond the history limits. */
+function outdatedJobs({ spec }: CronJob, jobs: readonly Job[]): Job[] {
+  const beyond = (end: string, limit: number | undefined): Job[] => {
+    if (limit === undefined) return [];
+    const ended = jobs.filter(({ metadata, status }) => {
+      return endOf(status) === end && metadata.deletionTimestamp === undefined;
+    });
+    return ended.toSorted(byStart).slice(0, Math.max(0, ended.length - limit));
+  };
+  return [...beyond("Complete", spec.successfulJobsHistoryLimit), ...beyond("Failed", spec.failedJobsHistoryLimit)];
+}
+
+function byStart(a: Job, b: Job): number {
+  const start = ({ status }: Job): number => (status?.startTime === undefined ? Infinity : timeOf(status.startTime));
+  const [left, right] = [start(a), start(b)];
+  if (left !== right) return left < right ? -1 : 1;
+  return a.metadata.name < b.metadata.name ? -1 : 1;
+}
+
+function endOf(status: Job["status"]): string | undefined {
+  const ended = status?.conditions?.find(({ type, status: holds }) => {
+    return (type === "Complete" || type === "Failed") && holds === "True";
+  });
+  return ended?.type;
+}
+
+function statusWith(status: CronJobStatus, active: readonly ObjectReference[]): CronJobStatus {
+  const { active: _before, ...rest } = status;
+  return active.length === 0 ? rest : { ...rest, active: [...active] };
+}
+
+function timeOf(text: string | undefined): number {
+  return (text === undefined ? undefined : parseTime(text)) ?? -Infinity;
+}
+
+/** Formats a time like `Sun, 22 Nov 2026 10:00:00 +0000`. */
+function rfc1123(ms: number): string {
+  return new Date(ms).toUTCString().replace("GMT", "+0000");
+}

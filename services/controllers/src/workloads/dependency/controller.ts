@@ -1,0 +1,75 @@
+import { DEPENDS_ON, type KubeObject, PODS, type Pod, formatTime, keyOf, splitKey } from "@trireme/api";
+import {
+  type ControllerContext,
+  type Outcome,
+  type ReconcilerSpec,
+  combineSubscriptions,
+} from "../../shared/context.ts";
+import { STALE_CACHE_REQUEUE_MS } from "../../shared/expectations.ts";
+import type { Informers } from "../../shared/informers.ts";
+import { ignoring } from "../../shared/parallel.ts";
+import { decideGate, isGated } from "./decide.ts";
+
+/** Indexes gated pods by namespace. */
+const GATED = "gated";
+
+type Sources = Pick<Informers, "pods" | "jobs" | "deployments" | "statefulSets">;
+
+/** Removes the scheduling gate of a pod once the services that it depends on are up. */
+export class DependencyController implements ReconcilerSpec {
+  readonly name = "dependency";
+  readonly workers = 4;
+  private readonly context: ControllerContext;
+  private readonly sources: Sources;
+
+  constructor(context: ControllerContext, sources: Sources) {
+    this.context = context;
+    this.sources = sources;
+    sources.pods.addIndex(GATED, (pod) => (isGated(pod) ? [pod.metadata.namespace ?? ""] : []));
+  }
+
+  watch(enqueue: (key: string) => void): () => void {
+    const { pods, jobs, deployments, statefulSets } = this.sources;
+    const enqueueGated = ({ object }: { readonly object: KubeObject }): void => {
+      for (const pod of pods.byIndex(GATED, object.metadata.namespace ?? "")) enqueue(keyOf(pod));
+    };
+    return combineSubscriptions(
+      pods.onChange((change) => (isGated(change.object) ? enqueue(change.key) : enqueueGated(change))),
+      ...[jobs, deployments, statefulSets].map((informer) => informer.onChange(enqueueGated)),
+    );
+  }
+
+  async reconcile(key: string): Promise<Outcome | void> {
+    const { pods, jobs, deployments, statefulSets } = this.sources;
+    const { namespace, name } = splitKey(key);
+    const pod = pods.get(namespace, name);
+    if (pod === undefined || !isGated(pod)) return;
+    const decision = decideGate(pod, {
+      pods: pods.list(namespace),
+      jobs: jobs.list(namespace),
+      workloads: [...deployments.list(namespace), ...statefulSets.list(namespace)],
+    });
+    if (decision.type === "wait") return this.report(pod, decision.message);
+    // A cache that is older than the pod may still hold the previous version's completed migration Job.
+    const isStale = [jobs, deployments, statefulSets].some(
+      (one) => one.revision < Number(pod.metadata.resourceVersion),
+    );
+    if (isStale) return { requeueAfterMs: STALE_CACHE_REQUEUE_MS };
+    await this.patch(pod, { spec: { schedulingGates: [{ name: DEPENDS_ON, $patch: "delete" }] } });
+  }
+
+  private async report(pod: Pod, message: string): Promise<void> {
+    const before = pod.status?.conditions?.find(({ type }) => type === "PodScheduled");
+    if (before?.message === message) return;
+    const lastTransitionTime = before?.lastTransitionTime ?? formatTime(this.context.clock.now());
+    const condition = { type: "PodScheduled", status: "False", reason: "SchedulingGated", message, lastTransitionTime };
+    await this.patch(pod, { status: { conditions: [condition] } }, { subresource: "status" });
+  }
+
+  private async patch({ metadata }: Pod, change: object, target: { subresource?: string } = {}): Promise<void> {
+    const body = { ...change, metadata: { resourceVersion: metadata.resourceVersion } };
+    const pods = this.context.client.resource<Pod>(PODS, metadata.namespace);
+    // The watch event of a conflicting write requeues the pod.
+    await ignoring("NotFound", ignoring("Conflict", pods.patch(metadata.name, { type: "strategic", body, ...target })));
+  }
+}

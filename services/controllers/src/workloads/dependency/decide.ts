@@ -1,0 +1,81 @@
+import {
+  DEPENDS_ON,
+  type Dependency,
+  type Deployment,
+  type Job,
+  NAME_LABEL,
+  type KubeObject,
+  type Pod,
+  type StatefulSet,
+  parseDependencies,
+} from "@trireme/api";
+import { isReady } from "../../shared/ownership.ts";
+
+/** The objects in the namespace of a gated pod. */
+export interface DependencyState {
+  readonly pods: readonly Pod[];
+  readonly jobs: readonly Job[];
+  readonly workloads: readonly (Deployment | StatefulSet)[];
+}
+
+export type GateDecision = { readonly type: "release" } | { readonly type: "wait"; readonly message: string };
+
+export function isGated({ metadata, spec }: Pod): boolean {
+  return (
+    metadata.deletionTimestamp === undefined && (spec.schedulingGates ?? []).some(({ name }) => name === DEPENDS_ON)
+  );
+}
+
+/** Decides whether a gated pod may be scheduled. */
+export function decideGate(pod: Pod, state: DependencyState): GateDecision {
+  const dependencies = parseDependencies(pod.metadata.annotations?.[DEPENDS_ON] ?? "");
+  if (dependencies === undefined) return { type: "wait", message: `Annotation ${DEPENDS_ON} is malformed` };
+  const unmet = dependencies.filter((dependency) => !isMet(dependency, state, isReplacement(pod, state)));
+  if (unmet.length === 0) return { type: "release" };
+  const list = unmet.map(({ service, condition }) => `${service} (${condition})`);
+  return { type: "wait", message: `Waiting for ${list.join(", ")}` };
+}
+
+/** Whether a dependency is met. One replica is enough, so that a degraded service does not block its clients' pods. */
+function isMet({ service, condition }: Dependency, state: DependencyState, replaces: boolean): boolean {
+  const belongs = ({ metadata }: KubeObject): boolean =>
+    metadata.labels?.[NAME_LABEL] === service && metadata.deletionTimestamp === undefined;
+  const jobs = state.jobs.filter(belongs);
+  if (jobs.length > 0 && jobs.every(isComplete)) return true;
+  // If the Job was cleaned up after its run, admit replacement pods, so that its dependents can recover.
+  if (condition === "completed" && jobs.length === 0) return replaces;
+  if (condition === "completed" || state.workloads.filter(belongs).some(isAboutToRestart)) return false;
+  return state.pods.filter(belongs).some(condition === "healthy" ? isReady : hasStarted);
+}
+
+/** Time within which a new StatefulSet creates its first pods. Its status does not show whether it was ever ready. */
+const FIRST_START_MS = 60_000;
+
+/** Whether the pod's workload has finished rolling out its current template. */
+function isReplacement(pod: Pod, { workloads }: DependencyState): boolean {
+  const service = pod.metadata.labels?.[NAME_LABEL];
+  const own = workloads.find(({ metadata }) => service !== undefined && metadata.labels?.[NAME_LABEL] === service);
+  if (own?.status === undefined || own.status.observedGeneration !== own.metadata.generation) return false;
+  const { status, metadata } = own;
+  if (!("updateRevision" in status))
+    return status.conditions?.some(({ reason }) => reason === "NewReplicaSetAvailable") === true;
+  const ageMs = Date.parse(pod.metadata.creationTimestamp ?? "") - Date.parse(metadata.creationTimestamp ?? "");
+  return status.currentRevision === status.updateRevision && ageMs > FIRST_START_MS;
+}
+
+function isComplete({ status }: Job): boolean {
+  return (status?.conditions ?? []).some((one) => one.type === "Complete" && one.status === "True");
+}
+
+function hasStarted({ status }: Pod): boolean {
+  return status?.phase === "Running" || status?.phase === "Succeeded";
+}
+
+/** Whether an update has not created its first pod yet. Until then, any ready pod may be about to be stopped. */
+function isAboutToRestart({ metadata, spec, status }: Deployment | StatefulSet): boolean {
+  if ((status?.observedGeneration ?? 0) < (metadata.generation ?? 0)) return true;
+  const strategy = "updateStrategy" in spec ? spec.updateStrategy : undefined;
+  const isManual = strategy?.type === "OnDelete" || (strategy?.rollingUpdate?.partition ?? 0) > 0;
+  const isPaused = "paused" in spec && spec.paused === true;
+  return !isManual && !isPaused && (status?.updatedReplicas ?? 0) === 0;
+}

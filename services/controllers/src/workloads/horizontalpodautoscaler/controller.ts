@@ -1,0 +1,177 @@
+import {
+  HORIZONTALPODAUTOSCALERS,
+  type HorizontalPodAutoscaler,
+  type KubeObject,
+  type Scale,
+  parseLabelSelector,
+  requirementsMatch,
+  resourceForKind,
+  splitKey,
+} from "@trireme/api";
+import { TriremeError, errorFrom, hasCode } from "@trireme/base";
+import type { UsageCache } from "@trireme/bus";
+import type { Informer } from "@trireme/controller";
+import { canonical } from "../../shared/canonical.ts";
+import type { ControllerContext, Outcome, ReconcilerSpec } from "../../shared/context.ts";
+import { withKind } from "../../shared/ownership.ts";
+import { type History, NO_HISTORY, withScaling } from "./behavior.ts";
+import type { CustomResources, ServedResource } from "../../shared/custom-resources.ts";
+import { decideAutoscaler, unscalable } from "./decide.ts";
+import { MetricsClient } from "./metrics-client.ts";
+
+/** Sync interval of an autoscaler. Usage samples arrive every two seconds. */
+const SYNC_MS = 3_000;
+/** Sync interval of an autoscaler that queries an adapter. It is Kubernetes' default, for which adapters are sized. */
+const ADAPTER_SYNC_MS = 15_000;
+
+/** Minimum interval between status updates that change only the metric values. */
+const METRICS_WRITE_MS = 15_000;
+
+export interface AutoscalerOptions {
+  readonly autoscalers: Informer<HorizontalPodAutoscaler>;
+  readonly usage: UsageCache;
+  /** Resolves custom resources, which may have a scale subresource. */
+  readonly custom: Pick<CustomResources, "resourceForKind">;
+}
+
+interface AutoscalerState {
+  uid: string | undefined;
+  history: History;
+  /** Monotonic time of the last status write. */
+  writtenMs: number;
+}
+
+/** Scales workloads to keep their metrics near each HorizontalPodAutoscaler's targets. */
+export class AutoscalerController implements ReconcilerSpec {
+  readonly name = "horizontalpodautoscaler";
+  readonly workers = 8;
+  private readonly context: ControllerContext;
+  private readonly autoscalers: Informer<HorizontalPodAutoscaler>;
+  private readonly usage: UsageCache;
+  private readonly custom: AutoscalerOptions["custom"];
+  private readonly metrics: MetricsClient;
+  private readonly states = new Map<string, AutoscalerState>();
+
+  constructor(context: ControllerContext, { autoscalers, usage, custom }: AutoscalerOptions) {
+    this.context = context;
+    this.autoscalers = autoscalers;
+    this.usage = usage;
+    this.custom = custom;
+    this.metrics = new MetricsClient(context.client, custom, context.clock);
+  }
+
+  watch(enqueue: (key: string) => void): () => void {
+    return this.autoscalers.onChange(({ key, object, old, type }) => {
+      // Ignore status changes: the next sync is due soon.
+      if (type !== "modified" || canonical(old?.spec) !== canonical(object.spec)) enqueue(key);
+    });
+  }
+
+  async reconcile(key: string): Promise<Outcome | void> {
+    const { namespace, name } = splitKey(key);
+    const autoscaler = this.autoscalers.get(namespace, name);
+    if (autoscaler === undefined || autoscaler.metadata.deletionTimestamp !== undefined) {
+      this.states.delete(key);
+      return;
+    }
+    const state = this.stateOf(key, autoscaler);
+    const target = autoscaler.spec.scaleTargetRef;
+    const now = this.context.clock.now();
+    let scale: Scale;
+    let resource: ServedResource;
+    try {
+      resource = this.scalableResource(target.apiVersion ?? "", target.kind);
+      scale = (await this.context.client
+        .resource(resource, namespace)
+        .subresource("GET", target.name, "scale")) as Scale;
+    } catch (thrown) {
+      if (hasCode(thrown, "Fenced")) throw thrown;
+      const { message } = errorFrom(thrown);
+      this.reportFailure(autoscaler, "FailedGetScale", message);
+      await this.writeStatus(autoscaler, unscalable(autoscaler, message, now), state);
+      return { requeueAfterMs: SYNC_MS };
+    }
+    const specReplicas = scale.spec.replicas ?? 0;
+    const selector = scale.status?.selector ?? "";
+    const readings = await this.metrics.read(autoscaler.spec.metrics ?? [], namespace, selector);
+    const pods = this.selected(namespace, selector);
+    const statusReplicas = scale.status?.replicas ?? 0;
+    const decision = decideAutoscaler(
+      { autoscaler, specReplicas, statusReplicas, pods, readings, history: state.history },
+      now,
+    );
+    state.history = decision.history;
+    const self = withKind(HORIZONTALPODAUTOSCALERS, autoscaler);
+    if (decision.failure !== undefined)
+      this.reportFailure(autoscaler, decision.failure.reason, decision.failure.message);
+    if (decision.replicas !== undefined) {
+      const { replicas } = decision;
+      // The scale's resourceVersion is a precondition: after a concurrent change the autoscaler is reconciled again.
+      const body = { ...scale, spec: { replicas } };
+      await this.context.client.resource(resource, namespace).subresource("PUT", target.name, "scale", body);
+      state.history = withScaling(state.history, specReplicas, replicas, now);
+      this.context.events.normal(self, "SuccessfulRescale", `New size: ${replicas}; reason: ${decision.reason}`);
+    }
+    await this.writeStatus(autoscaler, decision.status, state);
+    return { requeueAfterMs: readings.size === 0 ? SYNC_MS : ADAPTER_SYNC_MS };
+  }
+
+  /** Emits a warning event, unless a status condition already reports this reason. */
+  private reportFailure(autoscaler: HorizontalPodAutoscaler, reason: string, message: string): void {
+    if (autoscaler.status?.conditions?.some((condition) => condition.reason === reason)) return;
+    this.context.events.warning(withKind(HORIZONTALPODAUTOSCALERS, autoscaler), reason, message);
+  }
+
+  private stateOf(key: string, { metadata }: KubeObject): AutoscalerState {
+    const known = this.states.get(key);
+    if (known !== undefined && known.uid === metadata.uid) return known;
+    const state = { uid: metadata.uid, history: NO_HISTORY, writtenMs: -Infinity };
+    this.states.set(key, state);
+    return state;
+  }
+
+  private selected(namespace: string, selector: string) {
+    // An empty selector would match all pods of the namespace.
+    if (selector === "") return [];
+    const requirements = parseLabelSelector(selector);
+    return this.context.caches.pods
+      .list(namespace)
+      .filter((pod) => requirementsMatch(requirements, pod.metadata.labels) && pod.status?.phase !== "Succeeded")
+      .map((pod) => ({ pod, usage: this.usage.pod(pod.spec.nodeName ?? "", namespace, pod.metadata.name) }));
+  }
+
+  private scalableResource(apiVersion: string, kind: string): ServedResource {
+    const resource = resourceForKind(apiVersion, kind);
+    if (resource?.subresources.some(({ name }) => name === "scale")) return resource;
+    const custom = this.custom.resourceForKind(apiVersion, kind);
+    if (custom?.hasScale === true) return custom;
+    throw new TriremeError(
+      "BadRequest",
+      `no matches for kind "${kind}" in version "${apiVersion || "no version"}" with a scale subresource`,
+    );
+  }
+
+  private async writeStatus(
+    autoscaler: HorizontalPodAutoscaler,
+    status: NonNullable<HorizontalPodAutoscaler["status"]>,
+    state: AutoscalerState,
+  ): Promise<void> {
+    if (canonical(status) === canonical(autoscaler.status)) return;
+    const isDue = this.context.clock.monotonic() - state.writtenMs >= METRICS_WRITE_MS;
+    if (!isDue && canonical(withoutMeasurements(status)) === canonical(withoutMeasurements(autoscaler.status))) return;
+    const { resourceVersion: _, ...metadata } = autoscaler.metadata;
+    const written = { ...withKind(HORIZONTALPODAUTOSCALERS, autoscaler), metadata, status };
+    await this.context.client
+      .resource<HorizontalPodAutoscaler>(HORIZONTALPODAUTOSCALERS, metadata.namespace ?? "")
+      .updateStatus(written as HorizontalPodAutoscaler);
+    state.writtenMs = this.context.clock.monotonic();
+  }
+}
+
+/** Returns the status without the fields that change with every sample. */
+function withoutMeasurements(status: HorizontalPodAutoscaler["status"]): unknown {
+  if (status === undefined) return undefined;
+  const { currentMetrics, ...rest } = status;
+  const conditions = rest.conditions?.map(({ type, status: is, reason }) => ({ type, is, reason }));
+  return { ...rest, conditions, measured: currentMetrics?.map((one) => Object.keys(one).length) };
+}

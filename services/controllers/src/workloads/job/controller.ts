@@ -1,0 +1,64 @@
+import { JOBS, type Job, type JobCondition, type Pod } from "@trireme/api";
+import { hasCode } from "@trireme/base";
+import type { Informer } from "@trireme/controller";
+import type { ControllerContext } from "../../shared/context.ts";
+import { withKind } from "../../shared/ownership.ts";
+import { inParallel } from "../../shared/parallel.ts";
+import { PodController, type SyncResult } from "../pod-controller.ts";
+import { decideJob } from "./decide.ts";
+import { podOf } from "./pod.ts";
+import { finalizersOf } from "./tracking.ts";
+
+/** Runs each Job's pods until enough have succeeded or too many have failed. */
+export class JobController extends PodController<Job> {
+  readonly name = "job";
+  readonly workers = 8;
+
+  constructor(context: ControllerContext, jobs: Informer<Job>) {
+    super(context, JOBS, jobs);
+  }
+
+  protected async sync(job: Job, pods: readonly Pod[]): Promise<SyncResult> {
+    const decision = decideJob({ job, pods, isLost: this.isNodeLost }, this.context.clock.now());
+    const { actions, status, requeueAfterMs } = decision;
+    await this.updateOwnerReferences(job, actions);
+    const [finalizerError] = await inParallel(actions, async (action) => {
+      if (action.type !== "track" && action.type !== "untrack") return;
+      await this.patchMetadata(job, action.pod, { finalizers: finalizersOf(action.pod, action.type === "track") });
+    });
+    if (actions.some(({ type }) => type === "expire") && this.mayDestroy(job)) await this.expire(job);
+    const missing = actions.filter((action) => action.type === "create");
+    const createError = await this.createPods(job, missing, (pod) => podOf(job, pod, this.context.prng));
+    const deleteError = finalizerError ?? (await this.deletePods(job, actions));
+    return { status, failure: createError ?? deleteError, requeueAfterMs };
+  }
+
+  private async expire({ metadata: { name, namespace, uid } }: Job): Promise<void> {
+    try {
+      const preconditions = uid === undefined ? {} : { uid };
+      await this.context.client
+        .resource<Job>(JOBS, namespace)
+        .delete(name, { preconditions, propagationPolicy: "Background" });
+    } catch (thrown) {
+      if (!hasCode(thrown, "NotFound") && !hasCode(thrown, "Conflict")) throw thrown;
+    }
+  }
+
+  /** Emits events when the Job completes, fails, or is suspended or resumed. */
+  protected override onStatusWritten(before: Job, { status }: Job): void {
+    const reported = new Set(before.status?.conditions?.map(conditionKey));
+    for (const one of status?.conditions ?? []) {
+      if (reported.has(conditionKey(one))) continue;
+      const object = withKind(JOBS, before);
+      if (one.type === "Complete") this.context.events.normal(object, "Completed", "Job completed");
+      else if (one.type === "Failed") this.context.events.warning(object, one.reason ?? "Failed", one.message ?? "");
+      else if (one.type === "Suspended") {
+        this.context.events.normal(object, one.status === "True" ? "Suspended" : "Resumed", one.message ?? "");
+      }
+    }
+  }
+}
+
+function conditionKey(condition: JobCondition): string {
+  return `${condition.type}=${condition.status}`;
+}

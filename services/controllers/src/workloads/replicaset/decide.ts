@@ -1,0 +1,104 @@
+import type { Pod, ReplicaSet, ReplicaSetCondition, ReplicaSetStatus } from "@trireme/api";
+import { formatTime, isPodTerminal, labelSelectorMatches } from "@trireme/api";
+import { claim, isActive, isReady, msUntilAvailable } from "../../shared/ownership.ts";
+import { rankForDeletion } from "./rank.ts";
+
+// Kubernetes' limit on pods created or deleted per reconciliation.
+const MAX_CHANGES_PER_RECONCILE = 500;
+
+/** Observed state of a ReplicaSet, reflecting all of the controller's own writes. */
+export interface ReplicaSetObserved {
+  readonly replicaSet: ReplicaSet;
+  /** Pods in the namespace that the set controls or may adopt. */
+  readonly pods: readonly Pod[];
+  /** Pods of all the Deployment's ReplicaSets. Scale-down prefers the nodes that run the most of these pods. */
+  readonly related: readonly Pod[];
+  /** Whether a node's agent no longer reports, so that its pods do not count as ready. */
+  readonly isLost: (node: string) => boolean;
+}
+
+export type ReplicaSetAction =
+  | { readonly type: "adopt"; readonly pod: Pod }
+  | { readonly type: "release"; readonly pod: Pod }
+  | { readonly type: "create"; readonly count: number }
+  | { readonly type: "delete"; readonly pod: Pod };
+
+export interface ReplicaSetDecision {
+  readonly actions: readonly ReplicaSetAction[];
+  readonly status: ReplicaSetStatus;
+  /** Time until the next ready pod becomes available. */
+  readonly requeueAfterMs?: number;
+}
+
+/** Returns the changes to a ReplicaSet's pods for this reconciliation, and its new status. */
+export function decideReplicaSet(observed: ReplicaSetObserved, now: number): ReplicaSetDecision {
+  const { replicaSet } = observed;
+  const { owned, adopt, release } = claim(replicaSet, replicaSet.spec.selector, observed.pods);
+  const active = [...owned, ...adopt].filter(isActive);
+  const actions: ReplicaSetAction[] = [
+    ...adopt.filter(isActive).map((pod) => ({ type: "adopt" as const, pod })),
+    ...release.map((pod) => ({ type: "release" as const, pod })),
+  ];
+  if (replicaSet.metadata.deletionTimestamp === undefined) {
+    const surplus = active.length - (replicaSet.spec.replicas ?? 1);
+    if (surplus < 0) actions.push({ type: "create", count: Math.min(-surplus, MAX_CHANGES_PER_RECONCILE) });
+    if (surplus > 0) {
+      const toDelete = rankForDeletion(active, observed.related).slice(0, Math.min(surplus, MAX_CHANGES_PER_RECONCILE));
+      actions.push(...toDelete.map((pod) => ({ type: "delete" as const, pod })));
+    }
+  }
+  const { status, requeueAfterMs } = statusOf(replicaSet, active, observed.isLost, now);
+  const terminatingReplicas = owned.filter((pod) => !isActive(pod) && !isPodTerminal(pod)).length;
+  return {
+    actions,
+    status: { ...status, terminatingReplicas },
+    ...(requeueAfterMs === undefined ? {} : { requeueAfterMs }),
+  };
+}
+
+/** Returns the status with the ReplicaFailure condition, which reports failed creations and deletions. */
+export function withReplicaFailure(
+  status: ReplicaSetStatus,
+  failure: { readonly reason: "FailedCreate" | "FailedDelete"; readonly message: string } | undefined,
+  now: number,
+): ReplicaSetStatus {
+  const others = (status.conditions ?? []).filter((one) => one.type !== "ReplicaFailure");
+  if (failure === undefined) return { ...status, conditions: others };
+  const before = status.conditions?.find((one) => one.type === "ReplicaFailure");
+  const same = before?.reason === failure.reason && before.message === failure.message;
+  const condition: ReplicaSetCondition = {
+    type: "ReplicaFailure",
+    status: "True",
+    reason: failure.reason,
+    message: failure.message,
+    lastTransitionTime: same && before.lastTransitionTime !== undefined ? before.lastTransitionTime : formatTime(now),
+  };
+  return { ...status, conditions: [...others, condition] };
+}
+
+function statusOf(
+  replicaSet: ReplicaSet,
+  active: readonly Pod[],
+  isLost: (node: string) => boolean,
+  now: number,
+): { status: ReplicaSetStatus; requeueAfterMs: number | undefined } {
+  const minReadySeconds = replicaSet.spec.minReadySeconds ?? 0;
+  const template = { matchLabels: replicaSet.spec.template.metadata?.labels ?? {} };
+  let available = 0;
+  let requeueAfterMs: number | undefined;
+  const reporting = active.filter((pod) => !isLost(pod.spec.nodeName ?? ""));
+  for (const pod of reporting) {
+    const delay = msUntilAvailable(pod, minReadySeconds, now);
+    if (delay === 0) available += 1;
+    else if (delay !== undefined) requeueAfterMs = Math.min(requeueAfterMs ?? delay, delay);
+  }
+  const status: ReplicaSetStatus = {
+    replicas: active.length,
+    fullyLabeledReplicas: active.filter((pod) => labelSelectorMatches(template, pod.metadata.labels)).length,
+    readyReplicas: reporting.filter(isReady).length,
+    availableReplicas: available,
+    observedGeneration: replicaSet.metadata.generation ?? 0,
+    conditions: replicaSet.status?.conditions ?? [],
+  };
+  return { status, requeueAfterMs };
+}
